@@ -4,95 +4,96 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 func TestAHeldDatabaseGetsTheAdviceThatWorks(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
+	s := NewShop(t)
 	publish := func(major string) {
 		env := map[string]string{"PGDATA": "/data", "PG_MAJOR": major, "PG_VERSION": major + ".1-1.pgdg13+1"}
-		s.incus.AddContainerImage(followedServer, "postgres:latest", app.ImageConfig{Command: []string{"postgres"}, Env: env})
+		s.Incus.AddContainerImage(FollowedServer, "postgres:latest", app.ImageConfig{Command: []string{"postgres"}, Env: env})
 	}
 	publish("17")
-	s.write("compose.yaml", shopWithSidecar(`command: pg_dump -h db, volumes: ["/srv/dumps:/dumps"]`))
-	config := with(with(s.config, "variables", values{"PG": "latest"}), "follow_tags", true)
-	s.mustApply(config)
+	s.Write("compose.yaml", ShopWithSidecar(`command: pg_dump -h db, volumes: ["/srv/dumps:/dumps"]`))
+	config := With(With(s.Config, "variables", Values{"PG": "latest"}), "follow_tags", true)
+	s.MustApply(config)
 
 	publish("18")
-	s.mustNot("refresh", s.refresh())
-	warns(t, s.plan(config).diagnostics, "Update held back", `overrides = { "db" = { upgrade_to = "18" } }`)
+	s.MustNot("refresh", s.Refresh())
+	Warns(t, s.Plan(config).Diagnostics, "Update held back", `overrides = { "db" = { upgrade_to = "18" } }`)
 
-	config = with(config, "overrides", values{"db": values{"upgrade_to": "18"}})
-	s.appliesWith(config, "Database is upgraded", "from PostgreSQL 17 to 18")
-	s.mustBeSettled(config)
-	hasTitles(t, s.plan(config).diagnostics)
+	config = With(config, "overrides", Values{"db": Values{"upgrade_to": "18"}})
+	s.AppliesWith(config, "Database is upgraded", "from PostgreSQL 17 to 18")
+	s.MustBeSettled(config)
+	HasTitles(t, s.Plan(config).Diagnostics)
 }
 
 func TestADependencyInAnInactiveProfileIsNamedWithItsProfile(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
+	s := NewShop(t)
 	const image = `image: "registry.example.net/web:1.0.0", restart: always`
-	profiles := func(names string) values { return with(s.config, "variables", values{"COMPOSE_PROFILES": names}) }
+	profiles := func(names string) Values { return With(s.Config, "variables", Values{"COMPOSE_PROFILES": names}) }
 	for _, key := range []string{"depends_on: [db]", "links: [db]", "volumes_from: [db]", `network_mode: "service:db"`} {
-		s.write("compose.yaml", "services:\n  web: {"+image+", "+key+"}\n  db: {"+image+", profiles: [full]}\n")
-		says(t, s.plan(profiles("other")).diagnostics, "Invalid Compose project", `"db", whose profile full is not active`, `COMPOSE_PROFILES = "other,full"`)
-		s.mustNot("plan", s.plan(profiles("other,full")).diagnostics)
+		s.Write("compose.yaml", "services:\n  web: {"+image+", "+key+"}\n  db: {"+image+", profiles: [full]}\n")
+		Says(t, s.Plan(profiles("other")).Diagnostics, "Invalid Compose project", `"db", whose profile full is not active`, `COMPOSE_PROFILES = "other,full"`)
+		s.MustNot("plan", s.Plan(profiles("other,full")).Diagnostics)
 	}
 
-	s.write("compose.yaml", "services:\n  web: {"+image+", depends_on: [db]}\n")
-	says(t, s.plan(s.config).diagnostics, "Invalid Compose project", "undefined service")
+	s.Write("compose.yaml", "services:\n  web: {"+image+", depends_on: [db]}\n")
+	Says(t, s.Plan(s.Config).Diagnostics, "Invalid Compose project", "undefined service")
 }
 
 func TestAComposeProfileInProfilesGetsTheNameOfTheVariable(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.write("compose.yaml", withKeys(shopFile, "cron", "profiles: [gpu]"))
+	s := NewShop(t)
+	s.Write("compose.yaml", WithKeys(ShopFile, "cron", "profiles: [gpu]"))
 	for _, profiles := range [][]any{{"gpu"}, {"default", "gpu"}} {
-		warns(t, s.plan(with(s.config, "profiles", profiles)).diagnostics, "Compose profile is not active", `COMPOSE_PROFILES = "gpu"`)
+		Warns(t, s.Plan(With(s.Config, "profiles", profiles)).Diagnostics, "Compose profile is not active", `COMPOSE_PROFILES = "gpu"`)
 	}
 }
 
 func TestAnEditWithoutEffectIsNamedAlthoughNothingChanges(t *testing.T) {
 	t.Parallel()
-	s := runningShop(t)
+	s := RunningShop(t)
 	for key, file := range map[string]string{
-		"enable_ipv6":      shopFile + "networks: {default: {enable_ipv6: true}}\n",
-		"oom_kill_disable": withKeys(shopFile, "cron", "oom_kill_disable: true"),
+		"enable_ipv6":      ShopFile + "networks: {default: {enable_ipv6: true}}\n",
+		"oom_kill_disable": WithKeys(ShopFile, "cron", "oom_kill_disable: true"),
 	} {
-		s.write("compose.yaml", file)
-		s.mustBeSettled(s.config)
-		warns(t, s.plan(s.config).diagnostics, "Compose keys without effect", key)
+		s.Write("compose.yaml", file)
+		s.MustBeSettled(s.Config)
+		Warns(t, s.Plan(s.Config).Diagnostics, "Compose keys without effect", key)
 	}
 
-	s.write("compose.yaml", shopFile)
-	hasTitles(t, s.plan(s.config).diagnostics)
-	s.write("compose.override.yaml", "services: {}")
-	warns(t, s.plan(s.config).diagnostics, "File is not read")
+	s.Write("compose.yaml", ShopFile)
+	HasTitles(t, s.Plan(s.Config).Diagnostics)
+	s.Write("compose.override.yaml", "services: {}")
+	Warns(t, s.Plan(s.Config).Diagnostics, "File is not read")
 }
 
 func TestAnImportTurnsNoComputedValueIntoAnArgument(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := NewWorld(t)
 	for name, c := range map[string]struct {
-		resource func() *testResource
-		config   values
-	}{"web": {w.app, keeper(allowed, values{"image": "web/1.1.0"})}, "nas": {w.machine, nas(allowed, values{"image": "web/1.1.0"})}} {
-		c.resource().mustApply(c.config)
+		resource func() *TestResource
+		config   Values
+	}{"web": {w.App, Keeper(Allowed, Values{"image": "web/1.1.0"})}, "nas": {w.Machine, Nas(Allowed, Values{"image": "web/1.1.0"})}} {
+		c.resource().MustApply(c.config)
 		r := c.resource()
-		w.mustNot("import", r.importBy(name, nil))
-		for _, a := range w.schema.ResourceSchemas[r.kind].Block.Attributes {
-			if _, written := c.config[a.Name]; a.Optional && !written && !fields(r.state)[a.Name].IsNull() {
-				t.Errorf("-generate-config-out would write %s = %s for %s", a.Name, at(r.state, a.Name), name)
+		w.MustNot("import", r.ImportBy(name, nil))
+		for _, a := range w.Schema.ResourceSchemas[r.Kind].Block.Attributes {
+			if _, written := c.config[a.Name]; a.Optional && !written && !Fields(r.State)[a.Name].IsNull() {
+				t.Errorf("-generate-config-out would write %s = %s for %s", a.Name, At(r.State, a.Name), name)
 			}
 		}
-		if !r.plan(c.config).empty(r) {
+		if !r.Plan(c.config).Empty(r) {
 			t.Errorf("the plan that imports %s has a change", name)
 		}
 
-		older := with(c.config, "image", "web/1.0.0")
-		r.plan(older).expect(t, "rollout_plan.change", "downgrade")
-		r.mustBeSettled(c.config)
-		r.expect("version", "1.1.0")
-		warns(t, r.plan(with(older, "version", "1.1.0")).diagnostics, "Version differs from the image", "Remove version")
+		older := With(c.config, "image", "web/1.0.0")
+		r.Plan(older).Expect(t, "rollout_plan.change", "downgrade")
+		r.MustBeSettled(c.config)
+		r.Expect("version", "1.1.0")
+		Warns(t, r.Plan(With(older, "version", "1.1.0")).Diagnostics, "Version differs from the image", "Remove version")
 	}
 }

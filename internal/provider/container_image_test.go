@@ -5,34 +5,35 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // newRegistry returns a world whose server supports container images, with the image work:web:1 in a private registry.
-func newRegistry(t *testing.T) *world {
+func newRegistry(t *testing.T) *World {
 	t.Helper()
-	w := newWorldUnconfigured(t, incustest.WithExtensions("instance_oci"))
-	w.configure(values{"image_remotes": values{"work": values{"server": "https://registry.example.net", "protocol": "oci", "username": "ci", "password": "hush!"}}})
-	w.incus.AddRemoteImage("https://registry.example.net", "oci", "web:1", "1")
+	w := NewWorldUnconfigured(t, incustest.WithExtensions("instance_oci"))
+	w.Configure(Values{"image_remotes": Values{"work": Values{"server": "https://registry.example.net", "protocol": "oci", "username": "ci", "password": "hush!"}}})
+	w.Incus.AddRemoteImage("https://registry.example.net", "oci", "web:1", "1")
 	return w
 }
 
 func TestContainerSettingsReachTheInstance(t *testing.T) {
 	t.Parallel()
 	w := newRegistry(t)
-	for kind, r := range map[string]*testResource{"web-g0": w.app(), "nas": w.machine()} {
-		config := values{
+	for kind, r := range map[string]*TestResource{"web-g0": w.App(), "nas": w.Machine()} {
+		config := Values{
 			"image": "work:web:1", "command": []any{"/bin/web", "--title", "My web"}, "user": "1000:2000", "working_dir": "/srv", "stop_signal": "SIGINT",
-			"config": values{"oci.dns.nameservers": "192.0.2.53"},
+			"config": Values{"oci.dns.nameservers": "192.0.2.53"},
 		}
 		if kind == "nas" {
-			config = nas(probed, config)
+			config = Nas(Probed, config)
 		} else {
-			config = counted(1, config)
+			config = Counted(1, config)
 		}
-		r.mustApply(config)
-		i, ok := w.incus.Instance(kind)
+		r.MustApply(config)
+		i, ok := w.Incus.Instance(kind)
 		if !ok {
-			t.Fatalf("%s does not exist; the server has %v", kind, w.incus.Names())
+			t.Fatalf("%s does not exist; the server has %v", kind, w.Incus.Names())
 		}
 		for key, want := range map[string]string{
 			"oci.entrypoint": "/bin/web --title 'My web'", "oci.uid": "1000", "oci.gid": "2000", "oci.cwd": "/srv",
@@ -44,15 +45,15 @@ func TestContainerSettingsReachTheInstance(t *testing.T) {
 				t.Errorf("%s has %s = %q, want %q", kind, key, i.Config[key], want)
 			}
 		}
-		r.mustBeSettled(config)
+		r.MustBeSettled(config)
 	}
 }
 
 func TestContainerSettingsRequireAContainerImage(t *testing.T) {
 	t.Parallel()
 	w := newRegistry(t)
-	says(t, w.app().apply(counted(1, values{"command": []any{"/bin/web"}})), "Change refused", "require a container image", `"web/1.0.0" is a system image`)
-	w.has()
+	Says(t, w.App().Apply(Counted(1, Values{"command": []any{"/bin/web"}})), "Change refused", "require a container image", `"web/1.0.0" is a system image`)
+	w.Has()
 }
 
 func TestFailedPullSaysWhatToDo(t *testing.T) {
@@ -67,10 +68,10 @@ func TestFailedPullSaysWhatToDo(t *testing.T) {
 		`no access to "https://ci:hush%21@registry.example.net"`:           {"https://registry.example.net"},
 	} {
 		w := newRegistry(t)
-		w.incus.RefuseRemote("https://registry.example.net", "oci", "web:2", answer)
-		diagnostics := w.app().apply(counted(1, values{"image": "work:web:2"}))
-		says(t, diagnostics, "Image not available", parts...)
-		if said := texts(diagnostics); strings.Contains(said, "hush") || !strings.Contains(said, "Nothing was changed") {
+		w.Incus.RefuseRemote("https://registry.example.net", "oci", "web:2", answer)
+		diagnostics := w.App().Apply(Counted(1, Values{"image": "work:web:2"}))
+		Says(t, diagnostics, "Image not available", parts...)
+		if said := Texts(diagnostics); strings.Contains(said, "hush") || !strings.Contains(said, "Nothing was changed") {
 			t.Errorf("got\n%s", said)
 		}
 	}
@@ -78,8 +79,8 @@ func TestFailedPullSaysWhatToDo(t *testing.T) {
 
 func TestPlanNamesTheReleaseWithContainerImages(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	says(t, w.app().plan(counted(1, values{"image": "docker:nginx:1.28"})).diagnostics, "Change refused", "Incus 6.3 or later", "7.0")
+	w := NewWorld(t)
+	Says(t, w.App().Plan(Counted(1, Values{"image": "docker:nginx:1.28"})).Diagnostics, "Change refused", "Incus 6.3 or later", "7.0")
 }
 
 func TestVRRPRequiresASystemImage(t *testing.T) {
@@ -87,14 +88,14 @@ func TestVRRPRequiresASystemImage(t *testing.T) {
 	w := newRegistry(t)
 	config := floating("192.0.2.9", 24)
 	config["image"] = "work:web:1"
-	says(t, w.app().plan(config).diagnostics, "Change refused", "endpoint.vrrp", "system image")
+	Says(t, w.App().Plan(config).Diagnostics, "Change refused", "endpoint.vrrp", "system image")
 }
 
 func TestPlanWarnsAboutImageWithoutVersionTag(t *testing.T) {
 	t.Parallel()
 	w := newRegistry(t)
 	for image, warned := range map[string]bool{"work:web": true, "work:web:latest": true, "work:web:1": false, "work:web:latest@sha256:" + strings.Repeat("a", 64): false} {
-		said := texts(w.app().plan(counted(1, values{"image": image})).diagnostics)
+		said := Texts(w.App().Plan(Counted(1, Values{"image": image})).Diagnostics)
 		if strings.Contains(said, "has no version tag") != warned {
 			t.Errorf("%s: the plan says %q", image, said)
 		}

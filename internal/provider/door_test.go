@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 const toldPassword = "canary-password"
@@ -24,24 +25,24 @@ var printsCanary = "login " + toldPassword + " " + base64.StdEncoding.EncodeToSt
 // keepsCanary fails if a message has the secret, or lacks one of the parts.
 func keepsCanary(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...string) {
 	t.Helper()
-	mentions(t, diagnostics, parts...)
-	if said := texts(diagnostics); strings.Contains(said, "canary") || strings.Contains(said, printsCanary[len(printsCanary)-16:][:10]) {
+	Mentions(t, diagnostics, parts...)
+	if said := Texts(diagnostics); strings.Contains(said, "canary") || strings.Contains(said, printsCanary[len(printsCanary)-16:][:10]) {
 		t.Errorf("a message has the secret:\n%s", said)
 	}
 }
 
-func withPassword(config values, password string, version int) values {
-	return with(with(config, "secrets_wo", values{"PASSWORD": password}), "secrets_wo_version", version)
+func withPassword(config Values, password string, version int) Values {
+	return With(With(config, "secrets_wo", Values{"PASSWORD": password}), "secrets_wo_version", version)
 }
 
 // newTeller returns a stack of one service with some further keys. Its pre_stop hook fails, and prints the secret.
-func newTeller(t *testing.T, keys string) *shop {
+func newTeller(t *testing.T, keys string) *Shop {
 	t.Helper()
-	s := newShop(t)
-	s.write("compose.yaml", "services:\n  web:\n    image: registry.example.net/web:${TAG:-1.0.0}\n    restart: always\n"+
+	s := NewShop(t)
+	s.Write("compose.yaml", "services:\n  web:\n    image: registry.example.net/web:${TAG:-1.0.0}\n    restart: always\n"+
 		"    healthcheck: {test: [CMD, healthy]}\n    pre_stop: [{command: leave}]\n    "+keys+"\n")
-	exec := s.incus.OnExec
-	s.incus.OnExec = func(ctx context.Context, c incustest.Command) (incus.ExecResult, error) {
+	exec := s.Incus.OnExec
+	s.Incus.OnExec = func(ctx context.Context, c incustest.Command) (incus.ExecResult, error) {
 		if slices.Contains(c.Command, launcher.PreStop) {
 			return incus.ExecResult{ExitCode: 1, Stdout: []byte(printsCanary)}, nil
 		}
@@ -65,13 +66,13 @@ func TestAFailedHookTellsNoSecret(t *testing.T) {
 	for place, keys := range placesOfASecret {
 		t.Run(place, func(t *testing.T) {
 			s := newTeller(t, keys)
-			s.mustApply(withPassword(s.config, toldPassword, 1))
-			keepsCanary(t, s.apply(withPassword(s.tag("1.1.0"), toldPassword, 1)), "Hook failed", "login ${PASSWORD}")
-			keepsCanary(t, s.apply(withPassword(s.config, "edited", 1)), "Hook failed", mask.Withheld)
-			keepsCanary(t, s.apply(withPassword(s.config, toldPassword, 2)), "Hook failed", mask.Withheld)
-			keepsCanary(t, s.apply(with(withPassword(s.config, toldPassword, 2), "running", false)), "Hook failed", mask.Withheld)
-			s.mustApply(withPassword(s.config, toldPassword, 2))
-			keepsCanary(t, s.destroy(), "Hook failed", mask.Withheld)
+			s.MustApply(withPassword(s.Config, toldPassword, 1))
+			keepsCanary(t, s.Apply(withPassword(s.Tag("1.1.0"), toldPassword, 1)), "Hook failed", "login ${PASSWORD}")
+			keepsCanary(t, s.Apply(withPassword(s.Config, "edited", 1)), "Hook failed", mask.Withheld)
+			keepsCanary(t, s.Apply(withPassword(s.Config, toldPassword, 2)), "Hook failed", mask.Withheld)
+			keepsCanary(t, s.Apply(With(withPassword(s.Config, toldPassword, 2), "running", false)), "Hook failed", mask.Withheld)
+			s.MustApply(withPassword(s.Config, toldPassword, 2))
+			keepsCanary(t, s.Destroy(), "Hook failed", mask.Withheld)
 		})
 	}
 }
@@ -85,56 +86,56 @@ func TestAFailedHookTellsNoFormerValueOfAFile(t *testing.T) {
 	} {
 		t.Run(file, func(t *testing.T) {
 			s := newTeller(t, c.keys)
-			s.write(file, c.prefix+toldPassword)
-			s.mustApply(s.config)
-			s.write(file, c.prefix+"another-value")
-			keepsCanary(t, s.apply(s.config), "Hook failed", c.want)
-			s.write(file, c.prefix+toldPassword)
-			s.mustApply(s.config)
-			keepsCanary(t, s.destroy(), "Hook failed", c.want)
+			s.Write(file, c.prefix+toldPassword)
+			s.MustApply(s.Config)
+			s.Write(file, c.prefix+"another-value")
+			keepsCanary(t, s.Apply(s.Config), "Hook failed", c.want)
+			s.Write(file, c.prefix+toldPassword)
+			s.MustApply(s.Config)
+			keepsCanary(t, s.Destroy(), "Hook failed", c.want)
 		})
 	}
 }
 
 func TestAPlanAfterAnEditOfASecretTellsNotTheFormerOne(t *testing.T) {
 	t.Setenv("HOMELABOPS_CHECK_HEALTH", "true")
-	check := func(r *testResource, name string, config values, afterEdit string) {
+	check := func(r *TestResource, name string, config Values, afterEdit string) {
 		t.Helper()
-		r.mustApply(withPassword(config, toldPassword, 1))
-		r.mustNot("refresh", r.refresh())
-		r.incus.OnExec = func(context.Context, incustest.Command) (incus.ExecResult, error) {
+		r.MustApply(withPassword(config, toldPassword, 1))
+		r.MustNot("refresh", r.Refresh())
+		r.Incus.OnExec = func(context.Context, incustest.Command) (incus.ExecResult, error) {
 			return incus.ExecResult{ExitCode: 1, Stderr: []byte(printsCanary)}, nil
 		}
-		keepsCanary(t, r.plan(withPassword(config, "edited", 1)).diagnostics, "Not healthy", afterEdit)
+		keepsCanary(t, r.Plan(withPassword(config, "edited", 1)).Diagnostics, "Not healthy", afterEdit)
 
-		r.crashes(name, printsCanary)
-		r.mustNot("refresh", r.refresh())
-		keepsCanary(t, r.plan(withPassword(config, toldPassword, 1)).diagnostics, "Keeps crashing", "login ${PASSWORD}")
+		r.Crashes(name, printsCanary)
+		r.MustNot("refresh", r.Refresh())
+		keepsCanary(t, r.Plan(withPassword(config, toldPassword, 1)).Diagnostics, "Keeps crashing", "login ${PASSWORD}")
 		for _, edited := range []string{"edited", toldPassword[:6]} {
-			keepsCanary(t, r.plan(withPassword(config, edited, 1)).diagnostics, "Keeps crashing", afterEdit)
+			keepsCanary(t, r.Plan(withPassword(config, edited, 1)).Diagnostics, "Keeps crashing", afterEdit)
 		}
 	}
 
 	for _, keys := range placesOfASecret {
 		s := newTeller(t, keys)
-		check(s.testResource, "shop-web", s.config, mask.Withheld)
+		check(s.TestResource, "shop-web", s.Config, mask.Withheld)
 	}
-	check(newStackWorld(t).app(), "web", keeper(values{"image": "registry.example.net/web:1.0.0"}), "login ${PASSWORD}")
+	check(NewStackWorld(t).App(), "web", Keeper(Values{"image": "registry.example.net/web:1.0.0"}), "login ${PASSWORD}")
 }
 
 func TestANewInstanceIsQuotedAfterASecretHasChanged(t *testing.T) {
 	t.Parallel()
 	s := newTeller(t, placesOfASecret["a variable"])
-	s.mustApply(withPassword(s.config, toldPassword, 1))
-	s.incus.OnConsole = func(string) string { return "wrong password canary-2" }
-	keepsCanary(t, s.apply(withPassword(s.tag("2.0.0-bad"), "canary-2", 2)), "Rolled back", "wrong password ${PASSWORD}")
+	s.MustApply(withPassword(s.Config, toldPassword, 1))
+	s.Incus.OnConsole = func(string) string { return "wrong password canary-2" }
+	keepsCanary(t, s.Apply(withPassword(s.Tag("2.0.0-bad"), "canary-2", 2)), "Rolled back", "wrong password ${PASSWORD}")
 }
 
 func TestARefusalTellsNoSecret(t *testing.T) {
 	t.Parallel()
 	s := newTeller(t, `user: "${DB_PASSWORD}!"`)
-	s.write(".env", "DB_PASSWORD="+toldPassword)
-	keepsCanary(t, s.plan(s.config).diagnostics, "Invalid Compose project", "${DB_PASSWORD}!")
+	s.Write(".env", "DB_PASSWORD="+toldPassword)
+	keepsCanary(t, s.Plan(s.Config).Diagnostics, "Invalid Compose project", "${DB_PASSWORD}!")
 }
 
 func TestAQuoteIsShortAndPlain(t *testing.T) {
@@ -142,48 +143,48 @@ func TestAQuoteIsShortAndPlain(t *testing.T) {
 	noise := "\x1bc\x1b]0;title\afirst " + strings.Repeat("x", 900_000) + " last\x1b[2J"
 	check := func(diagnostics []*tfprotov6.Diagnostic, title string) {
 		t.Helper()
-		said := texts(diagnostics)
+		said := Texts(diagnostics)
 		if len(said) > 5000 || strings.ContainsAny(said, "\x1b\a") || strings.Contains(said, "title") {
 			t.Fatalf("the messages have %d bytes: %.2000q", len(said), said)
 		}
-		mentions(t, diagnostics, title, "first xxx", "xxx last")
+		Mentions(t, diagnostics, title, "first xxx", "xxx last")
 	}
 
-	s := runningShop(t)
-	image := values{"image": "registry.example.net/web:1.0.0"}
-	web, machine := s.app(), s.machine()
-	web.mustApply(keeper(image))
-	machine.mustApply(nas(image, probed))
+	s := RunningShop(t)
+	image := Values{"image": "registry.example.net/web:1.0.0"}
+	web, machine := s.App(), s.Machine()
+	web.MustApply(Keeper(image))
+	machine.MustApply(Nas(image, Probed))
 	for _, c := range []struct {
-		*testResource
+		*TestResource
 		name   string
-		config values
-	}{{s.testResource, "shop-web", s.config}, {web, "web", keeper(image)}, {machine, "nas", nas(image, probed)}} {
-		s.crashes(c.name, noise)
-		c.mustNot("refresh", c.refresh())
-		check(c.plan(c.config).diagnostics, "Keeps crashing")
+		config Values
+	}{{s.TestResource, "shop-web", s.Config}, {web, "web", Keeper(image)}, {machine, "nas", Nas(image, Probed)}} {
+		s.Crashes(c.name, noise)
+		c.MustNot("refresh", c.Refresh())
+		check(c.Plan(c.config).Diagnostics, "Keeps crashing")
 	}
 
-	s.incus.OnConsole = func(string) string { return noise }
-	failed := s.apply(s.tag("2.0.0-bad"))
-	says(t, failed, "Rolled back", badVersion)
+	s.Incus.OnConsole = func(string) string { return noise }
+	failed := s.Apply(s.Tag("2.0.0-bad"))
+	Says(t, failed, "Rolled back", BadVersion)
 	check(failed, "Rolled back")
 }
 
 func TestTheFirstPlanOfAnOrdinaryStackHasNoWarning(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.incus.AddContainerImage(followedServer, "heimdall:2.7.4", app.ImageConfig{Command: []string{"/init"}})
-	s.write("compose.yaml", `services:
+	s := NewShop(t)
+	s.Incus.AddContainerImage(FollowedServer, "heimdall:2.7.4", app.ImageConfig{Command: []string{"/init"}})
+	s.Write("compose.yaml", `services:
   heimdall: {image: "registry.example.net/heimdall:2.7.4", restart: unless-stopped, ports: ["8080:80"], volumes: [config:/config]}
   worker: {image: "registry.example.net/heimdall:2.7.4", restart: unless-stopped, healthcheck: {disable: true}, networks: [default], profiles: [more]}
 volumes: {config: }`)
-	for _, d := range s.plan(s.config).diagnostics {
+	for _, d := range s.Plan(s.Config).Diagnostics {
 		if !strings.HasPrefix(d.Summary, "Pool without fast snapshots") {
 			t.Errorf("the plan warns with %s: %s", d.Summary, d.Detail)
 		}
 	}
-	if said := texts(s.plan(with(s.config, "variables", values{"COMPOSE_PROFILES": "more"})).diagnostics); strings.Contains(said, "No health check") {
+	if said := Texts(s.Plan(With(s.Config, "variables", Values{"COMPOSE_PROFILES": "more"})).Diagnostics); strings.Contains(said, "No health check") {
 		t.Errorf("the plan warns of a check that the file turns off:\n%s", said)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 var pullsAnImage = incustest.To(http.MethodPost, "/1.0/images")
@@ -15,10 +16,10 @@ var pullsAnImage = incustest.To(http.MethodPost, "/1.0/images")
 func TestImagesAreDownloadedAtTheSameTimeAndOutsideTheDefaultTimeout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newShop(t)
-		s.incus.Slow(pullsAnImage, 30*time.Minute)
+		s := NewShop(t)
+		s.Incus.Slow(pullsAnImage, 30*time.Minute)
 		began := time.Now()
-		s.mustApply(s.config)
+		s.MustApply(s.Config)
 		if took := time.Since(began); took < 30*time.Minute || took > 40*time.Minute {
 			t.Errorf("two downloads of 30 minutes took %s", took)
 		}
@@ -28,10 +29,10 @@ func TestImagesAreDownloadedAtTheSameTimeAndOutsideTheDefaultTimeout(t *testing.
 func TestWrittenTimeoutIncludesDownloads(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newShop(t)
-		s.incus.Slow(pullsAnImage, 30*time.Minute)
+		s := NewShop(t)
+		s.Incus.Slow(pullsAnImage, 30*time.Minute)
 		began := time.Now()
-		says(t, s.apply(with(s.config, "timeouts", values{"create": "10m"})), "Image not available", "The run timed out")
+		Says(t, s.Apply(With(s.Config, "timeouts", Values{"create": "10m"})), "Image not available", "The run timed out")
 		if took := time.Since(began); took < 10*time.Minute || took >= 30*time.Minute {
 			t.Errorf("the apply has ended after %s", took)
 		}
@@ -40,23 +41,23 @@ func TestWrittenTimeoutIncludesDownloads(t *testing.T) {
 
 func TestUnpackingIsOutsideTheHealthyDeadline(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.incus.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/instances"), func(ctx context.Context) bool { return w.clock.Sleep(ctx, 40*time.Second) == nil })
-	w.app().mustApply(web(values{"replicas": 1, "rollout": values{"healthy_deadline": "30s", "min_healthy_time": "5s"}}))
+	w := NewWorld(t)
+	w.Incus.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/instances"), func(ctx context.Context) bool { return w.Clock.Sleep(ctx, 40*time.Second) == nil })
+	w.App().MustApply(Web(Values{"replicas": 1, "rollout": Values{"healthy_deadline": "30s", "min_healthy_time": "5s"}}))
 }
 
 func TestRateLimitSaysToWaitOrToLogIn(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.incus.FailOperation(1, pullsAnImage, "toomanyrequests: You have reached your unauthenticated pull rate limit")
-	says(t, s.apply(s.config), "Image not available", "Wait and apply again", "log in")
+	s := NewShop(t)
+	s.Incus.FailOperation(1, pullsAnImage, "toomanyrequests: You have reached your unauthenticated pull rate limit")
+	Says(t, s.Apply(s.Config), "Image not available", "Wait and apply again", "log in")
 
-	s = newShop(t)
-	s.incus.Registry().Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
+	s = NewShop(t)
+	s.Incus.Registry().Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
 		w.Header().Set("Retry-After", "3600")
 		w.WriteHeader(http.StatusTooManyRequests)
 		return true
 	})
-	warns(t, s.plan(s.config).diagnostics, "Wait and apply again")
-	says(t, s.apply(s.config), "Image not available", "Wait and apply again", "log in")
+	Warns(t, s.Plan(s.Config).Diagnostics, "Wait and apply again")
+	Says(t, s.Apply(s.Config), "Image not available", "Wait and apply again", "log in")
 }

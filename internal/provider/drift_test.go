@@ -1,7 +1,6 @@
 package provider_test
 
 import (
-	"maps"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,69 +8,64 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
-
-// edit changes an instance outside of Terraform.
-func (w *world) edit(name string, change func(*incus.Instance)) {
-	w.t.Helper()
-	w.must(w.incus.Edit(name, change))
-}
 
 func TestDriftIsShownPlannedAndFixed(t *testing.T) {
 	t.Parallel()
 	for name, one := range map[string]struct {
-		disturb  func(w *world)
+		disturb  func(w *World)
 		status   string // of replica 0 after the refresh
 		strategy string
 		instance string // of replica 0 after the apply
 	}{
 		"deleted": {
-			func(w *world) { w.incus.Remove("web-0-g0") },
+			func(w *World) { w.Incus.Remove("web-0-g0") },
 			"missing", "blue-green", "web-0-g1",
 		},
 		"stopped": {
-			func(w *world) {
-				w.edit("web-0-g0", func(i *incus.Instance) { i.Status = incus.StatusStopped })
+			func(w *World) {
+				w.Edit("web-0-g0", func(i *incus.Instance) { i.Status = incus.StatusStopped })
 			},
 			"stopped", "in-place", "web-0-g0",
 		},
 		"variable edited": {
-			func(w *world) {
-				w.edit("web-0-g0", func(i *incus.Instance) { i.Config["environment.LOG"] = "debug" })
+			func(w *World) {
+				w.Edit("web-0-g0", func(i *incus.Instance) { i.Config["environment.LOG"] = "debug" })
 			},
 			"drifted", "in-place", "web-0-g0",
 		},
 		"limit added": {
-			func(w *world) {
-				w.edit("web-0-g0", func(i *incus.Instance) { i.Config["limits.memory"] = "1MiB" })
+			func(w *World) {
+				w.Edit("web-0-g0", func(i *incus.Instance) { i.Config["limits.memory"] = "1MiB" })
 			},
 			"drifted", "in-place", "web-0-g0",
 		},
 		"profile removed": {
-			func(w *world) { w.edit("web-0-g0", func(i *incus.Instance) { i.Profiles = nil }) },
+			func(w *World) { w.Edit("web-0-g0", func(i *incus.Instance) { i.Profiles = nil }) },
 			"drifted", "in-place", "web-0-g0",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			r := w.app()
-			r.mustApply(web())
+			w := NewWorld(t)
+			r := w.App()
+			r.MustApply(Web())
 			one.disturb(w)
-			if _, there := w.incus.Instance("web-0-g0"); there {
-				w.edit("web-0-g0", func(i *incus.Instance) { i.Config["user.mine"] = "yes" })
+			if _, there := w.Incus.Instance("web-0-g0"); there {
+				w.Edit("web-0-g0", func(i *incus.Instance) { i.Config["user.mine"] = "yes" })
 			}
-			w.mustNot("refresh", r.refresh())
-			r.expect("instances.0.status", one.status)
-			r.expect("instances.1.status", "running")
-			c := r.plan(web())
-			c.expect(t, "instances.0.status", "running")
-			c.expect(t, "instances.0.instance", one.instance)
-			c.expect(t, "instances.1", at(r.state, "instances.1"))
-			c.expect(t, "rollout_plan.strategy", one.strategy)
-			c.expect(t, "image_fingerprint", at(r.state, "image_fingerprint"))
-			w.mustNot("fix", r.carryOut(c))
-			r.mustBeSettled(web())
-			if i, _ := w.incus.Instance(one.instance); one.instance == "web-0-g0" && i.Config["user.mine"] != "yes" {
+			w.MustNot("refresh", r.Refresh())
+			r.Expect("instances.0.status", one.status)
+			r.Expect("instances.1.status", "running")
+			c := r.Plan(Web())
+			c.Expect(t, "instances.0.status", "running")
+			c.Expect(t, "instances.0.instance", one.instance)
+			c.Expect(t, "instances.1", At(r.State, "instances.1"))
+			c.Expect(t, "rollout_plan.strategy", one.strategy)
+			c.Expect(t, "image_fingerprint", At(r.State, "image_fingerprint"))
+			w.MustNot("fix", r.CarryOut(c))
+			r.MustBeSettled(Web())
+			if i, _ := w.Incus.Instance(one.instance); one.instance == "web-0-g0" && i.Config["user.mine"] != "yes" {
 				t.Error("user.mine, which another client has set, was deleted")
 			}
 		})
@@ -80,69 +74,62 @@ func TestDriftIsShownPlannedAndFixed(t *testing.T) {
 
 func TestPlanNamesManualChangesThatAnApplyUndoes(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{appType, machineType} {
+	for _, kind := range []string{AppType, MachineType} {
 		t.Run(kind, func(t *testing.T) {
-			w := newWorld(t)
-			r, config, name := w.app(), web(values{"type": "agent"}), "web-0-g0"
-			if kind == machineType {
-				r, config, name = w.machine(), nas(probed, values{"environment": values{"LOG": "info"}}), "nas"
+			w := NewWorld(t)
+			r, config, name := w.App(), Web(Values{"type": "agent"}), "web-0-g0"
+			if kind == MachineType {
+				r, config, name = w.Machine(), Nas(Probed, Values{"environment": Values{"LOG": "info"}}), "nas"
 			}
-			r.mustApply(config)
-			r.mustBeSettled(config)
-			if said := texts(r.plan(with(config, "image", "web/1.1.0")).diagnostics); strings.Contains(said, "outside Terraform") {
+			r.MustApply(config)
+			r.MustBeSettled(config)
+			if said := Texts(r.Plan(With(config, "image", "web/1.1.0")).Diagnostics); strings.Contains(said, "outside Terraform") {
 				t.Errorf("without a manual change the plan says:\n%s", said)
 			}
-			w.edit(name, func(i *incus.Instance) {
+			w.Edit(name, func(i *incus.Instance) {
 				i.Config["environment.LOG"], i.Config["environment.MORE"], i.Config["security.nesting"], i.Config["user.mine"] = "debug", "yes", "true", "yes"
 				i.Devices["photos"] = map[string]string{"type": "disk", "pool": "default", "source": "photos", "path": "/photos"}
 			})
-			w.mustNot("refresh", r.refresh())
+			w.MustNot("refresh", r.Refresh())
 			reset, lost := name+": changes outside Terraform will be reset: environment.LOG", "device photos, environment.MORE, security.nesting"
 			for image, want := range map[string]bool{"web/1.0.0": false, "web/1.1.0": true} {
-				said := texts(r.plan(with(config, "image", image)).diagnostics)
+				said := Texts(r.Plan(With(config, "image", image)).Diagnostics)
 				if !strings.Contains(said, reset) || strings.Contains(said, lost) != want || strings.Contains(said, "user.mine") {
 					t.Errorf("the plan for %s says:\n%s", image, said)
 				}
 			}
-			if said := texts(r.plan(with(config, "config", values{"security.nesting": "true"})).diagnostics); !strings.Contains(said, "device photos, environment.MORE.") {
+			if said := Texts(r.Plan(With(config, "config", Values{"security.nesting": "true"})).Diagnostics); !strings.Contains(said, "device photos, environment.MORE.") {
 				t.Errorf("the plan with security.nesting in config says:\n%s", said)
 			}
 		})
 	}
 }
 
-// with returns a configuration with one changed argument.
-func with(config values, argument string, value any) values {
-	changed := maps.Clone(config)
-	changed[argument] = value
-	return changed
-}
-
 func TestAppIsCreatedAgainIfAllInstancesWereDeleted(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	r := w.app()
-	config := web(values{"endpoint": nil})
-	r.mustApply(config)
-	w.incus.Remove("web-0-g0")
-	w.incus.Remove("web-1-g0")
-	w.mustNot("refresh", r.refresh())
-	if !r.state.IsNull() {
-		t.Errorf("state is %s", r.state)
+	w := NewWorld(t)
+	r := w.App()
+	config := Web(Values{"endpoint": nil})
+	r.MustApply(config)
+	w.Incus.Remove("web-0-g0")
+	w.Incus.Remove("web-1-g0")
+	w.MustNot("refresh", r.Refresh())
+	if !r.State.IsNull() {
+		t.Errorf("state is %s", r.State)
 	}
-	r.mustApply(config)
-	r.mustBeSettled(config)
+	r.MustApply(config)
+	r.MustBeSettled(config)
 }
 
 func TestDeletedEndpointIsCreatedAgain(t *testing.T) {
 	t.Parallel()
 	w, r := served(t)
-	w.must(w.incus.Client(t).DeleteNetworkForward(t.Context(), incustest.DefaultNetwork, "10.99.1.1"))
-	w.mustNot("refresh", r.refresh())
-	r.expect("endpoints", "[]")
-	r.mustApply(web())
-	r.mustBeSettled(web())
-	if _, ok := w.incus.Forward(incustest.DefaultNetwork, "10.99.1.1"); !ok {
+	w.Must(w.Incus.Client(t).DeleteNetworkForward(t.Context(), incustest.DefaultNetwork, "10.99.1.1"))
+	w.MustNot("refresh", r.Refresh())
+	r.Expect("endpoints", "[]")
+	r.MustApply(Web())
+	r.MustBeSettled(Web())
+	if _, ok := w.Incus.Forward(incustest.DefaultNetwork, "10.99.1.1"); !ok {
 		t.Error("the endpoint does not exist")
 	}
 }
@@ -155,25 +142,25 @@ func TestKilledUpdateIsShownAndFinished(t *testing.T) {
 func killedUpdateIsShownAndFinished(t *testing.T) {
 	// The provider is killed right after it has promoted the first of two replicas.
 	w, r := served(t)
-	to := web(values{"image": "web/1.1.0"})
-	c := r.plan(to)
-	before := r.state
-	w.incus.Kill(1, incustest.To("PATCH", "/1.0/instances/web-0-g1"), true)
-	if !hasError(r.carryOut(c)) {
+	to := Web(Values{"image": "web/1.1.0"})
+	c := r.Plan(to)
+	before := r.State
+	w.Incus.Kill(1, incustest.To("PATCH", "/1.0/instances/web-0-g1"), true)
+	if !HasError(r.CarryOut(c)) {
 		t.Fatal("the apply succeeded although the provider was killed")
 	}
-	r.state, r.private = before, nil // the CLI keeps the attributes, but loses the private state
-	w.incus.Revive()
+	r.State, r.Private = before, nil // the CLI keeps the attributes, but loses the private state
+	w.Incus.Revive()
 	time.Sleep(2 * time.Minute) // its lock expires
-	w.mustNot("refresh", r.refresh())
-	r.expect("image", "web/1.0.0")
-	if got := at(r.state, "instances.0.status"); got == "running" {
+	w.MustNot("refresh", r.Refresh())
+	r.Expect("image", "web/1.0.0")
+	if got := At(r.State, "instances.0.status"); got == "running" {
 		t.Errorf("the partial rollout is not shown: replica 0 is %s", got)
 	}
-	w.mustNot("plan of the old configuration", r.plan(web()).diagnostics)
-	r.mustApply(to)
-	r.mustBeSettled(to)
-	w.has("web-0-g1", "web-1-g1")
+	w.MustNot("plan of the old configuration", r.Plan(Web()).Diagnostics)
+	r.MustApply(to)
+	r.MustBeSettled(to)
+	w.Has("web-0-g1", "web-1-g1")
 }
 
 func TestLeftoverCandidateIsShownAndRemoved(t *testing.T) {
@@ -183,97 +170,97 @@ func TestLeftoverCandidateIsShownAndRemoved(t *testing.T) {
 
 func leftoverCandidateIsShownAndRemoved(t *testing.T) {
 	w, r := served(t)
-	to := web(values{"image": "web/1.1.0"})
-	before, private := r.state, r.private
-	w.incus.Kill(1, incustest.To("POST", "/1.0/instances"), true)
-	r.apply(to)
-	r.state, r.private = before, private
-	w.incus.Revive()
+	to := Web(Values{"image": "web/1.1.0"})
+	before, private := r.State, r.Private
+	w.Incus.Kill(1, incustest.To("POST", "/1.0/instances"), true)
+	r.Apply(to)
+	r.State, r.Private = before, private
+	w.Incus.Revive()
 	time.Sleep(2 * time.Minute) // its lock expires
-	w.mustNot("refresh", r.refresh())
-	r.expect("instances.0.status", "unfinished")
-	r.expect("instances.0.instance", "web-0-g0")
-	c := r.plan(web()) // the old image is configured again
-	c.expect(t, "rollout_plan.strategy", "in-place")
-	w.mustNot("apply", r.carryOut(c))
-	r.mustBeSettled(web())
-	w.has("web-0-g0", "web-1-g0")
+	w.MustNot("refresh", r.Refresh())
+	r.Expect("instances.0.status", "unfinished")
+	r.Expect("instances.0.instance", "web-0-g0")
+	c := r.Plan(Web()) // the old image is configured again
+	c.Expect(t, "rollout_plan.strategy", "in-place")
+	w.MustNot("apply", r.CarryOut(c))
+	r.MustBeSettled(Web())
+	w.Has("web-0-g0", "web-1-g0")
 }
 
 func TestUnreachableReplicaIsKept(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, incustest.WithMembers("alpha", "beta"))
-	r := w.app()
-	config := web(values{"replicas": "per-node", "nodes": []any{"alpha", "beta"}, "endpoint": nil})
-	r.mustApply(config)
-	beta := at(r.state, "instances.beta.instance")
-	w.incus.OfflineMember("beta")
-	w.mustNot("refresh", r.refresh())
-	r.expect("instances.beta.status", "unreachable")
-	if c := r.plan(config); !c.empty(r) {
+	w := NewWorld(t, incustest.WithMembers("alpha", "beta"))
+	r := w.App()
+	config := Web(Values{"replicas": "per-node", "nodes": []any{"alpha", "beta"}, "endpoint": nil})
+	r.MustApply(config)
+	beta := At(r.State, "instances.beta.instance")
+	w.Incus.OfflineMember("beta")
+	w.MustNot("refresh", r.Refresh())
+	r.Expect("instances.beta.status", "unreachable")
+	if c := r.Plan(config); !c.Empty(r) {
 		t.Error("the plan is not empty although the only difference is an unreachable replica")
 	}
 	config["image"] = "web/1.1.0"
-	c := r.plan(config)
-	c.expect(t, "instances.beta.instance", beta)
-	c.expect(t, "instances.beta.status", "unreachable")
-	c.expect(t, "instances.alpha.instance", "web-alpha-g1")
-	w.mustNot("apply", r.carryOut(c))
-	w.incus.OnlineMember("beta")
-	w.mustNot("refresh", r.refresh())
-	r.expect("instances.beta.status", "drifted")
-	c = r.plan(config)
-	c.expect(t, "instances.beta.instance", "web-beta-g1")
-	w.mustNot("apply", r.carryOut(c))
-	r.mustBeSettled(config)
+	c := r.Plan(config)
+	c.Expect(t, "instances.beta.instance", beta)
+	c.Expect(t, "instances.beta.status", "unreachable")
+	c.Expect(t, "instances.alpha.instance", "web-alpha-g1")
+	w.MustNot("apply", r.CarryOut(c))
+	w.Incus.OnlineMember("beta")
+	w.MustNot("refresh", r.Refresh())
+	r.Expect("instances.beta.status", "drifted")
+	c = r.Plan(config)
+	c.Expect(t, "instances.beta.instance", "web-beta-g1")
+	w.MustNot("apply", r.CarryOut(c))
+	r.MustBeSettled(config)
 }
 
 func TestReadErrorKeepsState(t *testing.T) { synctest.Test(t, readErrorKeepsState) }
 
 func readErrorKeepsState(t *testing.T) {
-	w := newWorld(t)
-	r := w.app()
-	r.mustApply(web(values{"endpoint": nil}))
+	w := NewWorld(t)
+	r := w.App()
+	r.MustApply(Web(Values{"endpoint": nil}))
 	for name, one := range map[string]struct {
 		disturb func()
 		summary string
 	}{
-		"server error": {func() { w.incus.FailNth(0, incustest.To("GET", "/1.0/instances"), 500, "database is on fire") }, "Incus request failed"},
-		"not found":    {func() { w.incus.FailNth(0, incustest.To("GET", "/1.0/instances"), 404, "not found") }, "Incus request failed"},
-		"forbidden":    {func() { w.incus.FailNth(0, incustest.To("GET", "/1.0/instances"), 403, "not authorized") }, "Not permitted"},
-		"unreachable":  {func() { w.incus.LoseNth(0, incustest.Any) }, "Server is not reachable"},
+		"server error": {func() { w.Incus.FailNth(0, incustest.To("GET", "/1.0/instances"), 500, "database is on fire") }, "Incus request failed"},
+		"not found":    {func() { w.Incus.FailNth(0, incustest.To("GET", "/1.0/instances"), 404, "not found") }, "Incus request failed"},
+		"forbidden":    {func() { w.Incus.FailNth(0, incustest.To("GET", "/1.0/instances"), 403, "not authorized") }, "Not permitted"},
+		"unreachable":  {func() { w.Incus.LoseNth(0, incustest.Any) }, "Server is not reachable"},
 		"hidden from the list": {func() {
-			w.incus.FailNth(0, incustest.To("GET", "/1.0/instances/*"), 403, "not authorized")
-			w.edit("web-0-g0", func(i *incus.Instance) { i.Config = map[string]string{} })
-			w.edit("web-1-g0", func(i *incus.Instance) { i.Config = map[string]string{} })
+			w.Incus.FailNth(0, incustest.To("GET", "/1.0/instances/*"), 403, "not authorized")
+			w.Edit("web-0-g0", func(i *incus.Instance) { i.Config = map[string]string{} })
+			w.Edit("web-1-g0", func(i *incus.Instance) { i.Config = map[string]string{} })
 		}, "Not permitted"},
 	} {
 		t.Log(name)
-		before := r.state
+		before := r.State
 		one.disturb()
-		diagnostics := r.refresh()
-		w.incus.Revive()
-		says(t, diagnostics, one.summary)
-		if !r.state.Equal(before) {
-			t.Errorf("state is %s", r.state)
+		diagnostics := r.Refresh()
+		w.Incus.Revive()
+		Says(t, diagnostics, one.summary)
+		if !r.State.Equal(before) {
+			t.Errorf("state is %s", r.State)
 		}
 		if name == "server error" {
-			says(t, diagnostics, one.summary, "Try again")
+			Says(t, diagnostics, one.summary, "Try again")
 		}
 	}
 }
 
 func TestRefreshOfFiftyReplicasTakesFourRequests(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	r := w.app()
-	config := web(values{"replicas": 50})
-	r.mustApply(config)
-	w.configure(values{}) // each CLI command starts a new process
-	w.incus.ResetRequests()
-	r.mustBeSettled(config)
-	if n := w.incus.Count(incustest.Any); n > 4 {
-		for _, request := range w.incus.Requests() {
+	w := NewWorld(t)
+	r := w.App()
+	config := Web(Values{"replicas": 50})
+	r.MustApply(config)
+	w.Configure(Values{}) // each CLI command starts a new process
+	w.Incus.ResetRequests()
+	r.MustBeSettled(config)
+	if n := w.Incus.Count(incustest.Any); n > 4 {
+		for _, request := range w.Incus.Requests() {
 			t.Log(request.Method, request.Path, request.Query)
 		}
 		t.Errorf("refresh and an empty plan took %d requests, want at most 4", n)
@@ -282,12 +269,12 @@ func TestRefreshOfFiftyReplicasTakesFourRequests(t *testing.T) {
 
 func TestFirstPlanTakesSevenRequests(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	r := w.app()
-	w.incus.ResetRequests()
-	r.planOnce(web())
-	if n := w.incus.Count(incustest.Any); n > 7 {
-		for _, request := range w.incus.Requests() {
+	w := NewWorld(t)
+	r := w.App()
+	w.Incus.ResetRequests()
+	r.PlanOnce(Web())
+	if n := w.Incus.Count(incustest.Any); n > 7 {
+		for _, request := range w.Incus.Requests() {
 			t.Log(request.Method, request.Path, request.Query)
 		}
 		t.Errorf("the plan of a new App took %d requests, want at most 7", n)
@@ -296,22 +283,22 @@ func TestFirstPlanTakesSevenRequests(t *testing.T) {
 
 func TestEndpointWithoutInstancesStaysInState(t *testing.T) {
 	t.Parallel()
-	for name, then := range map[string]func(r *testResource){
-		"apply":   func(r *testResource) { r.mustApply(web()); r.mustBeSettled(web()) },
-		"destroy": func(r *testResource) {},
+	for name, then := range map[string]func(r *TestResource){
+		"apply":   func(r *TestResource) { r.MustApply(Web()); r.MustBeSettled(Web()) },
+		"destroy": func(r *TestResource) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			r := w.app()
-			r.mustApply(web())
-			w.incus.Remove("web-0-g0")
-			w.incus.Remove("web-1-g0")
-			w.mustNot("refresh", r.refresh())
-			r.expect("instances.0.status", "missing")
+			w := NewWorld(t)
+			r := w.App()
+			r.MustApply(Web())
+			w.Incus.Remove("web-0-g0")
+			w.Incus.Remove("web-1-g0")
+			w.MustNot("refresh", r.Refresh())
+			r.Expect("instances.0.status", "missing")
 			then(r)
-			w.mustNot("destroy", r.destroy())
-			if _, there := w.incus.Forward(incustest.DefaultNetwork, "10.99.1.1"); there || len(w.incus.Names()) > 0 {
-				t.Errorf("after the destroy the server has the instances %v; endpoint exists: %t", w.incus.Names(), there)
+			w.MustNot("destroy", r.Destroy())
+			if _, there := w.Incus.Forward(incustest.DefaultNetwork, "10.99.1.1"); there || len(w.Incus.Names()) > 0 {
+				t.Errorf("after the destroy the server has the instances %v; endpoint exists: %t", w.Incus.Names(), there)
 			}
 		})
 	}
@@ -327,16 +314,16 @@ func TestReplicasShowTheirStoredVersion(t *testing.T) {
 }
 
 func replicasShowTheirStoredVersion(t *testing.T, stopped bool) {
-	w := newWorld(t)
-	r := w.app()
-	r.mustApply(web(values{"version": "5.0.0"}))
+	w := NewWorld(t)
+	r := w.App()
+	r.MustApply(Web(Values{"version": "5.0.0"}))
 	if stopped {
-		w.edit("web-0-g0", func(i *incus.Instance) { i.Status = incus.StatusStopped })
-		w.mustNot("refresh", r.refresh())
+		w.Edit("web-0-g0", func(i *incus.Instance) { i.Status = incus.StatusStopped })
+		w.MustNot("refresh", r.Refresh())
 	}
-	to := web(values{"version": "6.0.0"})
-	r.mustApply(to)
-	r.expect("instances.0.version", "6.0.0")
-	r.expect("instances.0.generation", "0")
-	r.mustBeSettled(to)
+	to := Web(Values{"version": "6.0.0"})
+	r.MustApply(to)
+	r.Expect("instances.0.version", "6.0.0")
+	r.Expect("instances.0.generation", "0")
+	r.MustBeSettled(to)
 }

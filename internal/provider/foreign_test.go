@@ -14,11 +14,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // foreignObjects has objects that don't belong to the tested Apps, but have names that these Apps would use.
 type foreignObjects struct {
-	w      *world
+	w      *World
 	before map[string]string // original content, by "<project> <path>"
 }
 
@@ -27,10 +28,10 @@ func objectKey(project, path string) string { return project + " " + path }
 const volumesPath = "/1.0/storage-pools/default/volumes/custom/"
 
 // newForeignObjects creates the objects: without tags, with tags of other Apps, and with tags of the same Apps in another project.
-func newForeignObjects(w *world) *foreignObjects {
-	w.t.Helper()
-	client := w.incus.Client(w.t)
-	w.must(client.CreateProject(w.t.Context(), incus.Project{Name: "other", Config: map[string]string{"features.images": "false", "features.profiles": "false", "features.storage.volumes": "true"}}))
+func newForeignObjects(w *World) *foreignObjects {
+	w.T.Helper()
+	client := w.Incus.Client(w.T)
+	w.Must(client.CreateProject(w.T.Context(), incus.Project{Name: "other", Config: map[string]string{"features.images": "false", "features.profiles": "false", "features.storage.volumes": "true"}}))
 	other := client.UseProject("other")
 	n := &foreignObjects{w: w, before: map[string]string{}}
 	tags := func(app, replica string, generation string) map[string]string {
@@ -54,11 +55,11 @@ func newForeignObjects(w *world) *foreignObjects {
 		{other, "web-1-g0", tags("web", "1", "0")},
 		{other, "nas", tags("nas", "0", "0")},
 	} {
-		op, err := one.client.CreateInstance(w.t.Context(), incus.InstancesPost{
+		op, err := one.client.CreateInstance(w.T.Context(), incus.InstancesPost{
 			Name: one.name, Source: incus.InstanceSource{Type: "image", Alias: "web/1.0.0"}, InstancePut: incus.InstancePut{Config: one.config},
 		})
-		w.must(err)
-		w.must(op.Wait(w.t.Context()))
+		w.Must(err)
+		w.Must(op.Wait(w.T.Context()))
 		n.record(one.client, "/1.0/instances/"+one.name)
 	}
 	for _, one := range []struct {
@@ -70,25 +71,25 @@ func newForeignObjects(w *world) *foreignObjects {
 		{client, "web-1-data", tags("web-1", "0", "0")},
 		{other, "nas-data", map[string]string{"user.homelab-ops.app": "nas", "user.homelab-ops.replica": "0", "user.homelab-ops.volume": "data"}},
 	} {
-		w.must(one.client.CreateStoragePoolVolume(w.t.Context(), incustest.DefaultPool, incus.StorageVolume{Name: one.name, Config: one.config}))
+		w.Must(one.client.CreateStoragePoolVolume(w.T.Context(), incustest.DefaultPool, incus.StorageVolume{Name: one.name, Config: one.config}))
 		n.record(one.client, volumesPath+one.name)
 	}
 	for address, config := range map[string]map[string]string{"10.99.1.2": nil, "10.99.1.3": tags("web", "0", "0"), "10.99.1.4": {"user.homelab-ops.app": "web-1", "user.homelab-ops.project": "default"}} {
-		w.must(client.CreateNetworkForward(w.t.Context(), incustest.DefaultNetwork, incus.NetworkForward{
+		w.Must(client.CreateNetworkForward(w.T.Context(), incustest.DefaultNetwork, incus.NetworkForward{
 			ListenAddress: address, Config: config, Ports: []incus.NetworkForwardPort{{Protocol: "tcp", ListenPort: "8443", TargetAddress: "10.99.0.200"}},
 		}))
 		n.record(client, "/1.0/networks/"+incustest.DefaultNetwork+"/forwards/"+address)
 	}
-	w.must(client.CreateProfile(w.t.Context(), incus.Profile{Name: "web", Config: map[string]string{"user.mine": "yes"}}))
+	w.Must(client.CreateProfile(w.T.Context(), incus.Profile{Name: "web", Config: map[string]string{"user.mine": "yes"}}))
 	n.record(client, "/1.0/profiles/web")
 	n.record(client, "/1.0/profiles/default")
-	w.incus.ResetRequests()
+	w.Incus.ResetRequests()
 	return n
 }
 
 // record records the content of an object, which must not change.
 func (n *foreignObjects) record(client *incus.Client, path string) {
-	n.w.t.Helper()
+	n.w.T.Helper()
 	project := client.Project()
 	if project == "" {
 		project = "default"
@@ -97,44 +98,44 @@ func (n *foreignObjects) record(client *incus.Client, path string) {
 }
 
 func (n *foreignObjects) read(client *incus.Client, path string) string {
-	n.w.t.Helper()
+	n.w.T.Helper()
 	name := path[strings.LastIndex(path, "/")+1:]
 	var thing any
 	var err error
 	switch {
 	case strings.HasPrefix(path, "/1.0/instances/"):
-		thing, _, err = client.GetInstance(n.w.t.Context(), name)
+		thing, _, err = client.GetInstance(n.w.T.Context(), name)
 	case strings.HasPrefix(path, volumesPath):
-		thing, _, err = client.GetStoragePoolVolume(n.w.t.Context(), incustest.DefaultPool, name)
+		thing, _, err = client.GetStoragePoolVolume(n.w.T.Context(), incustest.DefaultPool, name)
 	case strings.HasPrefix(path, "/1.0/networks/"):
-		thing, _, err = client.GetNetworkForward(n.w.t.Context(), incustest.DefaultNetwork, name)
+		thing, _, err = client.GetNetworkForward(n.w.T.Context(), incustest.DefaultNetwork, name)
 	default:
-		thing, _, err = client.GetProfile(n.w.t.Context(), name)
+		thing, _, err = client.GetProfile(n.w.T.Context(), name)
 	}
-	n.w.must(err)
+	n.w.Must(err)
 	text, err := json.Marshal(thing)
-	n.w.must(err)
+	n.w.Must(err)
 	return string(text)
 }
 
 // untouched fails the test if a foreign object has changed, or if a write request targeted anything but the given Apps.
 func (n *foreignObjects) untouched(after string, ours ...string) {
-	n.w.t.Helper()
-	client := n.w.incus.Client(n.w.t)
+	n.w.T.Helper()
+	client := n.w.Incus.Client(n.w.T)
 	for _, where := range slices.Sorted(maps.Keys(n.before)) {
 		project, path, _ := strings.Cut(where, " ")
 		if now := n.read(client.UseProject(project), path); now != n.before[where] {
-			n.w.t.Errorf("%s: %s changed to\n%s\nfrom\n%s", after, where, now, n.before[where])
+			n.w.T.Errorf("%s: %s changed to\n%s\nfrom\n%s", after, where, now, n.before[where])
 		}
 	}
-	for _, r := range n.w.incus.Requests() {
+	for _, r := range n.w.Incus.Requests() {
 		if r.Mutating() {
 			if why := n.wrong(r, ours); why != "" {
-				n.w.t.Errorf("%s: %s %s %v: %s", after, r.Method, r.Path, r.Query, why)
+				n.w.T.Errorf("%s: %s %s %v: %s", after, r.Method, r.Path, r.Query, why)
 			}
 		}
 	}
-	n.w.incus.ResetRequests()
+	n.w.Incus.ResetRequests()
 }
 
 // wrong returns why a request is not allowed; empty if it is allowed.
@@ -197,111 +198,111 @@ func (n *foreignObjects) wrong(r incustest.Request, ours []string) string {
 
 // remove deletes a foreign instance, so that the App can use its name.
 func (n *foreignObjects) remove(instance string) {
-	n.w.t.Helper()
-	n.w.incus.Remove(instance)
+	n.w.T.Helper()
+	n.w.Incus.Remove(instance)
 	delete(n.before, objectKey("default", "/1.0/instances/"+instance))
 }
 
 func TestUnmanagedObjectsAreNotTouchedByAnApp(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := NewWorld(t)
 	n := newForeignObjects(w)
-	r := w.app()
-	r.mustApply(web())
+	r := w.App()
+	r.MustApply(Web())
 	n.untouched("the creation", "web")
 
-	next := web(values{"image": "web/1.1.0"})
+	next := Web(Values{"image": "web/1.1.0"})
 	for _, taken := range []string{"web-0-g1", "web-1-g1"} {
-		says(t, r.plan(next).diagnostics, "Name in use", fmt.Sprintf("instance %q already exists and doesn't belong to App %q", taken, "web"))
+		Says(t, r.Plan(next).Diagnostics, "Name in use", fmt.Sprintf("instance %q already exists and doesn't belong to App %q", taken, "web"))
 		n.untouched("a refused upgrade", "web")
 		n.remove(taken)
 	}
-	r.mustApply(next)
+	r.MustApply(next)
 	n.untouched("the upgrade", "web")
-	says(t, r.apply(web(values{"image": "web/2.0.0-bad"})), "Rolled back", badVersion)
+	Says(t, r.Apply(Web(Values{"image": "web/2.0.0-bad"})), "Rolled back", BadVersion)
 	n.untouched("a rolled back upgrade", "web")
 
-	more := web(values{"image": "web/1.1.0", "replicas": 3})
-	says(t, r.plan(more).diagnostics, "Name in use", `instance "web-2-g0" already exists`)
+	more := Web(Values{"image": "web/1.1.0", "replicas": 3})
+	Says(t, r.Plan(more).Diagnostics, "Name in use", `instance "web-2-g0" already exists`)
 	n.untouched("a refused scale-out", "web")
 	n.remove("web-2-g0")
-	r.mustApply(more)
-	r.mustApply(web(values{"image": "web/1.1.0", "replicas": 1}))
+	r.MustApply(more)
+	r.MustApply(Web(Values{"image": "web/1.1.0", "replicas": 1}))
 	n.untouched("scaling out and in", "web")
 
 	for _, listen := range []string{"10.99.1.2", "10.99.1.3", "10.99.1.4"} {
-		endpoint := values{
-			"image": "web/1.1.0", "replicas": 1, "endpoint": values{"listen_address": listen, "ports": []any{values{"listen": 8443, "target": 8080}}},
+		endpoint := Values{
+			"image": "web/1.1.0", "replicas": 1, "endpoint": Values{"listen_address": listen, "ports": []any{Values{"listen": 8443, "target": 8080}}},
 		}
-		says(t, r.plan(web(endpoint)).diagnostics, "Change refused", "the listen address "+listen+" on network", "choose another")
+		Says(t, r.Plan(Web(endpoint)).Diagnostics, "Change refused", "the listen address "+listen+" on network", "choose another")
 	}
 	n.untouched("a foreign address", "web")
 
-	cache := keeper(allowed, values{"name": "web", "volumes": values{"cache": values{"path": "/data"}}})
-	w.mustNot("destroy", r.destroy())
+	cache := Keeper(Allowed, Values{"name": "web", "volumes": Values{"cache": Values{"path": "/data"}}})
+	w.MustNot("destroy", r.Destroy())
 	n.untouched("the removal", "web")
-	r = w.app()
-	says(t, r.apply(cache), "Name in use", "web-0-cache", "doesn't belong to App")
+	r = w.App()
+	Says(t, r.Apply(cache), "Name in use", "web-0-cache", "doesn't belong to App")
 	n.untouched("a foreign volume", "web")
 }
 
 func TestUnmanagedObjectsAreNotTouchedByAnInstance(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := NewWorld(t)
 	n := newForeignObjects(w)
-	says(t, w.machine().apply(values{"name": "web", "image": "web/1.0.0"}), "Name in use", "web")
+	Says(t, w.Machine().Apply(Values{"name": "web", "image": "web/1.0.0"}), "Name in use", "web")
 	n.untouched("a foreign name", "web")
-	r := w.machine()
-	config := func(image string) values {
-		return values{"name": "nas", "image": image, "volumes": values{"data": values{"path": "/data", "retain": false}}, "rollout": values{"allow_downtime": true}}
+	r := w.Machine()
+	config := func(image string) Values {
+		return Values{"name": "nas", "image": image, "volumes": Values{"data": Values{"path": "/data", "retain": false}}, "rollout": Values{"allow_downtime": true}}
 	}
-	r.mustApply(config("web/1.0.0"))
+	r.MustApply(config("web/1.0.0"))
 	n.untouched("the creation", "nas")
 	for _, taken := range []string{"nas-g0", "nas-g1"} { // the stopped old instance and the new one
-		says(t, r.plan(config("web/1.1.0")).diagnostics, "Name in use", fmt.Sprintf("instance %q already exists and doesn't belong to App", taken))
+		Says(t, r.Plan(config("web/1.1.0")).Diagnostics, "Name in use", fmt.Sprintf("instance %q already exists and doesn't belong to App", taken))
 		n.untouched("a refused update", "nas")
 		n.remove(taken)
 	}
-	r.mustApply(config("web/1.1.0"))
+	r.MustApply(config("web/1.1.0"))
 	n.untouched("the update", "nas")
-	w.mustNot("destroy", r.destroy())
+	w.MustNot("destroy", r.Destroy())
 	n.untouched("the removal", "nas")
 
 	// An import must not change other objects.
 	n.remove("web")
-	op, err := w.incus.Client(t).CreateInstance(t.Context(), incus.InstancesPost{Name: "hand", Source: incus.InstanceSource{Type: "image", Alias: "web/1.0.0"}})
-	w.must(err)
-	w.must(op.Wait(t.Context()))
-	w.incus.ResetRequests()
-	hand := w.machine()
-	w.mustNot("import", hand.importBy("hand", nil))
+	op, err := w.Incus.Client(t).CreateInstance(t.Context(), incus.InstancesPost{Name: "hand", Source: incus.InstanceSource{Type: "image", Alias: "web/1.0.0"}})
+	w.Must(err)
+	w.Must(op.Wait(t.Context()))
+	w.Incus.ResetRequests()
+	hand := w.Machine()
+	w.MustNot("import", hand.ImportBy("hand", nil))
 	n.untouched("the import", "hand")
 }
 
 // The provider's project changes. The test skips the refresh, because a refresh would catch the mismatch first.
 func TestNothingIsChangedInAnotherProject(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{appType, machineType} {
+	for _, kind := range []string{AppType, MachineType} {
 		for _, doing := range []string{"update", "destroy"} {
 			t.Run(kind+" "+doing, func(t *testing.T) {
-				w := newWorld(t)
-				w.must(w.incus.Client(t).CreateProject(t.Context(), incus.Project{Name: "other", Config: map[string]string{"features.images": "false", "features.profiles": "false"}}))
-				r, config, to := w.app(), web(values{"endpoint": nil}), web(values{"endpoint": nil, "image": "web/1.1.0"})
-				if kind == machineType {
-					r, config, to = w.machine(), nas(probed), nas(probed, values{"image": "web/1.1.0"})
+				w := NewWorld(t)
+				w.Must(w.Incus.Client(t).CreateProject(t.Context(), incus.Project{Name: "other", Config: map[string]string{"features.images": "false", "features.profiles": "false"}}))
+				r, config, to := w.App(), Web(Values{"endpoint": nil}), Web(Values{"endpoint": nil, "image": "web/1.1.0"})
+				if kind == MachineType {
+					r, config, to = w.Machine(), Nas(Probed), Nas(Probed, Values{"image": "web/1.1.0"})
 				}
-				r.mustApply(config)
-				r.identity = nil // like a CLI before 1.12
-				w.configure(values{"project": "other"})
-				w.incus.ResetRequests()
-				do := func() []*tfprotov6.Diagnostic { return r.apply(to) }
+				r.MustApply(config)
+				r.Identity = nil // like a CLI before 1.12
+				w.Configure(Values{"project": "other"})
+				w.Incus.ResetRequests()
+				do := func() []*tfprotov6.Diagnostic { return r.Apply(to) }
 				if doing == "destroy" {
-					do = r.destroy
+					do = r.Destroy
 				}
-				said := texts(do())
-				writes := w.incus.Count(func(q incustest.Request) bool { return q.Mutating() && q.Query.Get("project") == "other" })
+				said := Texts(do())
+				writes := w.Incus.Count(func(q incustest.Request) bool { return q.Mutating() && q.Query.Get("project") == "other" })
 				if said == "" || writes > 0 {
-					t.Errorf("the %s returned %q after %d writes in the other project; the id in state is %s; the first project has %v", doing, said, writes, at(r.state, "id"), w.incus.Names())
+					t.Errorf("the %s returned %q after %d writes in the other project; the id in state is %s; the first project has %v", doing, said, writes, At(r.State, "id"), w.Incus.Names())
 				}
 			})
 		}

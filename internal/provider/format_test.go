@@ -7,66 +7,41 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
-
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // withAllStored returns an App with an instance, a volume and an endpoint.
-func withAllStored() values {
-	config := web()
-	config["replicas"], config["rollout"] = "1", values{"allow_downtime": true}
-	config["volumes"] = values{"data": values{"path": "/data"}}
-	config["endpoint"] = values{"listen_address": "203.0.113.7", "ports": []any{values{"listen": 80}}}
+func withAllStored() Values {
+	config := Web()
+	config["replicas"], config["rollout"] = "1", Values{"allow_downtime": true}
+	config["volumes"] = Values{"data": Values{"path": "/data"}}
+	config["endpoint"] = Values{"listen_address": "203.0.113.7", "ports": []any{Values{"listen": 80}}}
 	return config
-}
-
-func (w *world) setTag(instance, key, value string) {
-	w.t.Helper()
-	w.must(w.incus.Edit(instance, func(i *incus.Instance) {
-		i.Config[key] = value
-		if value == "" {
-			delete(i.Config, key)
-		}
-	}))
-}
-
-// warnsOf fails unless a warning has this title and contains all parts.
-func warnsOf(t *testing.T, diagnostics []*tfprotov6.Diagnostic, summary string, parts ...string) {
-	t.Helper()
-	var warnings []*tfprotov6.Diagnostic
-	for _, d := range diagnostics {
-		if d.Severity == tfprotov6.DiagnosticSeverityError {
-			t.Errorf("unexpected error %s: %s", d.Summary, d.Detail)
-		}
-		title, _, _ := strings.Cut(d.Summary, " (") // without the resource
-		warnings = append(warnings, &tfprotov6.Diagnostic{Severity: tfprotov6.DiagnosticSeverityError, Summary: title, Detail: d.Detail})
-	}
-	says(t, warnings, summary, parts...)
 }
 
 func TestEverythingStoredHasAFormat(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	r := w.app()
-	r.mustApply(withAllStored())
-	instance, _ := w.incus.Instance("web")
-	forward, _ := w.incus.Forward(incustest.DefaultNetwork, "203.0.113.7")
-	lock, _, err := w.incus.Client(t).UseProject(lease.DefaultProject).GetProfile(t.Context(), "lease-web-1")
-	w.must(err)
+	w := NewWorld(t)
+	r := w.App()
+	r.MustApply(withAllStored())
+	instance, _ := w.Incus.Instance("web")
+	forward, _ := w.Incus.Forward(incustest.DefaultNetwork, "203.0.113.7")
+	lock, _, err := w.Incus.Client(t).UseProject(lease.DefaultProject).GetProfile(t.Context(), "lease-web-1")
+	w.Must(err)
 	var private map[string][]byte
 	var observation struct{ Format int }
-	w.must(json.Unmarshal(r.private, &private))
-	w.must(json.Unmarshal(private["observation"], &observation))
+	w.Must(json.Unmarshal(r.Private, &private))
+	w.Must(json.Unmarshal(private["observation"], &observation))
 	arguments, _, _ := strings.Cut(instance.Config[app.KeyArguments], ":")
 	for what, format := range map[string]string{
-		"instance": instance.Config[app.KeyFormat], "volume": w.incus.Volumes()[0].Config[app.KeyFormat], "forward": forward.Config[app.KeyFormat],
+		"instance": instance.Config[app.KeyFormat], "volume": w.Incus.Volumes()[0].Config[app.KeyFormat], "forward": forward.Config[app.KeyFormat],
 		"lock": lock.Config[app.KeyFormat], "arguments": arguments, "private state": strconv.Itoa(observation.Format),
-		"state of an App":      fmt.Sprint(w.schema.ResourceSchemas[appType].Version),
-		"state of an instance": fmt.Sprint(w.schema.ResourceSchemas[machineType].Version),
+		"state of an App":      fmt.Sprint(w.Schema.ResourceSchemas[AppType].Version),
+		"state of an instance": fmt.Sprint(w.Schema.ResourceSchemas[MachineType].Version),
 	} {
 		if format != "1" {
 			t.Errorf("the format of the %s is %q", what, format)
@@ -77,33 +52,33 @@ func TestEverythingStoredHasAFormat(t *testing.T) {
 func TestNewerFormatIsRefused(t *testing.T) {
 	t.Parallel()
 	newer := strconv.Itoa(app.Format + 1)
-	for what, store := range map[string]func(r *testResource){
-		"instance": func(r *testResource) { r.setTag("web", app.KeyFormat, newer) },
-		"volume":   func(r *testResource) { r.tagVolume("web-0-data", app.KeyFormat, newer) },
-		"forward": func(r *testResource) {
-			forward, _ := r.incus.Forward(incustest.DefaultNetwork, "203.0.113.7")
+	for what, store := range map[string]func(r *TestResource){
+		"instance": func(r *TestResource) { r.SetTag("web", app.KeyFormat, newer) },
+		"volume":   func(r *TestResource) { r.TagVolume("web-0-data", app.KeyFormat, newer) },
+		"forward": func(r *TestResource) {
+			forward, _ := r.Incus.Forward(incustest.DefaultNetwork, "203.0.113.7")
 			forward.Config[app.KeyFormat] = newer
-			r.must(r.incus.Client(t).DeleteNetworkForward(t.Context(), incustest.DefaultNetwork, forward.ListenAddress))
-			r.must(r.incus.Client(t).CreateNetworkForward(t.Context(), incustest.DefaultNetwork, forward))
+			r.Must(r.Incus.Client(t).DeleteNetworkForward(t.Context(), incustest.DefaultNetwork, forward.ListenAddress))
+			r.Must(r.Incus.Client(t).CreateNetworkForward(t.Context(), incustest.DefaultNetwork, forward))
 		},
-		"lock": func(r *testResource) {
+		"lock": func(r *TestResource) {
 			lock := incus.Profile{Name: "lease-web-2", Config: map[string]string{app.KeyFormat: newer}}
-			r.must(r.incus.Client(t).UseProject(lease.DefaultProject).CreateProfile(t.Context(), lock))
+			r.Must(r.Incus.Client(t).UseProject(lease.DefaultProject).CreateProfile(t.Context(), lock))
 		},
-		"private state": func(r *testResource) {
-			r.private, _ = json.Marshal(map[string][]byte{"observation": []byte(`{"format": ` + newer + `, "replicas": []}`)})
+		"private state": func(r *TestResource) {
+			r.Private, _ = json.Marshal(map[string][]byte{"observation": []byte(`{"format": ` + newer + `, "replicas": []}`)})
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
-			w := newWorld(t)
-			r, config := w.app(), withAllStored()
-			r.mustApply(config)
+			w := NewWorld(t)
+			r, config := w.App(), withAllStored()
+			r.MustApply(config)
 			store(r)
-			w.incus.ResetRequests()
+			w.Incus.ResetRequests()
 			config["image"] = "web/1.1.0"
-			says(t, r.apply(config), "Provider is too old", "format "+newer, "Upgrade the provider")
-			says(t, r.destroy(), "Provider is too old", "Upgrade the provider")
-			if n := w.incus.Count(changesObjects); n > 0 {
+			Says(t, r.Apply(config), "Provider is too old", "format "+newer, "Upgrade the provider")
+			Says(t, r.Destroy(), "Provider is too old", "Upgrade the provider")
+			if n := w.Incus.Count(ChangesObjects); n > 0 {
 				t.Errorf("%d changes were sent", n)
 			}
 		})
@@ -112,10 +87,10 @@ func TestNewerFormatIsRefused(t *testing.T) {
 
 func TestNewerArgumentsAreNotImported(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.app().mustApply(withAllStored())
-	w.setTag("web", app.KeyArguments, "2:anything")
-	says(t, w.app().importBy("web", nil), "Provider is too old", "Upgrade the provider")
+	w := NewWorld(t)
+	w.App().MustApply(withAllStored())
+	w.SetTag("web", app.KeyArguments, "2:anything")
+	Says(t, w.App().ImportBy("web", nil), "Provider is too old", "Upgrade the provider")
 }
 
 func TestEditedTagIsExplainedAndTheAppCanBeDestroyed(t *testing.T) {
@@ -127,30 +102,30 @@ func TestEditedTagIsExplainedAndTheAppCanBeDestroyed(t *testing.T) {
 	} {
 		t.Run(c.key+"="+c.value, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t)
-			r, config := w.app(), withAllStored()
-			r.mustApply(config)
-			before, _ := w.incus.Instance("web")
+			w := NewWorld(t)
+			r, config := w.App(), withAllStored()
+			r.MustApply(config)
+			before, _ := w.Incus.Instance("web")
 			right := before.Config[c.key]
 			command := fmt.Sprintf("`incus config set web %s=%s --project default`", c.key, right)
 			if c.key == app.KeyTerm || c.key == app.KeyFormat || c.key == app.KeyHeld {
 				right, command = "", fmt.Sprintf("`incus config unset web %s --project default`", c.key)
 			}
-			w.setTag("web", c.key, c.value)
-			w.incus.ResetRequests()
-			warnsOf(t, r.refresh(), "Invalid tag", c.key, strconv.Quote(c.value), command)
-			says(t, r.apply(config), "Invalid tag", c.key, strconv.Quote(c.value), command, "Nothing was changed")
-			if n := w.incus.Count(changesObjects); n > 0 {
+			w.SetTag("web", c.key, c.value)
+			w.Incus.ResetRequests()
+			WarnsOf(t, r.Refresh(), "Invalid tag", c.key, strconv.Quote(c.value), command)
+			Says(t, r.Apply(config), "Invalid tag", c.key, strconv.Quote(c.value), command, "Nothing was changed")
+			if n := w.Incus.Count(ChangesObjects); n > 0 {
 				t.Errorf("%d changes were sent", n)
 			}
-			w.setTag("web", c.key, right)
-			r.mustBeSettled(config)
+			w.SetTag("web", c.key, right)
+			r.MustBeSettled(config)
 
-			w.setTag("web", c.key, c.value)
-			r.mustNot("refresh", r.refresh())
-			r.mustNot("the plan that a destroy begins with", r.plan(config).diagnostics)
-			r.mustNot("destroy", r.destroy())
-			w.has()
+			w.SetTag("web", c.key, c.value)
+			r.MustNot("refresh", r.Refresh())
+			r.MustNot("the plan that a destroy begins with", r.Plan(config).Diagnostics)
+			r.MustNot("destroy", r.Destroy())
+			w.Has()
 		})
 	}
 }

@@ -12,16 +12,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/machine"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
-
-const storedAdvice = `Upgrading the provider must neither replace nor update an instance, and these hashes decide that.
-Undo the change to what the App type generates, or make it depend on a new argument. If old instances must differ from new ones,
-follow "Change what is stored" in RELEASING.md. Never edit the files in testdata/releases to make this test pass.`
 
 // pinned is a configuration whose hashes must never change.
 type pinned struct {
 	name, kind string
-	params     values
+	params     Values
 	upstreams  map[string]string
 	volume     string // path of the volume "data"
 	replicas   int
@@ -29,36 +26,36 @@ type pinned struct {
 }
 
 func pinnedApps() []pinned {
-	frontend := func(name string, port int64, check values) values {
-		return values{"name": name, "port": port, "mode": "tcp", "upstream": "db", "check": check}
+	frontend := func(name string, port int64, check Values) Values {
+		return Values{"name": name, "port": port, "mode": "tcp", "upstream": "db", "check": check}
 	}
-	frontends := values{"stats_port": int64(8404), "frontends": []any{
-		values{"name": "web", "port": int64(80), "upstream": "db", "check": values{"type": "http"}},
-		frontend("writer", 5432, values{"type": "patroni", "role": "primary"}),
-		frontend("readers", 5433, values{"type": "patroni", "role": "replica"}),
-		frontend("galera", 3306, values{"type": "galera"}),
+	frontends := Values{"stats_port": int64(8404), "frontends": []any{
+		Values{"name": "web", "port": int64(80), "upstream": "db", "check": Values{"type": "http"}},
+		frontend("writer", 5432, Values{"type": "patroni", "role": "primary"}),
+		frontend("readers", 5433, Values{"type": "patroni", "role": "replica"}),
+		frontend("galera", 3306, Values{"type": "galera"}),
 	}}
 	db := map[string]string{"db": "shop"}
 	return []pinned{
 		{kind: "agent"},
-		{kind: "alloy", params: values{"config": "logging {}"}},
-		{kind: "caddy", params: values{"config": ":80 {\n  reverse_proxy {upstreams.db:80}\n}\n"}, upstreams: db},
+		{kind: "alloy", params: Values{"config": "logging {}"}},
+		{kind: "caddy", params: Values{"config": ":80 {\n  reverse_proxy {upstreams.db:80}\n}\n"}, upstreams: db},
 		{kind: "etcd", replicas: 3, volume: "/var/lib/etcd"},
-		{kind: "galera", replicas: 3, volume: "/var/lib/mysql", params: values{"mariadb": values{"max_connections": "50"}}},
+		{kind: "galera", replicas: 3, volume: "/var/lib/mysql", params: Values{"mariadb": Values{"max_connections": "50"}}},
 		{kind: "generic-stateful", volume: "/data", upstreams: db},
 		{kind: "generic-stateless", replicas: 2},
-		{kind: "generic-stateless", name: "reload", params: values{"reload": []any{"kill", "-HUP", "1"}}},
+		{kind: "generic-stateless", name: "reload", params: Values{"reload": []any{"kill", "-HUP", "1"}}},
 		{kind: "haproxy", params: frontends, upstreams: db},
-		{kind: "haproxy", name: "vrrp", params: values{"config": "frontend a\n  bind :80\n"}, vrrp: true},
+		{kind: "haproxy", name: "vrrp", params: Values{"config": "frontend a\n  bind :80\n"}, vrrp: true},
 		{kind: machine.TypeName, volume: "/srv"},
 		{kind: "k8s-control-plane", replicas: 3},
 		{kind: "k8s-worker", replicas: 2, upstreams: map[string]string{"control_plane": "cp"}},
-		{kind: "nginx", params: values{"sites": values{"a": "server {}"}}},
-		{kind: "nginx", name: "upstream", params: values{"config": "http { upstream a { server {upstreams.db:80}; } }"}, upstreams: db},
-		{kind: "postgres", volume: "/var/lib/postgresql/data", params: values{"postgresql": values{"work_mem": "8MB", "shared_buffers": "1GB"}}},
+		{kind: "nginx", params: Values{"sites": Values{"a": "server {}"}}},
+		{kind: "nginx", name: "upstream", params: Values{"config": "http { upstream a { server {upstreams.db:80}; } }"}, upstreams: db},
+		{kind: "postgres", volume: "/var/lib/postgresql/data", params: Values{"postgresql": Values{"work_mem": "8MB", "shared_buffers": "1GB"}}},
 		{kind: "postgres", name: "patroni", replicas: 2, volume: "/var/lib/postgresql/data", upstreams: map[string]string{"dcs": "etcd"}},
 		{kind: "prometheus", volume: "/prometheus"},
-		{kind: "static-site", params: values{"content": values{"index.html": "hello"}}},
+		{kind: "static-site", params: Values{"content": Values{"index.html": "hello"}}},
 		{kind: "web-app", volume: "/var/lib/app"},
 	}
 }
@@ -120,7 +117,7 @@ func TestHashesOfEachAppTypeArePinned(t *testing.T) {
 		switch {
 		case slices.Contains(strings.Split(string(text), "\n"), line):
 		case strings.Contains("\n"+string(text), "\n"+name+" "):
-			t.Errorf("%s generates other files or settings than in earlier releases, so its hashes have changed.\n%s", name, storedAdvice)
+			t.Errorf("%s generates other files or settings than in earlier releases, so its hashes have changed.\n%s", name, StoredAdvice)
 		default:
 			t.Errorf("add this line to %s:\n%s", file, line)
 		}

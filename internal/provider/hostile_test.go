@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // hostile are strings that could break out of a value in a configuration file, script, path or URL.
@@ -227,59 +228,59 @@ func holds(v reflect.Value, text string) bool {
 // Each invalid name must cause an error, or a warning that the object is missing on the server. The message must name the argument.
 func TestHostileNamesAreRefusedAtPlan(t *testing.T) {
 	t.Parallel()
-	probe := values{"tcp": values{"port": 80}}
-	for name, put := range map[string]func(text string) values{
-		"name":         func(text string) values { return values{"name": text} },
-		"type":         func(text string) values { return values{"type": text} },
-		"image":        func(text string) values { return values{"image": text} },
-		"network":      func(text string) values { return values{"network": text} },
-		"storage_pool": func(text string) values { return values{"storage_pool": text} },
-		"profiles":     func(text string) values { return values{"profiles": []any{"default", text}} },
-		"environment":  func(text string) values { return values{"environment": values{text: "x"}} },
-		"config":       func(text string) values { return values{"config": values{text: "x"}} },
-		"limits":       func(text string) values { return values{"limits": values{text: "1"}} },
-		"files":        func(text string) values { return values{"files": values{text: values{"content": "x"}}} },
-		"files below": func(text string) values {
-			return values{"files": values{"/etc/" + text + "/..": values{"content": "x"}}}
+	probe := Values{"tcp": Values{"port": 80}}
+	for name, put := range map[string]func(text string) Values{
+		"name":         func(text string) Values { return Values{"name": text} },
+		"type":         func(text string) Values { return Values{"type": text} },
+		"image":        func(text string) Values { return Values{"image": text} },
+		"network":      func(text string) Values { return Values{"network": text} },
+		"storage_pool": func(text string) Values { return Values{"storage_pool": text} },
+		"profiles":     func(text string) Values { return Values{"profiles": []any{"default", text}} },
+		"environment":  func(text string) Values { return Values{"environment": Values{text: "x"}} },
+		"config":       func(text string) Values { return Values{"config": Values{text: "x"}} },
+		"limits":       func(text string) Values { return Values{"limits": Values{text: "1"}} },
+		"files":        func(text string) Values { return Values{"files": Values{text: Values{"content": "x"}}} },
+		"files below": func(text string) Values {
+			return Values{"files": Values{"/etc/" + text + "/..": Values{"content": "x"}}}
 		},
-		"volumes": func(text string) values { return values{"volumes": values{text: values{"path": "/data"}}} },
-		"path":    func(text string) values { return values{"volumes": values{"data": values{"path": text}}} },
-		"devices": func(text string) values { return values{"devices": values{text: values{"type": text}}} },
-		"upstreams": func(text string) values {
-			return values{"type": "haproxy", "upstreams": values{text: values{"app": "default/db"}}}
+		"volumes": func(text string) Values { return Values{"volumes": Values{text: Values{"path": "/data"}}} },
+		"path":    func(text string) Values { return Values{"volumes": Values{"data": Values{"path": text}}} },
+		"devices": func(text string) Values { return Values{"devices": Values{text: Values{"type": text}}} },
+		"upstreams": func(text string) Values {
+			return Values{"type": "haproxy", "upstreams": Values{text: Values{"app": "default/db"}}}
 		},
-		"app": func(text string) values {
-			return values{"type": "haproxy", "upstreams": values{"db": values{"app": text}}}
+		"app": func(text string) Values {
+			return Values{"type": "haproxy", "upstreams": Values{"db": Values{"app": text}}}
 		},
-		"secrets_wo": func(text string) values { return values{"secrets_wo": values{text: "x"}, "secrets_wo_version": 1} },
-		"secrets_wo of a replica": func(text string) values {
-			return values{"secrets_wo": values{"0/" + text: "x"}, "secrets_wo_version": 1}
+		"secrets_wo": func(text string) Values { return Values{"secrets_wo": Values{text: "x"}, "secrets_wo_version": 1} },
+		"secrets_wo of a replica": func(text string) Values {
+			return Values{"secrets_wo": Values{"0/" + text: "x"}, "secrets_wo_version": 1}
 		},
-		"listen_address": func(text string) values {
-			return values{"endpoint": values{"listen_address": text, "ports": []any{values{"listen": 80}}}}
+		"listen_address": func(text string) Values {
+			return Values{"endpoint": Values{"listen_address": text, "ports": []any{Values{"listen": 80}}}}
 		},
-		"overrides": func(text string) values {
-			return values{"overrides": values{text: values{"environment": values{"A": "b"}}}}
+		"overrides": func(text string) Values {
+			return Values{"overrides": Values{text: Values{"environment": Values{"A": "b"}}}}
 		},
-		"path of the probe": func(text string) values {
-			return values{"health": values{"http": values{"port": 80, "path": "/\n" + text}}}
+		"path of the probe": func(text string) Values {
+			return Values{"health": Values{"http": Values{"port": 80, "path": "/\n" + text}}}
 		},
-		"host of the probe": func(text string) values {
-			return values{"health": values{"http": values{"port": 80, "host": text + "\r\nX: y"}}}
+		"host of the probe": func(text string) Values {
+			return Values{"health": Values{"http": Values{"port": 80, "host": text + "\r\nX: y"}}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
+			w := NewWorld(t)
 			for _, text := range sample.Few(t, 6, hostile) {
-				config := values{"name": "web", "type": "generic-stateless", "image": "web/1.0.0", "replicas": 1, "health": probe}
+				config := Values{"name": "web", "type": "generic-stateless", "image": "web/1.0.0", "replicas": 1, "health": probe}
 				maps.Copy(config, put(text))
-				c := w.app().planOnce(config)
+				c := w.App().PlanOnce(config)
 				argument, _, _ := strings.Cut(name, " ")
 				if argument == "path" && name != "path" || argument == "host" {
 					argument = "health"
 				}
 				harmless := argument == "image" || argument == "config" // any text is allowed
-				said, failed := texts(c.diagnostics), hasError(c.diagnostics)
+				said, failed := Texts(c.Diagnostics), HasError(c.Diagnostics)
 				named := strings.Contains(said, argument) || strings.Contains(strings.ToLower(said), strings.TrimSuffix(strings.ReplaceAll(argument, "_", " "), "s"))
 				switch {
 				case harmless && !failed:
@@ -289,7 +290,7 @@ func TestHostileNamesAreRefusedAtPlan(t *testing.T) {
 					t.Errorf("%q is refused, but the error does not name the argument: %s", text, said)
 				}
 			}
-			for _, r := range w.incus.Requests() {
+			for _, r := range w.Incus.Requests() {
 				if r.Mutating() || r.Query.Get("project") != "default" && r.Query.Get("project") != "" {
 					t.Errorf("%s %s %v", r.Method, r.Path, r.Query)
 				}
@@ -300,16 +301,16 @@ func TestHostileNamesAreRefusedAtPlan(t *testing.T) {
 
 func TestHostileImportIDs(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.app().mustApply(web())
+	w := NewWorld(t)
+	w.App().MustApply(Web())
 	for _, text := range hostile {
 		for _, id := range []string{text, "default/" + text, text + "/web"} {
-			for _, r := range []*testResource{w.app(), w.machine()} {
-				w.incus.ResetRequests()
-				if diagnostics := r.importBy(id, nil); !hasError(diagnostics) {
-					t.Errorf("the id %q imports a %s: %s", id, r.kind, r.state)
+			for _, r := range []*TestResource{w.App(), w.Machine()} {
+				w.Incus.ResetRequests()
+				if diagnostics := r.ImportBy(id, nil); !HasError(diagnostics) {
+					t.Errorf("the id %q imports a %s: %s", id, r.Kind, r.State)
 				}
-				for _, request := range w.incus.Requests() {
+				for _, request := range w.Incus.Requests() {
 					if request.Mutating() || request.Query.Has("status") {
 						t.Errorf("import of %q: %s %s %v", id, request.Method, request.Path, request.Query)
 					}

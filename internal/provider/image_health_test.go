@@ -10,11 +10,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // checkedImages is a world whose images work:checked:1, 2 and bad each have their own HEALTHCHECK, which the other images lack.
 type checkedImages struct {
-	*world
+	*World
 	mu   sync.Mutex
 	ran  map[string]bool // "INSTANCE PROGRAM" of each check
 	down bool            // all checks fail
@@ -22,15 +23,15 @@ type checkedImages struct {
 
 func newCheckedImages(t *testing.T) *checkedImages {
 	t.Helper()
-	w := &checkedImages{world: newContainerWorld(t, currentIncus), ran: map[string]bool{}}
+	w := &checkedImages{World: newContainerWorld(t, currentIncus), ran: map[string]bool{}}
 	programs := map[string]string{}
 	for _, tag := range []string{"1", "2", "bad"} {
 		config := app.ImageConfig{Command: []string{"web"}, Health: &app.ImageHealth{Command: []string{"check-" + tag}}, TCPPorts: []int{80}}
-		fingerprint, _ := w.incus.AddContainerImage(workRegistry, "checked:"+tag, config)
+		fingerprint, _ := w.Incus.AddContainerImage(WorkRegistry, "checked:"+tag, config)
 		programs[fingerprint] = "check-" + tag
 	}
-	w.incus.OnExec = func(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
-		i, _ := w.incus.Instance(c.Instance)
+	w.Incus.OnExec = func(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
+		i, _ := w.Incus.Instance(c.Instance)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		program := c.Command[0]
@@ -45,60 +46,60 @@ func newCheckedImages(t *testing.T) *checkedImages {
 
 // checked fails unless a check has run since the last call.
 func (w *checkedImages) checked(check string) {
-	w.t.Helper()
+	w.T.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.ran[check] {
-		w.t.Errorf("%q has not run, but %v", check, w.ran)
+		w.T.Errorf("%q has not run, but %v", check, w.ran)
 	}
 	clear(w.ran)
 }
 
-func checkedApp(tag string, changes ...values) values {
-	return containerApp(append([]values{{"image": "work:checked:" + tag, "health": nil}}, changes...)...)
+func checkedApp(tag string, changes ...Values) Values {
+	return containerApp(append([]Values{{"image": "work:checked:" + tag, "health": nil}}, changes...)...)
 }
 
 func TestEachInstanceHasTheHealthCheckOfItsImage(t *testing.T) {
 	t.Parallel()
 	w := newCheckedImages(t)
-	r, data := w.app(), storing("/data")
-	r.mustApply(checkedApp("1", data))
+	r, data := w.App(), storing("/data")
+	r.MustApply(checkedApp("1", data))
 	w.checked("web check-1")
-	says(t, r.apply(checkedApp("bad", data)), "Rolled back", "check-bad", "comes from the image")
+	Says(t, r.Apply(checkedApp("bad", data)), "Rolled back", "check-bad", "comes from the image")
 	w.checked("web check-1")
-	second := checkedApp("2", data, values{"health": values{"interval": "1s"}})
-	r.mustApply(second)
+	second := checkedApp("2", data, Values{"health": Values{"interval": "1s"}})
+	r.MustApply(second)
 	w.checked("web check-2")
-	r.mustBeSettled(second)
+	r.MustBeSettled(second)
 
-	op, err := w.incus.Client(t).UpdateInstanceState(t.Context(), "web", incus.InstanceStatePut{Action: "stop"})
-	w.must(err)
-	w.must(op.Wait(t.Context()))
-	w.mustNot("refresh", r.refresh())
-	r.mustApply(second)
+	op, err := w.Incus.Client(t).UpdateInstanceState(t.Context(), "web", incus.InstanceStatePut{Action: "stop"})
+	w.Must(err)
+	w.Must(op.Wait(t.Context()))
+	w.MustNot("refresh", r.Refresh())
+	r.MustApply(second)
 	w.checked("web check-2")
 }
 
 func TestUpdateNeverLosesItsCheckToAnUnreadableRegistry(t *testing.T) {
 	t.Parallel()
 	w := newCheckedImages(t)
-	r := w.app()
-	r.mustApply(checkedApp("1"))
-	w.incus.Registry().Fail(http.StatusInternalServerError)
-	says(t, r.apply(checkedApp("bad")), "Change refused", "can't read the new image's configuration", "Nothing was changed")
-	w.has("web-g0")
-	r.mustApply(checkedApp("1", values{"environment": values{"LOG": "debug"}}))
+	r := w.App()
+	r.MustApply(checkedApp("1"))
+	w.Incus.Registry().Fail(http.StatusInternalServerError)
+	Says(t, r.Apply(checkedApp("bad")), "Change refused", "can't read the new image's configuration", "Nothing was changed")
+	w.Has("web-g0")
+	r.MustApply(checkedApp("1", Values{"environment": Values{"LOG": "debug"}}))
 	w.checked("web-g1 check-1")
-	says(t, r.plan(checkedApp("2", probed, values{"args": []any{"serve"}})).diagnostics, "Change refused", "needs the entrypoint", "set `command`")
-	r.mustApply(checkedApp("2", probed))
+	Says(t, r.Plan(checkedApp("2", Probed, Values{"args": []any{"serve"}})).Diagnostics, "Change refused", "needs the entrypoint", "set `command`")
+	r.MustApply(checkedApp("2", Probed))
 }
 
 func TestPlanWarnsIfTheOnlyHealthCheckIsRemoved(t *testing.T) {
 	t.Parallel()
 	for image, warned := range map[string]bool{"work:web:1": true, "work:checked:1": false} {
-		r, config := newCheckedImages(t).app(), checkedApp("1", values{"image": image})
-		r.mustApply(checkedApp("1", values{"image": image}, probed))
-		if said := texts(r.plan(config).diagnostics); strings.Contains(said, "No health check") != warned {
+		r, config := newCheckedImages(t).App(), checkedApp("1", Values{"image": image})
+		r.MustApply(checkedApp("1", Values{"image": image}, Probed))
+		if said := Texts(r.Plan(config).Diagnostics); strings.Contains(said, "No health check") != warned {
 			t.Errorf("%s: the plan says %q", image, said)
 		}
 	}
@@ -107,72 +108,72 @@ func TestPlanWarnsIfTheOnlyHealthCheckIsRemoved(t *testing.T) {
 func TestUpstreamHasTheHealthCheckOfItsImage(t *testing.T) {
 	t.Parallel()
 	w := newCheckedImages(t)
-	upstream := w.app()
-	upstream.mustApply(checkedApp("1", probed, stableName))
-	upstream.mustApply(checkedApp("1", stableName)) // replaces no instance
+	upstream := w.App()
+	upstream.MustApply(checkedApp("1", Probed, StableName))
+	upstream.MustApply(checkedApp("1", StableName)) // replaces no instance
 	w.mu.Lock()
 	w.down = true
 	w.mu.Unlock()
-	diagnostics := w.app().apply(counted(1, values{"name": "shop", "upstreams": values{"db": values{"app": "web"}}}))
-	if !hasError(diagnostics) || !strings.Contains(texts(diagnostics), `"check-1"`) {
-		t.Errorf("got\n%s", texts(diagnostics))
+	diagnostics := w.App().Apply(Counted(1, Values{"name": "shop", "upstreams": Values{"db": Values{"app": "web"}}}))
+	if !HasError(diagnostics) || !strings.Contains(Texts(diagnostics), `"check-1"`) {
+		t.Errorf("got\n%s", Texts(diagnostics))
 	}
-	w.has("web")
+	w.Has("web")
 }
 
 func TestPlanWarnsOnlyOfNewInstancesWithoutACheck(t *testing.T) {
 	t.Parallel()
 	w := newCheckedImages(t)
-	w.incus.AddContainerImage(workRegistry, "ports:1", app.ImageConfig{TCPPorts: []int{80, 443}})
+	w.Incus.AddContainerImage(WorkRegistry, "ports:1", app.ImageConfig{TCPPorts: []int{80, 443}})
 	for image, want := range map[string][]string{
 		"work:web:1": {"No health check", "exposes no TCP port", "keeps running"},
 		"web/1.0.0":  {"No health check", "keeps running"},
 	} {
-		warns(t, w.app().plan(checkedApp("1", values{"image": image})).diagnostics, want...)
+		Warns(t, w.App().Plan(checkedApp("1", Values{"image": image})).Diagnostics, want...)
 	}
-	r, running := w.app(), checkedApp("1", values{"image": "web/1.0.0"})
-	r.mustApply(running)
-	for name, c := range map[string]change{
-		"the image's check":  w.app().plan(checkedApp("1", values{"name": "other", "image": "work:checked:1"})),
-		"the image's port":   w.app().plan(checkedApp("1", values{"name": "other", "image": "work:ports:1"})),
-		"no new instance":    r.plan(with(running, "description", "in place")),
-		"the user's check":   r.plan(checkedApp("1", probed)),
-		"the type's check":   w.app().plan(checkedApp("1", values{"name": "other", "type": "nginx"})),
-		"a machine's checks": w.machine().plan(nas(values{"image": "work:checked:bad"})),
+	r, running := w.App(), checkedApp("1", Values{"image": "web/1.0.0"})
+	r.MustApply(running)
+	for name, c := range map[string]Change{
+		"the image's check":  w.App().Plan(checkedApp("1", Values{"name": "other", "image": "work:checked:1"})),
+		"the image's port":   w.App().Plan(checkedApp("1", Values{"name": "other", "image": "work:ports:1"})),
+		"no new instance":    r.Plan(With(running, "description", "in place")),
+		"the user's check":   r.Plan(checkedApp("1", Probed)),
+		"the type's check":   w.App().Plan(checkedApp("1", Values{"name": "other", "type": "nginx"})),
+		"a machine's checks": w.Machine().Plan(Nas(Values{"image": "work:checked:bad"})),
 	} {
-		if said := texts(c.diagnostics); strings.Contains(said, "ealth check") {
+		if said := Texts(c.Diagnostics); strings.Contains(said, "ealth check") {
 			t.Errorf("%s: the plan says %s", name, said)
 		}
 	}
-	w.machine().mustApply(nas(values{"image": "work:checked:bad"}))
+	w.Machine().MustApply(Nas(Values{"image": "work:checked:bad"}))
 }
 
 func TestPlanWarnsAboutVolumesOfTheImage(t *testing.T) {
 	t.Parallel()
 	const title, data = "Data is not on a volume", "/var/lib/postgresql/data"
 	w := newContainerWorld(t, currentIncus)
-	w.incus.AddContainerImage(workRegistry, "db:17", app.ImageConfig{Volumes: []string{data}})
-	image := values{"image": "work:db:17"}
-	warns(t, w.machine().plan(nas(image)).diagnostics, title, data)
+	w.Incus.AddContainerImage(WorkRegistry, "db:17", app.ImageConfig{Volumes: []string{data}})
+	image := Values{"image": "work:db:17"}
+	Warns(t, w.Machine().Plan(Nas(image)).Diagnostics, title, data)
 	for name, c := range map[string]struct {
-		change values
+		change Values
 		warned bool
 	}{
-		"no volume":      {values{}, true},
+		"no volume":      {Values{}, true},
 		"volume below":   {storing(data + "/base"), true},
 		"similar path":   {storing("/var/lib/postgres"), true},
 		"volume":         {storing(data), false},
 		"volume above":   {storing("/var/lib"), false},
-		"tmpfs":          {values{"devices": values{"t": values{"type": "disk", "source": "tmpfs:", "path": data}}}, false},
-		"type with data": {values{"type": "postgres", "volumes": values{"data": values{"path": "/pg"}}, "params": values{"data_path": "/pg/data"}}, false},
+		"tmpfs":          {Values{"devices": Values{"t": Values{"type": "disk", "source": "tmpfs:", "path": data}}}, false},
+		"type with data": {Values{"type": "postgres", "volumes": Values{"data": Values{"path": "/pg"}}, "params": Values{"data_path": "/pg/data"}}, false},
 	} {
 		config := containerApp(image, c.change)
 		if config["type"] == "postgres" {
-			config["secrets_wo"], config["secrets_wo_version"] = values{"superuser": "secret"}, 1
+			config["secrets_wo"], config["secrets_wo_version"] = Values{"superuser": "secret"}, 1
 		}
-		diagnostics := w.app().plan(config).diagnostics
-		w.mustNot(name, diagnostics)
-		if said := texts(diagnostics); strings.Contains(said, title) != c.warned {
+		diagnostics := w.App().Plan(config).Diagnostics
+		w.MustNot(name, diagnostics)
+		if said := Texts(diagnostics); strings.Contains(said, title) != c.warned {
 			t.Errorf("%s: the plan says %q", name, said)
 		}
 	}
@@ -181,27 +182,27 @@ func TestPlanWarnsAboutVolumesOfTheImage(t *testing.T) {
 func TestOldInstanceIsDrainedOnThePortsOfItsImage(t *testing.T) {
 	t.Parallel()
 	w := newCheckedImages(t)
-	r := w.app()
-	r.mustApply(checkedApp("1"))
-	w.incus.OnRead = func(_, path string) []byte {
+	r := w.App()
+	r.MustApply(checkedApp("1"))
+	w.Incus.OnRead = func(_, path string) []byte {
 		if !strings.HasSuffix(path, "/net/tcp") {
 			return nil
 		}
 		return []byte("sl local_address rem_address st\n0: 0500000A:0050 0700000A:8A3C 01 00000000:00000000 00:00000000 00000000 0 0 2\n")
 	}
-	warns(t, r.apply(checkedApp("2")), "Connections cut off", "web-g0", "open connections (1)")
+	Warns(t, r.Apply(checkedApp("2")), "Connections cut off", "web-g0", "open connections (1)")
 
 	// Behind Caddy, the launcher knows that the connection is only kept alive.
-	params := values{"config": "reverse_proxy {upstreams.web:80}"}
-	caddy := counted(1, values{"name": "door", "type": "caddy", "upstreams": values{"web": values{"app": "web"}}, "params": params})
-	door := w.app()
-	door.mustApply(caddy)
-	hasTitles(t, r.apply(checkedApp("1")))
-	w.incus.OpenRequests = 2
-	warns(t, r.apply(checkedApp("2")), "Connections cut off", "open connections (2)")
+	params := Values{"config": "reverse_proxy {upstreams.web:80}"}
+	caddy := Counted(1, Values{"name": "door", "type": "caddy", "upstreams": Values{"web": Values{"app": "web"}}, "params": params})
+	door := w.App()
+	door.MustApply(caddy)
+	HasTitles(t, r.Apply(checkedApp("1")))
+	w.Incus.OpenRequests = 2
+	Warns(t, r.Apply(checkedApp("2")), "Connections cut off", "open connections (2)")
 
 	// A site keeps no connection alive, so a silent one is a session.
-	w.mustNot("refresh", door.refresh())
-	door.mustApply(with(caddy, "params", values{"sites": values{"a.test": values{"upstream": "web", "port": 80}}}))
-	warns(t, r.apply(checkedApp("1")), "Connections cut off", "open connections (1)")
+	w.MustNot("refresh", door.Refresh())
+	door.MustApply(With(caddy, "params", Values{"sites": Values{"a.test": Values{"upstream": "web", "port": 80}}}))
+	Warns(t, r.Apply(checkedApp("1")), "Connections cut off", "open connections (1)")
 }

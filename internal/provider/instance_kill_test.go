@@ -7,6 +7,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // TestInstanceConvergesAfterAKilledUpdate kills the provider during an update of an instance that keeps its name. Each case kills it after
@@ -14,53 +15,53 @@ import (
 func TestInstanceConvergesAfterAKilledUpdate(t *testing.T) {
 	t.Parallel()
 	for name, one := range map[string]killed{
-		"blue-green": {(*world).machine, "nas", nas(probed)},
-		"recreate": {(*world).machine, "nas", nas(probed, values{
-			"rollout": values{"allow_downtime": true}, "network": incustest.DefaultNetwork, "static_ip": "10.99.0.20", "volumes": values{"data": values{"path": "/data"}},
+		"blue-green": {(*World).Machine, "nas", Nas(Probed)},
+		"recreate": {(*World).Machine, "nas", Nas(Probed, Values{
+			"rollout": Values{"allow_downtime": true}, "network": incustest.DefaultNetwork, "static_ip": "10.99.0.20", "volumes": Values{"data": Values{"path": "/data"}},
 		})},
-		"App with a volume": {(*world).app, "web", keeper(allowed)},
+		"App with a volume": {(*World).App, "web", Keeper(Allowed)},
 	} {
-		t.Run(name, func(t *testing.T) { afterEachWrite(t, 13, one.running, one.converges) })
+		t.Run(name, func(t *testing.T) { AfterEachWrite(t, 13, one.running, one.converges) })
 	}
 }
 
 // killed describes a resource whose update is interrupted by killing the provider.
 type killed struct {
-	hold     func(*world) *testResource
+	hold     func(*World) *TestResource
 	instance string
-	config   values
+	config   Values
 }
 
-func (k killed) running(t *testing.T) *testResource {
-	r := k.hold(newWorld(t))
-	r.mustApply(k.config)
+func (k killed) running(t *testing.T) *TestResource {
+	r := k.hold(NewWorld(t))
+	r.MustApply(k.config)
 	return r
 }
 
 // converges kills the provider after the given number of writes. It returns true if the update needs fewer writes.
-func (k killed) converges(r *testResource, step int) (over bool) {
-	t, w := r.t, r.world
-	to := with(k.config, "image", "web/1.1.0")
-	before, private := r.state, r.private
-	w.incus.Kill(step, incustest.Mutating, true)
-	if !hasError(r.apply(to)) {
+func (k killed) converges(r *TestResource, step int) (over bool) {
+	t, w := r.T, r.World
+	to := With(k.config, "image", "web/1.1.0")
+	before, private := r.State, r.Private
+	w.Incus.Kill(step, incustest.Mutating, true)
+	if !HasError(r.Apply(to)) {
 		return true
 	}
 	// If the CLI is killed too, state is unchanged. If only the provider is killed, the CLI keeps the attributes, but loses the private state.
-	r.state, r.private = before, private
+	r.State, r.Private = before, private
 	if step%3 == 0 {
-		r.private = nil
+		r.Private = nil
 	}
-	w.incus.Revive()
-	w.mustNot("refresh", r.refresh())
+	w.Incus.Revive()
+	w.MustNot("refresh", r.Refresh())
 	then := to
 	if step%2 == 0 {
 		then = k.config
 	}
-	w.mustNot("the next apply", r.apply(then))
-	r.mustBeSettled(then)
-	w.has(k.instance)
-	if i, _ := w.incus.Instance(k.instance); !i.Running() {
+	w.MustNot("the next apply", r.Apply(then))
+	r.MustBeSettled(then)
+	w.Has(k.instance)
+	if i, _ := w.Incus.Instance(k.instance); !i.Running() {
 		t.Errorf("the instance is %s", i.Status)
 	}
 	return false
@@ -80,28 +81,28 @@ func TestImportedInstanceIsManagedAfterAKilledApply(t *testing.T) {
 
 // killedFirstApply kills the provider after the given number of writes. It returns true if the apply needs fewer writes.
 func killedFirstApply(t *testing.T, step int) (over bool) {
-	w := newWorld(t)
-	w.configure(values{"lock_timeout": "2m"}) // the lock of the killed process has to expire
-	w.createUnmanaged(unmanaged(incus.InstancePut{}))
-	r := w.machine()
-	w.mustNot("import", r.importBy("nas", nil))
-	w.mustNot("refresh", r.refresh())
-	before, to := r.state, nas(values{"description": "moved"})
-	w.incus.Kill(step, incustest.Mutating, true)
-	if !hasError(r.apply(to)) {
+	w := NewWorld(t)
+	w.Configure(Values{"lock_timeout": "2m"}) // the lock of the killed process has to expire
+	w.CreateUnmanaged(unmanaged(incus.InstancePut{}))
+	r := w.Machine()
+	w.MustNot("import", r.ImportBy("nas", nil))
+	w.MustNot("refresh", r.Refresh())
+	before, to := r.State, Nas(Values{"description": "moved"})
+	w.Incus.Kill(step, incustest.Mutating, true)
+	if !HasError(r.Apply(to)) {
 		return true
 	}
-	r.state, r.private = before, nil
-	w.incus.Revive()
-	said := r.refresh()
-	w.mustNot("refresh", said)
-	if i, _ := w.incus.Instance("nas"); i.Config["user.homelab-ops.app"] == "" {
-		warns(t, said, "no longer managed", "Import it")
-		r = w.machine()
-		w.mustNot("import again", r.importBy("nas", nil))
+	r.State, r.Private = before, nil
+	w.Incus.Revive()
+	said := r.Refresh()
+	w.MustNot("refresh", said)
+	if i, _ := w.Incus.Instance("nas"); i.Config["user.homelab-ops.app"] == "" {
+		Warns(t, said, "no longer managed", "Import it")
+		r = w.Machine()
+		w.MustNot("import again", r.ImportBy("nas", nil))
 	}
-	r.mustApply(to)
-	r.mustBeSettled(to)
-	w.has("nas")
+	r.MustApply(to)
+	r.MustBeSettled(to)
+	w.Has("nas")
 	return false
 }

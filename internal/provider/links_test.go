@@ -5,14 +5,16 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // TestEditorsCanFollowTheLinksInDescriptions needs whole addresses. The tests in internal/test/docs check where they point.
 func TestEditorsCanFollowTheLinksInDescriptions(t *testing.T) {
 	t.Parallel()
-	w := newWorldUnconfigured(t)
-	schema, err := json.Marshal(w.schema)
-	w.must(err)
+	w := NewWorldUnconfigured(t)
+	schema, err := json.Marshal(w.Schema)
+	w.Must(err)
 	links := regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(string(schema), -1)
 	if len(links) == 0 {
 		t.Fatal("the schema has no links")

@@ -8,41 +8,33 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
-
-// leases returns a lock client that acts as another process with the given holder name.
-func (w *world) leases(holder string) *lease.Leases {
-	client := w.incus.Client(w.t)
-	return &lease.Leases{
-		Profiles:      lease.ProfilesOf(client),
-		CreateProject: client.CreateProject, Holder: holder,
-	}
-}
 
 func TestDataSourceShowsTheLock(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.app().mustApply(web())
+	w := NewWorld(t)
+	w.App().MustApply(Web())
 	expect := func(when string, wants map[string]string) {
 		t.Helper()
-		w.incus.ResetRequests()
-		state, diagnostics := w.appData("web")
-		w.mustNot("read "+when, diagnostics)
+		w.Incus.ResetRequests()
+		state, diagnostics := w.AppData("web")
+		w.MustNot("read "+when, diagnostics)
 		for path, want := range wants {
-			if got := at(state, path); got != want {
+			if got := At(state, path); got != want {
 				t.Errorf("%s the data source has %s = %s, want %s", when, path, got, want)
 			}
 		}
-		if n := w.incus.Count(incustest.Request.Mutating); n != 0 {
+		if n := w.Incus.Count(incustest.Request.Mutating); n != 0 {
 			t.Errorf("%s the data source sent %d requests that change objects", when, n)
 		}
 	}
 	expect("without a lock,", map[string]string{"lock": "-"})
-	held, err := w.leases("ann@desk").Take(t.Context(), "default", "web", "7")
+	held, err := w.Leases("ann@desk").Take(t.Context(), "default", "web", "7")
 	if err != nil {
 		t.Fatal(err)
 	}
-	profile, _, err := w.incus.Client(t).UseProject(lease.DefaultProject).GetProfile(t.Context(), "lease-web-2")
+	profile, _, err := w.Incus.Client(t).UseProject(lease.DefaultProject).GetProfile(t.Context(), "lease-web-2")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,60 +50,60 @@ func TestDataSourceShowsTheLock(t *testing.T) {
 
 func TestDataSourceShowsTheLockOfARestrictedClient(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.app().mustApply(web())
+	w := NewWorld(t)
+	w.App().MustApply(Web())
 	meta := func(r incustest.Request) bool { return r.Query.Get("project") == lease.DefaultProject }
-	w.incus.FailNth(0, meta, http.StatusForbidden, "Certificate is restricted")
-	if _, err := w.leases("ann@desk").Take(t.Context(), "default", "web", "7"); err != nil {
+	w.Incus.FailNth(0, meta, http.StatusForbidden, "Certificate is restricted")
+	if _, err := w.Leases("ann@desk").Take(t.Context(), "default", "web", "7"); err != nil {
 		t.Fatal(err)
 	}
-	state, diagnostics := w.appData("web")
-	w.mustNot("read", diagnostics)
-	if got := at(state, "lock.holder"); got != "ann@desk, run 7" {
+	state, diagnostics := w.AppData("web")
+	w.MustNot("read", diagnostics)
+	if got := At(state, "lock.holder"); got != "ann@desk, run 7" {
 		t.Errorf("the holder of the lock is %s", got)
 	}
 }
 
 func TestDataSourceWarnsIfItCannotReadTheLock(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.app().mustApply(web())
-	w.configure(values{"lock_project": "elsewhere"})
-	w.incus.FailNth(0, func(r incustest.Request) bool { return r.Query.Get("project") == "elsewhere" }, http.StatusForbidden, "Certificate is restricted")
-	state, diagnostics := w.appData("web")
-	w.mustNot("read", diagnostics)
-	if len(diagnostics) != 1 || diagnostics[0].Summary != "Lock is not available" || at(state, "lock") != "-" {
-		t.Errorf("the lock is %s: %s", at(state, "lock"), texts(diagnostics))
+	w := NewWorld(t)
+	w.App().MustApply(Web())
+	w.Configure(Values{"lock_project": "elsewhere"})
+	w.Incus.FailNth(0, func(r incustest.Request) bool { return r.Query.Get("project") == "elsewhere" }, http.StatusForbidden, "Certificate is restricted")
+	state, diagnostics := w.AppData("web")
+	w.MustNot("read", diagnostics)
+	if len(diagnostics) != 1 || diagnostics[0].Summary != "Lock is not available" || At(state, "lock") != "-" {
+		t.Errorf("the lock is %s: %s", At(state, "lock"), Texts(diagnostics))
 	}
 }
 
 // Each release with stacks, and each agent, takes the lock of this name first.
 func TestAStackHasOneLock(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.compose(behindDoor)
-	s.mustApply(s.config)
-	earlier := s.leases("ann@desk")
+	s := NewShop(t)
+	s.Compose(BehindDoor)
+	s.MustApply(s.Config)
+	earlier := s.Leases("ann@desk")
 	var held []*lease.Lease
 	for _, name := range []string{lease.NameOf("stack", "shop"), "shop-web", "shop-web-2"} {
 		one, err := earlier.Take(t.Context(), "default", name, "7")
-		s.must(err)
+		s.Must(err)
 		held = append(held, one)
 	}
 
-	says(t, s.apply(s.tag("1.1.0")), "App is locked", "ann@desk")
-	says(t, s.destroy(), "App is locked", "ann@desk")
-	state, diagnostics := s.appData("shop-db")
-	if s.mustNot("read", diagnostics); at(state, "lock.holder") != "ann@desk, run 7" {
-		t.Errorf("a service shows the lock of %s", at(state, "lock.holder"))
+	Says(t, s.Apply(s.Tag("1.1.0")), "App is locked", "ann@desk")
+	Says(t, s.Destroy(), "App is locked", "ann@desk")
+	state, diagnostics := s.AppData("shop-db")
+	if s.MustNot("read", diagnostics); At(state, "lock.holder") != "ann@desk, run 7" {
+		t.Errorf("a service shows the lock of %s", At(state, "lock.holder"))
 	}
 
 	for _, one := range held {
-		s.must(one.Release(t.Context()))
+		s.Must(one.Release(t.Context()))
 	}
-	s.mustApply(s.tag("1.1.0"))
+	s.MustApply(s.Tag("1.1.0"))
 	_, left, err := earlier.List(t.Context(), "default")
-	s.must(err)
+	s.Must(err)
 	left = slices.DeleteFunc(left, func(p lease.Stored) bool { return !strings.HasPrefix(p.Name, "lease-") })
 	if len(left) != 1 || left[0].Name != "lease-shop-web-2-1" {
 		t.Errorf("the locks %v are left, want only that of the other App", left)

@@ -15,15 +15,16 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // TestPlanOfManyAppsNeedsFewRequests refreshes and plans 30 Apps like the Terraform CLI, ten at a time. Each list of instances takes 100 ms.
 func TestPlanOfManyAppsNeedsFewRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		apps, configs := make([]*testResource, 12), make([]values, 12)
-		each := func(do func(r *testResource, config values)) {
+		w := NewWorld(t)
+		apps, configs := make([]*TestResource, 12), make([]Values, 12)
+		each := func(do func(r *TestResource, config Values)) {
 			var group errgroup.Group
 			group.SetLimit(10)
 			for n, r := range apps {
@@ -32,22 +33,22 @@ func TestPlanOfManyAppsNeedsFewRequests(t *testing.T) {
 			_ = group.Wait()
 		}
 		for n := range apps {
-			apps[n] = w.app()
-			configs[n] = values{
+			apps[n] = w.App()
+			configs[n] = Values{
 				"name": fmt.Sprintf("app%d", n), "type": "generic-stateless", "image": "web/1.0.0", "replicas": 1,
-				"health": values{"exec": values{"command": []any{"healthy"}}},
+				"health": Values{"exec": Values{"command": []any{"healthy"}}},
 			}
 		}
-		each((*testResource).mustApply)
-		w.incus.Meanwhile(0, incustest.To(http.MethodGet, "/1.0/instances"), func(context.Context) bool {
+		each((*TestResource).MustApply)
+		w.Incus.Meanwhile(0, incustest.To(http.MethodGet, "/1.0/instances"), func(context.Context) bool {
 			time.Sleep(100 * time.Millisecond)
 			return true
 		})
-		w.nextCommand()
-		w.oneCommand = true
-		w.incus.ResetRequests()
-		each((*testResource).mustBeSettled)
-		if requests := len(w.incus.Requests()); requests > 3 {
+		w.NextCommand()
+		w.OneCommand = true
+		w.Incus.ResetRequests()
+		each((*TestResource).MustBeSettled)
+		if requests := len(w.Incus.Requests()); requests > 3 {
 			t.Errorf("the plan of %d Apps sent %d requests, want one list of instances, one of forwards, and the usage of the pool", len(apps), requests)
 		}
 	})
@@ -85,46 +86,46 @@ func costSoFar(server *incustest.Server) cost {
 	}
 	return cost{
 		requests: len(server.Requests()), instanceLists: server.Count(incustest.To(http.MethodGet, "/1.0/instances")), listed: server.Listed(),
-		networkReads: server.Count(readsNetwork), networkWrites: server.Count(changesNetwork), lockWrites: server.Count(takesLock),
+		networkReads: server.Count(readsNetwork), networkWrites: server.Count(ChangesNetwork), lockWrites: server.Count(takesLock),
 	}
 }
 
 // costsInAHome returns the costs of some commands on a server with a proxy and some stacks behind it.
 func costsInAHome(t *testing.T, size int) map[string]cost {
-	door := newShop(t)
-	door.plansOnce = true
-	door.compose(doorFile)
-	stacks := make([]*shop, size+1)
+	door := NewShop(t)
+	door.PlansOnce = true
+	door.Compose(DoorFile)
+	stacks := make([]*Shop, size+1)
 	for n := range stacks {
-		stacks[n] = door.beside(fmt.Sprint("stack", n), behindDoor) // their bridges differ only in the hash
+		stacks[n] = door.Beside(fmt.Sprint("stack", n), BehindDoor) // their bridges differ only in the hash
 	}
 
 	costs := map[string]cost{}
 	measure := func(command string, do func()) {
-		door.nextCommand()
-		door.incus.ResetRequests()
+		door.NextCommand()
+		door.Incus.ResetRequests()
 		do()
-		costs[command] = costSoFar(door.incus)
-		if door.incus.Count(isSlowList) > 0 {
+		costs[command] = costSoFar(door.Incus)
+		if door.Incus.Count(isSlowList) > 0 {
 			t.Errorf("%s has listed all networks, ACLs or volumes with their users", command)
 		}
 	}
 	measure("create all", func() {
-		door.mustApply(door.config)
+		door.MustApply(door.Config)
 		for _, s := range stacks[:size] {
-			s.mustApply(s.config)
+			s.MustApply(s.Config)
 		}
 	})
 	last := stacks[size]
-	measure("add one", func() { last.mustApply(last.config) })
-	measure("update one", func() { last.mustApply(last.tag("1.1.0")) })
-	measure("destroy one", func() { last.mustNot("destroy", last.destroy()) })
-	chosen := door.beside("chosen", behindDoor)
-	measure("add one with a subnet", func() { chosen.mustApply(with(chosen.config, "subnet", "172.30.6.0/24")) })
+	measure("add one", func() { last.MustApply(last.Config) })
+	measure("update one", func() { last.MustApply(last.Tag("1.1.0")) })
+	measure("destroy one", func() { last.MustNot("destroy", last.Destroy()) })
+	chosen := door.Beside("chosen", BehindDoor)
+	measure("add one with a subnet", func() { chosen.MustApply(With(chosen.Config, "subnet", "172.30.6.0/24")) })
 	measure("plan all", func() {
-		door.oneCommand = true
+		door.OneCommand = true
 		for _, s := range stacks[:size] {
-			s.mustBeSettled(s.config)
+			s.MustBeSettled(s.Config)
 		}
 	})
 	return costs
@@ -165,14 +166,14 @@ func TestCommandsGrowNoFasterThanTheHome(t *testing.T) {
 
 func TestNoFileIsUploadedInTheDowntime(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.compose(behindDoor)
-	s.mustApply(s.config)
-	s.incus.ResetRequests()
-	s.mustApply(s.tag("1.1.0"))
+	s := NewShop(t)
+	s.Compose(BehindDoor)
+	s.MustApply(s.Config)
+	s.Incus.ResetRequests()
+	s.MustApply(s.Tag("1.1.0"))
 
 	var writes []string
-	for _, r := range s.incus.Requests() {
+	for _, r := range s.Incus.Requests() {
 		kind := path.Base(r.Path)
 		if r.Mutating() && strings.HasPrefix(r.Path, "/1.0/instances/shop-web") && slices.Contains([]string{"files", "snapshots", "state"}, kind) {
 			writes = append(writes, kind)
@@ -181,24 +182,24 @@ func TestNoFileIsUploadedInTheDowntime(t *testing.T) {
 	if got := strings.Join(slices.Compact(writes), " "); got != "files snapshots state" {
 		t.Errorf("the update writes %q, want the files, the snapshot that ends their server, and then the stop and the start", got)
 	}
-	if s.incus.CountInstanceSnapshots() > 0 {
+	if s.Incus.CountInstanceSnapshots() > 0 {
 		t.Error("that snapshot is left")
 	}
 }
 
 func TestBootWaitsNoLongerWithMoreStacks(t *testing.T) {
 	t.Parallel()
-	first := newShop(t)
-	var stacks []*shop
+	first := NewShop(t)
+	var stacks []*Shop
 	for n := range 4 {
-		s := first.beside(fmt.Sprint("stack", n), "services: {web: {SERVICE, depends_on: [db]}, db: {SERVICE}}")
-		s.mustApply(s.config)
+		s := first.Beside(fmt.Sprint("stack", n), "services: {web: {SERVICE, depends_on: [db]}, db: {SERVICE}}")
+		s.MustApply(s.Config)
 		stacks = append(stacks, s)
 	}
 	waitsAfter := func(want ...string) {
 		t.Helper()
 		var got []string
-		for _, i := range first.incus.Instances() {
+		for _, i := range first.Incus.Instances() {
 			if i.Running() && i.Config["boot.autostart.delay"] != "" {
 				got = append(got, i.Name)
 			}
@@ -209,11 +210,11 @@ func TestBootWaitsNoLongerWithMoreStacks(t *testing.T) {
 	}
 
 	waitsAfter("stack2-db", "stack3-db")
-	first.mustNot("destroy", stacks[3].destroy())
+	first.MustNot("destroy", stacks[3].Destroy())
 	waitsAfter("stack1-db", "stack2-db")
-	stacks[2].mustApply(with(stacks[2].config, "running", false))
+	stacks[2].MustApply(With(stacks[2].Config, "running", false))
 	waitsAfter("stack0-db", "stack1-db")
-	stacks[2].mustApply(stacks[2].config)
+	stacks[2].MustApply(stacks[2].Config)
 	waitsAfter("stack1-db", "stack2-db")
-	stacks[0].mustBeSettled(stacks[0].config)
+	stacks[0].MustBeSettled(stacks[0].Config)
 }

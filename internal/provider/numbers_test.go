@@ -10,12 +10,12 @@ import (
 func TestRefreshedNumbersHaveTheSamePrecisionAsInAStateFile(t *testing.T) {
 	t.Parallel()
 	_, r := served(t)
-	r.mustNot("refresh", r.refresh())
+	r.MustNot("refresh", r.Refresh())
 	numbers := 0
-	r.must(tftypes.Walk(r.state, func(path *tftypes.AttributePath, value tftypes.Value) (bool, error) {
+	r.Must(tftypes.Walk(r.State, func(path *tftypes.AttributePath, value tftypes.Value) (bool, error) {
 		if value.Type().Is(tftypes.Number) && !value.IsNull() {
 			var n big.Float
-			r.must(value.As(&n))
+			r.Must(value.As(&n))
 			if numbers++; n.Prec() != 512 {
 				t.Errorf("%s has a precision of %d", path, n.Prec())
 			}

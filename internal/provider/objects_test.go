@@ -4,50 +4,35 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
-	"github.com/hashicorp/terraform-plugin-go/tftypes"
-
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
-
-const nodesType = "homelabops_nodes"
-
-func (w *world) nodes(config values) (tftypes.Value, []*tfprotov6.Diagnostic) {
-	w.t.Helper()
-	ty := w.schema.DataSourceSchemas[nodesType].ValueType()
-	resp, err := w.server.ReadDataSource(w.t.Context(), &tfprotov6.ReadDataSourceRequest{TypeName: nodesType, Config: w.dynamic(ty, w.encode(ty, config))})
-	w.must(err)
-	if hasError(resp.Diagnostics) {
-		return tftypes.Value{}, resp.Diagnostics
-	}
-	return w.decode(ty, resp.State), nil
-}
 
 func TestNodesOfACluster(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, incustest.WithMembers("gamma", "alpha", "beta"), incustest.WithGroup("edge", "gamma", "beta"))
-	w.incus.OfflineMember("beta")
-	w.incus.SetMemberStatus("alpha", "Evacuated")
+	w := NewWorld(t, incustest.WithMembers("gamma", "alpha", "beta"), incustest.WithGroup("edge", "gamma", "beta"))
+	w.Incus.OfflineMember("beta")
+	w.Incus.SetMemberStatus("alpha", "Evacuated")
 	for filter, one := range map[string]struct {
-		config values
+		config Values
 		names  string
 	}{
 		"none":                 {nil, "[alpha; beta; gamma]"},
-		"online":               {values{"status": "online"}, "[gamma]"},
-		"offline":              {values{"status": "offline"}, "[beta]"},
-		"evacuated":            {values{"status": "evacuated"}, "[alpha]"},
-		"group":                {values{"group": "edge"}, "[beta; gamma]"},
-		"group and status":     {values{"group": "edge", "status": "online"}, "[gamma]"},
-		"architecture":         {values{"architecture": "x86_64"}, "[alpha; beta; gamma]"},
-		"another architecture": {values{"architecture": "aarch64"}, "[]"},
-		"role":                 {values{"role": "database"}, "[alpha; beta; gamma]"},
-		"a role without nodes": {values{"role": "ovn-chassis"}, "[]"},
-		"a missing group":      {values{"group": "attic"}, "[]"},
+		"online":               {Values{"status": "online"}, "[gamma]"},
+		"offline":              {Values{"status": "offline"}, "[beta]"},
+		"evacuated":            {Values{"status": "evacuated"}, "[alpha]"},
+		"group":                {Values{"group": "edge"}, "[beta; gamma]"},
+		"group and status":     {Values{"group": "edge", "status": "online"}, "[gamma]"},
+		"architecture":         {Values{"architecture": "x86_64"}, "[alpha; beta; gamma]"},
+		"another architecture": {Values{"architecture": "aarch64"}, "[]"},
+		"role":                 {Values{"role": "database"}, "[alpha; beta; gamma]"},
+		"a role without nodes": {Values{"role": "ovn-chassis"}, "[]"},
+		"a missing group":      {Values{"group": "attic"}, "[]"},
 	} {
 		t.Run(filter, func(t *testing.T) {
-			state, diagnostics := w.nodes(one.config)
-			w.mustNot("read", diagnostics)
-			if got := at(state, "names"); got != one.names {
+			state, diagnostics := w.Nodes(one.config)
+			w.MustNot("read", diagnostics)
+			if got := At(state, "names"); got != one.names {
 				t.Errorf("names are %s, want %s", got, one.names)
 			}
 		})
@@ -56,46 +41,31 @@ func TestNodesOfACluster(t *testing.T) {
 
 func TestNodesOfAStandaloneServer(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	for _, filter := range []values{nil, {"status": "online"}, {"group": "edge"}, {"role": "database"}} {
-		state, diagnostics := w.nodes(filter)
-		w.mustNot("read", diagnostics)
-		if got := at(state, "nodes"); got != "[{address=- architecture=x86_64 description=- groups=[] message=- name=incustest roles=[] status=online}]" {
+	w := NewWorld(t)
+	for _, filter := range []Values{nil, {"status": "online"}, {"group": "edge"}, {"role": "database"}} {
+		state, diagnostics := w.Nodes(filter)
+		w.MustNot("read", diagnostics)
+		if got := At(state, "nodes"); got != "[{address=- architecture=x86_64 description=- groups=[] message=- name=incustest roles=[] status=online}]" {
 			t.Errorf("nodes are %s", got)
 		}
 	}
-	state, _ := w.nodes(values{"status": "offline"})
-	if got := at(state, "names"); got != "[]" {
+	state, _ := w.Nodes(Values{"status": "offline"})
+	if got := At(state, "names"); got != "[]" {
 		t.Errorf("offline nodes are %s", got)
 	}
 }
 
 func TestNodesOfAnUnknownServer(t *testing.T) {
 	t.Parallel()
-	w := newWorldUnconfigured(t)
-	w.configure(values{"address": later{}})
-	_, diagnostics := w.nodes(nil)
-	says(t, diagnostics, "Provider configuration is not known yet", "list the nodes")
-}
-
-// call calls a provider function. It returns the result, or the text of the error.
-func (w *world) call(name string, arguments ...string) (string, string) {
-	w.t.Helper()
-	var given []*tfprotov6.DynamicValue
-	for _, a := range arguments {
-		given = append(given, w.dynamic(tftypes.String, tftypes.NewValue(tftypes.String, a)))
-	}
-	resp, err := w.server.CallFunction(w.t.Context(), &tfprotov6.CallFunctionRequest{Name: name, Arguments: given})
-	w.must(err)
-	if resp.Error != nil {
-		return "", resp.Error.Text
-	}
-	return text(w.decode(w.schema.Functions[name].Return.Type, resp.Result)), ""
+	w := NewWorldUnconfigured(t)
+	w.Configure(Values{"address": Later{}})
+	_, diagnostics := w.Nodes(nil)
+	Says(t, diagnostics, "Provider configuration is not known yet", "list the nodes")
 }
 
 func TestFunctions(t *testing.T) {
 	t.Parallel()
-	w := newWorldUnconfigured(t)
+	w := NewWorldUnconfigured(t)
 	for _, one := range []struct {
 		name      string
 		arguments []string
@@ -118,7 +88,7 @@ func TestFunctions(t *testing.T) {
 		{"parse_image", []string{"docker:library/nginx:1.27"}, "{alias=library/nginx digest=- fingerprint=- remote=docker tag=1.27 version=1.27}", ""},
 		{"parse_image", []string{"a b"}, "", `image "a b" contains a space or line break.`},
 	} {
-		result, failure := w.call(one.name, one.arguments...)
+		result, failure := w.Call(one.name, one.arguments...)
 		if result != one.result || !strings.HasPrefix(failure, one.failure) || (failure == "") != (one.failure == "") {
 			t.Errorf("%s%q returned %s, error %q", one.name, one.arguments, result, failure)
 		}

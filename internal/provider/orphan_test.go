@@ -5,35 +5,36 @@ import (
 	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
-var cache = values{"volumes": values{"cache": values{"path": "/srv", "retain": false}}}
+var cache = Values{"volumes": Values{"cache": Values{"path": "/srv", "retain": false}}}
 
 // A volume with retain = false is deleted with its App, even if the App's instances were deleted by hand.
 func TestUnretainedVolumesAreDeletedWithoutInstances(t *testing.T) {
 	t.Parallel()
 	for name, one := range map[string]struct {
 		instance string
-		config   values
-		hold     func(w *world) *testResource
+		config   Values
+		hold     func(w *World) *TestResource
 	}{
-		"App":     {"web", counted(1, cache), (*world).app},
-		"machine": {"nas", nas(probed, cache), (*world).machine},
+		"App":     {"web", Counted(1, cache), (*World).App},
+		"machine": {"nas", Nas(Probed, cache), (*World).Machine},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t)
+				w := NewWorld(t)
 				r := one.hold(w)
-				r.mustApply(one.config)
-				w.incus.Remove(one.instance)
+				r.MustApply(one.config)
+				w.Incus.Remove(one.instance)
 				for range 2 {
-					w.mustNot("refresh", r.refresh())
+					w.MustNot("refresh", r.Refresh())
 				}
-				if r.state.IsNull() {
-					t.Fatalf("the resource was removed from state, but volume %s still exists", w.incus.Volumes()[0].Name)
+				if r.State.IsNull() {
+					t.Fatalf("the resource was removed from state, but volume %s still exists", w.Incus.Volumes()[0].Name)
 				}
-				w.mustNot("destroy", r.destroy())
-				if left := w.incus.Volumes(); len(left) > 0 {
+				w.MustNot("destroy", r.Destroy())
+				if left := w.Incus.Volumes(); len(left) > 0 {
 					t.Errorf("volume %s still exists", left[0].Name)
 				}
 			})
@@ -47,16 +48,16 @@ func TestDeletedInstancesAreCreatedAgainWithTheirVolumes(t *testing.T) {
 }
 
 func deletedInstancesAreCreatedAgainWithTheirVolumes(t *testing.T) {
-	w := newWorld(t)
-	r := w.app()
-	config := counted(1, cache)
-	r.mustApply(config)
-	w.incus.Remove("web")
-	w.mustNot("refresh", r.refresh())
-	r.expect("instances.0.status", "missing")
-	r.mustApply(config)
-	r.mustBeSettled(config)
-	if n := len(w.incus.Volumes()); n != 1 {
+	w := NewWorld(t)
+	r := w.App()
+	config := Counted(1, cache)
+	r.MustApply(config)
+	w.Incus.Remove("web")
+	w.MustNot("refresh", r.Refresh())
+	r.Expect("instances.0.status", "missing")
+	r.MustApply(config)
+	r.MustBeSettled(config)
+	if n := len(w.Incus.Volumes()); n != 1 {
 		t.Errorf("the server has %d volumes, want only the existing volume", n)
 	}
 }
@@ -68,21 +69,21 @@ func TestMissingAppIsRemovedFromState(t *testing.T) {
 }
 
 func missingAppIsRemovedFromState(t *testing.T) {
-	w := newWorld(t)
-	r := w.app()
-	r.mustApply(counted(1, values{"volumes": values{"data": values{"path": "/srv"}}}))
-	w.incus.Remove("web")
-	w.mustNot("refresh", r.refresh())
-	if !r.state.IsNull() {
+	w := NewWorld(t)
+	r := w.App()
+	r.MustApply(Counted(1, Values{"volumes": Values{"data": Values{"path": "/srv"}}}))
+	w.Incus.Remove("web")
+	w.MustNot("refresh", r.Refresh())
+	if !r.State.IsNull() {
 		t.Error("the App is still in state although only retained volumes exist")
 	}
-	w.incus.RemoveVolume(incustest.DefaultPool, "web-0-data")
-	r = w.app()
-	r.mustApply(counted(1, cache))
-	w.incus.Remove("web")
-	w.incus.RemoveVolume(incustest.DefaultPool, "web-0-cache")
-	w.mustNot("refresh", r.refresh())
-	if !r.state.IsNull() {
+	w.Incus.RemoveVolume(incustest.DefaultPool, "web-0-data")
+	r = w.App()
+	r.MustApply(Counted(1, cache))
+	w.Incus.Remove("web")
+	w.Incus.RemoveVolume(incustest.DefaultPool, "web-0-cache")
+	w.MustNot("refresh", r.Refresh())
+	if !r.State.IsNull() {
 		t.Error("the App is still in state although its instances and volumes are gone")
 	}
 }

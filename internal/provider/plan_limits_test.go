@@ -4,91 +4,81 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 const outsidePoints = "Data outside restore points"
 
-// omits fails if the diagnostics have one of the parts.
-func omits(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if strings.Contains(texts(diagnostics), part) {
-			t.Errorf("%q is in:\n%s", part, texts(diagnostics))
-		}
-	}
-}
-
 func TestEachUpdateOfAStackNamesTheDataThatNoRollbackRestores(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.compose(`services:
+	s := NewShop(t)
+	s.Compose(`services:
   web: {SERVICE, restart: always, volumes: [own:/own, /srv/music:/music:ro, /run/dbus:/run/dbus]}
   db: {image: "registry.example.net/web:1.0.0", restart: always, volumes: [/srv/appdata:/data]}
   status: {image: "registry.example.net/web:1.0.0", restart: always, environment: {LOG: "${LOG:-info}"}}
 volumes: {own: }
 `)
-	disk := values{"type": "disk", "source": "/srv/uploads", "path": "/uploads"}
-	s.config = with(s.config, "overrides", values{"web": values{"devices": values{"uploads": disk}}})
-	s.mustApply(s.config)
+	disk := Values{"type": "disk", "source": "/srv/uploads", "path": "/uploads"}
+	s.Config = With(s.Config, "overrides", Values{"web": Values{"devices": Values{"uploads": disk}}})
+	s.MustApply(s.Config)
 
-	back := with(s.tag("1.1.0"), "restore_point", "shop-g1")
-	for _, config := range []values{s.tag("1.1.0"), s.tag("1.0.0"), back} {
-		s.mustNot("refresh", s.refresh())
-		c := s.plan(config)
-		warnsOf(t, c.diagnostics, outsidePoints, "/srv/appdata", "/srv/uploads")
-		omits(t, c.diagnostics, "/srv/music", "/run/dbus")
-		s.mustNot("apply", s.carryOut(c))
+	back := With(s.Tag("1.1.0"), "restore_point", "shop-g1")
+	for _, config := range []Values{s.Tag("1.1.0"), s.Tag("1.0.0"), back} {
+		s.MustNot("refresh", s.Refresh())
+		c := s.Plan(config)
+		WarnsOf(t, c.Diagnostics, outsidePoints, "/srv/appdata", "/srv/uploads")
+		Omits(t, c.Diagnostics, "/srv/music", "/run/dbus")
+		s.MustNot("apply", s.CarryOut(c))
 	}
 
-	omits(t, s.plan(back).diagnostics, outsidePoints)
-	withoutData := s.plan(with(back, "variables", values{"TAG": "1.1.0", "LOG": "debug"}))
-	withoutData.expect(t, "rollout_plan.strategy", "replace")
-	omits(t, withoutData.diagnostics, outsidePoints)
+	Omits(t, s.Plan(back).Diagnostics, outsidePoints)
+	withoutData := s.Plan(With(back, "variables", Values{"TAG": "1.1.0", "LOG": "debug"}))
+	withoutData.Expect(t, "rollout_plan.strategy", "replace")
+	Omits(t, withoutData.Diagnostics, outsidePoints)
 }
 
 func TestEachUpdateOfAnAppOrAnInstanceNamesTheDataThatNoRollbackRestores(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	folder := values{"devices": values{"photos": values{"type": "disk", "source": "/srv/photos", "path": "/photos"}}}
-	consent := values{"rollout": values{"allow_downtime": true}}
-	for r, config := range map[*testResource]values{w.app(): keeper(folder, consent), w.machine(): nas(folder, consent)} {
-		r.mustApply(config)
-		omits(t, r.plan(with(config, "description", "new")).diagnostics, outsidePoints)
+	w := NewWorld(t)
+	folder := Values{"devices": Values{"photos": Values{"type": "disk", "source": "/srv/photos", "path": "/photos"}}}
+	consent := Values{"rollout": Values{"allow_downtime": true}}
+	for r, config := range map[*TestResource]Values{w.App(): Keeper(folder, consent), w.Machine(): Nas(folder, consent)} {
+		r.MustApply(config)
+		Omits(t, r.Plan(With(config, "description", "new")).Diagnostics, outsidePoints)
 		for _, image := range []string{"web/1.1.0", "web/1.0.0"} {
-			r.appliesWith(with(config, "image", image), outsidePoints, "/srv/photos")
+			r.AppliesWith(With(config, "image", image), outsidePoints, "/srv/photos")
 		}
 	}
 }
 
 func TestEachUpdateSaysThatAVersionIsNotChecked(t *testing.T) {
 	t.Parallel()
-	s := runningShop(t)
-	app, config := s.app(), web(values{"health": nil, "endpoint": nil})
-	app.mustApply(config)
+	s := RunningShop(t)
+	app, config := s.App(), Web(Values{"health": nil, "endpoint": nil})
+	app.MustApply(config)
 	for _, version := range []string{"1.1.0", "1.0.0"} {
-		s.appliesWith(s.tag(version), "No health check", "cron", "is not rolled back")
-		app.appliesWith(with(config, "image", "web/"+version), "No health check", "is not rolled back")
+		s.AppliesWith(s.Tag(version), "No health check", "cron", "is not rolled back")
+		app.AppliesWith(With(config, "image", "web/"+version), "No health check", "is not rolled back")
 	}
 }
 
 func TestEachRehearsalSaysWhatItsSandboxLacks(t *testing.T) {
 	t.Parallel()
-	s := rehearsingShop(t, "btrfs")
-	s.write("compose.yaml", strings.Replace(shopFile, "[db:/data]", "[db:/data, /srv/dumps:/dumps]", 1))
-	s.mustApply(s.config)
+	s := RehearsingShop(t, "btrfs")
+	s.Write("compose.yaml", strings.Replace(ShopFile, "[db:/data]", "[db:/data, /srv/dumps:/dumps]", 1))
+	s.MustApply(s.Config)
 	for _, tag := range []string{"1.1.0", "1.0.0"} {
-		s.appliesWith(s.tag(tag), "Sandbox differs", "/dumps")
+		s.AppliesWith(s.Tag(tag), "Sandbox differs", "/dumps")
 	}
 }
 
 func TestEachUpdateSaysThatReplicasLoseTheirCopyOfAFile(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.write("users.db", "anna")
-	s.compose("services:\n  web: {SERVICE, restart: always, deploy: {replicas: 2}, volumes: [./users.db:/users.db]}\n")
-	s.mustApply(s.config)
+	s := NewShop(t)
+	s.Write("users.db", "anna")
+	s.Compose("services:\n  web: {SERVICE, restart: always, deploy: {replicas: 2}, volumes: [./users.db:/users.db]}\n")
+	s.MustApply(s.Config)
 	for _, tag := range []string{"1.1.0", "1.0.0"} {
-		s.appliesWith(s.tag(tag), outsidePoints, "users.db")
+		s.AppliesWith(s.Tag(tag), outsidePoints, "users.db")
 	}
 }

@@ -3,6 +3,8 @@ package provider_test
 import (
 	"testing"
 	"testing/synctest"
+
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // If the provider is killed during an apply, the CLI keeps the attributes, but loses the private state. These tests simulate that loss.
@@ -14,12 +16,12 @@ func TestStandaloneModeWithoutPrivateState(t *testing.T) {
 
 func standaloneModeWithoutPrivateState(t *testing.T) {
 	w := newCluster(t)
-	r := w.app()
-	config := counted(1, values{"deployment_mode": "standalone"})
-	r.mustApply(config)
-	r.private = nil
-	r.mustBeSettled(config)
-	r.mustBeSettled(config) // private state exists again
+	r := w.App()
+	config := Counted(1, Values{"deployment_mode": "standalone"})
+	r.MustApply(config)
+	r.Private = nil
+	r.MustBeSettled(config)
+	r.MustBeSettled(config) // private state exists again
 }
 
 // Without private state and refresh, the plan can't know the node of a new instance.
@@ -30,22 +32,22 @@ func TestNewNodeIsUnknownWithoutPrivateState(t *testing.T) {
 
 func newNodeIsUnknownWithoutPrivateState(t *testing.T) {
 	w := newCluster(t)
-	m := w.machine()
-	m.mustApply(nas(probed, values{"node": "m3"}))
-	m.private = nil
-	m.mustApply(nas(probed, values{"cluster_group": "web", "image": "web/1.1.0"}))
-	i, _ := w.incus.Instance("nas")
-	m.expect("location", i.Location)
+	m := w.Machine()
+	m.MustApply(Nas(Probed, Values{"node": "m3"}))
+	m.Private = nil
+	m.MustApply(Nas(Probed, Values{"cluster_group": "web", "image": "web/1.1.0"}))
+	i, _ := w.Incus.Instance("nas")
+	m.Expect("location", i.Location)
 
-	r := w.app()
-	r.mustApply(counted(1, values{"deployment_mode": "standalone"}))
-	r.private = nil
-	c := r.plan(counted(2, values{"deployment_mode": "standalone"}))
-	w.mustNot("plan", c.diagnostics)
-	c.expect(t, "instances.1.node", "?")
-	c.expect(t, "instances.1.status", "?")
-	c.expect(t, "deployment_mode", "standalone")
-	w.mustNot("apply", r.carryOut(c))
+	r := w.App()
+	r.MustApply(Counted(1, Values{"deployment_mode": "standalone"}))
+	r.Private = nil
+	c := r.Plan(Counted(2, Values{"deployment_mode": "standalone"}))
+	w.MustNot("plan", c.Diagnostics)
+	c.Expect(t, "instances.1.node", "?")
+	c.Expect(t, "instances.1.status", "?")
+	c.Expect(t, "deployment_mode", "standalone")
+	w.MustNot("apply", r.CarryOut(c))
 }
 
 // On a standalone server, the plan is empty even without private state and refresh.
@@ -56,23 +58,23 @@ func TestStandaloneServerWithoutPrivateState(t *testing.T) {
 
 func standaloneServerWithoutPrivateState(t *testing.T) {
 	_, r := served(t)
-	r.private = nil
-	if c := r.plan(web()); !c.empty(r) {
-		t.Errorf("the plan without a refresh is not empty: %s", texts(c.diagnostics))
+	r.Private = nil
+	if c := r.Plan(Web()); !c.Empty(r) {
+		t.Errorf("the plan without a refresh is not empty: %s", Texts(c.Diagnostics))
 	}
-	r.mustBeSettled(web())
-	r.expect("deployment_mode", "standalone")
+	r.MustBeSettled(Web())
+	r.Expect("deployment_mode", "standalone")
 }
 
 // Without private state and refresh, the plan keeps deployment_mode = "cluster".
 func TestAppOfAClusterKeepsItsModeWithoutPrivateState(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newCluster(t).app()
-		r.mustApply(counted(1, nil))
-		r.private = nil
-		c := r.plan(counted(1, nil))
-		r.mustNot("plan", c.diagnostics)
-		c.expect(t, "deployment_mode", "cluster")
+		r := newCluster(t).App()
+		r.MustApply(Counted(1, nil))
+		r.Private = nil
+		c := r.Plan(Counted(1, nil))
+		r.MustNot("plan", c.Diagnostics)
+		c.Expect(t, "deployment_mode", "cluster")
 	})
 }

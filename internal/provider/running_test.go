@@ -2,173 +2,134 @@ package provider_test
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
-
-func halted(config values) values { return with(config, "running", false) }
-
-// rests fails unless the instances are stopped, and stay so at a reboot.
-func (w *world) rests(names ...string) {
-	w.t.Helper()
-	for _, name := range names {
-		if i, there := w.incus.Instance(name); !there || i.Running() || i.Config["boot.autostart"] != "false" {
-			w.t.Errorf("%s is %s, with boot.autostart = %q", name, i.Status, i.Config["boot.autostart"])
-		}
-	}
-}
-
-// boots fails unless the instances run, and do so after a reboot.
-func (w *world) boots(names ...string) {
-	w.t.Helper()
-	for _, name := range names {
-		if i, _ := w.incus.Instance(name); !i.Running() || i.Config["boot.autostart"] == "false" || i.Config[app.KeyHalted] != "" {
-			w.t.Errorf("%s is %s, with %v", name, i.Status, i.Config)
-		}
-	}
-}
-
-var shopServices = []string{"shop-cron", "shop-db", "shop-web"}
 
 func TestAStoppedStackKeepsItsBackupsAndStartsWithAnUpdate(t *testing.T) {
 	t.Parallel()
-	s, o := backedUpShop(t, backuptest.NewRepository())
-	s.identity = nil // as in Terraform 1.11
-	hasTitles(t, s.apply(halted(s.config)))
-	s.mustBeSettled(halted(s.config))
-	s.must(o.night())
-	if len(o.repository.Snapshots()) == 0 {
+	s, o := BackedUpShop(t, backuptest.NewRepository())
+	s.Identity = nil // as in Terraform 1.11
+	HasTitles(t, s.Apply(Halted(s.Config)))
+	s.MustBeSettled(Halted(s.Config))
+	s.Must(o.Night())
+	if len(o.Repository.Snapshots()) == 0 {
 		t.Error("the stopped stack has no backup")
 	}
-	s.rests(shopServices...)
+	s.Rests(ShopServices...)
 
-	broken := s.tag("2.0.0-bad")
-	hasTitles(t, s.plan(halted(broken)).diagnostics, "Changes wait for the next start")
-	s.mustApply(halted(broken))
-	s.mustBeSettled(halted(broken))
-	s.expect("services.web.version", "1.0.0")
-	s.rests(shopServices...)
+	broken := s.Tag("2.0.0-bad")
+	HasTitles(t, s.Plan(Halted(broken)).Diagnostics, "Changes wait for the next start")
+	s.MustApply(Halted(broken))
+	s.MustBeSettled(Halted(broken))
+	s.Expect("services.web.version", "1.0.0")
+	s.Rests(ShopServices...)
 
-	says(t, s.apply(broken), "Rolled back", badVersion)
-	s.holds("1.0.0")
-	s.mustNot("refresh", s.refresh())
-	s.mustApply(halted(s.tag("1.1.0")))
-	s.rests(shopServices...)
-	s.mustApply(s.tag("1.1.0"))
-	s.mustBeSettled(s.tag("1.1.0"))
-	s.holds("1.0.0 1.1.0")
-	s.boots(shopServices...)
+	Says(t, s.Apply(broken), "Rolled back", BadVersion)
+	s.Holds("1.0.0")
+	s.MustNot("refresh", s.Refresh())
+	s.MustApply(Halted(s.Tag("1.1.0")))
+	s.Rests(ShopServices...)
+	s.MustApply(s.Tag("1.1.0"))
+	s.MustBeSettled(s.Tag("1.1.0"))
+	s.Holds("1.0.0 1.1.0")
+	s.Boots(ShopServices...)
 }
 
 func TestAStoppedStackFollowsNoTagAndIsStoppedAgain(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	config := with(s.config, "follow_tags", true)
-	s.mustApply(halted(config))
-	s.rests(shopServices...)
-	s.incus.AddContainerImage(followedServer, "web:1.0.0", app.ImageConfig{Command: []string{"web"}, Layers: []string{"sha256:later"}})
-	s.configure(values{}) // a provider process asks for a tag only once
-	s.mustBeSettled(halted(config))
+	s := NewShop(t)
+	config := With(s.Config, "follow_tags", true)
+	s.MustApply(Halted(config))
+	s.Rests(ShopServices...)
+	s.Incus.AddContainerImage(FollowedServer, "web:1.0.0", app.ImageConfig{Command: []string{"web"}, Layers: []string{"sha256:later"}})
+	s.Configure(Values{}) // a provider process asks for a tag only once
+	s.MustBeSettled(Halted(config))
 
-	s.edit("shop-db", func(i *incus.Instance) { i.Status = "Running" })
-	s.mustNot("refresh", s.refresh())
-	s.mustApply(halted(config))
-	s.rests(shopServices...)
+	s.Edit("shop-db", func(i *incus.Instance) { i.Status = "Running" })
+	s.MustNot("refresh", s.Refresh())
+	s.MustApply(Halted(config))
+	s.Rests(ShopServices...)
 
-	start := s.plan(config)
-	if step := at(start.planned, "rollout_plan.services.web"); !strings.Contains(step, "the tag has moved") {
-		t.Errorf("the start plans %q, and says:\n%s", step, texts(start.diagnostics))
+	start := s.Plan(config)
+	if step := At(start.Planned, "rollout_plan.services.web"); !strings.Contains(step, "the tag has moved") {
+		t.Errorf("the start plans %q, and says:\n%s", step, Texts(start.Diagnostics))
 	}
-	s.mustNot("destroy", s.destroy())
-	s.has()
-	s.hasLogs()
-}
-
-// hasLogs checks the volumes for logs. None may have a snapshot.
-func (w *world) hasLogs(want ...string) {
-	w.t.Helper()
-	var got []string
-	for _, v := range w.incus.Volumes() {
-		if strings.HasSuffix(v.Name, ".log") {
-			got = append(got, v.Name)
-			w.hasSnapshots(v.Name)
-		}
-	}
-	if slices.Sort(got); !slices.Equal(got, want) {
-		w.t.Errorf("the logs are %q, want %q", got, want)
-	}
+	s.MustNot("destroy", s.Destroy())
+	s.Has()
+	s.HasLogs()
 }
 
 func TestALogLastsAsLongAsItsServiceAndIsInNoBackup(t *testing.T) {
 	t.Parallel()
-	s, o := backedUpShop(t, backuptest.NewRepository())
-	s.crashes("shop-web", "first words")
-	s.mustApply(s.tag("1.1.0"))
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
-	s.must(o.night())
-	s.hasLogs("shop-cron.log", "shop-db.log", "shop-web.log")
-	if files := s.incus.VolumeFiles("default", "shop-web.log"); len(files) != 3 {
+	s, o := BackedUpShop(t, backuptest.NewRepository())
+	s.Crashes("shop-web", "first words")
+	s.MustApply(s.Tag("1.1.0"))
+	Says(t, s.Apply(s.Tag("2.0.0-bad")), "Rolled back", BadVersion)
+	s.Must(o.Night())
+	s.HasLogs("shop-cron.log", "shop-db.log", "shop-web.log")
+	if files := s.Incus.VolumeFiles("default", "shop-web.log"); len(files) != 3 {
 		t.Errorf("the log has %v", files)
 	}
-	if all := fmt.Sprint(o.repository.Snapshots()); strings.Contains(all, "web.log") || strings.Contains(all, "first words") {
+	if all := fmt.Sprint(o.Repository.Snapshots()); strings.Contains(all, "web.log") || strings.Contains(all, "first words") {
 		t.Errorf("the backup has the log: %s", all)
 	}
-	s.write("compose.yaml", strings.Replace(shopFile, "  cron:\n", "  cron:\n    profiles: [off]\n", 1))
-	s.mustApply(s.tag("1.1.0"))
-	s.hasLogs("shop-db.log", "shop-web.log")
+	s.Write("compose.yaml", strings.Replace(ShopFile, "  cron:\n", "  cron:\n    profiles: [off]\n", 1))
+	s.MustApply(s.Tag("1.1.0"))
+	s.HasLogs("shop-db.log", "shop-web.log")
 }
 
 func TestAppsAndInstancesStopAndStart(t *testing.T) {
 	t.Parallel()
-	for name, config := range map[string]values{"web": keeper(allowed), "nas": nas(probed), "web-g0": web(values{"replicas": 1})} {
+	for name, config := range map[string]Values{"web": Keeper(Allowed), "nas": Nas(Probed), "web-g0": Web(Values{"replicas": 1})} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t)
-			r := w.app()
+			w := NewWorld(t)
+			r := w.App()
 			if name == "nas" {
-				r = w.machine()
+				r = w.Machine()
 			}
-			r.mustApply(halted(config))
-			r.mustBeSettled(halted(config))
-			w.rests(name)
-			r.mustApply(config)
-			r.mustBeSettled(config)
-			w.boots(name)
+			r.MustApply(Halted(config))
+			r.MustBeSettled(Halted(config))
+			w.Rests(name)
+			r.MustApply(config)
+			r.MustBeSettled(config)
+			w.Boots(name)
 
-			broken := with(config, "image", "web/2.0.0-bad")
-			r.mustApply(halted(broken))
-			r.mustBeSettled(halted(broken))
-			w.rests(name)
-			says(t, r.apply(broken), "Rolled back", badVersion)
-			w.has(name)
-			r.mustNot("refresh", r.refresh())
-			r.mustApply(halted(broken))
-			w.rests(name)
+			broken := With(config, "image", "web/2.0.0-bad")
+			r.MustApply(Halted(broken))
+			r.MustBeSettled(Halted(broken))
+			w.Rests(name)
+			Says(t, r.Apply(broken), "Rolled back", BadVersion)
+			w.Has(name)
+			r.MustNot("refresh", r.Refresh())
+			r.MustApply(Halted(broken))
+			w.Rests(name)
 
-			good := with(config, "image", "web/1.1.0")
-			r.mustApply(good)
-			r.mustBeSettled(good)
-			w.boots(w.incus.Names()...)
+			good := With(config, "image", "web/1.1.0")
+			r.MustApply(good)
+			r.MustBeSettled(good)
+			w.Boots(w.Incus.Names()...)
 		})
 	}
 }
 
 func TestAStoppedAppRefusesWhatCannotWait(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	r := w.app()
-	config := func(retain bool) values {
-		return with(keeper(allowed), "volumes", values{"data": values{"path": "/data", "retain": retain}})
+	w := NewWorld(t)
+	r := w.App()
+	config := func(retain bool) Values {
+		return With(Keeper(Allowed), "volumes", Values{"data": Values{"path": "/data", "retain": retain}})
 	}
-	r.mustApply(halted(config(false)))
-	mentions(t, r.plan(halted(config(true))).diagnostics, "Change refused", "a change of retain can't wait")
+	r.MustApply(Halted(config(false)))
+	Mentions(t, r.Plan(Halted(config(true))).Diagnostics, "Change refused", "a change of retain can't wait")
 
-	machine := w.machine()
-	machine.mustApply(halted(nas(probed)))
-	mentions(t, machine.plan(halted(with(nas(probed), "type", "virtual-machine"))).diagnostics, "Change refused", "a change of type can't wait")
+	machine := w.Machine()
+	machine.MustApply(Halted(Nas(Probed)))
+	Mentions(t, machine.Plan(Halted(With(Nas(Probed), "type", "virtual-machine"))).Diagnostics, "Change refused", "a change of type can't wait")
 }

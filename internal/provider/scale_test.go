@@ -5,30 +5,32 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // scaled has a configuration for each dimension that can grow, and its usual size.
 var scaled = map[string]struct {
 	usual  int
-	config func(n int) values
+	config func(n int) Values
 }{
-	"variables": {100, func(n int) values {
-		return values{"environment": entries(n, "V%d", func(int) any { return "value" })}
+	"variables": {100, func(n int) Values {
+		return Values{"environment": entries(n, "V%d", func(int) any { return "value" })}
 	}},
-	"files": {10, func(n int) values {
-		return values{"files": entries(n, "/etc/web/%d", func(int) any { return values{"content": "text"} })}
+	"files": {10, func(n int) Values {
+		return Values{"files": entries(n, "/etc/web/%d", func(int) any { return Values{"content": "text"} })}
 	}},
-	"file size": {100 << 10, func(n int) values {
-		return values{"files": values{"/etc/web/big": values{"content": strings.Repeat("x", n)}}}
+	"file size": {100 << 10, func(n int) Values {
+		return Values{"files": Values{"/etc/web/big": Values{"content": strings.Repeat("x", n)}}}
 	}},
-	"replicas": {3, func(n int) values { return values{"replicas": n} }},
-	"overrides": {3, func(n int) values {
-		return values{"replicas": n, "overrides": entries(n, "%d", func(i int) any { return values{"environment": values{"ID": fmt.Sprint(i)}} })}
+	"replicas": {3, func(n int) Values { return Values{"replicas": n} }},
+	"overrides": {3, func(n int) Values {
+		return Values{"replicas": n, "overrides": entries(n, "%d", func(i int) any { return Values{"environment": Values{"ID": fmt.Sprint(i)}} })}
 	}},
 }
 
-func entries(n int, key string, value func(int) any) values {
-	all := values{}
+func entries(n int, key string, value func(int) any) Values {
+	all := Values{}
 	for i := range n {
 		all[fmt.Sprintf(key, i)] = value(i)
 	}
@@ -36,20 +38,20 @@ func entries(n int, key string, value func(int) any) values {
 }
 
 // allocated returns the bytes that are allocated to create, refresh, update and destroy an App. No other test may run at the same time.
-func allocated(t *testing.T, changes values) uint64 {
+func allocated(t *testing.T, changes Values) uint64 {
 	t.Helper()
-	w := newWorld(t)
-	r := w.app()
+	w := NewWorld(t)
+	r := w.App()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for _, image := range []string{"web/1.0.0", "web/1.1.0"} {
-		config := web(changes, values{"image": image})
-		c := r.planOnce(config)
-		w.mustNot("plan", c.diagnostics)
-		w.mustNot("apply", r.carryOut(c))
-		w.mustNot("refresh", r.refresh())
+		config := Web(changes, Values{"image": image})
+		c := r.PlanOnce(config)
+		w.MustNot("plan", c.Diagnostics)
+		w.MustNot("apply", r.CarryOut(c))
+		w.MustNot("refresh", r.Refresh())
 	}
-	w.mustNot("destroy", r.destroy())
+	w.MustNot("destroy", r.Destroy())
 	runtime.ReadMemStats(&after)
 	return after.TotalAlloc - before.TotalAlloc
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 var updateGolden = flag.Bool("update", false, "write testdata/schema.golden")
@@ -19,24 +21,24 @@ var updateGolden = flag.Bool("update", false, "write testdata/schema.golden")
 func TestSchemaIsUnchanged(t *testing.T) {
 	t.Parallel()
 	const golden = "testdata/schema.golden"
-	w := newWorldUnconfigured(t)
+	w := NewWorldUnconfigured(t)
 	var lines schemaLines
-	lines.addBlock("provider homelabops", w.schema.Provider.Block)
-	for name, schema := range w.schema.ResourceSchemas {
+	lines.addBlock("provider homelabops", w.Schema.Provider.Block)
+	for name, schema := range w.Schema.ResourceSchemas {
 		lines.add("resource %s version %d", name, schema.Version)
 		lines.addBlock("resource "+name, schema.Block)
 	}
-	for name, schema := range w.schema.DataSourceSchemas {
+	for name, schema := range w.Schema.DataSourceSchemas {
 		lines.addBlock("data "+name, schema.Block)
 	}
-	for name, function := range w.schema.Functions {
+	for name, function := range w.Schema.Functions {
 		lines.add("function %s returns %s", name, function.Return.Type)
 		for n, p := range function.Parameters {
 			lines.add("function %s parameter %d %s %s nullable=%t", name, n+1, p.Name, p.Type, p.AllowNullValue)
 		}
 	}
-	identities, err := w.server.GetResourceIdentitySchemas(t.Context(), &tfprotov6.GetResourceIdentitySchemasRequest{})
-	w.must(err)
+	identities, err := w.Server.GetResourceIdentitySchemas(t.Context(), &tfprotov6.GetResourceIdentitySchemasRequest{})
+	w.Must(err)
 	for name, schema := range identities.IdentitySchemas {
 		lines.add("identity %s version %d", name, schema.Version)
 		for _, a := range schema.IdentityAttributes {
@@ -46,10 +48,10 @@ func TestSchemaIsUnchanged(t *testing.T) {
 	slices.Sort(lines)
 	got := strings.Join(lines, "\n") + "\n"
 	if *updateGolden {
-		w.must(os.WriteFile(golden, []byte(got), 0o644))
+		w.Must(os.WriteFile(golden, []byte(got), 0o644))
 	}
 	want, err := os.ReadFile(golden)
-	w.must(err)
+	w.Must(err)
 	if diff := cmp.Diff(string(want), got); diff != "" {
 		t.Errorf("the schema has changed:\n%s\nIf this is intended, run: go test ./internal/provider -run %s -update", diff, t.Name())
 	}

@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"strings"
 	"testing"
+
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 func TestImportDoesNotRestoreOutdatedArguments(t *testing.T) {
@@ -13,14 +15,14 @@ func TestImportDoesNotRestoreOutdatedArguments(t *testing.T) {
 	for note.Len() < 128<<10 {
 		note.WriteString(rand.Text())
 	}
-	r.mustApply(web(values{"config": values{"user.note": note.String()}}))
-	r.expect("rollout_plan.strategy", "in-place")
-	imported := w.app()
-	w.mustNot("import", imported.importBy("web", nil))
-	imported.expect("image", "-")
+	r.MustApply(Web(Values{"config": Values{"user.note": note.String()}}))
+	r.Expect("rollout_plan.strategy", "in-place")
+	imported := w.App()
+	w.MustNot("import", imported.ImportBy("web", nil))
+	imported.Expect("image", "-")
 
-	r.mustApply(web())
-	imported = w.app()
-	w.mustNot("import", imported.importBy("web", nil))
-	imported.mustBeSettled(web())
+	r.MustApply(Web())
+	imported = w.App()
+	w.MustNot("import", imported.ImportBy("web", nil))
+	imported.MustBeSettled(Web())
 }

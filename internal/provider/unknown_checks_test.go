@@ -3,6 +3,8 @@ package provider_test
 import (
 	"strings"
 	"testing"
+
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 const (
@@ -10,49 +12,34 @@ const (
 	mayBeRefused = "Apply may be refused"
 )
 
-// foresees returns the plan of a configuration with unknown values. It fails unless each final plan keeps the values that this one knows.
-func (r *testResource) foresees(config values, finals ...values) change {
-	r.t.Helper()
-	first := r.plan(config)
-	r.mustNot("plan", first.diagnostics)
-	for _, one := range finals {
-		final := r.plan(one)
-		r.mustNot("final plan", final.diagnostics)
-		checkPlanned(r.t, first.planned, final.planned)
-	}
-	return first
-}
-
-func (s *shop) vars(variables values) values { return with(s.config, "variables", variables) }
-
 func TestAnUnknownVariableLeavesTheRestOfAStacksPlan(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	unknown := s.vars(values{"PASSWORD": later{}})
-	first := s.vars(values{"PASSWORD": "a"})
-	second := s.vars(values{"PASSWORD": "b"})
-	c := s.foresees(unknown, first)
-	c.expect(t, "id", "default/shop")
-	c.expect(t, "services.web.id", "default/shop-web")
-	mentions(t, c.diagnostics, "No health check", "cron")
-	omits(t, c.diagnostics, incomplete)
-	s.mustApply(first)
+	s := NewShop(t)
+	unknown := s.Vars(Values{"PASSWORD": Later{}})
+	first := s.Vars(Values{"PASSWORD": "a"})
+	second := s.Vars(Values{"PASSWORD": "b"})
+	c := s.Foresees(unknown, first)
+	c.Expect(t, "id", "default/shop")
+	c.Expect(t, "services.web.id", "default/shop-web")
+	Mentions(t, c.Diagnostics, "No health check", "cron")
+	Omits(t, c.Diagnostics, incomplete)
+	s.MustApply(first)
 
-	c = s.foresees(unknown, first, second)
-	warnsOf(t, c.diagnostics, incomplete, `variables["PASSWORD"]`)
-	mentions(t, c.diagnostics, "will be down for")
+	c = s.Foresees(unknown, first, second)
+	WarnsOf(t, c.Diagnostics, incomplete, `variables["PASSWORD"]`)
+	Mentions(t, c.Diagnostics, "will be down for")
 	for _, path := range []string{"id", "network", "endpoints", "services.db.address", "services.web.image", "services.web.instance"} {
-		c.expect(t, path, at(s.state, path))
+		c.Expect(t, path, At(s.State, path))
 	}
-	c.expect(t, "services.web.address", "?")
-	c.expect(t, "digest", "?")
-	s.mustApply(second)
+	c.Expect(t, "services.web.address", "?")
+	c.Expect(t, "digest", "?")
+	s.MustApply(second)
 
-	warnsOf(t, s.plan(with(unknown, "restore_point", "shop-g0")).diagnostics, "Data will be restored", "shop-g0")
-	says(t, s.plan(with(unknown, "restore_point", "shop-g7")).diagnostics, "Change refused", "shop-g7")
-	says(t, s.plan(s.vars(values{"PASSWORD": later{}, "PG": "18"})).diagnostics, "Change refused", "18")
-	s.write("compose.yaml", withKeys(shopFile, "db", "network_mode: other"))
-	says(t, s.plan(unknown).diagnostics, "Invalid Compose project", "network_mode")
+	WarnsOf(t, s.Plan(With(unknown, "restore_point", "shop-g0")).Diagnostics, "Data will be restored", "shop-g0")
+	Says(t, s.Plan(With(unknown, "restore_point", "shop-g7")).Diagnostics, "Change refused", "shop-g7")
+	Says(t, s.Plan(s.Vars(Values{"PASSWORD": Later{}, "PG": "18"})).Diagnostics, "Change refused", "18")
+	s.Write("compose.yaml", WithKeys(ShopFile, "db", "network_mode: other"))
+	Says(t, s.Plan(unknown).Diagnostics, "Invalid Compose project", "network_mode")
 }
 
 func TestWhatAStackKnowsHoldsForEachValueOfAVariable(t *testing.T) {
@@ -73,101 +60,101 @@ func TestWhatAStackKnowsHoldsForEachValueOfAVariable(t *testing.T) {
 		"extension":     {"x-note: '${X}'", "", "a", "b", "services.db.address", "digest"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newShop(t)
-			s.write("compose.yaml", withKeys(shopFile, "db", one.keys))
-			s.write(".env", one.env)
-			unknown := s.vars(values{"X": later{}})
-			first := s.vars(values{"X": one.first})
-			second := s.vars(values{"X": one.second})
-			s.foresees(unknown, first, second)
-			s.mustApply(first)
+			s := NewShop(t)
+			s.Write("compose.yaml", WithKeys(ShopFile, "db", one.keys))
+			s.Write(".env", one.env)
+			unknown := s.Vars(Values{"X": Later{}})
+			first := s.Vars(Values{"X": one.first})
+			second := s.Vars(Values{"X": one.second})
+			s.Foresees(unknown, first, second)
+			s.MustApply(first)
 
-			c := s.foresees(unknown, first, second)
-			c.expect(t, one.known, at(s.state, one.known))
-			c.expect(t, one.unknown, "?")
+			c := s.Foresees(unknown, first, second)
+			c.Expect(t, one.known, At(s.State, one.known))
+			c.Expect(t, one.unknown, "?")
 		})
 	}
 }
 
 func TestAnUnknownTagIsCheckedAsAnUpdateOfItsServices(t *testing.T) {
 	t.Parallel()
-	s := runningShop(t)
-	c := s.foresees(s.vars(values{"TAG": later{}}), s.tag("1.0.0"), s.tag("1.1.0"))
-	mentions(t, c.diagnostics, `A part of stack "shop" will be down for`, incomplete)
-	c.expect(t, "services.web.image", "?")
-	c.expect(t, "services.db.address", at(s.state, "services.db.address"))
+	s := RunningShop(t)
+	c := s.Foresees(s.Vars(Values{"TAG": Later{}}), s.Tag("1.0.0"), s.Tag("1.1.0"))
+	Mentions(t, c.Diagnostics, `A part of stack "shop" will be down for`, incomplete)
+	c.Expect(t, "services.web.image", "?")
+	c.Expect(t, "services.db.address", At(s.State, "services.db.address"))
 
-	warnsOf(t, s.plan(s.vars(values{"TAG": later{}, "PG": "18"})).diagnostics, mayBeRefused, "18")
+	WarnsOf(t, s.Plan(s.Vars(Values{"TAG": Later{}, "PG": "18"})).Diagnostics, mayBeRefused, "18")
 }
 
 func TestUnknownProfilesMayChangeTheServicesOfAStack(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.write("compose.yaml", withKeys(shopFile, "cron", "profiles: [jobs]"))
-	s.mustApply(s.config)
-	s.foresees(s.vars(values{"COMPOSE_PROFILES": later{}}), s.vars(values{"COMPOSE_PROFILES": "jobs"})).expect(t, "services", "?")
+	s := NewShop(t)
+	s.Write("compose.yaml", WithKeys(ShopFile, "cron", "profiles: [jobs]"))
+	s.MustApply(s.Config)
+	s.Foresees(s.Vars(Values{"COMPOSE_PROFILES": Later{}}), s.Vars(Values{"COMPOSE_PROFILES": "jobs"})).Expect(t, "services", "?")
 }
 
 func TestOtherUnknownArgumentsOfAStackLeaveItsChecks(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.config = with(with(s.config, "secrets_wo", values{"PASSWORD": "a"}), "secrets_wo_version", 1)
-	s.mustApply(s.config)
-	config := func(value any) values { return values{"db": values{"config": values{"user.note": value}}} }
+	s := NewShop(t)
+	s.Config = With(With(s.Config, "secrets_wo", Values{"PASSWORD": "a"}), "secrets_wo_version", 1)
+	s.MustApply(s.Config)
+	config := func(value any) Values { return Values{"db": Values{"config": Values{"user.note": value}}} }
 	for name, both := range map[string][2]any{
-		"secrets_wo_version": {later{}, 2},
-		"overrides":          {config(later{}), config("a")},
-		"rollout":            {values{"keep_snapshots": later{}}, values{"keep_snapshots": 3}},
-		"restore_point":      {later{}, nil},
-		"running":            {later{}, true},
-		"files":              {later{}, s.config["files"]},
+		"secrets_wo_version": {Later{}, 2},
+		"overrides":          {config(Later{}), config("a")},
+		"rollout":            {Values{"keep_snapshots": Later{}}, Values{"keep_snapshots": 3}},
+		"restore_point":      {Later{}, nil},
+		"running":            {Later{}, true},
+		"files":              {Later{}, s.Config["files"]},
 	} {
-		c := s.foresees(with(s.tag("1.1.0"), name, both[0]), with(s.tag("1.1.0"), name, both[1]))
-		c.expect(t, "id", "default/shop")
-		warnsOf(t, c.diagnostics, incomplete, name)
-		mentions(t, c.diagnostics, "will be down for")
+		c := s.Foresees(With(s.Tag("1.1.0"), name, both[0]), With(s.Tag("1.1.0"), name, both[1]))
+		c.Expect(t, "id", "default/shop")
+		WarnsOf(t, c.Diagnostics, incomplete, name)
+		Mentions(t, c.Diagnostics, "will be down for")
 	}
-	mentions(t, s.plan(with(s.config, "secrets_wo_version", later{})).diagnostics, "will be down for")
-	omits(t, s.plan(with(s.config, "rollout", later{})).diagnostics, "will be down for")
+	Mentions(t, s.Plan(With(s.Config, "secrets_wo_version", Later{})).Diagnostics, "will be down for")
+	Omits(t, s.Plan(With(s.Config, "rollout", Later{})).Diagnostics, "will be down for")
 }
 
 // An unknown value also delays the reading of a file that another resource writes.
 func TestAFileThatTheSameApplyMayWriteIsNoError(t *testing.T) {
 	t.Parallel()
-	s := runningShop(t)
-	s.write("compose.yaml", strings.Replace(shopFile, "[db:/data]", "[db:/data, ./db.conf:/db.conf:ro]", 1))
-	c := s.plan(with(s.vars(values{"PASSWORD": later{}}), "restore_point", "shop-g0"))
-	warnsOf(t, c.diagnostics, mayBeRefused, "db.conf does not exist")
-	warnsOf(t, c.diagnostics, incomplete, "may stop", "restore_point")
-	c.expect(t, "id", "default/shop")
+	s := RunningShop(t)
+	s.Write("compose.yaml", strings.Replace(ShopFile, "[db:/data]", "[db:/data, ./db.conf:/db.conf:ro]", 1))
+	c := s.Plan(With(s.Vars(Values{"PASSWORD": Later{}}), "restore_point", "shop-g0"))
+	WarnsOf(t, c.Diagnostics, mayBeRefused, "db.conf does not exist")
+	WarnsOf(t, c.Diagnostics, incomplete, "may stop", "restore_point")
+	c.Expect(t, "id", "default/shop")
 }
 
 func TestAnUnknownValueLeavesTheChecksOfAnAppOrAnInstance(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	consent := values{"rollout": values{"allow_downtime": true}, "environment": values{"DB": "a"}}
-	for r, config := range map[*testResource]values{w.app(): keeper(consent), w.machine(): nas(consent, values{"volumes": keeper()["volumes"]})} {
-		unknown := with(config, "environment", values{"DB": later{}})
-		mentions(t, r.plan(with(unknown, "profiles", []any{"default", "lost"})).diagnostics, "Missing on the server", "lost")
-		r.mustApply(config)
+	w := NewWorld(t)
+	consent := Values{"rollout": Values{"allow_downtime": true}, "environment": Values{"DB": "a"}}
+	for r, config := range map[*TestResource]Values{w.App(): Keeper(consent), w.Machine(): Nas(consent, Values{"volumes": Keeper()["volumes"]})} {
+		unknown := With(config, "environment", Values{"DB": Later{}})
+		Mentions(t, r.Plan(With(unknown, "profiles", []any{"default", "lost"})).Diagnostics, "Missing on the server", "lost")
+		r.MustApply(config)
 
-		c := r.foresees(unknown, config, with(config, "environment", values{"DB": "b"}))
-		warnsOf(t, c.diagnostics, incomplete, `environment["DB"]`)
-		mentions(t, c.diagnostics, "will be down for")
-		says(t, r.plan(with(unknown, "restore_point", "none-g7")).diagnostics, "Change refused", "none-g7")
-		mentions(t, r.plan(with(config, "image", later{})).diagnostics, "will be down for", incomplete)
+		c := r.Foresees(unknown, config, With(config, "environment", Values{"DB": "b"}))
+		WarnsOf(t, c.Diagnostics, incomplete, `environment["DB"]`)
+		Mentions(t, c.Diagnostics, "will be down for")
+		Says(t, r.Plan(With(unknown, "restore_point", "none-g7")).Diagnostics, "Change refused", "none-g7")
+		Mentions(t, r.Plan(With(config, "image", Later{})).Diagnostics, "will be down for", incomplete)
 
-		r.mustApply(with(config, "image", "web/1.1.0"))
-		warnsOf(t, r.plan(with(unknown, "restore_point", config["name"].(string)+"-g0-1.0.0")).diagnostics, "Data will be restored")
+		r.MustApply(With(config, "image", "web/1.1.0"))
+		WarnsOf(t, r.Plan(With(unknown, "restore_point", config["name"].(string)+"-g0-1.0.0")).Diagnostics, "Data will be restored")
 	}
 }
 
 func TestARefusalThatDependsOnAnUnknownValueIsAWarning(t *testing.T) {
 	t.Parallel()
-	r := newWorld(t).app()
-	config := keeper(values{"environment": values{"DB": "a"}})
-	r.mustApply(config)
-	unknown := with(config, "environment", values{"DB": later{}})
-	warnsOf(t, r.foresees(unknown, config).diagnostics, mayBeRefused, "allow_downtime")
-	says(t, r.plan(with(unknown, "image", "web/1.1.0")).diagnostics, "Change refused", "allow_downtime")
+	r := NewWorld(t).App()
+	config := Keeper(Values{"environment": Values{"DB": "a"}})
+	r.MustApply(config)
+	unknown := With(config, "environment", Values{"DB": Later{}})
+	WarnsOf(t, r.Foresees(unknown, config).Diagnostics, mayBeRefused, "allow_downtime")
+	Says(t, r.Plan(With(unknown, "image", "web/1.1.0")).Diagnostics, "Change refused", "allow_downtime")
 }

@@ -2,104 +2,106 @@ package provider_test
 
 import (
 	"testing"
+
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 func TestUnknownArgumentsPlanAsUnknown(t *testing.T) {
 	t.Parallel()
 	for name, one := range map[string]struct {
-		change  values
+		change  Values
 		unknown []string
 		known   []string
 	}{
-		"name":               {values{"name": later{}}, []string{"instances", "rollout_plan"}, []string{"class", "version", "endpoints"}},
-		"type":               {values{"type": later{}}, []string{"instances", "class"}, []string{"version", "endpoints"}},
-		"image":              {values{"image": later{}}, []string{"instances", "version", "image_fingerprint"}, []string{"class", "endpoints"}},
-		"image, version set": {values{"image": later{}, "version": "7"}, []string{"instances", "image_fingerprint"}, []string{"version"}},
-		"replicas":           {values{"replicas": later{}}, []string{"instances"}, []string{"version"}},
-		"nodes":              {values{"replicas": "per-node", "nodes": later{}}, []string{"instances"}, []string{"version"}},
-		"one node":           {values{"replicas": "per-node", "nodes": []any{"a", later{}}}, []string{"instances"}, []string{"version"}},
-		"params":             {values{"params": later{}}, []string{"instances"}, []string{"version"}},
-		"environment":        {values{"environment": later{}}, []string{"instances"}, []string{"version"}},
-		"a variable":         {values{"environment": values{"A": later{}}}, []string{"instances"}, []string{"version"}},
-		"files":              {values{"files": later{}}, []string{"instances"}, []string{"version"}},
-		"content":            {values{"files": values{"/a": values{"content": later{}}}}, []string{"instances"}, []string{"version"}},
-		"limits":             {values{"limits": values{"cpu": later{}}}, []string{"instances"}, []string{"version"}},
-		"config":             {values{"config": values{"security.nesting": later{}}}, []string{"instances"}, []string{"version"}},
-		"profiles":           {values{"profiles": later{}}, []string{"instances"}, []string{"version"}},
-		"a profile":          {values{"profiles": []any{later{}}}, []string{"instances"}, []string{"version"}},
-		"network":            {values{"network": later{}}, []string{"instances"}, []string{"version"}},
-		"health":             {values{"health": later{}}, []string{"instances"}, []string{"version"}},
-		"probe":              {values{"health": values{"http": later{}}}, []string{"instances"}, []string{"version"}},
-		"port":               {values{"health": values{"http": values{"port": later{}}}}, []string{"instances"}, []string{"version"}},
-		"command":            {values{"health": values{"exec": values{"command": []any{"x", later{}}}}}, []string{"instances"}, []string{"version"}},
-		"rollout":            {values{"rollout": values{"settle_time": later{}}}, []string{"instances"}, []string{"version"}},
-		"endpoint":           {values{"endpoint": later{}}, []string{"endpoints"}, []string{"instances.0.instance"}},
-		"listen address":     {values{"endpoint": values{"listen_address": later{}, "ports": []any{values{"listen": 80}}}}, []string{"endpoints"}, []string{"instances.0.instance"}},
-		"listen port":        {values{"endpoint": values{"listen_address": "10.99.1.1", "ports": []any{values{"listen": later{}}}}}, []string{"endpoints"}, []string{"instances.0.instance"}},
-		"ports":              {values{"endpoint": values{"listen_address": "10.99.1.1", "ports": later{}}}, []string{"endpoints"}, []string{"instances.0.instance"}},
-		"on_failure":         {values{"on_failure": later{}}, nil, []string{"instances.0.instance"}},
-		"many arguments":     {values{"name": later{}, "type": later{}, "image": later{}, "replicas": later{}, "params": later{}, "health": later{}, "endpoint": later{}, "environment": later{}}, []string{"instances", "class", "version", "endpoints"}, nil},
+		"name":               {Values{"name": Later{}}, []string{"instances", "rollout_plan"}, []string{"class", "version", "endpoints"}},
+		"type":               {Values{"type": Later{}}, []string{"instances", "class"}, []string{"version", "endpoints"}},
+		"image":              {Values{"image": Later{}}, []string{"instances", "version", "image_fingerprint"}, []string{"class", "endpoints"}},
+		"image, version set": {Values{"image": Later{}, "version": "7"}, []string{"instances", "image_fingerprint"}, []string{"version"}},
+		"replicas":           {Values{"replicas": Later{}}, []string{"instances"}, []string{"version"}},
+		"nodes":              {Values{"replicas": "per-node", "nodes": Later{}}, []string{"instances"}, []string{"version"}},
+		"one node":           {Values{"replicas": "per-node", "nodes": []any{"a", Later{}}}, []string{"instances"}, []string{"version"}},
+		"params":             {Values{"params": Later{}}, []string{"instances"}, []string{"version"}},
+		"environment":        {Values{"environment": Later{}}, []string{"instances"}, []string{"version"}},
+		"a variable":         {Values{"environment": Values{"A": Later{}}}, []string{"instances"}, []string{"version"}},
+		"files":              {Values{"files": Later{}}, []string{"instances"}, []string{"version"}},
+		"content":            {Values{"files": Values{"/a": Values{"content": Later{}}}}, []string{"instances"}, []string{"version"}},
+		"limits":             {Values{"limits": Values{"cpu": Later{}}}, []string{"instances"}, []string{"version"}},
+		"config":             {Values{"config": Values{"security.nesting": Later{}}}, []string{"instances"}, []string{"version"}},
+		"profiles":           {Values{"profiles": Later{}}, []string{"instances"}, []string{"version"}},
+		"a profile":          {Values{"profiles": []any{Later{}}}, []string{"instances"}, []string{"version"}},
+		"network":            {Values{"network": Later{}}, []string{"instances"}, []string{"version"}},
+		"health":             {Values{"health": Later{}}, []string{"instances"}, []string{"version"}},
+		"probe":              {Values{"health": Values{"http": Later{}}}, []string{"instances"}, []string{"version"}},
+		"port":               {Values{"health": Values{"http": Values{"port": Later{}}}}, []string{"instances"}, []string{"version"}},
+		"command":            {Values{"health": Values{"exec": Values{"command": []any{"x", Later{}}}}}, []string{"instances"}, []string{"version"}},
+		"rollout":            {Values{"rollout": Values{"settle_time": Later{}}}, []string{"instances"}, []string{"version"}},
+		"endpoint":           {Values{"endpoint": Later{}}, []string{"endpoints"}, []string{"instances.0.instance"}},
+		"listen address":     {Values{"endpoint": Values{"listen_address": Later{}, "ports": []any{Values{"listen": 80}}}}, []string{"endpoints"}, []string{"instances.0.instance"}},
+		"listen port":        {Values{"endpoint": Values{"listen_address": "10.99.1.1", "ports": []any{Values{"listen": Later{}}}}}, []string{"endpoints"}, []string{"instances.0.instance"}},
+		"ports":              {Values{"endpoint": Values{"listen_address": "10.99.1.1", "ports": Later{}}}, []string{"endpoints"}, []string{"instances.0.instance"}},
+		"on_failure":         {Values{"on_failure": Later{}}, nil, []string{"instances.0.instance"}},
+		"many arguments":     {Values{"name": Later{}, "type": Later{}, "image": Later{}, "replicas": Later{}, "params": Later{}, "health": Later{}, "endpoint": Later{}, "environment": Later{}}, []string{"instances", "class", "version", "endpoints"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			r := w.app()
-			c := r.plan(web(one.change))
-			w.mustNot("plan", c.diagnostics)
-			if c.replace {
+			w := NewWorld(t)
+			r := w.App()
+			c := r.Plan(Web(one.change))
+			w.MustNot("plan", c.Diagnostics)
+			if c.Replace {
 				t.Error("an unknown value forces a new resource")
 			}
 			for _, path := range one.unknown {
-				c.expect(t, path, "?")
+				c.Expect(t, path, "?")
 			}
 			for _, path := range one.known {
-				if got := at(c.planned, path); got == "?" {
+				if got := At(c.Planned, path); got == "?" {
 					t.Errorf("%s is not known", path)
 				}
 			}
 			// Plan the same change for an existing App.
-			r.mustApply(web())
-			c = r.plan(web(one.change))
-			w.mustNot("plan of a change", c.diagnostics)
-			if c.replace {
+			r.MustApply(Web())
+			c = r.Plan(Web(one.change))
+			w.MustNot("plan of a change", c.Diagnostics)
+			if c.Replace {
 				t.Error("an unknown value forces a new resource")
 			}
-			c.expect(t, "id", "default/web")
+			c.Expect(t, "id", "default/web")
 		})
 	}
 }
 
 func TestKnownParamsAreCheckedIfOthersAreUnknown(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	r := w.app()
-	config := values{"name": "lb", "type": "haproxy", "image": "web/1.0.0", "replicas": 1}
-	config["params"] = values{"config": later{}}
-	w.mustNot("unknown parameter", r.validate(config))
-	config["params"] = values{"config": later{}, "stats_prot": 1}
-	says(t, r.validate(config), "Unknown parameter", `Did you mean "stats_port"?`)
+	w := NewWorld(t)
+	r := w.App()
+	config := Values{"name": "lb", "type": "haproxy", "image": "web/1.0.0", "replicas": 1}
+	config["params"] = Values{"config": Later{}}
+	w.MustNot("unknown parameter", r.Validate(config))
+	config["params"] = Values{"config": Later{}, "stats_prot": 1}
+	Says(t, r.Validate(config), "Unknown parameter", `Did you mean "stats_port"?`)
 }
 
 func TestUnknownProviderConfigurationPlansWithoutAServer(t *testing.T) {
 	t.Parallel()
-	w := newWorldUnconfigured(t)
-	w.configure(values{"address": later{}})
-	r := w.app()
-	c := r.plan(web())
-	w.mustNot("plan", c.diagnostics)
-	c.expect(t, "id", "?")
-	c.expect(t, "instances.0.instance", "web-0-g0")
-	says(t, r.carryOut(c), "Provider configuration is not known yet", "create the App")
+	w := NewWorldUnconfigured(t)
+	w.Configure(Values{"address": Later{}})
+	r := w.App()
+	c := r.Plan(Web())
+	w.MustNot("plan", c.Diagnostics)
+	c.Expect(t, "id", "?")
+	c.Expect(t, "instances.0.instance", "web-0-g0")
+	Says(t, r.CarryOut(c), "Provider configuration is not known yet", "create the App")
 
 	// While the provider configuration is unknown, an existing App is planned from its state.
-	w.configure(values{})
-	r.mustApply(web())
-	before := r.state
-	w.configure(values{"client_key": later{}})
-	w.mustNot("refresh", r.refresh())
-	if !r.state.Equal(before) {
+	w.Configure(Values{})
+	r.MustApply(Web())
+	before := r.State
+	w.Configure(Values{"client_key": Later{}})
+	w.MustNot("refresh", r.Refresh())
+	if !r.State.Equal(before) {
 		t.Error("the refresh changed the state without a server")
 	}
-	if c := r.plan(web()); !c.empty(r) {
+	if c := r.Plan(Web()); !c.Empty(r) {
 		t.Error("the plan without a server is not empty")
 	}
 }
@@ -107,45 +109,45 @@ func TestUnknownProviderConfigurationPlansWithoutAServer(t *testing.T) {
 func TestPlanDoesNotDependOnTheServer(t *testing.T) {
 	t.Parallel()
 	w, r := served(t)
-	to := web(values{"image": "web/1.1.0"})
-	first := r.planOnce(to)
-	w.incus.Remove("web-1-g0")
-	if second := r.planOnce(to); !second.planned.Equal(first.planned) {
+	to := Web(Values{"image": "web/1.1.0"})
+	first := r.PlanOnce(to)
+	w.Incus.Remove("web-1-g0")
+	if second := r.PlanOnce(to); !second.Planned.Equal(first.Planned) {
 		t.Error("the planned values depend on the server")
 	}
 }
 
 func TestOutdatedPlanChangesNothing(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	r, colleague := w.app(), w.app()
-	r.mustApply(web())
-	colleague.state, colleague.private = r.state, r.private
-	c := r.plan(web(values{"environment": values{"LOG": "debug"}}))
-	colleague.mustApply(web(values{"image": "web/1.1.0"}))
-	says(t, r.carryOut(c), "Plan is stale", "Nothing was changed", "Run `terraform plan` again")
-	colleague.mustBeSettled(web(values{"image": "web/1.1.0"}))
+	w := NewWorld(t)
+	r, colleague := w.App(), w.App()
+	r.MustApply(Web())
+	colleague.State, colleague.Private = r.State, r.Private
+	c := r.Plan(Web(Values{"environment": Values{"LOG": "debug"}}))
+	colleague.MustApply(Web(Values{"image": "web/1.1.0"}))
+	Says(t, r.CarryOut(c), "Plan is stale", "Nothing was changed", "Run `terraform plan` again")
+	colleague.MustBeSettled(Web(Values{"image": "web/1.1.0"}))
 }
 
 // Terraform plans again during the apply, when all values are known. If a known value of the first plan changes, Terraform returns the error
 // "Provider produced inconsistent final plan".
 func TestFinalPlanKeepsTheKnownMode(t *testing.T) {
 	t.Parallel()
-	worlds := map[string]func(t *testing.T) *world{"cluster": newCluster, "standalone": func(t *testing.T) *world { return newWorld(t) }}
+	worlds := map[string]func(t *testing.T) *World{"cluster": newCluster, "standalone": func(t *testing.T) *World { return NewWorld(t) }}
 	for name, newOne := range worlds {
 		for step, replicas := range map[string][]int{"creation": {2}, "scaled out": {1, 3}} {
 			t.Run(name+", "+step, func(t *testing.T) {
 				w := newOne(t)
-				r := w.app()
+				r := w.App()
 				for _, n := range replicas[:len(replicas)-1] {
-					r.mustApply(counted(n))
+					r.MustApply(Counted(n))
 				}
 				n := replicas[len(replicas)-1]
-				first := r.plan(counted(n, values{"deployment_mode": later{}}))
-				w.mustNot("plan", first.diagnostics)
-				final := r.plan(counted(n, values{"deployment_mode": "standalone"}))
-				w.mustNot("final plan", final.diagnostics)
-				checkPlanned(t, first.planned, final.planned)
+				first := r.Plan(Counted(n, Values{"deployment_mode": Later{}}))
+				w.MustNot("plan", first.Diagnostics)
+				final := r.Plan(Counted(n, Values{"deployment_mode": "standalone"}))
+				w.MustNot("final plan", final.Diagnostics)
+				CheckPlanned(t, first.Planned, final.Planned)
 			})
 		}
 	}

@@ -6,40 +6,41 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 func TestPlanAndRollbackNameUpstreamsWithData(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.app().mustApply(stateful("db", "1.0.0"))
-	w.app().mustApply(web())
-	wiki, shop := w.app(), w.app()
+	w := NewWorld(t)
+	w.App().MustApply(stateful("db", "1.0.0"))
+	w.App().MustApply(Web())
+	wiki, shop := w.App(), w.App()
 	quiet := func(what, said string) {
 		t.Helper()
 		if strings.Contains(said, "data of upstream") {
 			t.Errorf("%s names the data of an upstream:\n%s", what, said)
 		}
 	}
-	quiet("the plan of a new App", texts(wiki.plan(stateful("wiki", "1.0.0", "db", "web")).diagnostics))
-	wiki.mustApply(stateful("wiki", "1.0.0", "db", "web"))
-	shop.mustApply(stateful("shop", "1.0.0", "web"))
+	quiet("the plan of a new App", Texts(wiki.Plan(stateful("wiki", "1.0.0", "db", "web")).Diagnostics))
+	wiki.MustApply(stateful("wiki", "1.0.0", "db", "web"))
+	shop.MustApply(stateful("shop", "1.0.0", "web"))
 
-	failing := func(name string, upstreams ...string) values {
-		return web(stateful(name, "2.0.0-bad", upstreams...), values{"rollout": values{"healthy_deadline": "15s"}})
+	failing := func(name string, upstreams ...string) Values {
+		return Web(stateful(name, "2.0.0-bad", upstreams...), Values{"rollout": Values{"healthy_deadline": "15s"}})
 	}
-	c := wiki.plan(failing("wiki", "db", "web"))
-	warns(t, c.diagnostics, "Upstream data is not rolled back", "data of upstream App db.", "back it up first")
-	says(t, wiki.carryOut(c), "Rolled back", badVersion, "data of upstream App db was not rolled back", "restore it from a backup")
+	c := wiki.Plan(failing("wiki", "db", "web"))
+	Warns(t, c.Diagnostics, "Upstream data is not rolled back", "data of upstream App db.", "back it up first")
+	Says(t, wiki.CarryOut(c), "Rolled back", BadVersion, "data of upstream App db was not rolled back", "restore it from a backup")
 
 	reconfigured := stateful("wiki", "1.0.0", "db", "web")
-	reconfigured["environment"] = values{"LOG": "debug"}
-	quiet("a plan that keeps the image", texts(wiki.plan(reconfigured).diagnostics))
+	reconfigured["environment"] = Values{"LOG": "debug"}
+	quiet("a plan that keeps the image", Texts(wiki.Plan(reconfigured).Diagnostics))
 
-	c = shop.plan(failing("shop", "web"))
-	quiet("the update of an App with a stateless upstream", texts(c.diagnostics)+texts(shop.carryOut(c)))
+	c = shop.Plan(failing("shop", "web"))
+	quiet("the update of an App with a stateless upstream", Texts(c.Diagnostics)+Texts(shop.CarryOut(c)))
 
-	w.incus.FailNth(1, incustest.To(http.MethodPost, "/1.0/instances"), http.StatusBadRequest, "Invalid devices")
-	failed := wiki.apply(stateful("wiki", "1.1.0", "db", "web"))
-	says(t, failed, "Rolled back", "Invalid devices")
-	quiet("the rollback of an instance that never ran", texts(failed))
+	w.Incus.FailNth(1, incustest.To(http.MethodPost, "/1.0/instances"), http.StatusBadRequest, "Invalid devices")
+	failed := wiki.Apply(stateful("wiki", "1.1.0", "db", "web"))
+	Says(t, failed, "Rolled back", "Invalid devices")
+	quiet("the rollback of an instance that never ran", Texts(failed))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 // quorumType is a simple App type with the name and class of etcd, and with one configuration file.
@@ -42,10 +43,10 @@ func (quorumType) Order(_ context.Context, _ renderer.Cluster, keys []string) ([
 	return keys, nil
 }
 
-func quorum(image, conf string) values {
-	return values{
-		"name": "kv", "type": "etcd", "image": image, "replicas": 1, "params": values{"conf": conf},
-		"health": values{"exec": values{"command": []any{"healthy"}}},
+func quorum(image, conf string) Values {
+	return Values{
+		"name": "kv", "type": "etcd", "image": image, "replicas": 1, "params": Values{"conf": conf},
+		"health": Values{"exec": Values{"command": []any{"healthy"}}},
 	}
 }
 
@@ -56,26 +57,26 @@ func planAppliesVersionRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWorldOf(t, types)
-	w.configure(values{})
+	w := NewWorldOf(t, types)
+	w.Configure(Values{})
 	for _, v := range []string{"3.4.23-4", "3.5.16-4", "3.6.0", "latest"} {
-		w.incus.AddImage("kv/"+v, "")
+		w.Incus.AddImage("kv/"+v, "")
 	}
-	r := w.app()
-	r.mustApply(quorum("kv/3.4.23-4", "one"))
-	r.mustBeSettled(quorum("kv/3.4.23-4", "one"))
+	r := w.App()
+	r.MustApply(quorum("kv/3.4.23-4", "one"))
+	r.MustBeSettled(quorum("kv/3.4.23-4", "one"))
 
-	c := r.plan(quorum("kv/3.5.16-4", "one"))
-	w.mustNot("plan of one step", c.diagnostics)
-	c.expect(t, "rollout_plan.strategy", "quorum")
-	c.expect(t, "rollout_plan.change", "minor")
-	c = r.plan(quorum("kv/3.4.23-4", "two"))
-	w.mustNot("plan of another configuration", c.diagnostics)
-	c.expect(t, "rollout_plan.strategy", "quorum")
-	c.expect(t, "rollout_plan.change", "same")
+	c := r.Plan(quorum("kv/3.5.16-4", "one"))
+	w.MustNot("plan of one step", c.Diagnostics)
+	c.Expect(t, "rollout_plan.strategy", "quorum")
+	c.Expect(t, "rollout_plan.change", "minor")
+	c = r.Plan(quorum("kv/3.4.23-4", "two"))
+	w.MustNot("plan of another configuration", c.Diagnostics)
+	c.Expect(t, "rollout_plan.strategy", "quorum")
+	c.Expect(t, "rollout_plan.change", "same")
 
 	for what, one := range map[string]struct {
-		config values
+		config Values
 		text   string
 	}{
 		"a step that skips a release": {quorum("kv/3.6.0", "one"), `App "kv": 3.4.23-4 → 3.6.0 (minor change): etcd can only be upgraded by one minor release at a time, but 3.4.23-4 → 3.6.0 skips 3.5. ` +
@@ -85,7 +86,7 @@ func planAppliesVersionRules(t *testing.T) {
 		"image and configuration at once": {quorum("kv/3.5.16-4", "two"), `App "kv": 3.4.23-4 → 3.5.16-4 (minor change): image (kv/3.4.23-4 → kv/3.5.16-4) and configuration (file /etc/etcd.conf) can't change in the same apply for this App type. ` +
 			"Apply image = \"kv/3.5.16-4\" alone first, then the other changes. If the new image needs the other changes, apply those first.\n\nNothing was changed."},
 	} {
-		says(t, r.plan(one.config).diagnostics, "Change refused", one.text)
+		Says(t, r.Plan(one.config).Diagnostics, "Change refused", one.text)
 		if t.Failed() {
 			t.Fatal(what)
 		}
@@ -98,45 +99,45 @@ func TestPrometheusDowngradeIsRefusedIfItCannotReadTheData(t *testing.T) {
 }
 
 func prometheusDowngradeIsRefusedForItsData(t *testing.T) {
-	w := newWorld(t)
+	w := NewWorld(t)
 	for _, v := range []string{"2.53.3", "2.55.1", "3.5.0"} {
-		w.incus.AddImage("prometheus/"+v, v)
+		w.Incus.AddImage("prometheus/"+v, v)
 	}
-	metrics := func(version string) values {
-		return values{
+	metrics := func(version string) Values {
+		return Values{
 			"name": "metrics", "type": "prometheus", "image": "prometheus/" + version, "replicas": 1,
-			"params":  values{"config": "global: {}\n"},
-			"volumes": values{"data": values{"path": "/var/lib/prometheus"}},
-			"health":  values{"exec": values{"command": []any{"healthy"}}},
-			"rollout": values{"allow_downtime": true},
+			"params":  Values{"config": "global: {}\n"},
+			"volumes": Values{"data": Values{"path": "/var/lib/prometheus"}},
+			"health":  Values{"exec": Values{"command": []any{"healthy"}}},
+			"rollout": Values{"allow_downtime": true},
 		}
 	}
-	r := w.app()
-	r.mustApply(metrics("2.53.3"))
-	c := r.plan(metrics("3.5.0"))
-	w.mustNot("plan of the new major version", c.diagnostics)
-	warns(t, c.diagnostics, "Version change", `App "metrics": 2.53.3 → 3.5.0: 2.53.3 may not be able to read the data of 3.5.0`)
-	w.mustNot("update", r.carryOut(c))
-	says(t, r.plan(metrics("2.53.3")).diagnostics, "Change refused", `App "metrics": 3.5.0 → 2.53.3 (downgrade change): Prometheus 2.53.3 can't read the data of Prometheus 3. Use 2.55`, "Nothing was changed")
-	c = r.plan(metrics("2.55.1"))
-	w.mustNot("plan of a supported downgrade", c.diagnostics)
-	c.expect(t, "rollout_plan.strategy", "recreate")
-	c.expect(t, "rollout_plan.change", "downgrade")
+	r := w.App()
+	r.MustApply(metrics("2.53.3"))
+	c := r.Plan(metrics("3.5.0"))
+	w.MustNot("plan of the new major version", c.Diagnostics)
+	Warns(t, c.Diagnostics, "Version change", `App "metrics": 2.53.3 → 3.5.0: 2.53.3 may not be able to read the data of 3.5.0`)
+	w.MustNot("update", r.CarryOut(c))
+	Says(t, r.Plan(metrics("2.53.3")).Diagnostics, "Change refused", `App "metrics": 3.5.0 → 2.53.3 (downgrade change): Prometheus 2.53.3 can't read the data of Prometheus 3. Use 2.55`, "Nothing was changed")
+	c = r.Plan(metrics("2.55.1"))
+	w.MustNot("plan of a supported downgrade", c.Diagnostics)
+	c.Expect(t, "rollout_plan.strategy", "recreate")
+	c.Expect(t, "rollout_plan.change", "downgrade")
 }
 
 func TestPlanWarnsIfOnlyTheImageHasTheVersion(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.incus.AddImage("web", "3.1.4")
-	r := w.app()
-	r.mustApply(web())
-	c := r.plan(web(values{"image": "web"}))
-	w.mustNot("plan", c.diagnostics)
-	c.expect(t, "rollout_plan.change", "unknown")
-	c.expect(t, "rollout_plan.from", "1.0.0")
-	c.expect(t, "rollout_plan.to", "-")
-	warns(t, c.diagnostics, `contains version 3.1.4`)
-	if said := texts(r.plan(web(values{"image": "web", "version": "3.1.4"})).diagnostics); strings.Contains(said, "contains version") {
+	w := NewWorld(t)
+	w.Incus.AddImage("web", "3.1.4")
+	r := w.App()
+	r.MustApply(Web())
+	c := r.Plan(Web(Values{"image": "web"}))
+	w.MustNot("plan", c.Diagnostics)
+	c.Expect(t, "rollout_plan.change", "unknown")
+	c.Expect(t, "rollout_plan.from", "1.0.0")
+	c.Expect(t, "rollout_plan.to", "-")
+	Warns(t, c.Diagnostics, `contains version 3.1.4`)
+	if said := Texts(r.Plan(Web(Values{"image": "web", "version": "3.1.4"})).Diagnostics); strings.Contains(said, "contains version") {
 		t.Errorf("the plan warns although version is set: %s", said)
 	}
 }

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
+
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
 func TestTitlesOfWarningsNameTheirStackOnce(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
+	s := NewShop(t)
 	named := func(step string, diagnostics []*tfprotov6.Diagnostic) {
 		t.Helper()
 		if len(diagnostics) == 0 {
@@ -22,35 +24,35 @@ func TestTitlesOfWarningsNameTheirStackOnce(t *testing.T) {
 			}
 		}
 	}
-	named("first plan", s.plan(s.config).diagnostics)
-	s.mustApply(s.config)
-	named("plan with downtime", s.plan(s.tag("1.1.0")).diagnostics)
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
-	destroyed := s.destroy()
+	named("first plan", s.Plan(s.Config).Diagnostics)
+	s.MustApply(s.Config)
+	named("plan with downtime", s.Plan(s.Tag("1.1.0")).Diagnostics)
+	Says(t, s.Apply(s.Tag("2.0.0-bad")), "Rolled back", BadVersion)
+	destroyed := s.Destroy()
 	named("destroy", destroyed)
-	warns(t, destroyed, `(destroy of stack "shop")`) // the creation that follows in a replacement may give the same title
+	Warns(t, destroyed, `(destroy of stack "shop")`) // the creation that follows in a replacement may give the same title
 }
 
 // The CLI shows only the first warning of each title.
 func TestNoTwoWarningsOfARunHaveTheSameTitle(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := NewWorld(t)
 	var run []*tfprotov6.Diagnostic
-	for name, r := range map[string]*testResource{"one": w.app(), "two": w.app(), "three": w.machine()} {
-		config := keeper(allowed, values{"name": name})
-		if r.kind == machineType {
-			config = nas(withData, probed, values{"name": name})
+	for name, r := range map[string]*TestResource{"one": w.App(), "two": w.App(), "three": w.Machine()} {
+		config := Keeper(Allowed, Values{"name": name})
+		if r.Kind == MachineType {
+			config = Nas(WithData, Probed, Values{"name": name})
 		}
-		r.mustApply(config)
-		r.mustApply(with(config, "image", "web/1.1.0"))
-		c := r.plan(with(with(config, "image", "web/1.1.0"), "rollout", values{"allow_downtime": true, "keep_snapshots": 0}))
-		warns(t, c.diagnostics, willPrune, `"`+name+`")`, name+"-g0-1.0.0")
-		run = slices.Concat(run, c.diagnostics, r.carryOut(c), r.destroy())
+		r.MustApply(config)
+		r.MustApply(With(config, "image", "web/1.1.0"))
+		c := r.Plan(With(With(config, "image", "web/1.1.0"), "rollout", Values{"allow_downtime": true, "keep_snapshots": 0}))
+		Warns(t, c.Diagnostics, WillPrune, `"`+name+`")`, name+"-g0-1.0.0")
+		run = slices.Concat(run, c.Diagnostics, r.CarryOut(c), r.Destroy())
 	}
 	titles := map[string]bool{}
 	for _, d := range run {
 		if titles[d.Summary] {
-			t.Errorf("the title %q is repeated in:\n%s", d.Summary, texts(run))
+			t.Errorf("the title %q is repeated in:\n%s", d.Summary, Texts(run))
 		}
 		titles[d.Summary] = true
 	}

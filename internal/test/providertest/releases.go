@@ -1,0 +1,441 @@
+package providertest
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/logs"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
+)
+
+// SetTag sets a tag of an instance. The empty value removes it.
+func (w *World) SetTag(instance, key, value string) {
+	w.T.Helper()
+	w.Must(w.Incus.Edit(instance, func(i *incus.Instance) {
+		i.Config[key] = value
+		if value == "" {
+			delete(i.Config, key)
+		}
+	}))
+}
+
+// WarnsOf fails unless a warning has this title and contains all parts.
+func WarnsOf(t *testing.T, diagnostics []*tfprotov6.Diagnostic, summary string, parts ...string) {
+	t.Helper()
+	var warnings []*tfprotov6.Diagnostic
+	for _, d := range diagnostics {
+		if d.Severity == tfprotov6.DiagnosticSeverityError {
+			t.Errorf("unexpected error %s: %s", d.Summary, d.Detail)
+		}
+		title, _, _ := strings.Cut(d.Summary, " (") // without the resource
+		warnings = append(warnings, &tfprotov6.Diagnostic{Severity: tfprotov6.DiagnosticSeverityError, Summary: title, Detail: d.Detail})
+	}
+	Says(t, warnings, summary, parts...)
+}
+
+// StoredAdvice is the advice for a changed hash.
+const StoredAdvice = `Upgrading the provider must neither replace nor update an instance, and these hashes decide that.
+Undo the change to what the App type generates, or make it depend on a new argument. If old instances must differ from new ones,
+follow "Change what is stored" in RELEASING.md. Never edit the files in testdata/releases to make this test pass.`
+
+// Contents of the volumes of a replayed recording.
+const (
+	OwnData     = "rows"
+	ChangedData = "what the candidate has left"
+)
+
+// Replay returns a world with the instances, volumes and forwards of a recording, and its resources by name, with upgraded states.
+func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	var r recording.Stored
+	if err != nil || json.Unmarshal(text, &r) != nil {
+		t.Fatalf("could not read %s: %v", file, err)
+	}
+	w := NewWorld(t, serverOf(r)...)
+	for _, m := range r.Members {
+		w.Incus.EditMember(m.ServerName, func(is *incus.ClusterMember) { *is = m })
+	}
+	if len(r.Images) > 0 {
+		w.Incus.OnRead = ListensAsRecorded
+	}
+	client := w.Incus.Client(t)
+	for _, n := range r.Networks {
+		w.Must(client.CreateNetworkACL(t.Context(), n.ACL))
+	}
+	for _, n := range r.Networks { // a bridge also has the ACL of its hub
+		w.Must(client.CreateNetwork(t.Context(), n.Name, "bridge", n.Config))
+	}
+	w.replayProfiles(client, r)
+	containers := w.replayImages(client, r.Images)
+	for _, v := range r.Volumes {
+		w.replayVolume(client.UseTarget(v.Node), v)
+	}
+	// The in-memory Incus chooses other fingerprints and addresses.
+	server, err := client.GetServer(t.Context())
+	w.Must(err)
+	others := []string{`"server"`, `"` + server.Environment.ServerName + `"`}
+	if agent := w.recordedAgent(r); agent.Server != "" {
+		others = append(others, agent.Server, server.Environment.CertificateFingerprint)
+	}
+	images, addresses := map[string]string{}, map[string]string{}
+	for _, version := range []string{"1.0.0", "1.1.0", "2.0.0-corrupt"} {
+		images[version] = w.Incus.AddImage("notes/"+version, version)
+	}
+	for _, i := range r.Instances {
+		image := images[i.Config[app.KeyVersion]]
+		switch {
+		case slices.Contains(containers, i.Config[app.KeyImage]):
+			image = i.Config[app.KeyImage]
+		case image == "" || !strings.HasPrefix(i.Name, "n"):
+			image = images["1.0.0"]
+		default:
+			others = append(others, i.Config[app.KeyImage], image)
+		}
+		post := incus.InstancesPost{Name: i.Name, Source: incus.InstanceSource{Type: "image", Fingerprint: image}}
+		if i.Config[app.KeyLink] != "" {
+			post.Source = incus.InstanceSource{Type: "none"}
+		}
+		post.Devices, post.Profiles = i.Devices, i.Profiles
+		w.Await(client.UseTarget(i.Node).CreateInstance(t.Context(), post))
+		if i.Running {
+			w.Await(client.UpdateInstanceState(t.Context(), i.Name, incus.InstanceStatePut{Action: "start"}))
+			addresses[i.Address] = w.Incus.Address(i.Name)
+		}
+	}
+	moved := ipv4.ReplaceAllStringFunc(string(text), func(was string) string { return cmp.Or(addresses[was], was) })
+	r = recording.Stored{}
+	w.Must(json.Unmarshal([]byte(strings.NewReplacer(others...).Replace(moved)), &r))
+	for _, n := range r.Networks {
+		w.Must(client.UpdateNetworkACL(t.Context(), n.ACL, ""))
+	}
+	for _, i := range r.Instances {
+		w.Must(w.Incus.Edit(i.Name, func(is *incus.Instance) {
+			maps.Copy(is.Config, i.Config)
+			is.Description, is.LastUsedAt = i.Description, i.LastUsed
+			maps.Copy(is.Devices, i.Devices)
+		}))
+	}
+	for _, f := range r.Forwards {
+		w.Must(client.CreateNetworkForward(t.Context(), incustest.DefaultNetwork, f))
+	}
+	if len(r.Certificates) > 0 {
+		w.replayAgents(client, r)
+	}
+	resources := map[string]*TestResource{}
+	for _, one := range r.Resources {
+		resources[one.Name] = w.Upgraded(one)
+	}
+	w.Incus.ResetRequests()
+	return w, resources
+}
+
+// serverOf returns the networks, the extensions and the nodes that a recording needs.
+func serverOf(r recording.Stored) (options []incustest.Option) {
+	for _, i := range r.Instances {
+		if network := i.Devices["eth0"]["network"]; network != "" && len(r.Networks) == 0 {
+			options = append(options, incustest.WithNetwork(network, "bridge", i.Address[:strings.LastIndex(i.Address, ".")]+".1/24"))
+		}
+		if card := i.Devices["eth1"]["parent"]; card != "" {
+			options = append(options, incustest.WithNetwork(card, "physical", ""))
+		}
+	}
+	ofStack := func(v recording.Volume) bool { return v.Config[app.KeyStack] != "" }
+	if len(r.Images) > 0 || slices.ContainsFunc(r.Volumes, ofStack) {
+		options = append(options, StackIncus, incustest.WithExtensions("instance_protection_start"))
+	}
+	for _, m := range r.Members {
+		options = append(options, incustest.WithMembers(m.ServerName))
+	}
+	return options
+}
+
+// Await waits for an operation, which must succeed.
+func (w *World) Await(op incus.Operation, err error) {
+	w.T.Helper()
+	w.Must(err)
+	w.Must(op.Wait(w.T.Context()))
+}
+
+func (w *World) replayProfiles(client *incus.Client, r recording.Stored) {
+	w.T.Helper()
+	for _, profile := range slices.Concat(r.Fences, r.Rosters) {
+		w.Must(client.CreateProfile(w.T.Context(), profile))
+	}
+	if len(r.Histories) == 0 {
+		return
+	}
+
+	w.Must(client.CreateProject(w.T.Context(), incus.Project{Name: lease.DefaultProject, Config: map[string]string{"features.profiles": "true"}}))
+	for _, history := range r.Histories {
+		w.Must(client.UseProject(lease.DefaultProject).CreateProfile(w.T.Context(), history))
+	}
+}
+
+// replayVolume creates a volume. If it has a snapshot, only the snapshot has ownData.
+func (w *World) replayVolume(client *incus.Client, v recording.Volume) {
+	w.T.Helper()
+	w.Must(client.CreateStoragePoolVolume(w.T.Context(), incustest.DefaultPool, incus.StorageVolume{Name: v.Name, Config: v.Config}))
+	w.Must(w.Incus.SetVolumeContentOn(v.Node, incustest.DefaultPool, v.Name, OwnData))
+	for path, content := range v.Log {
+		file := incus.VolumeFile{Path: path, Content: content, Mode: 0o644}
+		w.Must(client.WriteStoragePoolVolumeFiles(w.T.Context(), incustest.DefaultPool, v.Name, []incus.VolumeFile{file}))
+	}
+	for _, name := range v.Snapshots {
+		w.Await(client.CreateStoragePoolVolumeSnapshot(w.T.Context(), incustest.DefaultPool, v.Name, name))
+		w.Must(client.DescribeStoragePoolVolumeSnapshot(w.T.Context(), incustest.DefaultPool, v.Name, name, v.Descriptions[name]))
+	}
+}
+
+// replayImages adds container images to the registries and to the server. It returns their fingerprints.
+func (w *World) replayImages(client *incus.Client, images []recording.Image) (fingerprints []string) {
+	w.T.Helper()
+	registries := w.Incus.Registry()
+	for _, i := range images {
+		registries.AddFile(i.Server, i.Name, i.File)
+		registries.AddManifest(i.Server, i.Name, i.Manifest)
+		repository, tag, _ := strings.Cut(i.Name, ":")
+		name := registry.Name{Remote: registry.Remote{Server: i.Server}, Repository: repository, Reference: tag}
+		config, err := registry.New(registries, "test", retry.SystemClock{}).Config(w.T.Context(), name, "x86_64")
+		w.Must(err)
+		fingerprint, _ := w.Incus.AddContainerImage(i.Server, i.Name, *config)
+		_, err = client.EnsureImage(w.T.Context(), incus.ImageSource{Server: i.Server, Protocol: "oci", Alias: i.Name}, "container")
+		w.Must(err)
+		fingerprints = append(fingerprints, fingerprint)
+	}
+	return fingerprints
+}
+
+var ipv4 = regexp.MustCompile(`\d+\.\d+\.\d+\.\d+`)
+
+// Upgraded reads a recorded state as Terraform does.
+func (w *World) Upgraded(one recording.Resource) *TestResource {
+	w.T.Helper()
+	r := &TestResource{World: w, Kind: one.Type}
+	response, err := w.Server.UpgradeResourceState(w.T.Context(), &tfprotov6.UpgradeResourceStateRequest{
+		TypeName: one.Type, Version: one.SchemaVersion, RawState: &tfprotov6.RawState{JSON: one.Attributes},
+	})
+	w.Must(err)
+	w.MustNot("upgrade the state of "+one.Name, response.Diagnostics)
+	r.State = w.Decode(r.Ty(), response.UpgradedState)
+	private := map[string][]byte{}
+	for key, value := range one.Private {
+		private[key] = value
+	}
+	r.Private, err = json.Marshal(private)
+	w.Must(err)
+	return r
+}
+
+// Arguments returns the configuration that a resource's state was created from.
+func (r *TestResource) Arguments() Values {
+	config, state := Values{}, Fields(r.State)
+	for _, a := range r.Schema.ResourceSchemas[r.Kind].Block.Attributes {
+		if (a.Required || a.Optional) && !a.Computed && !state[a.Name].IsNull() {
+			config[a.Name] = state[a.Name]
+		}
+	}
+	if r.Kind == backupType {
+		return With(config, "secrets_wo", Values{"RESTIC_PASSWORD": recordedPassword})
+	}
+	if r.Kind == StackType || r.Kind == monitorType {
+		if config["secrets_wo_version"] != nil {
+			config["secrets_wo"] = Values{"PASSWORD": "not-a-real-secret"}
+		}
+		return config
+	}
+	if config["follow_tag"] == nil && !strings.HasSuffix(Text(state["image"]), Text(state["version"])) {
+		config["version"] = state["version"]
+	}
+	if config["secrets_wo_version"] != nil {
+		config["secrets_wo"] = Values{"superuser": "secret", "replication": "secret", "root": "secret", "token": "secret"}
+	}
+	return config
+}
+
+// ListensAsRecorded gives each instance the ports of the recorded services, 80 and 8080.
+func ListensAsRecorded(_, path string) []byte {
+	if path != "/proc/1/net/tcp" {
+		return nil
+	}
+	return []byte("sl local_address rem_address st\n0: 00000000:0050 00000000:0000 0A\n1: 00000000:1F90 00000000:0000 0A\n")
+}
+
+// What the recorded backups have.
+const (
+	recordedPassword = "not-a-real-secret"
+	BackedUpData     = "rows of the backup"
+)
+
+// recordedAgent returns the settings of an agent or a monitor in a recording; empty for none.
+func (w *World) recordedAgent(r recording.Stored) (settings backup.Settings) {
+	w.T.Helper()
+	for _, i := range r.Instances {
+		if text := cmp.Or(i.Config[app.KeyAgent], i.Config[app.KeyMonitor]); text != "" {
+			w.Must(json.Unmarshal([]byte(text), &settings))
+		}
+	}
+	return settings
+}
+
+// replayAgents gives the agents of a recording their certificates, their secrets and their repository.
+func (w *World) replayAgents(client *incus.Client, r recording.Stored) {
+	w.T.Helper()
+	repository := backuptest.NewRepository()
+	repository.AddKey(recordedPassword)
+	for _, b := range r.Backups {
+		w.Must(repository.AddRecorded(b.Snapshot, b.Manifest, incustest.VolumeData{Content: BackedUpData}))
+	}
+	w.Replayed = w.NewOffsite(repository)
+	w.Incus.SetHTTPSAddress(w.recordedAgent(r).Address)
+	for _, c := range r.Certificates {
+		block, _ := pem.Decode([]byte(c.Certificate))
+		c.Certificate = base64.StdEncoding.EncodeToString(block.Bytes)
+		w.Must(client.CreateCertificate(w.T.Context(), c))
+	}
+	for _, agent := range r.Instances {
+		if agent.Config[app.KeyAgent] == "" {
+			continue
+		}
+		secrets := fmt.Sprintf(`{"settings": %s, "variables": {"RESTIC_PASSWORD": %q}}`, agent.Config[app.KeyAgent], recordedPassword)
+		w.Must(client.CreateInstanceDirectory(w.T.Context(), agent.Name, path.Dir(backup.SecretsFile), 0o755, 0, 0))
+		w.Must(client.CreateInstanceFile(w.T.Context(), agent.Name, backup.SecretsFile, incus.File{Content: strings.NewReader(secrets)}))
+	}
+}
+
+// HasReplacedOnlyAgentsAndLinks fails unless the agents, the monitors and the links are new, and all other instances are as before.
+func (w *World) HasReplacedOnlyAgentsAndLinks(before []incus.Instance) {
+	w.T.Helper()
+	for _, was := range before {
+		is, there := w.Incus.Instance(was.Name)
+		replaced := is.Config["volatile.uuid"] != was.Config["volatile.uuid"]
+		restarted := !is.LastUsedAt.Equal(was.LastUsedAt)
+		isOurs := app.IsAgent(was.Config) || was.Config[app.KeyLink] != ""
+		asPromised := replaced == isOurs && restarted == isOurs
+		if !there || is.Status != was.Status || !asPromised {
+			w.T.Errorf("%s was %s, and is %q. Replaced: %t. Restarted: %t", was.Name, was.Status, is.Status, replaced, restarted)
+		}
+	}
+}
+
+// VolumeHas checks the data of a volume on a node.
+func (w *World) VolumeHas(node, volume, want string) {
+	w.T.Helper()
+	if got, _ := w.Incus.VolumeContentOn(node, incustest.DefaultPool, volume); got != want {
+		w.T.Errorf("volume %s has %q, want %q", volume, got, want)
+	}
+}
+
+// PrintedLog returns what `/.launcher logs` prints in an instance.
+func (w *World) PrintedLog(instance string) string {
+	w.T.Helper()
+	data, _ := w.Incus.ReadMounted(instance, launcher.LogFolder)
+	folder := w.T.TempDir()
+	for name, content := range data.Files() {
+		file := filepath.Join(folder, name)
+		w.Must(os.WriteFile(file, []byte(content), 0o644))
+		w.Must(os.Chtimes(file, time.Unix(1, 0), time.Unix(1, 0))) // so that the names decide the order
+	}
+
+	var out strings.Builder
+	w.Must(logs.Print(&out, folder, nil, nil))
+	return out.String()
+}
+
+// Remembers fails unless a service has this version in the history of its stack's volume db, and in that of the data outside the volumes.
+func (w *World) Remembers(stack, service, version string) {
+	w.T.Helper()
+	client := w.Incus.Client(w.T)
+	volume, _, err := client.GetStoragePoolVolume(w.T.Context(), incustest.DefaultPool, stack+"-db")
+	w.Must(err)
+	note, _, err := client.UseProject(lease.DefaultProject).GetProfile(w.T.Context(), lease.NameOf("history", "default", "stack", stack))
+	w.Must(err)
+
+	for _, tags := range []map[string]string{volume.Config, note.Config} {
+		if build, _ := plan.ParseHistory(tags).OwnBuild(service); build.Version != version {
+			w.T.Errorf("the history is %s, want version %s of %s", tags[app.KeyHistory], version, service)
+		}
+	}
+}
+
+// WithStacks is the first recording with stacks.
+const WithStacks = "testdata/releases/4a513180/containers.json"
+
+// MustStayAsItIs fails if a refresh changes the state, or if a plan before or after it has a change.
+func (r *TestResource) MustStayAsItIs(name string) {
+	r.T.Helper()
+	config, before := r.Arguments(), r.State
+	r.MustPlanNothing(name+" without a refresh", config)
+	r.MustNot("refresh "+name, r.Refresh())
+	differences, _ := before.Diff(r.State)
+	if differences = slices.DeleteFunc(differences, fillsNewAttribute(before)); len(differences) > 0 {
+		r.T.Errorf("the refresh has changed %s: %v", name, differences)
+	}
+	r.MustPlanNothing(name, config)
+}
+
+// fillsNewAttribute matches the first value of the computed attribute that no release has stored.
+func fillsNewAttribute(before tftypes.Value) func(tftypes.ValueDiff) bool {
+	const name = "restore_point_details"
+	return func(d tftypes.ValueDiff) bool {
+		return tftypes.AttributeName(name).Equal(d.Path.NextStep()) && Fields(before)[name].IsNull()
+	}
+}
+
+// EndsAtOnce makes an instance end with status 0 after each start.
+func (w *World) EndsAtOnce(name string) {
+	w.Incus.OnLog = func(string) string { return LxcStarted + LxcStopped }
+	w.Incus.OnStart = func(i incus.Instance) error {
+		if i.Name == name {
+			w.Incus.Meanwhile(1, incustest.To("GET", "/1.0/instances/"+name), func(context.Context) bool { w.Incus.Crash(name); return true })
+		}
+		return nil
+	}
+}
+
+// MustPlanNothing checks that the plan is empty.
+func (r *TestResource) MustPlanNothing(name string, config Values) {
+	r.T.Helper()
+	c := r.Plan(config)
+	r.MustNot("plan "+name, c.Diagnostics)
+	if differences, _ := r.State.Diff(c.Planned); len(differences) > 0 {
+		r.T.Errorf("after an upgrade of the provider, %s would change: %v\n%s", name, differences, StoredAdvice)
+	}
+}
+
+// TagVolume sets a tag of a volume.
+func (w *World) TagVolume(name, key, value string) {
+	w.T.Helper()
+	client := w.Incus.Client(w.T)
+	volume, etag, err := client.GetStoragePoolVolume(w.T.Context(), incustest.DefaultPool, name)
+	w.Must(err)
+	put := volume.Put()
+	put.Config[key] = value
+	w.Must(client.UpdateStoragePoolVolume(w.T.Context(), incustest.DefaultPool, name, put, etag))
+}
