@@ -77,9 +77,13 @@ func TestPlanNamesManualChangesThatAnApplyUndoes(t *testing.T) {
 	for _, kind := range []string{AppType, MachineType} {
 		t.Run(kind, func(t *testing.T) {
 			w := NewWorld(t)
-			r, config, name := w.App(), Web(Values{"type": "agent"}), "web-0-g0"
+			r := w.App()
+			config := Web(Values{"type": "agent"})
+			name := "web-0-g0"
 			if kind == MachineType {
-				r, config, name = w.Machine(), Nas(Probed, Values{"environment": Values{"LOG": "info"}}), "nas"
+				r = w.Machine()
+				config = Nas(Probed, Values{"environment": Values{"LOG": "info"}})
+				name = "nas"
 			}
 			r.MustApply(config)
 			r.MustBeSettled(config)

@@ -287,9 +287,13 @@ func TestNothingIsChangedInAnotherProject(t *testing.T) {
 			t.Run(kind+" "+doing, func(t *testing.T) {
 				w := NewWorld(t)
 				w.Must(w.Incus.Client(t).CreateProject(t.Context(), incus.Project{Name: "other", Config: map[string]string{"features.images": "false", "features.profiles": "false"}}))
-				r, config, to := w.App(), Web(Values{"endpoint": nil}), Web(Values{"endpoint": nil, "image": "web/1.1.0"})
+				r := w.App()
+				config := Web(Values{"endpoint": nil})
+				to := Web(Values{"endpoint": nil, "image": "web/1.1.0"})
 				if kind == MachineType {
-					r, config, to = w.Machine(), Nas(Probed), Nas(Probed, Values{"image": "web/1.1.0"})
+					r = w.Machine()
+					config = Nas(Probed)
+					to = Nas(Probed, Values{"image": "web/1.1.0"})
 				}
 				r.MustApply(config)
 				r.Identity = nil // like a CLI before 1.12

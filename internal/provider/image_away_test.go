@@ -14,9 +14,13 @@ func TestImageChangedWhileAllNodesAreOffline(t *testing.T) {
 	for _, kind := range []string{AppType, MachineType} {
 		t.Run(kind, func(t *testing.T) {
 			w := newCluster(t)
-			r, config, to := w.App(), Counted(1), Counted(1, Values{"image": "web/1.1.0"})
+			r := w.App()
+			config := Counted(1)
+			to := Counted(1, Values{"image": "web/1.1.0"})
 			if kind == MachineType {
-				r, config, to = w.Machine(), Nas(Probed), Nas(Probed, Values{"image": "web/1.1.0"})
+				r = w.Machine()
+				config = Nas(Probed)
+				to = Nas(Probed, Values{"image": "web/1.1.0"})
 			}
 			r.MustApply(config)
 			old := At(r.State, "image_fingerprint")

@@ -252,7 +252,7 @@ func TestInstanceDriftIsShownPlannedAndFixed(t *testing.T) {
 			c.Expect(t, "rollout_plan.strategy", one.strategy)
 			w.MustNot("fix", r.CarryOut(c))
 			r.MustBeSettled(config)
-			if i, _ := w.Incus.Instance("nas"); i.Config["environment.TZ"] != "UTC" || name == "edited" && i.Config["user.mine"] != "yes" {
+			if i, _ := w.Incus.Instance("nas"); i.Config["environment.TZ"] != "UTC" || (name == "edited" && i.Config["user.mine"] != "yes") {
 				t.Errorf("after the apply the instance is %+v", i)
 			}
 		})

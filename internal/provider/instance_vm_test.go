@@ -73,7 +73,9 @@ func createAVirtualMachine(t *testing.T) {
 	}
 
 	// Incus can change only some keys of a running virtual machine. All arguments that are updated in place must use such keys.
-	config["limits"], config["description"], config["config"].(Values)["user.owner"] = Values{"cpu": "4", "memory": "2GiB"}, "files", "bob"
+	config["limits"] = Values{"cpu": "4", "memory": "2GiB"}
+	config["description"] = "files"
+	config["config"].(Values)["user.owner"] = "bob"
 	c = r.Plan(config)
 	w.MustNot("plan", c.Diagnostics)
 	c.Expect(t, "rollout_plan.strategy", "in-place")

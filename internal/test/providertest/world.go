@@ -295,7 +295,9 @@ func (r *TestResource) planValid(config Values) Change {
 	if HasError(c.Diagnostics) {
 		return c
 	}
-	c.Planned, c.Private, c.Replace = r.Decode(ty, resp.PlannedState), resp.PlannedPrivate, len(resp.RequiresReplace) > 0
+	c.Planned = r.Decode(ty, resp.PlannedState)
+	c.Private = resp.PlannedPrivate
+	c.Replace = len(resp.RequiresReplace) > 0
 	return c
 }
 
@@ -488,7 +490,9 @@ func (r *TestResource) ImportBy(id string, identity *tfprotov6.ResourceIdentityD
 		return resp.Diagnostics
 	}
 	one := resp.ImportedResources[0]
-	r.State, r.Private, r.Identity = r.Decode(r.Ty(), one.State), one.Private, one.Identity
+	r.State = r.Decode(r.Ty(), one.State)
+	r.Private = one.Private
+	r.Identity = one.Identity
 	return r.Refresh()
 }
 
