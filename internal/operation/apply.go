@@ -40,6 +40,7 @@ var applyPhases = []phase{
 	// It runs again, in the new version or the old one.
 	{run: endMove, of: clusterStacks, afterFailure: true},
 	{run: finishStack, of: stacks, afterFailure: true},
+	{run: markShared, of: clusterStacks, afterFailure: true},
 	{run: noteBuilds, afterFailure: true},
 	{run: haltAgain, of: stacks, afterFailure: true},
 	{run: reclaimCopies, of: clusterStacks, afterFailure: true},
@@ -165,6 +166,10 @@ type operation struct {
 	deployment deploy.Stack  // that of the work, with its addresses
 	links      *deploy.Links // nil before connectNetwork
 	copies     *move.Copies  // nil unless beginMove has copied volumes
+
+	// Of a stack with shared storage.
+	shared []deploy.SharedVolume // from provideShared
+	marked []plan.SharedFolder   // from markShared
 
 	// From the rollout.
 	rehearsal []plan.Request

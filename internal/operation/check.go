@@ -75,7 +75,7 @@ func unprotected(apps []rollout.Planned) []inventory.Problem {
 			"If it can't use that data, restore the data yourself first", names)}
 	}
 	return []inventory.Problem{inventory.Notice(title, "a rollback doesn't restore %s. What a failed version changes there stays. "+
-		"Back that data up before you apply, or move it into a volume", names)}
+		"Back that data up before you apply, or move it into a local volume", names)}
 }
 
 // otherStores names the data of other stacks that an update can change.

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
@@ -132,5 +133,15 @@ func destroyRest(ctx context.Context, e *rollout.Engine, q Removal) (app.Warning
 	if e.HasHeir {
 		return aside, err
 	}
-	return append(aside, kept...), err
+	return slices.Concat(aside, kept, keptFolders(ctx, e, q.Owner)), err
+}
+
+// keptFolders names the folders of a stack in shared storage.
+func keptFolders(ctx context.Context, e *rollout.Engine, stack string) (warnings app.Warnings) {
+	history, _ := e.ReadOutside(ctx, rollout.Workload{Name: stack, IsStack: true}) // noteDestroy has reported such a failure
+	for _, folder := range history.SharedPaths() {
+		warnings.Addf(volume.Kept, "the folder %s in shared storage was kept with its data. A new stack of this name will use it again. "+
+			"If you delete it, also run %s.", folder, history.HowToForget())
+	}
+	return warnings
 }

@@ -103,6 +103,7 @@ func noteBuilds(ctx context.Context, o *operation) error {
 
 	images := map[string]string{}
 	w := o.workload(images)
+	w.Folders = o.marked
 	for n, result := range o.Results {
 		w.Apps = append(w.Apps, result.App)
 		if o.Committed {

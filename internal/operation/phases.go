@@ -31,7 +31,10 @@ func sweep(ctx context.Context, o *operation) error {
 }
 
 func provideShared(ctx context.Context, o *operation) error {
-	return unchanged(o.owner(), "use its shared storage", o.Stack.Deployment.ProvideShared(ctx, o.engine))
+	checked, warnings, err := o.Stack.Deployment.ProvideShared(ctx, o.engine)
+	o.shared = checked
+	o.Warnings.Add(warnings...)
+	return unchanged(o.owner(), "use its shared storage", err)
 }
 
 func restoreBackup(ctx context.Context, o *operation) error {
@@ -175,6 +178,20 @@ func finishStack(ctx context.Context, o *operation) error {
 
 	if err := o.deployment.Finish(ctx, o.engine, o.Results, o.Err); err != nil {
 		o.Warnings.Addf("Cleanup incomplete", "%s. Published ports may be closed to other machines. Apply again.", err)
+	}
+	return nil
+}
+
+func markShared(ctx context.Context, o *operation) (err error) {
+	if !o.Committed {
+		return nil
+	}
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+
+	o.marked, err = o.deployment.MarkShared(ctx, o.engine, o.shared)
+	if err != nil {
+		o.Warnings.Addf("Shared folder has no mark", "%s. Until an apply has marked it, none notices if it has other data.", err)
 	}
 	return nil
 }

@@ -22,6 +22,7 @@ type Workload struct {
 	Pools   []string        // to search if the client can't list all pools
 	// SharesNetwork is set if a service is on a network of other stacks, which may have its database.
 	SharesNetwork bool
+	Folders       []plan.SharedFolder // those in shared storage that an apply has just used
 	// ImageOf returns the name of an instance's image; empty if that is unknown.
 	ImageOf func(*inventory.Instance) string
 }
@@ -124,7 +125,7 @@ func (w Workload) next(before plan.History, complete bool) plan.History {
 	if complete {
 		now = now.AllRemoved()
 	}
-	now = w.After(now)
+	now = w.After(now).WithFolders(w.Folders)
 
 	if now.String() != before.String() {
 		now.Serial++

@@ -72,6 +72,8 @@ func (p deployed) losesReplica(s ServiceChange, key string) bool {
 	return now.Seen.Replicas[key] != nil || slices.ContainsFunc(former.ReplicaList(), isIt)
 }
 
+const unusedData = "Existing data is not used"
+
 // leftVolumeNotices names the volumes of an earlier stack that a new one doesn't mount. A restore names its own.
 func (f facts) leftVolumeNotices() (warnings app.Warnings) {
 	if f.change.prior != nil || f.change.isRestored || len(f.unread) > 0 {
@@ -81,7 +83,7 @@ func (f facts) leftVolumeNotices() (warnings app.Warnings) {
 	left := maps.Clone(f.deployed.volumes)
 	maps.DeleteFunc(left, func(name string, _ volume.Stored) bool { return f.written[name] != "" })
 	if len(left) > 0 {
-		warnings.Addf("Existing data is not used", "an earlier stack of this name has left the volumes %s, which no service mounts. "+
+		warnings.Addf(unusedData, "an earlier stack of this name has left the volumes %s, which no service mounts. "+
 			"Mount them, or delete them if you don't need their data.", inventory.Joined(slices.Sorted(maps.Keys(left))))
 	}
 	return warnings

@@ -35,7 +35,8 @@ func (c mountChecker) note(verdict dataloss.Verdict, m remount) {
 		warnings.Addf(notCopied, copyFirst, m.service, m.at, m.to, m.from)
 	case verdict == dataloss.CheckInApply && m.to.shared:
 		steps := c.facts.stepsToShare(m)
-		warnings.Addf(notCopied, becomes+"The apply refuses an empty folder, but doesn't notice an outdated copy. Before it, %s.",
+		warnings.Addf(notCopied, becomes+"The apply refuses a folder that is empty, foreign, or one that the stack has left, "+
+			"but can't tell how old a copy is. Before it, %s.",
 			m.service, m.at, m.to.source(), m.from, steps)
 		c.found.shared = append(c.found.shared, mustHaveFiles(m.to.source(), m.to.source(), steps))
 	case verdict == dataloss.CheckInApply:

@@ -2,6 +2,8 @@ package stack
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -27,6 +29,20 @@ func checkVolumeNames(b blueprint, volumes map[string]volume.Stored, wants []pla
 				return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 			}
 		}
+	}
+	return b.checkSharedNames()
+}
+
+func (b blueprint) checkSharedNames() error {
+	named := map[string]string{}
+	folders := b.sharedFolders()
+	for _, key := range slices.Sorted(maps.Keys(folders)) {
+		name := b.Project.Volume(key).Named
+		if other, there := named[folders[key]]; there && other != name {
+			return refuse("the volumes named %q and %q would both be the folder %s, which has the data of the former key. "+
+				"Give the new volume another key", other, name, folders[key])
+		}
+		named[folders[key]] = name
 	}
 	return nil
 }

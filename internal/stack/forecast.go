@@ -18,6 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
@@ -49,6 +50,7 @@ func (c *forecaster) forecast(ctx context.Context) ([]rollout.Planned, []invento
 	c.warnOfConflicts(ctx)
 	c.warnings.Add(c.facts.placementNotice()...)
 	c.warnings.Add(c.facts.storageNotice()...)
+	c.warnings.Add(c.facts.shareSafeNotices()...)
 	c.warnings.Add(permissionNotices(c.facts.change.Services, c.facts.deployed.now)...)
 	c.warnOfCopies(ctx)
 	c.warnOfUpgrades(ctx)
@@ -137,9 +139,10 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 	}
 
 	names := strings.Join(stopped, ", ")
+	restored := c.facts.restoredByRollback()
 	subject := fmt.Sprintf("Stack %q", c.facts.resolved.Input.Name)
 	text := fmt.Sprintf("the update stops all services (%s), takes a restore point, and starts them again. "+
-		"If a service fails its health check, all versions and the volumes of the stack are restored.", names)
+		"If a service fails its health check, %s.", names, restored)
 	if kind == plan.StackRecreate && len(running) > 0 {
 		subject = fmt.Sprintf("A part of stack %q", c.facts.resolved.Input.Name)
 		text = fmt.Sprintf("the update stops %s, takes a restore point, and starts the new versions. It leaves %s running",
@@ -147,7 +150,7 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 		if len(closed) > 0 {
 			text += ", but closes the published ports of " + strings.Join(closed, ", ")
 		}
-		text += ". If a service fails its health check, all stop, and all versions and the volumes of the stack are restored."
+		text += ". If a service fails its health check, all stop, and " + restored + "."
 	}
 	if len(caches) > 0 {
 		text += fmt.Sprintf(" Without a volume, %s then may lose what is only in memory.", strings.Join(caches, ", "))
@@ -165,6 +168,24 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 	title := subject + " will be down for " + estimate.About()
 	c.warnings.Add(app.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: app.Downtime})
 	return nil
+}
+
+// restoredByRollback says what a rollback does.
+func (f facts) restoredByRollback() string {
+	switch {
+	case len(f.resolved.sharedFolders()) == 0:
+		return "all versions and the volumes of the stack are restored"
+	case f.hasLocalVolumes():
+		return "all versions and the local volumes are restored"
+	}
+	return "all versions are restored, but no data"
+}
+
+func (f facts) hasLocalVolumes() bool {
+	return slices.ContainsFunc(f.resolved.Project.Services, func(s compose.Service) bool {
+		a, _ := f.resolved.appOf(s, f.images[s.Name])
+		return len(a.Volumes) > 0
+	})
 }
 
 // lacksBridge reports whether the apply may have to create the bridge of an App.
@@ -230,8 +251,12 @@ func (f facts) placementNotice() app.Warnings {
 	if !slices.ContainsFunc(f.change.Services, changes) {
 		return nil
 	}
-	return append(f.crowdingNotices(), app.Warningf(title,
-		"%s. Local volumes are on %s. A port is published only on the nodes of its service.", strings.Join(lines, "; "), f.resolved.placed.Data))
+
+	text := strings.Join(lines, "; ")
+	if f.hasLocalVolumes() {
+		text += ". Local volumes are on " + f.resolved.placed.Data
+	}
+	return append(f.crowdingNotices(), app.Warningf(title, "%s. A port is published only on the nodes of its service.", text))
 }
 
 // crowdingNotices says why the replicas of a service share one node, if its file doesn't show that.

@@ -64,6 +64,7 @@ type Storage struct {
 	Pool    string
 	From    string // import_from
 	Local   string // why it is not in shared storage
+	Accepts string // accept_data
 }
 
 // FromDocker is the value of import_from for the volume of the same project in Docker.

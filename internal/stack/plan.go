@@ -28,7 +28,8 @@ func (d *Draft) planProject(project *compose.Project, read reading, prior *Prior
 	p := planner{Change{prior: prior, known: known}}
 	p.blueprint = blueprint{
 		Arguments: d.Arguments, Project: project, reading: read,
-		formerServices: known.Services, keys: knownVolumes(d.Input.Name, known.Services), cluster: known.Cluster,
+		formerServices: known.Services, cluster: known.Cluster,
+		keys: knownVolumes(d.Input.Name, known.Services), sharedKeys: knownFolders(d.Input.Name, known.Services),
 	}
 
 	p.chooseNodes()
@@ -75,7 +76,7 @@ func (p *planner) chooseNodes() {
 func (p *planner) planServices() {
 	removed := maps.Clone(p.known.Services)
 	for _, one := range p.Project.Services {
-		s := ServiceChange{Name: one.Name, service: &one, before: removed[one.App.Name], shareSafe: p.Input.Overrides[one.Name].ShareSafe}
+		s := ServiceChange{Name: one.Name, service: &one, before: removed[one.App.Name], sharesSafely: p.sharesSafely(one, p.formerFacts(one))}
 		s.Want.DesiredState, _ = p.desired(one, p.formerFacts(one))
 		p.Services = append(p.Services, s)
 		delete(removed, one.App.Name)

@@ -22,6 +22,7 @@ type blueprint struct {
 
 	formerServices Services // as the last refresh has found them
 	keys           volumeKeys
+	sharedKeys     volumeKeys               // the same for the folders in shared storage
 	storageChoices map[string]storageChoice // by the key of a volume; nil unless the stack uses shared storage
 	bridges        bridges
 

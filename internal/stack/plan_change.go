@@ -35,12 +35,12 @@ type ServiceChange struct {
 	Want plan.Request
 	Plan plan.Plan
 
-	service    *compose.Service // nil if it is removed
-	before     *Service         // nil if it is new
-	movedTag   *follow.Record   // nil unless it gets the latest build of its tag
-	shareSafe  string           // see compose.Override
-	stop       stop
-	movesFirst bool // its replicas only change their nodes, without downtime, and before any other service stops
+	service      *compose.Service // nil if it is removed
+	before       *Service         // nil if it is new
+	movedTag     *follow.Record   // nil unless it gets the latest build of its tag
+	sharesSafely bool             // a second instance may have all its mounts
+	stop         stop
+	movesFirst   bool // its replicas only change their nodes, without downtime, and before any other service stops
 }
 
 // Removed reports whether the files no longer have the service.

@@ -30,8 +30,8 @@ func (s ServiceChange) obstacle() string {
 		return "this update first gives it the names for that"
 	case !s.Plan.Has(plan.Replace):
 		return ""
-	case s.hasUnsharedData():
-		return "the old and the new instance would write to the same volume or folder. If the software allows that, say why in share_safe of its overrides"
+	case !s.sharesSafely:
+		return "the old and the new instance would write to the same volume or folder. If the software allows that, say why in share_safe"
 	case s.scarceDevice() != "":
 		return "only one instance can have " + s.scarceDevice()
 	case s.changesMounts(), s.changesIDs():
@@ -40,16 +40,6 @@ func (s ServiceChange) obstacle() string {
 		return "other services must start again after it, or share its network"
 	}
 	return ""
-}
-
-// hasUnsharedData reports whether a service writes to data that the user has not declared safe for two writers.
-func (s ServiceChange) hasUnsharedData() bool {
-	if !s.service.Deploy.SharesSafely {
-		return true
-	}
-
-	hasVolumeOfImage := len(s.Want.App.Volumes)+len(s.Want.App.Container.Options.Shared) > len(s.service.App.Volumes)
-	return hasVolumeOfImage && s.shareSafe == ""
 }
 
 // scarceDevice describes a device, other than a disk, that two instances can't have; empty for none.

@@ -3,10 +3,12 @@ package stack
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -68,7 +70,7 @@ func (b blueprint) sharedFolders() map[string]string {
 	all := map[string]string{}
 	for key, h := range b.storageChoices {
 		if h.shared {
-			all[key] = path.Join(b.sharedFolder(), key)
+			all[key] = path.Join(b.sharedFolder(), b.sharedName(key))
 		}
 	}
 	return all
@@ -80,13 +82,13 @@ func (b blueprint) checkShared(s compose.Service, image compose.Image) error {
 	a = compose.WithShared(a, b.sharedFolders())
 	if written := b.exclusiveVolumes(s, a); s.Deploy.Global && len(written) > 0 {
 		return fmt.Errorf("its replicas on all nodes would write to the volume %s. If the software allows that, say why: "+
-			`overrides = { %q = { share_safe = "…" } }`, b.asWritten(written[0]), s.Name)
+			`volumes = { %[1]q = { share_safe = "…" } }`, b.asWritten(written[0]))
 	}
 
 	for _, v := range a.Container.Options.Shared {
 		if at := compose.HiddenBy(a, v.Path); at != "" {
 			return fmt.Errorf("on NFS, the volume at %s would hide the mount at %s. Mount one of the two elsewhere, or set %s",
-				v.Path, at, b.localLine(v.Key()))
+				v.Path, at, b.localLine(b.keyOfShared(v)))
 		}
 	}
 	return nil
@@ -95,11 +97,22 @@ func (b blueprint) checkShared(s compose.Service, image compose.Image) error {
 // exclusiveVolumes returns the keys of the shared volumes to which a service writes, unless the user allows a second writer.
 func (b blueprint) exclusiveVolumes(s compose.Service, a renderer.App) (keys []string) {
 	for _, v := range a.Container.Options.Shared {
-		if !v.ReadOnly && b.Input.Overrides[s.Name].ShareSafe == "" {
-			keys = append(keys, v.Key())
+		if key := b.keyOfShared(v); !v.ReadOnly && b.Input.WhyShareSafe(s.Name, key) == "" {
+			keys = append(keys, key)
 		}
 	}
 	return keys
+}
+
+// keyOfShared returns the key that a volume in shared storage has in the files.
+func (b blueprint) keyOfShared(v launcher.SharedVolume) string {
+	folders := b.sharedFolders()
+	for _, key := range slices.Sorted(maps.Keys(folders)) {
+		if folders[key] == v.Folder {
+			return key
+		}
+	}
+	return v.Key()
 }
 
 // changesSharedFolders reports whether a service gets other folders in shared storage.
@@ -111,7 +124,7 @@ func (s ServiceChange) changesSharedFolders() bool {
 func (s ServiceChange) takesDataAlong() bool {
 	isElsewhere := func(p location) bool { return !p.shared && !p.volume.ReadOnly }
 	onlyShared := len(s.Want.App.Volumes) == 0 && !slices.ContainsFunc(mountsOf(s.Want.App), isElsewhere)
-	return onlyShared && len(s.before.Shared) > 0 && s.shareSafe != ""
+	return onlyShared && len(s.before.Shared) > 0 && s.sharesSafely
 }
 
 // localLine returns the argument that keeps a volume out of shared storage.

@@ -2,11 +2,13 @@ package stack
 
 import (
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -30,6 +32,46 @@ func knownVolumes(stack string, all Services) volumeKeys {
 		}
 	}
 	return k
+}
+
+// knownFolders is knownVolumes for shared storage. A folder stands for the Incus volume with its name as the key.
+func knownFolders(stack string, all Services) volumeKeys {
+	k := volumeKeys{stack: stack, exists: map[string]bool{}, named: map[string]string{}}
+	for _, s := range all {
+		for named, folder := range s.SharedNamed {
+			k.named[named] = k.volumeOf(folder)
+		}
+		for _, folder := range s.Shared {
+			k.exists[k.volumeOf(folder)] = true
+		}
+	}
+	return k
+}
+
+func (k volumeKeys) volumeOf(folder string) string { return k.stack + "-" + path.Base(folder) }
+
+// withFolders is withKept for shared storage.
+func (k volumeKeys) withFolders(h plan.History) volumeKeys {
+	kept := map[string]volume.Stored{}
+	for _, folder := range h.SharedPaths() {
+		var v volume.Stored
+		v.Config = map[string]string{app.KeyNamed: h.Folders[path.Base(folder)].Named}
+		kept[k.volumeOf(folder)] = v
+	}
+	return k.withKept(kept)
+}
+
+// sharedName returns the name of the folder in shared storage for a key of the files.
+func (b blueprint) sharedName(key string) string {
+	v := b.Project.Volume(key)
+	found := b.sharedKeys.keyOf(v, b.Project)
+
+	// The storage may outlive the cluster, and all that it knows. A name such as shop_uploads tells the folder even then.
+	former, isUsual := strings.CutPrefix(v.Named, b.Input.Name+"_")
+	if isUsual && !b.sharedKeys.exists[b.sharedKeys.volumeOf(found)] {
+		return compose.VolumeKey(former)
+	}
+	return found
 }
 
 // withKept returns the keys with the volumes that no service mounts. A service that mounts one gets a new instance anyway, so its plan stays the same.

@@ -75,7 +75,14 @@ func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts,
 		return f, err
 	}
 
-	b, err := r.change.withNodes(func(s compose.Service) compose.Image { return images[s.Name] }) // a new image may bring volumes
+	server, err := r.engine.Incus.GetServer(ctx)
+	if err != nil {
+		return f, err
+	}
+
+	b := r.change.blueprint
+	b.sharedKeys = b.sharedKeys.withFolders(r.deployed.past.History)
+	b, err = b.withNodes(func(s compose.Service) compose.Image { return images[s.Name] }) // a new image may bring volumes
 	if err != nil {
 		return f, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
@@ -92,7 +99,7 @@ func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts,
 	}
 	return facts{
 		resolved: b, change: r.withUnloggedStopped(ctx).withNeighbours(r.deployed.now), deployed: r.deployed,
-		nodes: nodes, images: images, unread: unread, services: services,
+		certificate: server.Environment.CertificateFingerprint, nodes: nodes, images: images, unread: unread, services: services,
 		written: r.writtenKeys(b, images), moved: r.findMovedFiles(ctx), missingArchives: r.missingArchives(),
 	}, r.checkRemovals()
 }

@@ -51,14 +51,14 @@ func (c Change) readPast(ctx context.Context, e *rollout.Engine, now Services) (
 		return past, nil, err
 	}
 	hasData, err := c.hasDataOutside(ctx, e)
+	hasData = hasData || c.sharedFolder() != ""
 	mayHaveShared := c.cluster != nil && now.Empty()
 	if err != nil || (!hasData && !mayHaveShared) {
 		return past, nil, err
 	}
 
 	outside, err := e.ReadOutside(ctx, workload)
-	hadShared := slices.ContainsFunc(outside.Builds, func(b plan.Build) bool { return len(b.Shared) > 0 })
-	if !hasData && !hadShared {
+	if !hasData && len(outside.SharedPaths()) == 0 {
 		return past, nil, err
 	}
 	past.History = workload.After(volume.NewestHistory(past.Volumes).OrNewer(outside.History))

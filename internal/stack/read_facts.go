@@ -19,6 +19,7 @@ type facts struct {
 	deployed deployed
 	change   Change
 
+	certificate     string // the fingerprint of the server's
 	nodes           fleet.Fleet
 	images          map[string]compose.Image // by service
 	unread          []error                  // images whose configuration is unknown

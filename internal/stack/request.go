@@ -61,7 +61,8 @@ func (f facts) requests() requests {
 	remounts, shifts := f.findRemounts(d.Services)
 	warnings.Add(shifts...)
 	remounts = f.withStorageChanges(remounts, d.Services)
-	d.Shared = f.planShared(d.Services)
+	d.Shared = f.planShared(d.Services, remounts)
+	warnings.Add(f.sharedNotices(d.Shared, remounts)...)
 	storage := f.planStorage(d.Services, remounts)
 	d.Imports = storage.imports
 	d.Tags = f.volumeTags(copied, storage.imports)

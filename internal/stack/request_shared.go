@@ -11,7 +11,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
-	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
 // This file finds the volumes that enter, leave or change shared storage. It goes by their keys, because the same edit may change their services.
@@ -29,6 +28,7 @@ func sharedFoldersIn(stack string, local []string, history plan.History, now Ser
 		}
 	}
 
+	note(nil, history.SharedPaths())
 	note(local, nil)
 	for _, b := range history.Builds {
 		note(nil, launcher.Options{Shared: b.Shared}.SharedFolders())
@@ -126,8 +126,8 @@ func (f facts) leftShared() map[string]string {
 	all := map[string]string{}
 	last := f.lastSharedFolders()
 	for name, key := range f.written {
-		if last[key] != "" && !f.resolved.storageChoices[key].shared {
-			all[name] = last[key]
+		if folder := last[f.resolved.sharedName(key)]; folder != "" && !f.resolved.storageChoices[key].shared {
+			all[name] = folder
 		}
 	}
 	return all
@@ -135,53 +135,3 @@ func (f facts) leftShared() map[string]string {
 
 // isIdle reports whether a service is removed, or stays stopped with its former mounts.
 func isIdle(want plan.Request) bool { return want.Stopped || len(want.ReplicaList()) == 0 }
-
-// planShared returns deploy.Stack.Shared.
-func (f facts) planShared(wants []plan.Request) deploy.Shared {
-	if f.resolved.sharedFolder() == "" {
-		return deploy.Shared{}
-	}
-
-	shared := deploy.Shared{Export: f.resolved.SharedStorage}
-	for _, n := range f.resolved.cluster.Nodes {
-		isUsed := !slices.Contains(f.resolved.Drained, n.Name) || len(f.resolved.placed.ServicesOn(n.Name)) > 0
-		if n.Online() && isUsed {
-			shared.Nodes = append(shared.Nodes, n.Name)
-		}
-	}
-
-	fresh, used := f.sharedSources(wants)
-	arrives := func(s ServiceChange) bool {
-		return len(s.Want.App.Container.Options.Shared) > 0 && (s.Plan.Has(plan.Create) || s.leavesNode())
-	}
-	if len(fresh) > 0 || f.change.prior == nil || slices.ContainsFunc(f.change.Services, arrives) {
-		shared.New = slices.Compact(slices.Sorted(slices.Values(fresh)))
-		shared.Used = slices.Compact(slices.Sorted(slices.Values(used)))
-	}
-	return shared
-}
-
-// sharedSources returns the folders that the services need: those that may be missing, and those that have had data.
-func (f facts) sharedSources(wants []plan.Request) (fresh, used []string) {
-	var present []string
-	for _, s := range f.deployed.now {
-		config, _ := s.Config()
-		present = append(present, each(config.App.Container.Options.Shared, launcher.SharedVolume.Source)...)
-	}
-
-	last := f.lastSharedFolders()
-	startsOver := f.deployed.now.Empty() && (f.resolved.RestoresBackup || f.resolved.StartsEmpty)
-	for _, want := range slices.DeleteFunc(slices.Clone(wants), isIdle) {
-		for _, v := range want.App.Container.Options.Shared {
-			if last[v.Key()] == v.Folder && !startsOver {
-				used = append(used, v.Folder)
-			} else {
-				fresh = append(fresh, v.Folder)
-			}
-			if v.Subpath != "" && !slices.Contains(present, v.Source()) {
-				fresh = append(fresh, v.Source())
-			}
-		}
-	}
-	return fresh, used
-}

@@ -71,6 +71,9 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 
 // checkKey returns an error unless an element of the argument can take effect. mounted has the volumes by their keys.
 func (f facts) checkKey(key string, mounted map[string]renderer.Volume) error {
+	if s := f.resolved.Storage[key]; s.Accepts != "" && !f.resolved.storageChoices[key].shared && len(f.unread) == 0 {
+		return refuse("volumes has accept_data for %q, which is not in shared storage. Remove it", s.Written)
+	}
 	if mounted[key].Common != nil || f.resolved.storageChoices[key].shared || len(f.unread) > 0 {
 		return nil
 	}
@@ -82,8 +85,9 @@ func (f facts) checkKey(key string, mounted map[string]renderer.Volume) error {
 	case at < 0:
 		return refuse("volumes has %q, but the stack has no such volume. It has: %s", s.Written,
 			strings.Join(each(keys, f.resolved.asWritten), ", "))
-	case inner[at].shared, s.Local != "":
-		return refuse("volumes has %q, which is only a folder of the mount at %s. Set local for the volume of that mount", s.Written, inner[at].volume.Path)
+	case inner[at].shared, s.Local != "", f.resolved.Input.ShareSafe[key] != "":
+		return refuse("volumes has %q, which is only a folder of the mount at %s. Set local or share_safe for the volume of that mount",
+			s.Written, inner[at].volume.Path)
 	case inner[at].onServer():
 		return refuse("volumes has %q, but that is %s, which no import changes. To make it a part of a volume, set %s", s.Written, inner[at].location,
 			compose.AdoptLine(append(slices.Clone(f.resolved.Input.Adopted), inner[at].top())))
@@ -128,7 +132,7 @@ func (f facts) planVolume(v renderer.Volume, s source, remounts []remount) (p st
 	case exists && folder != "" && f.resolved.keys.kept[name]:
 		p.warnings.Addf(whereData, "%s is the existing volume %s, not a folder of the server.", folder, name)
 	case exists && f.resolved.keys.kept[name] && f.change.prior == nil && !f.change.isRestored:
-		p.warnings.Addf("Existing data is used", "the new stack starts on volume %s, which an earlier stack of this name has left. "+
+		p.warnings.Addf(deploy.ExistingData, "the new stack starts on volume %s, which an earlier stack of this name has left. "+
 			"To start empty, first run `incus storage volume delete %s %[1]s`.", name, have.Pool)
 	case exists, f.awaitsBackup():
 	case slices.Contains(f.missingArchives, s.From):

@@ -34,6 +34,8 @@ type summary struct {
 	Adopted map[string]string `json:"adopted,omitempty"`
 	// Shared has the folders of its volumes in shared storage.
 	Shared []string `json:"shared,omitempty"`
+	// SharedNamed is Named for those, with their folders.
+	SharedNamed map[string]string `json:"shared_named,omitempty"`
 	// OwnsShare is set if it writes to a share, and no second instance may.
 	OwnsShare bool `json:"owns_share,omitempty"`
 	// Options is set once the stack honours the keys that need the launcher.
@@ -97,6 +99,12 @@ func (b blueprint) newRecord(s compose.Service, order int, facts compose.Image, 
 	r.Summary.OwnsShare = len(want.App.Container.Options.WrittenShares()) > 0 && !s.Deploy.SharesSafely
 	r.Summary.OwnsShare = r.Summary.OwnsShare || len(b.exclusiveVolumes(s, want.App)) > 0
 	r.Summary.Shared = want.App.Container.Options.SharedFolders()
+	r.Summary.SharedNamed = map[string]string{}
+	for _, v := range want.App.Container.Options.Shared {
+		if named := b.Project.Volume(b.keyOfShared(v)).Named; named != "" {
+			r.Summary.SharedNamed[named] = v.Folder
+		}
+	}
 	r.Summary.Options = b.reading != withoutOptions
 	r.Summary.Strict = b.reading < withoutRecent
 	r.Summary.Restarts = b.reading == asWritten

@@ -13,7 +13,7 @@ var tables = []table{
 		path: "internal/stack/plan_strategy_test.go",
 		rules: []string{
 			"plan_strategy.go", "plan_service_data.go", "plan_change.go restores applied GetsInstances", "plan.go passOnStrategy",
-			"plan_rolling.go changesReplicas asksToRoll obstacle hasUnsharedData scarceDevice whyNotRolling wantsRolling",
+			"plan_rolling.go changesReplicas asksToRoll obstacle scarceDevice whyNotRolling wantsRolling", "plan_writers.go sharesSafely",
 		},
 		excuses: map[string]string{
 			`passOnStrategy: s.Want.StartsFirst() is true`: "any other service gets the same plan again",
@@ -146,6 +146,7 @@ var tables = []table{
 
 	// Whether a changed mount leaves data behind.
 	{path: "internal/app/dataloss/dataloss_test.go", rules: []string{"dataloss.go"}},
+	{path: "internal/app/dataloss/start_test.go", rules: []string{"start.go", "mark.go"}},
 
 	// Edits of an App that could leave its data behind, or start a wrong version on it.
 	{path: "internal/rollout/preflight/emptied_test.go", rules: []string{"emptied.go holderOf takeovers", "folders.go hiddenPath"}},

@@ -1,4 +1,5 @@
-// Package dataloss decides whether a changed mount would leave data behind. It does no I/O: its callers read the files, and word the messages.
+// Package dataloss decides whether a changed mount would leave data behind, and whether a volume has the right data. It does no I/O: its
+// callers read the files, and word the messages.
 //
 // Reading files is slow. So a verdict may ask for one more piece of evidence; see Ask.
 package dataloss
@@ -80,13 +81,16 @@ const (
 
 	WarnFolderLeft // the new volume doesn't get the files of a folder that was only read
 	WarnOtherFiles // the new volume has files, which may be no current copy
+	WarnExisting   // the services start on files that they have not run on before
 	WarnToCopy     // nothing checks that the user copies the data
 	CheckInApply   // the user must copy the data, and the apply refuses an empty folder
 
 	RefuseEmpty
 	RefuseOutdated
 	RefuseMisplaced
-	RefuseDropped // the data would have no mount
+	RefuseDropped  // the data would have no mount
+	RefuseForeign  // it has the mark of another volume
+	RefuseUnmarked // it has files, but has lost its mark
 )
 
 // Judge returns the verdict on a change.

@@ -24,7 +24,13 @@ const (
 	Missing = "missing" // prints Missing if the path doesn't exist
 	Provide = "provide" // like Mkdir, but all users can write to the last folder
 	Rmdir   = "rmdir"
+	Mark    = "mark"  // creates a folder with the owner and the mode of its parent
+	Marks   = "marks" // prints each name in a folder that begins with MarkPrefix, or else Unreadable
 )
+
+// MarkPrefix begins the name of an empty folder that stands for a dataloss.Mark. It is no file, so a volume with only a mark counts as empty.
+// It is part of app.Format.
+const MarkPrefix = ".homelab-ops-mark-"
 
 // Source is the folder that Copy reads.
 const Source = "/source"

@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Item is something on the server. Its JSON is the output of `homelabops df`.
@@ -41,7 +42,7 @@ func List(ctx context.Context, server *incus.Client, leases *lease.Leases) ([]It
 		all = append(all, Item{Kind: "pool", Name: onNode(g.Pool, g.Node), Bytes: &g.Used, Note: note})
 	}
 	networks, err := networkItems(ctx, server)
-	return append(all, slices.Concat(networks, f.volumeItems(), f.pointItems(), f.imageItems(), f.profileItems())...), err
+	return append(all, slices.Concat(networks, f.volumeItems(), f.folderItems(), f.pointItems(), f.imageItems(), f.profileItems())...), err
 }
 
 func onNode(name, node string) string {
@@ -69,6 +70,25 @@ func (f serverState) volumeItems() (all []Item) {
 			item.Delete = shellquote.Join(command...)
 		}
 		all = append(all, item)
+	}
+	return all
+}
+
+// folderItems has no commands, because another cluster may use the same storage.
+func (f serverState) folderItems() (all []Item) {
+	for _, p := range f.profiles {
+		item := Item{Kind: "folder", Owner: rollout.OwnerOfHistory(f.project, p.Profile), Note: "in shared storage"}
+		if item.Owner == "" {
+			continue
+		}
+		if f.isLeftProfile(item.Owner) {
+			item.Note += ", kept by a destroy"
+		}
+
+		for _, folder := range plan.ParseHistory(p.Config).SharedPaths() {
+			item.Name = folder
+			all = append(all, item)
+		}
 	}
 	return all
 }

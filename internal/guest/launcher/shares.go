@@ -5,8 +5,10 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -50,6 +52,38 @@ func awaitExport(folder string) error {
 	for began := time.Now(); !isShare(folder); time.Sleep(100 * time.Millisecond) {
 		if time.Since(began) > candidatePatience {
 			return errors.New("the node could not mount it")
+		}
+	}
+	return nil
+}
+
+// createMark copies the owner and the mode of the volume, so that a service can still run chown -R or chmod -R on it.
+func createMark(mark string) error {
+	var parent unix.Stat_t
+	if err := unix.Stat(filepath.Dir(mark), &parent); err != nil {
+		return err
+	}
+	if err := os.Mkdir(mark, fs.FileMode(parent.Mode).Perm()); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+
+	_ = os.Lchown(mark, int(parent.Uid), int(parent.Gid)) // an NFS server may choose the owner itself
+	return nil
+}
+
+func printMarks(folder string) error {
+	entries, err := os.ReadDir(folder)
+	if errors.Is(err, fs.ErrPermission) {
+		fmt.Print(launcher.Unreadable)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), launcher.MarkPrefix) {
+			fmt.Println(entry.Name())
 		}
 	}
 	return nil

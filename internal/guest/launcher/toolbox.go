@@ -70,6 +70,10 @@ func useTool(tool, path string) error {
 		return os.MkdirAll(path, 0o755)
 	case launcher.Provide:
 		return errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.MkdirAll(path, 0o777))
+	case launcher.Mark:
+		return createMark(path)
+	case launcher.Marks:
+		return printMarks(path)
 	case launcher.Rmdir:
 		return unix.Rmdir(path)
 	case launcher.Await:

@@ -71,6 +71,15 @@ func checkStorage(f *found, missing []wanted, shared []string) error {
 		}
 	}
 
+	for _, folder := range f.Folders {
+		unused := slices.IndexFunc(folder.Volumes, func(key string) bool { return !slices.Contains(shared, key) })
+		lacking := slices.IndexFunc(shared, func(key string) bool { return !slices.Contains(folder.Volumes, key) })
+		if unused >= 0 && lacking >= 0 {
+			return refuse("%s has the shared volume %s, which no service mounts, and lacks %s, which would start empty. "+
+				"Restore it with the keys of that time, and change them afterwards", f, folder.Volumes[unused], shared[lacking])
+		}
+	}
+
 	for _, v := range f.Volumes {
 		if key := v.Config[app.KeyVolume]; !v.Unused && slices.Contains(shared, key) {
 			return refuse("%s has %s as a local volume, so the one in shared storage would start empty. %s", f, key, advice)

@@ -228,8 +228,9 @@ func overridesAttribute() schema.Attribute {
 				MarkdownDescription: "Paths in the container that may get an [empty volume](../guides/storage.md#a-path-gets-another-volume), " +
 					"although they have data.",
 			},
-			"share_safe": text("Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to the volumes and folders of the service."),
-			"version":    text("Software version. Set it to accept a new major version. To upgrade the data of PostgreSQL, set `upgrade_to` instead."),
+			"share_safe": text("Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to all volumes and folders of the service. " +
+				"Prefer `share_safe` in `volumes`."),
+			"version": text("Software version. Set it to accept a new major version. To upgrade the data of PostgreSQL, set `upgrade_to` instead."),
 			"upgrade_to": schema.StringAttribute{
 				Optional: true, MarkdownDescription: "Major version of PostgreSQL, such as `18`. When the image has it, the apply " +
 					"[upgrades the data](../guides/upgrade-database.md).",

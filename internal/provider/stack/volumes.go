@@ -24,6 +24,8 @@ type storageModel struct {
 	Pool       types.String `tfsdk:"pool"`
 	ImportFrom types.String `tfsdk:"import_from"`
 	Local      types.String `tfsdk:"local"`
+	ShareSafe  types.String `tfsdk:"share_safe"`
+	AcceptData types.String `tfsdk:"accept_data"`
 }
 
 func volumesAttribute() schema.Attribute {
@@ -35,8 +37,11 @@ func volumesAttribute() schema.Attribute {
 			"size": schema.StringAttribute{
 				Optional: true, Validators: argument.IsSize, MarkdownDescription: "Size, such as `500GiB`. It grows without downtime, and can't shrink.",
 			},
-			"pool":  text("Storage pool in which the volume is created. Defaults to `storage_pool`."),
-			"local": text("Why the volume must stay out of `shared_storage`. Its services then run on the node with the local volumes."),
+			"pool":       text("Storage pool in which the volume is created. Defaults to `storage_pool`."),
+			"local":      text("Why the volume must stay out of `shared_storage`. Its services then run on the node with the local volumes."),
+			"share_safe": text("Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to the volume."),
+			"accept_data": text("Uses a folder in `shared_storage` that has [another mark](../guides/storage.md#whose-data-a-folder-has) than the stack " +
+				"expects. The refusal gives the value."),
 			"import_from": text("[Fills the volume](../guides/move-from-docker.md) if it doesn't exist yet: from the absolute path of a folder on the " +
 				"Incus server, from a local file that ends with `.tar`, `.tar.gz` or `.tgz`, or with `docker` from the same volume in Docker."),
 		}},
@@ -50,6 +55,7 @@ func (m *model) imports() bool {
 
 func (d *reader) readStorage(ctx context.Context) {
 	d.Storage = map[string]stack.Storage{}
+	d.Input.ShareSafe = map[string]string{}
 	elements := d.m.Volumes.Elements()
 	for _, name := range slices.Sorted(maps.Keys(elements)) {
 		var one storageModel
@@ -59,6 +65,8 @@ func (d *reader) readStorage(ctx context.Context) {
 		}
 		s := stack.Storage{Written: name, Size: one.Size.ValueString(), Pool: one.Pool.ValueString(), From: one.ImportFrom.ValueString()}
 		s.Local = one.Local.ValueString()
+		s.Accepts = one.AcceptData.ValueString()
+		d.Input.ShareSafe[key] = one.ShareSafe.ValueString()
 		if other, twice := d.Storage[key]; twice {
 			d.Refuse(at, "Invalid volume", "%q and %q are the same volume. Remove one of the two.", other.Written, name)
 		}

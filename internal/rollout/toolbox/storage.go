@@ -7,6 +7,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/dataloss"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -56,6 +57,34 @@ func (s Storage) Do(ctx context.Context, tool, folder string) error {
 
 // Is returns the answer of launcher.Missing or launcher.Empty.
 func (s Storage) Is(ctx context.Context, tool, folder string) (bool, error) {
-	answer, err := s.tools.Run(ctx, tool, path.Join(s.at, strings.TrimPrefix(folder, s.export)), incus.ExecPost{})
+	answer, err := s.run(ctx, tool, folder)
 	return answer == tool, err
+}
+
+func (s Storage) run(ctx context.Context, tool, folder string) (string, error) {
+	return s.tools.Run(ctx, tool, path.Join(s.at, strings.TrimPrefix(folder, s.export)), incus.ExecPost{})
+}
+
+// Look returns what the folder of a volume has. wanted is the mark that it should have.
+func (s Storage) Look(ctx context.Context, folder string, wanted dataloss.Mark) (dataloss.Found, error) {
+	missing, err := s.Is(ctx, launcher.Missing, folder)
+	if err != nil || missing {
+		return dataloss.Found{Content: dataloss.Empty, IsMissing: true}, err
+	}
+	names, err := s.run(ctx, launcher.Marks, folder)
+	if err != nil || names == launcher.Unreadable {
+		return dataloss.Found{Content: dataloss.Unreadable}, err
+	}
+
+	var marks []dataloss.Mark
+	for name := range strings.FieldsSeq(names) {
+		marks = append(marks, dataloss.ParseMark(strings.TrimPrefix(name, launcher.MarkPrefix)))
+	}
+	empty, err := s.Is(ctx, launcher.Empty, folder)
+	return dataloss.Found{Content: dataloss.ContentIf(!empty), Mark: wanted.Among(marks)}, err
+}
+
+// Mark gives the folder of a volume one more mark.
+func (s Storage) Mark(ctx context.Context, folder string, m dataloss.Mark) error {
+	return s.Do(ctx, launcher.Mark, path.Join(folder, launcher.MarkPrefix+m.String()))
 }

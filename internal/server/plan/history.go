@@ -3,6 +3,8 @@ package plan
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
+	"path"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -59,6 +61,38 @@ type History struct {
 	// Tried has the builds that the creation of a service has left on the data without promoting them, because it was killed or kept its failed instances.
 	// They may have served for days, or may be broken.
 	Tried []Build `json:"tried,omitempty"`
+	// Folders has each volume that a stack has had in shared storage, by the name of its folder.
+	Folders map[string]SharedFolder `json:"folders,omitempty"`
+}
+
+// SharedFolder is where a volume in shared storage has last been. Its JSON names are part of app.Format.
+type SharedFolder struct {
+	Path  string `json:"path"`
+	Mark  string `json:"mark"`            // see dataloss.Mark
+	Named string `json:"named,omitempty"` // the name of the volume in Docker
+}
+
+// WithFolders returns the history after an apply has used some folders.
+func (h History) WithFolders(used []SharedFolder) History {
+	folders := map[string]SharedFolder{}
+	maps.Copy(folders, h.Folders)
+	for _, folder := range used {
+		folders[path.Base(folder.Path)] = folder
+	}
+
+	h.Folders = folders
+	return h
+}
+
+// SharedPaths returns the folders in shared storage that the history knows of, sorted.
+func (h History) SharedPaths() (all []string) {
+	for _, folder := range h.Folders {
+		all = append(all, folder.Path)
+	}
+	for _, b := range slices.Concat(h.Builds, h.Tried) {
+		all = append(all, launcher.Options{Shared: b.Shared}.SharedFolders()...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
 // ParseHistory reads the tags of a volume. A volume without a valid history has an empty one.

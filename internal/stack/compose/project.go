@@ -40,6 +40,7 @@ type Input struct {
 	Unknown   []string // names of variables whose values a plan lacks. Variables may have their former values.
 	Secrets   []string // names of variables that get a renderer.SecretPlaceholder as their value
 	Overrides map[string]Override
+	ShareSafe map[string]string // why several instances may write to a volume, by its key
 	// Copied has the folders that are volumes already. While Adopted covers one, it stays that volume, however the services mount it.
 	Copied []string
 	// Imported has the keys of the volumes that are filled from elsewhere; see KeyOf. Their folders are not read.
@@ -56,6 +57,11 @@ type Input struct {
 	WithoutRestarts bool
 	// PWDOfFile takes ${PWD} in an included or extended file for the folder of that file, as 27526c9d did.
 	PWDOfFile bool
+}
+
+// WhyShareSafe returns why several instances of a service may write to the volume with a key; empty if they may not.
+func (in Input) WhyShareSafe(service, key string) string {
+	return cmp.Or(in.ShareSafe[key], in.Overrides[service].ShareSafe)
 }
 
 // Override leaves out a service, or parts of it.
@@ -101,6 +107,18 @@ type Env struct {
 	Unset   []string // the variables that the Compose files ask for in vain, with or without a default
 
 	project string // COMPOSE_PROJECT_NAME
+}
+
+// Volume returns the volume with a key. One that only an image declares has nothing but that key.
+func (p *Project) Volume(key string) renderer.CommonVolume {
+	for _, s := range p.Services {
+		for _, v := range s.App.Volumes {
+			if v.Common != nil && v.Common.Key == key {
+				return *v.Common
+			}
+		}
+	}
+	return renderer.CommonVolume{Key: key}
 }
 
 // Mounts reports whether a service mounts the volume of the stack with a name in Incus.

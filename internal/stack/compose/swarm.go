@@ -132,19 +132,45 @@ func (c *converter) readTemplates() {
 
 // readSharedMounts refuses replicas that would write to the same place, unless the user says why they may.
 func (c *converter) readSharedMounts() {
-	reason := c.Overrides[c.config.Name].ShareSafe
-	writes := app.HasDataDisk(c.App.Devices) || slices.ContainsFunc(c.App.Volumes, func(v renderer.Volume) bool { return !v.ReadOnly })
-	if !writes && len(c.App.Container.Options.WrittenShares()) == 0 {
-		reason = "it only reads"
+	const advice = "Run one replica, or say why the software allows that: "
+	name := c.config.Name
+	ofService := c.Overrides[name].ShareSafe
+	isExternal := func(v renderer.Volume) bool { return !v.ReadOnly && v.Common == nil }
+	writesOutside := app.HasDataDisk(c.App.Devices) || len(c.App.Container.Options.WrittenShares()) > 0 || slices.ContainsFunc(c.App.Volumes, isExternal)
+	unsafe := slices.IndexFunc(c.App.Volumes, func(v renderer.Volume) bool {
+		return !v.ReadOnly && v.Common != nil && c.WhyShareSafe(name, v.Common.Key) == ""
+	})
+
+	c.Deploy.SharesSafely = unsafe < 0 && (!writesOutside || ofService != "")
+	switch {
+	case c.App.Replicas <= 1, c.Deploy.SharesSafely:
+	case unsafe >= 0:
+		key := c.App.Volumes[unsafe].Common.Key
+		c.reject("volumes", "several replicas would write to the volume %s. "+advice+`volumes = { %[1]q = { share_safe = "…" } }`,
+			cmp.Or(c.relative[key], key))
+	default:
+		c.reject("volumes", "several replicas would write to the same volume or folder. "+advice+`overrides = { %q = { share_safe = "…" } }`, name)
 	}
-	c.Deploy.SharesSafely = reason != ""
-	if c.App.Replicas > 1 && reason == "" {
-		c.reject("volumes", "several replicas would write to the same volume or folder. Run one replica, or say why the software allows that: "+
-			`overrides = { %q = { share_safe = "…" } }`, c.config.Name)
+
+	if c.App.Replicas > 1 || c.Deploy.Global {
+		c.shareVolumes(writesOutside)
 	}
-	for n := range c.App.Volumes {
-		if c.App.Replicas > 1 || c.Deploy.Global {
-			c.App.Volumes[n].Shared, c.App.Volumes[n].ShareSafe = true, reason
+}
+
+// shareVolumes gives all replicas the same volumes.
+func (c *converter) shareVolumes(writesOutside bool) {
+	const onlyReads = "it only reads"
+	writes := writesOutside || slices.ContainsFunc(c.App.Volumes, func(v renderer.Volume) bool { return !v.ReadOnly })
+	for n, v := range c.App.Volumes {
+		reason := c.Overrides[c.config.Name].ShareSafe
+		if v.Common != nil {
+			reason = c.WhyShareSafe(c.config.Name, v.Common.Key)
 		}
+		if !writes || (reason == "" && c.Deploy.SharesSafely) {
+			reason = onlyReads
+		}
+
+		c.App.Volumes[n].Shared = true
+		c.App.Volumes[n].ShareSafe = reason
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
@@ -18,32 +19,56 @@ import (
 
 // Shared describes the folders in shared_storage that an apply needs.
 type Shared struct {
-	Export string
-	Nodes  []string // all must have the same files there
-	// Both lists are empty unless there is a new folder, or a replica on another node.
-	New  []string // the folders that are created if they are missing, each after its parent
-	Used []string // those that have had data
+	Export  string
+	Nodes   []string // all must have the same files there
+	Volumes []SharedVolume
+	New     []string // the folders that are created if they are missing, each after its parent
+	Arrives bool     // a replica starts on a node that has not had one
+	Starts  bool     // any instance starts. Otherwise the apply can't make anything worse, and only warns.
 }
 
-// ProvideShared creates the new folders in shared storage, but only in one that all nodes have. So a node without the mount lacks them, and Incus
-// starts no instance there.
-func (s Stack) ProvideShared(ctx context.Context, e *rollout.Engine) error {
-	if len(s.Shared.New)+len(s.Shared.Used) == 0 {
-		return nil
+// ProvideShared compares the marks in shared storage, and then creates the new folders, but only in a storage that all nodes have. So a node
+// without the mount lacks them, and Incus starts no instance there. It returns the volumes that it has found in order.
+func (s Stack) ProvideShared(ctx context.Context, e *rollout.Engine) (checked []SharedVolume, warnings app.Warnings, err error) {
+	if len(s.Shared.Volumes) == 0 {
+		return nil, nil, nil
 	}
 
 	first := s.Shared.Nodes[0]
 	probe := path.Join(s.Shared.Export, ".homelab-ops-probe-"+rand.Text())
-	if err := s.inShared(ctx, e, first, func(in toolbox.Storage) error { return in.Do(ctx, launcher.Mkdir, probe) }); err != nil {
-		return err
+	probes := s.Shared.Arrives || len(s.Shared.New) > 0
+	err = s.inShared(ctx, e, first, func(in toolbox.Storage) error {
+		checked, warnings, err = compareMarks(ctx, in, s.Shared.Volumes)
+		if err != nil || !probes {
+			return err
+		}
+		return in.Do(ctx, launcher.Mkdir, probe)
+	})
+	if err == nil && probes {
+		err = s.createFolders(ctx, e, probe)
 	}
+
+	if err != nil && !s.Shared.Starts && ctx.Err() == nil {
+		cause := strings.TrimPrefix(err.Error(), inventory.ErrRefused.Error()+": ")
+		return nil, app.Warnings{app.Warningf("The next update will fail", "%s.", cause)}, nil
+	}
+	return checked, warnings, err
+}
+
+// createFolders removes the probe in any case.
+func (s Stack) createFolders(ctx context.Context, e *rollout.Engine, probe string) error {
 	unseen := s.findProbe(ctx, e, probe)
 
-	return s.inShared(ctx, e, first, func(in toolbox.Storage) error {
+	return s.inShared(ctx, e, s.Shared.Nodes[0], func(in toolbox.Storage) error {
 		if err := cmp.Or(unseen, in.Do(ctx, launcher.Rmdir, probe)); err != nil {
 			return err
 		}
-		return s.Shared.provide(ctx, in)
+		for _, folder := range s.Shared.New {
+			if err := in.Do(ctx, launcher.Provide, folder); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
@@ -59,26 +84,6 @@ func (s Stack) findProbe(ctx context.Context, e *rollout.Engine, probe string) e
 			return err
 		})
 		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s Shared) provide(ctx context.Context, in toolbox.Storage) error {
-	for _, folder := range s.Used {
-		missing, err := in.Is(ctx, launcher.Missing, folder)
-		if err != nil {
-			return err
-		}
-		if missing {
-			return fmt.Errorf("%w: the stack has had data in %s, which is missing. Mount the storage that has it. "+
-				"To start without that data, create the folder, with the mode 777", inventory.ErrRefused, folder)
-		}
-	}
-
-	for _, folder := range s.New {
-		if err := in.Do(ctx, launcher.Provide, folder); err != nil {
 			return err
 		}
 	}

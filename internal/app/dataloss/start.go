@@ -1,0 +1,52 @@
+package dataloss
+
+// Start is what a stack knows about a volume on which its services are to run. Judge asks what a change leaves behind, and JudgeStart what it finds.
+type Start struct {
+	Mark      Mark // of its latest data
+	WasUsed   bool // the stack has run on this very volume or folder
+	WasMarked bool // and has given it Mark
+	GetsCopy  bool // the user was told to bring the data of another mount
+
+	MayBeEmpty bool   // start_empty
+	Restores   bool   // a backup fills it, and the cluster may be a new one
+	Accepts    string // accept_data
+}
+
+// Found is what the volume has now.
+type Found struct {
+	Content   Content
+	IsMissing bool
+	Mark      Mark // zero for none
+}
+
+// JudgeStart returns Safe, WarnExisting, RefuseEmpty, RefuseOutdated, RefuseForeign or RefuseUnmarked.
+func JudgeStart(s Start, found Found) Verdict {
+	isOwn := found.Mark.Vouches(s.Mark)
+	isOutdated := !isOwn && found.Mark.ID == s.Mark.ID
+	isForeign := found.Mark.ID != "" && found.Mark.ID != s.Mark.ID
+	isAccepted := s.Accepts == found.Mark.String()
+	hasLostMark := s.WasMarked && !isOwn
+	mayStartOver := s.MayBeEmpty || s.Restores
+
+	switch {
+	case found.Content == Unreadable:
+		return Safe
+	case isForeign && !isAccepted && !s.Restores:
+		return RefuseForeign
+	case found.Content == Empty:
+		isLost := hasLostMark || (s.WasUsed && found.IsMissing)
+		if isLost && !mayStartOver && !isForeign {
+			return RefuseEmpty
+		}
+		return Safe
+	case isAccepted:
+		return Safe
+	case isOutdated:
+		return RefuseOutdated
+	case hasLostMark && !mayStartOver:
+		return RefuseUnmarked
+	case hasLostMark, !s.WasUsed && !s.GetsCopy:
+		return WarnExisting
+	}
+	return Safe
+}
