@@ -23,6 +23,10 @@ type ImageConfig struct {
 
 	// Created is the date that the image claims; zero for none. It is not in the JSON, whose hash identifies a build.
 	Created time.Time `json:"-"`
+	// OddVariables has the entries of its ENV that Docker accepts and Incus doesn't: those with a line break, or without "=". Each is cut to its name.
+	OddVariables []string `json:"-"`
+	// HasOddZstd is set if a layer has Docker's unofficial media type for zstd.
+	HasOddZstd bool `json:"-"`
 }
 
 // ImageHealth is the HEALTHCHECK of a container image.

@@ -22,6 +22,7 @@ const (
 	KeyDownloaded = TagPrefix + "downloaded" // "true" if the server downloaded the image for the App
 	KeyDigest     = TagPrefix + "digest"     // for a container image: its digest in the registry, if known
 	KeyVersion    = TagPrefix + "version"
+	KeyOwnVersion = TagPrefix + "own-version" // "true" if the build of a followed tag has told KeyVersion, so that no argument changes it
 	KeySpec       = TagPrefix + "spec"
 	KeyInPlace    = TagPrefix + "in-place"
 	KeyPhase      = TagPrefix + "phase"
@@ -107,9 +108,10 @@ type Tags struct {
 	Phase      Phase
 	Term       int64 // sequence number of the App's lock when the instance was created; 0 for none
 
-	Digest   string      // see KeyDigest; not included in the result of Tags.Config
-	Restored string      // see KeyRestored; not included in the result of Tags.Config
-	Upgrade  UpgradeRole // role in a major upgrade; not included in the result of Tags.Config
+	OwnVersion bool        // see KeyOwnVersion; not included in the result of Tags.Config
+	Digest     string      // see KeyDigest; not included in the result of Tags.Config
+	Restored   string      // see KeyRestored; not included in the result of Tags.Config
+	Upgrade    UpgradeRole // role in a major upgrade; not included in the result of Tags.Config
 }
 
 // Config returns the tags as configuration keys.
@@ -150,6 +152,7 @@ func ParseTags(config map[string]string) (tags Tags, ok bool, err error) {
 		Version: config[KeyVersion], Spec: config[KeySpec], InPlace: config[KeyInPlace], Phase: Phase(config[KeyPhase]),
 		Digest: config[KeyDigest], Restored: config[KeyRestored], Upgrade: UpgradeRole(config[KeyUpgrade]),
 	}
+	tags.OwnVersion = config[KeyOwnVersion] != ""
 	tags.Generation, _ = strconv.Atoi(config[KeyGeneration])
 	tags.Term, _ = strconv.ParseInt(config[KeyTerm], 10, 64) // 0 if there is none
 	return tags, true, CheckFormatTag("App "+strconv.Quote(tags.App), config)

@@ -9,6 +9,22 @@ import (
 // RecommendedExtension is the newest API extension of Incus 7.0.2, which 7.5.1 has too. It stands for their fixes that have no extension.
 const RecommendedExtension = "internal_debug_pprof"
 
+// debianExtension is an API extension from November 2026, which Debian's 7.0.2-4 has got along with its security fixes.
+const debianExtension = "network_allocations_project"
+
+// IsDebianBuild reports whether the server is known to have Debian's package, and so its skopeo 1.18.
+func (s *Server) IsDebianBuild() bool {
+	return s.Environment.ServerVersion == "7.0.2" && s.HasExtension(debianExtension)
+}
+
+// TrustsImages reports whether the server is known to give the variables of an image to a helper that runs as root. The fix of
+// GHSA-hw96-p258-g4jg has no extension, but is younger than debianExtension. A later release of 7.0 may have it without that.
+func (s *Server) TrustsImages() bool {
+	var patch int
+	_, _ = fmt.Sscanf(s.Environment.ServerVersion, "7.0.%d", &patch) // it stays 0
+	return !s.HasExtension(debianExtension) && patch <= 2
+}
+
 // Recommended returns the tested release to which the server can be upgraded.
 func (s *Server) Recommended() string {
 	if s.IsPastLTS() {

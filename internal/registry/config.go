@@ -22,8 +22,9 @@ type manifest struct {
 }
 
 type descriptor struct {
-	Digest   string
-	Platform *v1.Platform
+	MediaType string
+	Digest    string
+	Platform  *v1.Platform
 }
 
 // configFile has the fields of v1.ConfigFile that matter here. Some builders write dates that v1.ConfigFile can't parse.
@@ -75,20 +76,31 @@ func (s *session) config(ctx context.Context, reference string, architectures []
 	}
 	for _, layer := range m.Layers {
 		config.Layers = append(config.Layers, layer.Digest)
+		config.HasOddZstd = config.HasOddZstd || layer.MediaType == "application/vnd.docker.image.rootfs.diff.tar.zstd"
 	}
 	return config, nil
 }
 
+// convert reads a configuration as Docker does in mergeAndVerifyConfig.
 func convert(c containerConfig) *app.ImageConfig {
 	config := &app.ImageConfig{
 		Entrypoint: c.Entrypoint, Command: c.Cmd, Env: map[string]string{}, User: c.User, WorkingDir: c.WorkingDir, StopSignal: c.StopSignal,
 		Health: healthOf(c), Labels: c.Labels,
 	}
+	if slices.Equal(c.Entrypoint, []string{""}) { // it clears the one of the base image
+		config.Entrypoint = nil
+	}
+
 	for _, variable := range c.Env {
-		if name, value, ok := strings.Cut(variable, "="); ok {
+		name, value, hasValue := strings.Cut(variable, "=")
+		if hasValue {
 			config.Env[name] = value
 		}
+		if !hasValue || strings.ContainsAny(variable, "\r\n") {
+			config.OddVariables = append(config.OddVariables, name)
+		}
 	}
+
 	for exposed := range c.ExposedPorts {
 		ports, protocol, _ := strings.Cut(strings.ToLower(exposed), "/")
 		first, _, _ := strings.Cut(ports, "-") // Docker writes each port of a range, but other builders don't

@@ -89,13 +89,23 @@ func (b blueprint) appOf(s compose.Service, image compose.Image) (a renderer.App
 	b.attach(s, &a)
 
 	a.Backup = b.Backup
-	a.Version = cmp.Or(o.Version, a.Version)
+	a.Version = b.versionOf(s)
 	a.Profiles = b.Profiles
 	a.StoragePool = b.StoragePool
 	if usesSecrets(a) {
 		a.SecretsVersion = fmt.Sprint(b.SecretsVersion)
 	}
 	return a, gate
+}
+
+// versionOf returns the version in the tag of a service, or else the one in overrides, which may be left from an earlier consent. Up to 5d182c05,
+// that one has come first, so it stays until the image changes.
+func (b blueprint) versionOf(s compose.Service) string {
+	written := b.Overrides[s.Name].Version
+	if before := b.formerServices[s.App.Name]; before != nil && before.Image == s.App.Image && before.Version == written {
+		return cmp.Or(written, s.App.Version)
+	}
+	return cmp.Or(s.App.Version, written)
 }
 
 // usesSecrets reports whether an App has a value of secrets_wo.

@@ -58,6 +58,30 @@ func (s ServiceChange) FirstInstance() string {
 	return s.Plan.Tasks[at].Instance
 }
 
+// PlannedVersion returns the version of the service after the change; empty if only its instances can tell.
+func (s ServiceChange) PlannedVersion() string {
+	if s.keepsOwnVersion() {
+		return s.presentVersion()
+	}
+	if s.Plan.ReadsVersion && s.Plan.Has(plan.Create, plan.Replace) {
+		return ""
+	}
+	return s.Want.App.Version
+}
+
+func (s ServiceChange) keepsOwnVersion() bool {
+	i := s.seen().First()
+	return i != nil && i.Tags.OwnVersion && s.keepsImage()
+}
+
+// presentVersion returns the version of a service that is not new.
+func (s ServiceChange) presentVersion() string {
+	if i := s.seen().First(); i != nil && i.Tags.Version != "" {
+		return i.Tags.Version
+	}
+	return s.before.Version
+}
+
 // Waits reports whether the service has no instance after the change, because its node is lost.
 func (s ServiceChange) Waits() bool { return s.FirstInstance() == "" }
 

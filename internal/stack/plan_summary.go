@@ -121,7 +121,10 @@ func (s ServiceChange) isScaled() bool {
 }
 
 func (s ServiceChange) describeUpdate(edited []string) description {
-	d := description{from: s.before.Version, to: s.Want.App.Version, edits: s.editedKeys()}
+	d := description{from: s.presentVersion(), to: s.Want.App.Version, edits: s.editedKeys()}
+	if s.keepsOwnVersion() || (s.keepsImage() && d.to == "") {
+		d.to = d.from
+	}
 	switch {
 	case s.Plan.Has(plan.Replace):
 		d.verb = "replace"

@@ -63,6 +63,7 @@ type storedTags struct {
 	InPlace    string          `json:"InPlace"`
 	Phase      app.Phase       `json:"Phase"`
 	Term       int64           `json:"Term"`
+	OwnVersion bool            `json:"OwnVersion,omitempty"`
 	Digest     string          `json:"Digest,omitempty"`
 	Restored   string          `json:"Restored,omitempty"`
 	Upgrade    app.UpgradeRole `json:"Upgrade,omitempty"`

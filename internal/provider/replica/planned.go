@@ -36,7 +36,7 @@ func Planned(prior map[string]Model, p plan.Plan, at NodeFacts) map[string]Model
 			node := plannedNode(one, had, prior, task, at)
 			one = Model{
 				Instance: types.StringValue(task.Instance), Node: node, Generation: types.Int64Value(int64(task.Generation)),
-				Version: plannedVersion(p.To), IPv4: types.StringUnknown(), IPv6: types.StringUnknown(),
+				Version: plannedVersion(p), IPv4: types.StringUnknown(), IPv6: types.StringUnknown(),
 			}
 			if task.Action == plan.Create && at.Pinned && !at.OneNode {
 				// The status is unknown, because the apply skips the replica if its node is offline.
@@ -45,9 +45,9 @@ func Planned(prior map[string]Model, p plan.Plan, at NodeFacts) map[string]Model
 				continue
 			}
 		case plan.Update:
-			one.Version = writtenVersion(one, p.To)
+			one.Version = writtenVersion(one, task, p.To)
 		case plan.Start:
-			one.Instance, one.Version = types.StringValue(task.Instance), writtenVersion(one, p.To)
+			one.Instance, one.Version = types.StringValue(task.Instance), writtenVersion(one, task, p.To)
 			one.IPv4, one.IPv6 = types.StringUnknown(), types.StringUnknown()
 		}
 		one.Status = types.StringValue(Running)
@@ -58,17 +58,17 @@ func Planned(prior map[string]Model, p plan.Plan, at NodeFacts) map[string]Model
 
 // plannedVersion returns the version of a new instance. Without a configured version the result is unknown, because the apply may find
 // a version in the image.
-func plannedVersion(to string) types.String {
-	if to == "" {
+func plannedVersion(p plan.Plan) types.String {
+	if p.To == "" || p.ReadsVersion {
 		return types.StringUnknown()
 	}
-	return types.StringValue(to)
+	return types.StringValue(p.To)
 }
 
 // writtenVersion returns the version of an existing instance after an update in place: the configured version, or else the current
 // version.
-func writtenVersion(one Model, to string) types.String {
-	if to == "" {
+func writtenVersion(one Model, task plan.Task, to string) types.String {
+	if to == "" || (task.Current != nil && task.Current.Tags.OwnVersion) {
 		return one.Version
 	}
 	return types.StringValue(to)

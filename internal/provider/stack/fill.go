@@ -96,7 +96,7 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	if s.Want.Replicas.PerNode && s.Plan.Has(plan.Create, plan.Remove) { // the first node may change
 		e["instance"], e["address"] = unknown, unknown
 	}
-	for name, text := range map[string]string{"digest": s.Want.Expected.Digest, "version": a.Version} {
+	for name, text := range map[string]string{"digest": s.Want.Expected.Digest, "version": s.PlannedVersion()} {
 		if text != "" {
 			e[name] = types.StringValue(text)
 		}

@@ -87,7 +87,8 @@ func (h Heir) Choose() Choice {
 		return Choice{Digest: h.Last.Digest, Held: objection}
 	}
 
-	asked := h.Written != "" && h.Written != h.Last.Version
+	record := Record{Present: Build{Version: h.Last.Version}, Latest: h.Next}
+	asked := record.Awaits(h.Written)
 	canRollBack := !h.Gone && !h.Tried
 	if h.Follows && canRollBack && !asked {
 		return Choice{Digest: h.Last.Digest, Held: AwaitsRunningBuild}

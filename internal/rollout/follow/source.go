@@ -6,9 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"path"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -78,7 +75,7 @@ func (s Source) read(ctx context.Context, digest string) (Build, error) {
 	content := *config
 	content.Digest = ""
 	text, err := json.Marshal(content)
-	declared := cmp.Or(s.officialVersion(config), image.Version(s.kind, config))
+	declared := image.Version(s.kind, s.Name.Repository, config)
 	return Build{
 		Digest: digest, Version: declared, Created: config.Created,
 		Content: fmt.Sprintf("%x", sha256.Sum256(text)), Database: new(version.DatabaseOf(config.Env)),
@@ -92,24 +89,4 @@ func (s Source) Created(ctx context.Context, reference string) time.Time {
 		return time.Time{}
 	}
 	return config.Created
-}
-
-// packaging matches what Debian's packages add to a version, as in "1:11.8.3+maria~ubu2404" and "17.6-1.pgdg13+1".
-var packaging = regexp.MustCompile(`^\d+:|(\+|-\d).*`)
-
-// officialVersion returns the version in a variable such as REDIS_VERSION of the image "redis". Docker's official images have no label for
-// it, and a generic App type may run them.
-func (s Source) officialVersion(config *app.ImageConfig) string {
-	if _, knows := s.kind.(renderer.VersionReader); knows {
-		return ""
-	}
-	variable := strings.ToUpper(strings.ReplaceAll(path.Base(s.Name.Repository), "-", "_")) + "_VERSION"
-	if config.Env["PGDATA"] != "" { // also images that add an extension
-		variable = "PG_VERSION"
-	}
-	text := packaging.ReplaceAllString(config.Env[variable], "")
-	if _, err := version.Parse(text); err != nil {
-		return ""
-	}
-	return text
 }

@@ -3,6 +3,7 @@ package follow
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -32,10 +33,14 @@ func (b Build) hasVersion(text string) bool {
 	return begins && strings.IndexAny(rest, "0123456789") != 0
 }
 
-// VersionNotices names the followed images of a group with data whose major versions can't be held back.
+// VersionNotices names the changes of version that only the images tell, and the followed images whose major versions can't be held back.
 func VersionNotices(ctx context.Context, e *rollout.Engine, apps []rollout.Planned) (all []inventory.Problem) {
-	if !slices.ContainsFunc(apps, func(a rollout.Planned) bool { return mayConvertData(e, a) }) {
-		return nil
+	hasData := slices.ContainsFunc(apps, func(a rollout.Planned) bool { return mayConvertData(e, a) })
+	for _, a := range apps {
+		all = append(all, versionBehindName(ctx, e, a, hasData)...)
+	}
+	if !hasData {
+		return all
 	}
 
 	for _, a := range apps {
@@ -55,6 +60,33 @@ func VersionNotices(ctx context.Context, e *rollout.Engine, apps []rollout.Plann
 	return all
 }
 
+// versionBehindName classifies an edit to an image whose name tells no version, such as "latest". The values of a plan can't depend on the
+// registry, so the plan can't keep the old build. It refuses a major version that a followed tag would hold back.
+func versionBehindName(ctx context.Context, e *rollout.Engine, a rollout.Planned, hasData bool) []inventory.Problem {
+	before, from := a.Want.Prior.Config, a.Plan.From
+	isEdited := before != nil && !a.Want.HasImage(before.App.Image) && a.Plan.Has(plan.Replace)
+	if !isEdited || from == "" || a.Plan.RestorePoint != "" {
+		return nil
+	}
+	build, isRead := buildBehindName(ctx, e, a.Want)
+	if !isRead || build.Version == "" || build.Version == from {
+		return nil
+	}
+
+	hasOwnRules := a.Plan.Versions != nil || build.Contains().Software != ""
+	update := Update{From: from, To: build.Version, Data: hasData, Plan: plan.Plan{To: a.Plan.To}}
+	if why := update.Objection(); why != "" && a.Want.FollowTag && !hasOwnRules {
+		if service := a.Want.App.Config[app.KeyService]; service != "" {
+			why += fmt.Sprintf(". In a stack, `version` is in overrides[%q]", service)
+		}
+		return []inventory.Problem{inventory.Refusal("%q has version %s: %s", a.Want.App.Image, build.Version, why)}
+	}
+
+	change, _ := version.Classify(a.Plan.Versions, from, build.Version)
+	return []inventory.Problem{inventory.Notice("Version found in the image", "with %q, the version changes: %s",
+		a.Want.App.Image, plan.VersionText(from, build.Version, change))}
+}
+
 func mayConvertData(e *rollout.Engine, a rollout.Planned) bool {
 	var record Record
 	record.NoteDevices(a.Seen)
@@ -66,19 +98,23 @@ func mayConvertData(e *rollout.Engine, a rollout.Planned) bool {
 	return err == nil && !a.Want.App.IsService() && preflight.ConnectsByName(kind, a.Want.App, a.Plan)
 }
 
-// lacksVersion reports whether neither the name of an image nor its build has a version. Other checks report an image that can't be read.
+// lacksVersion reports whether neither the name of an image nor its build has a version.
 func lacksVersion(ctx context.Context, e *rollout.Engine, want plan.Request) bool {
+	build, isRead := buildBehindName(ctx, e, want)
+	return isRead && !strings.Contains(want.App.Image, "@") && build.Version == "" && build.Contains().Software == ""
+}
+
+// buildBehindName reads the build of an image whose name has no version. Other checks report an image that can't be read.
+func buildBehindName(ctx context.Context, e *rollout.Engine, want plan.Request) (_ Build, isRead bool) {
 	kind, err := e.Types.Get(want.App.Type)
 	source, inRegistry := SourceOf(e, want.App.Image, kind)
 	if err != nil || !inRegistry {
-		return false
+		return Build{}, false
 	}
-
-	_, err = version.ParseFor(kind.Type().Versions, source.Name.Reference)
-	if err == nil || strings.Contains(want.App.Image, "@") {
-		return false
+	if _, err := version.ParseFor(kind.Type().Versions, source.Name.Reference); err == nil {
+		return Build{}, false
 	}
 
 	build, err := source.read(ctx, cmp.Or(want.Expected.Digest, source.Name.Reference))
-	return err == nil && build.Version == "" && build.Contains().Software == ""
+	return build, err == nil
 }

@@ -51,7 +51,7 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	maps.Copy(put.Config, spec.InPlace.Config)
 	delete(put.Config, app.KeyHeld) // the instance is no longer suspended
 	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = c.Want.Cold, c.Want.InPlace
-	if c.Version != "" {
+	if c.Version != "" && raw.Config[app.KeyOwnVersion] == "" {
 		put.Config[app.KeyVersion] = c.Version
 	}
 	fences := slices.DeleteFunc(slices.Clone(raw.Profiles), func(name string) bool { return !app.IsFence(name) })

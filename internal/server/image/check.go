@@ -33,7 +33,7 @@ func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem
 			return Image{}, nil, err
 		}
 	}
-	return s.image, slices.Concat(all, s.notices(), s.versionProblems(ctx)), nil
+	return s.image, slices.Concat(all, s.notices(), s.unfit(), s.unsafeServer(), s.versionProblems(ctx)), nil
 }
 
 func (s *search) checkInRegistry(ctx context.Context) []inventory.Problem {

@@ -2,7 +2,6 @@
 package image
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,6 +64,7 @@ type Need struct {
 type Image struct {
 	Fingerprint string // empty at plan time if the server has yet to download the image
 	Version     string // of the software; empty if unknown
+	OwnVersion  bool   // see app.KeyOwnVersion
 	Container   bool   // a container image (OCI) instead of a system image
 	// Architecture is Incus's name, such as "x86_64". It is known with Fingerprint.
 	Architecture string
@@ -94,6 +94,9 @@ func (i Image) Tags() map[string]string {
 	tags := map[string]string{}
 	if i.Downloaded() {
 		tags[app.KeyDownloaded] = "true"
+	}
+	if i.OwnVersion {
+		tags[app.KeyOwnVersion] = "true"
 	}
 	if i.Digest != "" {
 		tags[app.KeyDigest] = i.Digest
@@ -229,7 +232,7 @@ func (s *search) adopt(ctx context.Context, found *incus.Image) {
 	if s.Fingerprint != "" && s.image.Digest != "" && s.ref.Digest == "" && s.named.Alias != "" { // for GetAgain, because the tag may have moved
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
 	}
-	s.image.Version = cmp.Or(s.App.Version, found.Properties["version"], Version(s.Kind, s.image.Config))
+	s.image.Version, s.image.OwnVersion = s.versionOf(found)
 }
 
 // refusal returns why the App can't use the image, or nil.
@@ -240,7 +243,7 @@ func (s *search) refusal(ctx context.Context) *Error {
 			Cause: fmt.Errorf("%q is a system image, but these arguments require a container image: %s", s.App.Image, strings.Join(set, ", ")),
 		}
 	}
-	for _, p := range s.versionProblems(ctx) {
+	for _, p := range append(s.unfit(), s.versionProblems(ctx)...) {
 		if p.Notice == "" {
 			return &Error{Refused: true, Doing: "start the rollout", Cause: p.Err}
 		}

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"regexp"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -17,21 +20,58 @@ import (
 var ubuntuRelease = regexp.MustCompile(`^\d\d\.(04|10)$`)
 
 // Version returns the version of the software in an image, or "" if the image doesn't say. An App type that knows its images decides.
-// For other types, the label org.opencontainers.image.version does. config may be nil.
-func Version(kind renderer.Renderer, config *app.ImageConfig) string {
+// For other types, a variable does, or else the label org.opencontainers.image.version. config may be nil.
+func Version(kind renderer.Renderer, repository string, config *app.ImageConfig) string {
 	if config == nil {
 		return ""
 	}
-	text := config.Labels["org.opencontainers.image.version"]
-	if reader, ok := kind.(renderer.VersionReader); ok {
-		text = reader.ImageVersion(config.Env)
-	} else if config.Labels["org.opencontainers.image.ref.name"] == "ubuntu" && ubuntuRelease.MatchString(text) {
-		return ""
+
+	label := config.Labels["org.opencontainers.image.version"]
+	if config.Labels["org.opencontainers.image.ref.name"] == "ubuntu" && ubuntuRelease.MatchString(label) {
+		label = ""
 	}
+	text := cmp.Or(officialVersion(repository, config), label)
+	if reader, knows := kind.(renderer.VersionReader); knows {
+		text = reader.ImageVersion(config.Env)
+	}
+
 	if _, err := version.ParseFor(kind.Type().Versions, text); err != nil {
 		return ""
 	}
 	return text
+}
+
+// packaging matches what Debian's packages add to a version, as in "1:11.8.3+maria~ubu2404" and "17.6-1.pgdg13+1".
+var packaging = regexp.MustCompile(`^\d+:|(\+|-\d).*`)
+
+// officialVersion returns the version in a variable such as REDIS_VERSION of the image "redis". Docker's official images have no label for
+// it, and a generic App type may run them.
+func officialVersion(repository string, config *app.ImageConfig) string {
+	variable := strings.ToUpper(strings.ReplaceAll(path.Base(repository), "-", "_")) + "_VERSION"
+	if config.Env["PGDATA"] != "" { // also images that add an extension
+		variable = "PG_VERSION"
+	}
+	text := packaging.ReplaceAllString(config.Env[variable], "")
+	if _, err := version.Parse(text); err != nil {
+		return ""
+	}
+	return text
+}
+
+// versionOf returns the version that the instances of an image get, and app.KeyOwnVersion. A fixed tag stands for one build, so the
+// configuration tells its version. A followed tag stands for many, and each of them keeps the one that it tells.
+func (s *search) versionOf(found *incus.Image) (text string, isOwn bool) {
+	for _, i := range s.Seen.Instances() {
+		if i.Tags.OwnVersion && i.Tags.Image == s.image.Fingerprint && i.Tags.Digest == s.image.Digest {
+			return i.Tags.Version, true
+		}
+	}
+
+	told := Version(s.Kind, s.repository(), s.image.Config)
+	if s.Plan.ReadsVersion && told != "" {
+		return told, true
+	}
+	return cmp.Or(s.App.Version, found.Properties["version"], told), false
 }
 
 // CheckStep returns an error if instances can't be replaced from one version to another. upgrades reports whether the rollout is a major
@@ -54,7 +94,7 @@ func (s *search) versionProblems(ctx context.Context) []inventory.Problem {
 		return nil
 	}
 	_, certain := s.Kind.(renderer.VersionReader)
-	has := Version(s.Kind, s.image.Config)
+	has := Version(s.Kind, s.repository(), s.image.Config)
 	if s.image.Config == nil {
 		has = s.versionOnServer(ctx, s.image.Fingerprint)
 	}
@@ -78,7 +118,7 @@ func (s *search) versionProblems(ctx context.Context) []inventory.Problem {
 			return problem(certain, err)
 		}
 	}
-	if contradicted && (argument || certain) {
+	if contradicted && (argument || certain) && !s.Plan.ReadsVersion {
 		return problem(false, fmt.Errorf("it contains version %s, but plans assume %s. Set `version` to %q", has, s.App.Version, has))
 	}
 	return nil
@@ -115,5 +155,5 @@ func (s *search) versionOnServer(ctx context.Context, fingerprint string) string
 	if err != nil {
 		return "" // the image is gone, or is a system image
 	}
-	return Version(s.Kind, &app.ImageConfig{Env: runtime.Env})
+	return Version(s.Kind, s.repository(), &app.ImageConfig{Env: runtime.Env})
 }

@@ -19,12 +19,15 @@ type Plan struct {
 	Versions  *version.Policy // of the App type
 	Change    version.Change
 	From, To  string // versions, empty if unknown
-	Strategy  Strategy
-	Reason    string // for Refused: why, and what to do instead; for Recreate: which volume or device requires it
-	Caution   string // warning about this version change; empty for none
-	Downtime  string // expected downtime, such as "up to 5m"; empty for none
-	Tasks     []Task
-	Order     Order
+	// ReadsVersion is set if new instances get the version that their image tells, and To is only the fallback. An App type with rules for
+	// versions goes by the configuration.
+	ReadsVersion bool
+	Strategy     Strategy
+	Reason       string // for Refused: why, and what to do instead; for Recreate: which volume or device requires it
+	Caution      string // warning about this version change; empty for none
+	Downtime     string // expected downtime, such as "up to 5m"; empty for none
+	Tasks        []Task
+	Order        Order
 	// Forming reports whether the new instances must form the App's cluster, because no instance is in service.
 	Forming bool
 	// StableNames reports whether instances keep their names through updates.
@@ -73,6 +76,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.udp = p.udp || slices.ContainsFunc(want.App.Ports, func(port app.Published) bool { return port.Protocol == "udp" })
 	p.Owned, p.RestorePoint = want.App.Owned(), want.GoesBackTo(seen)
 	p.startsFirst = want.StartsFirst()
+	p.ReadsVersion = want.FollowTag && p.Versions == nil
 	leavers, staying := want.leavers(seen, class, exclusive)
 	p.staying = staying
 	wanted := map[string]bool{}
@@ -146,6 +150,9 @@ func (p *Plan) classify(want Request, exclusive []string) {
 	case p.Has(Replace):
 		before := cmp.Or(want.Prior.Config, &DesiredState{App: renderer.App{AppSpec: renderer.AppSpec{Image: want.App.Image}}}).App
 		p.From = p.from(cmp.Or(p.From, before.Version))
+		if before.Image == want.App.Image && p.keepsOwnVersion(want.Expected) {
+			p.To = p.From
+		}
 		p.Change, _ = version.Classify(p.Versions, p.From, p.To)
 		p.Strategy, p.Reason = strategyOf(p.Class, p.Versions, p.From, p.To)
 		p.Caution = version.CheckStep(p.Versions, p.From, p.To).WithImages(p.Versions, before.Image, want.App.Image).Caution
@@ -168,6 +175,12 @@ func (p *Plan) classify(want Request, exclusive []string) {
 			p.Strategy, p.Downtime = Recreate, p.policy.longestWait()
 		}
 	}
+}
+
+// keepsOwnVersion reports whether all replaced instances get the build again that has told their version.
+func (p *Plan) keepsOwnVersion(e Expected) bool {
+	lacksOne := func(t Task) bool { return t.Action == Replace && (t.Current == nil || !t.Current.Tags.OwnVersion) }
+	return !p.ChangesDigest(e) && !slices.ContainsFunc(p.Tasks, lacksOne)
 }
 
 // recreate sets the expected downtime. If volumes or devices cause the downtime, it refuses the update unless rollout.allow_downtime is

@@ -177,7 +177,7 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 		t.InPlace = !want.loaded(now)
 		because(Update, "description, limits or reloadable configuration changed")
 	}
-	if s.App.Version != "" && !s.VersionImplied && now.Tags.Version != s.App.Version {
+	if s.App.Version != "" && !s.VersionImplied && !now.Tags.OwnVersion && now.Tags.Version != s.App.Version {
 		because(Update, "version changed")
 	}
 	t.edits = len(t.Reasons)
@@ -228,7 +228,7 @@ func (t *Task) resume(seen inventory.App, s Request, want Rendered, class app.Cl
 	// The candidate must match the configuration completely, because nothing updates it before its promotion. If it isn't running, its
 	// creation may be incomplete.
 	hasSettings := c.Tags.Spec == want.Cold && c.Tags.InPlace == want.InPlace && len(c.Drift) == 0
-	hasVersion := s.App.Version == "" || c.Tags.Version == s.App.Version
+	hasVersion := s.App.Version == "" || c.Tags.OwnVersion || c.Tags.Version == s.App.Version
 	asWanted := c.Running() && hasSettings && hasVersion
 	// If a user has started the old instance since the interrupted update, the candidate's data is out of date.
 	hasData := class != app.ExclusiveHolder || t.Current == nil || t.Current.Suspended

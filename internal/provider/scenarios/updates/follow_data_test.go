@@ -165,6 +165,49 @@ func TestAcceptedVersionIsShownOnlyWhenItsBuildRuns(t *testing.T) {
 	}
 }
 
+func TestBuildHasOneVersionBehindAnyName(t *testing.T) {
+	t.Parallel()
+	stack := followingStack(t, "volumes: [/data]", "")
+	stack.Push("1.0.0")
+	stack.MustApply(stack.Config)
+	for _, f := range []*Tracker{stack, NewTracker(t, AppType, WithData)} {
+		useTag := func(tag string) {
+			if f == stack {
+				f.Config["files"] = nil
+				f.Config["contents"] = []any{strings.Replace(fmt.Sprintf(followingFile, "volumes: [/data]", ""), "latest", tag, 1)}
+			} else {
+				f.Config["image"] = "registry.example.net/web:" + tag
+			}
+		}
+		plans := func(want string) {
+			if got := At(f.Nightly().Planned, "rollout_plan.summary"); !strings.Contains(got, want) {
+				t.Errorf("%s plans %q, want %q", f.Kind, got, want)
+			}
+		}
+		f.Incus.AddContainerImage(FollowedServer, "web:1.9.0", app.ImageConfig{})
+
+		f.Push("2.3.4")
+		f.Accept("2")
+		f.Update()
+		f.RunsVersion("2.3.4")
+		f.Stays()
+
+		delete(f.Config, "version")
+		useTag("1.9.0")
+		plans("2.3.4 → 1.9.0 (downgrade)")
+		f.Update()
+
+		f.Push("3.0.0")
+		useTag("latest")
+		Says(t, f.Plan(f.Config).Diagnostics, "Change refused", "another major version than 1.9.0", "`version` to \"3.0.0\"")
+		f.Accept("3")
+		Mentions(t, f.Nightly().Diagnostics, "1.9.0 → 3.0.0 (major)")
+		f.Update()
+		f.RunsVersion("3.0.0")
+		f.Stays()
+	}
+}
+
 func TestFollowedImagesWaitForOneThatIsRateLimited(t *testing.T) {
 	t.Parallel()
 	f := followingStack(t, "", "")

@@ -1,0 +1,41 @@
+package image
+
+import (
+	"fmt"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// unfit returns the reasons why the server can't run an image that Docker accepts.
+func (s *search) unfit() (all []inventory.Problem) {
+	config := s.image.Config
+	if config == nil {
+		return nil
+	}
+
+	if len(config.OddVariables) > 0 {
+		all = append(all, inventory.Refusal("Incus can't run image %q, because its variable %q has a line break or no value. "+
+			"Build an image FROM it that sets this variable to one line, and give the service the real value in its environment",
+			s.App.Image, config.OddVariables[0]))
+	}
+	if config.HasOddZstd && s.image.Fingerprint == "" {
+		p := inventory.Refusal("image %q has Docker's unofficial media type for zstd, which skopeo 1.18 can't download for Incus. "+
+			"Copy it to a registry of yours with `docker pull`, `docker tag` and `docker push`, or ask its makers for OCI media types", s.App.Image)
+		if !s.server.IsDebianBuild() { // it may have a newer skopeo
+			p.Notice = "Download may fail"
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// unsafeServer warns if an image could run code as root of the server.
+func (s *search) unsafeServer() []inventory.Problem {
+	if !s.image.Container || !s.server.HasExtension("instance_oci") || !s.server.TrustsImages() {
+		return nil
+	}
+	return []inventory.Problem{{Notice: "Incus lacks a security fix", Kind: app.Once, Err: fmt.Errorf("with this build of Incus %s, a container image "+
+		"can run code as root of the server. Install a build with the fix, and until then use only images that you trust. "+
+		"See %sguides/install.md#security-fixes", s.server.Environment.ServerVersion, app.Manual)}}
+}
