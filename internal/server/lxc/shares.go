@@ -18,6 +18,7 @@ const shareMark = "#share"
 
 const hookPath = "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin; export LC_ALL=C;"
 
+// shareTools has functions for the hooks. describe writes a share as a line of fstab to a deleted file, because all users can read a command line.
 const shareTools = hookPath + `
 	own=$(readlink /proc/$LXC_PID/ns/mnt);
 	alive() { [ "$(readlink /proc/$LXC_PID/ns/mnt)" = "$own" ]; };
@@ -26,7 +27,15 @@ const shareTools = hookPath + `
 		while read -r inner outer count; do
 			[ $2 -lt $inner ] || [ $2 -ge $((inner + count)) ] || echo $(($2 - inner + outer));
 		done </proc/$LXC_PID/$1_map;
+	};
+	describe() {
+		address=$(resolved);
+		table=$(mktemp -p /run) && exec 4>"$table" && rm "$table" || return;
+		printf "%s\t%s\t%s\t%s\n" "$device" "$target" "$kind" "$options,addr=${address:-$host}" | sed "s/[\\]/&134/g; s/ /\\\\040/g" >&4;
 	};`
+
+// mountDescribed follows describe. With its mode, "ro" wins over -w, which only keeps mount from falling back to read-only.
+const mountDescribed = `-n -c -i -w -T /proc/self/fd/4 --options-mode append --target "$target"`
 
 // eachShare begins a loop.
 const eachShare = `
@@ -37,8 +46,8 @@ const eachShare = `
 // keeps the root disk of a stopped container busy. After a refusal it waits five minutes, because a NAS may lock out those who keep trying.
 const mountShares = shareTools + `
 	attempt() {
-		address=$(resolved);
-		mount -N $LXC_PID -n -c -i -w -t $kind -o "$options,addr=${address:-$host}" -- "$device" "$target" &
+		describe || return;
+		mount -N $LXC_PID ` + mountDescribed + ` &
 		left=100;
 		while kill -0 $! 2>/dev/null; do
 			alive && [ $((left -= 1)) -gt 0 ] || { kill -9 $!; echo "$host does not answer"; return 1; };
@@ -110,8 +119,7 @@ func ownersAsWritten(share launcher.Share) (options []string) {
 func LendLines(share launcher.Share) []string {
 	const mount = shareTools + eachShare + `
 			mkdir -p -m 700 "${target%/*}" "$target";
-			address=$(resolved);
-			timeout -s KILL 30 mount -n -c -i -w -t $kind -o "$options,addr=${address:-$host}" -- "$device" "$target" || exit 1;
+			describe && timeout -s KILL 30 mount ` + mountDescribed + ` || exit 1;
 		done >>"$LXC_CONSOLE_LOGPATH" 2>&1`
 	unmount := fmt.Sprintf("%s umount -n -c -i -l %s; rmdir %[2]s; true", hookPath, share.Path)
 	return []string{shareComment(share), StartHook(mount), hook("post-stop", unmount)}
