@@ -12,7 +12,7 @@ import (
 // maxLinks is the number of symbolic links that Linux follows in one path.
 const maxLinks = 40
 
-// InstanceFiles reads the files of an instance over one SFTP connection. For a running container, it sees the same mounts as the
+// InstanceFiles reaches the files of an instance over one SFTP connection. For a running container, it sees the same mounts as the
 // container's processes. For a stopped container, it sees only the root disk. It is not safe for concurrent use.
 type InstanceFiles struct {
 	Close func() // closes the connection
@@ -65,6 +65,34 @@ func (f *InstanceFiles) StatFS(name string) (*sftp.StatVFS, error) { return f.cl
 
 // Resolve returns an absolute path with all symbolic links replaced by their targets. It keeps parts that don't exist or can't be read.
 func (f *InstanceFiles) Resolve(name string) string { return ResolveLinks(name, f.link) }
+
+// ReplaceLink puts an empty file in the place of a symbolic link. It leaves anything else alone.
+func (f *InstanceFiles) ReplaceLink(name string) error {
+	if f.link(name) == "" {
+		return nil
+	}
+	delete(f.links, name)
+
+	if err := f.client.Remove(name); err != nil {
+		return err
+	}
+	file, err := f.client.Create(name)
+	if err != nil {
+		return err
+	}
+	return file.Close()
+}
+
+// EnsureLink puts a symbolic link in the place of a file, unless that is a link already.
+func (f *InstanceFiles) EnsureLink(name, target string) error {
+	if f.link(name) != "" {
+		return nil
+	}
+	delete(f.links, name)
+
+	_ = f.client.Remove(name) // it may be missing
+	return f.client.Symlink(target, name)
+}
 
 // ResolveLinks is InstanceFiles.Resolve for any files. link returns the target of a path, or "" if that is no link.
 func ResolveLinks(name string, link func(path string) string) string {

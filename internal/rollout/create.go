@@ -105,7 +105,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	rep.log = logs.In(post.Devices)
 	fills := r.image.Container && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
-	needsMore := len(files) > 0 || issues || fills || len(r.disksOf(rep)) > 0
+	needsMore := len(files) > 0 || issues || r.image.Container
 	post.Start = r.site.StartsOnCreate && !needsMore && rep.node != "" && r.plan.Strategy != plan.Recreate
 	node := ""
 	if r.site.Mode == fleet.Cluster {
@@ -180,8 +180,10 @@ func (r *run) disksOf(rep *replica) map[string]instance.Disk {
 }
 
 func (r *run) pushFiles(ctx context.Context, rep *replica) error {
-	if err := r.instances.FollowLinks(ctx, rep.next.Name, r.disksOf(rep)); err != nil {
-		return fmt.Errorf("could not look for links at the paths of its mounts: %w", err)
+	if r.image.Container {
+		if err := r.instances.FollowLinks(ctx, rep.next.Name, r.disksOf(rep)); err != nil {
+			return fmt.Errorf("could not look for links at the paths of its mounts: %w", err)
+		}
 	}
 	for _, file := range rep.files {
 		if err := r.instances.PushFile(ctx, rep.next.Name, file); err != nil {

@@ -36,8 +36,13 @@ func readProcess(ctx context.Context, server Incus, img image.Image) (process, e
 	if err != nil {
 		return p, err
 	}
+
+	command := kept.Args
+	if len(command) > 0 && command[0] == "" { // Incus keeps ENTRYPOINT [""]
+		command = command[1:]
+	}
 	return process{
-		command: kept.Args, signal: cmp.Or(p.signal, kept.Annotations["org.opencontainers.image.stopSignal"]),
+		command: command, signal: cmp.Or(p.signal, kept.Annotations["org.opencontainers.image.stopSignal"]),
 		dir: kept.Cwd, variables: kept.Env, user: launcher.Account{UID: kept.UID, GID: kept.GID, Groups: kept.Groups}, complete: true,
 	}, nil
 }

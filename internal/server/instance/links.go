@@ -2,6 +2,7 @@ package instance
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -16,11 +17,8 @@ type Disk struct {
 }
 
 // FollowLinks moves the disks of a stopped container to where the image's symbolic links lead from their written paths, as Docker does. LXC mounts
-// nothing through a link.
+// nothing through a link. So it also replaces the links at the files that Docker and Incus provide.
 func (c *Client) FollowLinks(ctx context.Context, name string, disks map[string]Disk) error {
-	if len(disks) == 0 {
-		return nil
-	}
 	var files *incus.InstanceFiles
 	err := c.withFileServer(ctx, func() (err error) {
 		files, err = c.Incus.OpenInstanceFiles(ctx, name)
@@ -30,9 +28,12 @@ func (c *Client) FollowLinks(ctx context.Context, name string, disks map[string]
 		return err
 	}
 	targets := targetsOf(disks, files.Resolve)
-	if files.Close(); len(targets) == 0 {
-		return nil
+	err = replaceProvidedFiles(files)
+	files.Close()
+	if err != nil || len(targets) == 0 {
+		return err
 	}
+
 	return c.Change(ctx, name, func(raw *incus.Instance) incus.InstancePut {
 		put := raw.Put()
 		put.Devices = maps.Clone(put.Devices)
@@ -41,6 +42,18 @@ func (c *Client) FollowLinks(ctx context.Context, name string, disks map[string]
 		}
 		return put
 	})
+}
+
+// replaceProvidedFiles does what the init layer of Docker does.
+func replaceProvidedFiles(files *incus.InstanceFiles) error {
+	for _, name := range []string{"/etc/hosts", "/etc/hostname", "/etc/resolv.conf"} {
+		if err := files.ReplaceLink(name); err != nil {
+			return fmt.Errorf("could not replace the link %s: %w", name, err)
+		}
+	}
+
+	_ = files.EnsureLink("/etc/mtab", "/proc/mounts") // an image may lack /etc, and few programs need it
+	return nil
 }
 
 // targetsOf returns the new path of each disk that needs one.

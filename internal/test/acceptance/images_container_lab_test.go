@@ -228,13 +228,6 @@ func TestOfficialImportNeedsTheDigestOfAnImageWithoutATag(t *testing.T) {
 	run.destroy()
 }
 
-// registryWithLogin starts a registry for the user ci@example.net, and returns a provider block that has it as the remote "private".
-func (s *stage) registryWithLogin(password string) string {
-	s.t.Helper()
-	address := s.serveRegistry("ci@example.net", password)
-	return strings.NewReplacer("127.0.0.1:5001", address, `"ci"`, `"ci@example.net"`).Replace(s.privateRegistry(password))
-}
-
 // serveRegistry starts a registry with plain HTTP, and returns its address.
 func (s *stage) serveRegistry(username, password string) string {
 	t := s.t

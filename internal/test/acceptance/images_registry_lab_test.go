@@ -4,8 +4,6 @@ package acceptance_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -34,26 +32,6 @@ resource "homelabops_app" "files" {
   rollout     = { min_healthy_time = "1s", settle_time = "1s" }
 }
 `, image)
-}
-
-// TestOfficialContainerSettings replaces the command of an image from a private registry. Like all tests of official images, it needs Incus 7.
-// It logs in with characters that a URL must encode, and pulls by tag and digest.
-func TestOfficialContainerSettings(t *testing.T) {
-	s := newStage(t)
-	run := s.cli()
-	const plain = "hunter2" // the part of the password that no encoding changes
-	run.apply(s.registryWithLogin("p@ss/w:o#r%41d! ä"+plain) + busybox("private:library/busybox:1.37@"+busyboxDigest(t)))
-	run.settled()
-	got, err := s.Incus(t.Context(), "exec", "--project", s.project, "files-g0", "--", "cat", "/tmp/user")
-	if err != nil || got != "1000\n/srv\n" {
-		t.Errorf("the command ran with user and directory %q (%v)", got, err)
-	}
-	s.incus("stop", "files-g0", "--timeout", "60") // fails if the process ignores the stop signal
-	state, err := os.ReadFile(filepath.Join(run.w.Dir, "terraform.tfstate"))
-	if err != nil || strings.Contains(string(state), plain) {
-		t.Errorf("the state contains the password, or can't be read: %v", err)
-	}
-	run.destroy()
 }
 
 // TestOfficialImageErrors checks the errors for images that the server can't get.

@@ -144,6 +144,67 @@ func TestOfficialUploadsInSharedStorageOutliveANode(t *testing.T) {
 	run.settled()
 }
 
+// TestOfficialSharedFolderSaysWhoseDataItHas follows the advice of each refusal.
+func TestOfficialSharedFolderSaysWhoseDataItHas(t *testing.T) {
+	t.Parallel()
+	first, second := serverFolder(t), serverFolder(t)
+	s := newPrivateScene(t)
+	s.ShareRegistry(t)
+	run := &cli{t: t, w: s.w}
+	const file = "services: {web: {image: 'example/service:${TAG}', volumes: ['KEY:/cache']}}\nvolumes: {KEY: {name: shop_uploads}}\n"
+	run.file("shop/compose.yaml", strings.ReplaceAll(file, "KEY", "uploads"))
+	shop := func(export, tag string, more ...string) string {
+		return s.block() + stack("shop", append(more, fmt.Sprintf("shared_storage = { path = %q }\nvariables = { TAG = %q }", export, tag))...)
+	}
+	folder, other := first+"/default/shop/uploads", second+"/default/shop/uploads"
+	// refuses returns the line that the refusal proposes.
+	refuses := func(config, why string) string {
+		t.Helper()
+		list := "find " + first + " " + second + " -printf '%p %s\\n'"
+		before := mustShell(t, list)
+		said := run.fails(config)
+		says(t, said, why, "Nothing was changed")
+		if after := mustShell(t, list); after != before {
+			t.Errorf("the refusal has changed the storage from\n%s\nto\n%s", before, after)
+		}
+		lines := regexp.MustCompile(`\w+ = \{ "\w+" = \{ (accept_data|start_empty) [^}]+\} \}`).FindAllString(strings.Join(strings.Fields(said), " "), -1)
+		return lines[len(lines)-1]
+	}
+
+	t.Log("another cluster has a stack of this name")
+	mustShell(t, "mkdir -p -m 777 "+folder+"; mkdir "+folder+"/.homelab-ops-mark-0123456789-1; echo foreign >"+folder+"/a")
+	run.apply(shop(first, "1", refuses(shop(first, "1"), "has the mark of another volume")))
+
+	t.Log("the mark is deleted")
+	mustShell(t, "rmdir "+folder+"/.homelab-ops-mark-*")
+	run.apply(shop(first, "2", refuses(shop(first, "2"), "has lost the mark")))
+
+	t.Log("the data moves to another export, which then changes back")
+	mustShell(t, "cp -a "+first+"/default "+second)
+	run.apply(shop(second, "2"))
+	mustShell(t, "echo new >"+other+"/a")
+	refuses(shop(first, "2"), "has earlier data")
+	mustShell(t, "rm -r "+folder+"; cp -a "+other+" "+folder)
+	run.apply(shop(first, "2"))
+
+	t.Log("the volume gets another key, and keeps its name")
+	run.file("shop/compose.yaml", strings.ReplaceAll(file, "KEY", "media"))
+	says(t, run.applies(shop(first, "1")), "media: "+folder, "all versions are restored, but no data")
+	run.settled()
+
+	t.Log("after a destroy, the NAS lacks its disk")
+	says(t, run.applies(s.block()), folder+" in shared storage was kept")
+	mustShell(t, "mv "+folder+" "+folder+".away; mkdir -m 777 "+folder)
+	startEmpty := refuses(shop(first, "1"), "is missing or empty")
+	says(t, run.applies(shop(first, "1", startEmpty)), "the new stack starts on "+folder)
+
+	t.Log("the disk returns")
+	run.apply(s.block())
+	mustShell(t, "rm -r "+folder+"; mv "+folder+".away "+folder)
+	run.apply(shop(first, "1", refuses(shop(first, "1"), "has earlier data")))
+	s.inside("shop-web", "grep -qx new /cache/a")
+}
+
 // The emulated server is a cluster of one node, and its own NAS.
 func TestOnHostSharedStorageOnNFS(t *testing.T) {
 	h := lab.AttachHost(t)

@@ -2,13 +2,16 @@
 
 package image
 
-// Docker returns the recipe for a Debian root file system with Docker and Compose, for package lab/docker.
+// Docker returns the recipe for a Debian root file system with Docker, Compose and Docker's registry, for package lab/docker.
 func Docker() Recipe {
 	return Recipe{
 		Name: "docker", Suite: "trixie", Description: "Debian trixie with Docker",
-		Packages: []string{"docker.io", "docker-cli", "docker-compose", "iptables", "iproute2", "mount", "libaudit1"},
-		Without:  []string{"docker-buildx", "perl*"},
-		Links:    map[string]string{"/usr/sbin/iptables": "xtables-nft-multi", "/usr/sbin/ip6tables": "xtables-nft-multi"},
+		Packages: []string{
+			"docker.io", "docker-cli", "docker-compose", "iptables", "iproute2", "mount", "libaudit1",
+			"docker-registry", "gzip", "zstd",
+		},
+		Without: []string{"docker-buildx", "perl*"},
+		Links:   map[string]string{"/usr/sbin/iptables": "xtables-nft-multi", "/usr/sbin/ip6tables": "xtables-nft-multi"},
 	}
 }
 
