@@ -141,7 +141,7 @@ func keptFolders(ctx context.Context, e *rollout.Engine, stack string) (warnings
 	history, _ := e.ReadOutside(ctx, rollout.Workload{Name: stack, IsStack: true}) // noteDestroy has reported such a failure
 	for _, folder := range history.SharedPaths() {
 		warnings.Addf(volume.Kept, "the folder %s in shared storage was kept with its data. A new stack of this name will use it again. "+
-			"If you delete it, also run %s.", folder, history.HowToForget())
+			"If you delete it, that stack needs start_empty for the volume.", folder)
 	}
 	return warnings
 }

@@ -71,7 +71,8 @@ func (s ServiceChange) PlannedVersion() string {
 
 func (s ServiceChange) keepsOwnVersion() bool {
 	i := s.seen().First()
-	return i != nil && i.Tags.OwnVersion && s.keepsImage()
+	readsItAgain := s.Plan.ReadsVersion && s.Plan.RestorePoint == ""
+	return i != nil && i.Tags.OwnVersion && s.keepsImage() && (readsItAgain || !s.Plan.Has(plan.Create, plan.Replace))
 }
 
 // presentVersion returns the version of a service that is not new.

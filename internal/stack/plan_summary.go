@@ -122,7 +122,7 @@ func (s ServiceChange) isScaled() bool {
 
 func (s ServiceChange) describeUpdate(edited []string) description {
 	d := description{from: s.presentVersion(), to: s.Want.App.Version, edits: s.editedKeys()}
-	if s.keepsOwnVersion() || (s.keepsImage() && d.to == "") {
+	if s.keepsOwnVersion() || (s.keepsImage() && d.to == "" && s.Plan.RestorePoint == "") {
 		d.to = d.from
 	}
 	switch {

@@ -63,15 +63,7 @@ func (k volumeKeys) withFolders(h plan.History) volumeKeys {
 
 // sharedName returns the name of the folder in shared storage for a key of the files.
 func (b blueprint) sharedName(key string) string {
-	v := b.Project.Volume(key)
-	found := b.sharedKeys.keyOf(v, b.Project)
-
-	// The storage may outlive the cluster, and all that it knows. A name such as shop_uploads tells the folder even then.
-	former, isUsual := strings.CutPrefix(v.Named, b.Input.Name+"_")
-	if isUsual && !b.sharedKeys.exists[b.sharedKeys.volumeOf(found)] {
-		return compose.VolumeKey(former)
-	}
-	return found
+	return b.sharedKeys.keyOf(b.Project.Volume(key), b.Project)
 }
 
 // withKept returns the keys with the volumes that no service mounts. A service that mounts one gets a new instance anyway, so its plan stays the same.

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -21,10 +22,8 @@ func (b blueprint) writtenVolumes(s compose.Service, image compose.Image) []rend
 // sharesSafely reports whether a second instance of a service may have all its mounts.
 func (b blueprint) sharesSafely(s compose.Service, image compose.Image) bool {
 	lacksReason := func(v renderer.Volume) bool {
-		if v.Common == nil { // each replica has its own, so it has no key
-			return b.Input.Overrides[s.Name].ShareSafe == ""
-		}
-		return b.Input.WhyShareSafe(s.Name, v.Common.Key) == ""
+		key := cmp.Or(v.Common, &renderer.CommonVolume{}).Key // the own volume of a replica has none
+		return b.Input.WhyShareSafe(s.Name, key) == ""
 	}
 	return s.Deploy.SharesSafely && !slices.ContainsFunc(b.writtenVolumes(s, image), lacksReason)
 }

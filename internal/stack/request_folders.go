@@ -4,12 +4,14 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/dataloss"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
@@ -44,6 +46,8 @@ func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []de
 	folders := f.resolved.sharedFolders()
 	for _, key := range slices.Sorted(maps.Keys(folders)) {
 		v := deploy.SharedVolume{Folder: folders[key], Named: f.resolved.Project.Volume(key).Named, Written: f.resolved.asWritten(key)}
+		v.ByName = f.resolved.folderByName(v.Named)
+		v.Left = f.leftFolders(v.Folder)
 		v.Start = f.startOf(v.Folder, remounts)
 		v.Start.Accepts = f.resolved.Storage[key].Accepts
 
@@ -75,14 +79,16 @@ func (f facts) startOf(folder string, remounts []remount) dataloss.Start {
 	history := f.deployed.past.History
 	last := history.Folders[path.Base(folder)]
 	s.WasMarked = s.WasUsed && last.Path == folder
+	s.WasLeft = !s.WasUsed && slices.Contains(last.Left, folder)
 	for _, m := range remounts {
 		if !m.to.shared || !app.Within(m.to.source(), folder) {
 			continue
 		}
 		s.GetsCopy = true
-		for _, former := range history.Folders { // a volume with a new key takes over the mark of the old one
-			if last.Mark == "" && m.from.shared && app.Within(m.from.source(), former.Path) {
-				last = former
+		for _, former := range history.Folders { // a volume with another key takes over the mark of the old one
+			isLater := last.Mark == "" || dataloss.ParseMark(former.Mark).Vouches(dataloss.ParseMark(last.Mark))
+			if isLater && m.from.shared && app.Within(m.from.source(), former.Path) {
+				last.Mark = former.Mark
 			}
 		}
 	}
@@ -91,6 +97,24 @@ func (f facts) startOf(folder string, remounts []remount) dataloss.Start {
 		s.Mark = dataloss.ParseMark(last.Mark)
 	}
 	return s
+}
+
+// leftFolders returns plan.SharedFolder.Left after the change.
+func (f facts) leftFolders(folder string) []string {
+	name := path.Base(folder)
+	all := append(slices.Clone(f.deployed.past.History.Folders[name].Left), f.lastSharedFolders()[name])
+	return slices.DeleteFunc(sortedOnce(all), func(other string) bool { return other == "" || other == folder })
+}
+
+// folderByName returns the folder of the key for which Docker would choose a name, such as uploads for shop_uploads. It is empty for
+// another name, and if a volume has that folder.
+func (b blueprint) folderByName(named string) string {
+	key, isUsual := strings.CutPrefix(named, b.Input.Name+"_")
+	folder := path.Join(b.sharedFolder(), compose.VolumeKey(key))
+	if !isUsual || slices.Contains(slices.Collect(maps.Values(b.sharedFolders())), folder) {
+		return ""
+	}
+	return folder
 }
 
 // newFolders returns deploy.Shared.New. A folder that has had data is created again only if the user has allowed it to start empty.

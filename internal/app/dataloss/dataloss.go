@@ -82,6 +82,7 @@ const (
 	WarnFolderLeft // the new volume doesn't get the files of a folder that was only read
 	WarnOtherFiles // the new volume has files, which may be no current copy
 	WarnExisting   // the services start on files that they have not run on before
+	WarnEmpty      // the services start without the data that they have had
 	WarnToCopy     // nothing checks that the user copies the data
 	CheckInApply   // the user must copy the data, and the apply refuses an empty folder
 

@@ -5,6 +5,7 @@ type Start struct {
 	Mark      Mark // of its latest data
 	WasUsed   bool // the stack has run on this very volume or folder
 	WasMarked bool // and has given it Mark
+	WasLeft   bool // the stack has moved on from this folder
 	GetsCopy  bool // the user was told to bring the data of another mount
 
 	MayBeEmpty bool   // start_empty
@@ -19,10 +20,10 @@ type Found struct {
 	Mark      Mark // zero for none
 }
 
-// JudgeStart returns Safe, WarnExisting, RefuseEmpty, RefuseOutdated, RefuseForeign or RefuseUnmarked.
+// JudgeStart returns Safe, WarnExisting, WarnEmpty, RefuseEmpty, RefuseOutdated, RefuseForeign or RefuseUnmarked.
 func JudgeStart(s Start, found Found) Verdict {
 	isOwn := found.Mark.Vouches(s.Mark)
-	isOutdated := !isOwn && found.Mark.ID == s.Mark.ID
+	isOutdated := !isOwn && (found.Mark.ID == s.Mark.ID || s.WasLeft)
 	isForeign := found.Mark.ID != "" && found.Mark.ID != s.Mark.ID
 	isAccepted := s.Accepts == found.Mark.String()
 	hasLostMark := s.WasMarked && !isOwn
@@ -35,10 +36,7 @@ func JudgeStart(s Start, found Found) Verdict {
 		return RefuseForeign
 	case found.Content == Empty:
 		isLost := hasLostMark || (s.WasUsed && found.IsMissing)
-		if isLost && !mayStartOver && !isForeign {
-			return RefuseEmpty
-		}
-		return Safe
+		return judgeEmpty(s, isLost && !isForeign)
 	case isAccepted:
 		return Safe
 	case isOutdated:
@@ -49,4 +47,14 @@ func JudgeStart(s Start, found Found) Verdict {
 		return WarnExisting
 	}
 	return Safe
+}
+
+func judgeEmpty(s Start, isLost bool) Verdict {
+	switch {
+	case !isLost, s.Restores:
+		return Safe
+	case s.MayBeEmpty: // the line may be left from an earlier change
+		return WarnEmpty
+	}
+	return RefuseEmpty
 }

@@ -43,7 +43,7 @@ func TestWhoseDataAVolumeMayStartOn(t *testing.T) {
 		"a killed apply has marked it again":  {marked, files(later), Safe},
 		"a private folder":                    {marked, Found{Content: Unreadable}, Safe},
 		"the disk isn't mounted":              {marked, empty(Mark{}), RefuseEmpty},
-		"it starts empty":                     {with(marked, startsEmpty), missing, Safe},
+		"it starts empty":                     {with(marked, startsEmpty), missing, WarnEmpty},
 		"it has started empty, and failed":    {with(marked, startsEmpty), files(Mark{}), WarnExisting},
 		"a restore fills it":                  {with(marked, restores), missing, Safe},
 		"accept_data is no start_empty":       {with(marked, accepts(Unmarked)), empty(Mark{}), RefuseEmpty},
@@ -57,6 +57,7 @@ func TestWhoseDataAVolumeMayStartOn(t *testing.T) {
 		"a copy without hidden files":         {moved, files(Mark{}), Safe},
 		"a folder that it has left":           {moved, files(earlier), RefuseOutdated},
 		"an empty folder that it has left":    {moved, empty(earlier), Safe},
+		"it has left an unmarked folder":      {with(moved, func(s *Start) { s.WasLeft = true }), files(Mark{}), RefuseOutdated},
 		"earlier data is accepted":            {with(moved, accepts("own-1")), files(earlier), Safe},
 	} {
 		if got := JudgeStart(c.start, c.found); got != c.want {

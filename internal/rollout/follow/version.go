@@ -111,7 +111,8 @@ func buildBehindName(ctx context.Context, e *rollout.Engine, want plan.Request) 
 	if err != nil || !inRegistry {
 		return Build{}, false
 	}
-	if _, err := version.ParseFor(kind.Type().Versions, source.Name.Reference); err == nil {
+	name, _ := version.ParseImage(want.App.Image) // SourceOf has checked it
+	if _, err := version.ParseFor(kind.Type().Versions, name.Tag); err == nil || name.Version != "" {
 		return Build{}, false
 	}
 

@@ -2,6 +2,7 @@ package image
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -14,10 +15,13 @@ func (s *search) unfit() (all []inventory.Problem) {
 		return nil
 	}
 
-	if len(config.OddVariables) > 0 {
+	odd := slices.DeleteFunc(slices.Clone(config.OddVariables), func(name string) bool {
+		return s.App.Environment[name] != "" && s.server.TrustsImages() // only the security fix refuses a variable that is overridden
+	})
+	if len(odd) > 0 {
 		all = append(all, inventory.Refusal("Incus can't run image %q, because its variable %q has a line break or no value. "+
 			"Build an image FROM it that sets this variable to one line, and give the service the real value in its environment",
-			s.App.Image, config.OddVariables[0]))
+			s.App.Image, odd[0]))
 	}
 	if config.HasOddZstd && s.image.Fingerprint == "" {
 		p := inventory.Refusal("image %q has Docker's unofficial media type for zstd, which skopeo 1.18 can't download for Incus. "+

@@ -62,13 +62,14 @@ func officialVersion(repository string, config *app.ImageConfig) string {
 // configuration tells its version. A followed tag stands for many, and each of them keeps the one that it tells.
 func (s *search) versionOf(found *incus.Image) (text string, isOwn bool) {
 	for _, i := range s.Seen.Instances() {
-		if i.Tags.OwnVersion && i.Tags.Image == s.image.Fingerprint && i.Tags.Digest == s.image.Digest {
+		if s.Plan.ReadsVersion && i.Tags.OwnVersion && i.Tags.Image == s.image.Fingerprint && i.Tags.Digest == s.image.Digest {
 			return i.Tags.Version, true
 		}
 	}
 
 	told := Version(s.Kind, s.repository(), s.image.Config)
-	if s.Plan.ReadsVersion && told != "" {
+	fitsTag := s.ref.Version == "" || version.SameMajor(nil, s.ref.Version, told) // a label may be that of the base image
+	if s.Plan.ReadsVersion && told != "" && fitsTag {
 		return told, true
 	}
 	return cmp.Or(s.App.Version, found.Properties["version"], told), false

@@ -67,9 +67,10 @@ type History struct {
 
 // SharedFolder is where a volume in shared storage has last been. Its JSON names are part of app.Format.
 type SharedFolder struct {
-	Path  string `json:"path"`
-	Mark  string `json:"mark"`            // see dataloss.Mark
-	Named string `json:"named,omitempty"` // the name of the volume in Docker
+	Path  string   `json:"path"`
+	Mark  string   `json:"mark"`            // see dataloss.Mark
+	Named string   `json:"named,omitempty"` // the name of the volume in Docker
+	Left  []string `json:"left,omitempty"`  // its earlier folders, which may have no mark
 }
 
 // WithFolders returns the history after an apply has used some folders.

@@ -76,7 +76,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.udp = p.udp || slices.ContainsFunc(want.App.Ports, func(port app.Published) bool { return port.Protocol == "udp" })
 	p.Owned, p.RestorePoint = want.App.Owned(), want.GoesBackTo(seen)
 	p.startsFirst = want.StartsFirst()
-	p.ReadsVersion = want.FollowTag && p.Versions == nil
+	p.ReadsVersion = want.FollowTag && p.Versions == nil && !namesOneRelease(want.App.Image)
 	leavers, staying := want.leavers(seen, class, exclusive)
 	p.staying = staying
 	wanted := map[string]bool{}
@@ -177,10 +177,16 @@ func (p *Plan) classify(want Request, exclusive []string) {
 	}
 }
 
+// namesOneRelease reports whether an image has a digest, or a whole version in its tag.
+func namesOneRelease(image string) bool {
+	parsed, _ := version.ParseImage(image) // an invalid name has neither
+	return parsed.Digest != "" || strings.Count(parsed.Version, ".") >= 2
+}
+
 // keepsOwnVersion reports whether all replaced instances get the build again that has told their version.
 func (p *Plan) keepsOwnVersion(e Expected) bool {
 	lacksOne := func(t Task) bool { return t.Action == Replace && (t.Current == nil || !t.Current.Tags.OwnVersion) }
-	return !p.ChangesDigest(e) && !slices.ContainsFunc(p.Tasks, lacksOne)
+	return p.ReadsVersion && p.RestorePoint == "" && !p.ChangesDigest(e) && !slices.ContainsFunc(p.Tasks, lacksOne)
 }
 
 // recreate sets the expected downtime. If volumes or devices cause the downtime, it refuses the update unless rollout.allow_downtime is

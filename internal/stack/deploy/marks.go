@@ -2,11 +2,13 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/dataloss"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -18,7 +20,9 @@ import (
 // SharedVolume is a volume in shared storage that a service mounts.
 type SharedVolume struct {
 	Folder string
-	Named  string // in Docker
+	Named  string   // in Docker
+	ByName string   // another folder that its name stands for; empty for none
+	Left   []string // see plan.SharedFolder
 	Start  dataloss.Start
 
 	// These are for the lines that a refusal proposes.
@@ -35,9 +39,15 @@ func compareMarks(ctx context.Context, in toolbox.Storage, volumes []SharedVolum
 			return nil, nil, err
 		}
 		v.found = found.Mark
+		if err := v.checkName(ctx, in, found); err != nil {
+			return nil, nil, err
+		}
 
 		switch verdict := dataloss.JudgeStart(v.Start, found); verdict {
 		case dataloss.Safe:
+		case dataloss.WarnEmpty:
+			warnings.Addf("Volume starts empty", "%s has lost its data, and start_empty of service %s allows that. Remove that line. "+
+				"If you have not meant this, stop the stack, and mount the storage that has the data.", v.Folder, v.Service)
 		case dataloss.WarnExisting:
 			warnings.Addf(ExistingData, "volume %s starts on the files that were in %s. If they are not its data, stop the stack, and check that folder.",
 				v.Written, v.Folder)
@@ -47,6 +57,22 @@ func compareMarks(ctx context.Context, in toolbox.Storage, volumes []SharedVolum
 		checked = append(checked, v)
 	}
 	return checked, warnings, nil
+}
+
+// checkName refuses a new, empty folder if the volume has had another key. A new cluster on the old storage has no other way to know.
+func (v SharedVolume) checkName(ctx context.Context, in toolbox.Storage, found dataloss.Found) error {
+	if v.ByName == "" || v.Start.WasUsed || v.Start.MayBeEmpty || found.Content != dataloss.Empty {
+		return nil
+	}
+	if empty, err := in.Is(ctx, launcher.Empty, v.ByName); empty || err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: volume %s would start empty, but its name stands for %s, which has files. Rename that folder to %s. "+
+		"To start without them, set %s", inventory.ErrRefused, v.Written, v.ByName, v.Folder, v.startEmptyLine())
+}
+
+func (v SharedVolume) startEmptyLine() string {
+	return fmt.Sprintf("overrides = { %q = { start_empty = [%q] } }", v.Service, v.At)
 }
 
 // ExistingData is the title of the warning for dataloss.WarnExisting.
@@ -59,13 +85,13 @@ func (v SharedVolume) problem(refusal dataloss.Verdict) string {
 		return fmt.Sprintf("%s has the mark of another volume, perhaps of a stack with this name on another cluster. "+
 			"Mount the right storage, or give this stack another name or export. %s", v.Folder, accept)
 	case dataloss.RefuseOutdated:
-		return fmt.Sprintf("%s has earlier data, which the stack has since left. Replace it with a copy of the current folder, "+
-			"including the hidden files. %s", v.Folder, accept)
+		return fmt.Sprintf("%s has earlier data, which the stack has since left. To go on with the later data, move that folder aside, "+
+			"and copy the later one there, with its hidden entries. %s", v.Folder, accept)
 	case dataloss.RefuseUnmarked:
 		return fmt.Sprintf("%s has files, but has lost the mark of this stack. Check that the storage has mounted the right disk. %s", v.Folder, accept)
 	default:
 		return fmt.Sprintf("the stack has had data in %s, which is missing or empty. Mount the storage that has it, or the disk of that storage. "+
-			"To start without the data, set overrides = { %q = { start_empty = [%q] } }", v.Folder, v.Service, v.At)
+			"To start without the data, set %s", v.Folder, v.startEmptyLine())
 	}
 }
 
@@ -76,7 +102,7 @@ func (v SharedVolume) needsMark() bool { return !v.Start.WasMarked || v.found !=
 func (s Stack) MarkShared(ctx context.Context, e *rollout.Engine, checked []SharedVolume) (folders []plan.SharedFolder, err error) {
 	for _, v := range checked {
 		if !v.needsMark() {
-			folders = append(folders, plan.SharedFolder{Path: v.Folder, Mark: v.Start.Mark.String(), Named: v.Named})
+			folders = append(folders, v.record(v.Start.Mark))
 		}
 	}
 	due := slices.DeleteFunc(slices.Clone(checked), func(v SharedVolume) bool { return !v.needsMark() })
@@ -84,23 +110,26 @@ func (s Stack) MarkShared(ctx context.Context, e *rollout.Engine, checked []Shar
 		return folders, nil
 	}
 
-	err = s.inShared(ctx, e, s.Shared.Nodes[0], func(in toolbox.Storage) error {
+	err = s.inShared(ctx, e, s.Shared.Nodes[0], func(in toolbox.Storage) (failed error) {
 		for _, v := range due {
 			found, err := in.Look(ctx, v.Folder, v.Start.Mark) // a restore may have brought marks
-			if err != nil {
-				return err
-			}
-			if found.Content == dataloss.Unreadable {
+			if err != nil || found.Content == dataloss.Unreadable {
+				failed = errors.Join(failed, err)
 				continue
 			}
 
 			mark := v.Start.Mark.Next(found.Mark)
 			if err := in.Mark(ctx, v.Folder, mark); err != nil {
-				return err
+				failed = errors.Join(failed, err)
+				continue
 			}
-			folders = append(folders, plan.SharedFolder{Path: v.Folder, Mark: mark.String(), Named: v.Named})
+			folders = append(folders, v.record(mark))
 		}
-		return nil
+		return failed
 	})
 	return folders, err
+}
+
+func (v SharedVolume) record(mark dataloss.Mark) plan.SharedFolder {
+	return plan.SharedFolder{Path: v.Folder, Mark: mark.String(), Named: v.Named, Left: v.Left}
 }

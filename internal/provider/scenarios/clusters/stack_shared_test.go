@@ -144,11 +144,14 @@ func TestSharedFolderSaysWhoseDataItHas(t *testing.T) {
 	nas.put(elsewhere, own)
 	s.MustApply(With(s.Config, "shared_storage", Values{"path": "/mnt/new"}))
 	refuses(s.Config, "has earlier data")
+	nas.put(folder, map[string]bool{"/a": true}) // as 5d182c05 has left it
+	refuses(s.Config, "has earlier data")
 	nas.put(folder, nas.below(elsewhere))
 	s.MustApply(s.Config)
 
 	t.Log("the volume gets another key, and keeps its name")
-	s.Write("compose.yaml", strings.NewReplacer("uploads:/", "media:/", "{uploads: }", "{media: {name: shop_uploads}}").Replace(uploadFile))
+	renamed := strings.NewReplacer("uploads:/", "media:/", "{uploads: }", "{media: {name: shop_uploads}}").Replace(uploadFile)
+	s.Write("compose.yaml", renamed)
 	s.AppliesWith(With(s.Config, "volumes", Values{"media": uploads()["uploads"]}), "media: "+folder)
 	s.Write("compose.yaml", uploadFile)
 
@@ -156,8 +159,14 @@ func TestSharedFolderSaysWhoseDataItHas(t *testing.T) {
 	Mentions(t, s.Destroy(), folder+" in shared storage was kept")
 	Mentions(t, s.Plan(s.Config).Diagnostics, "the new stack starts on "+folder)
 	nas.put(folder, map[string]bool{"": false})
-	s.MustApply(refuses(s.Config, `is missing or empty. Mount the storage`))
+	Mentions(t, s.Apply(refuses(s.Config, `is missing or empty. Mount the storage`)), "Volume starts empty")
 	s.MustApply(s.Tag("1.1.0"))
+
+	t.Log("a new cluster knows only the name of the volume")
+	s, nas = newUploads(t, HomeCluster...)
+	nas.put(folder, own)
+	s.Write("compose.yaml", renamed)
+	refuses(With(s.Config, "volumes", Values{"media": uploads()["uploads"]}), "its name stands for "+folder)
 }
 
 func TestNoChangeOfSharedStorageStartsOnEmptyData(t *testing.T) {

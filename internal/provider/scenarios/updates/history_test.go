@@ -47,7 +47,7 @@ func TestNewWorkloadStartsNoHeldMajorVersionOnKeptData(t *testing.T) {
 			f.StartOver()
 			f.Accept("2")
 			f.AppliesWithout(f.Config, "held back")
-			f.RunsVersion("2.0.0")
+			f.RunsVersion(map[bool]string{true: "2.0.0", false: "2"}[follows])
 			f.Stays()
 			if f.PointOf("1.0.0") == "" {
 				t.Error("no restore point has the data of 1.0.0")
