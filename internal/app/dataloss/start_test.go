@@ -5,7 +5,10 @@ import (
 )
 
 func TestWhoseDataAVolumeMayStartOn(t *testing.T) {
-	current, earlier, later, foreign := Mark{"own", 2}, Mark{"own", 1}, Mark{"own", 3}, Mark{"other", 7}
+	earlier := Mark{"own", 1}
+	current := Mark{"own", 2}
+	later := Mark{"own", 3}
+	foreign := Mark{"other", 7}
 	fresh := Start{Mark: Mark{ID: "own"}}
 	unmarked := Start{Mark: Mark{ID: "own"}, WasUsed: true} // as 5d182c05 has left it
 	marked := Start{Mark: current, WasUsed: true, WasMarked: true}

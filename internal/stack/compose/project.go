@@ -109,7 +109,7 @@ type Env struct {
 	project string // COMPOSE_PROJECT_NAME
 }
 
-// Volume returns the volume with a key. One that only an image declares has nothing but that key.
+// Volume returns the volume with a key. A volume that only an image declares has nothing but that key.
 func (p *Project) Volume(key string) renderer.CommonVolume {
 	for _, s := range p.Services {
 		for _, v := range s.App.Volumes {
