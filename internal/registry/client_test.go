@@ -66,7 +66,7 @@ func TestConfigurationIsRead(t *testing.T) {
 	want := &app.ImageConfig{
 		Digest: digest, Entrypoint: []string{"/entry"}, Command: []string{"web", ""}, Env: map[string]string{"A": "2", "B": "x=y", "EMPTY": ""},
 		User: "web:staff", WorkingDir: "/srv", StopSignal: "SIGQUIT", Labels: map[string]string{"a": "b"}, Layers: []string{"sha256:aa"},
-		TCPPorts: []int{80, 443, 9000}, Volumes: []string{"/cache", "/data"},
+		TCPPorts: []int{80, 443, 9000}, Volumes: []string{"/cache", "/data"}, OddVariables: []string{"broken"},
 		Health: &app.ImageHealth{
 			Command: []string{"/bin/sh", "-c", "curl -f localhost"}, Timeout: 3 * time.Second, Timing: app.Timing{StartInterval: time.Second},
 		},

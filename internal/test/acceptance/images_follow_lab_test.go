@@ -182,3 +182,46 @@ resource "homelabops_app" "vault" {
 	run.settled()
 	run.destroy()
 }
+
+// TestOfficialBuildsOfASlowRegistry begins while the registry is away. Its first build then needs two seconds for each answer.
+func TestOfficialBuildsOfASlowRegistry(t *testing.T) {
+	s, tag := newStage(t), newMovingTag(t)
+	run := s.cli()
+	push := func(release string, tags ...string) {
+		tag.pushLike("example/service:1", "web", tags, map[string]any{"Labels": map[string]string{"org.opencontainers.image.version": release}})
+	}
+	shop := func(name, accepted string) string {
+		run.file("shop/compose.yaml", fmt.Sprintf("services: {web: {image: '%s/web:%s', volumes: [/cache]}}", tag.address, name))
+		return s.provider() + stack("shop", "follow_tags = true", fmt.Sprintf("overrides = { web = { version = %q } }", accepted))
+	}
+	runs := func(want string) {
+		t.Helper()
+		if got := strings.TrimSpace(s.incus("config", "get", "shop-web", "user.homelab-ops.version")); got != want {
+			t.Errorf("the instance has the version %q, want %q", got, want)
+		}
+		out, err := run.w.Plan(t.Context())
+		run.expect(0, out, err)
+	}
+
+	push("2.3.4", "latest")
+	returns := time.Now().Add(25 * time.Second)
+	tag.fault.Store(new(func(*http.Request) int {
+		if time.Now().Before(returns) {
+			return http.StatusServiceUnavailable
+		}
+		time.Sleep(2 * time.Second)
+		return 0
+	}))
+	run.apply(shop("latest", "2"))
+	tag.fault.Store(nil)
+	runs("2.3.4")
+
+	push("1.9.0", "1.9.0")
+	says(t, run.applies(shop("1.9.0", "2")), "2.3.4 → 1.9.0 (downgrade)")
+	runs("1.9.0")
+
+	push("3.0.0", "latest")
+	says(t, run.fails(shop("latest", "2")), "another major version than 1.9.0")
+	says(t, run.applies(shop("latest", "3")), "1.9.0 → 3.0.0 (major)")
+	runs("3.0.0")
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path"
 	"regexp"
 	"strconv"
 	"strings"
@@ -79,7 +80,8 @@ func TestOfficialUploadsInSharedStorageOutliveANode(t *testing.T) {
 	run := &cli{t: t, w: s.w}
 	run.file("shop/compose.yaml", uploadShop)
 	run.file("shop/proxy.conf", spreadProxy)
-	const safe = `overrides = { web = { share_safe = "each upload has its own name", start_empty = ["/usr/local/bin"] } }`
+	const safe = `overrides = { web = { start_empty = ["/usr/local/bin"] } }
+volumes = { uploads = { share_safe = "each upload has its own name" }, programs = { share_safe = "nothing writes to it" } }`
 	shop := func(more ...string) string {
 		return stack("shop", append(more, safe, fmt.Sprintf("shared_storage = { path = %q }", export))...)
 	}
@@ -194,6 +196,9 @@ func TestOfficialSharedFolderSaysWhoseDataItHas(t *testing.T) {
 
 	t.Log("after a destroy, the NAS lacks its disk")
 	says(t, run.applies(s.block()), folder+" in shared storage was kept")
+	if listed := mustShell(t, "cd "+run.w.Dir+"; "+path.Dir(run.installCommand())+"/bin/homelabops df"); !strings.Contains(listed, folder) {
+		t.Errorf("df doesn't name the folder:\n%s", listed)
+	}
 	mustShell(t, "mv "+folder+" "+folder+".away; mkdir -m 777 "+folder)
 	startEmpty := refuses(shop(first, "1"), "is missing or empty")
 	says(t, run.applies(shop(first, "1", startEmpty)), "the new stack starts on "+folder)
