@@ -183,7 +183,7 @@ resource "homelabops_app" "vault" {
 	run.destroy()
 }
 
-// TestOfficialBuildsOfASlowRegistry begins while the registry is away. Its first build then needs two seconds for each answer.
+// TestOfficialBuildsOfASlowRegistry begins while the registry is offline. Its first build then needs two seconds for each answer.
 func TestOfficialBuildsOfASlowRegistry(t *testing.T) {
 	s, tag := newStage(t), newMovingTag(t)
 	run := s.cli()
