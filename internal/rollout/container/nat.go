@@ -14,6 +14,7 @@ import (
 // cleanNAT runs the launcher on the server, as launcher.NATCleaner. The container can change that file, so only a private copy with the right
 // digest runs. The copy is in the folder of the pool, because others are often mounted with noexec. On ZFS and LVM, that folder is on the
 // system's disk. If that has noexec too, the copy is beside the root folder of the container, whose disk it keeps busy a moment longer.
+// The hook runs the empty file to find that out, because BusyBox's test -x overlooks noexec.
 //
 // The hook opens the file before the container runs, which could put a link in its place. It also works with the programs of BusyBox.
 const cleanNAT = `PATH=` + renderer.ServerPath + `;
@@ -22,7 +23,7 @@ const cleanNAT = `PATH=` + renderer.ServerPath + `;
 	run() {
 		for folder in "${root%/containers/*}" "${root%/*}"; do
 			copy=$(mktemp "$folder/` + launcher.NATCleaner + `.XXXXXX") && chmod 700 "$copy" || return;
-			[ -x "$copy" ] && break;
+			"$copy" 2>/dev/null && break;
 			rm "$copy";
 		done;
 		head -c SIZE <&3 >"$copy" && echo "DIGEST *$copy" | sha256sum -c >/dev/null && chmod 500 "$copy" && env -i "$copy" $LXC_PID;
