@@ -19,7 +19,7 @@ type facts struct {
 	deployed deployed
 	change   Change
 
-	certificate     string // the fingerprint of the server's
+	certificate     string // the fingerprint of the server's certificate
 	nodes           fleet.Fleet
 	images          map[string]compose.Image // by service
 	unread          []error                  // images whose configuration is unknown

@@ -37,7 +37,7 @@ func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Share
 		return len(s.Want.App.Container.Options.Shared) > 0 && (s.Plan.Has(plan.Create) || s.leavesNode())
 	}
 	shared.Arrives = f.change.prior == nil || slices.ContainsFunc(f.change.Services, arrives)
-	shared.Starts = f.change.prior == nil || f.change.GetsInstances() || f.change.Repairs()
+	shared.Starts = f.change.prior == nil || f.change.GetsInstances() || f.change.Repairs() || f.change.restores()
 	return shared
 }
 

@@ -25,7 +25,8 @@ func (s *search) unfit() (all []inventory.Problem) {
 	}
 	if config.HasOddZstd && s.image.Fingerprint == "" {
 		p := inventory.Refusal("image %q has Docker's unofficial media type for zstd, which skopeo 1.18 can't download for Incus. "+
-			"Copy it to a registry of yours with `docker pull`, `docker tag` and `docker push`, or ask its makers for OCI media types", s.App.Image)
+			"Ask its makers for OCI media types. Or pull it with Docker, and repack it into a registry of yours with "+
+			"`skopeo copy docker-daemon:IMAGE docker://COPY`", s.App.Image)
 		if !s.server.IsDebianBuild() { // it may have a newer skopeo
 			p.Notice = "Download may fail"
 		}

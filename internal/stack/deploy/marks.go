@@ -46,8 +46,8 @@ func compareMarks(ctx context.Context, in toolbox.Storage, volumes []SharedVolum
 		switch verdict := dataloss.JudgeStart(v.Start, found); verdict {
 		case dataloss.Safe:
 		case dataloss.WarnEmpty:
-			warnings.Addf("Volume starts empty", "%s has lost its data, and start_empty of service %s allows that. Remove that line. "+
-				"If you have not meant this, stop the stack, and mount the storage that has the data.", v.Folder, v.Service)
+			warnings.Addf("Volume starts empty", "%s has lost its data, and start_empty or backup.restore = \"none\" allows that. Remove that line. "+
+				"If you have not meant this, stop the stack, and mount the storage that has the data.", v.Folder)
 		case dataloss.WarnExisting:
 			warnings.Addf(ExistingData, "volume %s starts on the files that were in %s. If they are not its data, stop the stack, and check that folder.",
 				v.Written, v.Folder)

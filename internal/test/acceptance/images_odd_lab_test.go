@@ -42,7 +42,13 @@ type oddImage struct {
 	layers  []map[string]string // files, or links if their content begins with "->". The last one has zstd.
 	ofOld   bool                // it has Docker's media types
 	refusal string
+	cure    string // follows the advice of the refusal on Docker's server, and makes the image $TO of $FROM
 }
+
+const (
+	setsVariable = `printf 'FROM %s\nENV A=one\n' $FROM | docker build --tag $TO - && docker push $TO`
+	repacks      = `docker pull $FROM && skopeo copy --dest-tls-verify=false docker-daemon:$FROM docker://$TO` // that registry has plain HTTP
+)
 
 const seeThenSleep = `(eval "$SEE") >/dev/shm/seeing 2>&1; mv /dev/shm/seeing /dev/shm/seen; trap exit TERM; sleep 3600 & wait`
 
@@ -68,9 +74,18 @@ var oddImages = map[string]oddImage{
 		see:    "cat /srv/v/a; grep -c ' /srv/v ' /proc/mounts",
 		config: map[string]any{"Volumes": map[string]any{"/srv/../srv/v/": struct{}{}}, "StopSignal": "15"}, layers: []map[string]string{{"srv/v/a": "seed"}},
 	},
-	"lines-in-env":   {see: `echo "$A"`, config: map[string]any{"Env": []string{"A=a\nb"}}, refusal: `its variable "A" has a line break or no value`},
-	"env-without":    {see: `echo "${A-unset}"`, config: map[string]any{"Env": []string{"A"}}, refusal: `its variable "A" has a line break or no value`},
-	"zstd-of-docker": {see: "cat /a", layers: []map[string]string{{"a": "a"}}, ofOld: true, refusal: "unofficial media type for zstd"},
+	"lines-in-env": {
+		see: `echo "$A"`, config: map[string]any{"Env": []string{"A=a\nb"}},
+		refusal: `its variable "A" has a line break or no value`, cure: setsVariable,
+	},
+	"env-without": {
+		see: `echo "${A-unset}"`, config: map[string]any{"Env": []string{"A"}},
+		refusal: `its variable "A" has a line break or no value`, cure: setsVariable,
+	},
+	"zstd-of-docker": {
+		see: "cat /a", layers: []map[string]string{{"a": "a"}}, ofOld: true,
+		refusal: "unofficial media type for zstd", cure: repacks,
+	},
 }
 
 // TestOfficialDockerImages pulls from Docker's own registry, with a login that a URL must encode. Each image has an index with an attestation.
@@ -102,6 +117,12 @@ func TestOfficialDockerImages(t *testing.T) {
 		if says(t, said, one.refusal); strings.Contains(said, "Creating...") {
 			t.Errorf("%s: the plan has not refused it:\n%s", name, said)
 		}
+
+		repository := docker.Inside + "/" + name
+		if _, err := engine.Run(t.Context(), "env", "FROM="+repository+":1", "TO="+repository+":2", "sh", "-c", one.cure); err != nil {
+			t.Fatal(err)
+		}
+		services += strings.Replace(service, ":1@"+digest, ":2", 1)
 	}
 
 	run.file("odd/compose.yaml", "services:\n"+services)

@@ -140,6 +140,25 @@ func TestSharedFolderSaysWhoseDataItHas(t *testing.T) {
 	refuses(s.Tag("1.0.0"), "has lost the mark")
 	nas.put(folder, own)
 
+	t.Log("the folder is emptied while the stack is stopped, and before a replacement")
+	s.MustApply(With(s.Tag("1.1.0"), "running", false))
+	nas.put(folder, map[string]bool{"": false})
+	refuses(s.Tag("1.1.0"), "is missing or empty")
+	nas.put(folder, own)
+	s.MustApply(s.Tag("1.1.0"))
+	s.MustNot("replace", s.Replace(s.Tag("1.1.0")))
+
+	t.Log("the data moves to another key, which then changes back")
+	media := With(s.Tag("1.1.0"), "volumes", Values{"media": uploads()["uploads"]})
+	nas.put(sharedShop+"/media", own)
+	s.Write("compose.yaml", strings.ReplaceAll(uploadFile, "uploads", "media"))
+	s.MustApply(media)
+	s.Write("compose.yaml", uploadFile)
+	refuses(s.Config, "has earlier data")
+	nas.put(folder, nas.below(sharedShop+"/media"))
+	s.MustApply(s.Config)
+	own = nas.below(folder)
+
 	t.Log("the data moves to another export, and the export changes back")
 	nas.put(elsewhere, own)
 	s.MustApply(With(s.Config, "shared_storage", Values{"path": "/mnt/new"}))
@@ -153,6 +172,9 @@ func TestSharedFolderSaysWhoseDataItHas(t *testing.T) {
 	renamed := strings.NewReplacer("uploads:/", "media:/", "{uploads: }", "{media: {name: shop_uploads}}").Replace(uploadFile)
 	s.Write("compose.yaml", renamed)
 	s.AppliesWith(With(s.Config, "volumes", Values{"media": uploads()["uploads"]}), "media: "+folder)
+	s.Write("compose.yaml", strings.NewReplacer("media:/data", "media:/data, uploads:/new", "{media: ", "{uploads: {name: other}, media: ").Replace(renamed))
+	both := With(s.Config, "volumes", Values{"media": uploads()["uploads"], "uploads": uploads()["uploads"]})
+	Says(t, s.Plan(both).Diagnostics, "Change refused", "would both be the folder "+folder)
 	s.Write("compose.yaml", uploadFile)
 
 	t.Log("after a destroy, the NAS lacks its disk")
@@ -164,9 +186,13 @@ func TestSharedFolderSaysWhoseDataItHas(t *testing.T) {
 
 	t.Log("a new cluster knows only the name of the volume")
 	s, nas = newUploads(t, HomeCluster...)
-	nas.put(folder, own)
+	nas.put(folder, map[string]bool{"/a": true})
 	s.Write("compose.yaml", renamed)
-	refuses(With(s.Config, "volumes", Values{"media": uploads()["uploads"]}), "its name stands for "+folder)
+	media = With(s.Config, "volumes", Values{"media": uploads()["uploads"]})
+	refuses(media, "its name stands for "+folder)
+	nas.put(folder, nil)
+	nas.put(sharedShop+"/media", map[string]bool{"/a": true})
+	s.MustApply(media)
 }
 
 func TestNoChangeOfSharedStorageStartsOnEmptyData(t *testing.T) {

@@ -8,7 +8,7 @@ func Docker() Recipe {
 		Name: "docker", Suite: "trixie", Description: "Debian trixie with Docker",
 		Packages: []string{
 			"docker.io", "docker-cli", "docker-compose", "iptables", "iproute2", "mount", "libaudit1",
-			"docker-registry", "gzip", "zstd",
+			"docker-registry", "gzip", "zstd", "skopeo",
 		},
 		Without: []string{"docker-buildx", "perl*"},
 		Links:   map[string]string{"/usr/sbin/iptables": "xtables-nft-multi", "/usr/sbin/ip6tables": "xtables-nft-multi"},
