@@ -137,6 +137,8 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 	}{
 		{"data gives way to a new volume", inVolume("full"), inVolume("new"), emptied, ""},
 		{"to an empty one", inVolume("full"), inVolume("empty"), emptied, ""},
+		{"the advice for a volume", inVolume("full"), inVolume("new"), "give it `name: shop_full`", ""},
+		{"the advice for a folder", inFolder("/srv"), inVolume("new"), "import_from", ""},
 		{"to other local files", inVolume("full"), inVolume("new", rowsFile("other")), emptied, ""},
 		{"to the same content under another name", inVolume("full"), inVolume("new", renderer.File{Path: "/other", Content: "a", Mode: 0o644}), emptied, ""},
 		{"to a local copy of it", inVolume("full"), inVolume("new", rowsFile("a")), "", ""},

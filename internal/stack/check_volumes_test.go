@@ -65,3 +65,41 @@ func TestWhichMissingEnvFileIsRefused(t *testing.T) {
 func changeWith(action plan.Action) Change {
 	return Change{prior: &Prior{}, Services: []ServiceChange{{Plan: plan.Plan{Tasks: []plan.Task{{Action: action}}}}}}
 }
+
+func TestWhichHomeFolderOfAnEarlierReleaseWouldBeLost(t *testing.T) {
+	for _, c := range []struct {
+		what, written, source, at string
+		isRefused                 bool
+	}{
+		{"it was a folder of the server", "~/data", "/root/data", "/opt", true},
+		{"a relative folder", "./data", "/root/data", "/opt", false},
+		{"at another path", "~/data", "/root/data", "/srv", false},
+		{"no disk of the server", "~/data", "", "/opt", false},
+	} {
+		b := blueprint{Project: &compose.Project{Folders: map[string]string{"data": c.written}}}
+		var before renderer.App
+		before.Devices = map[string]map[string]string{"data": {"type": "disk", "source": c.source, "path": c.at}}
+		if err := b.checkTilde("web", before, inVolume("data").volume); (err != nil) != c.isRefused {
+			t.Errorf("%s: got %v", c.what, err)
+		}
+	}
+}
+
+func TestWhichVolumesWouldShareAFolder(t *testing.T) {
+	for _, c := range []struct{ what, nameOfUploads, formerKey, refuses string }{
+		{"a new volume has the former key of another", "", "uploads", "would both be the folder"},
+		{"it has another key", "", "old", ""},
+		{"both keys stand for one name", "b", "uploads", ""},
+	} {
+		var web compose.Service
+		web.App.Volumes = []renderer.Volume{
+			{Common: &renderer.CommonVolume{Key: "media", Named: "b"}}, {Common: &renderer.CommonVolume{Key: "uploads", Named: c.nameOfUploads}},
+		}
+		b := sharingBlueprint("uploads", "media")
+		b.Project.Services = []compose.Service{web}
+		b.sharedKeys = volumeKeys{stack: "shop", named: map[string]string{"b": "shop-" + c.formerKey}, exists: map[string]bool{"shop-" + c.formerKey: true}}
+		if err := b.checkSharedNames(); !says(err, c.refuses) {
+			t.Errorf("%s: got %v", c.what, err)
+		}
+	}
+}

@@ -72,10 +72,17 @@ var tables = []table{
 	},
 	{path: "internal/rollout/recreate_disks_test.go", rules: []string{"recreate_disks.go"}},
 	{path: "internal/server/restore/ending_test.go", rules: []string{"ending.go"}},
+	{
+		path:  "internal/server/restore/journal_test.go",
+		rules: []string{"journal.go prepareRestore"},
+		excuses: map[string]string{
+			`prepareRestore: !steps.noteRestoring is false`: savesRequests,
+		},
+	},
 	{path: "internal/server/restore/added_test.go", rules: []string{"added.go"}},
 
 	// Restore points.
-	{path: "internal/server/restore/check_test.go", rules: []string{"check.go strategyProblems versionProblems volumeProblems"}},
+	{path: "internal/server/restore/check_test.go", rules: []string{"check.go strategyProblems returnProblems versionProblems volumeProblems"}},
 	{path: "internal/server/restore/upstream_test.go", rules: []string{"upstream.go binding sharingProblems whyNotRestorable"}},
 	{
 		path:  "internal/server/volume/point_test.go",
@@ -122,6 +129,7 @@ var tables = []table{
 			`Seed: !hasName(lock, mark) is false`: "another replica would have to end its seed between two calls",
 		},
 	},
+	{path: "internal/guest/launcher/shares_test.go", rules: []string{"shares.go maySeed"}},
 	{path: "internal/server/temporary/names_test.go", rules: []string{"names.go"}},
 	{path: "internal/server/volume/folder_test.go", rules: []string{"folder.go Untouched FateOf"}},
 	{path: "internal/stack/request_files_test.go", rules: []string{"request_files.go isWritten copiedAfter"}},
@@ -136,6 +144,7 @@ var tables = []table{
 	{path: "internal/rollout/history_test.go", rules: []string{"history.go tried"}},
 	{path: "internal/server/plan/history_test.go", rules: []string{"history.go LastBuildOnData"}},
 	{path: "internal/rollout/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
+	{path: "internal/rollout/follow/heir_app_test.go", rules: []string{"heir_app.go mayStartOnData addsReplicas decidingBuild lacksVolumesOf"}},
 	{path: "internal/rollout/follow/rules_test.go", rules: []string{"rules.go whyWaits Objection"}},
 
 	// Which build is old enough for min_age.
@@ -152,6 +161,7 @@ var tables = []table{
 
 	// Edits of an App that could leave its data behind, or start a wrong version on it.
 	{path: "internal/rollout/preflight/emptied_test.go", rules: []string{"emptied.go holderOf takeovers", "folders.go hiddenPath"}},
+	{path: "internal/rollout/preflight/folders_test.go", rules: []string{"folders.go hiddenFolders"}},
 	{path: "internal/rollout/preflight/volumes_test.go", rules: []string{"volumes.go dataProblems isOnlyElsewhere"}},
 	{path: "internal/provider/workload/replacement_test.go", rules: []string{"replacement.go predecessorOf replacementBlocker"}},
 	{path: "internal/server/plan/upgrade_test.go", rules: []string{"upgrade.go checkUpgrade upgradeRefusal"}},
@@ -164,7 +174,7 @@ var tables = []table{
 	{path: "internal/stack/request_remount_test.go", rules: []string{"request_remount.go remounts remountAt formerVolume isDropped stillMounts"}},
 	{
 		path:  "internal/stack/check_mounts_test.go",
-		rules: []string{"check_mounts.go", "read_files.go findData alreadyCopied", "read_facts.go isUnfinished"},
+		rules: []string{"check_mounts.go", "check_mounts_text.go note refusalOf", "read_files.go findData alreadyCopied", "read_facts.go isUnfinished"},
 		excuses: map[string]string{
 			`importOf: !m.to.inStack() is false`:        "only a volume of the stack has an import",
 			`alreadyCopied: found[file] != nil is true`: deletedMeanwhile,
@@ -175,7 +185,10 @@ var tables = []table{
 		},
 	},
 	{path: "internal/stack/check_parts_test.go", rules: []string{"check_parts.go checkParts isNewPart checkPart", "read_files.go firstMissing folderHasFiles"}},
-	{path: "internal/stack/check_volumes_test.go", rules: []string{"check_volumes.go checkVolumeNames", "check.go checkEnv"}},
+	{path: "internal/stack/check_volumes_test.go", rules: []string{"check_volumes.go checkVolumeNames checkSharedNames", "check.go checkEnv", "deprecated.go checkTilde"}},
+	{path: "internal/stack/request_imports_test.go", rules: []string{"request_imports.go expectingData needsNoImport"}},
+	{path: "internal/stack/request_folders_test.go", rules: []string{"request_folders.go startOf newFolders"}},
+	{path: "internal/stack/deploy/marks_test.go", rules: []string{"marks.go compareMarks checkName"}},
 	{path: "internal/stack/request_storage_test.go", rules: []string{"request_storage.go planVolume"}},
 	{path: "internal/stack/check_adopt_test.go", rules: []string{"check_adopt.go mayHaveAdopted isStale CheckFolders", "read_facts.go hasAdopted"}},
 	{path: "internal/stack/read_upgrade_test.go", rules: []string{"read_upgrade.go checkInnerMounts"}},
@@ -191,7 +204,7 @@ var tables = []table{
 
 	// A new name.
 	{path: "internal/rollout/rename_test.go", rules: []string{"rename.go sort obstacle"}},
-	{path: "internal/provider/workload/rename_test.go", rules: []string{"rename.go whyNotRenamed"}},
+	{path: "internal/provider/workload/rename_test.go", rules: []string{"rename.go whyNotRenamed judge", "replacement.go checkRenamedClass"}},
 
 	// Other nodes.
 	{path: "internal/stack/placement/drain_test.go", rules: []string{"group.go canLeave"}},
@@ -217,6 +230,8 @@ var tables = []table{
 	// Backups.
 	{path: "internal/operation/recovery/catalog_test.go", rules: []string{"catalog.go choose latest"}},
 	{path: "internal/operation/recovery/point_test.go", rules: []string{"point.go checkReturn", "find.go checkVersions"}},
+	{path: "internal/operation/recovery/check_test.go", rules: []string{"check.go checkPool", "find.go downloadsBuild"}},
+	{path: "internal/operation/sandbox/check_test.go", rules: []string{"check.go obstacles SpaceProblems", "rehearsal.go poolProblems"}},
 	{path: "internal/operation/recovery/decide_test.go", rules: []string{"decide.go"}},
 	{path: "internal/operation/recovery/decide_folder_test.go", rules: []string{"decide_folder.go"}},
 	{

@@ -89,11 +89,16 @@ func printMarks(folder string) error {
 	return nil
 }
 
+// maySeed reports whether the launcher may copy the image's files, and can give them their owners.
+func maySeed(v launcher.SharedVolume, isWritable bool, user int) bool {
+	return !v.NoCopy && isWritable && user == 0
+}
+
 // seedShared gives each empty volume in shared storage the files that the image has at its path, as Docker does.
 func seedShared(volumes []launcher.SharedVolume) error {
 	for _, v := range volumes {
 		isWritable := unix.Access(v.Path, unix.W_OK) == nil
-		if v.NoCopy || !isWritable || os.Getuid() != 0 || !transfer.NeedsSeed(v.Path) {
+		if !maySeed(v, isWritable, os.Getuid()) || !transfer.NeedsSeed(v.Path) {
 			continue
 		}
 		if err := seed(v.Path); err != nil {

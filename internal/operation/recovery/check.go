@@ -149,19 +149,29 @@ func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]in
 		used = append(used, cmp.Or(w.pool, like.Root()["pool"]))
 	}
 	pools, err := fleet.Pools(ctx, j.Engine.Incus, append(project.Pools(), used...)...)
-	first := j.Wants[0]
-	spread := len(j.live.Nodes()) > 1 || (first.Node == "" && len(first.ReplicaList()) > 1 && len(first.App.Volumes) > 0)
 	for _, name := range used {
-		switch pool := fleet.Find(pools, name); {
-		case pool.Driver == "dir" && j.MaxPause == 0:
-			return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, so each backup freezes the instances while it copies all their data. "+
-				"To accept that, set backup.max_pause, such as \"10m\". On btrfs, ZFS and LVM, the pause takes seconds", name)}, nil
-		case pool.Reach == fleet.Local && spread:
-			return []inventory.Problem{inventory.Refusal("its volumes in pool %q are on several nodes, but a backup needs them on one. "+
-				"Use one replica on the node of its upstreams, or a shared pool", name)}, nil
+		if refusal := j.checkPool(fleet.Find(pools, name)); refusal != nil {
+			return refusal, nil
 		}
 	}
 	return nil, err
+}
+
+// checkPool refuses a pool whose volumes can't be saved at one moment.
+func (j *Job) checkPool(pool fleet.Pool) []inventory.Problem {
+	first := j.Wants[0]
+	willSpread := first.Node == "" && len(first.ReplicaList()) > 1 && len(first.App.Volumes) > 0
+	spread := len(j.live.Nodes()) > 1 || willSpread
+
+	switch {
+	case pool.Driver == "dir" && j.MaxPause == 0:
+		return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, so each backup freezes the instances while it copies all their data. "+
+			"To accept that, set backup.max_pause, such as \"10m\". On btrfs, ZFS and LVM, the pause takes seconds", pool.Name)}
+	case pool.Reach == fleet.Local && spread:
+		return []inventory.Problem{inventory.Refusal("its volumes in pool %q are on several nodes, but a backup needs them on one. "+
+			"Use one replica on the node of its upstreams, or a shared pool", pool.Name)}
+	}
+	return nil
 }
 
 // uncovered names the data outside the managed volumes.

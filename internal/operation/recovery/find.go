@@ -88,6 +88,12 @@ func (j *Job) open(ctx context.Context, c catalog, s backup.Snapshot) (*found, e
 	return &found{Manifest: m.For(j.owner(), owned), snapshot: s, newest: c.of(s.Owner)[0]}, nil
 }
 
+// downloadsBuild reports whether a restore needs the build of a backup from its registry.
+func (j *Job) downloadsBuild(want plan.Request, then backup.App) bool {
+	runs := slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyDigest] == then.Digest })
+	return then.Digest != "" && want.HasImage(then.Image) && !runs
+}
+
 // checkImages returns an error if the images can't start on the data of a backup.
 func (j *Job) checkImages(ctx context.Context, f *found) error {
 	if err := cmp.Or(j.checkVersions(f), j.checkDatabases(ctx, f)); err != nil {
@@ -95,8 +101,7 @@ func (j *Job) checkImages(ctx context.Context, f *found) error {
 	}
 	for _, want := range j.Wants {
 		then, _ := f.App(want.App.Name)
-		runs := slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyDigest] == then.Digest })
-		if then.Digest != "" && want.HasImage(then.Image) && !runs && j.isDeleted(ctx, want, then.Digest) {
+		if j.downloadsBuild(want, then) && j.isDeleted(ctx, want, then.Digest) {
 			return refuse("%s has the data of the build %s of %s, which the registry has deleted. To start with the build that the tag has now, "+
 				"set backup.pin_images = false. Or set the image to a tag with the version of that time (%s)",
 				f, then.Digest, then.Image, cmp.Or(then.Version, "unknown"))

@@ -24,43 +24,55 @@ func (s Sandbox) Check(ctx context.Context) ([]inventory.Problem, error) {
 	return t.problems(ctx), nil
 }
 
-func (t *trial) problems(ctx context.Context) (all []inventory.Problem) {
+func (t *trial) problems(ctx context.Context) []inventory.Problem {
+	var offline []string
+	if nodes, err := fleet.Read(ctx, t.Engine.Incus); err == nil {
+		offline = nodes.Offline()
+	}
+	all := t.obstacles(offline)
+	if len(t.lacks) > 0 {
+		all = append(all, inventory.Notice("Sandbox differs", "it lacks %s. Software that needs these to start fails there",
+			strings.Join(t.lacks, ", ")).As(app.Once))
+	}
+
+	needs := map[inventory.Place]uint64{{Pool: t.rootPool, Node: t.node}: 0}
+	for _, v := range t.live.Volumes {
+		needs[v.Place] = 0
+	}
+	return slices.Concat(all, t.memoryProblems(ctx), t.SpaceProblems(ctx, needs))
+}
+
+// obstacles returns why the sandbox can't run, or could reach live data.
+func (t *trial) obstacles(offlineNodes []string) (all []inventory.Problem) {
 	refuse := func(format string, args ...any) {
 		all = append(all, inventory.Refusal("it can't run in a sandbox, because "+format+". Remove rehearse and drill_every", args...))
 	}
 	if len(t.leaks) > 0 {
 		refuse("raw.lxc or raw.qemu of %s may reach outside", inventory.Joined(t.leaks))
 	}
-	if nodes, err := fleet.Read(ctx, t.Engine.Incus); err == nil && len(nodes.Offline()) > 0 {
+	if len(offlineNodes) > 0 {
 		all = append(all, inventory.Refusal("a sandbox needs a new network, but Incus creates none while a node is offline: %s. "+
-			"Bring the node back, or do without rollout.rehearse until then", inventory.Joined(nodes.Offline())))
+			"Bring the node back, or do without rollout.rehearse until then", inventory.Joined(offlineNodes)))
 	}
-	want := t.Wants[0]
 	if len(t.live.Nodes()) > 1 || len(t.requests[0].Nodes) > 1 {
 		refuse("it is on several nodes")
 	}
-	if kind, err := t.Engine.Types.Get(want.App.Type); err == nil {
-		if class, _ := plan.ClassOf(kind, want.App); class.Rolls() {
+
+	a := t.Wants[0].App
+	if kind, err := t.Engine.Types.Get(a.Type); err == nil {
+		if class, _ := plan.ClassOf(kind, a); class.Rolls() {
 			refuse("its instances form a cluster")
 		}
 		for _, spec := range kind.Type().Upstreams {
-			if upstream, used := want.App.Upstreams[spec.Name]; used && t.names[upstream.App] == "" {
+			if upstream, used := a.Upstreams[spec.Name]; used && t.names[upstream.App] == "" {
 				refuse("it needs its upstream %q, which has data of its own", spec.Name)
 			}
 		}
 	}
-	if at := slices.IndexFunc(want.App.Volumes, func(v renderer.Volume) bool { return v.Existing != "" && !v.Shared }); at >= 0 && !want.App.IsService() {
-		refuse("the provider doesn't copy the existing volume %s", want.App.Volumes[at].Existing)
+	if at := slices.IndexFunc(a.Volumes, func(v renderer.Volume) bool { return v.Existing != "" && !v.Shared }); at >= 0 && !a.IsService() {
+		refuse("the provider doesn't copy the existing volume %s", a.Volumes[at].Existing)
 	}
-	if len(t.lacks) > 0 {
-		all = append(all, inventory.Notice("Sandbox differs", "it lacks %s. Software that needs these to start fails there",
-			strings.Join(t.lacks, ", ")).As(app.Once))
-	}
-	needs := map[inventory.Place]uint64{{Pool: t.rootPool, Node: t.node}: 0}
-	for _, v := range t.live.Volumes {
-		needs[v.Place] = 0
-	}
-	return slices.Concat(all, t.memoryProblems(ctx), t.SpaceProblems(ctx, needs))
+	return all
 }
 
 // memoryProblems only warns, because both figures include caches.

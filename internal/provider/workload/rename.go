@@ -95,24 +95,11 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("find the data of %s %q", r.noun, renaming.From), err))
 		return
 	}
-	if len(state.Doomed) > 0 && s.Former != "" {
-		resp.Diagnostics.AddWarning("The renamed resource starts without data", fmt.Sprintf("%s %q doesn't get %s, which the destroy deletes. "+
-			"To take that data along, first apply retain = true under the old name.", r.Noun, renaming.To, inventory.Joined(state.Doomed)))
-	}
-	if startsEmpty(req.Config.Raw) {
-		if len(state.Volumes) > 0 {
-			resp.Diagnostics.AddWarning("The renamed resource starts without data", fmt.Sprintf("%s %q doesn't get the volumes of %q, which are kept. "+
-				"To take them along, set renamed_from = %[3]q.", r.Noun, renaming.To, renaming.From))
-		}
-		return
-	}
 
-	consents := textOf(req.Config.Raw, renamedFrom) == renaming.From
-	if why := whyNotRenamed(renaming, state, s.Former != "", consents); why != "" {
-		resp.Diagnostics.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", r.Noun, renaming.To, why))
-		return
-	}
-	if !state.IsDue() || !consents {
+	wish := renameWish{replaces: s.Former != "", startsEmpty: startsEmpty(req.Config.Raw), consents: textOf(req.Config.Raw, renamedFrom) == renaming.From}
+	takesData, diags := wish.judge(r.Noun, renaming, state)
+	resp.Diagnostics.Append(diags...)
+	if !takesData {
 		return
 	}
 
@@ -126,6 +113,35 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 	}
 	s.Renames = true
 	resp.Diagnostics.Append(s.Save(ctx, resp.Private)...)
+}
+
+// renameWish is what a plan says about the data of the old name.
+type renameWish struct {
+	replaces    bool // the plan destroys the workload under the old name first
+	startsEmpty bool // renamed_from is ""
+	consents    bool // renamed_from has the old name
+}
+
+// judge reports whether the workload gets the data of its old name. It warns of data that stays behind, and refuses that unless it is wanted.
+func (w renameWish) judge(noun string, r rollout.Renaming, state rollout.RenamingState) (takesData bool, diags diag.Diagnostics) {
+	const withoutData = "The renamed resource starts without data"
+	if len(state.Doomed) > 0 && w.replaces {
+		diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get %s, which the destroy deletes. "+
+			"To take that data along, first apply retain = true under the old name.", noun, r.To, inventory.Joined(state.Doomed)))
+	}
+	if w.startsEmpty {
+		if len(state.Volumes) > 0 {
+			diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get the volumes of %q, which are kept. "+
+				"To take them along, set renamed_from = %[3]q.", noun, r.To, r.From))
+		}
+		return false, diags
+	}
+
+	if why := whyNotRenamed(r, state, w.replaces, w.consents); why != "" {
+		diags.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", noun, r.To, why))
+		return false, diags
+	}
+	return state.IsDue() && w.consents, diags
 }
 
 func startsEmpty(config tftypes.Value) bool {

@@ -1,9 +1,11 @@
 package workload
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
@@ -35,6 +37,41 @@ func TestWhenANewNameIsRefused(t *testing.T) {
 		got := whyNotRenamed(rollout.Renaming{From: "web", To: "blog"}, c.state, c.replaces, c.consents)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
+		}
+	}
+}
+
+func TestWhichNewNameGetsTheData(t *testing.T) {
+	type state = rollout.RenamingState
+	one, doomed := []volume.Stored{{}}, []string{"web-0-cache"}
+
+	for _, c := range []struct {
+		what      string
+		wish      renameWish
+		state     state
+		takesData bool
+		says      string
+	}{
+		{"with renamed_from", renameWish{replaces: true, consents: true}, state{Volumes: one}, true, ""},
+		{"without it", renameWish{replaces: true}, state{Volumes: one}, false, "it would start with empty volumes"},
+		{"no data", renameWish{consents: true}, state{}, false, ""},
+		{"only a history, which is not asked for", renameWish{}, state{HasHistory: true}, false, ""},
+		{"an empty start", renameWish{startsEmpty: true}, state{Volumes: one}, false, "which are kept"},
+		{"an empty start without data", renameWish{startsEmpty: true}, state{}, false, ""},
+		{"a volume without retain", renameWish{replaces: true, consents: true}, state{Volumes: one, Doomed: doomed}, true, "which the destroy deletes"},
+		{"such a volume without a destroy", renameWish{consents: true}, state{Volumes: one, Doomed: doomed}, true, ""},
+	} {
+		takesData, diags := c.wish.judge("App", rollout.Renaming{From: "web", To: "blog"}, c.state)
+		if takesData != c.takesData || (len(diags) == 0) != (c.says == "") || !strings.Contains(fmt.Sprint(diags), c.says) {
+			t.Errorf("%s: got %t, %v", c.what, takesData, diags)
+		}
+	}
+}
+
+func TestAClusterKeepsItsName(t *testing.T) {
+	for class, isRefused := range map[app.Class]bool{app.QuorumMember: true, app.ExclusiveHolder: false} {
+		if got := checkRenamedClass("App", "blog", class); got.HasError() != isRefused {
+			t.Errorf("%v: got %v", class, got)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
@@ -14,12 +15,20 @@ import (
 )
 
 // checkRenaming is the plan of an App or an instance that gets the data of its old name.
-func (p *Planning) checkRenaming() (diags diag.Diagnostics) {
+func (p *Planning) checkRenaming() diag.Diagnostics {
 	name := p.Draft.Want.App.Name
 	p.Connection.Claims.See(name)
-	if class, known := p.Draft.Class(); known && class.Rolls() {
+	class, known := p.Draft.Class()
+	if !known {
+		return nil
+	}
+	return checkRenamedClass(p.Noun, name, class)
+}
+
+func checkRenamedClass(noun, name string, class app.Class) (diags diag.Diagnostics) {
+	if class.Rolls() {
 		diags.Append(outcome.Refusal("%s %q: its instances form a cluster, whose data has their names. "+
-			"Keep the name, or set renamed_from = \"\" to start without the data.\n\nNothing was changed.", p.Noun, name))
+			"Keep the name, or set renamed_from = \"\" to start without the data.\n\nNothing was changed.", noun, name))
 	}
 	return diags
 }

@@ -17,7 +17,7 @@ import (
 // Inherit completes the request of an App or an instance whose new replicas start on existing data. It changes nothing on the server.
 // The error is inventory.ErrRefused if the image can't use that data. awaitsBackup is set if missing volumes are yet to be restored.
 func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsBackup bool) (app.Warnings, error) {
-	if !want.Prior.New && (len(want.App.Volumes) == 0 || !addsReplicas(*want)) {
+	if !mayStartOnData(*want) {
 		return nil, nil
 	}
 	kind, err := e.Types.Get(want.App.Type)
@@ -28,22 +28,21 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsB
 	if err != nil {
 		return nil, err
 	}
-	if awaitsBackup && len(want.App.Volumes) > 0 && len(before.volumes) == 0 { // the backup decides on the build
+	if awaitsBackup && before.lacksVolumesOf(want.App) { // the backup decides on the build
 		return nil, nil
 	}
 	want.LastRan, err = lastRan(ctx, e, *want, before)
-	if err != nil || !want.Prior.New {
-		return nil, err // the other replicas decide on the build
+	if err != nil {
+		return nil, err
 	}
 
-	replicas := want.ReplicaList()
-	at := slices.IndexFunc(replicas, func(r app.Replica) bool { return want.LastRan[r.Key].Fingerprint != "" })
-	if at < 0 || want.Expected.Digest != "" { // a backup brings the build of its data
+	last, decides := decidingBuild(*want)
+	if !decides {
 		return nil, nil
 	}
 
 	class, _ := plan.ClassOf(kind, want.App)
-	h := Heir{Last: want.LastRan[replicas[at].Key], Follows: want.FollowTag, Written: want.App.Version}
+	h := Heir{Last: last, Follows: want.FollowTag, Written: want.App.Version}
 	h.Plan = plan.Plan{Versions: kind.Type().Versions, Class: class}
 	h.SameName = h.Last.Image != "" && want.HasImage(h.Last.Image)
 	h.Read(ctx, e, kind, want.App.Image)
@@ -57,6 +56,24 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsB
 		return nil, nil
 	}
 	return app.Warnings{h.Warning(want.App.Image, choice.Held)}, nil
+}
+
+// mayStartOnData reports whether a request creates a replica that could find data.
+func mayStartOnData(want plan.Request) bool {
+	return want.Prior.New || (len(want.App.Volumes) > 0 && addsReplicas(want))
+}
+
+// decidingBuild returns the build with whose data the image of a new App has to be compatible.
+func decidingBuild(want plan.Request) (last plan.Build, decides bool) {
+	if !want.Prior.New || want.Expected.Digest != "" { // the other replicas decide on the build, or a backup does
+		return last, false
+	}
+	for _, r := range want.ReplicaList() {
+		if last = want.LastRan[r.Key]; last.Fingerprint != "" {
+			return last, true
+		}
+	}
+	return plan.Build{}, false
 }
 
 func addsReplicas(want plan.Request) bool {
@@ -82,6 +99,8 @@ type past struct {
 	volumes []volume.Stored
 	outside rollout.OutsideHistory
 }
+
+func (p past) lacksVolumesOf(a renderer.App) bool { return len(a.Volumes) > 0 && len(p.volumes) == 0 }
 
 func readPast(ctx context.Context, e *rollout.Engine, a renderer.App) (p past, err error) {
 	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{{Name: a.Name}}, Pools: []string{a.StoragePool}}

@@ -74,40 +74,55 @@ func (s *Store) targetProblems(ctx context.Context, c PlannedApp, volumes []Volu
 	if err != nil {
 		return nil, err
 	}
-	p := named(all, c.Plan.RestorePoint)
-	if p == nil && app.BackupID(c.Plan.RestorePoint) != "" && c.Want.App.Backup.To != "" {
-		return nil, nil // the apply downloads it first
-	}
-	if p == nil {
-		return []inventory.Problem{inventory.Refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(all))}, nil
-	}
-	if found := s.versionProblems(c, *p, upstreams); len(found) > 0 {
-		return found, nil
-	}
-	stay := ""
-	for _, v := range withVolumes(nil, volumes) {
-		if p.spares(v) {
-			stay += fmt.Sprintf(". The volume %s is not part of the restore point, and keeps its present data", v.Name)
-		}
-	}
-	volumes = slices.DeleteFunc(volumes, p.spares)
-	if found := p.volumeProblems(c, volumes); len(found) > 0 {
-		return found, nil
-	}
 	pools, err := fleet.Pools(ctx, s.Volumes.Incus, poolsOf(volumes)...)
 	if err != nil {
 		return nil, err
 	}
-	if len(volumes) == 0 && stay != "" {
-		return []inventory.Problem{inventory.Notice("Data will be restored", "only the version returns to restore point %s%s", p.Name, stay)}, nil
+	return s.returnProblems(c, returnFacts{points: all, volumes: volumes, upstreams: upstreams, pools: pools}), nil
+}
+
+// returnFacts has what the server says about a return to a restore point.
+type returnFacts struct {
+	points    []Point
+	volumes   []Volume // after the change
+	upstreams []inventory.App
+	pools     []fleet.Pool
+}
+
+// returnProblems refuses a return, or says which data it restores.
+func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Problem {
+	p := named(facts.points, c.Plan.RestorePoint)
+	if p == nil && app.BackupID(c.Plan.RestorePoint) != "" && c.Want.App.Backup.To != "" {
+		return nil // the apply downloads it first
 	}
+	if p == nil {
+		return []inventory.Problem{inventory.Refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(facts.points))}
+	}
+	if found := s.versionProblems(c, *p, facts.upstreams); len(found) > 0 {
+		return found
+	}
+
+	stay := ""
+	for _, v := range withVolumes(nil, facts.volumes) {
+		if p.spares(v) {
+			stay += fmt.Sprintf(". The volume %s is not part of the restore point, and keeps its present data", v.Name)
+		}
+	}
+	volumes := slices.DeleteFunc(slices.Clone(facts.volumes), p.spares)
+	if found := p.volumeProblems(c, volumes); len(found) > 0 {
+		return found
+	}
+	if len(volumes) == 0 && stay != "" {
+		return []inventory.Problem{inventory.Notice("Data will be restored", "only the version returns to restore point %s%s", p.Name, stay)}
+	}
+
 	whose := []string{c.Want.App.Name}
 	for _, v := range volumes {
-		if pool := fleet.Find(pools, v.Pool); v.Existing && pool.RestoresOnlyLatest() {
+		if pool := fleet.Find(facts.pools, v.Pool); v.Existing && pool.RestoresOnlyLatest() {
 			return []inventory.Problem{inventory.Refusal("pool %q (%s) restores only the latest snapshot, and the provider never replaces "+
 				"the existing volume %s. "+
 				"Copy the snapshot with `incus storage volume copy %[1]s/%[3]s/%[4]s %[1]s/NAME`, and set existing = \"NAME\" instead of restore_point",
-				v.Pool, pool.Driver, v.Name, p.Name)}, nil
+				v.Pool, pool.Driver, v.Name, p.Name)}
 		}
 		if !slices.Contains(whose, v.App) {
 			whose = append(whose, v.App)
@@ -115,7 +130,7 @@ func (s *Store) targetProblems(ctx context.Context, c PlannedApp, volumes []Volu
 	}
 	return []inventory.Problem{inventory.Notice("Data will be restored", "the data of %s returns to %s (restore point %s). "+
 		"The present data first becomes restore point %s, so that you can undo this%s",
-		inventory.Joined(whose), p.When(), p.Name, nextName(c, all), stay)}, nil
+		inventory.Joined(whose), p.When(), p.Name, nextName(c, facts.points), stay)}
 }
 
 func poolsOf(volumes []Volume) []string {

@@ -8,6 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/postgres"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
@@ -106,6 +107,49 @@ func TestWhichVolumesCanReturn(t *testing.T) {
 		change.Want.App.Name = "web"
 		if found := target.volumeProblems(change, []Volume{c.volume}); !isOnly(found, c.want) {
 			t.Errorf("%+v: got %v, want %q", c.volume, found, c.want)
+		}
+	}
+}
+
+func TestWhichReturnIsRefused(t *testing.T) {
+	const backupID, returns = "backup.0a1b2c3d", "the data of web returns to"
+	own, external := Volume{App: "web", Name: "a", Pool: "zfs"}, Volume{App: "web", Name: "photos", external: true}
+	existing := func(pool string) Volume { return Volume{App: "web", Name: "a", Pool: pool, Existing: true} }
+
+	for _, c := range []struct {
+		what, target, backup, image string
+		volumes                     []Volume
+		want                        string
+	}{
+		{what: "its own volume", target: "web-g0", volumes: []Volume{own}, want: returns},
+		{what: "no volumes", target: "web-g0", backup: "nas", want: returns},
+		{what: "a name that doesn't exist", target: "web-g7", backup: "nas", want: "does not exist"},
+		{what: "a backup", target: backupID, backup: "nas"},
+		{what: "a backup that is downloaded", target: "backup.11111111", backup: "nas", want: returns},
+		{what: "a backup without a repository", target: backupID, want: "does not exist"},
+		{what: "another image", target: "web-g0", image: "web:0", want: "Set image"},
+		{what: "a later volume", target: "web-g0", volumes: []Volume{{App: "web", Name: "new"}}, want: "lacks volume new"},
+		{what: "an external volume", target: "web-g0", volumes: []Volume{external}, want: "only the version returns"},
+		{what: "both kinds", target: "web-g0", volumes: []Volume{own, external}, want: "undo this. The volume photos is not part"},
+		{what: "a volume of an upstream", target: "web-g0", volumes: []Volume{{App: "db", Name: "a", Pool: "zfs"}}, want: "the data of db, web returns"},
+		{what: "an existing volume", target: "web-g0", volumes: []Volume{existing("btrfs")}, want: returns},
+		{what: "an existing volume on ZFS", target: "web-g0", volumes: []Volume{existing("zfs")}, want: "never replaces the existing volume"},
+	} {
+		facts := returnFacts{volumes: c.volumes, pools: []fleet.Pool{{Name: "zfs", Driver: "zfs"}, {Name: "btrfs", Driver: "btrfs"}}}
+		for _, name := range []string{"web-g0", "backup.11111111"} {
+			p := point(name, Update, "a")
+			p.Apps = []App{{Name: "web", Image: c.image}}
+			if len(c.volumes) > 0 && c.volumes[0].Name == "a" {
+				p.Volumes[0], p.snapshots[0].Volume = c.volumes[0], c.volumes[0]
+			}
+			facts.points = append(facts.points, p)
+		}
+
+		change := PlannedApp{Plan: plan.Plan{RestorePoint: c.target}}
+		change.Want.App.AppSpec = renderer.AppSpec{Name: "web", Image: "web:1"}
+		change.Want.App.Backup.To = c.backup
+		if found := (&Store{}).returnProblems(change, facts); !isOnly(found, c.want) {
+			t.Errorf("%s: got %v, want %q", c.what, found, c.want)
 		}
 	}
 }

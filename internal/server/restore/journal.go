@@ -139,31 +139,45 @@ func (s *Store) Resolve(ctx context.Context, name string, keep Keeping) (Outcome
 	if err != nil {
 		return done, err
 	}
-	starts, err := s.lastStarts(ctx, j.Apps)
-	first := j.beforeRestore(keep, starts.latest())
-	if err == nil && first.keepInterrupted {
-		err = s.keepInterrupted(ctx, j, apps, starts)
+
+	if err := s.prepareRestore(ctx, on, j, apps, keep); err != nil {
+		return done, err
 	}
-	if err == nil && first.keepServed {
-		err = s.keepServed(ctx, *j.Served, keep)
+	if err := s.Restore(ctx, j.Point, j.Point.Volumes); err != nil {
+		return done, err
 	}
-	if err == nil && first.deleteServed {
-		err = s.Delete(ctx, *j.Served) // the snapshots of an attempt would hold on to the space
-	}
-	if err == nil && first.noteRestoring {
-		j.Restoring, j.LastStart = true, starts.latest()
-		err = s.write(ctx, on.Name, on.Description, j)
-	}
-	if err == nil {
-		err = s.Restore(ctx, j.Point, j.Point.Volumes)
-	}
-	if err == nil {
-		done.Reset, err = s.onDisks(ctx, j, "reset the root disk", (*incus.Client).RestoreInstanceDisk)
-	}
+	done.Reset, err = s.onDisks(ctx, j, "reset the root disk", (*incus.Client).RestoreInstanceDisk)
 	if err != nil {
 		return done, err
 	}
 	return done, s.close(ctx, on)
+}
+
+// prepareRestore takes the steps of Journal.beforeRestore. on has the journal.
+func (s *Store) prepareRestore(ctx context.Context, on *incus.Instance, j Journal, apps []inventory.App, keep Keeping) error {
+	starts, err := s.lastStarts(ctx, j.Apps)
+	if err != nil {
+		return err
+	}
+
+	steps := j.beforeRestore(keep, starts.latest())
+	if steps.keepInterrupted {
+		if err := s.keepInterrupted(ctx, j, apps, starts); err != nil {
+			return err
+		}
+	}
+	switch {
+	case steps.keepServed:
+		err = s.keepServed(ctx, *j.Served, keep)
+	case steps.deleteServed:
+		err = s.Delete(ctx, *j.Served) // the snapshots of an attempt would hold on to the space
+	}
+	if err != nil || !steps.noteRestoring {
+		return err
+	}
+
+	j.Restoring, j.LastStart = true, starts.latest()
+	return s.write(ctx, on.Name, on.Description, j)
 }
 
 func parseJournal(on *incus.Instance) (Journal, error) {

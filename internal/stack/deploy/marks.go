@@ -32,7 +32,13 @@ type SharedVolume struct {
 	found dataloss.Mark
 }
 
-func compareMarks(ctx context.Context, in toolbox.Storage, volumes []SharedVolume) (checked []SharedVolume, warnings app.Warnings, err error) {
+// folderReader is the part of toolbox.Storage that only reads.
+type folderReader interface {
+	Look(ctx context.Context, folder string, wanted dataloss.Mark) (dataloss.Found, error)
+	Is(ctx context.Context, tool, folder string) (bool, error)
+}
+
+func compareMarks(ctx context.Context, in folderReader, volumes []SharedVolume) (checked []SharedVolume, warnings app.Warnings, err error) {
 	for _, v := range volumes {
 		found, err := in.Look(ctx, v.Folder, v.Start.Mark)
 		if err != nil {
@@ -60,7 +66,7 @@ func compareMarks(ctx context.Context, in toolbox.Storage, volumes []SharedVolum
 }
 
 // checkName refuses a new, empty folder if the volume has had another key. A new cluster on the old storage has no other way to know.
-func (v SharedVolume) checkName(ctx context.Context, in toolbox.Storage, found dataloss.Found) error {
+func (v SharedVolume) checkName(ctx context.Context, in folderReader, found dataloss.Found) error {
 	if v.ByName == "" || v.Start.WasUsed || v.Start.MayBeEmpty || found.Content != dataloss.Empty {
 		return nil
 	}
