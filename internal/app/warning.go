@@ -32,6 +32,15 @@ const (
 	Routine                     // it describes an ordinary update, and is a paragraph of the warning about Downtime if there is one
 )
 
+// These parts of titles are what the command homelabops knows a warning by.
+const (
+	// WillBeDown stands between a subject and a duration. The first paragraph of such a warning only describes the update.
+	WillBeDown = " will be down for "
+	HeldTitle  = "Update held back"
+	WaitsTitle = "Update waits"
+	CrashTitle = "Keeps crashing"
+)
+
 // Warningf returns a warning of the kind Always.
 func Warningf(title, format string, args ...any) Warning {
 	return Warning{Title: title, Text: fmt.Sprintf(format, args...)}

@@ -2,116 +2,115 @@ package cli
 
 import (
 	"bufio"
-	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
+	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/cli/nightly"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 )
 
-const whichProgram = `It runs the program in the variable TERRAFORM, or else terraform or tofu,
-whichever has initialized the folder.`
-
-const stepPause = 50 * time.Millisecond
-
 func applyCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:                   "apply [ARGUMENT...]",
-		Short:                 "Run terraform apply, and show each step as it happens",
-		Long:                  "Run terraform apply with these arguments, and show each step as it happens.\n\n" + whichProgram,
+	cmd := &cobra.Command{
+		Use:   "apply [ARGUMENT...]",
+		Short: "Show the short plan, ask, and apply it step by step",
+		Long: "Show the short plan, ask, and apply that plan step by step. It takes the\narguments of terraform apply.\n\n" +
+			whichProgram,
 		Example:               "  homelabops apply\n  homelabops apply -auto-approve -target=homelabops_stack.shop",
 		DisableFlagParsing:    true,
 		DisableFlagsInUseLine: true,
-		RunE:                  apply,
+		RunE:                  withHelp(apply),
 	}
+	cmd.Flags().Bool(fullFlag, false, "show Terraform's own output, with the steps")
+	return cmd
 }
 
-func apply(cmd *cobra.Command, arguments []string) error {
-	if slices.Contains(arguments, "--help") || slices.Contains(arguments, "-h") {
-		return cmd.Help()
-	}
-
-	steps, err := os.CreateTemp("", "homelabops-steps-")
+func apply(cmd *cobra.Command, written []string) error {
+	r, err := newRunner(cmd)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = errors.Join(steps.Close(), os.Remove(steps.Name())) }()
-	defer showSteps(cmd.ErrOrStderr(), steps)()
+	defer r.close()
 
-	run := terraform.Command(terraform.Find("."), "", append([]string{"apply"}, arguments...)...)
-	run.Env = append(run.Environ(), provider.StepsVariable+"="+steps.Name())
-	run.Stdin = cmd.InOrStdin()
-	run.Stdout = cmd.OutOrStdout()
-	run.Stderr = cmd.ErrOrStderr()
-	code, err := terraform.Run(cmd.Context(), run, cmd.ErrOrStderr())
+	written, isFull := cutFlag(written, fullFlag)
+	arguments, err := terraform.WithImplied("apply", written)
+	split, splits := terraform.SplitApply(arguments)
+	if isFull || err != nil || !splits || terraform.MayRunRemotely() {
+		return r.passOn("apply", written)
+	}
+
+	saved, err := r.plan(split.Plan)
 	if err != nil {
 		return err
 	}
-	return exitCode(code)
-}
-
-// showSteps prints the lines that a file gets, until stop is called.
-func showSteps(out io.Writer, steps io.Reader) (stop func()) {
-	var (
-		hasEnded atomic.Bool
-		showing  sync.WaitGroup
-	)
-	showing.Go(func() {
-		lines := bufio.NewReader(steps)
-		for line := ""; ; {
-			isLast := hasEnded.Load()
-			part, err := lines.ReadString('\n')
-			line += part
-
-			switch {
-			case err == nil:
-				fmt.Fprintf(out, "  %s %s", time.Now().Format(time.TimeOnly), line)
-				line = ""
-			case isLast:
-				return
-			default:
-				time.Sleep(stepPause)
-			}
-		}
-	})
-	return func() {
-		hasEnded.Store(true)
-		showing.Wait()
+	if saved.lacksVariable() && !split.NoInput {
+		return r.passOnToAsk("apply", written)
 	}
-}
+	printPlan(cmd, saved)
+	if saved.hasFailed() {
+		return exitCode(saved.code)
+	}
 
-func nightlyCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "nightly [FOLDER]",
-		Short: "Apply without asking, and report updates and problems",
-		Long: `Apply the configuration in a folder without asking. If one resource fails, the
-others are still applied. Then print what was updated, and what needs attention.
-
-A good night calls the URL in the file ping_url. Any other night posts its
-problems to that URL with /fail, and exits with 1. The folder logs has the output
-of the last 30 days.
-
-` + whichProgram,
-		Example: "  # in crontab -e\n  0 4 * * * ~/.local/bin/homelabops nightly /srv/homelab",
-		Args:    takes(0, 1),
-		RunE: func(cmd *cobra.Command, arguments []string) error {
-			folder := cmp.Or(cmp.Or(arguments...), ".")
-			nightly.KeepFilesPrivate()
-			good, err := nightly.Job{Folder: folder, Program: terraform.Find(folder), Out: cmd.OutOrStdout()}.Run(cmd.Context())
-			if err == nil && !good {
-				return exitCode(1)
-			}
+	// A plan without changes is applied too: the state remembers what the refresh has found, such as a build that waits for min_age.
+	if saved.short.Totals() != "" && !split.Approves {
+		if err := ask(cmd, split); err != nil {
 			return err
-		},
+		}
 	}
+	return r.applySaved(saved, split.Apply)
+}
+
+// ask returns nil if the user says yes. The answer may also come from a pipe.
+func ask(cmd *cobra.Command, split terraform.Split) error {
+	const unanswered = "nothing was applied, because there is no answer. To apply without a question, add -auto-approve"
+	if split.NoInput {
+		return errors.New(unanswered)
+	}
+
+	fmt.Fprint(cmd.OutOrStdout(), "Only yes applies this. Enter a value: ")
+	answer, err := readLine(cmd.Context(), cmd.InOrStdin())
+	if _, isTyped := terminalOf(cmd.InOrStdin()); !isTyped || err != nil {
+		fmt.Fprintln(cmd.OutOrStdout())
+	}
+
+	switch {
+	case strings.TrimSpace(answer) == "yes":
+		return nil
+	case answer == "":
+		return errors.New(unanswered)
+	}
+	fmt.Fprintln(cmd.OutOrStdout(), "Apply cancelled.")
+	return exitCode(1)
+}
+
+func readLine(ctx context.Context, in io.Reader) (string, error) {
+	lines := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(in).ReadString('\n') // the last line needs no line break
+		lines <- line
+	}()
+
+	select {
+	case line := <-lines:
+		return line, nil
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+}
+
+// passOn lets Terraform talk to the user itself.
+func (r runner) passOn(command string, arguments []string) error {
+	run := terraform.Command(r.program, "", slices.Concat([]string{command}, arguments)...)
+	run.Stdin = r.cmd.InOrStdin()
+	run.Stdout, run.Stderr = r.cmd.OutOrStdout(), r.cmd.ErrOrStderr()
+	return r.runWithSteps(run)
+}
+
+func (r runner) passOnToAsk(command string, arguments []string) error {
+	r.cmd.PrintErrln("A variable has no value, so Terraform asks for it, and shows its own plan. For the short plan, set TF_VAR_NAME.")
+	return r.passOn(command, arguments)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry/registrytest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -30,7 +31,7 @@ func TestBadInputGetsOneLine(t *testing.T) {
 		"logs":                   "usage: homelabops logs NAME",
 		"logs -t shop":           "See `homelabops logs --help`",
 		"logs --tail few shop":   "--tail takes a number",
-		"exec shop web sh":       "usage: homelabops exec",
+		"exec shop":              "usage: homelabops exec",
 		"exec shop web --":       "usage: homelabops exec",
 		"cp a ./b:c":             "write one side as STACK/SERVICE:PATH",
 		"cp shop:/a -":           "For a stream",
@@ -65,6 +66,9 @@ provider "homelabops" {
 	for _, c := range []struct{ argument, flag, want string }{
 		{`remote = local.both`, "", `{"remote":"file environment"}`},
 		{`remote = "half`, "", "could not read main.tf"},
+		{`remote = ` + strings.Repeat("[", 1e6), "", "too deeply nested"},
+		{`remote = ` + strings.Repeat("!", 1e6), "", "too deeply nested"},
+		{`remote = "` + strings.Repeat("a", 9e6) + `"`, "", "too large"},
 		{`address = module.a.b`, "nas", `{"remote":"nas"}`},
 		{`address = "https://${module.a.b}"`, "", "Set HOMELABOPS_ADDRESS"},
 		{`project = incus_project.a.name`, "", `{"project":null}`},
@@ -79,7 +83,7 @@ provider "homelabops" {
 
 		s := settings{options: provider.Options{Configuration: folder}, remote: c.flag}
 		if got, err := s.arguments(); !strings.Contains(fmt.Sprint(string(got), err), c.want) {
-			t.Errorf("%s: got %s (%v), want %s", c.argument, got, err, c.want)
+			t.Errorf("%.60s: got %.99s (%v), want %s", c.argument, got, err, c.want)
 		}
 	}
 }
@@ -141,5 +145,48 @@ func TestARegistryAtItsLimitIsLeftAlone(t *testing.T) {
 	found := on.findUpdates(t.Context(), all)
 	if len(found) != 2 || !strings.Contains(found[1].Error, "rate limit") || len(limited.Requests()) != 1 {
 		t.Errorf("got %+v after the requests %q", found, limited.Requests())
+	}
+}
+
+func TestWhereTheCommandOfExecBegins(t *testing.T) {
+	for line, want := range map[string]string{
+		"shop web -- ls -l":         "[shop web] [ls -l] ",
+		"shop web -u root -- id":    "[shop web] [id] root",
+		"shop -u root web -- id":    "[shop web] [id] root",
+		"shop db psql -u postgres":  "[shop] [db psql -u postgres] ",
+		"shop db ls -u x -- /a":     "[shop] [db ls -u x -- /a] ",
+		"front grep -q -- -pattern": "[front] [grep -q -- -pattern] ",
+	} {
+		cmd := execCommand(&settings{})
+		target, command, err := splitAtDash(cmd, strings.Fields(line))
+		if got := fmt.Sprint(target, command, " ", cmd.Flag("user").Value); got != want || err != nil {
+			t.Errorf("%s: got %q (%v)", line, got, err)
+		}
+	}
+}
+
+func TestWhyABuildIsHeld(t *testing.T) {
+	now := time.Date(2027, 1, 3, 12, 0, 0, 0, time.UTC)
+	for _, c := range []struct {
+		what, next string
+		edit       func(*move)
+		want       string
+	}{
+		{"a patch", "1.0.1", func(*move) {}, ""},
+		{"a failed one", "1.0.1", func(m *move) { m.last.Digest = "new" }, "held: this build was rolled back"},
+		{"after a failed one", "1.0.2", func(m *move) { m.last.Digest = "other" }, ""},
+		{"a young one", "1.0.1", func(m *move) { m.minAge = 2 * time.Hour }, "waits for min_age, at least until 2027-01-03 13:00 UTC"},
+		{"one that is old enough", "1.0.1", func(m *move) { m.minAge = time.Minute }, ""},
+		{"a major version", "2.0.0", func(*move) {}, "held: this is another major version than 1.0.0, and may convert the data"},
+		{"with consent", "2.0.0", func(m *move) { m.version = "2" }, ""},
+		{"without data", "2.0.0", func(m *move) { m.hasData = false }, ""},
+		{"of a tag that is not followed", "2.0.0", func(m *move) { m.follows = false }, ""},
+	} {
+		m := move{following: following{follows: true}, hasData: true, present: follow.Build{Version: "1.0.0"}}
+		m.latest = follow.Build{Version: c.next, Digest: "new", Created: now.Add(-time.Hour)}
+		c.edit(&m)
+		if got := m.whyHeld(now); (got == "") != (c.want == "") || !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s: got %q", c.what, got)
+		}
 	}
 }

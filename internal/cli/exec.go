@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
@@ -25,15 +27,12 @@ type execFlags struct {
 
 func execCommand(s *settings) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "exec [flags] NAME [SERVICE] -- COMMAND [ARGUMENT...]",
-		Short:   "Run a command as the service's user, with its folder and variables",
-		Example: "  homelabops exec shop web -- sh\n  homelabops exec -T shop db -- pg_dumpall -U postgres >dump.sql",
-		Args: func(cmd *cobra.Command, words []string) error {
-			dash := max(cmd.ArgsLenAtDash(), 0)
-			return cmp.Or(takes(1, 2)(cmd, words[:dash]), takes(1, len(words))(cmd, words[dash:]))
-		},
+		Use:               "exec [flags] NAME [SERVICE] [--] COMMAND [ARGUMENT...]",
+		Short:             "Run a command as the service's user, with its folder and variables",
+		Example:           "  homelabops exec shop web sh\n  homelabops exec -T shop db pg_dumpall -U postgres >dump.sql",
 		ValidArgsFunction: s.complete(2),
 	}
+	cmd.Flags().SetInterspersed(false)
 	var f execFlags
 	cmd.Flags().StringVarP(&f.user, "user", "u", "", "run as `USER[:GROUP]`, by name or number")
 	cmd.Flags().StringVarP(&f.folder, "workdir", "w", "", "run in this folder")
@@ -43,16 +42,32 @@ func execCommand(s *settings) *cobra.Command {
 	hasInput := cmd.Flags().BoolP("interactive", "i", true, "pass on the input")
 	hasTerminal := cmd.Flags().BoolP("tty", "t", true, "give the command a terminal, if this is one")
 
+	var target, command []string
+	cmd.Args = func(cmd *cobra.Command, words []string) (err error) {
+		target, command, err = splitAtDash(cmd, words)
+		return cmp.Or(err, takes(1, 2)(cmd, target), takes(1, len(words))(cmd, command))
+	}
+
 	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
-		dash := cmd.ArgsLenAtDash()
-		r, err := on.findOne(ctx, words[:dash], f.index)
+		if hasNoDash := len(target)+len(command) == len(words); hasNoDash {
+			found, err := on.find(ctx, target[0])
+			if err != nil {
+				return err
+			}
+			target, command = found.withService(target, command)
+		}
+
+		r, err := on.findOne(ctx, target, f.index)
 		if err != nil {
 			return err
+		}
+		if len(command) == 0 {
+			return fmt.Errorf("usage: %s", cmd.UseLine())
 		}
 		if !r.Running() {
 			return fmt.Errorf("%s is %s, and a command needs a running instance. `logs` and `cp` still work", r.Name, strings.ToLower(r.Status))
 		}
-		post, err := f.request(ctx, on, r, words[dash:])
+		post, err := f.request(ctx, on, r, command)
 		if err != nil {
 			return err
 		}
@@ -64,6 +79,32 @@ func execCommand(s *settings) *cobra.Command {
 		return on.attach(ctx, r, post, console, *hasTerminal && !f.noTerminal)
 	})
 	return cmd
+}
+
+// splitAtDash takes the words from NAME on. Flags may stand between NAME and a "--". If the first "--" belongs to the command, or there is
+// none, all words after NAME are the command.
+func splitAtDash(cmd *cobra.Command, words []string) (target, command []string, err error) {
+	words = slices.Clone(words)
+	dash := slices.Index(words, "--")
+	flags := cmd.Flags()
+	flags.SetInterspersed(true)
+
+	isOurs := dash >= 0 && flags.ParseAll(words[:dash], func(*pflag.Flag, string) error { return nil }) == nil && flags.NArg() <= 2
+	if !isOurs {
+		name := min(len(words), 1)
+		return words[:name], words[name:], nil
+	}
+	err = flags.Parse(words[:dash])
+	return flags.Args(), words[dash+1:], err
+}
+
+// withService moves the first word of a command to its target if it names a service. Only a stack with one service needs none.
+func (all replicas) withService(target, command []string) (newTarget, newCommand []string) {
+	services := all.names(replica.service)
+	if len(services) > 1 || slices.Contains(services, command[0]) {
+		return []string{target[0], command[0]}, command[1:]
+	}
+	return target, command
 }
 
 func (f execFlags) request(ctx context.Context, on server, r replica, command []string) (incus.ExecPost, error) {

@@ -31,6 +31,7 @@ type update struct {
 	Moved     bool           `json:"moved"` // the same tag has another build
 	Change    version.Change `json:"change"`
 	Note      string         `json:"note"`
+	Held      string         `json:"held"` // why a plan doesn't install it, or that it was rolled back
 	Error     string         `json:"error"`
 }
 
@@ -80,7 +81,9 @@ func printUpdates(out io.Writer, all []update) error {
 
 	rows := [][]string{{"NAME", "SERVICE", "IMAGE", "AVAILABLE", "CHANGE", "NOTE"}}
 	for _, u := range all {
-		if u.Moved {
+		if u.Held != "" {
+			u.Note = u.Held
+		} else if u.Moved {
 			u.Note = strings.TrimSuffix("the tag has moved; "+u.Note, "; ")
 		}
 		name, _, _ := strings.Cut(u.Image, "@")
@@ -89,23 +92,27 @@ func printUpdates(out io.Writer, all []update) error {
 	return printTable(out, rows, nil)
 }
 
+// firstOfEach returns the first replica of each service, App or instance.
+func (all replicas) firstOfEach() replicas {
+	own := all.where(func(r replica) bool { return !app.IsAgent(r.Config) })
+	return slices.CompactFunc(own, func(a, b replica) bool { return a.Tags.App == b.Tags.App })
+}
+
 // findUpdates asks for one image at a time, and leaves a registry alone once its limit is reached.
 func (s server) findUpdates(ctx context.Context, chosen replicas) []update {
 	all := []update{}
 	limits := map[string]error{}
-	chosen = chosen.where(func(r replica) bool { return r.IsContainerImage() && !app.IsAgent(r.Config) })
-	for _, r := range slices.CompactFunc(chosen, func(a, b replica) bool { return a.Tags.App == b.Tags.App }) {
-		name, database := stack.RunningImage(r.Config)
-		name = cmp.Or(name, argument.PackedText(r.Config[app.KeyArguments], "image"))
-		at, _ := image.RegistryName(name, s.Remotes)
-
+	for _, r := range chosen.firstOfEach() {
 		var found []update
-		err := limits[at.Server]
-		if err == nil {
-			found, err = s.updatesOf(ctx, r, name, database)
-		}
-		if errors.Is(err, registry.ErrRateLimit) {
-			limits[at.Server] = err
+		running, err := s.imageOf(r)
+		if running != nil {
+			server := running.source.Name.Server
+			if err = limits[server]; err == nil {
+				found, err = running.updates(ctx, chosen)
+			}
+			if errors.Is(err, registry.ErrRateLimit) {
+				limits[server] = err
+			}
 		}
 		if err != nil {
 			found = append(found, update{Error: "not checked: " + err.Error()})
@@ -114,14 +121,34 @@ func (s server) findUpdates(ctx context.Context, chosen replicas) []update {
 		for _, u := range found {
 			u.Name = r.owner()
 			u.Service = r.service()
-			u.Image = name
+			u.Image, _ = r.image()
 			all = append(all, u)
 		}
 	}
 	return all
 }
 
-func (s server) updatesOf(ctx context.Context, r replica, name string, database version.Database) (all []update, err error) {
+// image returns the name that the user has written.
+func (r replica) image() (string, version.Database) {
+	name, database := stack.RunningImage(r.Config)
+	return cmp.Or(name, argument.PackedText(r.Config[app.KeyArguments], "image")), database
+}
+
+// runningImage is the tag of a replica in its registry.
+type runningImage struct {
+	replica
+	tag      string
+	source   follow.Source
+	rules    versionRules
+	registry *registry.Client
+}
+
+// imageOf returns nil for an image that has no tag in a registry.
+func (s server) imageOf(r replica) (*runningImage, error) {
+	name, database := r.image()
+	if !r.IsContainerImage() {
+		return nil, nil
+	}
 	if name == "" {
 		return nil, errors.New("its instance doesn't record the name of its image")
 	}
@@ -135,28 +162,56 @@ func (s server) updatesOf(ctx context.Context, r replica, name string, database 
 	if err != nil {
 		return nil, err
 	}
-	rules := versionRules{ofType: kind.Type().Versions, ofDatabase: database.Policy()}
+
 	at.Reference = ref.Tag
 	source, _ := follow.SourceOf(s.Engine, name, kind)
 	source.Name = at // with the tag in place of a digest
+	rules := versionRules{ofType: kind.Type().Versions, ofDatabase: database.Policy()}
+	return &runningImage{replica: r, tag: ref.Tag, source: source, rules: rules, registry: s.Engine.Registry}, nil
+}
 
-	if rules.isVersion(ref.Tag) {
-		tags, err := s.Engine.Registry.Tags(ctx, at)
+// updates returns the build of a moved tag, and then the newer tags. others includes the replicas of the same stack.
+func (i runningImage) updates(ctx context.Context, others replicas) (all []update, err error) {
+	if i.rules.isVersion(i.tag) {
+		tags, err := i.registry.Tags(ctx, i.source.Name)
 		if err != nil {
 			return nil, err
 		}
-		all = rules.updatesAmong(ref.Tag, tags, func(tag string) time.Time { return source.Created(ctx, tag) })
-	}
-	if r.Tags.Digest == "" {
-		return all, errors.New("its instance doesn't record which build of the tag it has")
+		all = i.rules.updatesAmong(i.tag, tags, func(tag string) time.Time { return i.source.Created(ctx, tag) })
 	}
 
-	present, latest, moved, err := source.Moved(ctx, r.Tags.Digest)
-	if moved {
-		u := rules.classify(cmp.Or(present.Version, r.Tags.Version), cmp.Or(latest.Version, ref.Tag))
-		u.Available = latest.String()
-		u.Moved = true
+	last := app.LastUpdateOf(i.Config)
+	for n, u := range all {
+		if strings.HasSuffix(last.Image, ":"+u.Available) {
+			all[n].Held = "rolled back on " + last.Time.Format(dayLayout)
+		}
+	}
+
+	u, err := i.moved(ctx, others)
+	if u.Moved {
 		all = slices.Insert(all, 0, u)
 	}
 	return all, err
+}
+
+// moved returns zero unless the tag has another build.
+func (i runningImage) moved(ctx context.Context, others replicas) (update, error) {
+	if i.Tags.Digest == "" {
+		return update{}, errors.New("its instance doesn't record which build of the tag it has")
+	}
+	present, latest, moved, err := i.source.Moved(ctx, i.Tags.Digest)
+	if !moved {
+		return update{}, err
+	}
+
+	present.Version = cmp.Or(present.Version, i.Tags.Version)
+	u := i.rules.classify(present.Version, cmp.Or(latest.Version, i.tag))
+	u.Available = latest.String()
+	u.Moved = true
+	if err == nil {
+		hasData := slices.ContainsFunc(others, func(r replica) bool { return r.owner() == i.owner() && r.hasData() })
+		m := move{following: i.following(), present: present, latest: latest, last: app.LastUpdateOf(i.Config), rules: i.rules, hasData: hasData}
+		u.Held = m.whyHeld(time.Now())
+	}
+	return u, err
 }

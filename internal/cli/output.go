@@ -18,7 +18,10 @@ import (
 // colour is a code of ANSI. The five after red tell the services in a log apart.
 type colour int
 
-const red colour = 31
+const (
+	red    colour = 31
+	yellow colour = 33
+)
 
 // terminalOf returns the descriptor of a stream, and whether that is a terminal.
 func terminalOf(stream any) (int, bool) {

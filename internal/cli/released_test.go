@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/brief"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/space"
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
@@ -26,6 +27,8 @@ func TestNoReleasedFlagOrJSONFieldDisappears(t *testing.T) {
 	present := slices.Concat(
 		commandLines(rootCommand(provider.Options{})),
 		jsonLines("status --json ", reflect.TypeFor[monitor.Overview]()),
+		jsonLines("status --json ", reflect.TypeFor[status]()),
+		jsonLines("plan --json ", reflect.TypeFor[brief.Plan]()),
 		jsonLines("df --json ", reflect.TypeFor[[]space.Item]()),
 		jsonLines("outdated --json ", reflect.TypeFor[[]update]()),
 	)

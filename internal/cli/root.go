@@ -78,7 +78,7 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 		cmd.Flags().StringVar(&s.project, "project", "", "project of Incus")
 		root.AddCommand(cmd)
 	}
-	root.AddCommand(movein.Command(), applyCommand(), nightlyCommand())
+	root.AddCommand(movein.Command(), planCommand(), applyCommand(), nightlyCommand())
 	return root
 }
 

@@ -12,29 +12,41 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
 )
 
+// status is the output of `homelabops status`.
+type status struct {
+	monitor.Overview
+	Updates []notice `json:"updates"`
+}
+
 func statusCommand(s *settings) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:               "status [NAME]",
-		Aliases:           []string{"ps"},
-		Short:             "Show versions, health, ports, backups and problems",
-		Long:              "Show versions, health, ports, backups and problems.\n\nWith a name, it also asks the web pages of that stack or App.",
+		Use:     "status [NAME]",
+		Aliases: []string{"ps"},
+		Short:   "Show versions, health, ports, backups and problems",
+		Long: "Show versions, health, ports, backups and problems, and the updates that were\nrolled back or are held.\n\n" +
+			"With a name, it also asks the web pages of that stack or App.",
 		Example:           "  homelabops status\n  homelabops status shop --json",
 		Args:              takes(0, 1),
 		ValidArgsFunction: s.complete(1),
 	}
 	asJSON := jsonFlag(cmd)
 
-	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) (err error) {
-		var chosen replicas
-		if len(words) > 0 {
-			if chosen, err = on.find(ctx, words...); err != nil {
-				return err
-			}
-		}
-		overview, err := monitor.Survey(ctx, on.Client, on.Engine.Leases.Project, chosen.apps()...)
+	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
+		chosen, err := on.find(ctx, words...)
 		if err != nil {
 			return err
 		}
+		var only []string
+		if len(words) > 0 {
+			only = chosen.apps()
+		}
+
+		var overview status
+		overview.Overview, err = monitor.Survey(ctx, on.Client, on.Engine.Leases.Project, only...)
+		if err != nil {
+			return err
+		}
+		overview.Updates = on.notices(ctx, chosen)
 
 		if *asJSON {
 			return printJSON(cmd.OutOrStdout(), overview)
@@ -44,7 +56,7 @@ func statusCommand(s *settings) *cobra.Command {
 	return cmd
 }
 
-func printStatus(out io.Writer, o monitor.Overview) error {
+func printStatus(out io.Writer, o status) error {
 	rows := [][]string{{"NAME", "SERVICE", "INSTANCE", "VERSION", "HEALTH", "PORTS", "LAST BACKUP"}}
 	for _, r := range o.Instances {
 		build := cmp.Or(r.Version, fmt.Sprintf("%.19s", r.Digest))
@@ -54,6 +66,9 @@ func printStatus(out io.Writer, o monitor.Overview) error {
 	var below []string
 	for _, use := range o.Networks {
 		below = append(below, fmt.Sprintf("Network %s: %s.", use.Name, use))
+	}
+	for _, n := range o.Updates {
+		below = append(below, paint(out, yellow, strings.ToUpper(n.Kind)+":")+" "+oneLine(n.String()))
 	}
 	for _, problem := range o.Problems {
 		below = append(below, paint(out, red, "PROBLEM:")+" "+oneLine(problem)+".")

@@ -42,6 +42,7 @@ var applyPhases = []phase{
 	{run: finishStack, of: stacks, afterFailure: true},
 	{run: markShared, of: clusterStacks, afterFailure: true},
 	{run: noteBuilds, afterFailure: true},
+	{run: noteOutcome, afterFailure: true},
 	{run: haltAgain, of: stacks, afterFailure: true},
 	{run: reclaimCopies, of: clusterStacks, afterFailure: true},
 	{run: releaseImages},

@@ -79,7 +79,7 @@ func keepForData(ctx context.Context, e *rollout.Engine, w rollout.Workload) (wa
 			command += word
 		}
 	}
-	text := fmt.Sprintf("its images were kept, so that it can start on its data without a registry. If nothing else uses them, `%s` deletes them. "+
+	text := fmt.Sprintf("its images were kept, so that the same version can start again without a registry. If nothing else uses them, `%s` deletes them. "+
 		"`homelabops df` lists all that is left over.", command)
 	return app.Warnings{{Title: "Images kept", Text: text}}, nil
 }

@@ -108,6 +108,8 @@ func logRollout(ctx context.Context, message string, fields map[string]any) {
 	}
 	message, fields = maskLog(ctx, message, fields)
 	tellStep(rollout.LogPrefix(ctx), message, fields)
+	delete(fields, domain.LogStep)
+	delete(fields, domain.LogProgress)
 	write(tflog.NewSubsystem(ctx, subsystem), subsystem, rollout.LogPrefix(ctx)+message, fields)
 }
 

@@ -24,11 +24,11 @@ func TestPlanEstimatesTheDowntimeFromTheLastUpdate(t *testing.T) {
 	r.MustApply(at("1.0.0"))
 	w.Tagged("web", map[string]string{app.KeyStartup: "7"})
 	Warns(t, r.Plan(at("1.1.0")).Diagnostics, `App "web" will be down for about 30s`,
-		"- 2s to stop and to take snapshots\n- 8s to start, going by the last start\n- 20s for rollout.min_healthy_time\n", "It has 3m to become healthy")
+		"2s to stop; 8s to start; 20s for rollout.min_healthy_time.", "can take up to 3m")
 
 	w.Incus.Meanwhile(1, StopsAnInstance, func(ctx context.Context) bool { return w.Clock.Sleep(ctx, 9*time.Second) == nil })
 	r.MustApply(at("1.1.0"))
-	Warns(t, r.Plan(at("1.0.0")).Diagnostics, `App "web" will be down for about 30s`, "- 9s to stop and to take snapshots, as in the last update\n")
+	Warns(t, r.Plan(at("1.0.0")).Diagnostics, `App "web" will be down for about 30s`, "9s to stop, as last time")
 
 	w.Must(w.Incus.SetVolumeContent("default", "web-0-data", strings.Repeat("x", 200<<10)))
 	moved := Values{"volumes": Values{"data": Values{"path": "/data", "pool": "plain"}}}
@@ -44,7 +44,7 @@ func TestEstimateOfAStackFollowsItsSlowestChain(t *testing.T) {
 		s.Tagged(instance, map[string]string{app.KeyStartup: startup})
 	}
 	Warns(t, s.Plan(s.Tag("1.1.0")).Diagnostics, `Stack "shop" will be down for about 19s`,
-		"- 2s to stop and to take snapshots\n", "- 15s to start", "- 2s for rollout.min_healthy_time", "all services (db, cron, web)")
+		"2s to stop; 15s to start; 2s for rollout.min_healthy_time", "all services (db, cron, web)")
 }
 
 func TestIndependentServicesStopAtTheSameTime(t *testing.T) {

@@ -39,8 +39,7 @@ func instanceKeepsItsNameThroughAnUpdate(t *testing.T) {
 	c.Expect(t, "generation", "1")
 	Warns(t, c.Diagnostics, "Root disk will be replaced", "kept: none.")
 	c.Expect(t, "rollout_plan.downtime", "a few seconds")
-	Warns(t, c.Diagnostics, `Instance "nas" will be down for about `, "- stop the old instance nas\n- start the new instance nas\n"+
-		"- wait until the new instance nas is healthy\n- promote the new instance nas (mark it as active)\n- delete the old instance nas")
+	Warns(t, c.Diagnostics, `Instance "nas" will be down for about `, "2s to stop; 1s to start")
 	r.CarriesOutQuietly(c, "instance nas was down for")
 	r.MustBeSettled(to)
 	w.Has("nas")
@@ -79,7 +78,7 @@ func instanceWithAnAddressIsRecreated(t *testing.T) {
 	config["rollout"] = Values{"allow_downtime": true}
 	c = r.Plan(config)
 	w.MustNot("plan", c.Diagnostics)
-	Warns(t, c.Diagnostics, `Instance "nas" will be down for about `, "It has 5m to become healthy", "only one instance can use", "static address 10.99.0.20")
+	Warns(t, c.Diagnostics, `Instance "nas" will be down for about `, "can take up to 30m", "only one instance can use", "static address 10.99.0.20")
 	Warns(t, c.Diagnostics, "Root disk will be replaced", "kept: data.")
 	c.Expect(t, "rollout_plan.strategy", "recreate")
 	w.MustNot("update", r.CarryOut(c))
@@ -279,7 +278,7 @@ func instanceMovesToItsNode(t *testing.T) {
 	Says(t, r.Plan(on("m2")).Diagnostics, "Change refused", "would stop nas and move volume \"data\" (size 1GiB) from pool default on node m1 to pool default on node m2", "rollout.allow_downtime = true", "Nothing was changed")
 	c := r.Plan(on("m2", Allowed))
 	w.MustNot("plan", c.Diagnostics)
-	Warns(t, c.Diagnostics, "to copy 8 B at 100 MiB/s", "- copy volume \"data\" (size 1GiB) from pool default on node m1 to pool default on node m2\n")
+	Warns(t, c.Diagnostics, "to copy 8 B at 100 MiB/s")
 	Warns(t, c.Diagnostics, "Data moves", "(8 B)", "from pool default on node m1 to pool default on node m2", "is deleted after the rollout")
 	Warns(t, c.Diagnostics, "Root disk will be replaced", "kept: data.")
 	c.Expect(t, "location", "m2")

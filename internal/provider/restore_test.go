@@ -50,7 +50,7 @@ func TestRestoreIsSetWithoutANewInstanceAndImpliesRecreate(t *testing.T) {
 	w.Has("db", "wiki-g0")
 	c = wiki.Plan(owner("1.1.0"))
 	c.Expect(t, "rollout_plan.strategy", "recreate")
-	Warns(t, c.Diagnostics, "will be down", "stop upstream App db\n- take a restore point of the volumes of db, wiki\n- start upstream App db")
+	Warns(t, c.Diagnostics, "will be down", "Upstream App db also stops")
 	w.MustNot("apply", wiki.CarryOut(c))
 	w.Has("db", "wiki")
 	wiki.MustBeSettled(owner("1.1.0"))

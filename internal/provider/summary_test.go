@@ -18,7 +18,8 @@ func TestEachPlanOfAnAppSaysWhatItIs(t *testing.T) {
 		same + "blue-green, no downtime; changed: environment.ZONE": {"environment": Values{"LOG": "info", "ZONE": "a"}},
 		same + "blue-green, no downtime; changed: file /etc/a.conf": {"files": Values{"/etc/a.conf": Values{"content": "a"}}},
 		same + "in-place, no downtime; changed: limits.memory":      {"limits": Values{"memory": "1GiB"}},
-		same + "in-place, no downtime; changed: replicas":           {"replicas": 1},
+		same + "remove replica 1, no downtime; changed: replicas":   {"replicas": 1},
+		same + "add replica 2, no downtime; changed: replicas":      {"replicas": 3},
 		same + "none, no downtime; changed: timeouts":               {"timeouts": Values{"create": "3m"}},
 
 		"#2: stop, down while running = false": {"running": false},
@@ -33,7 +34,7 @@ func TestEachPlanOfAnAppSaysWhatItIs(t *testing.T) {
 	machine := w.Machine()
 	machine.MustApply(Nas())
 	c := machine.Plan(Nas(Values{"image": "web/1.1.0"}))
-	c.Expect(t, "rollout_plan.summary", "#2: 1.0.0 → 1.1.0 (minor), blue-green, down for a few seconds; changed: image")
+	c.Expect(t, "rollout_plan.summary", "#2: 1.0.0 → 1.1.0 (minor), blue-green, with downtime; changed: image")
 	c.Expect(t, "rollout_plan.steps", "[replace nas]")
 
 	w.Edit("nas", func(i *incus.Instance) { i.Status = incus.StatusStopped })

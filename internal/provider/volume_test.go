@@ -30,8 +30,7 @@ func volumeMakesAnAppExclusive(t *testing.T) {
 	to = Keeper(Allowed, Values{"image": "web/1.1.0"})
 	c = r.Plan(to)
 	w.MustNot("plan", c.Diagnostics)
-	Warns(t, c.Diagnostics, `App "web" will be down for about `, "It has 5m to become healthy", "only one instance can use volume data (at /data)",
-		"- stop the old instance web\n- snapshot the volumes of the old instance web\n- start the new instance web\n")
+	Warns(t, c.Diagnostics, `App "web" will be down for about `, "can take up to 30m", "only one instance can use volume data (at /data)")
 	c.Expect(t, "rollout_plan.strategy", "recreate")
 	c.Expect(t, "instances.0.instance", "web")
 	c.Expect(t, "instances.0.generation", "1")
@@ -286,7 +285,7 @@ func volumeMovesToAnotherPool(t *testing.T) {
 	config = in("fast", Values{"image": "web/1.1.0"})
 	c := r.Plan(config)
 	w.MustNot("plan", c.Diagnostics)
-	Warns(t, c.Diagnostics, "to copy 8 B at 100 MiB/s", "- copy volume \"data\" (size 1GiB) from pool default to pool fast")
+	Warns(t, c.Diagnostics, "to copy 8 B at 100 MiB/s")
 	c.Expect(t, "rollout_plan.strategy", "recreate")
 	w.MustNot("move", r.CarryOut(c))
 	r.MustBeSettled(config)

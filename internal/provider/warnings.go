@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -90,10 +91,20 @@ func (s unfoldedWarnings) subject(ctx context.Context, resource string, values .
 	return ""
 }
 
+// ofTheServer has the titles of the warnings whose cause and remedy are the same for all resources.
+var ofTheServer = []string{"Incus lacks a security fix", "Pool without fast snapshots"}
+
+// subjectPrefix matches the resource and the service with which a detail begins.
+var subjectPrefix = regexp.MustCompile(`^\w+ "[^"]*": ([\w-]+: )?`)
+
 // once removes the warnings about a subject that the command has already got.
 func (s unfoldedWarnings) once(diagnostics []*tfprotov6.Diagnostic, subject string) []*tfprotov6.Diagnostic {
 	return slices.DeleteFunc(diagnostics, func(d *tfprotov6.Diagnostic) bool {
-		return d.Severity == tfprotov6.DiagnosticSeverityWarning && s.said.Repeats(fmt.Sprintln(subject, d.Summary, d.Detail, d.Attribute))
+		about := fmt.Sprintln(subject, d.Detail, d.Attribute) // a plan and its apply have different titles for one fact
+		if slices.Contains(ofTheServer, d.Summary) {
+			about = d.Summary + subjectPrefix.ReplaceAllString(d.Detail, "")
+		}
+		return d.Severity == tfprotov6.DiagnosticSeverityWarning && s.said.Repeats(about)
 	})
 }
 

@@ -91,7 +91,7 @@ func (n newcomer) tag(ctx context.Context, tags map[string]string) error {
 func keepIfKilled(r *run, ctx context.Context) error {
 	first := r.group.newcomers()[0]
 	r.group.promised = true
-	r.log(ctx, "commit the rollout unless the settle time fails", nil)
+	r.log(ctx, "record that the new version stays if this apply is killed", nil)
 	return failedTo("record the commit of the rollout on "+first.rep.next.Name, uninterrupted(ctx, func(ctx context.Context) error {
 		return first.tag(ctx, inventory.CommitTags(r.group.pending))
 	}))

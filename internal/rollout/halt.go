@@ -44,7 +44,7 @@ func (s *scope) halt(ctx context.Context, i *inventory.Instance) error {
 	if hasEnded || i.Suspended { // nothing starts these
 		return nil
 	}
-	s.log(ctx, "stop "+i.Name, nil)
+	s.log(ctx, "stop "+i.Name, app.IsStep())
 	if err := s.instances.Tag(ctx, i.Name, i.Description, inventory.Halt(i.Config)); err != nil {
 		return err
 	}

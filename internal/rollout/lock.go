@@ -81,7 +81,7 @@ func (e *Engine) lock(ctx context.Context, name string) (locked *Engine, whileLo
 		return &with, ctx, func(bool) { unlock() }, nil
 	}
 	id := e.runID()
-	e.log(ctx, "take the lock", map[string]any{LogRun: id})
+	e.log(ctx, "take the lock", map[string]any{"run": id})
 	held, err := e.Leases.Take(ctx, e.reader().Project(), name, id)
 	if err != nil {
 		unlock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -12,9 +13,6 @@ import (
 
 // LogSkipped is the log field that is set if a step had nothing to do.
 const LogSkipped = "skipped"
-
-// LogRun is the log field with the ID under which an apply takes a lock.
-const LogRun = "run"
 
 type logPrefixKey struct{}
 
@@ -43,13 +41,14 @@ func (e *Engine) log(ctx context.Context, message string, fields map[string]any)
 }
 
 func (r *run) logStart(ctx context.Context) {
+	steps := map[string]any{"steps": strings.Join(r.plan.Steps(), "; ")}
 	switch p := r.plan; {
 	case r.want.Prior.New:
-		r.log(ctx, "create from "+r.want.App.Image, nil)
+		r.log(ctx, "create from "+r.want.App.Image, steps)
 	case p.From != p.To && p.From != "" && p.To != "":
-		r.log(ctx, fmt.Sprintf("update from %s to %s with strategy %s", p.From, p.To, p.Strategy), nil)
+		r.log(ctx, fmt.Sprintf("update from %s to %s with strategy %s", p.From, p.To, p.Strategy), steps)
 	default:
-		r.log(ctx, fmt.Sprintf("update with strategy %s", p.Strategy), nil)
+		r.log(ctx, fmt.Sprintf("update with strategy %s", p.Strategy), steps)
 	}
 }
 
@@ -63,16 +62,16 @@ func (e *Engine) logEnd(ctx context.Context, command string, began time.Time, er
 }
 
 func (r *run) logStep(ctx context.Context, rep *replica, step plan.Step) {
-	var fields map[string]any
+	fields := step.LogFields()
 	switch {
 	case rep.isIdle(step), step == plan.JoinCluster && r.members == nil:
 		fields = map[string]any{LogSkipped: true}
 	case step == plan.CreateInstance && rep.node != "":
-		fields = map[string]any{"node": rep.node}
+		fields["node"] = rep.node
 	case step == plan.Settle:
-		fields = map[string]any{"settle_time": retry.Text(r.want.Rollout.SettleTime)}
+		fields["settle_time"] = retry.Text(r.want.Rollout.SettleTime)
 	case step == plan.DrainOld:
-		fields = map[string]any{"drain_timeout": retry.Text(r.want.Rollout.DrainTimeout)}
+		fields["drain_timeout"] = retry.Text(r.want.Rollout.DrainTimeout)
 	}
 	r.log(ctx, step.Text(rep.planned), fields)
 }

@@ -74,7 +74,7 @@ func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all app.Warni
 			text += " Its last output:\n" + output
 		}
 		text += "\n\n" + e.logAdvice(i.Name)
-		all = append(all, app.Warning{Title: "Keeps crashing", Text: text})
+		all = append(all, app.Warning{Title: app.CrashTitle, Text: text})
 	}
 	return all
 }

@@ -93,7 +93,7 @@ const upstreamPause = 250 * time.Millisecond
 func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) error {
 	for _, a := range upstreams {
 		r := g.runs[slices.IndexFunc(g.runs, func(r *run) bool { return r.want.App.Restore[a.Name] })]
-		r.log(ctx, "start upstream App "+a.Name, nil)
+		r.log(ctx, "start upstream App "+a.Name, app.IsStep())
 		change, limit := changeOf(r), r.want.Rollout.RollbackLimit()
 		change.Want.Health.Interval = min(change.Want.Health.Interval, upstreamPause)
 		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.points().StartApp(ctx, a.Name) })

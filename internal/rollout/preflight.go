@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
@@ -167,7 +168,7 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 		if r.group.Point.Has(name) { // it may be broken by data that the rollout restores
 			continue
 		}
-		r.log(ctx, "wait until upstream "+name+" is healthy", nil)
+		r.log(ctx, "wait until upstream "+name+" is healthy", app.IsStep())
 		switch err := preflight.AwaitUpstream(ctx, changeOf(r), name, deadline); {
 		case err != nil && ctx.Err() != nil:
 			return r.unchanged(nil, "start the rollout", err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -64,17 +65,17 @@ func adoptFiles(r *run, ctx context.Context) error {
 // takePoint stops the upstreams, takes the restore point, and changes the data if the rollout returns to another one.
 func takePoint(r *run, ctx context.Context) (err error) {
 	g, points := r.group, r.points()
-	step := func(text string, do func(context.Context) error) {
+	step := func(text string, fields map[string]any, do func(context.Context) error) {
 		if err == nil {
 			err = failedTo(text, retry.ExplainCancel(context.Cause(ctx)))
 		}
 		if err == nil {
-			r.log(ctx, text, nil)
+			r.log(ctx, text, fields)
 			err = failedTo(text, uninterrupted(ctx, do)) // the server would continue, and a rollback must not overlap with that
 		}
 	}
 	for _, a := range slices.Backward(g.Upstreams) {
-		step("stop upstream App "+a.Name, func(ctx context.Context) error { return points.Stop(ctx, a) })
+		step("stop upstream App "+a.Name, app.IsStep(), func(ctx context.Context) error { return points.Stop(ctx, a) })
 	}
 	for _, n := range g.newcomers() {
 		if n.rep.Action == plan.Replace && nextImage(n.run).DiffersFrom(n.rep.Current) {
@@ -83,9 +84,13 @@ func takePoint(r *run, ctx context.Context) (err error) {
 	}
 	g.noteHeirs()
 	existing, added := g.instances()
-	step("take restore point "+g.Point.Name, func(ctx context.Context) error { return points.TakeBeside(ctx, g.Point, g.users(), g.early.result()) })
+	var shown map[string]any
+	if len(existing) > 0 { // a user expects none of a new stack
+		shown = app.IsStep()
+	}
+	step("take restore point "+g.Point.Name, shown, func(ctx context.Context) error { return points.TakeBeside(ctx, g.Point, g.users(), g.early.result()) })
 	// The journal is on the instance that starts first. An upstream then has it even if the App's own node is offline.
-	step("record how to return to restore point "+g.Point.Name, func(ctx context.Context) error {
+	step("record how to return to restore point "+g.Point.Name, nil, func(ctx context.Context) error {
 		journal := g.journal()
 		journal.Disks = g.disks
 		g.journaled = true
@@ -93,7 +98,9 @@ func takePoint(r *run, ctx context.Context) (err error) {
 		return points.Open(ctx, append(existing, added...)[0], journal)
 	})
 	if g.Target != nil {
-		step("restore the data from restore point "+g.Target.Name, func(ctx context.Context) error { return points.Restore(ctx, *g.Target, g.Restores) })
+		step("restore the data from restore point "+g.Target.Name, app.IsStep(), func(ctx context.Context) error {
+			return points.Restore(ctx, *g.Target, g.Restores)
+		})
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
@@ -33,7 +34,7 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 	case failed.want.OnFailure == plan.Keep && !slices.ContainsFunc(g.runs, func(r *run) bool { return !r.createsApp() }):
 		return failed.keepFailed(ctx, failure)
 	}
-	failed.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), nil)
+	failed.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), app.Step(fmt.Sprint("failed: ", failure.Cause)))
 	var all []*rollback
 	for _, r := range g.runs {
 		all = append(all, &rollback{run: r, reason: failure, inPlace: inPlace})

@@ -130,7 +130,7 @@ func (u *undo) takeWhile(ctx context.Context, more func() bool) error {
 		if !backActions[step].needed(u) {
 			continue
 		}
-		u.log(ctx, "roll back: "+step.Text(u.task), nil)
+		u.log(ctx, "roll back: "+step.Text(u.task), step.LogFields())
 		if err := backActions[step].do(u, ctx); err != nil {
 			return fmt.Errorf("could not %s: %w", step.Failure(u.task), err)
 		}

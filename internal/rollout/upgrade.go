@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
@@ -178,7 +179,7 @@ func (r *run) acceptClients(ctx context.Context, rep *replica) error {
 	}
 	downtime := r.Clock.Now().Sub(rep.stopped)
 	r.noteDowntime(key, downtime)
-	r.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), nil)
+	r.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), app.IsStep())
 	return r.configure(ctx, rep, r.plan.Rendered[key], r.want.App.Version)
 }
 

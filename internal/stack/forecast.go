@@ -139,46 +139,44 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 	}
 
 	names := strings.Join(stopped, ", ")
-	restored := c.facts.restoredByRollback()
-	subject := fmt.Sprintf("Stack %q", c.facts.resolved.Input.Name)
-	text := fmt.Sprintf("the update stops all services (%s), takes a restore point, and starts them again. "+
-		"If a service fails its health check, %s.", names, restored)
-	if kind == plan.StackRecreate && len(running) > 0 {
-		subject = fmt.Sprintf("A part of stack %q", c.facts.resolved.Input.Name)
-		text = fmt.Sprintf("the update stops %s, takes a restore point, and starts the new versions. It leaves %s running",
-			cmp.Or(names, "no service"), strings.Join(running, ", "))
+	subject := fmt.Sprintf("A part of stack %q", c.facts.resolved.Input.Name)
+	var text string
+	switch {
+	case kind == plan.StackReplace:
+		text = fmt.Sprintf("the update stops only %s, which can't touch data of this stack, and takes no restore point.", names)
+	case kind == plan.StackRecreate && len(running) > 0:
+		text = fmt.Sprintf("the update stops %s for a restore point. It leaves %s running", cmp.Or(names, "no service"), strings.Join(running, ", "))
 		if len(closed) > 0 {
 			text += ", but closes the published ports of " + strings.Join(closed, ", ")
 		}
-		text += ". If a service fails its health check, all stop, and " + restored + "."
-	}
-	if len(caches) > 0 {
-		text += fmt.Sprintf(" Without a volume, %s then may lose what is only in memory.", strings.Join(caches, ", "))
-	}
-	if kind == plan.StackReplace {
-		subject = fmt.Sprintf("A part of stack %q", c.facts.resolved.Input.Name)
-		text = fmt.Sprintf("the update stops only %s, which can't touch data of this stack. The other services keep running, and no restore point is taken. "+
-			"After a failure, the old instances start again.", names)
+		text += "."
+	default:
+		subject = fmt.Sprintf("Stack %q", c.facts.resolved.Input.Name)
+		text = fmt.Sprintf("the update stops all services (%s) for a restore point.", names)
 	}
 
-	if kind != plan.StackReplace {
-		text += c.facts.change.earlyClientsText()
+	text += " " + estimate.String()
+	if limits := c.facts.rollbackLimits(caches); kind != plan.StackReplace && limits != "" {
+		text += "\n\n" + limits
 	}
-
-	title := subject + " will be down for " + estimate.About()
-	c.warnings.Add(app.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: app.Downtime})
+	c.warnings.Add(app.Warning{Title: subject + app.WillBeDown + estimate.About(), Text: text, Kind: app.Downtime})
 	return nil
 }
 
-// restoredByRollback says what a rollback does.
-func (f facts) restoredByRollback() string {
+// rollbackLimits says how the update differs from one whose rollback loses nothing. caches are the services that have no volume.
+func (f facts) rollbackLimits(caches []string) string {
+	var all []string
 	switch {
 	case len(f.resolved.sharedFolders()) == 0:
-		return "all versions and the volumes of the stack are restored"
 	case f.hasLocalVolumes():
-		return "all versions and the local volumes are restored"
+		all = append(all, "A rollback restores the local volumes, but not those in shared storage.")
+	default:
+		all = append(all, "A rollback restores all versions, but no data.")
 	}
-	return "all versions are restored, but no data"
+	if len(caches) > 0 {
+		all = append(all, fmt.Sprintf("Without a volume, %s may lose what is only in memory in a rollback.", strings.Join(caches, ", ")))
+	}
+	return strings.TrimSpace(strings.Join(all, " ") + f.change.earlyClientsText())
 }
 
 func (f facts) hasLocalVolumes() bool {

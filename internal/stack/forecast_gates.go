@@ -56,16 +56,17 @@ func (c Change) gateNotice(all []judged) app.Warnings {
 		return nil
 	}
 
-	text := "the update is rolled back unless"
+	var lines []string
 	for _, s := range all {
-		if demands := s.demands(); len(demands) > 0 {
-			text += fmt.Sprintf("\n- %s: %s", s.Name, strings.Join(demands, ", and "))
-		}
+		line := strings.Join(s.demands(), ", and ")
 		if broken := s.pages.Broken(); len(broken) > 0 && len(s.pages.Demands()) == 0 && isUpdated(s) {
-			text += fmt.Sprintf(". Its %s %s now, so it proves nothing", broken[0], broken[0].Answer())
+			line += fmt.Sprintf(". Its %s %s now, so it proves nothing", broken[0], broken[0].Answer())
+		}
+		if line != "" {
+			lines = append(lines, s.Name+" passes if "+line)
 		}
 	}
-	return app.Warnings{{Title: health.GateTitle, Text: text, Kind: app.Routine}}
+	return app.Warnings{{Title: health.GateTitle, Text: strings.Join(lines, "; ") + ".", Kind: app.Routine}}
 }
 
 func (s judged) demands() []string {

@@ -45,8 +45,11 @@ func (s ServiceChange) Labels() map[string]*string { return s.service.Labels }
 
 // LowestPort returns the lowest port that the service exposes; 0 for none. With a new image, only Work.LowestPort knows it.
 func (s ServiceChange) LowestPort() (port int, known bool) {
-	if !s.keepsImage() || s.before.Facts.Digest == "" {
+	if s.before == nil || s.before.Facts.Digest == "" {
 		return 0, false
 	}
-	return s.service.LowestPort(s.before.Facts), true
+
+	port = s.service.LowestPort(s.before.Facts)
+	isOfFile := port != 0 && port == s.service.Exposed // if a new image has a lower one, the next plan takes that
+	return port, s.keepsImage() || isOfFile
 }

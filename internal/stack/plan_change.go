@@ -63,6 +63,9 @@ func (s ServiceChange) PlannedVersion() string {
 	if s.keepsOwnVersion() {
 		return s.presentVersion()
 	}
+	if s.Plan.ReadsVersion && s.movedTag != nil {
+		return s.movedTag.Latest.Version
+	}
 	if s.Plan.ReadsVersion && s.Plan.Has(plan.Create, plan.Replace) {
 		return ""
 	}
@@ -128,4 +131,12 @@ func (c Change) OutdatesBackup() bool {
 // Repairs reports whether the change starts a service that should be running.
 func (c Change) Repairs() bool {
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Start) })
+}
+
+// KeepsNodes reports whether the replicas of an existing service stay on their nodes.
+func (s ServiceChange) KeepsNodes() bool {
+	return !slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool {
+		mayMove := t.Action == plan.Replace && t.Current.Node != t.Replica.Node
+		return mayMove || t.Action == plan.Create || t.Action == plan.Remove
+	})
 }

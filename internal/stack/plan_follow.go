@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -26,7 +27,7 @@ func (p *planner) followTags() {
 			continue
 		}
 		if tag.Held != "" {
-			p.Warnings.Addf("Update held back", "%q is not updated to %s: %s.", tag.Image, tag.Latest, strings.TrimSuffix(tag.Held, "."))
+			p.Warnings.Addf(app.HeldTitle, "%q is not updated to %s: %s.", tag.Image, tag.Latest, strings.TrimSuffix(tag.Held, "."))
 			continue
 		}
 

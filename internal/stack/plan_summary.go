@@ -78,14 +78,13 @@ func (c Change) Summary(edited []string) string {
 	return text + plan.CauseText(sortedOnce(edits), sortedOnce(reasons))
 }
 
-// downtime has no duration, because only the server can tell one.
 func (c Change) downtime() string {
 	for _, s := range c.Services {
 		isStopped := s.StaysStopped() && s.NeedsStop()
 		restarts := c.StopsService(s) && s.before != nil
 		isClosed := s.Want.KeepsRunning && !s.Want.StaysOpen && len(s.Want.App.Ports) > 0
 		if isStopped || restarts || isClosed {
-			return "with downtime"
+			return plan.WithDowntime
 		}
 	}
 	return "no downtime"

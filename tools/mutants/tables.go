@@ -153,7 +153,7 @@ var tables = []table{
 	// Which answers of Incus an apply may use again.
 	{path: "internal/incus/memory_test.go", rules: []string{"memory.go outdates isFleeting"}},
 
-	{path: "internal/cli/nightly/log_test.go", rules: []string{"nightly.go openLog"}},
+	{path: "internal/cli/nightly/log_test.go", rules: []string{"log.go openLog"}},
 
 	// Whether a changed mount leaves data behind.
 	{path: "internal/app/dataloss/dataloss_test.go", rules: []string{"dataloss.go"}},

@@ -3,67 +3,47 @@ package nightly
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 )
 
-// event is a line of Terraform's output with -json.
-type event struct {
-	Message      string `json:"@message"`
-	Type         string
-	Diagnostic   diagnostic
-	Hook, Change struct {
-		Action   string
-		Resource struct{ Addr string }
-	}
-}
-
-type diagnostic struct {
-	Severity, Address, Summary, Detail string
-	Range                              *struct{}
-}
-
-func (d diagnostic) String() string {
-	return strings.TrimPrefix(d.Address+": ", ": ") + d.Summary + "\n" + d.Detail
-}
-
-type events []event
-
-func (e event) isError() bool { return e.Diagnostic.Severity == "error" }
-
-// isDoubt reports whether a health gate has passed an update that may be broken.
-func (e event) isDoubt() bool {
-	return strings.HasPrefix(e.Diagnostic.Summary, page.ChangedTitle) || strings.HasPrefix(e.Diagnostic.Summary, health.NoPageTitle)
-}
-
-func (all events) failed() (addresses []string) {
+func failedIn(all terraform.Events) (addresses []string) {
 	for _, e := range all {
-		if e.isError() && e.Diagnostic.Address != "" {
+		if e.IsError() && e.Diagnostic.Address != "" {
 			addresses = append(addresses, e.Diagnostic.Address)
 		}
 	}
 	return addresses
 }
 
-func (all events) pending() (addresses []string) {
+func pendingIn(all terraform.Events) (addresses []string) {
 	for _, e := range all {
-		if e.Type == "planned_change" && e.Change.Action != "read" && e.Change.Action != "noop" {
+		if e.Type == "planned_change" && e.Change.Changes() {
 			addresses = append(addresses, e.Change.Resource.Addr)
 		}
 	}
 	return addresses
 }
 
-func (all events) began() bool {
-	return slices.ContainsFunc(all, func(e event) bool { return e.Type == "apply_start" && e.Hook.Action != "read" })
+func hasBegun(all terraform.Events) bool {
+	return slices.ContainsFunc(all, func(e terraform.Event) bool { return e.Type == "apply_start" && e.Hook.Changes() })
+}
+
+// isDoubt reports whether a health gate has passed an update that may be broken.
+func isDoubt(d terraform.Diagnostic) bool {
+	return strings.HasPrefix(d.Summary, page.ChangedTitle) || strings.HasPrefix(d.Summary, health.NoPageTitle)
+}
+
+func textOf(d terraform.Diagnostic) string {
+	return strings.TrimPrefix(d.Place()+": ", ": ") + d.Summary + "\n" + d.Detail
 }
 
 // call runs Terraform with further variables. failure is empty if it has succeeded.
@@ -86,30 +66,32 @@ func (n *night) call(ctx context.Context, variables []string, arguments ...strin
 }
 
 // run runs a plan or an apply, and logs its output. Each error is a problem. So is each doubt of a health gate, and each resource that it destroys.
-func (n *night) run(ctx context.Context, variables []string, arguments ...string) (all events, ok bool) {
-	fmt.Fprintf(n.log, "--- %s: terraform %s\n", time.Now().Format(time.DateTime), strings.Join(arguments, " "))
+func (n *night) run(ctx context.Context, variables []string, arguments ...string) (all terraform.Events, ok bool) {
+	fmt.Fprintf(n.log, "%s%s: terraform %s\n", app.NightHeading, time.Now().Format(time.DateTime), strings.Join(arguments, " "))
 	output, failure := n.call(ctx, variables, append(arguments, "-json", "-input=false", "-lock-timeout=10m")...)
 
-	for line := range bytes.Lines(output) {
-		var e event
-		if json.Unmarshal(line, &e) != nil {
-			continue
-		}
-		all = append(all, e)
+	all = terraform.ParseEvents(output)
+	for _, e := range all {
 		fmt.Fprintln(n.log, strings.TrimSuffix(e.Message+"\n"+e.Diagnostic.Detail, "\n"))
 
+		isDone := e.Type == "apply_complete" && e.Hook.Changes()
 		switch {
-		case e.isError(), e.isDoubt():
-			n.note(e.Diagnostic.String())
-		case e.Type == "apply_complete" && e.Hook.Action == "delete":
+		case e.IsError(), isDoubt(e.Diagnostic):
+			n.note(textOf(e.Diagnostic))
+		case isDone && e.Hook.Action == "delete":
 			n.note(e.Hook.Resource.Addr + ": Destroyed\nThis night has destroyed it.")
-		case e.Type == "apply_complete" && e.Hook.Action != "read":
+		case isDone:
 			n.changed = append(n.changed, e.Hook.Resource.Addr)
 		}
 	}
 
-	if failure != "" && !slices.ContainsFunc(all, event.isError) {
+	switch {
+	case slices.ContainsFunc(all, terraform.Event.IsError):
+	case failure != "":
 		n.note(failure)
+	case all.Text() != "" && !all.IsComplete():
+		n.note("Terraform has printed text in place of JSON, as it does for a remote run. So this report lacks changes and warnings. " +
+			"Read them in the folder logs, or at the remote service.")
 	}
 	return all, failure == ""
 }

@@ -4,15 +4,16 @@ package nightly
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/brief"
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 )
 
 // Job is the nightly job of one configuration.
@@ -26,14 +27,16 @@ type Job struct {
 type night struct {
 	Job
 	log      io.Writer
+	earlier  string // the last report before this night
 	problems []string
+	notes    []string // they need no action
 	changed  []string // the addresses of the resources that it has created or updated
 }
 
 // Run reports whether the night was free of problems. It returns an error if it could not deliver its report.
 func (j Job) Run(ctx context.Context) (good bool, err error) {
 	n := &night{Job: j, log: io.Discard}
-	var updates []string
+	n.earlier = lastReport(j.Folder)
 	if log, err := openLog(j.Folder); err != nil {
 		n.note(fmt.Sprintf("Nothing was applied, because the log can't be written: %s.", err))
 	} else {
@@ -42,14 +45,14 @@ func (j Job) Run(ctx context.Context) (good bool, err error) {
 
 		before := n.survey(ctx)
 		n.update(ctx)
-		updates = n.updatesSince(ctx, before)
-		n.review(ctx)
+		n.noteUpdates(ctx, before)
+		n.noteOutages(before, n.review(ctx))
 	}
 
 	good = len(n.problems) == 0
-	report := strings.Join(slices.Concat(n.problems, updates), "\n\n")
+	report := strings.Join(slices.Concat(n.problems, n.notes), "\n\n")
+	fmt.Fprintf(n.log, "%s%s\n", reportHeading, report)
 	if report != "" {
-		fmt.Fprintf(n.log, "--- Report\n%s\n", report)
 		_, err = fmt.Fprintln(j.Out, report)
 	}
 	return good, cmp.Or(sendReport(context.WithoutCancel(ctx), j.Folder, good, report), err)
@@ -76,22 +79,32 @@ func (n *night) survey(ctx context.Context) []resource {
 	if _, ok := n.run(ctx, nil, "plan", "-refresh-only", "-out="+found); !ok {
 		return nil
 	}
-	all := n.show(ctx, found)
-	for _, r := range all {
-		n.note(r.troubles()...)
+	return n.show(ctx, found)
+}
+
+// noteOutages leaves out an instance that keeps crashing, which the survey has found between two runs.
+func (n *night) noteOutages(before []resource, warnings []terraform.Diagnostic) {
+	for _, r := range before {
+		for _, o := range r.outages() {
+			keepsCrashing := slices.ContainsFunc(warnings, func(d terraform.Diagnostic) bool {
+				return d.Address == o.address && strings.HasPrefix(d.Summary, app.CrashTitle) && strings.Contains(d.Detail, o.instance+" ")
+			})
+			if !keepsCrashing {
+				n.note(o.String())
+			}
+		}
 	}
-	return all
 }
 
 func (n *night) update(ctx context.Context) {
 	applied, ok := n.run(ctx, nil, "apply", "-auto-approve")
-	failed := applied.failed()
+	failed := failedIn(applied)
 	if ok || len(failed) == 0 {
 		return
 	}
 	hasFailed := func(address string) bool { return slices.Contains(failed, address) }
 
-	if !applied.began() { // an error in the plan of one resource stops all
+	if !hasBegun(applied) { // an error in the plan of one resource stops all
 		for _, address := range slices.DeleteFunc(n.listOurs(ctx), hasFailed) {
 			n.run(ctx, nil, "apply", "-auto-approve", "-target="+address)
 		}
@@ -100,50 +113,57 @@ func (n *night) update(ctx context.Context) {
 
 	// Terraform has skipped what depends on a failed resource. If that resource has nothing left to try, go on.
 	planned, ok := n.run(ctx, nil, "plan")
-	if pending := planned.pending(); ok && len(pending) > 0 && !slices.ContainsFunc(pending, hasFailed) {
+	if pending := pendingIn(planned); ok && len(pending) > 0 && !slices.ContainsFunc(pending, hasFailed) {
 		n.run(ctx, nil, "apply", "-auto-approve")
 	}
 }
 
-func (n *night) updatesSince(ctx context.Context, before []resource) (all []string) {
+func (n *night) noteUpdates(ctx context.Context, before []resource) {
 	if len(n.changed) == 0 {
-		return nil
+		return
 	}
 
 	for _, r := range n.show(ctx) {
-		if slices.Contains(n.changed, r.Address) {
-			all = append(all, r.updateSince(before))
+		text, removes := r.updateSince(before)
+		switch {
+		case !slices.Contains(n.changed, r.Address):
+		case removes:
+			n.note(text)
+		default:
+			n.notes = append(n.notes, text)
 		}
 	}
-	return all
 }
 
-// review notes what a plan still warns of: a held update, a crashing or unhealthy service, a full pool, a failed backup.
-func (n *night) review(ctx context.Context) {
+// review notes and returns what a plan still warns of: a held update, a crashing or unhealthy service, a full pool, a failed backup.
+func (n *night) review(ctx context.Context) []terraform.Diagnostic {
 	planned, _ := n.run(ctx, []string{"HOMELABOPS_CHECK_HEALTH=true"}, "plan")
-	for _, e := range planned {
-		if d := e.Diagnostic; d.Severity == "warning" && d.Range != nil { // the others are about Terraform itself
-			n.note(d.String())
+	for _, d := range planned.Diagnostics() {
+		switch m := brief.MessageOf(d); {
+		case d.Severity != "warning" || d.Range == nil: // about Terraform itself
+		case m.IsHold():
+			n.noteHolds(d, m.Items())
+		default:
+			n.note(textOf(d))
 		}
 	}
-	for _, address := range planned.pending() {
+	for _, address := range pendingIn(planned) {
 		n.note(address + ": Not applied\nThe plan still has a change for this resource.")
 	}
+	return planned.Diagnostics()
 }
 
-// openLog opens the log of today, and deletes those that are older than 30 days.
-func openLog(folder string) (*os.File, error) {
-	logs := filepath.Join(folder, "logs")
-	if err := os.Mkdir(logs, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return nil, err
+// noteHolds makes a warning a problem only if the last report lacks one of its holds.
+func (n *night) noteHolds(d terraform.Diagnostic, holds []string) {
+	isNew := func(hold string) bool {
+		return !strings.Contains(n.earlier, hold) || !strings.Contains(n.earlier, d.Address+": ")
+	}
+	if slices.ContainsFunc(holds, isNew) {
+		n.note(textOf(d))
+		return
 	}
 
-	const layout = time.DateOnly + ".log"
-	entries, _ := os.ReadDir(logs) // an old log does no harm
-	for _, entry := range entries {
-		if day, err := time.Parse(layout, entry.Name()); err == nil && time.Since(day) > 31*24*time.Hour {
-			_ = os.Remove(filepath.Join(logs, entry.Name()))
-		}
+	for _, hold := range holds {
+		n.notes = append(n.notes, d.Address+": Still held: "+hold)
 	}
-	return os.OpenFile(filepath.Join(logs, time.Now().Format(layout)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 }

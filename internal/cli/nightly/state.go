@@ -10,67 +10,35 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/brief"
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 )
 
-type module struct {
-	Resources []resource
-	Children  []module `json:"child_modules"`
-}
+// resource is one of this provider.
+type resource terraform.Resource
 
-type resource struct {
-	Address, Mode, Type string
-	Values              object
-}
-
-// object has attributes. Their types differ between resources.
-type object map[string]any
-
-func (o object) text(name string) string {
-	text, _ := o[name].(string)
-	return text
-}
-
-func (o object) child(name string) object {
-	child, _ := o[name].(map[string]any)
-	return child
-}
-
-func (o object) isHalted() bool {
+func isHalted(o terraform.Object) bool {
 	running, isSet := o["running"].(bool)
 	return isSet && !running
 }
 
-// ours returns the resources of this provider.
-func (m module) ours() (all []resource) {
-	for _, r := range m.Resources {
-		if r.Mode == "managed" && strings.HasPrefix(r.Type, "homelabops_") {
-			all = append(all, r)
-		}
-	}
-	for _, child := range m.Children {
-		all = append(all, child.ours()...)
-	}
-	return all
-}
-
 // show returns the resources that a saved plan has found, or else those of the state.
-func (n *night) show(ctx context.Context, plan ...string) []resource {
-	type values struct {
-		Root module `json:"root_module"`
-	}
-	var shown struct {
-		Values values
-		Prior  struct{ Values values } `json:"prior_state"`
-	}
-
+func (n *night) show(ctx context.Context, plan ...string) (all []resource) {
+	var shown terraform.Shown
 	output, failure := n.call(ctx, nil, append([]string{"show", "-json"}, plan...)...)
 	if err := json.Unmarshal(output, &shown); err != nil {
 		n.note(cmp.Or(failure, fmt.Sprintf("The state could not be read: %s.", err)))
 	}
+
+	values := shown.Values
 	if len(plan) > 0 {
-		return shown.Prior.Values.Root.ours()
+		values = shown.Prior.Values
 	}
-	return shown.Values.Root.ours()
+	for _, r := range values.Root.Ours() {
+		all = append(all, resource(r))
+	}
+	return all
 }
 
 var (
@@ -90,50 +58,78 @@ func (n *night) listOurs(ctx context.Context) (addresses []string) {
 }
 
 // parts returns the resource itself, and the entries of some of its attributes, by name.
-func (r resource) parts(attributes ...string) map[string]object {
-	all := map[string]object{r.Values.text("name"): r.Values}
+func (r resource) parts(attributes ...string) map[string]terraform.Object {
+	all := map[string]terraform.Object{r.Values.Text("name"): r.Values}
 	for _, attribute := range attributes {
-		for name := range r.Values.child(attribute) {
-			all[name] = r.Values.child(attribute).child(name)
+		for name := range r.Values.Child(attribute) {
+			all[name] = r.Values.Child(attribute).Child(name)
 		}
 	}
 	return all
 }
 
-// troubles names what is down, unless `running = false` has stopped it.
-func (r resource) troubles() (all []string) {
+// outage is a part of a resource that was down before the apply.
+type outage struct{ address, part, instance, status string }
+
+func (o outage) String() string {
+	return fmt.Sprintf("%s: Found before the apply\n%s had the status %s.", o.address, o.part, o.status)
+}
+
+// outages returns what is down, unless `running = false` has stopped it.
+func (r resource) outages() (all []outage) {
 	parts := r.parts("instances", "services")
 	for _, name := range slices.Sorted(maps.Keys(parts)) {
-		status := parts[name].text("status")
-		isHalted := r.Values.isHalted() || r.Values.child("overrides").child(name).isHalted()
-		if !isHalted && !slices.Contains([]string{"", "running", "completed", "drifted", "outdated"}, status) {
-			all = append(all, fmt.Sprintf("%s: Found before the apply\n%s had the status %s.", r.Address, name, status))
+		status := parts[name].Text("status")
+		isWanted := isHalted(r.Values) || isHalted(r.Values.Child("overrides").Child(name))
+		if !isWanted && !slices.Contains([]string{"", "running", "completed", "drifted", "outdated"}, status) {
+			all = append(all, outage{r.Address, name, cmp.Or(parts[name].Text("instance"), name), status})
 		}
 	}
 	return all
 }
 
-// updateSince describes a change of the resource, with each build that it has replaced.
-func (r resource) updateSince(before []resource) string {
+// updateSince describes a change of the resource in the words of its plan. removes is set if it has lost a service.
+func (r resource) updateSince(before []resource) (text string, removes bool) {
 	at := slices.IndexFunc(before, func(old resource) bool { return old.Address == r.Address })
 	if at < 0 {
-		return r.Address + ": Applied"
+		return strings.TrimSpace(r.Address + ": Applied\n" + r.Values.Summary()), false
 	}
 
+	old := before[at]
 	lines := []string{r.Address + ": Updated"}
-	old, now := before[at].parts("services"), r.parts("services")
-	for _, name := range slices.Sorted(maps.Keys(now)) {
-		if from, to := old[name].build(), now[name].build(); from != to {
+	if summary := r.Values.Child("rollout_plan").Text("summary"); summary != old.Values.Child("rollout_plan").Text("summary") {
+		lines = append(lines, r.Values.Summary())
+	}
+	oldParts, parts := old.parts("services"), r.parts("services")
+	for _, name := range slices.Sorted(maps.Keys(parts)) {
+		if from, to := buildOf(oldParts[name]), buildOf(parts[name]); from != to {
 			lines = append(lines, fmt.Sprintf("%s: %s → %s", name, from, to))
 		}
 	}
-	return strings.Join(lines, "\n")
+	if from, to := old.ports(), r.ports(); from != to {
+		lines = append(lines, fmt.Sprintf("ports: %s → %s", from, to))
+	}
+
+	removed := brief.Missing(old.Values.Child("services"), r.Values.Child("services"))
+	if len(removed) > 0 {
+		lines = append(lines, "This night has removed the service "+strings.Join(removed, ", ")+".")
+	}
+	return strings.Join(lines, "\n"), len(removed) > 0
 }
 
-func (o object) build() string {
-	if o.text("image") == "" {
+func (r resource) ports() string {
+	list, _ := r.Values["endpoints"].([]any)
+	var all []string
+	for _, endpoint := range list {
+		all = append(all, fmt.Sprint(endpoint))
+	}
+	return cmp.Or(strings.Join(all, ", "), "none")
+}
+
+func buildOf(o terraform.Object) string {
+	if o.Text("image") == "" {
 		return "none"
 	}
-	id := strings.TrimPrefix(cmp.Or(o.text("digest"), o.text("image_digest"), o.text("image_fingerprint")), "sha256:")
-	return fmt.Sprintf("%s (%.12s)", cmp.Or(o.text("image_version"), o.text("version"), path.Base(o.text("image"))), id)
+	id := strings.TrimPrefix(cmp.Or(o.Text("digest"), o.Text("image_digest"), o.Text("image_fingerprint")), "sha256:")
+	return fmt.Sprintf("%s (%.12s)", cmp.Or(o.Text("image_version"), o.Text("version"), path.Base(o.Text("image"))), id)
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/hclparse"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
 
@@ -24,7 +23,8 @@ var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 // variables, locals and the function file.
 func ProviderArguments(folder string) (map[string]cty.Value, error) {
 	if names := spelling.InvalidIn(folder); len(names) > 0 {
-		return nil, fmt.Errorf("could not read %s, which may name the server. Run `terraform validate`, or leave this folder", names[0])
+		return nil, fmt.Errorf("could not read %s, which may name the server. It is invalid, too large or too deeply nested. "+
+			"Run `terraform validate`, or leave this folder", names[0])
 	}
 
 	blocks := spelling.BlocksIn(folder, topLevel)
@@ -86,16 +86,14 @@ func variablesOf(folder string, blocks hcl.Blocks) map[string]cty.Value {
 	}
 
 	automatic, _ := fs.Glob(os.DirFS(folder), "*.auto.tfvars*") // the pattern is valid
-	parser := hclparse.NewParser()
-	parsers := map[string]func(string) (*hcl.File, hcl.Diagnostics){".tfvars": parser.ParseHCLFile, ".json": parser.ParseJSONFile}
 	for _, name := range append([]string{"terraform.tfvars", "terraform.tfvars.json"}, automatic...) {
-		parse := parsers[filepath.Ext(name)]
-		if _, err := os.Stat(filepath.Join(folder, name)); parse == nil || errors.Is(err, fs.ErrNotExist) {
+		isRead := filepath.Ext(name) == ".tfvars" || filepath.Ext(name) == ".json"
+		if _, err := os.Stat(filepath.Join(folder, name)); !isRead || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 
-		file, problems := parse(filepath.Join(folder, name))
-		if problems.HasErrors() { // it may set any of them
+		file := spelling.Parse(filepath.Join(folder, name))
+		if file == nil { // it may set any of them
 			return nil
 		}
 		maps.Copy(all, evaluate(file.Body, nil))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
@@ -15,13 +16,13 @@ const idleLimit = time.Minute
 // awaitIdle lets a short backup end, and interrupts a long one. The next agent repeats a run of the schedule.
 func (b Backup) awaitIdle(ctx context.Context, a backup.Agent) error {
 	instances := b.Engine.Instances()
-	instances.Log(ctx, "wait until "+a.Name+" is idle", nil)
+	instances.Log(ctx, "wait until "+a.Name+" is idle", app.IsStep())
 	waiting, stop := context.WithTimeout(ctx, idleLimit)
 	defer stop()
 	if _, err := a.Run(waiting, "idle"); err == nil || waiting.Err() == nil || ctx.Err() != nil {
 		return err
 	}
-	instances.Log(ctx, "interrupt the backup in "+a.Name, nil)
+	instances.Log(ctx, "interrupt the backup in "+a.Name, app.IsStep())
 	ctx, stop = retry.Detached(ctx, retry.OperationLimit)
 	defer stop()
 	a, err := b.stop(ctx, a)

@@ -62,7 +62,7 @@ func (j *Job) fillFor(ctx context.Context, name string, f *found, volumes map[st
 		if err := agent.Mount(ctx, target, volumes); err != nil {
 			return err
 		}
-		j.Engine.Instances().Log(ctx, "restore "+f.String(), nil)
+		j.Engine.Instances().Log(ctx, "restore "+f.String(), app.IsStep())
 		omitted, err := agent.Run(ctx, append([]string{"fill", f.snapshot.ID, f.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
 		j.noteOmitted(f, omitted)
 		return judge(err)

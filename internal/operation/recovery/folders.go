@@ -217,7 +217,7 @@ func (f *found) transfer(t backup.Transfer, folder backup.Folder) backup.Transfe
 func (j *Job) fetchFolders(ctx context.Context, r folderRestore) error {
 	for _, folder := range r.folders {
 		fetch := func(agent backup.Agent, t backup.Transfer) error {
-			j.Engine.Instances().Log(ctx, "restore folder "+folder.Path+" of "+r.from.String(), nil)
+			j.Engine.Instances().Log(ctx, "restore folder "+folder.Path+" of "+r.from.String(), app.IsStep())
 			omitted, err := agent.Fetch(ctx, r.from.transfer(t, folder))
 			j.noteOmitted(r.from, omitted)
 			return j.noteDamage(err)

@@ -66,7 +66,7 @@ func (r *rehearsal) clone(ctx context.Context, present restore.Live, names map[s
 			m.Freeze = append(m.Freeze, raw.Name)
 		}
 	}
-	instances.Log(ctx, "clone the volumes for the rehearsal", nil)
+	instances.Log(ctx, "clone the volumes for the rehearsal", app.IsStep())
 	_, err = r.Engine.Points().CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
 		clone := v.Identity().For(names[v.Identity().Holder()])
 		maps.Copy(clone.Config, volume.Untagged(v.Config))

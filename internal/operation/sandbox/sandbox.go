@@ -56,7 +56,7 @@ func (s Sandbox) Run(ctx context.Context, fill Fill) (_ Passage, failure *rollou
 		return Passage{}, &rollout.Failure{Kind: err, App: owner, Cause: err}
 	}
 	results, err := t.start(ctx, fill)
-	s.Engine.Instances().Log(ctx, "delete the sandbox "+t.name, nil)
+	s.Engine.Instances().Log(ctx, "delete the sandbox "+t.name, app.IsStep())
 	left := s.Engine.Sweeper(nil).Sweep(ctx, owner)
 	if err = cmp.Or(err, left); err == nil {
 		return t.passage(results), nil
@@ -87,7 +87,7 @@ func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) 
 	e := *t.Engine
 	e.Leases = nil
 	e.WithoutLogs = true
-	e.Instances().Log(ctx, "create the sandbox "+t.name, nil)
+	e.Instances().Log(ctx, "create the sandbox "+t.name, app.IsStep())
 	layout, err := t.layout()
 	if err == nil {
 		err = retry.WhileTemporary(ctx, e.Clock, func() error { return t.network.Connect(ctx, e.Incus, e.LockNetworks, layout, true) })

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
@@ -26,12 +26,15 @@ func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) app.Warnin
 		reason = " because " + p.Reason
 	}
 	if estimate != nil {
-		duration, expected = estimate.About(), estimate.String()+"\n\n"
+		duration, expected = estimate.About(), " "+estimate.String()
 	} else if p.TakesPoint() {
 		reason += ". This time excludes snapshots of volumes, which in some pools take longer with more data"
 	}
-	text := fmt.Sprintf("%sThe update causes downtime%s. Steps:\n- %s", expected, reason, strings.Join(p.Steps(), "\n- "))
-	return app.Warnings{{Title: fmt.Sprintf("%s %q will be down for %s", noun, p.App, duration), Text: text, Kind: app.Downtime}}
+	text := fmt.Sprintf("the update causes downtime%s.%s", reason, expected)
+	if len(p.Owned) > 0 {
+		text += fmt.Sprintf("\n\nUpstream App %s also stops, for the restore point.", inventory.Joined(p.Owned))
+	}
+	return app.Warnings{{Title: fmt.Sprintf("%s %q%s%s", noun, p.App, app.WillBeDown, duration), Text: text, Kind: app.Downtime}}
 }
 
 // Measured returns a line for the log with the measured downtime of each replica.

@@ -62,7 +62,7 @@ func Failure(ctx context.Context, c *connection.Connection, noun string, err err
 	if f.Cause != nil {
 		paragraphs[0] += "\nCause: " + Cause(f.Cause)
 	}
-	if f.Checks != "" {
+	if f.Checks != "" && !repeatsCause(f) {
 		paragraphs = append(paragraphs, fmt.Sprintf("Last health checks of %s:\n%s", f.Instance, f.Checks))
 	}
 	if f.Output != "" {
@@ -85,6 +85,11 @@ func Failure(ctx context.Context, c *connection.Connection, noun string, err err
 		paragraphs = append(paragraphs, "If the resource uses create_before_destroy, the old resource may still have this name. Change name, or remove create_before_destroy.")
 	}
 	return diag.NewErrorDiagnostic(title, strings.Join(paragraphs, "\n\n"))
+}
+
+// repeatsCause reports whether there has been only one check, whose result is the cause.
+func repeatsCause(f *rollout.Failure) bool {
+	return f.Cause != nil && !strings.Contains(f.Checks, "\n") && strings.HasSuffix(f.Checks, ": "+f.Cause.Error())
 }
 
 func headline(f *rollout.Failure) string {

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -9,8 +10,9 @@ import (
 
 // NodeFacts holds plan-time facts about where new instances will run.
 type NodeFacts struct {
-	OneNode bool // the server is standalone
-	Pinned  bool // each new instance has a fixed node, which may be offline during the apply
+	Usable  []string // the nodes on which a replica stays if it is replaced
+	OneNode bool     // the server is standalone
+	Pinned  bool     // each new instance has a fixed node, which may be offline during the apply
 }
 
 // Planned returns the replicas that a plan expects after the apply. Attributes of new instances are unknown if the plan can't determine
@@ -81,6 +83,8 @@ func plannedNode(one Model, had bool, prior map[string]Model, task plan.Task, at
 		return types.StringValue(task.Replica.Node)
 	case task.Candidate != nil && task.Candidate.Node != "":
 		return types.StringValue(task.Candidate.Node)
+	case task.Current != nil && !task.Leaves && slices.Contains(at.Usable, task.Current.Node):
+		return types.StringValue(task.Current.Node)
 	case !at.OneNode:
 		return types.StringUnknown()
 	case had && !one.Node.IsNull():

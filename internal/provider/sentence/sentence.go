@@ -14,3 +14,16 @@ func Of(err error) string {
 
 // End returns text with a full stop at the end.
 func End(text string) string { return strings.TrimSuffix(text, ".") + "." }
+
+// Shorten cuts a text of more than limit bytes after a word.
+func Shorten(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+
+	start := strings.ToValidUTF8(text[:limit], "")
+	if end := strings.LastIndex(start, " "); end > 0 {
+		start = start[:end]
+	}
+	return strings.TrimRight(start, ",;:") + " …"
+}

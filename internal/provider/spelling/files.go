@@ -113,8 +113,16 @@ func parse(path string) *hcl.File {
 	if !isOfTerraform(path) {
 		return nil
 	}
+	return Parse(path)
+}
+
+// Parse returns nil for a file that is invalid, or beyond the limits.
+func Parse(path string) *hcl.File {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxSize {
+		return nil
+	}
 	text, err := os.ReadFile(path)
-	if err != nil {
+	if err != nil || isTooDeep(text) {
 		return nil
 	}
 
@@ -131,6 +139,32 @@ func parse(path string) *hcl.File {
 		return nil
 	}
 	return file
+}
+
+// The library of HCL has no limits. It needs a hundred times the size of a file, and recurses for each bracket and operator.
+const (
+	maxSize      = 8 << 20
+	maxDepth     = 1000
+	maxOperators = 200_000
+)
+
+// isTooDeep also counts the characters in strings and comments.
+func isTooDeep(text []byte) bool {
+	var brackets, operators int
+	for _, c := range text {
+		switch c {
+		case '(', '[', '{':
+			brackets++
+		case ')', ']', '}':
+			brackets = max(brackets-1, 0)
+		case '!', '-', '?', '+', '*', '/', '%', '&', '|', '<', '>':
+			operators++
+		}
+		if brackets > maxDepth || operators > maxOperators {
+			return true
+		}
+	}
+	return false
 }
 
 // constant returns the value of a string that depends on nothing; empty for any other expression.

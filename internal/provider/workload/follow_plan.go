@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
@@ -114,13 +115,22 @@ func (p *Planning) shown() plan.Plan {
 	return shown
 }
 
+// withKnownVersion returns the plan for the attributes of the replicas. The refresh has read the version of a moved tag.
+func (p *Planning) withKnownVersion() plan.Plan {
+	known := *p.Plan
+	if u := p.tag.update; u != nil && u.To != "" && known.ReadsVersion {
+		known.To, known.ReadsVersion = u.To, false
+	}
+	return known
+}
+
 // heldBack returns the warning about a tag that the plan doesn't follow.
 func (p *Planning) heldBack() diag.Diagnostics {
 	if p.tag.decided.Held == "" {
 		return nil
 	}
 	a := p.Draft.Want.App
-	return diag.Diagnostics{diag.NewWarningDiagnostic("Update held back",
+	return diag.Diagnostics{diag.NewWarningDiagnostic(app.HeldTitle,
 		fmt.Sprintf("%s %q is not updated to %s of %q: %s", p.Noun, a.Name, p.tag.decided.Latest, a.Image, sentence.End(p.tag.decided.Held)))}
 }
 

@@ -76,7 +76,7 @@ func (r *Lifecycle) Create(ctx context.Context, req resource.CreateRequest, resp
 	stored := Stored{Plan: &req.Plan, Private: resp.Private}
 	resp.Diagnostics.Append(r.apply(ctx, "create", req.Config, stored, &resp.State, resp.Identity)...)
 	if resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(afterFailure...)
+		resp.Diagnostics = withRenaming(resp.Diagnostics, afterFailure)
 		return
 	}
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
@@ -224,7 +225,7 @@ func (p *Planning) fill(next Model) {
 	}
 	plan.Recognize(p.seen, p.rendered)
 	p.decideImage(c)
-	next.SetReplicas(replica.Planned(p.State.Replicas(), *p.Plan, p.place()))
+	next.SetReplicas(replica.Planned(p.State.Replicas(), p.withKnownVersion(), p.place()))
 	if !p.New() {
 		c.RolloutPlan = p.State.Shared().RolloutPlan
 	}
@@ -272,7 +273,22 @@ func (p *Planning) Mode() fleet.Mode {
 // place returns what the plan knows about the nodes of new instances. An unknown deployment_mode is treated as "standalone".
 func (p *Planning) place() replica.NodeFacts {
 	pinned := p.Draft.Want.Replicas.PerNode || p.Draft.Mode == fleet.Standalone || !p.Draft.Known("deployment_mode")
-	return replica.NodeFacts{OneNode: p.Mode() == fleet.Standalone && !p.seen.Presumed, Pinned: pinned}
+	return replica.NodeFacts{OneNode: p.Mode() == fleet.Standalone && !p.seen.Presumed, Pinned: pinned, Usable: p.usableNodes()}
+}
+
+// usableNodes returns the online nodes of the workload's cluster group. It returns none if the plan may change that group.
+func (p *Planning) usableNodes() (nodes []string) {
+	if p.New() || !p.Draft.Known("deployment_mode") || p.Draft.Mode != p.Before.Mode {
+		return nil
+	}
+
+	group := p.Draft.Want.Group
+	for node, status := range p.seen.Nodes {
+		if status == app.NodeOnline && (group == "" || slices.Contains(p.seen.Groups[node], group)) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
 }
 
 // pinned returns the image fingerprint for new instances, or "" if the apply must resolve it. It prefers the image of an instance that

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -210,6 +211,21 @@ func (r *Lifecycle) takeOverData(ctx context.Context, planned tftypes.Value) (af
 			r.Noun, renaming.To, renaming.From))
 	}
 	return afterFailure, r.Report(ctx, renaming.To, nil, err)
+}
+
+// withRenaming adds the warning of takeOverData to the errors of a creation, which don't know that the data has moved.
+func withRenaming(failed, renamed diag.Diagnostics) (all diag.Diagnostics) {
+	if len(renamed) == 0 {
+		return failed
+	}
+
+	for _, d := range failed {
+		if d.Severity() == diag.SeverityError {
+			d = diag.NewErrorDiagnostic(d.Summary(), strings.ReplaceAll(d.Detail(), "Nothing was changed.", "Only its data was renamed."))
+		}
+		all.Append(d)
+	}
+	return append(all, renamed...)
 }
 
 // checkUnplannedName refuses the destroy of a tainted workload whose successor has another name, because no plan has seen both names.

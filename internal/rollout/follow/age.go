@@ -22,7 +22,7 @@ func (p Policy) newestOfAge(t Tag, all map[string]Record) (Build, app.Warnings) 
 		isOldEnough := t.Checked.Sub(s.Since) >= p.MinAge
 		switch {
 		case isOldEnough && s.Gone:
-			lost = app.Warnings{app.Warningf("Update held back", "%q is not updated to %s: the registry has deleted that release since the tag "+
+			lost = app.Warnings{app.Warningf(app.HeldTitle, "%q is not updated to %s: the registry has deleted that release since the tag "+
 				"moved on. If it always does, no build reaches min_age. Lower min_age, or follow a tag that moves less often.", t.Image, s.Build)}
 		case isOldEnough:
 			chosen = s.Build
@@ -57,11 +57,10 @@ func (t Tag) withItsRelease(s Sighting, all map[string]Record) Sighting {
 }
 
 func (p Policy) waitingFor(t Tag, young []Sighting) app.Warnings {
-	const title = "Update waits"
 	until := func(s Sighting) string { return s.Since.Add(p.MinAge).Add(time.Minute - 1).UTC().Format(timeLayout) }
 	next, last := young[0], young[len(young)-1]
 
-	all := app.Warnings{app.Warningf(title, "%q: the build %s waits for min_age until %s.", t.Image, next.Build, until(next))}
+	all := app.Warnings{app.Warningf(app.WaitsTitle, "%q: the build %s waits for min_age until %s.", t.Image, next.Build, until(next))}
 	if next.Since.Equal(next.Seen) {
 		all[0].Text += " That counts from the first apply that sees it, because its date may be false."
 	}
@@ -69,7 +68,7 @@ func (p Policy) waitingFor(t Tag, young []Sighting) app.Warnings {
 		all[0].Text += fmt.Sprintf(" The tag has moved on to %s, which waits until %s.", last.Build, until(last))
 	}
 	if last.Seen.Equal(t.Checked) {
-		all.Addf(title, "Apply this plan even if it has no changes, so that the state remembers what waits.")
+		all.Addf(app.WaitsTitle, "Apply this plan even if it has no changes, so that the state remembers what waits.")
 	}
 	return all
 }

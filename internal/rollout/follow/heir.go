@@ -98,7 +98,7 @@ func (h Heir) Choose() Choice {
 
 // Warning tells the user that an image is held back.
 func (h Heir) Warning(name, why string) app.Warning {
-	return app.Warningf("Update held back", "%q starts as %s, which has last run on the data. It is not updated to %s: %s.",
+	return app.Warningf(app.HeldTitle, "%q starts as %s, which has last run on the data. It is not updated to %s: %s.",
 		name, h.Before, h.Next, why)
 }
 

@@ -53,7 +53,7 @@ func (g Gate) Pass(ctx context.Context, s *health.Subject, l Limits) (p Passage,
 		if !exitedAtStart || !hasTries || !clock.Now().Before(l.Deadline) {
 			return p, err
 		}
-		g.Instances.Log(ctx, s.Name+" has exited; start it again", nil)
+		g.Instances.Log(ctx, s.Name+" has exited; start it again", app.IsStep())
 		g.Turn.NoteExit()
 		if early {
 			l.Deadline = g.awaitLoose(ctx, l)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
@@ -86,10 +87,10 @@ func (c *Checker) progress(ctx context.Context, instance string, gate *Gate) fun
 		}
 		logged, since = now, gate.Since()
 		if since.IsZero() {
-			c.Log(ctx, fmt.Sprintf("%s is not healthy yet, %s left: %s", instance, retry.Seconds(gate.Deadline.Sub(now)), gate.Last()), nil)
+			c.Log(ctx, fmt.Sprintf("%s is not healthy yet, %s left: %s", instance, retry.Seconds(gate.Deadline.Sub(now)), gate.Last()), app.IsProgress())
 			return
 		}
-		c.Log(ctx, fmt.Sprintf("%s is healthy and must stay healthy for another %s", instance, retry.Seconds(gate.MinHealthy-now.Sub(since))), nil)
+		c.Log(ctx, fmt.Sprintf("%s is healthy and must stay healthy for another %s", instance, retry.Seconds(gate.MinHealthy-now.Sub(since))), app.IsProgress())
 	}
 }
 

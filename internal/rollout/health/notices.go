@@ -47,7 +47,7 @@ func (u Update) Notices() []inventory.Problem {
 	switch {
 	case hasPages && u.HasDowntime:
 		demands := strings.Join(u.Pages.Demands(), ", and ")
-		p = inventory.Notice(GateTitle, "the update is rolled back unless the new instance is healthy, and %s", demands).As(app.Routine)
+		p = inventory.Notice(GateTitle, "the new instance passes if it is healthy, and %s", demands).As(app.Routine)
 	case hasPages, !usesImage(u.Kind, u.App), len(c.Command) > 0:
 		return nil
 	case u.Replaces && hasData:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
@@ -44,9 +45,9 @@ func (t *timer) judge(ctx context.Context, e verdict.Evidence) {
 func (t *timer) log(ctx context.Context, timing verdict.Timing) {
 	switch timing {
 	case verdict.Writing:
-		t.checker.Log(ctx, fmt.Sprintf("%s gets more time while data is written, up to %s", t.instance, retry.Text(verdict.WritingLimit)), nil)
+		t.checker.Log(ctx, fmt.Sprintf("%s gets more time while data is written, up to %s", t.instance, retry.Text(verdict.WritingLimit)), app.IsStep())
 	case verdict.Idle:
-		t.checker.Log(ctx, fmt.Sprintf("%s has been idle with the same error for %s; stop waiting", t.instance, retry.Text(verdict.IdleLimit)), nil)
+		t.checker.Log(ctx, fmt.Sprintf("%s has been idle with the same error for %s; stop waiting", t.instance, retry.Text(verdict.IdleLimit)), app.IsStep())
 	case verdict.AsSet:
 	}
 }

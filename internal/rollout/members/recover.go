@@ -81,7 +81,7 @@ func (m *Cluster) Recover(ctx context.Context) {
 }
 
 func (m *Cluster) start(ctx context.Context, t plan.Task, i *inventory.Instance) error {
-	m.Log(ctx, "start "+i.Name, nil)
+	m.Log(ctx, "start "+i.Name, app.IsStep())
 	if i == t.Current && len(m.Want.App.Upstreams) > 0 {
 		m.Router.TryRefresh(ctx, i) // the instance may read the addresses of its upstreams only when it starts
 	}

@@ -73,7 +73,7 @@ func (m *Cluster) delete(ctx context.Context, i *inventory.Instance) error {
 
 // expel is Leave outside the steps of a strategy, with its own log line and error text.
 func (m *Cluster) expel(ctx context.Context, key string, i *inventory.Instance) error {
-	m.Log(ctx, "remove "+i.Name+" from its cluster", nil)
+	m.Log(ctx, "remove "+i.Name+" from its cluster", app.IsStep())
 	if err := m.Leave(ctx, key, i); err != nil {
 		return fmt.Errorf("could not remove %s from the App's cluster: %w", i.Name, err)
 	}

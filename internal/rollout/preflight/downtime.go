@@ -60,16 +60,12 @@ func (e Estimate) String() string {
 	for _, text := range slices.Compact(slices.Sorted(slices.Values(e.unknown))) {
 		lines = append(lines, "an unknown time "+text)
 	}
-	return fmt.Sprintf("Expected downtime:\n- %s\nA new version that migrates its data needs longer. %s", strings.Join(lines, "\n- "), e.deadline())
-}
 
-func (e Estimate) deadline() string {
 	limit := e.Policy.HealthyDeadline
-	if !e.Policy.FollowsWork {
-		return fmt.Sprintf("It has %s to become healthy, or else it is rolled back.", retry.Text(limit))
+	if e.Policy.FollowsWork {
+		limit = max(limit, verdict.WritingLimit)
 	}
-	return fmt.Sprintf("It has %s to become healthy, up to %s while it writes data, and about %s if it is idle and its page answers 500.",
-		retry.Text(limit), retry.Text(max(limit, verdict.WritingLimit)), retry.Text(verdict.IdleLimit))
+	return fmt.Sprintf("Expected: %s. A migration can take up to %s.", strings.Join(lines, "; "), retry.Text(limit))
 }
 
 // Downtime estimates how long clients can't use an App, or the Apps of a stack in the order in which they start. For an App whose replicas stop
@@ -81,9 +77,9 @@ func Downtime(ctx context.Context, changes []Subject) Estimate {
 		changes = slices.DeleteFunc(slices.Clone(changes), func(c Subject) bool { return !c.Plan.Has(plan.Replace) })
 		e.add(usualLaunch, "to stop")
 	} else if measured {
-		e.add(handover, "to stop and to take snapshots, as in the last update")
+		e.add(handover, "to stop, as last time")
 	} else {
-		e.add(usualHandover, "to stop and to take snapshots")
+		e.add(usualHandover, "to stop")
 	}
 	var slowest start
 	starts := map[string]start{}
@@ -111,7 +107,7 @@ func Downtime(ctx context.Context, changes []Subject) Estimate {
 			e.unknown = append(e.unknown, "to restart "+inventory.Joined(c.Plan.Owned))
 		}
 	}
-	e.add(slowest.software, "to start, going by the last start")
+	e.add(slowest.software, "to start")
 	e.add(slowest.gate, "for rollout.min_healthy_time")
 	return e
 }

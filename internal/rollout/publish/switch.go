@@ -168,9 +168,17 @@ func (p *Publisher) claim(ctx context.Context, n node, i *inventory.Instance, bi
 	if len(fresh) == 0 {
 		return nil
 	}
-	if err := p.server.checkInstances(ctx, p.subject(i), fresh, func(string, map[string]string) bool { return true }); err != nil {
-		return fmt.Errorf("a port can't be published: %w", err)
+	err := whichPort(fresh, func(some []app.Published) error {
+		err := p.server.checkInstances(ctx, p.subject(i), some, func(string, map[string]string) bool { return true })
+		if err != nil {
+			return cannotPublish(some[0], err)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
+
 	var relays []app.Published
 	for _, other := range n {
 		if other.Running() {
@@ -179,22 +187,44 @@ func (p *Publisher) claim(ctx context.Context, n node, i *inventory.Instance, bi
 	}
 	var addresses []incus.HostAddress
 	if len(relays) > 0 {
-		var err error
 		if addresses, err = p.server.addressesOf(ctx, i.Node); err != nil {
 			return err
 		}
 	}
-	probes := probesOf(slices.DeleteFunc(slices.Clone(fresh), func(b app.Published) bool { return !canProbe(b, i.VM) }), relays, addresses)
-	if len(probes) > 0 {
-		p.env.Log(ctx, "check that no process of the server has the ports", nil)
-		ctx, stop := retry.Detached(ctx, retry.SwitchLimit) // a cancellation must not leave the probes behind
-		defer stop()
-		if err := errors.Join(p.write(ctx, i, probes, nil), p.write(ctx, i, nil, probes)); err != nil {
-			return err
-		}
+
+	probed := slices.DeleteFunc(slices.Clone(fresh), func(b app.Published) bool { return !canProbe(b, i.VM) })
+	if err := whichPort(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, relays, addresses)) }); err != nil {
+		return err
 	}
 	p.own[i.Node] = append(own, fresh...)
 	return nil
+}
+
+// whichPort checks all ports at once. After a failure, it checks each alone, so that the error names the right one.
+func whichPort(ports []app.Published, check func([]app.Published) error) error {
+	err := check(ports)
+	if err == nil || len(ports) < 2 {
+		return err
+	}
+
+	for _, port := range ports {
+		if alone := check([]app.Published{port}); alone != nil {
+			return alone
+		}
+	}
+	return err
+}
+
+// probe adds and removes devices that only listen.
+func (p *Publisher) probe(ctx context.Context, i *inventory.Instance, probes devices) error {
+	if len(probes) == 0 {
+		return nil
+	}
+
+	p.env.Log(ctx, "check that no process of the server has the ports", nil)
+	ctx, stop := retry.Detached(ctx, retry.SwitchLimit) // a cancellation must not leave the probes behind
+	defer stop()
+	return errors.Join(p.write(ctx, i, probes, nil), p.write(ctx, i, nil, probes))
 }
 
 func (p *Publisher) add(ctx context.Context, i *inventory.Instance, add devices) error {

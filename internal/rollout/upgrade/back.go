@@ -46,7 +46,7 @@ func (a *App) back(ctx context.Context, seen inventory.App) error {
 	}
 	t := plan.Task{Instance: a.Want.App.Name}
 	for _, step := range plan.UpgradeBack {
-		a.Log(ctx, "roll back: "+step.Text(t), nil)
+		a.Log(ctx, "roll back: "+step.Text(t), step.LogFields())
 		if err := functions[step](ctx); err != nil {
 			return fmt.Errorf("could not %s: %w", step.Failure(t), err)
 		}

@@ -69,7 +69,7 @@ func (a *App) Finish(ctx context.Context, check func(ctx context.Context, key, i
 	const title = "Work left after the upgrade"
 	key := i.Tags.Replica
 	name := a.Plan.Instances()[key] // this apply may have replaced the instance
-	a.Log(ctx, "finish the upgrade of "+name, nil)
+	a.Log(ctx, "finish the upgrade of "+name, app.IsStep())
 	if err := check(ctx, key, name); err != nil { // the health gate skipped the user's check, because the instance was rejecting clients
 		a.Warn(title, "%s runs the new version, but its health check fails: %s.", name, err)
 	}

@@ -147,7 +147,7 @@ const DamageStatus = 3
 
 // Run runs a command of Program, and returns its output, also with a DamageError.
 func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
-	output := &progressFilter{tell: func(text string) { a.Points.Instances.Log(ctx, text, nil) }}
+	output := &progressFilter{tell: func(text string) { a.Points.Instances.Log(ctx, text, app.IsProgress()) }}
 	ended, err := a.Points.Instances.Exec(ctx, a.Name, incus.ExecPost{
 		Command: append([]string{Program}, arguments...), Environment: map[string]string{ProgressVariable: "true"}, Cwd: "/", Output: output,
 	})

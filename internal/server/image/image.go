@@ -154,8 +154,8 @@ func (s *search) find(ctx context.Context) (*incus.Image, error) {
 	if s.unknown != nil {
 		return nil, &Error{Doing: "find its image", Cause: s.unknown}
 	}
-	s.Log(ctx, "get image "+s.App.Image, nil)
-	tell := func(text string) { s.Log(ctx, "pull "+s.App.Image+": "+text, nil) }
+	s.Log(ctx, "get image "+s.App.Image, app.Step("pull "+s.App.Image))
+	tell := func(text string) { s.Log(ctx, "pull "+s.App.Image+": "+text, app.IsProgress()) }
 	fingerprint, err := s.keptOrDownloaded(incus.WithProgress(ctx, tell))
 	if err != nil {
 		return nil, s.explain(err)

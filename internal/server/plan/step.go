@@ -1,11 +1,16 @@
 package plan
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+)
 
 // Step is one step of a strategy. Its text appears in plans, logs and errors. Package rollout has a function for each step.
 type Step struct {
 	text    string // description, with %s for the instance name
 	failure string // text after "could not" in errors; defaults to text
+	words   string // what `homelabops apply` shows; empty for nothing
 	old     bool   // the step acts on the old instance
 	detail  bool   // the step is not shown in plans
 	upTo    Fate   // for a step of Back: the last fate that needs it
@@ -23,6 +28,14 @@ func (s Step) Failure(t Task) string {
 }
 
 func (s Step) format(text string, t Task) string { return fmt.Sprintf(text, s.Instance(t)) }
+
+// LogFields returns the fields of its line in the log.
+func (s Step) LogFields() map[string]any {
+	if s.words == "" {
+		return map[string]any{}
+	}
+	return app.Step(s.words)
+}
 
 // IsOld reports whether the step acts on the old instance.
 func (s Step) IsOld() bool { return s.old }
@@ -53,14 +66,14 @@ var (
 	PrepareVolumes = Step{text: "prepare the volumes of %s", detail: true}
 	SnapshotFound  = Step{text: "snapshot the data that the volumes of %s already have", failure: "prepare the volumes of %s", detail: true}
 	CreateInstance = Step{text: "create %s"}
-	StartInstance  = Step{text: "start %s"}
+	StartInstance  = Step{text: "start %s", words: "start"}
 	JoinCluster    = Step{text: "join %s to its cluster", detail: true}
-	GetHealthy     = Step{text: "wait until %s is healthy", failure: "bring up %s"}
+	GetHealthy     = Step{text: "wait until %s is healthy", failure: "bring up %s", words: "check its health"}
 	AnnounceNew    = Step{text: "send the address of %s to dependent Apps", detail: true}
 	StopNew        = Step{text: "stop %s to change its temporary name to the final one"}
 	RenameNew      = Step{text: "give %s its final name", detail: true}
 	Promote        = Step{text: "promote %s (mark it as active)", failure: "promote %s"}
-	SwitchTraffic  = Step{text: "switch traffic to %s", detail: true}
+	SwitchTraffic  = Step{text: "switch traffic to %s", detail: true, words: "serve"}
 	Settle         = Step{text: "check that %s stays healthy", failure: "confirm that %s stays healthy", detail: true}
 )
 
@@ -69,13 +82,13 @@ var (
 	CopyAhead        = Step{text: "make a first copy of the data of %s", old: true, detail: true}
 	RouteAway        = Step{text: "switch traffic away from %s", old: true, detail: true}
 	WithdrawOld      = Step{text: "take %s out of service", old: true, detail: true}
-	DrainOld         = Step{text: "drain %s", old: true, detail: true}
-	StopOld          = Step{text: "stop %s", old: true}
-	SnapshotOld      = Step{text: "snapshot the volumes of %s", old: true}
+	DrainOld         = Step{text: "drain %s", old: true, detail: true, words: "drain the old version"}
+	StopOld          = Step{text: "stop %s", old: true, words: "stop the old version"}
+	SnapshotOld      = Step{text: "snapshot the volumes of %s", old: true, words: "take a restore point"}
 	CopyOld          = Step{text: "copy the data of %s", old: true}
 	SuspendOld       = Step{text: "release the volumes and addresses of %s", old: true, detail: true}
 	RemoveOldMember  = Step{text: "remove %s from its cluster", old: true, detail: true}
-	DeleteOld        = Step{text: "delete %s", old: true}
+	DeleteOld        = Step{text: "delete %s", old: true, words: "clean up"}
 	DeleteOldVolumes = Step{text: "delete the volumes of %s", old: true, detail: true}
 )
 
@@ -83,9 +96,9 @@ var (
 var (
 	ResizeVolumes = Step{text: "update the volumes of %s", failure: inPlaceFailure}
 	RestoreName   = Step{text: "give %s its name again", failure: inPlaceFailure}
-	Reload        = Step{text: "reload %s", failure: inPlaceFailure}
+	Reload        = Step{text: "reload %s", failure: inPlaceFailure, words: "reload"}
 	VerifyReload  = Step{text: "check that %s stays healthy after the reload", failure: "reload %s"}
-	Configure     = Step{text: "update %s in place"}
+	Configure     = Step{text: "update %s in place", words: "update in place"}
 	StartStopped  = Step{text: "bring %s back into service", failure: inPlaceFailure}
 )
 
@@ -94,24 +107,24 @@ const inPlaceFailure = "update %s in place"
 // The steps of Back. Each looks at the instances first, and is skipped if it has nothing to do.
 var (
 	Demote         = Step{text: "demote %s (mark it as a candidate)", failure: "demote %s", upTo: Removed}
-	StartOld       = Step{text: "start %s again", old: true}
+	StartOld       = Step{text: "start %s again", old: true, words: "roll back: start the old version"}
 	AnnounceOld    = Step{text: "send the address of %s to dependent Apps", old: true, upTo: Removed}
 	HandBack       = Step{text: "move the leadership of the cluster away from %s", upTo: Removed}
-	RouteBack      = Step{text: "switch traffic away from %s", upTo: Removed}
+	RouteBack      = Step{text: "switch traffic away from %s", upTo: Removed, words: "roll back: serve the old version"}
 	WithdrawNew    = Step{text: "take %s out of service", upTo: Removed}
 	DrainNew       = Step{text: "drain %s", upTo: Removed}
 	RemoveMember   = Step{text: "remove %s from its cluster", upTo: Removed}
-	HaltNew        = Step{text: "stop %s", upTo: Destroyed}
+	HaltNew        = Step{text: "stop %s", upTo: Destroyed, words: "roll back: stop the new version"}
 	KeepData       = Step{text: "keep the data that %s has written", upTo: Destroyed}
-	RestoreFound   = Step{text: "restore the data that %s found in its volumes", upTo: Destroyed}
+	RestoreFound   = Step{text: "restore the data that %s found in its volumes", upTo: Destroyed, words: "roll back: restore the data"}
 	ReleaseNew     = Step{text: "free the name, volumes and addresses of %s", upTo: Removed}
-	RestoreData    = Step{text: "restore the data of %s", old: true, upTo: Destroyed}
-	ResumeOld      = Step{text: "start %s again with its name and addresses", failure: "start %s again", old: true}
+	RestoreData    = Step{text: "restore the data of %s", old: true, upTo: Destroyed, words: "roll back: restore the data"}
+	ResumeOld      = Step{text: "start %s again with its name and addresses", failure: "start %s again", old: true, words: "roll back: start the old version"}
 	RouteToOld     = Step{text: "switch traffic back to %s", old: true}
 	DeleteSnapshot = Step{text: "delete the snapshots and copies of the data of %s", old: true}
 	DeleteNew      = Step{text: "delete %s", upTo: Removed}
 	DeleteVolumes  = Step{text: "delete the volumes of %s", upTo: Removed}
 
-	ReloadPrevious    = Step{text: "reload %s with its previous files"}
-	ConfigurePrevious = Step{text: "restore the previous settings of %s"}
+	ReloadPrevious    = Step{text: "reload %s with its previous files", words: "roll back: reload the previous files"}
+	ConfigurePrevious = Step{text: "restore the previous settings of %s", words: "roll back: restore the previous settings"}
 )

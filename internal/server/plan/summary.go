@@ -12,6 +12,9 @@ import (
 // maxNamed is how many edits or reasons a line names.
 const maxNamed = 6
 
+// WithDowntime stands in a summary in place of a duration, which only the server can tell.
+const WithDowntime = "with downtime"
+
 // Summary says in one line what an update is, such as "1.28.0 → 1.28.1 (patch), blue-green, no downtime; changed: image".
 // edits names the arguments that have changed.
 func (p Plan) Summary(edits []string) string {
@@ -21,11 +24,34 @@ func (p Plan) Summary(edits []string) string {
 	downtime := "no downtime"
 	switch {
 	case p.Downtime != "":
-		downtime = "down for " + p.Downtime
+		downtime = WithDowntime
 	case p.Strategy == Switchover:
 		downtime = "writes pause for a few seconds"
 	}
-	return fmt.Sprintf("%s, %s, %s", versions, p.Strategy, downtime) + CauseText(edits, p.ReasonsBeside(edits))
+	return fmt.Sprintf("%s, %s, %s", versions, p.method(), downtime) + CauseText(edits, p.ReasonsBeside(edits))
+}
+
+// method names the strategy, and the replicas that come and go. A strategy says nothing about a plan that has only those.
+func (p Plan) method() string {
+	var parts []string
+	if p.Has(Replace, Update) || !p.Has(Create, Remove) {
+		parts = append(parts, string(p.Strategy))
+	}
+	for _, a := range []struct {
+		action Action
+		verb   string
+	}{{Create, "add"}, {Remove, "remove"}} {
+		var keys []string
+		for _, t := range p.Tasks {
+			if t.Action == a.action {
+				keys = append(keys, t.Replica.Key)
+			}
+		}
+		if len(keys) > 0 {
+			parts = append(parts, a.verb+" replica "+ShortList(keys))
+		}
+	}
+	return strings.Join(parts, ", ")
 }
 
 // FollowsEdit reports whether an existing instance changes because its configuration has.

@@ -225,7 +225,7 @@ func (s *Store) stopAll(ctx context.Context, j Journal, apps []inventory.App, in
 			kept = slices.Insert(kept, 0, i)
 		}
 		if err == nil && !i.Suspended {
-			s.Volumes.Log(ctx, "roll back: stop "+i.Name, nil)
+			s.Volumes.Log(ctx, "roll back: stop "+i.Name, app.IsStep())
 			err = s.Instances.Stop(ctx, i.Name, i.VM)
 		}
 		if err != nil {

@@ -181,7 +181,9 @@ func (s *Set) send(ctx context.Context, c *dataCopy, source *incus.StorageVolume
 	if c.inPlace {
 		c.under = c.Name
 	}
-	s.store.Log(ctx, "copy volume "+c.Name, map[string]any{"from": c.from.String(), "to": c.to.String(), "under": c.under, "only_changes": refresh})
+	s.store.Log(ctx, "copy volume "+c.Name, map[string]any{
+		"from": c.from.String(), "to": c.to.String(), "under": c.under, "only_changes": refresh, app.LogStep: "",
+	})
 	from := incus.StorageVolumeSource{Pool: c.from.Pool, Name: c.Name, Location: c.from.Node, Project: s.store.Project, Refresh: refresh}
 	op, err := s.copier(c).CopyStoragePoolVolume(ctx, c.Pool, from, incus.StorageVolume{Name: c.under, Description: source.Description, Config: config})
 	if err == nil {

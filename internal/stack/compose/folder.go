@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -72,14 +73,15 @@ func (c *converter) addRelative(m mount) {
 func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
 	v.Modes = map[string]renderer.Mode{}
 	err := fs.WalkDir(os.DirFS(folder), ".", func(name string, entry fs.DirEntry, err error) error {
+		local := filepath.Join(folder, name)
 		switch {
 		case err != nil:
 			return err
 		case len(v.Modes) > 2*MaxFiles:
 			return fmt.Errorf("%s exceeds the limit of %d files", c.shown(folder), MaxFiles)
-		case private.MatchString(entry.Name()) && entry.IsDir():
+		case entry.IsDir() && (private.MatchString(entry.Name()) || app.IsNightFolder(local)):
 			return fs.SkipDir
-		case private.MatchString(entry.Name()):
+		case private.MatchString(entry.Name()), app.IsNightLog(local):
 			return nil
 		}
 		return c.readEntry(folder, name, v)

@@ -73,3 +73,29 @@ func TestSecretTakesItsVariableFromTheEnvFileOfAnInclude(t *testing.T) {
 	}))
 	equal(t, "secret", p.Services[0].App.Files[0].Content, "included")
 }
+
+func TestTheLogOfTheNightlyJobIsNoEdit(t *testing.T) {
+	const ours = "--- 2027-01-03 04:00:00: terraform plan\n"
+	for _, c := range []struct {
+		what, mount, name, text string
+		exists, changes         bool
+	}{
+		{what: "a new folder", mount: "./logs", name: "2027-01-03.log", text: ours},
+		{what: "a new folder in a mounted one", mount: ".", name: "2027-01-03.log", text: ours},
+		{what: "the user's folder", mount: "./logs", name: "2027-01-03.log", text: ours, exists: true},
+		{what: "the log of an application", mount: "./logs", name: "2027-01-03.log", text: "started\n", exists: true, changes: true},
+		{what: "another name", mount: "./logs", name: "copy.log", text: ours, changes: true},
+	} {
+		all := web("volumes: ['" + c.mount + ":/data']")
+		if c.exists {
+			all["logs/keep"] = "text"
+		}
+		in := input(t, all)
+		before := load(t, in).Digest
+
+		logs := filepath.Join(in.Root, "app/logs")
+		equal(t, "mkdir", os.MkdirAll(logs, 0o700), nil)
+		equal(t, "write", os.WriteFile(filepath.Join(logs, c.name), []byte(c.text), 0o600), nil)
+		equal(t, c.what, load(t, in).Digest != before, c.changes)
+	}
+}

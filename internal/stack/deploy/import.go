@@ -179,7 +179,7 @@ func (c *copying) run(ctx context.Context, tools *toolbox.Toolbox) error {
 		return err
 	}
 
-	c.log(ctx, fmt.Sprintf("import %s into volume %s", c.From, c.Volume.Common.Name()), nil)
+	c.log(ctx, fmt.Sprintf("import %s into volume %s", c.From, c.Volume.Common.Name()), app.IsStep())
 	reports, output := io.Pipe()
 	streams.Output = output
 	go func() {
@@ -189,7 +189,7 @@ func (c *copying) run(ctx context.Context, tools *toolbox.Toolbox) error {
 	lines := bufio.NewScanner(reports)
 	for lines.Scan() {
 		if json.Unmarshal(lines.Bytes(), &c.progress) == nil {
-			c.log(ctx, c.String(), nil)
+			c.log(ctx, c.String(), app.IsProgress())
 		}
 	}
 	if err := lines.Err(); err != nil {

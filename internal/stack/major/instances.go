@@ -145,7 +145,7 @@ func (c *conversion) in(ctx context.Context, post incus.InstancesPost, use func(
 
 // run returns the output of a script.
 func (c *conversion) run(ctx context.Context, instance, name, script string) (string, error) {
-	c.instances.Log(ctx, name+" the databases of "+c.App, nil)
+	c.instances.Log(ctx, name+" the databases of "+c.App, app.IsStep())
 	result, err := c.instances.Exec(ctx, instance, incus.ExecPost{
 		Command: []string{"bash", "-c", common + script, name}, Cwd: "/",
 		Environment: map[string]string{"VOLUME": volumePath, "TARGET": path.Join(volumePath, c.Folder)},

@@ -53,7 +53,7 @@ func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Reques
 		return nil, err
 	}
 
-	c.instances.Log(ctx, u.String(), nil)
+	c.instances.Log(ctx, u.String(), app.IsStep())
 	var dumpNotes, loadNotes string
 	var dumping errgroup.Group // the second instance starts during the dump, and the first is deleted during the load
 	dumped := make(chan bool, 1)

@@ -49,10 +49,17 @@ func TestOfficialChores(t *testing.T) {
 	u.types(0, "mkdir -p tree/sub; echo one >'tree/sub/a [b]'; ln -s sub tree/link; head -c 3M /dev/urandom >tree/big; echo notes >notes; "+
 		"tar -cf data.tar --owner 1000 --group 1000 -C tree/sub .; echo film >"+media+"/film")
 
+	u.types(0, "homelabops plan", "shop create db, web", "3 to create")
+	u.types(1, "homelabops apply </dev/null", "there is no answer")
 	applying := u.begins("homelabops apply")
 	applying.awaits("Enter a value")
+	applying.presses(ctrlC)
+	applying.ends(130, "Interrupted")
+
+	applying = u.begins("homelabops apply")
+	applying.awaits("Enter a value")
 	applying.presses("yes\n")
-	applying.ends(0, "get image", "volume shop-data has", "shop-web passed its health gate", "Apply complete")
+	applying.ends(0, "pull", "import data.tar", "shop-web: check its health", "shop: created after", "Apply complete")
 
 	following := u.begins("homelabops logs -f shop")
 	u.execs()
@@ -65,7 +72,7 @@ func TestOfficialChores(t *testing.T) {
 	following.awaits("web | release 1, start 2")
 	release(2)
 	applying = u.begins("homelabops apply -auto-approve")
-	applying.awaits("with strategy")
+	applying.awaits("shop-web: pull")
 	u.isRefused("homelabops cp notes shop/web:/owned/", "an apply is changing shop")
 	applying.presses(ctrlC)
 	applying.ends(1, "Waiting for")
@@ -73,7 +80,7 @@ func TestOfficialChores(t *testing.T) {
 	following.awaits("web | release 2, start 1")
 
 	release(2, fmt.Sprintf("restore_point = %q", "backup."+s.backups("shop")[0].ID))
-	u.types(0, "homelabops apply -auto-approve", "restored 3.0 MiB of 3.0 MiB")
+	u.types(0, "homelabops apply -auto-approve", "Data will be restored", "restore the data from restore point")
 	u.copiesWhileStopped()
 	u.types(0, "homelabops df", "/shop-data shop 3.0 MiB", "shop-web.log", "restore point")
 
@@ -89,6 +96,7 @@ func TestOfficialChores(t *testing.T) {
 func (u shellUser) execs() {
 	u.types(0, "homelabops exec -u other -w /srv -e A=b shop web -- sh -c 'echo $(id -u) $PWD $A'", "1001 /srv b")
 	u.types(0, "homelabops exec front --index 1 -- hostname", "front-1")
+	u.types(0, "homelabops exec -it shop web id -u", "1000")
 	u.types(0, "homelabops exec shop web -- sh -c 'cat; sleep 1' <tree/big | cmp - tree/big")
 	u.types(127, "homelabops exec shop web -- missing", "not found")
 	u.types(126, "homelabops exec -T shop web -- sh -c 'exit 126'")

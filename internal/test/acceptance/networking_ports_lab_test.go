@@ -215,7 +215,7 @@ func TestOfficialPortsOfAllKinds(t *testing.T) {
 	}
 	defer process.Close()
 	_, own, _ := net.SplitHostPort(strings.TrimPrefix(l.Address(), "https://"))
-	run.refuses(config(`, "18222:8080"`), "a process of the server already listens on TCP port 18222")
+	run.refuses(config(`, "18221:8080", "18222:8080"`), "a process of the server already listens on TCP port 18222")
 	run.refuses(config(`, "`+own+`:8080"`), "Incus itself listens there")
 	run.refuses(config(`, "198.19.250.1:18223:8080"`), "not an address of the server")
 	run.refuses(config("")+publishing("second", "sockets/bookworm", `"18222:8080"`, network), "already listens on TCP port 18222")

@@ -116,7 +116,8 @@ func reportsByStructure(t *testing.T, run nightlyJob) {
 	const (
 		a, b       = "homelabops_stack.a", `module.m.homelabops_stack.b["x y"]`
 		begin      = `{"type":"apply_start","hook":{"action":"update"}}` + "\n"
-		ofTheCLI   = `{"type":"diagnostic","diagnostic":{"severity":"warning","summary":"Overrides","detail":""}}` + "\nno JSON\n"
+		summary    = `{"type":"change_summary"}`
+		ofTheCLI   = `{"type":"diagnostic","diagnostic":{"severity":"warning","summary":"Overrides","detail":""}}` + "\nno JSON\n" + summary
 		notApplied = ": Not applied\nThe plan still has a change for this resource."
 	)
 	failure := diagnostic("error", a, "Failure")
@@ -199,6 +200,29 @@ func reportsRepairs(t *testing.T, run nightlyJob) {
 		}
 		if ping := monitor.only(t); ping != want {
 			t.Errorf("for %s, the monitor has got:\n%s\nThe job prints:\n%s", c.values, ping, out)
+		}
+	}
+}
+
+func TestTheNightlyJobSaysWhatItCouldNotReadAndKnowsACrashLoop(t *testing.T) {
+	const (
+		stopped  = `{"name":"shop","services":{"web":{"status":"stopped","instance":"shop-web"}}}`
+		found    = `{"prior_state":{"values":{"root_module":{"resources":[{"address":"a","mode":"managed","type":"homelabops_stack","values":` + stopped + `}]}}}}`
+		crashing = `{"type":"diagnostic","diagnostic":{"severity":"warning","address":"a","summary":"Keeps crashing","detail":"shop-web was","range":{}}}`
+	)
+	for _, c := range []struct{ found, applied, planned, want string }{
+		{"{}", "Running apply in HCP Terraform.\nApply complete! Resources: 1 destroyed.\n", "", "Terraform has printed text in place of JSON"},
+		{found, "", crashing, "a: Keeps crashing\nshop-web was\n"},
+	} {
+		folder := t.TempDir()
+		for name, text := range map[string]string{"cli": scriptedCLI, "1": c.applied, "2": c.planned, "found": c.found} {
+			writeProgram(t, folder, name, text)
+		}
+
+		var out strings.Builder
+		good, err := nightly.Job{Folder: folder, Program: "./cli", Out: &out}.Run(t.Context())
+		if good || err != nil || !strings.HasPrefix(out.String(), c.want) || strings.Contains(out.String(), "stopped") {
+			t.Errorf("the night is good: %t (%v), with the report:\n%s", good, err, &out)
 		}
 	}
 }

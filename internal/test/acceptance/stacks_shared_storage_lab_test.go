@@ -191,7 +191,7 @@ func TestOfficialSharedFolderSaysWhoseDataItHas(t *testing.T) {
 
 	t.Log("the volume gets another key, and keeps its name")
 	run.file("shop/compose.yaml", strings.ReplaceAll(file, "KEY", "media"))
-	says(t, run.applies(shop(first, "1")), "media: "+folder, "all versions are restored, but no data")
+	says(t, run.applies(shop(first, "1")), "media: "+folder, "restores all versions, but no data")
 	run.settled()
 
 	t.Log("after a destroy, the NAS lacks its disk")

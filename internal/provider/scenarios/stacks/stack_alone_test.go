@@ -36,7 +36,7 @@ func TestPlanSaysWhetherAServiceIsReplacedAlone(t *testing.T) {
 	Mentions(t, s.Plan(version("2")).Diagnostics, "the update stops only door")
 
 	s.Write("site/index.html", "2")
-	Mentions(t, s.Plan(s.Config).Diagnostics, "takes a restore point")
+	Mentions(t, s.Plan(s.Config).Diagnostics, "for a restore point")
 }
 
 func TestServiceThatIsReplacedAloneLeavesDataAndRestorePoints(t *testing.T) {

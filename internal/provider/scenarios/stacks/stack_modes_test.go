@@ -89,8 +89,8 @@ func TestLabelsRouteWithoutARestartAndShowNoSecret(t *testing.T) {
 	if after, _ := s.Incus.Instance("shop-web"); !after.LastUsedAt.Equal(before.LastUsedAt) {
 		t.Error("a label has restarted the service")
 	}
-	if routes, failure := s.Routes(s.Plan(s.Tag("1.1.0")).Planned); routes.IsKnown() && failure == "" {
-		t.Errorf("the port of a new image is known: %s", routes)
+	if routes, failure := s.Routes(s.Plan(s.Tag("1.1.0")).Planned); !routes.IsKnown() || failure != "" {
+		t.Errorf("a new image makes the port of the file unknown: %s%s", routes, failure)
 	}
 }
 

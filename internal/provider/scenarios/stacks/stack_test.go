@@ -35,7 +35,7 @@ func TestStackIsCreatedUpdatedRolledBackAndDestroyed(t *testing.T) {
 	c := s.Plan(s.Tag("1.1.0"))
 	c.Expect(t, "rollout_plan.strategy", "recreate")
 	c.Expect(t, "rollout_plan.services.web", "replace 1.0.0 → 1.1.0: image")
-	Mentions(t, c.Diagnostics, "the update stops cron, web, takes a restore point", "It leaves db running.")
+	Mentions(t, c.Diagnostics, "the update stops cron, web for a restore point", "It leaves db running.")
 	s.MustNot("update", s.CarryOut(c))
 	s.MustBeSettled(s.Tag("1.1.0"))
 

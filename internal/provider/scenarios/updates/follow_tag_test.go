@@ -30,6 +30,9 @@ func TestFollowedTagUpdatesToThePlannedDigest(t *testing.T) {
 		} {
 			c.Expect(t, path, want)
 		}
+		if kind == AppType {
+			c.Expect(t, "instances.0.version", "1.1.0")
+		}
 		newer := f.Push("1.2.0")
 		f.Configure(Values{})
 		f.MustNot("apply", f.CarryOut(c))
@@ -62,6 +65,9 @@ func TestRolledBackBuildIsNotTriedAgain(t *testing.T) {
 		Says(t, f.CarryOut(f.Nightly()), "Rolled back", BadVersion, "not tried again until the tag moves", "follow_tag_retry")
 		f.Expect("image_digest", good)
 		Warns(t, f.Stays(), "Update held back", "1.1.0-bad", "was rolled back")
+		if last := app.LastUpdateOf(f.Incus.Instances()[0].Config); last.Digest != bad {
+			t.Errorf("`status` would know of %+v, want the build %s", last, bad)
+		}
 
 		f.Config["environment"] = Values{"LOG": "debug"}
 		f.Update()

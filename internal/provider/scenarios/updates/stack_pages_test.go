@@ -251,8 +251,8 @@ func TestThePlanSaysHowEachServiceIsJudged(t *testing.T) {
 volumes: {db: , media: , queue: }`, func(Visit) int { return 200 })
 
 		said := s.Plan(s.Tag("1.1.0")).Diagnostics
-		Mentions(t, said, "- web: it keeps running", "- front: its page / on port 80 still works (now 200)",
-			"- wiki: it listens on port 80, and its page / on port 80 still works", "- broker: it listens on port 1883")
+		Mentions(t, said, "web passes if it keeps running", "front passes if its page / on port 80 still works (now 200)",
+			"wiki passes if it listens on port 80, and its page / on port 80 still works", "broker passes if it listens on port 1883")
 		Warns(t, said, "No health check", `"shop": broker: the update can change data`, `overrides = { "broker" = { health = { exec = { command = [`)
 
 		checked := Overriding(s.Tag("1.1.0"), "broker", Values{"health": Values{"exec": Values{"command": []any{"healthy"}}}})

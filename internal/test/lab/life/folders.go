@@ -72,7 +72,7 @@ func (l *life) sharesAreNamed(run Run) {
 			return m.Resource == w.key() && strings.Contains(m.Text, "the share //nas/media")
 		})
 		takesPoint := slices.ContainsFunc(run.Planned, func(m Message) bool {
-			return m.Resource == w.key() && strings.Contains(m.Text, "takes a restore point")
+			return m.Resource == w.key() && strings.Contains(m.Text, "for a restore point")
 		})
 		if takesPoint && !isNamed && !run.refused() && w.resting == "" && w.hasMountOf(share) {
 			l.t.Errorf("the plan of %s doesn't say that no rollback restores its share", w.name)

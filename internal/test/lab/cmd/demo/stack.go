@@ -6,10 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
@@ -57,64 +53,74 @@ volumes: {db: }
 configs: {hba: {content: "local all all trust\nhost all all all scram-sha-256\n"}}
 `
 
-var brokenPage = regexp.MustCompile(`answers\s+500`)
+// stackStep is an apply of the stack.
+type stackStep struct {
+	text, release, migration string
+	rehearses                bool
+	status                   int
+}
 
 // stackStory updates a stack to a release that migrates the database and then fails, without a rehearsal and with one. The server ends with
 // the demo, so it cleans up nothing there.
-func stackStory(ctx context.Context, l *lab.Lab, built *terraform.Workspace, report io.Writer) error {
-	w := built.In(filepath.Join(built.Dir, "stack"))
-	if err := os.MkdirAll(w.Dir, 0o755); err != nil {
-		return err
-	}
-	var t table
-	apply := func(step, release, migration string, rehearse bool, code int) (string, error) {
-		fmt.Fprintf(os.Stderr, "$ terraform apply   # %s\n", step)
-		deadline := "2m"
-		if code != 0 { // a page that answers 500 is waited for, because a migration may still be running
-			deadline = "20s"
-		}
-		err := errors.Join(w.Write("main.tf", fmt.Sprintf(stackConfiguration, l.Socket(), deadline, rehearse)),
-			w.Write("compose.yaml", fmt.Sprintf(composeFile, release, migration)))
-		if err != nil {
-			return "", err
-		}
-		clients := load.Start(ctx, "http://127.0.0.1:8000/release", 1)
-		out, err := w.Apply(ctx)
-		requests := clients.Stop()
-		if err != nil || out.Code != code {
-			return "", errors.Join(err, fmt.Errorf("terraform apply ended with %d:\n%s", out.Code, out.Text))
-		}
-		if code != 0 && !brokenPage.MatchString(errorText(out.Text)) {
-			return "", fmt.Errorf("the update has not failed because of its page:\n%s", out.Text)
-		}
-		rows, err := l.Incus(ctx, "exec", "shop-db", "--", "psql", "-U", "postgres", "-Atc", "select count(price) from orders")
-		if rows = strings.TrimSpace(rows); err != nil || rows != "1000" {
-			return "", errors.Join(err, fmt.Errorf("the database has %q prices instead of 1000", rows))
-		}
-		if rehearse && requests.Failed > 0 {
-			return "", fmt.Errorf("requests failed during the rehearsal: %v", requests.Errors)
-		}
-		seen := ""
-		if code != 0 {
-			seen = traffic(requests)
-		}
-		t.row(step, out.Took, seen, "the database has all "+rows+" prices")
-		return out.Text, nil
-	}
-	const orders = "create table if not exists orders as select generate_series(1, 1000) as price"
-	if _, err := apply("create a stack from compose.yaml", "1", orders, false, 0); err != nil {
-		return err
-	}
-	const drop = "alter table orders drop column price"
-	if _, err := apply("drop the column price, answer 500", "3", drop, false, 1); err != nil {
-		return err
-	}
-	failed, err := apply("the same with rehearse = true", "3", drop, true, 1)
+func stackStory(ctx context.Context, l *lab.Lab, built *terraform.Workspace, results *table) error {
+	const (
+		orders = "create table if not exists orders as select generate_series(1, 1000) as price"
+		drop   = "alter table orders drop column price"
+	)
+	u, err := newUser(ctx, built, "stack", stackStep{}.configuration(l))
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(report)
-	t.print(report)
-	fmt.Fprintf(report, "\nTerraform's error for the stack:\n%s\n", indent(errorText(failed)))
+
+	for _, step := range []stackStep{
+		{text: "Stack: create it from compose.yaml", release: "1", migration: orders},
+		{text: "Stack: a version that drops a column", release: "3", migration: drop, status: 1},
+		{text: "Stack: the same, first on a copy", release: "3", migration: drop, status: 1, rehearses: true},
+	} {
+		if err := step.take(ctx, l, u, results); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s stackStep) configuration(l *lab.Lab) string {
+	deadline := "2m"
+	if s.status != 0 { // by default, an idle page that answers 500 gets a minute
+		deadline = "20s"
+	}
+	return fmt.Sprintf(stackConfiguration, l.Socket(), deadline, s.rehearses)
+}
+
+func (s stackStep) take(ctx context.Context, l *lab.Lab, u user, results *table) error {
+	if err := errors.Join(u.Write("main.tf", s.configuration(l)), u.Write("compose.yaml", fmt.Sprintf(composeFile, s.release, s.migration))); err != nil {
+		return err
+	}
+
+	clients := load.Start(ctx, "http://127.0.0.1:8000/release", 1)
+	out, err := u.applies(ctx, s.text, s.status)
+	requests := clients.Stop()
+	switch {
+	case err != nil:
+		return err
+	case s.status != 0 && !strings.Contains(out.Text, "answers 500"):
+		return fmt.Errorf("%q has not failed because of its page", s.text)
+	case s.rehearses && requests.Failed > 0:
+		return fmt.Errorf("requests have failed during the rehearsal: %v", requests.Errors)
+	}
+
+	rows, err := l.Incus(ctx, "exec", "shop-db", "--", "psql", "-U", "postgres", "-Atc", "select count(price) from orders")
+	if rows = strings.TrimSpace(rows); err != nil || rows != "1000" {
+		return errors.Join(err, fmt.Errorf("the database has %q prices instead of 1000", rows))
+	}
+
+	switch {
+	case s.status == 0:
+		results.row(s.text, out.Took, "", "runs with 1000 prices")
+	case s.rehearses:
+		results.row(s.text, out.Took, traffic(requests), "refused, never stopped")
+	default:
+		results.row(s.text, out.Took, traffic(requests), "rolled back with all 1000 prices")
+	}
 	return nil
 }

@@ -16,7 +16,7 @@ func (t *table) row(step string, took time.Duration, traffic, outcome string) {
 	if traffic == "" {
 		traffic = "-"
 	}
-	t.rows = append(t.rows, [4]string{step, fmt.Sprintf("%.1fs", took.Seconds()), traffic, outcome})
+	t.rows = append(t.rows, [4]string{step, fmt.Sprintf("%.0fs", took.Seconds()), traffic, outcome})
 }
 
 func (t *table) print(out io.Writer) {

@@ -18,7 +18,7 @@ type writer struct {
 	done chan struct{}
 
 	rows int           // number of rows that the App has confirmed
-	down time.Duration // longest time between two confirmed rows
+	down time.Duration // longest time without a confirmed row
 }
 
 func startWriter(ctx context.Context, url string) *writer {
@@ -31,7 +31,10 @@ func startWriter(ctx context.Context, url string) *writer {
 func (w *writer) write(ctx context.Context) {
 	defer close(w.done)
 	client := &http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	for last := time.Now(); ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+	last := time.Now()
+	defer func() { w.down = max(w.down, time.Since(last)) }() // the App may be back only just now
+
+	for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
 		resp, err := client.Post(w.url+"rows", "text/plain", strings.NewReader("1"))
 		if err != nil {
 			continue
@@ -47,19 +50,29 @@ func (w *writer) write(ctx context.Context) {
 
 // result stops the writer and returns an error if the App has lost confirmed rows. The argument is the number of rows that the App
 // had before the writer started.
-func (w *writer) result(before int) (text string, rows int, err error) {
+func (w *writer) result(before int) (written, error) {
 	w.stop()
 	<-w.done
-	rows, err = countRows(w.url)
+	rows, err := countRows(w.url)
 	if err != nil {
-		return "", 0, err
+		return written{}, err
 	}
-	lost := max(0, before+w.rows-rows)
-	text = fmt.Sprintf("%d rows written, %d lost, down for %.1fs", w.rows, lost, w.down.Seconds())
-	if lost > 0 {
-		err = fmt.Errorf("data was lost: %s", text)
+
+	found := written{rows: rows, confirmed: w.rows, lost: max(0, before+w.rows-rows), down: w.down}
+	if found.lost > 0 {
+		return found, fmt.Errorf("data was lost: %s", found)
 	}
-	return text, rows, err
+	return found, nil
+}
+
+// written is the result of a writer. rows is what the App has in all.
+type written struct {
+	rows, confirmed, lost int
+	down                  time.Duration
+}
+
+func (w written) String() string {
+	return fmt.Sprintf("down %.0fs, %d of %d rows lost", w.down.Seconds(), w.lost, w.confirmed)
 }
 
 func countRows(url string) (int, error) {

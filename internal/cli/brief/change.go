@@ -1,0 +1,184 @@
+package brief
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+)
+
+// change is the plan of one resource.
+type change struct {
+	terraform.ResourceChange
+	before, after terraform.Object
+}
+
+func describe(planned terraform.ResourceChange) Resource {
+	c := change{planned, terraform.AsObject(planned.Change.Before), terraform.AsObject(planned.Change.After)}
+	r := newResource(c.Address, c.action(), "")
+	r.Deletes = r.Action == Destroy || r.Action == Replace || c.losesPart()
+	if name := c.name(); name != "" && r.Action != Destroy && r.Action != Replace { // these are worth their whole address
+		r.Name = name
+	}
+
+	var parts []string
+	if c.Change.Importing != nil {
+		parts = append(parts, "import")
+	}
+	if c.Previous != "" {
+		parts = append(parts, "move from "+c.Previous)
+	}
+	if text := c.summary(r.Action); text != "" {
+		parts = append(parts, text)
+	}
+	r.Summary = strings.Join(parts, "; ")
+	return r
+}
+
+func (c change) action() Action {
+	has := func(action string) bool { return slices.Contains(c.Change.Actions, action) }
+	switch {
+	case has("create") && len(c.Change.Actions) > 1:
+		return Replace
+	case has("delete"):
+		return Destroy
+	case has("forget"):
+		return Forget
+	case has("create"):
+		return Create
+	case !has("no-op"): // also an action of a later Terraform
+		return Update
+	case c.Change.Importing != nil:
+		return Import
+	case c.Previous != "":
+		return Move
+	}
+	return None
+}
+
+func (c change) isSecret(attribute string) bool {
+	return terraform.IsMarked(c.Change.BeforeSensitive, attribute) || terraform.IsMarked(c.Change.AfterSensitive, attribute)
+}
+
+func (c change) name() string {
+	if !c.IsOurs() || c.isSecret("name") {
+		return ""
+	}
+	return c.after.Text("name")
+}
+
+func (c change) summary(action Action) string {
+	switch action {
+	case Destroy:
+		return c.destruction()
+	case Replace:
+		return "REPLACE" + c.whyReplaced() + c.doomedVolumes()
+	case Forget:
+		return "remove from the state, and leave as it is"
+	case Create:
+		return cmp.Or(c.ownSummary(), "create")
+	case Update:
+		return cmp.Or(c.ownSummary(), c.edits())
+	case Import, Move, Invoke, None:
+	}
+	return ""
+}
+
+func (c change) destruction() string {
+	if c.Deposed != "" {
+		return "DESTROY the old object of an earlier replacement"
+	}
+	return "DESTROY" + c.doomedVolumes()
+}
+
+// ownSummary returns rollout_plan.summary, if that is about this change.
+func (c change) ownSummary() string {
+	isNew := c.after.Child("rollout_plan").Text("summary") != c.before.Child("rollout_plan").Text("summary")
+	if !c.IsOurs() || !isNew || c.isSecret("rollout_plan") {
+		return ""
+	}
+
+	text := c.after.Summary()
+	if c.Type == "homelabops_stack" { // its strategy always takes one
+		return strings.Replace(text, "recreate, "+plan.WithDowntime, plan.WithDowntime+", with a restore point", 1)
+	}
+	return text
+}
+
+// edits names the attributes that change.
+func (c change) edits() string {
+	var known, unknown []string
+	names := slices.Concat(slices.Collect(maps.Keys(c.before)), slices.Collect(maps.Keys(c.after)))
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if terraform.IsMarked(c.Change.Unknown, name) {
+			unknown = append(unknown, name)
+		} else if !reflect.DeepEqual(c.before[name], c.after[name]) {
+			known = append(known, name)
+		}
+	}
+
+	text := "update" + plan.CauseText(known, nil)
+	if len(unknown) > 0 {
+		text += "; known after apply: " + plan.ShortList(unknown)
+	}
+	return text
+}
+
+func (c change) whyReplaced() string {
+	var names []string
+	for _, path := range c.Change.ReplacePaths {
+		if len(path) > 0 {
+			name, _ := path[0].(string)
+			names = append(names, name)
+		}
+	}
+
+	switch {
+	case len(names) > 0:
+		return ", because of " + plan.ShortList(slices.Compact(names))
+	case c.Reason == "replace_because_tainted":
+		return ", because it is tainted"
+	case c.Reason == "replace_by_triggers":
+		return ", because of replace_triggered_by"
+	}
+	return ""
+}
+
+// doomedVolumes names the volumes that a destroy deletes.
+func (c change) doomedVolumes() string {
+	var names []string
+	volumes := c.before.Child("volumes")
+	for _, name := range slices.Sorted(maps.Keys(volumes)) {
+		if retains, isSet := volumes.Child(name)["retain"].(bool); isSet && !retains {
+			names = append(names, name)
+		}
+	}
+
+	switch {
+	case !c.IsOurs() || len(names) == 0:
+		return ""
+	case c.isSecret("volumes"):
+		return "; deletes the DATA of its volumes with retain = false"
+	}
+	return "; deletes the DATA of volume " + strings.Join(names, ", ")
+}
+
+// losesPart reports whether an update removes a service, a replica or a volume.
+func (c change) losesPart() bool {
+	return c.IsOurs() && slices.ContainsFunc([]string{"services", "instances", "volumes"}, func(attribute string) bool {
+		isUnknown, _ := terraform.AsObject(c.Change.Unknown)[attribute].(bool)
+		return c.after != nil && !isUnknown && len(Missing(c.before.Child(attribute), c.after.Child(attribute))) > 0
+	})
+}
+
+// Missing returns the keys that a map has lost.
+func Missing(before, after terraform.Object) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(before)), func(key string) bool {
+		_, stays := after[key]
+		return stays
+	})
+}

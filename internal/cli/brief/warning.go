@@ -1,0 +1,98 @@
+package brief
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// The provider names the resource in the title and in the text of a warning, because Terraform folds warnings with the same title.
+var (
+	subjectInTitle = regexp.MustCompile(` \((apply of |destroy of )?(App|instance|stack|backup|monitor|network) "[^"]*"\)$`)
+	subjectInText  = regexp.MustCompile(`^(App|Instance|Stack|Backup|Monitor|Network) "[^"]*":\s`)
+)
+
+// ofLoss has the titles of the warnings that data is deleted, overwritten or left behind.
+var ofLoss = []string{
+	"Data will be restored", "Root disk will be replaced", "The renamed resource starts without data", "The new resource starts without data",
+	"Old copy is deleted", "Node is given up", "Changes to a file are lost", "Data is not copied to the folder", "Data is not copied to the volume",
+	"Volume will start empty", "Interrupted update",
+}
+
+const (
+	dockerNote      = "Differs from Docker: "
+	dockerNoteLimit = 100
+)
+
+// MessageOf returns a diagnostic without the words that only repeat its place.
+func MessageOf(d terraform.Diagnostic) Message {
+	m := Message{Severity: d.Severity, Place: d.Place(), Title: mask.Plain(d.Summary), Text: mask.Plain(d.Detail)}
+	if d.Address != "" {
+		m.Title = subjectInTitle.ReplaceAllString(m.Title, "")
+		m.Text = subjectInText.ReplaceAllString(m.Text, "")
+	}
+	return m
+}
+
+// IsHold reports whether the message says that a build is not installed, or not yet.
+func (m Message) IsHold() bool { return m.Title == app.HeldTitle || m.Title == app.WaitsTitle }
+
+// IsDowntime reports whether the message describes the downtime of an update.
+func (m Message) IsDowntime() bool {
+	return m.Severity == "warning" && strings.Contains(m.Title, app.WillBeDown)
+}
+
+func (r *Resource) addWarning(m Message) {
+	isLoss := func(title string) bool { return m.Title == title || strings.Contains(m.Text, "\n\n"+title+": ") }
+	r.Deletes = r.Deletes || slices.ContainsFunc(ofLoss, isLoss)
+
+	switch {
+	case m.IsDowntime():
+		_, r.Downtime, _ = strings.Cut(m.Title, app.WillBeDown)
+		r.Summary = withDowntime(r.Summary, r.Downtime)
+		r.Notes = append(r.Notes, strings.Split(m.Text, "\n\n")[1:]...)
+	case m.IsHold():
+		r.Held = append(r.Held, m.Items()...)
+	case m.Title == compose.Differs, m.Title == compose.Ignored:
+		r.noteDifferences(m)
+	default:
+		r.Warnings = append(r.Warnings, m)
+	}
+}
+
+func withDowntime(summary, duration string) string {
+	if strings.Contains(summary, plan.WithDowntime) {
+		return strings.Replace(summary, plan.WithDowntime, "down for "+duration, 1)
+	}
+	return summary + "; down for " + duration
+}
+
+// Items returns the texts that the provider has joined under one title.
+func (m Message) Items() []string {
+	if list, isList := strings.CutPrefix(m.Text, "- "); isList {
+		return strings.Split(list, "\n- ")
+	}
+	return []string{m.Text}
+}
+
+// noteDifferences keeps all notes on Docker in one line.
+func (r *Resource) noteDifferences(m Message) {
+	text := strings.Join(strings.Fields(strings.Join(m.Items(), " ")), " ")
+	if m.Title == compose.Ignored {
+		text = "without effect: " + text
+	}
+
+	at := slices.IndexFunc(r.Notes, func(note string) bool { return strings.HasPrefix(note, dockerNote) })
+	if at < 0 {
+		r.Notes = append(r.Notes, sentence.Shorten(dockerNote+text, dockerNoteLimit))
+		return
+	}
+	r.Notes[at] = sentence.Shorten(strings.TrimSuffix(r.Notes[at], " …")+" "+text, dockerNoteLimit)
+}

@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/mitchellh/go-wordwrap"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/brief"
+)
+
+// maxNameWidth keeps a long address from moving all lines to the right.
+const maxNameWidth = 28
+
+func printPlan(cmd *cobra.Command, saved savedPlan) {
+	out := cmd.OutOrStdout()
+	width := 0
+	for _, r := range saved.short.Resources {
+		if length := utf8.RuneCountInString(r.Name); length <= maxNameWidth {
+			width = max(width, length)
+		}
+	}
+	for _, r := range saved.short.Resources {
+		printResource(out, r, width)
+	}
+	for _, m := range saved.short.Messages {
+		printMessage(cmd, m)
+	}
+
+	if saved.hasFailed() {
+		fmt.Fprint(cmd.ErrOrStderr(), strings.TrimPrefix(saved.events.Text()+"\n", "\n"))
+		return
+	}
+	if len(saved.short.Resources)+len(saved.short.Messages) > 0 {
+		fmt.Fprintln(out)
+	}
+	if totals := saved.short.Totals(); totals != "" {
+		fmt.Fprintf(out, "%s. The whole plan: homelabops plan --full\n", totals)
+		return
+	}
+	fmt.Fprintln(out, "No changes.")
+}
+
+func printResource(out io.Writer, r brief.Resource, width int) {
+	var paragraphs []string
+	if r.Summary != "" {
+		paragraphs = append(paragraphs, mask.Plain(r.Summary))
+	}
+	for _, why := range r.Held {
+		paragraphs = append(paragraphs, "held: "+why)
+	}
+	paragraphs = append(paragraphs, r.Notes...)
+	for _, w := range r.Warnings {
+		paragraphs = append(paragraphs, paint(out, yellow, w.Title+":")+" "+strings.ReplaceAll(w.Text, "\n\n", "\n"))
+	}
+
+	name := fmt.Sprintf("%-*s  ", width, mask.Plain(r.Name))
+	indent := strings.Repeat(" ", width+2)
+	text := wrap(out, strings.Join(paragraphs, "\n"), utf8.RuneCountInString(name))
+	if r.Deletes {
+		name = paint(out, red, name)
+	}
+	fmt.Fprintln(out, name+strings.ReplaceAll(text, "\n", "\n"+indent))
+}
+
+// printMessage prints an error to the stream of errors, as Terraform does.
+func printMessage(cmd *cobra.Command, m brief.Message) {
+	out := cmd.OutOrStdout()
+	label := paint(out, yellow, "Warning:")
+	if m.Severity == "error" {
+		out = cmd.ErrOrStderr()
+		label = paint(out, red, "Error:")
+	}
+
+	if m.Place != "" {
+		m.Title += " (" + mask.Plain(m.Place) + ")"
+	}
+	fmt.Fprintf(out, "\n%s %s\n", label, m.Title)
+	if m.Text != "" {
+		fmt.Fprintln(out, wrap(out, m.Text, 0))
+	}
+}
+
+// wrap breaks lines between words, if out is a terminal.
+func wrap(out io.Writer, text string, indent int) string {
+	const narrowest = 30
+	descriptor, isTerminal := terminalOf(out)
+	columns, _, err := term.GetSize(descriptor)
+	if !isTerminal || err != nil || columns-indent < narrowest {
+		return text
+	}
+	return wordwrap.WrapString(text, uint(columns-indent))
+}

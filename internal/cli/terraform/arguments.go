@@ -1,0 +1,82 @@
+package terraform
+
+import (
+	"cmp"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kballard/go-shellquote"
+)
+
+// The flags of `terraform apply`, by who gets them if it is split into a plan and the apply of that plan.
+var (
+	ofPlan  = []string{"destroy", "refresh", "replace", "target", "target-file", "exclude", "exclude-file"}
+	ofApply = []string{"state-out", "backup"}
+	ofBoth  = []string{"var", "var-file", "lock", "lock-timeout", "parallelism", "state"} // an ephemeral variable is not in the plan
+	ofText  = []string{"no-color", "compact-warnings", "concise"}
+
+	withoutValue = slices.Concat(ofText, []string{"destroy", "refresh", "lock", "input", "auto-approve"})
+)
+
+// Split has the arguments of `terraform apply` for its two halves.
+type Split struct {
+	Plan, Apply []string
+	Approves    bool // -auto-approve
+	NoInput     bool // -input=false
+}
+
+// SplitApply reports false for a saved plan, and for a flag that it doesn't know, such as -json or -refresh-only.
+func SplitApply(arguments []string) (s Split, splits bool) {
+	for len(arguments) > 0 {
+		isFlag := strings.HasPrefix(arguments[0], "-")
+		name, value, hasValue := strings.Cut(strings.TrimLeft(arguments[0], "-"), "=")
+		count := 1
+		if !hasValue && !slices.Contains(withoutValue, name) {
+			count = 2
+		}
+		if !isFlag || count > len(arguments) {
+			return s, false
+		}
+		words := arguments[:count]
+		arguments = arguments[count:]
+
+		isOn, invalid := strconv.ParseBool(cmp.Or(value, "true"))
+		switch {
+		case name == "auto-approve" && invalid == nil:
+			s.Approves = isOn
+		case name == "input" && invalid == nil:
+			s.NoInput = !isOn
+		case slices.Contains(ofPlan, name):
+			s.Plan = append(s.Plan, words...)
+		case slices.Contains(ofApply, name):
+			s.Apply = append(s.Apply, words...)
+		case slices.Contains(ofBoth, name):
+			s.Plan = append(s.Plan, words...)
+			s.Apply = append(s.Apply, words...)
+		case !slices.Contains(ofText, name):
+			return s, false
+		}
+	}
+	return s, true
+}
+
+// WithImplied puts the arguments first that the environment gives a command, as Terraform does.
+func WithImplied(command string, arguments []string) ([]string, error) {
+	implied, err := shellquote.Split(os.Getenv("TF_CLI_ARGS_"+command) + " " + os.Getenv("TF_CLI_ARGS"))
+	return append(implied, arguments...), err
+}
+
+// NoneImplied are the variables for a command that has got the result of WithImplied.
+var NoneImplied = []string{"TF_CLI_ARGS=", "TF_CLI_ARGS_plan=", "TF_CLI_ARGS_apply=", "TF_CLI_ARGS_show="}
+
+// MayRunRemotely reports whether `terraform init` has set the working folder up for HCP Terraform, or for a service like it.
+func MayRunRemotely() bool {
+	var initialized struct{ Backend struct{ Type string } }
+	text, _ := os.ReadFile(filepath.Join(cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform"), "terraform.tfstate"))
+	_ = json.Unmarshal(text, &initialized) // without a backend, there is no such file
+	return initialized.Backend.Type == "cloud" || initialized.Backend.Type == "remote"
+}
