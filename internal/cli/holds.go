@@ -154,7 +154,7 @@ func (s server) noticesOf(ctx context.Context, r replica, all replicas) (found [
 	case last.Doubt != "":
 		add("doubt", "the update of %s has passed, but %s", when, last.Doubt)
 	case last.Image != "" && !isHeld:
-		add("rolled back", "the update of %s, with the image %s, has failed", when, last.Image)
+		add("rolled back", "the update of %s, with the image %s, was rolled back", when, last.Image)
 	}
 	return found
 }

@@ -118,6 +118,7 @@ func (r runner) command(arguments ...string) *exec.Cmd {
 func (r runner) output(ctx context.Context, arguments ...string) (output []byte, code int, err error) {
 	var stdout bytes.Buffer
 	run := r.command(arguments...)
+	run.Stdin = r.cmd.InOrStdin() // for -var-file=/dev/stdin
 	run.Stdout = &stdout
 	code, err = terraform.Run(ctx, run, r.cmd.ErrOrStderr())
 	return stdout.Bytes(), code, cmp.Or(ctx.Err(), err)
@@ -148,7 +149,11 @@ func (r runner) plan(arguments []string) (s savedPlan, err error) {
 
 	var shown terraform.Shown
 	if !s.hasFailed() {
-		output, code, err = r.output(ctx, "show", "-json", s.file)
+		var variables []string
+		if s.events.AreOfOpenTofu() { // they may have the key of an encrypted plan
+			variables = terraform.Variables(arguments)
+		}
+		output, code, err = r.output(ctx, slices.Concat([]string{"show", "-json"}, variables, []string{s.file})...)
 		if err != nil {
 			return s, err
 		}

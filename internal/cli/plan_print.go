@@ -55,6 +55,9 @@ func printResource(out io.Writer, r brief.Resource, width int) {
 		paragraphs = append(paragraphs, "held: "+why)
 	}
 	paragraphs = append(paragraphs, r.Notes...)
+	if len(r.Differences) > 0 {
+		paragraphs = append(paragraphs, differencesLine(r.Differences))
+	}
 	for _, w := range r.Warnings {
 		paragraphs = append(paragraphs, paint(out, yellow, w.Title+":")+" "+strings.ReplaceAll(w.Text, "\n\n", "\n"))
 	}
@@ -66,6 +69,15 @@ func printResource(out io.Writer, r brief.Resource, width int) {
 		name = paint(out, red, name)
 	}
 	fmt.Fprintln(out, name+strings.ReplaceAll(text, "\n", "\n"+indent))
+}
+
+// differencesLine says how to read the notes if they don't fit. The provider leaves them out of later plans.
+func differencesLine(notes []string) string {
+	const longest = 100
+	if text := oneLine(strings.Join(notes, " ")); len(text) <= longest {
+		return "Differs from Docker: " + text
+	}
+	return "Differs from Docker. To read how: HOMELABOPS_REPEAT_NOTES=1 homelabops plan --full"
 }
 
 // printMessage prints an error to the stream of errors, as Terraform does.

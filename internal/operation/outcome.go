@@ -16,6 +16,9 @@ import (
 
 // noteOutcome leaves app.KeyLastUpdate on the instances that serve now. The error or the warning of this apply says the same, so it never fails.
 func noteOutcome(ctx context.Context, o *operation) error {
+	if ctx.Err() != nil { // a cancelled apply says nothing about its build
+		return nil
+	}
 	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
 

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -66,7 +67,7 @@ func (r *run) stopInstances(ctx context.Context) error {
 		if err := retry.ExplainCancel(context.Cause(ctx)); err != nil {
 			return failedTo("stop "+rep.Current.Name, err)
 		}
-		r.log(r.withReplica(ctx, rep), "stop "+rep.Current.Name, nil)
+		r.log(r.withReplica(ctx, rep), "stop "+rep.Current.Name, app.Step("stop"))
 		stopped := *rep.Current
 		stopped.State = inventory.Stopped
 		rep.paused = true

@@ -50,6 +50,6 @@ func (s ServiceChange) LowestPort() (port int, known bool) {
 	}
 
 	port = s.service.LowestPort(s.before.Facts)
-	isOfFile := port != 0 && port == s.service.Exposed // if a new image has a lower one, the next plan takes that
+	isOfFile := port != 0 && port == s.service.Exposed // if a new image has a lower one, the next change takes that
 	return port, s.keepsImage() || isOfFile
 }

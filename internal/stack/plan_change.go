@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -63,7 +65,7 @@ func (s ServiceChange) PlannedVersion() string {
 	if s.keepsOwnVersion() {
 		return s.presentVersion()
 	}
-	if s.Plan.ReadsVersion && s.movedTag != nil {
+	if ref, _ := version.ParseImage(s.Want.App.Image); s.Plan.ReadsVersion && s.movedTag != nil && image.FitsTag(ref, s.movedTag.Latest.Version) {
 		return s.movedTag.Latest.Version
 	}
 	if s.Plan.ReadsVersion && s.Plan.Has(plan.Create, plan.Replace) {

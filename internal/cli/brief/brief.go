@@ -30,6 +30,8 @@ type Resource struct {
 	Held     []string  `json:"held"`     // why builds of its tags are not installed
 	Notes    []string  `json:"notes"`    // what needs no action
 	Warnings []Message `json:"warnings"`
+	// Differences has the notes on differences from Docker.
+	Differences []string `json:"differences"`
 }
 
 // Action says what Terraform does with a resource.
@@ -89,11 +91,14 @@ func Of(saved terraform.Shown, diagnostics []terraform.Diagnostic) Plan {
 }
 
 func newResource(address string, action Action, summary string) Resource {
-	return Resource{Address: address, Name: address, Action: action, Summary: summary, Held: []string{}, Notes: []string{}, Warnings: []Message{}}
+	return Resource{
+		Address: address, Name: address, Action: action, Summary: summary,
+		Held: []string{}, Notes: []string{}, Warnings: []Message{}, Differences: []string{},
+	}
 }
 
 func (r Resource) isQuiet() bool {
-	return r.Action == None && len(r.Held)+len(r.Notes)+len(r.Warnings) == 0
+	return r.Action == None && len(r.Held)+len(r.Notes)+len(r.Warnings)+len(r.Differences) == 0
 }
 
 func (r Resource) rank() int {

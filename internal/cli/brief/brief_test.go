@@ -78,7 +78,7 @@ func TestDeletionsComeFirstAndNoWarningIsLost(t *testing.T) {
 	p := Of(saved, []terraform.Diagnostic{
 		warning("held", `Update held back (stack "held")`, "a major version."),
 		warning("wiki", `Stack "wiki" will be down for about 13s`, "the update stops all.\n\nRestore points will be deleted: wiki-g0."),
-		warning("wiki", `Differences from Docker (stack "wiki")`, strings.Repeat("word ", 50)),
+		warning("wiki", `Differences from Docker (stack "wiki")`, "a port."),
 		warning("wiki", `Compose keys without effect (stack "wiki")`, "logging."),
 		warning("back", `Data will be restored (stack "back")`, "it returns."),
 		{Severity: "warning", Summary: "Targeting"},
@@ -86,13 +86,12 @@ func TestDeletionsComeFirstAndNoWarningIsLost(t *testing.T) {
 
 	var got []string
 	for _, r := range p.Resources {
-		got = append(got, fmt.Sprintln(r.Name, r.Summary, r.Held, r.Notes, r.Warnings))
+		got = append(got, fmt.Sprintln(r.Name, r.Summary, r.Held, r.Notes, r.Warnings, r.Differences))
 	}
-	want := `back replace db [] [] [{warning homelabops_stack.back Data will be restored it returns.}]
-other.z DESTROY [] [] []
-wiki replace wiki; down for about 13s, with a restore point [] [Restore points will be deleted: wiki-g0. Differs from Docker: ` +
-		strings.Repeat("word ", 15) + `…] []
-held  [a major version.] [] []
+	const want = `back replace db [] [] [{warning homelabops_stack.back Data will be restored it returns.}] []
+other.z DESTROY [] [] [] []
+wiki replace wiki; down for about 13s, with a restore point [] [Restore points will be deleted: wiki-g0.] [] [a port. without effect: logging.]
+held  [a major version.] [] [] []
 `
 	if strings.Join(got, "") != want || len(p.Messages) != 1 || p.Totals() != "1 to destroy, 2 to update" {
 		t.Errorf("got:\n%s%v\n%s", strings.Join(got, ""), p.Messages, p.Totals())

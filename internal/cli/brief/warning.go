@@ -8,7 +8,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -19,17 +18,12 @@ var (
 	subjectInText  = regexp.MustCompile(`^(App|Instance|Stack|Backup|Monitor|Network) "[^"]*":\s`)
 )
 
-// ofLoss has the titles of the warnings that data is deleted, overwritten or left behind.
+// ofLoss has the titles for Message.IsLoss.
 var ofLoss = []string{
 	"Data will be restored", "Root disk will be replaced", "The renamed resource starts without data", "The new resource starts without data",
 	"Old copy is deleted", "Node is given up", "Changes to a file are lost", "Data is not copied to the folder", "Data is not copied to the volume",
 	"Volume will start empty", "Interrupted update",
 }
-
-const (
-	dockerNote      = "Differs from Docker: "
-	dockerNoteLimit = 100
-)
 
 // MessageOf returns a diagnostic without the words that only repeat its place.
 func MessageOf(d terraform.Diagnostic) Message {
@@ -44,14 +38,17 @@ func MessageOf(d terraform.Diagnostic) Message {
 // IsHold reports whether the message says that a build is not installed, or not yet.
 func (m Message) IsHold() bool { return m.Title == app.HeldTitle || m.Title == app.WaitsTitle }
 
+// IsLoss reports whether the message says that data is deleted, overwritten or left behind.
+func (m Message) IsLoss() bool { return slices.Contains(ofLoss, m.Title) }
+
 // IsDowntime reports whether the message describes the downtime of an update.
 func (m Message) IsDowntime() bool {
 	return m.Severity == "warning" && strings.Contains(m.Title, app.WillBeDown)
 }
 
 func (r *Resource) addWarning(m Message) {
-	isLoss := func(title string) bool { return m.Title == title || strings.Contains(m.Text, "\n\n"+title+": ") }
-	r.Deletes = r.Deletes || slices.ContainsFunc(ofLoss, isLoss)
+	hasParagraph := func(title string) bool { return strings.Contains(m.Text, "\n\n"+title+": ") }
+	r.Deletes = r.Deletes || m.IsLoss() || slices.ContainsFunc(ofLoss, hasParagraph)
 
 	switch {
 	case m.IsDowntime():
@@ -60,8 +57,10 @@ func (r *Resource) addWarning(m Message) {
 		r.Notes = append(r.Notes, strings.Split(m.Text, "\n\n")[1:]...)
 	case m.IsHold():
 		r.Held = append(r.Held, m.Items()...)
-	case m.Title == compose.Differs, m.Title == compose.Ignored:
-		r.noteDifferences(m)
+	case m.Title == compose.Differs:
+		r.Differences = append(r.Differences, m.Items()...)
+	case m.Title == compose.Ignored:
+		r.Differences = append(r.Differences, "without effect: "+strings.Join(m.Items(), " "))
 	default:
 		r.Warnings = append(r.Warnings, m)
 	}
@@ -80,19 +79,4 @@ func (m Message) Items() []string {
 		return strings.Split(list, "\n- ")
 	}
 	return []string{m.Text}
-}
-
-// noteDifferences keeps all notes on Docker in one line.
-func (r *Resource) noteDifferences(m Message) {
-	text := strings.Join(strings.Fields(strings.Join(m.Items(), " ")), " ")
-	if m.Title == compose.Ignored {
-		text = "without effect: " + text
-	}
-
-	at := slices.IndexFunc(r.Notes, func(note string) bool { return strings.HasPrefix(note, dockerNote) })
-	if at < 0 {
-		r.Notes = append(r.Notes, sentence.Shorten(dockerNote+text, dockerNoteLimit))
-		return
-	}
-	r.Notes[at] = sentence.Shorten(strings.TrimSuffix(r.Notes[at], " …")+" "+text, dockerNoteLimit)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/brief"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 )
@@ -76,7 +77,7 @@ func (n *night) run(ctx context.Context, variables []string, arguments ...string
 
 		isDone := e.Type == "apply_complete" && e.Hook.Changes()
 		switch {
-		case e.IsError(), isDoubt(e.Diagnostic):
+		case e.IsError(), isDoubt(e.Diagnostic), arguments[0] == "apply" && brief.MessageOf(e.Diagnostic).IsLoss():
 			n.note(textOf(e.Diagnostic))
 		case isDone && e.Hook.Action == "delete":
 			n.note(e.Hook.Resource.Addr + ": Destroyed\nThis night has destroyed it.")

@@ -5,14 +5,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-const reportHeading = app.NightHeading + "Report\n"
+// toldPrefix begins the line of a hold whose report was delivered.
+const toldPrefix = app.NightHeading + "Told: "
 
 // openLog opens the log of today, and deletes those that are older than 30 days.
 func openLog(folder string) (*os.File, error) {
@@ -30,21 +30,22 @@ func openLog(folder string) (*os.File, error) {
 	return os.OpenFile(filepath.Join(logs, time.Now().Format(app.NightLogName)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 }
 
-// lastReport returns the newest report in the logs; empty for none.
-func lastReport(folder string) string {
+// toldHolds returns the holds in all logs, because a night without its registry knows of none.
+func toldHolds(folder string) (all []string) {
 	logs := filepath.Join(folder, app.NightFolder)
 	entries, _ := os.ReadDir(logs) // without them, each hold is new
-	for _, entry := range slices.Backward(entries) {
+	for _, entry := range entries {
 		name := filepath.Join(logs, entry.Name())
 		if !app.IsNightLog(name) {
 			continue
 		}
 
 		text, _ := os.ReadFile(name)
-		if at := strings.LastIndex(string(text), "\n"+reportHeading); at >= 0 {
-			report, _, _ := strings.Cut(string(text[at+1:]), "\n"+app.NightHeading+"2") // a later run that was killed
-			return report
+		for line := range strings.Lines(string(text)) {
+			if hold, isTold := strings.CutPrefix(line, toldPrefix); isTold {
+				all = append(all, strings.TrimSpace(hold))
+			}
 		}
 	}
-	return ""
+	return all
 }

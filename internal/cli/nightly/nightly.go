@@ -27,7 +27,8 @@ type Job struct {
 type night struct {
 	Job
 	log      io.Writer
-	earlier  string // the last report before this night
+	told     []string // the holds that earlier nights have delivered
+	holds    []string // those of this night
 	problems []string
 	notes    []string // they need no action
 	changed  []string // the addresses of the resources that it has created or updated
@@ -36,7 +37,7 @@ type night struct {
 // Run reports whether the night was free of problems. It returns an error if it could not deliver its report.
 func (j Job) Run(ctx context.Context) (good bool, err error) {
 	n := &night{Job: j, log: io.Discard}
-	n.earlier = lastReport(j.Folder)
+	n.told = toldHolds(j.Folder)
 	if log, err := openLog(j.Folder); err != nil {
 		n.note(fmt.Sprintf("Nothing was applied, because the log can't be written: %s.", err))
 	} else {
@@ -51,11 +52,18 @@ func (j Job) Run(ctx context.Context) (good bool, err error) {
 
 	good = len(n.problems) == 0
 	report := strings.Join(slices.Concat(n.problems, n.notes), "\n\n")
-	fmt.Fprintf(n.log, "%s%s\n", reportHeading, report)
 	if report != "" {
+		fmt.Fprintf(n.log, "%sReport\n%s\n", app.NightHeading, report)
 		_, err = fmt.Fprintln(j.Out, report)
 	}
-	return good, cmp.Or(sendReport(context.WithoutCancel(ctx), j.Folder, good, report), err)
+	if err := cmp.Or(sendReport(context.WithoutCancel(ctx), j.Folder, good, report), err); err != nil {
+		return good, err
+	}
+
+	for _, hold := range n.holds {
+		fmt.Fprintln(n.log, toldPrefix+hold)
+	}
+	return good, nil
 }
 
 func (n *night) note(problems ...string) {
@@ -123,13 +131,16 @@ func (n *night) noteUpdates(ctx context.Context, before []resource) {
 		return
 	}
 
-	for _, r := range n.show(ctx) {
-		text, removes := r.updateSince(before)
-		switch {
-		case !slices.Contains(n.changed, r.Address):
-		case removes:
+	ours := n.show(ctx)
+	for _, address := range slices.Compact(slices.Sorted(slices.Values(n.changed))) {
+		text, removes := address+": Applied", false
+		if at := slices.IndexFunc(ours, func(r resource) bool { return r.Address == address }); at >= 0 {
+			text, removes = ours[at].updateSince(before)
+		}
+
+		if removes {
 			n.note(text)
-		default:
+		} else {
 			n.notes = append(n.notes, text)
 		}
 	}
@@ -153,17 +164,17 @@ func (n *night) review(ctx context.Context) []terraform.Diagnostic {
 	return planned.Diagnostics()
 }
 
-// noteHolds makes a warning a problem only if the last report lacks one of its holds.
-func (n *night) noteHolds(d terraform.Diagnostic, holds []string) {
-	isNew := func(hold string) bool {
-		return !strings.Contains(n.earlier, hold) || !strings.Contains(n.earlier, d.Address+": ")
+// noteHolds makes a warning a problem only if one of its holds is new.
+func (n *night) noteHolds(d terraform.Diagnostic, reasons []string) {
+	var lines []string
+	for _, why := range reasons {
+		lines = append(lines, d.Address+": Still held: "+strings.Join(strings.Fields(why), " "))
 	}
-	if slices.ContainsFunc(holds, isNew) {
+	n.holds = append(n.holds, lines...)
+
+	if slices.ContainsFunc(lines, func(line string) bool { return !slices.Contains(n.told, line) }) {
 		n.note(textOf(d))
 		return
 	}
-
-	for _, hold := range holds {
-		n.notes = append(n.notes, d.Address+": Still held: "+hold)
-	}
+	n.notes = append(n.notes, lines...)
 }

@@ -57,10 +57,10 @@ func (n *night) listOurs(ctx context.Context) (addresses []string) {
 	return addresses
 }
 
-// parts returns the resource itself, and the entries of some of its attributes, by name.
-func (r resource) parts(attributes ...string) map[string]terraform.Object {
+// parts returns the resource itself, its replicas and its services, by name.
+func (r resource) parts() map[string]terraform.Object {
 	all := map[string]terraform.Object{r.Values.Text("name"): r.Values}
-	for _, attribute := range attributes {
+	for _, attribute := range []string{"instances", "services"} {
 		for name := range r.Values.Child(attribute) {
 			all[name] = r.Values.Child(attribute).Child(name)
 		}
@@ -77,7 +77,7 @@ func (o outage) String() string {
 
 // outages returns what is down, unless `running = false` has stopped it.
 func (r resource) outages() (all []outage) {
-	parts := r.parts("instances", "services")
+	parts := r.parts()
 	for _, name := range slices.Sorted(maps.Keys(parts)) {
 		status := parts[name].Text("status")
 		isWanted := isHalted(r.Values) || isHalted(r.Values.Child("overrides").Child(name))
@@ -88,7 +88,7 @@ func (r resource) outages() (all []outage) {
 	return all
 }
 
-// updateSince describes a change of the resource in the words of its plan. removes is set if it has lost a service.
+// updateSince describes a change of the resource in the words of its plan. removes is set if it has lost a service or a replica.
 func (r resource) updateSince(before []resource) (text string, removes bool) {
 	at := slices.IndexFunc(before, func(old resource) bool { return old.Address == r.Address })
 	if at < 0 {
@@ -100,21 +100,20 @@ func (r resource) updateSince(before []resource) (text string, removes bool) {
 	if summary := r.Values.Child("rollout_plan").Text("summary"); summary != old.Values.Child("rollout_plan").Text("summary") {
 		lines = append(lines, r.Values.Summary())
 	}
-	oldParts, parts := old.parts("services"), r.parts("services")
-	for _, name := range slices.Sorted(maps.Keys(parts)) {
-		if from, to := buildOf(oldParts[name]), buildOf(parts[name]); from != to {
-			lines = append(lines, fmt.Sprintf("%s: %s → %s", name, from, to))
-		}
+	if from, to := buildOf(old.Values), buildOf(r.Values); from != to { // only the summary of a stack names its builds
+		lines = append(lines, fmt.Sprintf("%s: %s → %s", r.Values.Text("name"), from, to))
 	}
 	if from, to := old.ports(), r.ports(); from != to {
 		lines = append(lines, fmt.Sprintf("ports: %s → %s", from, to))
 	}
 
-	removed := brief.Missing(old.Values.Child("services"), r.Values.Child("services"))
-	if len(removed) > 0 {
-		lines = append(lines, "This night has removed the service "+strings.Join(removed, ", ")+".")
+	for attribute, noun := range map[string]string{"services": "service", "instances": "replica"} { // no resource has both
+		if removed := brief.Missing(old.Values.Child(attribute), r.Values.Child(attribute)); len(removed) > 0 {
+			lines = append(lines, fmt.Sprintf("This night has removed the %s %s.", noun, strings.Join(removed, ", ")))
+			removes = true
+		}
 	}
-	return strings.Join(lines, "\n"), len(removed) > 0
+	return strings.Join(lines, "\n"), removes
 }
 
 func (r resource) ports() string {
@@ -130,6 +129,6 @@ func buildOf(o terraform.Object) string {
 	if o.Text("image") == "" {
 		return "none"
 	}
-	id := strings.TrimPrefix(cmp.Or(o.Text("digest"), o.Text("image_digest"), o.Text("image_fingerprint")), "sha256:")
+	id := strings.TrimPrefix(cmp.Or(o.Text("image_digest"), o.Text("image_fingerprint")), "sha256:")
 	return fmt.Sprintf("%s (%.12s)", cmp.Or(o.Text("image_version"), o.Text("version"), path.Base(o.Text("image"))), id)
 }

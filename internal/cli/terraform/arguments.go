@@ -29,7 +29,7 @@ type Split struct {
 	NoInput     bool // -input=false
 }
 
-// SplitApply reports false for a saved plan, and for a flag that it doesn't know, such as -json or -refresh-only.
+// SplitApply reports false for a saved plan, for variables from a pipe, and for a flag that it doesn't know, such as -json or -refresh-only.
 func SplitApply(arguments []string) (s Split, splits bool) {
 	for len(arguments) > 0 {
 		isFlag := strings.HasPrefix(arguments[0], "-")
@@ -43,6 +43,9 @@ func SplitApply(arguments []string) (s Split, splits bool) {
 		}
 		words := arguments[:count]
 		arguments = arguments[count:]
+		if name == "var-file" && isPipe(cmp.Or(value, words[count-1])) { // only one half could read it
+			return s, false
+		}
 
 		isOn, invalid := strconv.ParseBool(cmp.Or(value, "true"))
 		switch {
@@ -62,6 +65,26 @@ func SplitApply(arguments []string) (s Split, splits bool) {
 		}
 	}
 	return s, true
+}
+
+func isPipe(path string) bool {
+	info, err := os.Stat(path)
+	return strings.HasPrefix(path, "/dev/") || (err == nil && !info.Mode().IsRegular())
+}
+
+// Variables returns the flags -var and -var-file among some arguments.
+func Variables(arguments []string) (all []string) {
+	for n, word := range arguments {
+		name, _, hasValue := strings.Cut(strings.TrimLeft(word, "-"), "=")
+		switch {
+		case !strings.HasPrefix(word, "-") || (name != "var" && name != "var-file"):
+		case hasValue:
+			all = append(all, word)
+		case n+1 < len(arguments):
+			all = append(all, word, arguments[n+1])
+		}
+	}
+	return all
 }
 
 // WithImplied puts the arguments first that the environment gives a command, as Terraform does.

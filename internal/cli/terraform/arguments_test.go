@@ -19,6 +19,8 @@ func TestWhichHalfOfAnApplyGetsAnArgument(t *testing.T) {
 		"-auto-approve saved.tfplan":           passedOn,
 		"-auto-approve=perhaps":                passedOn,
 		"-json -auto-approve":                  passedOn,
+		"-var-file=/dev/stdin":                 passedOn,
+		"-var-file /dev/fd/63":                 passedOn,
 		"-refresh-only":                        passedOn,
 	} {
 		split, splits := SplitApply(strings.Fields(line))

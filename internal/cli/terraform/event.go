@@ -104,3 +104,8 @@ func (all Events) Text() string {
 func (all Events) IsComplete() bool {
 	return slices.ContainsFunc(all, func(e Event) bool { return e.Type == "change_summary" })
 }
+
+// AreOfOpenTofu reports whether OpenTofu has printed the events.
+func (all Events) AreOfOpenTofu() bool {
+	return slices.ContainsFunc(all, func(e Event) bool { return e.Type == "version" && strings.HasPrefix(e.Message, "OpenTofu") })
+}

@@ -135,7 +135,10 @@ func withoutNewLabels(planned types.Map, state *model, project *compose.Project)
 	entries := entriesOf(planned)
 	for name, prior := range entriesOf(state.Services) {
 		s, _ := project.Service(name)
-		former, _ := types.MapValueFrom(context.Background(), types.StringType, s.FormerLabels) // can't fail for strings
+		former, _ := types.MapValueFrom(context.Background(), types.StringType, s.FormerLabels)  // can't fail for strings
+		if entries[name] != nil && prior["port"].Equal(portValue(s.Exposed)) && s.Exposed != 0 { // see stack.ServiceChange.LowestPort
+			entries[name]["port"] = prior["port"]
+		}
 		switch {
 		case entries[name] == nil:
 		case prior["labels"].IsNull():

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
@@ -118,7 +119,8 @@ func (p *Planning) shown() plan.Plan {
 // withKnownVersion returns the plan for the attributes of the replicas. The refresh has read the version of a moved tag.
 func (p *Planning) withKnownVersion() plan.Plan {
 	known := *p.Plan
-	if u := p.tag.update; u != nil && u.To != "" && known.ReadsVersion {
+	ref, _ := version.ParseImage(p.Draft.Want.App.Image)
+	if u := p.tag.update; u != nil && known.ReadsVersion && image.FitsTag(ref, u.To) {
 		known.To, known.ReadsVersion = u.To, false
 	}
 	return known

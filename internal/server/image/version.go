@@ -68,11 +68,15 @@ func (s *search) versionOf(found *incus.Image) (text string, isOwn bool) {
 	}
 
 	told := Version(s.Kind, s.repository(), s.image.Config)
-	fitsTag := s.ref.Version == "" || version.SameMajor(nil, s.ref.Version, told) // a label may be that of the base image
-	if s.Plan.ReadsVersion && told != "" && fitsTag {
+	if s.Plan.ReadsVersion && FitsTag(s.ref, told) {
 		return told, true
 	}
 	return cmp.Or(s.App.Version, found.Properties["version"], told), false
+}
+
+// FitsTag reports whether a build of a followed tag keeps the version that it tells. A label may be that of the base image.
+func FitsTag(ref version.Image, told string) bool {
+	return told != "" && (ref.Version == "" || version.SameMajor(nil, ref.Version, told))
 }
 
 // CheckStep returns an error if instances can't be replaced from one version to another. upgrades reports whether the rollout is a major

@@ -72,7 +72,7 @@ func TestOfficialChores(t *testing.T) {
 	following.awaits("web | release 1, start 2")
 	release(2)
 	applying = u.begins("homelabops apply -auto-approve")
-	applying.awaits("shop-web: pull")
+	applying.awaits("shop-web: stop the old version")
 	u.isRefused("homelabops cp notes shop/web:/owned/", "an apply is changing shop")
 	applying.presses(ctrlC)
 	applying.ends(1, "Waiting for")

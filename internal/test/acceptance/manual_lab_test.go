@@ -29,6 +29,8 @@ func TestOfficialReadme(t *testing.T) {
 	r.writes("first")
 
 	r.edits("compose.yaml", "2.7.4", "2.7.5")
+	r.cli.installCommand()
+	outputHas(t, r.types(0, "homelabops plan"), "2.7.4 → 2.7.5 (patch)", "1 to update")
 	r.types(0, tfApply)
 	answers(t, nil, "http://localhost:8080/release", "2.7.5")
 
@@ -74,7 +76,7 @@ func playNights(r *learner) {
 
 	publish("2.7.5")
 	outputHas(r.t, r.types(0, "homelabops outdated"), "heimdall:latest", "the tag has moved")
-	outputHas(r.t, night(0), "homelabops_stack.dashboard: Updated heimdall:")
+	outputHas(r.t, night(0), "homelabops_stack.dashboard: Updated replace heimdall")
 	r.types(0, "cat logs/*.log")
 	r.writes("second")
 	r.sees("2.7.5", "first", "second")
@@ -87,7 +89,7 @@ func playNights(r *learner) {
 	r.edits("main.tf", `"3m"`, `"30s"`)
 	outputHas(r.t, night(1), "Rolled back", brokenPage)
 	r.edits("main.tf", `"30s"`, `"3m"`)
-	outputHas(r.t, night(1), "Update held back")
+	outputHas(r.t, night(0), "Still held")
 	r.sees("2.7.4", "first")
 	r.cli.destroy()
 }

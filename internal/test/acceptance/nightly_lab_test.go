@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 )
 
 const nightShop = `services:
@@ -27,11 +26,9 @@ func TestOfficialTenNights(t *testing.T) {
 	run := s.cli()
 	const cron = "  cron: {image: example/service:1, restart: always}"
 	run.file("shop/compose.yaml", fmt.Sprintf(nightShop, tags.address, 39771, cron))
-	run.write(s.provider() + stack("shop", "follow_tags = true", `min_age = "2s"`))
+	run.write(s.provider() + stack("shop", "follow_tags = true"))
 	publish := func(version string, variables ...string) {
-		tags.created = time.Now().Add(-3 * time.Second)
 		tags.release(version, append(variables, "STANDIN_PAGE=1")...)
-		time.Sleep(3 * time.Second)
 	}
 	publish("1.0.0")
 	u := s.shellIn(run)
@@ -63,19 +60,6 @@ func TestOfficialTenNights(t *testing.T) {
 	publish("2.0.0")
 	night(1, "Update held back", "another major version")
 	day("is not installed: this is another major version", "held: this is another major version")
-	night(0, "Still held", "2.0.0")
-	u.types(0, "homelabops plan", "shop held:", "No changes")
-
-	run.file("shop/compose.yaml", fmt.Sprintf(nightShop, tags.address, 39772, ""))
-	night(1, "remove cron", "This night has removed the service cron", "ports: tcp://0.0.0.0:39771 → tcp://0.0.0.0:39772", "Still held")
-
-	tags.created = time.Now().Add(-3 * time.Second)
-	tags.pushLike("example/service:1", "server", []string{"latest"}, map[string]any{
-		"Labels":     map[string]string{"org.opencontainers.image.version": "1.0.3"},
-		"Entrypoint": []string{"sh", "-c", leadsToInstaller},
-	})
-	night(1, "Page has changed", "/install", "Updated")
-	day("DOUBT: shop/server", "No container image has an update")
 
 	tags.fault.Store(new(func(*http.Request) int { return http.StatusServiceUnavailable }))
 	night(1, "Tag not checked")
@@ -83,6 +67,19 @@ func TestOfficialTenNights(t *testing.T) {
 		t.Error("status guesses without the registry")
 	}
 	tags.fault.Store(nil)
+	night(0, "Still held", "2.0.0")
+	u.types(0, "homelabops plan", "shop held:", "No changes")
+
+	run.file("shop/compose.yaml", fmt.Sprintf(nightShop, tags.address, 39772, ""))
+	night(1, "remove cron", "This night has removed the service cron", "ports: tcp://0.0.0.0:39771 → tcp://0.0.0.0:39772", "Still held")
+
+	tags.pushLike("example/service:1", "server", []string{"latest"}, map[string]any{
+		"Labels":     map[string]string{"org.opencontainers.image.version": "1.0.3"},
+		"Entrypoint": []string{"sh", "-c", leadsToInstaller},
+	})
+	night(1, "Page has changed", "/install", "Updated")
+	day("DOUBT: shop/server", "No container image has an update")
+
 	night(0)
 	u.types(0, "$TERRAFORM destroy -auto-approve >/dev/null")
 }
