@@ -103,7 +103,7 @@ torture: lab-needs micromamba npm setup ## run the long fault tests: kills, serv
 	@$(suite) $@
 
 # Benchmarks run on Incus 7.0, which has no network to build a missing image.
-bench_images := ^(docker|web|postgres|etcd)/|^official-(service/|restic/|probe/latest|nginx/1.28.0|postgres/(15.14|17.6|18.1)$$)
+bench_images := ^(docker|web|postgres|etcd)/|^official-(service/|restic/|probe/latest|nginx/1.28.0|traefik/|postgres/(15.14|17.6|18.1)$$)
 run_bench = COMMIT="$$(git rev-parse --short HEAD)" \
 	HOMELABOPS_IMAGES='$(bench_images)' tools/incus7 tools/with-lab go test -vet=off -tags lab -v -run '^$$' -benchtime 1x -timeout 3h ./bench
 

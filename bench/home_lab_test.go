@@ -229,9 +229,12 @@ func (h *home) measureOneStack(small *home) {
 	h.has(h.size, 0, "null")
 	h.note("add one", 1.5, h.counted("add one", alone), small)
 	h.release(h.size-1, 2)
-	serves := func() bool { return h.answers(h.size-1, 100*time.Millisecond) }
-	downtime := h.downtime(serves, func() { h.note("update one", 1.5, h.counted("update one", alone), small) })
-	h.note("its downtime", 1.5, downtime, small)
+	visitors := load.StartVisitors(h.b.Context(), nil, h.url(h.size-1))
+	h.note("update one", 1.5, h.counted("update one", alone), small)
+	visits := visitors.Stop()
+	fmt.Println(visits)
+	record(fmt.Sprint(h.size, " stacks: its failed requests"), "", mostFailures, float64(visits.Failed)).section = wholeHome
+	record(fmt.Sprint(h.size, " stacks: its longest wait"), " s", 0, visits.Slowest.Seconds()).section = wholeHome
 	h.has(h.size-1, 0, "null")
 	h.note("remove one", 0, h.counted("remove one", alone), small)
 

@@ -20,7 +20,7 @@ type section struct{ title, comparedWith string }
 
 var (
 	besideDocker = section{"Beside Docker", "Docker"}
-	withDefaults = section{"With default settings", "floor"}
+	withDefaults = section{"With default settings", "Docker"}
 	wholeHome    = section{"A whole home", "beside"}
 	atRest       = section{"At rest", "Docker"}
 	manyApps     = section{"Many Apps", "floor"}

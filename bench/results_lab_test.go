@@ -5,6 +5,7 @@ package bench
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -67,7 +68,8 @@ func (r *row) String() string {
 	}
 	var provider, floor, spread, goal string
 	if len(r.floor) > 0 {
-		provider, floor = fmt.Sprintf("%.2f s", median(r.provider)), fmt.Sprintf("%.2f s", median(r.floor))
+		column := format + strings.Replace(r.unit, "×", " s", 1) // a ratio is one of times
+		provider, floor = fmt.Sprintf(column, median(r.provider)), fmt.Sprintf(column, median(r.floor))
 	}
 	if len(r.results) > 1 {
 		spread = fmt.Sprintf(format+" to "+format+" in %d", slices.Min(r.results), slices.Max(r.results), len(r.results))

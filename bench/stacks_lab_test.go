@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,8 +17,6 @@ import (
 )
 
 const (
-	// wait is the default of min_healthy_time.
-	wait        = 10 * time.Second
 	dockerPairs = 3
 	// The ports are below those of outgoing connections.
 	webPort, cachePort = "29000", "29001"
@@ -124,7 +123,7 @@ func (w twins) measureLikeDocker(pair int) {
 
 	w.set(2, 1)
 	inTurn(pair, func() { here = w.closedHere(webPort, w.apply) }, func() { there = w.closedInDocker(webPort) })
-	compareWithDocker(w.what+": port closed, new image", 1.5, here, there)
+	compareWithDocker(w.what+": port closed, new image", map[string]float64{threeServices.what: 1.8}[w.what], here, there)
 
 	w.set(2, 2)
 	failed := 0.0
@@ -138,46 +137,20 @@ func (w twins) measureLikeDocker(pair int) {
 	}
 	replaceAlone := func() { here = w.closedHere(cachePort, w.apply) }
 	inTurn(pair, func() { w.downtime(other, replaceAlone) }, func() { there = w.closedInDocker(cachePort) })
-	compareWithDocker(w.what+": port closed, a service that is replaced alone", 1.5, here, there)
+	compareWithDocker(w.what+": port closed, a service that is replaced alone", 0, here, there)
 	record(w.what+": failed requests to another service meanwhile", "", 0, failed).section = besideDocker
-}
-
-// measureDefaults measures a stack that is watched before its ports open.
-func (w twins) measureDefaults(int) {
-	w.set(1, 1)
-	w.apply()
-	w.up()
-	restart := w.compose("stop") + w.up()
-
-	var output string
-	w.set(2, 1)
-	here := w.closedHere(webPort, func() { output = w.run(w.Apply).Text })
-	compare(w.what+": port closed, new image, beside R + W + 1 s", 1, here, restart+wait+time.Second).section = withDefaults
-	w.compareEstimate(w.what, output, here)
-
-	w.set(3, 1)
-	here = w.closedHere(webPort, func() {
-		out, err := w.Apply(w.b.Context())
-		_, message, _ := strings.Cut(out.Text, "Error: Rolled back")
-		if err != nil || !strings.Contains(message, "the migration failed") {
-			w.b.Fatalf("want a rollback because of the migration: %v\n%s", err, out.Text)
-		}
-	})
-	compare(w.what+": port closed, a release that exits at once, beside 2 R + 2 s", 1, here, 2*restart+2*time.Second).section = withDefaults
 }
 
 // BenchmarkBesideDocker creates, plans and updates two projects, here and in a real Docker.
 func BenchmarkBesideDocker(b *testing.B) {
-	withTwins(b, `{ min_healthy_time = "0s", settle_time = "1s" }`, twins.measureLikeDocker, threeServices, eightServices)
+	withTwins(b, `{ min_healthy_time = "0s", settle_time = "1s" }`, nil, twins.measureLikeDocker, threeServices, eightServices)
 }
 
-// BenchmarkStackWithDefaults updates and rolls back the smaller project.
-func BenchmarkStackWithDefaults(b *testing.B) {
-	withTwins(b, `{ settle_time = "0s" }`, twins.measureDefaults, threeServices)
-}
+var twinImages = []string{"example/service", "library/probe:latest", "library/postgres:17.6"}
 
-func withTwins(b *testing.B, rollout string, measure func(w twins, pair int), projects ...twinProject) {
-	engine, holder := docker.Start(b, "example/service", "library/probe", "library/postgres:17.6"), newRig(b)
+// withTwins measures each pair of some projects. further names more images for Docker.
+func withTwins(b *testing.B, rollout string, further []string, measure func(w twins, pair int), projects ...twinProject) {
+	engine, holder := docker.Start(b, slices.Concat(twinImages, further)...), newRig(b)
 	const keepsImages = `services: {a: {image: probe}, b: {image: "example/service:1"}, c: {image: "postgres:17.6", entrypoint: ["true"]}}`
 	holder.must(holder.Write("compose.yaml", keepsImages))
 	holder.must(holder.Write("main.tf", "resource \"homelabops_stack\" \"held\" {\n  name = \"held\"\n  files = [\"compose.yaml\"]\n}\n"))

@@ -32,13 +32,15 @@ const (
 	Routine                     // it describes an ordinary update, and is a paragraph of the warning about Downtime if there is one
 )
 
-// These parts of titles are what the command homelabops knows a warning by.
+// These parts of titles and texts are what the command homelabops knows a warning by.
 const (
 	// WillBeDown stands between a subject and a duration. The first paragraph of such a warning only describes the update.
 	WillBeDown = " will be down for "
-	HeldTitle  = "Update held back"
-	WaitsTitle = "Update waits"
-	CrashTitle = "Keeps crashing"
+	// ClientsWait is a sentence of that paragraph.
+	ClientsWait = "Clients wait."
+	HeldTitle   = "Update held back"
+	WaitsTitle  = "Update waits"
+	CrashTitle  = "Keeps crashing"
 )
 
 // Warningf returns a warning of the kind Always.

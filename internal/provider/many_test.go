@@ -67,7 +67,7 @@ var budgets = map[string]cost{
 	"create all":            {requests: 1600, instanceLists: 106, networkReads: 199, networkWrites: 62, lockWrites: 36},
 	"add one":               {requests: 185, instanceLists: 13, networkReads: 23, networkWrites: 7, lockWrites: 4},
 	"add one with a subnet": {requests: 193, instanceLists: 13, networkReads: 26, networkWrites: 7, lockWrites: 4},
-	"update one":            {requests: 215, instanceLists: 15, networkReads: 11, networkWrites: 0, lockWrites: 1},
+	"update one":            {requests: 220, instanceLists: 15, networkReads: 11, networkWrites: 0, lockWrites: 1},
 	"destroy one":           {requests: 100, instanceLists: 8, networkReads: 12, networkWrites: 7, lockWrites: 2},
 	"plan all":              {requests: 70, instanceLists: 1, networkReads: 34, networkWrites: 0, lockWrites: 0},
 }

@@ -104,7 +104,7 @@ func checkImage(ctx context.Context, r *run) (err error) {
 		return r.unchanged(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
 	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id, WithoutLog: r.WithoutLogs}
-	request.HasEndpoint = r.want.Endpoint != nil
+	request.HasClients = r.want.HasClients()
 	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, request)
 	if errors.Is(err, inventory.ErrRefused) {
 		return r.unchanged(ErrUnfitImage, "use its image", err)

@@ -16,6 +16,7 @@ import (
 // routeAway switches traffic to another replica before the old instance stops. If no other replica is running, the App is down until the
 // new instance serves.
 func (r *run) routeAway(ctx context.Context, rep *replica) error {
+	r.makeClientsWait(ctx, rep.Current)
 	other := r.another(rep)
 	if other != nil {
 		if err := r.router.Redirect(ctx, rep.Current, other); err != nil {
@@ -56,8 +57,10 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
 	rep.stopping(r.Clock.Now())
-	if err := r.router.Vacate(ctx, rep.Current); err != nil {
-		return err
+	if !r.keepsPorts {
+		if err := r.router.Vacate(ctx, rep.Current); err != nil {
+			return err
+		}
 	}
 	if err := r.instances.StopAndTell(ctx, rep.Current.Name, r.want.App.VM, rep.onExit); err != nil {
 		return err
@@ -155,7 +158,11 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 	rep.next.Reset()
 	rep.stage = created
 	if rep.inheritsAddress() {
-		if err := r.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address); err != nil {
+		var ports map[string]map[string]string
+		if r.keepsPorts {
+			ports = r.router.PassOnPorts(rep.Current, rep.next.Name)
+		}
+		if err := r.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address, ports); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -38,7 +39,13 @@ func closePorts(r *run, ctx context.Context) error {
 	if r.want.StaysOpen {
 		return nil
 	}
+	r.makeClientsWait(ctx, r.instancesThatReturn(func(rep *replica) *inventory.Instance { return rep.Current })...)
+
 	r.closed = true
+	r.keepsPorts = r.mayKeepPorts()
+	if r.keepsPorts {
+		return failedTo("close its ports", r.router.KeepPorts(ctx))
+	}
 	return failedTo("close its ports", r.router.ClosePorts(ctx))
 }
 
@@ -240,7 +247,8 @@ func settleAll(r *run, ctx context.Context) error {
 
 // closePortsAgain also closes the ports of the instances that stay. rollback.end opens them.
 func closePortsAgain(b *rollback, ctx context.Context) error {
-	if b.group.promised {
+	if b.group.promised || b.keepsPorts {
+		b.makeClientsWait(ctx, b.instancesThatReturn(func(rep *replica) *inventory.Instance { return cmp.Or(rep.next.Seen, rep.Current) })...)
 		_ = b.router.ClosePorts(ctx) // their instances stop anyway
 	}
 	return nil

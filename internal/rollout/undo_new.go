@@ -55,6 +55,9 @@ func (u *undo) routeBack(ctx context.Context) error {
 
 // withdrawNew is routeBack for a replica whose old instance is gone, or waits for the new one to go. A dependent App must not hold that up.
 func (u *undo) withdrawNew(ctx context.Context) error {
+	if u.run != nil && !u.run.group.isJoint() && u.oldWaits() && u.mayHaveServed() { // closePortsAgain does that for a joint rollout
+		u.run.makeClientsWait(ctx, u.leaving())
+	}
 	if err := u.redirect(ctx); err != nil || !u.mayHaveServed() {
 		return err
 	}

@@ -153,6 +153,6 @@ func (c Change) earlyClientsText() string {
 		return ""
 	}
 
-	return fmt.Sprintf(" Published ports open after the health gate. Over a shared network, %s can reach a new version as soon as it listens.",
+	return fmt.Sprintf(" Over a shared network, %s can reach a new version as soon as it listens.",
 		inventory.Joined(slices.Compact(slices.Sorted(slices.Values(stacks)))))
 }

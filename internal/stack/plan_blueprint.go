@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
@@ -39,7 +40,7 @@ func (b blueprint) desired(s compose.Service, image compose.Image) (plan.Desired
 	a, gate := b.appOf(s, image)
 	want := plan.DesiredState{
 		App: a, Replicas: app.Replicas{Count: a.Replicas}, Rollout: b.Policy, OnFailure: cmp.Or(b.OnFailure, plan.Undo),
-		OfflineNodes: plan.FailOffline, FollowTag: b.FollowTags, Page: b.pageOf(s),
+		OfflineNodes: plan.FailOffline, FollowTag: b.FollowTags, Page: b.pageOf(s), Proxied: b.isProxied(s),
 	}
 	if len(b.placed.Waiting[s.Name]) > 0 {
 		want.OfflineNodes = plan.SkipOffline
@@ -52,6 +53,14 @@ func (b blueprint) desired(s compose.Service, image compose.Image) (plan.Desired
 		maps.Copy(want.App.Devices["eth0"], s.NIC)
 	}
 	return want, gate
+}
+
+// isProxied reports whether a proxy may lead to a service: one of another stack, or a service with ports that names it.
+func (b blueprint) isProxied(s compose.Service) bool {
+	isFront := func(other compose.Service) bool {
+		return other.Name != s.Name && len(other.App.Ports) > 0 && slices.Contains(other.Reaches, s.Name)
+	}
+	return !s.Database && (network.AnyIsShared(b.Input.Name, s.Segment.Networks) || slices.ContainsFunc(b.Project.Services, isFront))
 }
 
 // overridden returns a service with the overrides that matter before its image does.

@@ -19,6 +19,7 @@ import (
 func (b blueprint) withNodes(imageOf func(compose.Service) compose.Image) (blueprint, error) {
 	b.addressed = slices.ContainsFunc(b.Project.Services, func(s compose.Service) bool { return s.Deploy.Pooled })
 	if b.cluster == nil {
+		b.addressed = b.addressed || b.usesFixedAddresses()
 		return b, nil
 	}
 	if b.Network.Uplink != "" && b.Node == "" {
@@ -41,7 +42,7 @@ func (b blueprint) withNodes(imageOf func(compose.Service) compose.Image) (bluep
 }
 
 // hasOfflineNode reports whether any node of the cluster is offline. Incus then refuses to change a bridge.
-func (b blueprint) hasOfflineNode() bool { return len(b.cluster.Offline()) > 0 }
+func (b blueprint) hasOfflineNode() bool { return b.cluster != nil && len(b.cluster.Offline()) > 0 }
 
 // spansNodes reports whether the stack's network reaches all nodes. If the user has just set `node`, it still does so until all nodes
 // are online.
@@ -53,7 +54,7 @@ func (b blueprint) spansNodes() bool {
 	return hasSpanned && b.hasOfflineNode()
 }
 
-// usesFixedAddresses reports whether a pinned stack uses fixed addresses. A failover needs them, so the stack gets them once all nodes are online.
+// usesFixedAddresses reports whether a stack on one node uses fixed addresses. Its names then outlast a stop, and a failover needs them. So the stack gets them once all nodes are online.
 func (b blueprint) usesFixedAddresses() bool {
 	if b.formerServices.any(func(s *Service) bool { return s.Addressed }) {
 		return true

@@ -95,6 +95,8 @@ type storedPolicy struct {
 	KeepOldFor      time.Duration `json:"KeepOldFor,omitzero"`
 	Rehearse        bool          `json:"Rehearse,omitzero"`
 
+	ClientWait time.Duration `json:"-"`
+
 	FollowsWork        bool `json:"-"`
 	DiscardsFailedData bool `json:"DiscardsFailedData,omitzero"`
 }

@@ -53,7 +53,7 @@ func (r *Resource) addWarning(m Message) {
 	switch {
 	case m.IsDowntime():
 		_, r.Downtime, _ = strings.Cut(m.Title, app.WillBeDown)
-		r.Summary = withDowntime(r.Summary, r.Downtime)
+		r.Summary = withDowntime(r.Summary, r.Downtime, strings.Contains(m.Text, app.ClientsWait))
 		r.Notes = append(r.Notes, strings.Split(m.Text, "\n\n")[1:]...)
 	case m.IsHold():
 		r.Held = append(r.Held, m.Items()...)
@@ -66,7 +66,10 @@ func (r *Resource) addWarning(m Message) {
 	}
 }
 
-func withDowntime(summary, duration string) string {
+func withDowntime(summary, duration string, clientsWait bool) string {
+	if clientsWait {
+		duration += " while clients wait"
+	}
 	if strings.Contains(summary, plan.WithDowntime) {
 		return strings.Replace(summary, plan.WithDowntime, "down for "+duration, 1)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
@@ -19,6 +20,7 @@ const (
 	defaultHealthyDeadline = 5 * time.Minute
 	defaultSettleTime      = 5 * time.Second
 	defaultDrainTimeout    = 30 * time.Second
+	defaultClientWait      = 30 * time.Second
 	defaultKeepSnapshots   = 1
 	defaultKeepOldFor      = 7 * 24 * time.Hour
 )
@@ -33,6 +35,7 @@ type rolloutModel struct {
 	KeepSnapshots   types.Int64  `tfsdk:"keep_snapshots"`
 	KeepOldFor      types.String `tfsdk:"keep_old_for"`
 	Rehearse        types.Bool   `tfsdk:"rehearse"`
+	ClientWait      types.String `tfsdk:"client_wait"`
 	KeepFailedData  types.Bool   `tfsdk:"keep_failed_data"`
 }
 
@@ -57,6 +60,11 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		"settle_time": schema.StringAttribute{
 			Optional: true, Validators: []validator.String{durationText{}},
 			MarkdownDescription: "How long to monitor a new instance after traffic switches. A failure causes a rollback." + defaults("5s"),
+		},
+		"client_wait": schema.StringAttribute{
+			Optional: true, Validators: []validator.String{durationText{}},
+			MarkdownDescription: "How long [clients wait](../guides/rollout-rules.md#clients-wait) during a downtime, up to `2m`. `0s` refuses them." +
+				defaults("30s"),
 		},
 		"allow_downtime": schema.BoolAttribute{
 			Optional:            true,
@@ -98,6 +106,7 @@ func DrainTimeoutAttribute() schema.Attribute {
 func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
 	policy := plan.Policy{MinHealthyTime: defaultMinHealthyTime, HealthyDeadline: defaultHealthyDeadline, SettleTime: defaultSettleTime, DrainTimeout: defaultDrainTimeout, KeepSnapshots: defaultKeepSnapshots, KeepOldFor: defaultKeepOldFor}
 	policy.FollowsWork = true
+	policy.ClientWait = defaultClientWait
 	at := path.Root("rollout")
 	if !r.Given("rollout", object) {
 		return policy
@@ -111,6 +120,7 @@ func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
 	policy.FollowsWork = block.HealthyDeadline.IsNull() || block.HealthyDeadline.IsUnknown()
 	policy.SettleTime = r.Duration("rollout", block.SettleTime, defaultSettleTime)
 	policy.DrainTimeout = r.Duration("rollout", block.DrainTimeout, defaultDrainTimeout)
+	policy.ClientWait = r.Duration("rollout", block.ClientWait, defaultClientWait)
 	policy.KeepOldFor = r.Duration("rollout", block.KeepOldFor, defaultKeepOldFor)
 	policy.MaxParallel = r.Number("rollout", block.MaxParallel)
 	policy.AllowDowntime = r.Bool("rollout", block.AllowDowntime, false)
@@ -118,6 +128,9 @@ func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
 	policy.DiscardsFailedData = !r.Bool("rollout", block.KeepFailedData, true)
 	if !block.KeepSnapshots.IsNull() {
 		policy.KeepSnapshots = r.Number("rollout", block.KeepSnapshots)
+	}
+	if policy.ClientWait > launcher.MaxWait {
+		r.Refuse(at.AtName("client_wait"), "Wait too long", "client_wait is %s, but clients give up after two minutes. Set at most \"2m\".", policy.ClientWait)
 	}
 	if r.Known("rollout") && policy.HealthyDeadline <= policy.MinHealthyTime {
 		r.Refuse(at.AtName("healthy_deadline"), "Deadline too short",

@@ -26,16 +26,24 @@ const cleanNAT = `PATH=` + renderer.ServerPath + `;
 			"$copy" 2>/dev/null && break;
 			rm "$copy";
 		done;
-		head -c SIZE <&3 >"$copy" && echo "DIGEST *$copy" | sha256sum -c >/dev/null && chmod 500 "$copy" && env -i "$copy" $LXC_PID;
+		head -c SIZE <&3 >"$copy" && echo "DIGEST *$copy" | sha256sum -c >/dev/null && chmod 500 "$copy" && env -i PATH=$PATH "$copy" ` + cleanerArguments + `;
 		rm -f "$copy";
 	};
 	[ -f "$file" ] && [ ! -h "$file" ] || exit 0;
 	exec 3<"$file" </dev/null >/dev/null 2>&1;
-	(said=$(run 2>&1); [ -z "$said" ] || printf "could not clean the NAT of the server: %s\n" "$said" >>"$LXC_CONSOLE_LOGPATH") &`
+	(said=$(run 2>&1); [ -z "$said" ] || printf "could not clean the NAT of the server, or make clients wait: %s\n" "$said" >>"$LXC_CONSOLE_LOGPATH") &`
 
-// natLines returns the lines of raw.lxc for an instance that clients reach through the server's NAT.
+// cleanerArguments are the first process of the container, and the folder that Incus has for it. Releases up to 5d182c05 pass only the former.
+const cleanerArguments = `$LXC_PID "${root%/*}"`
+
+// ServesWaits reports whether an instance with some configuration carries out a launcher.Wait while it runs.
+func ServesWaits(config map[string]string) bool {
+	return strings.Contains(config[renderer.SignalKey], cleanerArguments)
+}
+
+// natLines returns the lines of raw.lxc for an instance that clients reach through the server's NAT, or through a proxy.
 func (s *Setup) natLines() []string {
-	if len(s.App.Ports) == 0 && !s.HasEndpoint {
+	if !s.HasClients {
 		return nil
 	}
 

@@ -40,8 +40,8 @@ type Inputs struct {
 	Image image.Image
 	Run   string // ID of the apply
 
-	HasEndpoint bool
-	WithoutLog  bool // see package logs
+	HasClients bool // see plan.DesiredState.HasClients
+	WithoutLog bool // see package logs
 }
 
 // Setup has all that is needed to configure the new containers of an apply. A nil Setup changes nothing.

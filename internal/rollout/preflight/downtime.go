@@ -31,6 +31,8 @@ type Estimate struct {
 	Time   time.Duration
 	Policy plan.Policy // with the longest HealthyDeadline
 
+	Clients Clients
+
 	parts   []string
 	unknown []string // what Time leaves out
 }
@@ -65,7 +67,15 @@ func (e Estimate) String() string {
 	if e.Policy.FollowsWork {
 		limit = max(limit, verdict.WritingLimit)
 	}
-	return fmt.Sprintf("Expected: %s. A migration can take up to %s.", strings.Join(lines, "; "), retry.Text(limit))
+	text := fmt.Sprintf("Expected: %s. A migration can take up to %s.", strings.Join(lines, "; "), retry.Text(limit))
+
+	if e.Clients.Waits {
+		text += " " + app.ClientsWait
+	}
+	if len(e.Clients.Errors) > 0 {
+		text += "\n\n" + strings.Join(e.Clients.Errors, " ")
+	}
+	return text
 }
 
 // Downtime estimates how long clients can't use an App, or the Apps of a stack in the order in which they start. For an App whose replicas stop
@@ -109,6 +119,7 @@ func Downtime(ctx context.Context, changes []Subject) Estimate {
 	}
 	e.add(slowest.software, "to start")
 	e.add(slowest.gate, "for rollout.min_healthy_time")
+	e.Clients = clientsOf(changes, e)
 	return e
 }
 

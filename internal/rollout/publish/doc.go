@@ -1,4 +1,4 @@
-// Package publish makes ports of a server route to an instance, with proxy devices that only promoted instances get.
+// Package publish makes ports of a server route to an instance, with proxy devices that only promoted instances get, except by PassOn.
 //
 // Replicas that check themselves share the NAT devices. Incus removes those of an instance that stops, so another one gets the connections. The
 // launcher of one that is not ready hands them over.

@@ -213,15 +213,28 @@ func (p *Publisher) KeepAll() { p.stays = func(string) bool { return true } }
 
 // Close closes the ports on all nodes, and keeps them closed until Open.
 func (p *Publisher) Close(ctx context.Context) error {
+	return p.close(ctx, func(string, map[string]string) bool { return true })
+}
+
+// CloseAllButNAT is Close for an instance whose successor starts with its NAT devices. A relay would accept clients while nothing listens.
+func (p *Publisher) CloseAllButNAT(ctx context.Context) error { return p.close(ctx, isRelay) }
+
+func (p *Publisher) close(ctx context.Context, closes func(name string, device map[string]string) bool) error {
 	p.closed.Store(true)
 	return p.eachNode(ctx, func(n node) error {
 		for _, i := range n {
-			if err := p.remove(ctx, i, i.PortDevices()); err != nil {
+			if err := p.remove(ctx, i, devices(i.PortDevices()).only(closes)); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// PassOn returns the NAT devices of an instance, for a successor that serves as soon as it listens.
+func (p *Publisher) PassOn(from *inventory.Instance, successor string) map[string]map[string]string {
+	p.served.Store(successor, true)
+	return devices(from.PortDevices()).only(isNAT)
 }
 
 // Try returns an error if a process of a node has one of the App's new ports. It needs a running container of the App on that node;

@@ -49,6 +49,14 @@ func (r *Router) ReopenPorts(ctx context.Context) error {
 // ClosePorts closes the published ports, and keeps them closed until OpenPorts.
 func (r *Router) ClosePorts(ctx context.Context) error { return r.route.Ports.Close(ctx) }
 
+// KeepPorts is ClosePorts for an instance whose successor gets PassOnPorts.
+func (r *Router) KeepPorts(ctx context.Context) error { return r.route.Ports.CloseAllButNAT(ctx) }
+
+// PassOnPorts returns the devices with which the successor of an instance starts.
+func (r *Router) PassOnPorts(from *inventory.Instance, successor string) map[string]map[string]string {
+	return r.route.Ports.PassOn(from, successor)
+}
+
 // Vacate takes the published ports from an instance that is about to stop.
 func (r *Router) Vacate(ctx context.Context, i *inventory.Instance) error {
 	return r.route.Ports.Vacate(ctx, i)

@@ -16,6 +16,7 @@ import (
 
 // DesiredState is the configuration of an App. All values are known.
 type DesiredState struct {
+	Proxied   bool // a proxy may pass clients on to it
 	App       renderer.App
 	Replicas  app.Replicas
 	Nodes     []string // nodes that get a replica each, if Replicas.PerNode is set
@@ -101,6 +102,11 @@ func (s DesiredState) VolumeName(key string, v renderer.Volume) string {
 	return app.VolumeName(s.App.Name, key, v.Name, v.Shared || s.FixedName)
 }
 
+// HasClients reports whether clients from outside may reach the App.
+func (s DesiredState) HasClients() bool {
+	return len(s.App.Ports) > 0 || s.Endpoint != nil || s.Proxied
+}
+
 // Policy configures a rollout.
 type Policy struct {
 	MinHealthyTime  time.Duration // how long health checks must keep passing before a new instance serves
@@ -113,6 +119,8 @@ type Policy struct {
 
 	KeepOldFor time.Duration // how long to keep the data from before a major upgrade
 	Rehearse   bool          // new instances first start on a copy of the data
+
+	ClientWait time.Duration // how long clients wait during a downtime, before they are refused
 
 	FollowsWork        bool // HealthyDeadline is a default, which signs of work may move; see package verdict
 	DiscardsFailedData bool // a rollback takes no restore point of what the new version has written

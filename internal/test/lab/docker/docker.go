@@ -10,6 +10,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -131,6 +133,15 @@ func (d *Docker) InNetwork(do func() error) error {
 	return <-done
 }
 
+// Dial connects from the network of Docker's server.
+func (d *Docker) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
+	err = d.InNetwork(func() (err error) {
+		conn, err = (&net.Dialer{}).DialContext(ctx, network, address)
+		return err
+	})
+	return conn, err
+}
+
 func (d *Docker) loadAll(ctx context.Context, name string) (err error) {
 	for _, recipe := range image.Officials() {
 		if o, folder := recipe.Official, (image.Builder{}).Directory(recipe); o.Repository == name || o.Repository+":"+o.Tag == name {
@@ -150,6 +161,9 @@ func (d *Docker) load(ctx context.Context, folder, release, name string) error {
 		Layers [1]struct{ Digest string }
 	}
 	text, err := os.ReadFile(filepath.Join(folder, release, image.ManifestFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("the image %s is not built. Add a pattern for %s to HOMELABOPS_IMAGES, or name only the tags that you need", name, filepath.Base(folder))
+	}
 	if err = errors.Join(err, json.Unmarshal(text, &manifest)); err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func Start(ctx context.Context, url string, workers int) *Load {
 // StartFrom is Start for clients that connect with dial.
 func StartFrom(ctx context.Context, dial func(ctx context.Context, network, address string) (net.Conn, error), url string, workers int) *Load {
 	ctx, stop := context.WithCancel(ctx)
-	l := &Load{url: url, stop: stop, result: Result{Bodies: map[string]int{}, First: map[string]time.Time{}, Errors: map[string]int{}}}
+	l := newLoad(url, stop)
 	for n := range workers {
 		transport := &http.Transport{DisableKeepAlives: n%2 == 0, DialContext: dial}
 		if dial == nil && !transport.DisableKeepAlives {
@@ -74,6 +74,10 @@ func StartFrom(ctx context.Context, dial func(ctx context.Context, network, addr
 		})
 	}
 	return l
+}
+
+func newLoad(url string, stop context.CancelFunc) *Load {
+	return &Load{url: url, stop: stop, result: Result{Bodies: map[string]int{}, First: map[string]time.Time{}, Errors: map[string]int{}}}
 }
 
 func (l *Load) work(ctx context.Context, client *http.Client) {
