@@ -1,27 +1,21 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-const (
-	// waitSetup is how long the server needs for a launcher.Wait. It sends no answer.
-	waitSetup = 250 * time.Millisecond
-	// maxWaitingRange is the largest range of ports at which clients wait.
-	maxWaitingRange = 32
-)
+// waitSetup is how long the server needs for a launcher.Wait. It sends no answer.
+const waitSetup = 250 * time.Millisecond
 
 // makeClientsWait comes before some instances stop to serve. If it fails, their clients are refused, and the rollout goes on.
 func (r *run) makeClientsWait(ctx context.Context, instances ...*inventory.Instance) {
@@ -30,7 +24,7 @@ func (r *run) makeClientsWait(ctx context.Context, instances ...*inventory.Insta
 		if i == nil || !i.Running() || !container.ServesWaits(i.Config) || r.want.Rollout.ClientWait == 0 {
 			continue
 		}
-		wait := launcher.Wait{ID: fmt.Sprint(r.Clock.Now().UnixMilli()), For: r.want.Rollout.ClientWait, Ports: waitingPorts(r.want.DesiredState, i)}
+		wait := launcher.Wait{ID: fmt.Sprint(r.Clock.Now().UnixMilli()), For: r.want.Rollout.ClientWait, Ports: preflight.WaitingPorts(r.want.DesiredState, i)}
 		if len(wait.Ports) == 0 {
 			continue
 		}
@@ -47,48 +41,6 @@ func (r *run) makeClientsWait(ctx context.Context, instances ...*inventory.Insta
 	}
 }
 
-// waitingPorts returns the TCP ports of the server that lead to an instance and still will, and those of the instance itself.
-func waitingPorts(want plan.DesiredState, i *inventory.Instance) (all []netip.AddrPort) {
-	add := func(address netip.Addr, port int) {
-		if one := netip.AddrPortFrom(address, uint16(port)); address.IsValid() && !slices.Contains(all, one) {
-			all = append(all, one)
-		}
-	}
-	leased, _ := netip.ParseAddr(i.IPv4)
-	own := cmp.Or(inventory.FixedAddress(i.Devices), leased)
-
-	for _, p := range app.PortsOf(i.Config) {
-		if p.Protocol != "tcp" || p.Count > maxWaitingRange || !slices.ContainsFunc(want.App.Ports, p.Overlaps) {
-			continue
-		}
-		for n := range p.Count {
-			add(own, p.Target+n)
-			add(p.Address, p.Listen+n)
-			if !p.Address.IsValid() {
-				add(netip.IPv4Unspecified(), p.Listen+n)
-				add(netip.IPv6Unspecified(), p.Listen+n)
-			}
-		}
-	}
-	if e := want.Endpoint; e != nil {
-		listen, _ := netip.ParseAddr(e.ListenAddress)
-		for _, p := range e.Ports {
-			if p.Protocol == "tcp" {
-				add(listen, p.Listen)
-				add(own, p.Target)
-			}
-		}
-	}
-
-	for _, p := range recordedPages(i) {
-		add(own, p.Port)
-	}
-	for _, port := range health.ExposedPorts(i) {
-		add(own, port)
-	}
-	return all
-}
-
 // instancesThatReturn returns an instance of each replica that serves before the rollout and after it.
 func (r *run) instancesThatReturn(of func(*replica) *inventory.Instance) (all []*inventory.Instance) {
 	for _, rep := range r.replicas {
@@ -100,9 +52,9 @@ func (r *run) instancesThatReturn(of func(*replica) *inventory.Instance) (all []
 }
 
 // mayKeepPorts reports whether the new instance starts with the ports of the old one, and so gets clients as soon as it listens. That needs
-// an update without min_healthy_time, in which clients wait, and which changes nothing about the way to the instance.
+// an update in which clients wait, and which changes nothing about the way to the instance.
 func (r *run) mayKeepPorts() bool {
-	if len(r.replicas) != 1 || r.want.Rollout.MinHealthyTime > 0 || r.want.Rollout.ClientWait == 0 {
+	if len(r.replicas) != 1 || !r.want.MayKeepPorts() {
 		return false
 	}
 

@@ -72,6 +72,9 @@ func (e Estimate) String() string {
 	if e.Clients.Waits {
 		text += " " + app.ClientsWait
 	}
+	if e.Clients.AtOnce {
+		text += " Without min_healthy_time, they reach the new version as soon as it listens."
+	}
 	if len(e.Clients.Errors) > 0 {
 		text += "\n\n" + strings.Join(e.Clients.Errors, " ")
 	}

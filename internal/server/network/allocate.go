@@ -22,6 +22,7 @@ type allocator struct {
 	nodes  fleet.Fleet
 	ports  []uint16     // of other bridges
 	used   []netip.Addr // by any instance
+	start  netip.Addr   // free prefers the addresses after it; zero for none
 	err    error
 }
 
@@ -37,6 +38,11 @@ func (v view) allocate(ctx context.Context, have segment, on Layout) (Addressing
 	}
 	for _, m := range on {
 		a.used = append(a.used, m.Address)
+	}
+
+	hasOwnSubnet := on[0].Bridge.Gateway.IsValid() && !slices.ContainsFunc(on, func(m Member) bool { return len(m.Reserved) > 0 })
+	if hasOwnSubnet { // users choose low numbers for a later ipv4_address
+		a.start = middleOf(gatewayOf(have.Network))
 	}
 
 	hasPort := have.Link != nil && have.Link.Port != 0
@@ -151,15 +157,27 @@ func (a *allocator) spare(name string, beside netip.Addr) netip.Addr {
 
 func (a *allocator) free() netip.Addr {
 	subnet := gatewayOf(a.bridge)
-	for address := subnet.Masked().Addr().Next(); subnet.Contains(address.Next()); address = address.Next() {
-		if address != subnet.Addr() && !slices.Contains(a.used, address) {
-			a.used = append(a.used, address)
-			return address
+	for _, start := range []netip.Addr{a.start, subnet.Masked().Addr()} {
+		for address := start.Next(); subnet.Contains(address.Next()); address = address.Next() {
+			if address != subnet.Addr() && !slices.Contains(a.used, address) {
+				a.used = append(a.used, address)
+				return address
+			}
 		}
 	}
 	a.err = fmt.Errorf("%w: the subnet %s of bridge %s has too few addresses for the replicas and their links. Choose a larger one",
 		inventory.ErrRefused, subnet.Masked(), a.bridge.Name)
 	return netip.Addr{}
+}
+
+func middleOf(subnet netip.Prefix) netip.Addr {
+	if !subnet.Addr().Is4() || subnet.Bits() > 30 {
+		return netip.Addr{}
+	}
+
+	bytes := subnet.Masked().Addr().As4()
+	bytes[subnet.Bits()/8] |= 0x80 >> (subnet.Bits() % 8)
+	return netip.AddrFrom4(bytes)
 }
 
 // orFree returns an address that was given out before, or else a new one.

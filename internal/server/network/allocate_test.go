@@ -48,3 +48,18 @@ func TestWhichReplicaKeepsItsAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestASubnetOfTheUserKeepsItsLowAddressesFree(t *testing.T) {
+	for gateway, want := range map[string][]string{
+		"172.30.5.1/24": {"172.30.5.129", "172.30.5.130"},
+		"172.30.0.1/16": {"172.30.128.1"},
+		"172.30.5.9/29": {"172.30.5.13", "172.30.5.14", "172.30.5.10", "172.30.5.11", "172.30.5.12"},
+	} {
+		a := allocator{bridge: incus.Network{Config: map[string]string{"ipv4.address": gateway}}, start: middleOf(netip.MustParsePrefix(gateway))}
+		for _, address := range want {
+			if got := a.free(); got.String() != address {
+				t.Errorf("%s: got %s, want %s", gateway, got, address)
+			}
+		}
+	}
+}

@@ -107,6 +107,13 @@ func (s DesiredState) HasClients() bool {
 	return len(s.App.Ports) > 0 || s.Endpoint != nil || s.Proxied
 }
 
+// MayKeepPorts reports whether the settings let clients reach a new version of a service as soon as it listens. A rollback has to keep what
+// they write.
+func (s DesiredState) MayKeepPorts() bool {
+	p := s.Rollout
+	return s.App.IsService() && p.MinHealthyTime == 0 && p.ClientWait > 0 && !p.DiscardsFailedData
+}
+
 // Policy configures a rollout.
 type Policy struct {
 	MinHealthyTime  time.Duration // how long health checks must keep passing before a new instance serves

@@ -32,7 +32,9 @@ func TestClientsWaitAndOnlyWithoutAWatchThePortsStay(t *testing.T) {
 	}{
 		{rollout: Values{}, says: app.ClientsWait, wait: ",30000,"},
 		{rollout: Values{"client_wait": "1s"}, says: "Clients get errors after 1s", wait: ",1000,"},
-		{rollout: Values{"min_healthy_time": "0s"}, says: app.ClientsWait, wait: ",30000,", startsWithPorts: true},
+		{rollout: Values{"min_healthy_time": "0s"}, says: "as soon as it listens", wait: ",30000,", startsWithPorts: true},
+		{rollout: Values{"min_healthy_time": "0s", "keep_failed_data": false}, says: app.ClientsWait, wait: ",30000,"},
+		{rollout: Values{}, ports: `"8000:80", "5353:53/udp"`, says: "can't wait at 5353:53/udp", wait: ",30000,"},
 		{rollout: Values{"min_healthy_time": "0s"}, ports: `"8000:81"`, says: app.ClientsWait, wait: ",30000,"},
 		{rollout: Values{"min_healthy_time": "0s", "client_wait": "0s"}, says: "Clients of shop-web get errors, because rollout.client_wait is 0s"},
 	} {

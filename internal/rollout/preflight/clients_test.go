@@ -1,4 +1,4 @@
-package rollout
+package preflight
 
 import (
 	"fmt"
@@ -33,7 +33,7 @@ func TestAtWhichPortsClientsWait(t *testing.T) {
 		var want plan.DesiredState
 		want.App.Ports = publishedPorts(t, c.after)
 		old := &inventory.Instance{IPv4: "172.16.0.2", Config: map[string]string{app.KeyPorts: c.before}}
-		if got := fmt.Sprint(waitingPorts(want, old)); got != c.want {
+		if got := fmt.Sprint(WaitingPorts(want, old)); got != c.want {
 			t.Errorf("from %s to %s: got %s", c.before, c.after, got)
 		}
 	}
