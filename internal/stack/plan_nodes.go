@@ -54,7 +54,8 @@ func (b blueprint) spansNodes() bool {
 	return hasSpanned && b.hasOfflineNode()
 }
 
-// usesFixedAddresses reports whether a stack on one node uses fixed addresses. Its names then outlast a stop, and a failover needs them. So the stack gets them once all nodes are online.
+// usesFixedAddresses reports whether a stack on one node uses fixed addresses. Its names then outlast a stop, and a failover needs them.
+// On a cluster, the stack gets them once all nodes are online.
 func (b blueprint) usesFixedAddresses() bool {
 	if b.formerServices.any(func(s *Service) bool { return s.Addressed }) {
 		return true

@@ -162,7 +162,7 @@ var tables = []table{
 	// Edits of an App that could leave its data behind, or start a wrong version on it.
 	{path: "internal/rollout/preflight/emptied_test.go", rules: []string{"emptied.go holderOf takeovers", "folders.go hiddenPath"}},
 	{path: "internal/rollout/preflight/folders_test.go", rules: []string{"folders.go hiddenFolders"}},
-	{path: "internal/rollout/preflight/volumes_test.go", rules: []string{"volumes.go dataProblems isOnlyElsewhere"}},
+	{path: "internal/rollout/preflight/volumes_test.go", rules: []string{"volumes.go dataProblems dataElsewhere isOnlyElsewhere"}},
 	{path: "internal/provider/workload/replacement_test.go", rules: []string{"replacement.go predecessorOf replacementBlocker"}},
 	{path: "internal/server/plan/upgrade_test.go", rules: []string{"upgrade.go checkUpgrade upgradeRefusal"}},
 	{
@@ -185,7 +185,10 @@ var tables = []table{
 		},
 	},
 	{path: "internal/stack/check_parts_test.go", rules: []string{"check_parts.go checkParts isNewPart checkPart", "read_files.go firstMissing folderHasFiles"}},
-	{path: "internal/stack/check_volumes_test.go", rules: []string{"check_volumes.go checkVolumeNames checkSharedNames", "check.go checkEnv", "deprecated.go checkTilde"}},
+	{
+		path:  "internal/stack/check_volumes_test.go",
+		rules: []string{"check_volumes.go checkVolumeNames checkSharedNames", "check.go checkEnv", "deprecated.go checkTilde"},
+	},
 	{path: "internal/stack/request_imports_test.go", rules: []string{"request_imports.go expectingData needsNoImport"}},
 	{path: "internal/stack/request_folders_test.go", rules: []string{"request_folders.go startOf newFolders"}},
 	{path: "internal/stack/deploy/marks_test.go", rules: []string{"marks.go compareMarks checkName"}},

@@ -6,9 +6,13 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 func TestWhichChangeLeavesAVolumeBehind(t *testing.T) {
@@ -90,6 +94,33 @@ func TestWhenANewReplicaWouldMissItsKeptData(t *testing.T) {
 	} {
 		if got := isOnlyElsewhere(c.data, inventory.Place{Pool: "default", Node: c.node}); got != c.misses {
 			t.Errorf("with data in %v, a replica on node %q misses it: %t", c.data, c.node, got)
+		}
+	}
+}
+
+func TestWhichKeptVolumeANewReplicaIsRefusedFor(t *testing.T) {
+	client := incustest.New(incustest.WithPool("fast", "btrfs")).Client(t)
+	kept := incus.StorageVolume{Name: "web-0-data", Config: map[string]string{app.KeyApp: "web", app.KeyReplica: "0", app.KeyVolume: "data"}}
+	if err := client.CreateStoragePoolVolume(t.Context(), incustest.DefaultPool, kept); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, c := range []struct {
+		pool  string
+		reach fleet.Reach
+		want  string
+	}{
+		{incustest.DefaultPool, fleet.Local, ""},
+		{"fast", fleet.Local, "would be created empty in pool fast on node m1."},
+		{"fast", fleet.EveryNode, "would be created empty in pool fast."},
+	} {
+		store := &volume.Store{Env: volume.Env{Incus: client}, App: "web", Volumes: []renderer.Volume{{Name: "data", Pool: c.pool}}}
+		subject := Subject{Volumes: store}
+		subject.Site.Pools = []fleet.Pool{{Name: c.pool, Reach: c.reach}}
+
+		found, err := subject.dataElsewhere(t.Context(), plan.Task{Action: plan.Create, Replica: app.Replica{Key: "0", Node: "m1"}})
+		if got := strings.ReplaceAll(fmt.Sprint(found), `"`, ""); err != nil || (len(found) == 0) != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %v, %v", c, found, err)
 		}
 	}
 }

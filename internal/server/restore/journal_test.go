@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -100,7 +101,9 @@ func TestWhatTheEndOfAnInterruptedUpdateDoesToTheData(t *testing.T) {
 
 func TestARollbackSaysThatItRestoresBeforeItDoes(t *testing.T) {
 	s, server := interruptedUpdate(t, Journal{InUse: true}, nil)
-	isRestore := func(r incustest.Request) bool { return r.Method == "PUT" && strings.HasSuffix(r.Path, webData) }
+	isRestore := func(r incustest.Request) bool {
+		return r.Method == http.MethodPut && strings.HasSuffix(r.Path, webData)
+	}
 	server.Kill(1, isRestore, true)
 	if _, err := s.Resolve(t.Context(), "web", KeepAll); err == nil || !server.Killed() {
 		t.Fatalf("the first try was not killed: %v", err)

@@ -207,7 +207,8 @@ func reportsRepairs(t *testing.T, run nightlyJob) {
 func TestTheNightlyJobSaysWhatItCouldNotReadAndKnowsACrashLoop(t *testing.T) {
 	const (
 		stopped  = `{"name":"shop","services":{"web":{"status":"stopped","instance":"shop-web"}}}`
-		found    = `{"prior_state":{"values":{"root_module":{"resources":[{"address":"a","mode":"managed","type":"homelabops_stack","values":` + stopped + `}]}}}}`
+		resource = `{"address":"a","mode":"managed","type":"homelabops_stack","values":` + stopped + `}`
+		found    = `{"prior_state":{"values":{"root_module":{"resources":[` + resource + `]}}}}`
 		crashing = `{"type":"diagnostic","diagnostic":{"severity":"warning","address":"a","summary":"Keeps crashing","detail":"shop-web was","range":{}}}`
 	)
 	for _, c := range []struct{ found, applied, planned, want string }{

@@ -162,7 +162,8 @@ func (d *Docker) load(ctx context.Context, folder, release, name string) error {
 	}
 	text, err := os.ReadFile(filepath.Join(folder, release, image.ManifestFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the image %s is not built. Add a pattern for %s to HOMELABOPS_IMAGES, or name only the tags that you need", name, filepath.Base(folder))
+		return fmt.Errorf("the image %s is not built. Add a pattern for %s to HOMELABOPS_IMAGES, or name only the tags that you need",
+			name, filepath.Base(folder))
 	}
 	if err = errors.Join(err, json.Unmarshal(text, &manifest)); err != nil {
 		return err
