@@ -92,13 +92,18 @@ type InstanceState struct {
 	Network    map[string]InstanceStateNetwork `json:"network"`
 	Memory     struct {
 		Usage int64 `json:"usage"`
+		Total int64 `json:"total"` // its limit, or else the memory of the server
 	} `json:"memory"`
+	CPU struct {
+		Usage int64 `json:"usage"` // in nanoseconds since its start
+	} `json:"cpu"`
 }
 
 // InstanceStateNetwork is a network interface of a running instance. Its key in InstanceState.Network is its name
 // inside the instance, such as eth0.
 type InstanceStateNetwork struct {
 	Addresses []InstanceStateAddress `json:"addresses"`
+	Counters  map[string]int64       `json:"counters,omitempty"` // such as "bytes_sent"
 	HostName  string                 `json:"host_name"`
 	Hwaddr    string                 `json:"hwaddr"`
 	State     string                 `json:"state"` // "up", "down"

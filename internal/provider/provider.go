@@ -12,6 +12,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/dockersocket"
 	functions "github.com/homelabops/terraform-provider-homelabops/internal/provider/function"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/monitor"
@@ -114,6 +115,7 @@ func (p *Provider) Resources(context.Context) []func() resource.Resource {
 		stack.NewResource,
 		backup.NewResource,
 		monitor.NewResource,
+		dockersocket.NewResource,
 		network.NewResource,
 	}
 }

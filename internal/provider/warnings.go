@@ -24,7 +24,7 @@ type unfoldedWarnings struct {
 // nouns has the word for each resource in a title.
 var nouns = map[string]string{
 	"homelabops_app": "App", "homelabops_instance": "instance", "homelabops_stack": "stack", "homelabops_backup": "backup", "homelabops_monitor": "monitor",
-	"homelabops_network": "network",
+	"homelabops_network": "network", "homelabops_docker_socket": "Docker socket",
 }
 
 // ValidateResourceConfig implements tfprotov6.ProviderServer.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -205,6 +206,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.pending, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
 	c.Tags[app.KeyPages] = rep.next.Pages.Text()
+	c.Tags[listing.Key] = r.want.Listing
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
 	if len(r.want.Drained) > 0 && r.site.Mode == fleet.Cluster {
 		c.Tags[app.KeyAvoids] = strings.Join(r.want.Drained, ",")

@@ -39,6 +39,12 @@ func check(ctx context.Context, e *rollout.Engine, files fileReader, known facts
 		return found, err
 	}
 
+	ofSocket, err := socketNotices(ctx, e, known.resolved)
+	if err != nil {
+		return found, err
+	}
+	found.warnings.Add(ofSocket...)
+
 	mounts := mountChecker{facts: known, imports: d.Imports, files: files, found: &found}
 	if err := mounts.checkRemounts(ctx, wanted.remounts); err != nil {
 		return found, err

@@ -21,6 +21,8 @@ import (
 type Service struct {
 	summary
 	Ended bool `json:"ended,omitempty"` // see plan.Request
+	// Listings has the digests of its instances' listings. It is empty unless the project has a homelabops_docker_socket.
+	Listings []string `json:"listings,omitempty"`
 
 	Seen     inventory.App            `json:"-"`
 	Rendered map[string]plan.Rendered `json:"-"` // of Config; nil unless the instances have its hashes
@@ -136,6 +138,7 @@ func (s *Service) complete(ctx context.Context, e *rollout.Engine) (err error) {
 	if err != nil || first == nil {
 		return err
 	}
+	s.Listings = listingsOf(s.Seen)
 	if s.record != nil {
 		s.summary = s.record.Summary
 		rendered, err := plan.Render(Kind, s.record.Config.load())

@@ -104,6 +104,8 @@ func (c Change) describe(s ServiceChange, edited []string) description {
 		return s.describeUpdate(edited)
 	case c.StopsService(s):
 		return description{verb: "restart"}
+	case s.hasOutdatedListing():
+		return description{verb: "update", detail: "in place", reasons: []string{"its entry in Docker's socket"}}
 	case c.tidies() != "":
 		return description{verb: "tidy", reasons: []string{c.tidies()}}
 	}

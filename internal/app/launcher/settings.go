@@ -97,6 +97,8 @@ type Options struct {
 	Hostname  string `json:"hostname,omitempty"`
 	// Network is set if the service has more than its device on the stack's bridge, or less.
 	Network Network `json:"network,omitzero"`
+	// Docker is set if the service mounts Docker's socket.
+	Docker Docker `json:"docker,omitzero"`
 }
 
 // Hook is a command that runs beside the main process. Its empty fields default to the Settings.

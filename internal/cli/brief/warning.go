@@ -14,8 +14,8 @@ import (
 
 // The provider names the resource in the title and in the text of a warning, because Terraform folds warnings with the same title.
 var (
-	subjectInTitle = regexp.MustCompile(` \((apply of |destroy of )?(App|instance|stack|backup|monitor|network) "[^"]*"\)$`)
-	subjectInText  = regexp.MustCompile(`^(App|Instance|Stack|Backup|Monitor|Network) "[^"]*":\s`)
+	subjectInTitle = regexp.MustCompile(` \((apply of |destroy of )?(App|instance|stack|backup|monitor|network|Docker socket) "[^"]*"\)$`)
+	subjectInText  = regexp.MustCompile(`^(App|Instance|Stack|Backup|Monitor|Network|Docker socket) "[^"]*":\s`)
 )
 
 // ofLoss has the titles for Message.IsLoss.

@@ -134,32 +134,3 @@ func (r *resource) services() []compose.Service {
 	}
 	return r.loaded.Services
 }
-
-// adviseRoutes gives each Traefik the call that takes the place of Docker's socket.
-func adviseRoutes(all []*resource) {
-	isTraefik := func(s compose.SurveyedService) bool { return moves(s) && compose.IsTraefik(s.Image) }
-	for _, r := range all {
-		if !slices.ContainsFunc(r.project.Services, isTraefik) {
-			continue
-		}
-
-		var stacks []string
-		for _, other := range all {
-			if other != r && slices.ContainsFunc(other.services(), hasRoutes) {
-				stacks = append(stacks, fmt.Sprintf("%q = homelabops_stack.%[1]s.services", other.input.Name))
-			}
-		}
-		r.todof("Traefik finds no labels until it gets them as a file. See %sguides/domains.md#keep-traefik-and-its-labels", app.Manual)
-		if slices.ContainsFunc(r.services(), hasRoutes) {
-			r.todof("Traefik can't get the labels of its own stack. Move it into another project, and its own labels into a file.")
-		}
-		if len(stacks) > 0 {
-			r.todof("This is the variable for its routes. Write true at the end unless you have turned exposedByDefault off:\n"+
-				"  ROUTES = provider::homelabops::traefik_config({ %s }, false)", strings.Join(stacks, ", "))
-		}
-	}
-}
-
-func hasRoutes(s compose.Service) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(s.Labels)), func(name string) bool { return strings.HasPrefix(name, "traefik.") })
-}

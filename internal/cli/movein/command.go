@@ -40,7 +40,18 @@ func run(cmd *cobra.Command, arguments []string) error {
 		return fmt.Errorf("could not find the current folder: %w", err)
 	}
 
-	c, err := configure(cmd.Context(), folder, thisMachine(cmd.Context(), root))
+	var c configuration
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		c, err = configure(cmd.Context(), folder, thisMachine(cmd.Context(), root))
+		done <- err
+	}()
+	select {
+	case err = <-done:
+	case <-cmd.Context().Done(): // neither a parser nor a share that hangs heeds the context
+		err = cmd.Context().Err()
+	}
 	if err != nil {
 		return err
 	}
@@ -81,6 +92,7 @@ func configure(ctx context.Context, folder string, m machine) (configuration, er
 	}
 
 	checkPorts(c.resources)
-	adviseRoutes(c.resources)
+	c.nameSecretLabels()
+	c.nameReaders(uses)
 	return c, ctx.Err()
 }

@@ -3,6 +3,7 @@ package movein
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/user"
@@ -56,6 +57,15 @@ func prints(t *testing.T, home, root string, containers []container, texts ...st
 }
 
 func service(keys string) string { return "services: {web: {image: x, " + keys + "}}\n" }
+
+// manyKeys returns a mapping that takes a minute to decode.
+func manyKeys(indentation string) string {
+	var text strings.Builder
+	for n := range 60_000 {
+		fmt.Fprintf(&text, "%sk%d: a\n", indentation, n)
+	}
+	return text.String()
+}
 
 var homes = map[string]struct {
 	files files
@@ -120,10 +130,42 @@ var homes = map[string]struct {
 			"ui/compose.yaml":   "services: {ui: {image: portainer/portainer-ce}}",
 		},
 		[]string{
-			`traefik = { ignore = ["/sock"] }, updater = { skip = true }`, `traefik_config({ "dns" = homelabops_stack.dns.services }`, "privileged of web",
-			`parent = "enp3s0"`, "REFUSED: service web has build", `# resource "homelabops_stack" "top"`, "Stack dns also publishes tcp port 53",
+			`overrides = { updater = { skip = true } }`, "privileged of web", `parent = "enp3s0"`, "REFUSED: service web has build",
+			"docker push registry.example.net/own-web:1",
+			`# resource "homelabops_stack" "top"`, "Stack dns also publishes tcp port 53",
 			"left out with its data (./b)", "Projects: 7. Stacks: 4. Marked REFUSED: 2.",
 		},
+	},
+	"Docker's socket": {
+		files{
+			"door/compose.yaml": `services: {proxy: {image: tecnativa/docker-socket-proxy, volumes: ["/run/docker.sock:/sock:ro"]},
+				traefik: {image: traefik, environment: [DOCKER_HOST=tcp://proxy:2375]}}`,
+			"cloud/compose.yaml": "services: {aio: {image: nextcloud/all-in-one, volumes: [/var/run/docker.sock:/sock]}}",
+			"git/compose.yaml":   "services: {git: {image: gitea/gitea}, ci: {image: gitea/act_runner, environment: [DOCKER_HOST=tcp://proxy:2375]}}",
+			"wiki/compose.yaml":  service(`labels: ["traefik.http.middlewares.a.basicauth.users=${PASSWORD}"]`), "wiki/.env": "PASSWORD=hunter2!",
+			"ai/compose.yaml": service("deploy: {resources: {reservations: {devices: [{driver: nvidia, capabilities: [gpu]}]}}}"),
+		},
+		[]string{
+			`resource "homelabops_docker_socket" "home"`, "docker_socket = homelabops_docker_socket.home.id }", "Service traefik has DOCKER_HOST",
+			"REFUSED: service aio creates containers", "REFUSED: service ci creates containers", "service web has a secret in the label", "!hunter2",
+			`gpu = { mode = "0666", type = "gpu" }`, `"nvidia.runtime" = "true"`, "Projects: 5. Stacks: 3. Marked REFUSED: 2.",
+		},
+	},
+	"a backup program that reads all folders": {
+		files{
+			"backup/compose.yaml": service("volumes: [/HOME/appdata:/source:ro]"), "appdata/a/a.db": "", "appdata/b/a.db": "",
+			"a/compose.yaml": service("volumes: [/HOME/appdata/a:/config]"), "b/compose.yaml": service("volumes: [/HOME/appdata/b:/config]"),
+		},
+		[]string{"THE DATA OF THESE STACKS: a, b.", "service web of stack backup mounts /HOME/appdata read-only", "!adopt_folders ="},
+	},
+	"files that are no project": {
+		files{
+			"compose.yaml": "include: [parts/a.yaml]", "parts/a.yaml": service(""), "parts/b.yaml": service(""), "blog/compose.yaml": service(""),
+			"app/words.yaml": manyKeys(""), "app/more.yaml": "services:\n" + manyKeys(" "),
+			"pay/compose.yaml":  service(`environment: {DB_PASSWORD: "abc${def"}`),
+			"mail/compose.yaml": service("env_file: a.env"), "mail/a.env": "DB_PASSWORD=abc${def",
+		},
+		[]string{"parts/b.yaml is left out", "Write $$ for a dollar sign", "!abc$", "Projects: 4. Stacks: 2."},
 	},
 	"odd names": {
 		files{

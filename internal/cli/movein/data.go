@@ -1,9 +1,11 @@
 package movein
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -140,3 +142,21 @@ func (u use) fromServer() any {
 
 // withoutVariables returns a text as a Compose file has to write it.
 func withoutVariables(text string) string { return strings.ReplaceAll(text, "$", "$$") }
+
+// nameReaders says which read-only mounts keep the data of other stacks out of restore points, as those of a backup program do.
+func (c *configuration) nameReaders(uses []use) {
+	readers, stacks := readersOfOthers(uses)
+	if len(readers) == 0 {
+		return
+	}
+
+	var mounts []string
+	for _, u := range readers {
+		mounts = addOnce(mounts, u.user()+" mounts "+u.path)
+	}
+	c.todos = slices.Insert(c.todos, 0, fmt.Sprintf("TODO: NO ROLLBACK RESTORES THE DATA OF THESE STACKS: %s.\n"+
+		"Their folders stay on the server, because %s read-only, and would see no new data.\n"+
+		"If that is for a backup, remove the mount, and run this command again: it then adopts the folders. Give those stacks a backup before you apply:\n"+
+		"  backup = { to = homelabops_backup.home.id } # see %sguides/backups.md",
+		strings.Join(stacks, ", "), strings.Join(mounts, ", and "), app.Manual))
+}

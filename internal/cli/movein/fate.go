@@ -55,6 +55,28 @@ func fateOf(u use, all []use) fate {
 	return fate{action: adopted, folder: top.path}
 }
 
+// readersOfOthers returns the read-only uses without which the folders below them would become volumes, and the stacks of those folders.
+func readersOfOthers(all []use) (readers []use, stacks []string) {
+	reads := func(reader, u use) bool { return reader.ReadOnly && reader.path != u.path && contains(reader, u) }
+	readsAny := func(reader use) bool {
+		return slices.ContainsFunc(all, func(u use) bool { return reads(reader, u) })
+	}
+	rest := slices.DeleteFunc(slices.Clone(all), readsAny)
+
+	var freed []use
+	for _, u := range rest {
+		without := fateOf(u, rest).action
+		wouldMove := without == adopted || without == imported
+		if u.service != "" && wouldMove && fateOf(u, all).action == stays {
+			freed = append(freed, u)
+			stacks = addOnce(stacks, u.stack)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(reader use) bool {
+		return !slices.ContainsFunc(freed, func(u use) bool { return reads(reader, u) })
+	}), stacks
+}
+
 // contains reports whether one use sees the files of another. A monitor that mounts all of the server is no user of each folder.
 func contains(outer, inner use) bool {
 	if outer.role == systemFiles || !inner.isBind() {

@@ -166,7 +166,7 @@ func isComposeFile(file string) (bool, error) {
 		Services map[string]service
 		Include  []any
 	}
-	isValid := yaml.Unmarshal(text, &document) == nil
+	isValid := decodeTopKeys(text, &document) == nil
 	switch {
 	case !isValid:
 		return likeCompose.Match(text), nil
@@ -176,6 +176,31 @@ func isComposeFile(file string) (bool, error) {
 
 	includes := slices.ContainsFunc(document.Include, func(entry any) bool { return yamlName.MatchString(fmt.Sprint(entry)) })
 	return includes || slices.ContainsFunc(slices.Collect(maps.Values(document.Services)), func(s service) bool { return s != service{} }), nil
+}
+
+// decodeTopKeys decodes only services and include, unless they are too large. The library compares each key of a mapping with each other.
+func decodeTopKeys(text []byte, into any) error {
+	var file yaml.Node
+	if err := yaml.Unmarshal(text, &file); err != nil || len(file.Content) == 0 {
+		return err
+	}
+
+	top := file.Content[0]
+	var kept []*yaml.Node
+	for pair := range slices.Chunk(top.Content, 2) {
+		if pair[0].Value == "services" || pair[0].Value == "include" {
+			kept = append(kept, pair...)
+		}
+	}
+	if top.Kind != yaml.MappingNode || slices.ContainsFunc(kept, isHuge) {
+		return errors.New("it is no Compose file")
+	}
+	top.Content = kept
+	return top.Decode(into)
+}
+
+func isHuge(n *yaml.Node) bool {
+	return len(n.Content) > 4*compose.MaxDeclared || slices.ContainsFunc(n.Content, isHuge)
 }
 
 // isPartOf reports whether another project has the file among its own, includes it, or has it only to extend its services.
@@ -205,12 +230,36 @@ func (s *search) whyNoProject(p *project, earlier []*project) string {
 		}
 	}
 
+	for _, other := range s.candidates {
+		if p.isUnusedPartOf(other) {
+			return fmt.Sprintf("%s includes the files beside it, but not this one. If you use it, include it, and run this command again",
+				other.input.Files[0])
+		}
+	}
+
 	for _, other := range earlier {
 		if other.hasData(p.folder()) {
 			return "it is in the data of " + other.input.Files[0] + ". If it is a project, run this command for its folder"
 		}
 	}
 	return ""
+}
+
+// isUnusedPartOf reports whether another project includes a file in the same folder, or in several folders beside it. A file that
+// `docker compose` finds by itself, and that is valid alone, is a project in any case.
+func (p *project) isUnusedPartOf(other *project) bool {
+	if p.folder() == other.folder() || (p.isDefault() && len(p.Services) > 0) {
+		return false
+	}
+
+	var beside []string
+	for _, file := range other.Files {
+		isIncluded := !slices.Contains(other.input.Files, file) && !slices.Contains(other.Extended, file)
+		if folder := filepath.Dir(file); isIncluded && filepath.Dir(folder) == filepath.Dir(p.folder()) {
+			beside = addOnce(beside, folder)
+		}
+	}
+	return len(beside) > 1 || slices.Contains(beside, p.folder())
 }
 
 func (p *project) isDefault() bool {

@@ -17,6 +17,7 @@ type (
 	object     map[string]any
 	asYAML     object
 	modulePath string // relative to the configuration
+	reference  string
 )
 
 // at returns the object with a key, and creates it if necessary.

@@ -23,6 +23,9 @@ terraform {
 // String returns the content of main.tf.
 func (c *configuration) String() string {
 	parts := []string{introduction + c.lines() + requiredProviders}
+	if c.hasSocket() {
+		parts = append(parts, socketResource)
+	}
 	for _, r := range c.resources {
 		parts = append(parts, r.String())
 	}
@@ -76,7 +79,9 @@ func (r *resource) String() string {
 }
 
 // paragraphs has the order of the arguments.
-var paragraphs = [][]string{{"name", "files", "env_files", "variables"}, {"contents"}, {"adopt_folders", "volumes"}, {"host_network", "overrides"}}
+var paragraphs = [][]string{
+	{"name", "files", "env_files", "variables"}, {"contents"}, {"adopt_folders", "volumes"}, {"docker_socket", "host_network", "overrides"},
+}
 
 func (r *resource) block() string {
 	arguments := r.arguments()
@@ -107,6 +112,9 @@ func (r *resource) arguments() object {
 	if len(in.Adopted) > 0 {
 		all["adopt_folders"] = listOf(in.Adopted)
 	}
+	if in.DockerSocket != "" {
+		all["docker_socket"] = reference("homelabops_docker_socket.home.id")
+	}
 	if in.HostNetwork.Parent != "" {
 		all["host_network"] = object{"parent": in.HostNetwork.Parent}
 	}
@@ -129,7 +137,21 @@ func (r *resource) arguments() object {
 			override["ignore"] = listOf(o.Ignore)
 		}
 	}
+	r.addGPUs(all)
 	return all
+}
+
+func (r *resource) addGPUs(arguments object) {
+	for _, s := range r.project.Services {
+		if !r.input.Overrides[s.Name].HasGPU {
+			continue
+		}
+		override := arguments.at("overrides").at(s.Name)
+		override.at("devices")["gpu"] = object{"type": "gpu", "mode": "0666"}
+		for key, value := range s.GPU.Config() {
+			override.at("config")[key] = value
+		}
+	}
 }
 
 func (r *resource) localFiles(files []string) (all []any) {

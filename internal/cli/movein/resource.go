@@ -73,10 +73,10 @@ func (r *resource) leaveOut(s compose.SurveyedService) {
 		subject += " with its data (" + strings.Join(written, ", ") + ")"
 	}
 
-	switch instead := compose.InsteadOfManager(s.Image); {
-	case instead != "":
+	switch misfit := compose.MisfitOf(s.Image); {
+	case misfit.IsNeedless:
 		r.input.Overrides[s.Name] = compose.Override{Skip: true}
-		r.notef("%s, because it only manages Docker. Instead, %s.", subject, instead)
+		r.notef("%s, because it %s. Instead, %s.", subject, misfit.Does, misfit.Instead)
 	case len(s.NeedsProfile) > 0:
 		r.todof("%s. If you use it, add %s to COMPOSE_PROFILES in .env, and run this command again.", subject, s.NeedsProfile[0])
 	default:
@@ -86,8 +86,9 @@ func (r *resource) leaveOut(s compose.SurveyedService) {
 
 func (r *resource) addService(s compose.SurveyedService, m machine) {
 	var o compose.Override
+	r.connectDocker(s, &o)
 	for _, mount := range s.Mounts {
-		if mount.Kind == compose.DockerMount {
+		if mount.Kind == compose.DockerMount && !compose.IsDockerSocket(mount.Source) {
 			o.Ignore = append(o.Ignore, mount.Target)
 			r.todof("Service %s runs without Docker's %s, and loses the features that need it.", s.Name, mount.Source)
 		}
@@ -96,10 +97,14 @@ func (r *resource) addService(s compose.SurveyedService, m machine) {
 		}
 	}
 	if s.Builds && !strings.Contains(s.Image, "/") {
-		o.Image = "registry.example.net/" + compose.VolumeKey(s.Name) + ":1"
-		r.refusef("service %s has build, and the provider builds no images. Push its image to a registry, and write that name in overrides.", s.Name)
+		o.Image = compose.ExampleImage(r.input.Name, s.Name)
+		r.refusef("service %s has build, and the provider builds no images. %s", s.Name, compose.BuildAdvice(r.input, s.Name, s.Image))
 	}
-	if o.Image != "" || len(o.Ignore) > 0 {
+	if s.GPU != compose.NoGPU {
+		o.HasGPU = true
+		r.todof("Service %s gets the server's GPU. For one of NVIDIA, the server needs its driver and its container toolkit.", s.Name)
+	}
+	if o.Skip || o.HasGPU || o.Image != "" || len(o.Ignore) > 0 {
 		r.input.Overrides[s.Name] = o
 	}
 

@@ -27,6 +27,14 @@ func (u use) isRelative() bool { return u.isBind() && !strings.HasPrefix(u.Sourc
 // key returns how the argument volumes names it.
 func (u use) key() string { return cmp.Or(u.Source, u.service+":"+u.Target) }
 
+// user names the service, or the container that gets no stack.
+func (u use) user() string {
+	if u.service == "" {
+		return u.stack
+	}
+	return "service " + u.service + " of stack " + u.stack
+}
+
 // uses returns those of the services that move.
 func (p *project) uses(ctx context.Context, m machine) (all []use) {
 	for _, s := range p.Services {
@@ -52,7 +60,7 @@ func (p *project) uses(ctx context.Context, m machine) (all []use) {
 func usesOfOthers(projects []*project, m machine) (all []use) {
 	for _, c := range m.containers {
 		isItsProject := func(p *project) bool { return p.input.Name == c.label("project") && len(p.Services) > 0 }
-		if slices.ContainsFunc(projects, isItsProject) || compose.InsteadOfManager(c.Config.Image) != "" {
+		if slices.ContainsFunc(projects, isItsProject) || compose.MisfitOf(c.Config.Image).IsNeedless {
 			continue
 		}
 

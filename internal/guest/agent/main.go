@@ -1,6 +1,6 @@
 //go:build linux
 
-// The agent of a homelabops_backup, and under another name a homelabops_monitor. The packages agent and monitor have their logic.
+// The agent of a backup, a monitor or a Docker socket, by the name of its file. The packages below this one have their logic.
 package main
 
 import (
@@ -17,7 +17,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/backups"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/dockerapi"
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
@@ -30,20 +32,27 @@ const stopLimit = 8 * time.Second
 func main() {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // restic sends SIGHUP to the process number in a stale lock, and a terminal may go away
 	s, client, err := load()
-	isMonitor := path.Base(os.Args[0]) == path.Base(monitor.Program)
-	if err == nil && isMonitor {
-		err = runMonitor(s, client)
+	exitOn(err)
+	switch path.Base(os.Args[0]) {
+	case path.Base(monitor.Program):
+		exitOn(runMonitor(s, client))
+	case path.Base(listing.Program):
+		exitOn(runDockerAPI(s, client))
+	default:
+		runBackup(s, client)
 	}
+}
+
+func exitOn(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	if isMonitor {
-		return
-	}
+}
 
+func runBackup(s backup.Secrets, client *incus.Client) {
 	p := backups.New(s, backups.Env{Machine: container{s}, Incus: client, Clock: retry.SystemClock{}, Pings: http.DefaultTransport, Log: log.Default()})
-	err = run(p, os.Args[1:])
+	err := run(p, os.Args[1:])
 	if status, is := err.(*exec.ExitError); is { //nolint:errorlint // only that of `backup restic`, which has said all
 		os.Exit(max(status.ExitCode(), 1))
 	}
@@ -74,6 +83,12 @@ func runMonitor(s backup.Secrets, client *incus.Client) error {
 	defer stop()
 	env := monitor.Env{Incus: client, Clock: retry.SystemClock{}, Web: monitor.NewTransport(), Lookup: net.DefaultResolver.LookupHost, Log: log.Default()}
 	return monitor.New(s, env).Command(ctx, os.Args[1:], os.Stdout)
+}
+
+func runDockerAPI(s backup.Secrets, client *incus.Client) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	return dockerapi.New(s.Settings, client, retry.SystemClock{}, log.Default()).Command(ctx, os.Args[1:])
 }
 
 func run(p *backups.Process, words []string) error {

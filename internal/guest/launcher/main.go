@@ -125,6 +125,11 @@ func start(s launcher.Settings) error {
 	if err := placeStaged(s.Staged); err != nil {
 		return err
 	}
+	if len(s.Docker.Paths) > 0 {
+		if err := connectDocker(s.Docker.Paths); err != nil {
+			return err
+		}
+	}
 	for _, folder := range s.Locked {
 		note("make "+folder+" read-only", remount(folder, unix.MS_RDONLY))
 	}

@@ -50,14 +50,24 @@ func (b Backup) checkedSites(ctx context.Context, isNew bool) ([]site, error) {
 		return nil, refuse("each node of a cluster would have its own folder %s. Use a repository on the network", b.Settings.Folder())
 	}
 	for _, s := range sites {
-		if err := s.checkAddress(); err != nil {
-			return nil, err
-		}
 		if isNew && len(s.agents) > 0 && s.agents[0].Settings.Repository != b.Settings.Repository && s.agents[0].Config[app.KeyPhase] == string(app.Active) {
 			return nil, fmt.Errorf("%w: a backup of this name has the repository %s. Choose another name", inventory.ErrExists, s.agents[0].Settings.Repository)
 		}
 	}
-	return sites, sites[0].checkLockProject(ctx, b.Engine)
+	return sites, checkSites(ctx, b.Engine, sites)
+}
+
+// checkSites returns inventory.ErrRefused if an agent could not reach Incus, or could reach too much.
+func checkSites(ctx context.Context, e *rollout.Engine, sites []site) error {
+	for _, s := range sites {
+		if err := s.checkAddress(); err != nil {
+			return err
+		}
+	}
+	if len(sites) == 0 {
+		return nil
+	}
+	return sites[0].checkLockProject(ctx, e)
 }
 
 // checkFolder refuses a new repository whose folder is missing. Its disk may not be mounted, so a new folder could be on the disk of the data.

@@ -1,21 +1,17 @@
-// Package install has the engine run the agents of a homelabops_backup, which are one App for each node, and the App of a homelabops_monitor.
+// Package install has the engine run the agents: an App on each node for a backup and for a Docker socket, and one App for a monitor.
 package install
 
 import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/binary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -33,68 +29,13 @@ type Backup struct {
 	PingURL  string
 }
 
-// The states of an agent.
-const (
-	Running  = "running"
-	Stopped  = "stopped"
-	Missing  = "missing"
-	Outdated = "outdated" // it is of another build of the provider, it can't reach the server any more, or its update was interrupted
-)
-
-// site is the place of one agent.
-type site struct {
-	settings           backup.Settings
-	node, architecture string
-	agents             backup.Agents // several after an interrupted update
-}
-
 // sites reads the nodes that are online.
-func (b Backup) sites(ctx context.Context) (all []site, err error) {
-	client := b.Engine.Incus.UseTarget("")
-	nodes, err := fleet.Read(ctx, client)
-	if err != nil {
-		return nil, err
-	}
+func (b Backup) sites(ctx context.Context) ([]site, error) {
 	agents, err := backup.FindAgents(ctx, b.Engine.Points(), b.Settings.Name)
 	if err != nil {
 		return nil, err
 	}
-	for _, node := range slices.DeleteFunc(nodes.Nodes, func(node fleet.Node) bool { return !node.Online() }) {
-		s := site{settings: b.Settings, architecture: node.Architecture}
-		if nodes.Mode == fleet.Cluster {
-			s.node = node.Name
-		}
-		s.agents = slices.DeleteFunc(slices.Clone(agents), func(a backup.Agent) bool { return a.Node() != s.node })
-		s.settings.Instance = app.StableName("backup-"+b.Settings.Name, s.node == "", s.node)
-		if len(s.agents) > 0 {
-			s.settings.Instance = s.agents[0].Settings.Instance // the server may have become a cluster since
-		}
-		if err := s.locate(ctx, b.Engine); err != nil {
-			return nil, err
-		}
-		all = append(all, s)
-	}
-	return all, nil
-}
-
-// locate completes the settings with the way to the server.
-func (s *site) locate(ctx context.Context, e *rollout.Engine) error {
-	client := e.Incus.UseTarget("")
-	server, err := client.GetServer(ctx)
-	if err != nil {
-		return err
-	}
-	listens, err := client.UseTarget(s.node).GetHTTPSAddress(ctx)
-	if err != nil {
-		return err
-	}
-
-	s.settings.Format = app.Format
-	s.settings.Address = reachable(listens)
-	s.settings.Server = server.Environment.CertificateFingerprint
-	s.settings.Project = client.Project()
-	s.settings.LockProject = cmp.Or(e.Leases.Project, lease.DefaultProject)
-	return nil
+	return sitesOnNodes(ctx, b.Engine, "backup-"+b.Settings.Name, b.Settings, agents)
 }
 
 // Read returns the state of each agent by its instance, and the failures of their last runs that concern no single owner.
@@ -117,26 +58,6 @@ func (b Backup) Read(ctx context.Context) (states map[string]string, warnings ap
 		}
 	}
 	return states, warnings, err
-}
-
-func (s site) state(trusted []string) string {
-	if len(s.agents) == 0 {
-		return Missing
-	}
-	a := s.agents[0]
-	s.settings.Certificate, s.settings.Format = a.Settings.Certificate, a.Settings.Format
-	s.settings.Program = a.Settings.Program
-	if program, err := binary.For(s.architecture); err == nil { // otherwise, this provider has no agent to put in its place
-		s.settings.Program = program.Digest
-	}
-	switch {
-	case !a.Running():
-		return Stopped
-	case len(s.agents) > 1, a.Config[app.KeyPhase] != string(app.Active), !slices.Contains(trusted, a.Settings.Certificate),
-		text(a.Settings) != text(s.settings):
-		return Outdated
-	}
-	return Running
 }
 
 // Apply replaces each agent, one after the other, because the first one may create the repository. Errors contain a *rollout.Failure.
@@ -196,11 +117,7 @@ func (b Backup) prepare(ctx context.Context, s site) (want plan.Request, err err
 
 // Destroy deletes the agents and their certificates. It ends a backup that is under way, and leaves the repository alone.
 func (b Backup) Destroy(ctx context.Context) error {
-	nodes, err := fleet.Read(ctx, b.Engine.Incus)
-	if at := slices.IndexFunc(nodes.Nodes, func(node fleet.Node) bool { return !node.Online() }); at >= 0 {
-		err = fmt.Errorf("%w: the agent on node %s would go on. Bring the node back, or remove it from the cluster", inventory.ErrOffline, nodes.Nodes[at].Name)
-	}
-	if err != nil {
+	if err := checkOnline(ctx, b.Engine); err != nil {
 		return b.failure("delete its agent", err)
 	}
 	sites, err := b.sites(ctx)

@@ -1,7 +1,6 @@
 package install
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,7 +82,7 @@ func (m Monitor) checkedSite(ctx context.Context) (site, error) {
 	if err != nil {
 		return s, err
 	}
-	return s, cmp.Or(s.checkAddress(), s.checkLockProject(ctx, m.Engine))
+	return s, checkSites(ctx, m.Engine, []site{s})
 }
 
 // Read returns the state of the monitor, and why its receivers get nothing.

@@ -69,9 +69,11 @@ func (s site) request(a renderer.App, at, key string, secrets backup.Secrets) (p
 	if s.node != "" {
 		a.Config["cluster.evacuate"] = "stop"
 	}
-	a.Devices = map[string]map[string]string{
+	devices := map[string]map[string]string{
 		"incus": {"type": "proxy", "bind": "instance", "listen": "tcp:" + backup.API, "connect": "tcp:" + s.settings.Address},
 	}
+	maps.Copy(devices, a.Devices)
+	a.Devices = devices
 	a.Files = append(a.Files,
 		renderer.File{Path: at, Content: program.Content, Mode: 0o755, Secret: true},
 		renderer.File{Path: backup.SecretsFile, Content: text(secrets), Mode: 0o600, Secret: true})

@@ -1,11 +1,16 @@
 package agent
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation/install"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -16,14 +21,38 @@ const MaxName = 24
 // Common has the attributes of each kind of agent.
 type Common struct {
 	Name     types.String   `tfsdk:"name"`
-	PingURL  types.String   `tfsdk:"ping_url"`
 	Image    types.String   `tfsdk:"image"`
-	Network  types.String   `tfsdk:"network"`
 	Profiles types.List     `tfsdk:"profiles"`
 	Timeouts timeouts.Value `tfsdk:"timeouts"`
 
 	ID     types.String `tfsdk:"id"`
 	Status types.String `tfsdk:"status"`
+}
+
+// Reporting has the attributes of an agent that reports over a network.
+type Reporting struct {
+	Common
+	PingURL types.String `tfsdk:"ping_url"`
+	Network types.String `tfsdk:"network"`
+}
+
+// ReadApp adds the network to Common.ReadApp.
+func (c *Reporting) ReadApp(r *argument.Reader) renderer.App {
+	a := c.Common.ReadApp(r)
+	a.Network = c.Network.ValueString()
+	return a
+}
+
+// NoteStates sets the status from that of each agent, and returns their names.
+func (c *Common) NoteStates(states map[string]string) types.List {
+	names := slices.Sorted(maps.Keys(states))
+	c.Status = types.StringValue(install.Running)
+	for _, name := range names {
+		if states[name] != install.Running {
+			c.Status = types.StringValue(states[name])
+		}
+	}
+	return outcome.Texts(names)
 }
 
 // Shared implements Model.
@@ -40,9 +69,8 @@ func (c *Common) ReadName(r *argument.Reader) string {
 	return name
 }
 
-// ReadApp returns the image, the network and the profiles of the agent's instances.
+// ReadApp returns the image and the profiles of the agent's instances.
 func (c *Common) ReadApp(r *argument.Reader) (a renderer.App) {
-	a.Network = c.Network.ValueString()
 	a.Profiles = r.List("profiles", c.Profiles)
 	if c.Profiles.IsNull() {
 		a.Profiles = []string{"default"}

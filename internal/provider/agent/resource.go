@@ -1,4 +1,4 @@
-// Package agent has the resource of an agent, which homelabops_backup and homelabops_monitor both are.
+// Package agent has the resource of an agent, which homelabops_backup, homelabops_monitor and homelabops_docker_socket are.
 package agent
 
 import (
@@ -42,7 +42,7 @@ func (r *Resource[M, P]) kind() string { return strings.ToLower(r.Noun) }
 
 // Metadata implements resource.Resource.
 func (r *Resource[M, P]) Metadata(_ context.Context, req resource.MetadataRequest, resp *resource.MetadataResponse) {
-	resp.TypeName = req.ProviderTypeName + "_" + r.kind()
+	resp.TypeName = req.ProviderTypeName + "_" + strings.ReplaceAll(r.kind(), " ", "_")
 }
 
 // ValidateConfig implements resource.ResourceWithValidateConfig.

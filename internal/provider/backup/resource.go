@@ -4,7 +4,6 @@ package backup
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
@@ -105,14 +104,7 @@ func (m *model) Apply(ctx context.Context, e *rollout.Engine, prior *model) (app
 // Refresh implements agent.Model.
 func (m *model) Refresh(ctx context.Context, e *rollout.Engine) (app.Warnings, error) {
 	states, warnings, err := m.on(e).Read(ctx)
-	names := slices.Sorted(maps.Keys(states))
-	m.Instances = outcome.Texts(names)
-	m.Status = types.StringValue(install.Running)
-	for _, name := range names {
-		if states[name] != install.Running {
-			m.Status = types.StringValue(states[name])
-		}
-	}
+	m.Instances = m.NoteStates(states)
 	return warnings, err
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 type model struct {
-	agent.Common
+	agent.Reporting
 	Repository     types.String `tfsdk:"repository"`
 	Schedule       types.String `tfsdk:"schedule"`
 	TimeZone       types.String `tfsdk:"time_zone"`

@@ -21,7 +21,7 @@ import (
 )
 
 type model struct {
-	agent.Common
+	agent.Reporting
 	NotifyURL types.String `tfsdk:"notify_url"`
 
 	Instance types.String `tfsdk:"instance"`

@@ -3,6 +3,7 @@ package stack
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
@@ -68,6 +70,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 	d.readAdopted()
 	d.readNetwork()
 	d.readHostNetwork(ctx)
+	d.readDockerSocket(project)
 	for name, value := range m.Overrides.Elements() {
 		var one overrideModel
 		if object, _ := value.(types.Object); d.Given("overrides", object) && d.Fields(ctx, path.Root("overrides").AtMapKey(name), object, &one) {
@@ -95,6 +98,20 @@ func (d *reader) readNetwork() {
 		if err != nil {
 			d.Refuse(path.Root("subnet"), "Invalid subnet", "%s.", err)
 		}
+	}
+}
+
+// readDockerSocket refuses the socket of another project, which would show that project's workloads. project is empty if it is unknown.
+func (d *reader) readDockerSocket(project string) {
+	id := d.Text("docker_socket", d.m.DockerSocket)
+	d.Input.DockerSocket = id
+
+	switch of, name, _ := strings.Cut(id, "/"); {
+	case id == "":
+	case app.CheckName(name) != nil:
+		d.Refuse(path.Root("docker_socket"), "Invalid Docker socket", "%q is not the ID of a socket. Write homelabops_docker_socket.NAME.id.", id)
+	case project != "" && of != project:
+		d.Refuse(path.Root("docker_socket"), "Invalid Docker socket", "The socket is in project %q, but the stack is in %q. Add a socket there.", of, project)
 	}
 }
 
@@ -140,7 +157,8 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 	d.Overrides[name] = o
 	d.Input.Overrides[name] = compose.Override{
 		Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore), ShareSafe: m.ShareSafe.ValueString(), OnUnhealthy: m.OnUnhealthy.ValueString(),
-		Image: m.Image.ValueString(),
+		Image:  m.Image.ValueString(),
+		HasGPU: slices.ContainsFunc(slices.Collect(maps.Values(o.Devices)), func(device map[string]string) bool { return device["type"] == "gpu" }),
 	}
 	if r.Known("health", "config") {
 		for _, p := range renderer.CheckApp(renderer.App{AppSpec: renderer.AppSpec{Health: o.Health, Config: o.Config}}) {
@@ -155,7 +173,7 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 // known reports whether Terraform knows all that the plan of a stack depends on. That excludes the values of secrets.
 func (m *model) known(ctx context.Context) bool {
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
-		m.Volumes, m.Backup, m.Contents, m.EnvFiles, m.AdoptFolders, m.SharedStorage,
+		m.Volumes, m.Backup, m.Contents, m.EnvFiles, m.AdoptFolders, m.SharedStorage, m.DockerSocket,
 		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.MinAge,
 		m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
 		m.Node, m.Subnet, m.HostNetwork, m.Uplink, m.ListenAddress, m.OnFailure,
@@ -178,8 +196,10 @@ func load(ctx context.Context, a stack.Arguments, known stack.Memory) (*stack.Dr
 
 func loadFailure(name string, err error) (diags diag.Diagnostics) {
 	lines := slices.Compact(strings.Split(err.Error(), "\n"))
-	for n := range lines {
-		lines[n] = sentence.End(lines[n])
+	for n, line := range lines {
+		if isCode := strings.HasPrefix(line, " "); !isCode && !strings.HasSuffix(line, ":") {
+			lines[n] = sentence.End(line)
+		}
 	}
 	diags.AddAttributeError(path.Root("files"), invalidProject, fmt.Sprintf("Stack %q:\n%s\n\nNothing was changed.", name, strings.Join(lines, "\n")))
 	return diags

@@ -43,6 +43,7 @@ type model struct {
 	MinAge         types.String   `tfsdk:"min_age"`
 	Overrides      types.Map      `tfsdk:"overrides"`
 	Volumes        types.Map      `tfsdk:"volumes"`
+	DockerSocket   types.String   `tfsdk:"docker_socket"`
 	SharedStorage  types.Object   `tfsdk:"shared_storage"`
 	Rollout        types.Object   `tfsdk:"rollout"`
 	RenamedFrom    types.String   `tfsdk:"renamed_from"`
@@ -158,8 +159,13 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"overrides":         overridesAttribute(),
 			"volumes":           volumesAttribute(),
 			"shared_storage":    sharedStorageAttribute(),
-			"rollout":           rollout,
-			"renamed_from":      workload.RenamedFromAttribute(),
+			"docker_socket": schema.StringAttribute{
+				Optional: true, Validators: workload.NotEmpty,
+				MarkdownDescription: "`id` of a `homelabops_docker_socket`. Services that mount Docker's socket can then " +
+					"[read about all workloads of the project](../guides/docker-socket.md).",
+			},
+			"rollout":      rollout,
+			"renamed_from": workload.RenamedFromAttribute(),
 			"restore_point": text("One of `restore_points` to " +
 				"[return to](../guides/failed-updates.md#the-update-passed-but-the-application-is-broken), or `backup.<ID>`. " +
 				"It acts once, when it is set or changed."),

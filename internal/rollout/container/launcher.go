@@ -43,6 +43,8 @@ func (s *Setup) checkLauncher(spec renderer.Spec) error {
 		return tooLarge("the command, with the hooks and the variables that have line breaks,", size)
 	case why != "" && len(settings.Shares) > 0:
 		return fmt.Errorf("a volume on NFS or SMB needs the launcher, but %s", why)
+	case why != "" && len(settings.Docker.Paths) > 0:
+		return fmt.Errorf("a mount of Docker's socket needs the launcher, but %s", why)
 	case why != "" && (breaks || len(settings.Hosts)+len(settings.Staged)+len(settings.PostStart)+len(settings.PreStop) > 0 || !lxc.CanPass(settings.Command)):
 		return fmt.Errorf("files in a tmpfs or in a folder of the server, extra_hosts, hooks, "+
 			"and text with line breaks or both kinds of quotes need the launcher, but %s", why)

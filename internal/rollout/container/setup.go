@@ -130,6 +130,7 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 		logs.Attach(s.Site, config, devices, s.build())
 	}
 	s.showAdopted(devices)
+	connectDocker(spec.Container.Options.Docker, devices)
 	s.networks.turnOffIPv6(config, devices)
 	s.fitLAN(devices)
 	leaveToLauncher(config, devices)
@@ -142,6 +143,17 @@ func (s *Setup) showAdopted(devices map[string]map[string]string) {
 			name, device := app.AdoptedDevice(v.Common.Folder, v.Common.Name(), v.Name)
 			devices[name] = device
 		}
+	}
+}
+
+// connectDocker adds the device for Docker's socket. Unlike a device of the user, it ties the service to no node.
+func connectDocker(d launcher.Docker, devices map[string]map[string]string) {
+	if d.Server == "" {
+		return
+	}
+	devices["docker.sock"] = map[string]string{
+		"type": "proxy", "bind": "instance", "listen": "unix:" + launcher.DockerSocket, "connect": "unix:" + d.Server, "mode": "0666",
+		app.KeyPartOf: "root",
 	}
 }
 

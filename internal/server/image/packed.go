@@ -28,3 +28,6 @@ func unpackConfig(packed string) *app.ImageConfig {
 	}
 	return &config
 }
+
+// ConfigOf returns what the registry has said about the image of an instance; nil if that is unknown.
+func ConfigOf(tags map[string]string) *app.ImageConfig { return unpackConfig(tags[app.KeyImageConfig]) }

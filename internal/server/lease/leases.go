@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -218,6 +219,14 @@ type Status struct {
 	Holder            string
 	Term              int64
 	Acquired, Expires time.Time // by the server's clock; zero if unreadable
+}
+
+// MayBeHeld reports whether an apply or a backup may be changing a stack or an App. It reports true if the server doesn't answer.
+func (l *Leases) MayBeHeld(ctx context.Context, project, owner string) bool {
+	return slices.ContainsFunc([]string{OfOwner(owner), owner}, func(name string) bool {
+		holder, err := l.Status(ctx, project, name)
+		return holder != nil || retry.Temporary(err)
+	})
 }
 
 // Status returns the holder of an App's lock, or nil if the lock is free. The error wraps incus.ErrForbidden if the client isn't allowed to

@@ -54,6 +54,8 @@ type DesiredState struct {
 	Overrides map[string]Override
 	// Arguments is an opaque encoding of the resource's arguments, without secrets. It is saved on an instance for `terraform import`.
 	Arguments string
+	// Listing is the value of listing.Key; empty unless the App is a service.
+	Listing string
 }
 
 // ReplicaList returns the desired replicas in rollout order.

@@ -2,20 +2,22 @@ package compose
 
 import (
 	"cmp"
+	"fmt"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 )
 
 // This file knows Docker's own paths, and the images that use them.
 
-const noSocket = "needs Docker's socket, and Incus has none"
-
 var (
 	dockerPath   = regexp.MustCompile(`^/(.*/)?(docker|podman|containerd)\.sock$|^/var/lib/docker(/|$)`)
+	dockerSocket = regexp.MustCompile(`^/(.*/)?(docker|podman)\.sock$`)
 	dockerVolume = regexp.MustCompile(`^/var/lib/docker/volumes/.`)
 )
 
@@ -24,43 +26,81 @@ func isOfDocker(source string) bool {
 	return dockerPath.MatchString(source) && !dockerVolume.MatchString(path.Clean(source))
 }
 
+// IsDockerSocket reports whether a path of the server is the socket of Docker's API.
+func IsDockerSocket(source string) bool { return dockerSocket.MatchString(source) }
+
+func isSocketMount(v types.ServiceVolumeConfig) bool {
+	return v.Type == types.VolumeTypeBind && IsDockerSocket(v.Source)
+}
+
 func imagesNamed(names string) *regexp.Regexp {
 	return regexp.MustCompile(`(^|/)(` + names + `)([:@][^/]*)?$`)
 }
 
-var traefikImage = imagesNamed(`traefik`)
-
-// IsTraefik reports whether an image has Traefik.
-func IsTraefik(image string) bool { return traefikImage.MatchString(image) }
-
-var managers = []struct {
-	images  *regexp.Regexp
-	instead string
-}{
-	{imagesNamed(`watchtower|diun|ouroboros|wud|whats-up-docker`), "set follow_tags = true on each stack, and run `homelabops nightly`"},
-	{imagesNamed(`autoheal|deunhealth`), `set on_unhealthy = "restart" in the overrides of a service`},
-	{imagesNamed(`portainer/[\w-]+|portainer(-[ce]e)?|dockge|dozzle|yacht|(docker-)?socket-proxy|docker-gc(-cron)?`), "use the command homelabops"},
+// Misfit describes software for which a socket that only reads is not enough.
+type Misfit struct {
+	Does    string // such as "creates containers"
+	Instead string // what to do
+	// IsNeedless is set if the software only manages Docker, so that a home loses nothing without it.
+	IsNeedless bool
 }
 
-// InsteadOfManager says what takes the place of an image that only manages Docker; empty for any other image.
-func InsteadOfManager(image string) string {
-	for _, manager := range managers {
-		if manager.images.MatchString(image) {
-			return manager.instead
+var misfits = []struct {
+	images *regexp.Regexp
+	Misfit
+}{
+	{
+		imagesNamed(`watchtower|ouroboros|wud|whats-up-docker`),
+		Misfit{"updates containers", "set follow_tags = true on each stack, and run `homelabops nightly`", true},
+	},
+	{imagesNamed(`autoheal|deunhealth`), Misfit{"restarts containers", `set on_unhealthy = "restart" in the overrides of a service`, true}},
+	{
+		imagesNamed(`portainer/[\w-]+|portainer(-[ce]e)?|dockge|yacht|docker-gc(-cron)?|komodo-periphery`),
+		Misfit{"controls containers", "use the command homelabops", true},
+	},
+	{imagesNamed(`dozzle|logspout`), Misfit{"reads the logs of containers", "use `homelabops logs`", true}},
+	{imagesNamed(`docker-volume-backup`), Misfit{"stops containers", "give the stacks a homelabops_backup", false}},
+	{
+		imagesNamed(`nextcloud(-releases)?/all-in-one`),
+		Misfit{"creates containers", "use the Compose file of its manual installation, or the image nextcloud", false},
+	},
+	{
+		imagesNamed(`gitlab-runner|act_runner|(forgejo|gitea)/runner|woodpecker-agent|drone-runner-docker|github-runner|pterodactyl/wings`),
+		Misfit{"creates containers", "run it on a virtual machine with Docker", false},
+	},
+	{imagesNamed(`sablier|ofelia|docker-crontab`), Misfit{"starts containers, or commands in them", "run its jobs as services of their stacks", false}},
+	{
+		imagesNamed(`nginx-proxy|docker-gen|acme-companion|letsencrypt-nginx-proxy-companion`),
+		Misfit{"reads the variables of containers", "use a proxy that reads labels, such as Traefik, or one with a file of routes", false},
+	},
+}
+
+// MisfitOf returns the zero value for an image that is not known to need more than a socket that only reads.
+func MisfitOf(image string) Misfit {
+	for _, known := range misfits {
+		if known.images.MatchString(image) {
+			return known.Misfit
 		}
 	}
-	return ""
+	return Misfit{}
 }
 
-// socketRefusal returns why a service can't have Docker's socket, and what to do.
-func (c *converter) socketRefusal() string {
-	if IsTraefik(c.config.Image) {
-		return noSocket + ". Give Traefik its routes with the function traefik_config: see " + app.Manual + "guides/domains.md#keep-traefik-and-its-labels"
+// addSocket gives the service Docker's socket at a path. entry is the value for ignore in overrides.
+func (c *converter) addSocket(key, entry, at string) {
+	switch misfit := MisfitOf(c.config.Image); {
+	case misfit.Does != "":
+		c.rejectKey(key, entry, fmt.Sprintf("it %s, which Docker's socket can't do on Incus. Set skip = true in its overrides. Instead, %s",
+			misfit.Does, misfit.Instead))
+	case c.DockerSocket == "":
+		c.rejectKey(key, entry, `it needs Docker's socket. To let it read about all workloads, add resource "homelabops_docker_socket" "home" `+
+			`{ name = "home" }, and set docker_socket = homelabops_docker_socket.home.id in this stack`)
+	case !path.IsAbs(at) || at == "/" || hasControl(at):
+		c.reject(key, "Docker's socket can't be at %q. Write an absolute path, such as /var/run/docker.sock", at)
+	default:
+		d := &c.App.Container.Options.Docker
+		d.Server = listing.ServerFile(c.DockerSocket)
+		d.Paths = addOnce(d.Paths, at)
 	}
-	if instead := InsteadOfManager(c.config.Image); instead != "" {
-		return noSocket + ". It only manages Docker, so set skip = true in its overrides. Instead, " + instead
-	}
-	return noSocket
 }
 
 // writtenName returns the name that the files give the project; empty for none.

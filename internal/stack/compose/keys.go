@@ -24,18 +24,16 @@ var honoured = []string{
 	"command", "configs", "container_name", "cpu_count", "cpus", "cpuset", "depends_on", "deploy", "devices", "dns", "dns_search", "domainname", "entrypoint",
 	"env_file", "environment", "expose", "extends", "extra_hosts", "healthcheck", "hostname", "image", "init", "links", "mem_limit", "network_mode", "networks",
 	"pids_limit", "ports", "profiles", "read_only", "restart", "scale", "secrets", "shm_size", "stop_grace_period", "stop_signal", "sysctls", "tmpfs",
-	"ulimits", "user", "volumes", "volumes_from", "working_dir", "labels", "mac_address",
+	"ulimits", "user", "volumes", "volumes_from", "working_dir", "labels", "mac_address", "use_api_socket", "gpus",
 }
 
 // refusals has the reason for each key without which an application can't work.
 var refusals = map[string]string{
 	"credential_spec": "is for Windows containers. Use an image for Linux",
-	"gpus":            `names Docker's GPU drivers. Add the GPU with devices = { gpu = { type = "gpu" } } in overrides`,
 	"models":          "needs Docker's model runner. Add a model server such as Ollama as a service, and set its URL in environment",
 	"pid":             "shares processes with the host or another service, which Incus can't do. Install a monitor of processes on the server itself",
 	"pre_start":       "is a hook, which the provider doesn't run. Put the command into a service that ends",
 	"provider":        "needs a plugin of Docker. Create that resource with Terraform, and pass its address in `variables`",
-	"use_api_socket":  noSocket,
 }
 
 // hints say what to do about a key that has no effect.
@@ -44,6 +42,7 @@ var hints = map[string]string{
 	"label_file":  "move its lines to labels",
 	"privileged":  `if the service needs it, set config = { "security.privileged" = "true" } in overrides`,
 	"pull_policy": "see follow_tags",
+	"runtime":     `for NVIDIA's, add a GPU to devices in overrides, and set config = { "nvidia.runtime" = "true" } there`,
 }
 
 // HonouredKeys returns the keys of a service that take effect.
@@ -66,7 +65,7 @@ func (c *converter) checkKeys() {
 		switch v := reflect.ValueOf(c.written[key]); {
 		case strings.HasPrefix(key, "x-"), !v.IsValid(), v.IsZero():
 		case key == "use_api_socket":
-			c.rejectKey(key, key, key+" "+c.socketRefusal())
+			c.addSocket(key, key, "/var/run/docker.sock")
 		case TreatmentOf(key) == Refused:
 			c.rejectKey(key, key, key+" "+refusals[key])
 		case TreatmentOf(key) == Warned:

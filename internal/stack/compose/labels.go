@@ -10,6 +10,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/traefik"
 )
@@ -105,8 +106,8 @@ func (c *converter) readLabels() {
 		}
 	}
 	if len(c.config.LabelFiles) > 0 {
-		c.Labels[traefik.LabelFile] = nil
-		c.FormerLabels[traefik.LabelFile] = nil
+		c.Labels[listing.LabelFile] = nil
+		c.FormerLabels[listing.LabelFile] = nil
 	}
 	for _, port := range c.config.Ports {
 		c.Exposed = lowest(c.Exposed, int(port.Target))

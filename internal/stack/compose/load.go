@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -200,6 +201,8 @@ func (r *reader) checkCount(services []string, limit int, what string) error {
 	return &Error{r.where("services." + services[limit]), fmt.Sprintf("the project exceeds the limit of %d %s. Split it into several stacks", limit, what)}
 }
 
+var errDollar = errors.New("it has a dollar sign that begins no valid variable. Write $$ for a dollar sign")
+
 func (r *reader) configure(o *loader.Options) {
 	o.SetProjectName(r.Name, true)
 	o.ResolvePaths = false
@@ -222,6 +225,9 @@ func (r *reader) configure(o *loader.Options) {
 			}
 			return value, set
 		})
+		if errors.As(err, new(*template.InvalidTemplateError)) { // it would quote the value, which may be a password
+			err = errDollar
+		}
 		if size > MaxExpansion {
 			err = fmt.Errorf("the values of the variables exceed the limit of %d MiB", MaxExpansion>>20)
 		}

@@ -68,8 +68,10 @@ func (c *converter) readMounts() {
 		}
 		host := m.Type == types.VolumeTypeBind && path.IsAbs(m.Source)
 		switch err := renderer.CheckPath(m.Target); {
+		case isSocketMount(m.ServiceVolumeConfig):
+			c.addSocket(m.key, written, path.Clean(written))
 		case host && isOfDocker(m.Source):
-			c.rejectKey(m.key, written, "it "+c.socketRefusal())
+			c.rejectKey(m.key, written, "it mounts "+m.Source+", which Incus doesn't have")
 		case isTimeZone(m.Target):
 			c.ignore("the mount at "+m.Target, "set the variable TZ")
 		case m.Type == types.VolumeTypeTmpfs:

@@ -110,7 +110,7 @@ func (p *Project) WithoutOptions() (former *Project, waiting []string) {
 		if s.withoutSegment() {
 			waiting = append(waiting, "networks of "+s.Name)
 		}
-		s.App.Container.Options = launcher.Options{}
+		s.App.Container.Options = launcher.Options{Docker: s.App.Container.Options.Docker} // no earlier release has accepted that mount
 		former.Services = append(former.Services, s)
 	}
 	former.Digest = digestOf(former.Services)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -51,6 +52,8 @@ type Input struct {
 	Overlay     bool         // the stack has an overlay instead of bridges
 	HostNetwork HostNetwork
 	Project     string // of Incus
+	// DockerSocket is the ID of the homelabops_docker_socket for the mounts of Docker's socket; empty to refuse them.
+	DockerSocket string
 	// Lenient leaves out the settings in Project.Recent, as b3915cf7 did. AsBefore implies it.
 	Lenient bool
 	// WithoutRestarts leaves out the settings in Project.Restarts, as 22a7f2de did. Lenient implies it.
@@ -71,6 +74,7 @@ type Override struct {
 	Ignore      []string // keys of the service, or the paths of mounts in the container
 	ShareSafe   string   // why several instances may write to its volumes and folders
 	OnUnhealthy string   // RestartUnhealthy or KeepUnhealthy; empty if the label autoheal decides
+	HasGPU      bool     // its devices have one
 }
 
 // The values of the argument on_unhealthy.
@@ -169,6 +173,7 @@ type Service struct {
 	Undecided bool
 
 	stack     string
+	listing   listing.Listing
 	unchecked bool // the file turns the health check off
 	port      int  // the first TCP port of the container that the file publishes
 }

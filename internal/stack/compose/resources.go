@@ -34,9 +34,6 @@ func (c *converter) readResources() {
 				NanoCPUs: cmp.Or(l.NanoCPUs, own.NanoCPUs), MemoryBytes: cmp.Or(l.MemoryBytes, own.MemoryBytes), Pids: cmp.Or(l.Pids, own.Pids),
 			}
 		}
-		if r := d.Resources.Reservations; r != nil && len(r.Devices) > 0 {
-			c.rejectKey("deploy", "deploy", "deploy.resources.reservations.devices "+refusals["gpus"])
-		}
 	}
 	if own.NanoCPUs > 0 {
 		limits["limits.cpu.allowance"] = fmt.Sprintf("%.0fms/100ms", max(math.Round(float64(own.NanoCPUs)*100), 1))
@@ -98,6 +95,8 @@ func (c *converter) readDevices() {
 		source := path.Clean(d.Source)
 		device := map[string]string{"type": "unix-char", "source": source, "path": path.Clean(cmp.Or(d.Target, source)), "mode": "0666"}
 		switch {
+		case isCDI(d.Source): // see checkGPU
+			continue
 		case !strings.HasPrefix(source, "/dev/") || !strings.HasPrefix(device["path"], "/") || hasControl(source+d.Target):
 			c.rejectKey("devices", "devices", fmt.Sprintf("the device %q is not a path in /dev. Add an Incus device to devices in overrides", d.Source))
 		case source == "/dev/net/tun", source == "/dev/fuse": // each container has them

@@ -62,8 +62,9 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 		c.reject("", "%s. Choose a shorter name for the stack", err)
 	}
 	for _, read := range []func(){
-		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.readNetwork,
-		c.readPorts, c.readLAN, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readOptions, c.readRestart, c.readPage, c.check,
+		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.checkGPU,
+		c.readNetwork, c.readPorts, c.readLAN, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readListing, c.readOptions, c.readRestart,
+		c.readPage, c.check,
 	} {
 		read()
 	}
@@ -73,8 +74,8 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 func (c *converter) readImage() {
 	name := c.config.Image
 	if name == "" {
-		c.reject("build", "it has build, but no image. Push the image to a registry, and set overrides = { %q = { image = \"…\" } }. "+
-			"To run the stack without the service, set skip = true there", c.config.Name)
+		c.reject("build", "it has build, and the provider builds no images. To run the stack without it, set skip = true in its overrides.\n%s",
+			BuildAdvice(c.Input, c.config.Name, ""))
 		return
 	}
 	if last := name[strings.LastIndex(name, "/")+1:]; !strings.ContainsAny(last, ":@") {
@@ -92,7 +93,8 @@ func (c *converter) readImage() {
 	c.App.Version = parsed.Version
 	if c.config.Build != nil && !strings.HasPrefix(name, host+"/") {
 		c.notes.Addf("Image is not built", "service %s has build, but gets %s from Docker Hub, where that name may be a stranger's. "+
-			"Push your image to a registry, or confirm this one, and write its name: overrides = { %[1]q = { image = \"…\" } }", c.config.Name, c.App.Image)
+			"If it is the right one, write it as the image in its overrides.\n%s",
+			c.config.Name, c.App.Image, BuildAdvice(c.Input, c.config.Name, c.config.Image))
 	}
 	c.Database = databases.MatchString(repository)
 	if namesNoServer(slices.Concat(c.config.Entrypoint, c.config.Command)) {

@@ -33,13 +33,16 @@ type Survey struct {
 
 // SurveyedService is a service of a Survey.
 type SurveyedService struct {
-	Name, Image  string
-	Replicas     int
-	Builds       bool
-	NeedsCard    bool     // it needs HostNetwork.Parent
-	NeedsProfile []string // its profiles, unless one is active
-	VolumesFrom  []string
-	Mounts       []Mount
+	Name, Image   string
+	Replicas      int
+	Builds        bool
+	GPU           GPU
+	HasSocket     bool     // it mounts Docker's socket
+	HasDockerHost bool     // it has that variable
+	NeedsCard     bool     // it needs HostNetwork.Parent
+	NeedsProfile  []string // its profiles, unless one is active
+	VolumesFrom   []string
+	Mounts        []Mount
 }
 
 // Mount is an entry of a service's volumes, other than a tmpfs.
@@ -138,6 +141,9 @@ func (r *reader) surveyService(config types.ServiceConfig) SurveyedService {
 	s := SurveyedService{Name: config.Name, Image: config.Image, Replicas: config.GetScale(), Builds: config.Build != nil}
 	s.NeedsProfile = r.project.DisabledServices[config.Name].Profiles
 	s.NeedsCard = config.NetworkMode == "host"
+	s.GPU, _ = gpuOf(config)
+	s.HasSocket = config.UseAPISocket || slices.ContainsFunc(config.Volumes, isSocketMount)
+	_, s.HasDockerHost = config.Environment["DOCKER_HOST"]
 	for _, from := range config.VolumesFrom {
 		name, _, _ := strings.Cut(from, ":")
 		s.VolumesFrom = append(s.VolumesFrom, name)

@@ -23,7 +23,7 @@ import (
 var (
 	envLine = regexp.MustCompile(`^line (\d+): `)
 	// envValue matches the part of an error that quotes the file, which may have passwords.
-	envValue      = regexp.MustCompile(`(?s)(unterminated quoted value|in variable name).*`)
+	envValue      = regexp.MustCompile(`(?s)(unterminated quoted value|in variable name|Invalid template).*`)
 	plainVariable = regexp.MustCompile(`\$\$|\$([A-Za-z_]\w*)|\$\{(\w+)\}`)
 )
 

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 )
 
 // node is a part of the configuration. Labels and files share Traefik's parser, so all values can stay text.
@@ -92,13 +94,10 @@ const prefix = "traefik."
 // ofProvider matches the labels that tell Docker's provider how to find a container.
 var ofProvider = regexp.MustCompile(`(?i)^traefik\.(enable|(docker|swarm)\.(network|allownonrunning|lbswarm))$`)
 
-// LabelFile is the label that stands for those in a label_file, which a stack doesn't read.
-const LabelFile = "label_file"
-
 // mayBeOurs reports whether a label may be one of Traefik's. A variable may stand for any part of its name.
 func mayBeOurs(label string) bool {
 	known, _, hidden := strings.Cut(strings.ToLower(label), "$")
-	return strings.HasPrefix(known, prefix) || (hidden && strings.HasPrefix(prefix, known)) || label == LabelFile
+	return strings.HasPrefix(known, prefix) || (hidden && strings.HasPrefix(prefix, known)) || label == listing.LabelFile
 }
 
 var (
@@ -135,7 +134,7 @@ func parse(labels map[string]*string) (*node, []error) {
 		var err error
 		switch value := labels[label]; {
 		case !mayBeOurs(label), ofProvider.MatchString(label):
-		case label == LabelFile:
+		case label == listing.LabelFile:
 			err = errors.New("is not read, and may have a middleware. Move its lines to labels")
 		case value == nil:
 			err = errWithheld

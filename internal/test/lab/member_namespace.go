@@ -89,6 +89,7 @@ const mountScript = `
 		umount -l "$(printf %b "$point")"
 	done
 	umount -l "$2"
+	mount -t tmpfs -o mode=755 tmpfs /run
 	mount --rbind /sys/fs/cgroup "$1"
 	mount -t sysfs sysfs /sys
 	mount --move "$1" /sys/fs/cgroup`

@@ -17,7 +17,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
@@ -101,6 +100,9 @@ func ownerOf(config map[string]string) string {
 	if json.Unmarshal([]byte(config[app.KeyAgent]), &agent) == nil {
 		return "backup." + agent.Name
 	}
+	if json.Unmarshal([]byte(config[app.KeyDockerSocket]), &agent) == nil {
+		return "docker-socket." + agent.Name
+	}
 	return cmp.Or(app.OwnerOf(config), config[app.KeyLinkOf], config[app.KeyApp])
 }
 
@@ -148,10 +150,7 @@ func (m *Monitor) look(ctx context.Context) sight {
 // isLocked reports whether an apply or a backup may be changing an owner.
 func (m *Monitor) isLocked(ctx context.Context, owner string) bool {
 	leases := lease.Leases{Profiles: lease.ProfilesOf(m.Incus), Project: m.Settings.LockProject, Clock: m.Clock}
-	return slices.ContainsFunc([]string{lease.OfOwner(owner), owner}, func(name string) bool {
-		holder, err := leases.Status(ctx, m.Settings.Project, name)
-		return holder != nil || retry.Temporary(err)
-	})
+	return leases.MayBeHeld(ctx, m.Settings.Project, owner)
 }
 
 func (m *Monitor) lookAtNodes(ctx context.Context, s sight) map[string]app.NodeStatus {

@@ -1,0 +1,166 @@
+package dockerapi
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/image"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/system"
+)
+
+// This file answers for the server, the networks and the images.
+
+const platform = "Incus with homelabops"
+
+func (*picture) version(*http.Request) (system.VersionResponse, error) {
+	return system.VersionResponse{
+		Platform: system.PlatformInfo{Name: platform}, Version: dockerVersion, APIVersion: apiVersion, MinAPIVersion: "1.24",
+		Os: "linux", Arch: runtime.GOARCH, KernelVersion: kernelVersion(),
+	}, nil
+}
+
+func kernelVersion() string {
+	text, _ := os.ReadFile("/proc/sys/kernel/osrelease") // it is only shown
+	return strings.TrimSpace(string(text))
+}
+
+// memoryTotal returns that of the agent's node in bytes; 0 if it is unknown.
+func memoryTotal() (size int64) {
+	text, _ := os.ReadFile("/proc/meminfo")
+	_, _ = fmt.Sscanf(string(text), "MemTotal: %d kB", &size)
+	return size << 10
+}
+
+func (a *Agent) info(p *picture, _ *http.Request) (system.Info, error) {
+	counts := map[container.ContainerState]int{}
+	images := map[string]bool{}
+	for _, e := range p.entries {
+		counts[e.state]++
+		images[e.imageID] = true
+	}
+
+	return system.Info{
+		ID: digestOf(a.settings.Server + "/" + a.settings.Project), Name: a.settings.Name, ServerVersion: dockerVersion,
+		Containers: len(p.entries), ContainersRunning: counts[container.StateRunning], ContainersPaused: counts[container.StatePaused],
+		ContainersStopped: counts[container.StateExited] + counts[container.StateCreated], Images: len(images),
+		OperatingSystem: platform, OSType: "linux", KernelVersion: kernelVersion(), Architecture: runtime.GOARCH,
+		NCPU: runtime.NumCPU(), MemTotal: memoryTotal(), SystemTime: timeText(time.Now()),
+		Swarm: swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive},
+	}, nil
+}
+
+// isNetwork takes a name, or the beginning of an ID.
+func isNetwork(name, text string) bool {
+	const shortID = 12
+	return name == text || (len(text) >= shortID && strings.HasPrefix(digestOf(name), text))
+}
+
+var networkTests = tests[network.Network]{
+	"name":   func(n network.Network, value string) bool { return matches(n.Name, value) },
+	"id":     func(n network.Network, value string) bool { return strings.HasPrefix(n.ID, value) },
+	"driver": func(n network.Network, value string) bool { return n.Driver == value },
+	"scope":  func(n network.Network, value string) bool { return n.Scope == value },
+	"label":  func(network.Network, string) bool { return false },
+	"type":   func(_ network.Network, value string) bool { return value == "custom" },
+}
+
+// networks returns those of the containers, by their names.
+func (p *picture) networks() []network.Network {
+	names := map[string][]string{}
+	for _, e := range p.entries {
+		maps.Copy(names, e.networks)
+	}
+
+	all := []network.Network{}
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		all = append(all, network.Network{
+			Name: name, ID: digestOf(name), Scope: "local", Driver: "bridge", EnableIPv4: true, Options: map[string]string{}, Labels: map[string]string{},
+			IPAM: network.IPAM{Driver: "default", Config: []network.IPAMConfig{}},
+		})
+	}
+	return all
+}
+
+func (p *picture) listNetworks(r *http.Request) ([]network.Network, error) {
+	wanted, err := networkTests.parse(r)
+	return slices.DeleteFunc(p.networks(), func(n network.Network) bool { return !networkTests.pass(n, wanted) }), err
+}
+
+func (p *picture) inspectNetwork(r *http.Request) (network.Inspect, error) {
+	all := p.networks()
+	at := slices.IndexFunc(all, func(n network.Network) bool { return isNetwork(n.Name, r.PathValue("id")) })
+	if at < 0 {
+		return network.Inspect{}, refusal{http.StatusNotFound, fmt.Sprintf("network %.100s not found", r.PathValue("id"))}
+	}
+
+	found := network.Inspect{Network: all[at], Containers: map[string]network.EndpointResource{}}
+	for _, e := range p.entries {
+		if _, isOn := e.networks[found.Name]; isOn && e.isUp() {
+			found.Containers[e.id] = network.EndpointResource{Name: e.name}
+		}
+	}
+	return found, nil
+}
+
+// repositoryOf returns the name of an image without its tag and its digest.
+func repositoryOf(name string) string {
+	name, _, _ = strings.Cut(name, "@")
+	if colon := strings.LastIndex(name, ":"); colon > strings.LastIndex(name, "/") {
+		return name[:colon]
+	}
+	return name
+}
+
+// taggedName returns the name of an image with the tag that Docker assumes; empty if it has only a digest.
+func taggedName(name string) string {
+	tagged, _, hasDigest := strings.Cut(name, "@")
+	switch {
+	case tagged != repositoryOf(name):
+		return tagged
+	case hasDigest:
+		return ""
+	}
+	return tagged + ":latest"
+}
+
+// hasImage takes a name or an ID.
+func (e entry) hasImage(text string) bool {
+	isSameTag := taggedName(text) != "" && taggedName(text) == taggedName(e.image)
+	return text == e.image || isSameTag || text == e.imageID || "sha256:"+text == e.imageID
+}
+
+// inspectImage knows only the images of containers. The name of an image has slashes.
+func (p *picture) inspectImage(r *http.Request) (image.InspectResponse, error) {
+	name, isInspection := strings.CutSuffix(r.PathValue("path"), "/json")
+	if !isInspection {
+		return image.InspectResponse{}, errForbidden
+	}
+	all := p.sorted()
+	at := slices.IndexFunc(all, func(e entry) bool { return e.hasImage(name) })
+	if at < 0 {
+		return image.InspectResponse{}, refusal{http.StatusNotFound, fmt.Sprintf("No such image: %.200s", name)}
+	}
+
+	e := all[at]
+	architectures := map[string]string{"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
+	found := image.InspectResponse{
+		ID: e.imageID, RepoTags: []string{}, RepoDigests: []string{}, Os: "linux", Architecture: cmp.Or(architectures[e.architecture], e.architecture),
+	}
+	if tagged := taggedName(e.image); tagged != "" {
+		found.RepoTags = []string{tagged}
+	}
+	if e.digest != "" {
+		found.RepoDigests = []string{repositoryOf(e.image) + "@" + e.digest}
+	}
+	return found, nil
+}

@@ -1,0 +1,170 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
+)
+
+// DockerSocket is a homelabops_docker_socket. Each node has an agent, because a service reaches only the files of its own node.
+type DockerSocket struct {
+	Engine *rollout.Engine
+	Name   string
+	App    renderer.App // only what the user writes
+}
+
+// read returns the project, and the sites on the nodes that are online.
+func (d DockerSocket) read(ctx context.Context) (inventory.Project, []site, error) {
+	project, err := inventory.ReadProject(ctx, d.Engine.Incus, inventory.NoStates)
+	if err != nil {
+		return project, nil, err
+	}
+
+	var agents backup.Agents
+	for _, raw := range project.Instances {
+		settings := settingsOf(raw, app.KeyDockerSocket)
+		if settings.Name != d.Name {
+			continue
+		}
+		if err := app.CheckFormat("Docker socket "+d.Name, settings.Format); err != nil {
+			return project, nil, err
+		}
+		agents = append(agents, backup.Agent{Instance: raw, Settings: settings})
+	}
+
+	sites, err := sitesOnNodes(ctx, d.Engine, "docker-socket-"+d.Name, backup.Settings{Name: d.Name}, agents)
+	return project, sites, err
+}
+
+// Check returns inventory.ErrRefused if the server can't run the agents.
+func (d DockerSocket) Check(ctx context.Context) error {
+	_, sites, err := d.read(ctx)
+	return cmp.Or(err, checkSites(ctx, d.Engine, sites))
+}
+
+// Read returns the state of each agent by its instance, and which services the agents hide.
+func (d DockerSocket) Read(ctx context.Context) (states map[string]string, warnings app.Warnings, err error) {
+	project, sites, err := d.read(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	trusted, err := trustedBy(ctx, d.Engine)
+	states = map[string]string{}
+	for _, s := range sites {
+		states[s.settings.Instance] = s.state(trusted)
+	}
+	return states, hiddenServices(project), err
+}
+
+// hiddenServices warns of the services whose labels have secrets.
+func hiddenServices(project inventory.Project) (warnings app.Warnings) {
+	for _, raw := range project.Instances {
+		if l, _ := listing.Of(raw.Config); l.Hidden && !temporary.IsInstance(raw.Name) {
+			warnings.Add(l.Warnings("service " + raw.Config[app.KeyService] + " of stack " + app.OwnerOf(raw.Config))...)
+		}
+	}
+	return warnings
+}
+
+// unlistedStacks warns of the stacks that only an earlier release has applied. Their next plan sees the socket.
+func unlistedStacks(project inventory.Project) app.Warnings {
+	names := map[string]bool{}
+	for _, raw := range project.Instances {
+		if _, has := listing.Of(raw.Config); !has && raw.Config[app.KeyService] != "" && !temporary.IsInstance(raw.Name) {
+			names[app.OwnerOf(raw.Config)] = true
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return app.Warnings{app.Warningf("Apply once more", "the server lacks the labels of these stacks, so they have no routes yet: %s. "+
+		"Their next apply stores the labels, and restarts nothing.", strings.Join(slices.Sorted(maps.Keys(names)), ", "))}
+}
+
+// Apply replaces each agent. Errors contain a *rollout.Failure.
+func (d DockerSocket) Apply(ctx context.Context) (instances []string, warnings app.Warnings, err error) {
+	locked, ctx, release, err := d.Engine.LockOwner(ctx, "docker-socket."+d.Name) // creates the project of the locks, which a certificate must find
+	if err != nil {
+		return nil, nil, err
+	}
+	defer release()
+	d.Engine = locked
+
+	project, sites, err := d.read(ctx)
+	if err = cmp.Or(err, checkSites(ctx, d.Engine, sites)); err != nil {
+		return nil, nil, d.failure("start its agent", err)
+	}
+	defer func() {
+		warnings = append(warnings, notDistrusted(distrustUnused(ctx, d.Engine, app.KeyDockerSocket, sites...))...)
+	}()
+
+	for _, s := range sites {
+		want, err := d.prepare(ctx, s)
+		if err != nil {
+			return nil, warnings, d.failure("start its agent "+s.settings.Instance, err)
+		}
+		result, err := d.Engine.Apply(ctx, want)
+		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })...)
+		if err != nil {
+			return nil, warnings, err
+		}
+		instances = append(instances, s.settings.Instance)
+	}
+	return instances, append(warnings, unlistedStacks(project)...), nil
+}
+
+// prepare returns the request for a new agent. That has no network, and starts before the stacks.
+func (d DockerSocket) prepare(ctx context.Context, s site) (plan.Request, error) {
+	secrets, err := trust(ctx, d.Engine, s.settings)
+	if err != nil {
+		return plan.Request{}, err
+	}
+
+	file := listing.ServerFile(s.settings.Project + "/" + d.Name)
+	a := d.App
+	a.Description = "agent of Docker socket " + d.Name
+	a.Config = map[string]string{inventory.StartPriorityKey: "1000", inventory.StopPriorityKey: "-1000"}
+	a.Devices = map[string]map[string]string{
+		"eth0":   {"type": "none"},
+		"socket": {"type": "proxy", "bind": "host", "listen": "unix:" + file, "connect": "unix:" + listing.Address, "mode": "0600"},
+	}
+	return s.request(a, listing.Program, app.KeyDockerSocket, secrets)
+}
+
+// Destroy deletes the agents and their certificates.
+func (d DockerSocket) Destroy(ctx context.Context) error {
+	_, sites, err := d.read(ctx)
+	if err = errors.Join(err, checkOnline(ctx, d.Engine)); err != nil {
+		return d.failure("delete its agent", err)
+	}
+
+	for _, s := range sites {
+		if len(s.agents) == 0 {
+			continue
+		}
+		if _, err := d.Engine.Destroy(ctx, s.settings.Instance, inventory.App{}); err != nil {
+			return err
+		}
+	}
+	if err := distrustUnused(ctx, d.Engine, app.KeyDockerSocket, sites...); err != nil {
+		return d.failure("delete its certificate", err)
+	}
+	return nil
+}
+
+func (d DockerSocket) failure(doing string, cause error) error {
+	return &rollout.Failure{Kind: cause, App: d.Name, Doing: doing, Cause: cause}
+}
