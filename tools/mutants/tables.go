@@ -42,6 +42,10 @@ var tables = []table{
 	// The storage of a volume, and whether its data is elsewhere.
 	{path: "internal/stack/plan_storage_test.go", rules: []string{"plan_storage.go", "request_shared.go sharedFoldersIn storageChanges"}},
 
+	// What Docker's socket tells about a service.
+	{path: "internal/stack/compose/listing_test.go", rules: []string{"listing.go"}},
+	{path: "internal/guest/agent/dockerapi/picture_test.go", rules: []string{"picture.go rank choose keep", "container.go isWorkload isHidden"}},
+
 	// Which folders `homelabops init` takes along.
 	{path: "internal/cli/movein/fate_test.go", rules: []string{"fate.go"}},
 

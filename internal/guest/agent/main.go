@@ -86,6 +86,10 @@ func runMonitor(s backup.Secrets, client *incus.Client) error {
 }
 
 func runDockerAPI(s backup.Secrets, client *incus.Client) error {
+	if err := raiseLoopback(); err != nil {
+		return err
+	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return dockerapi.New(s.Settings, client, retry.SystemClock{}, log.Default()).Command(ctx, os.Args[1:])

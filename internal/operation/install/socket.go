@@ -118,6 +118,9 @@ func (d DockerSocket) Apply(ctx context.Context) (instances []string, warnings a
 		}
 		result, err := d.Engine.Apply(ctx, want)
 		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })...)
+		if f := (*rollout.Failure)(nil); errors.As(err, &f) && f.Output != "" {
+			f.Advice = "Check that Incus answers at " + s.settings.Address + ", and apply again."
+		}
 		if err != nil {
 			return nil, warnings, err
 		}

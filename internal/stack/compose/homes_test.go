@@ -113,3 +113,16 @@ func TestAnErrorHidesValuesOfEnvFilesButNoNames(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAdviceForAGPUIsEnough(t *testing.T) {
+	for _, keys := range []string{
+		"gpus: all", "devices: [nvidia.com/gpu=all]", "deploy: {resources: {reservations: {devices: [{driver: nvidia, capabilities: [gpu]}]}}}",
+	} {
+		in := input(t, web(keys))
+		if _, err := Load(t.Context(), in); err == nil || !strings.Contains(err.Error(), "it reserves a GPU") {
+			t.Errorf("%s: got %v", keys, err)
+		}
+		in.Overrides = map[string]Override{"web": {HasGPU: true}}
+		equal(t, keys, notes(load(t, in)), "[]")
+	}
+}

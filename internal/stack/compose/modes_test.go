@@ -85,8 +85,9 @@ func TestANetworkThatCannotWorkSaysWhatToDo(t *testing.T) {
 		`a: {image: a, network_mode: host, scale: 2}`:                                       "Run one replica",
 		`a: {image: a, networks: [ip]}`:                                                     "set its driver to macvlan",
 		`a: {image: a, networks: {lan: {ipv4_address: 10.0.0.1}}}`:                          "Correct it, or the network's ipam",
-		`a: {image: traefik, volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}`:       "traefik_config",
+		`a: {image: traefik, volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}`:       "docker_socket = homelabops_docker_socket.home.id",
 		`a: {image: containrrr/watchtower, volumes: ["/run/docker.sock:/run/docker.sock"]}`: "follow_tags",
+		`a: {image: nextcloud/all-in-one, use_api_socket: true}`:                            "it creates containers",
 	}) {
 		_, err := Load(t.Context(), project(t, "services: {"+text+"}\nnetworks: {ip: {driver: ipvlan}, lan: {driver: macvlan}}"))
 		if err == nil || !strings.Contains(err.Error(), want) {

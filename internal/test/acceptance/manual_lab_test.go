@@ -172,8 +172,8 @@ func TestOfficialManualOnRefusals(t *testing.T) {
 		{"Homepage", "homepage: {" + socket + "}", "it needs Docker's socket"},
 		{"Watchtower", "watchtower: {" + socket + "}", "it needs Docker's socket"},
 		{"Home Assistant", "homeassistant: {" + image + ", network_mode: host}", "it needs an address of its own"},
-		{"A GPU", "jellyfin: {" + image + ", gpus: all}", "gpus names Docker's GPU drivers"},
-		{"`build`", "web: {build: .}", "it has build, but no image"},
+		{"A GPU", "jellyfin: {" + image + ", gpus: all}", "it reserves a GPU"},
+		{"`build`", "web: {build: .}", "docker tag dashboard-web registry.example.net/dashboard-web:1"},
 	} {
 		r.cli.write(config)
 		r.cli.file("compose.yaml", "services:\n  other: {"+image+"}\n  "+c.service+"\n")

@@ -83,7 +83,7 @@ func (m Member) isolate(ctx context.Context) error {
 
 // mountScript prepares the member's mount namespace. It unmounts other members' loop devices and namespace files, because
 // the inherited mounts would block their deletion. It remounts /sys to show the member's own network interfaces, and
-// preserves the cgroup mounts below /sys.
+// preserves the cgroup mounts below /sys. Like a real node, the member has its own /run.
 const mountScript = `
 	grep ' - [^ ]* /dev/loop' /proc/self/mountinfo | tac | while read -r _ _ _ _ point _; do
 		umount -l "$(printf %b "$point")"

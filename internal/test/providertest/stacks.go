@@ -468,6 +468,12 @@ func (w *World) Stack() *TestResource {
 	return &TestResource{World: w, Kind: StackType, State: tftypes.NewValue(w.Schema.ResourceSchemas[StackType].ValueType(), nil)}
 }
 
+// DockerSocket returns a new homelabops_docker_socket.
+func (w *World) DockerSocket() *TestResource {
+	const kind = "homelabops_docker_socket"
+	return &TestResource{World: w, Kind: kind, State: tftypes.NewValue(w.Schema.ResourceSchemas[kind].ValueType(), nil)}
+}
+
 // NewStackWorld returns a World with the images of a Shop.
 func NewStackWorld(t *testing.T, options ...incustest.Option) *World {
 	t.Helper()

@@ -85,7 +85,7 @@ func (a *Agent) serve(ctx context.Context) error {
 func (a *Agent) Serve(ctx context.Context, listener net.Listener) error {
 	server := &http.Server{
 		Handler: a.handler(), ConnState: new(connections).note, ErrorLog: a.log,
-		MaxHeaderBytes: maxHeader, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		MaxHeaderBytes: maxHeader, ReadHeaderTimeout: 10 * time.Second, WriteTimeout: writeLimit, IdleTimeout: 2 * time.Minute,
 	}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.Serve(listener); ctx.Err() == nil {

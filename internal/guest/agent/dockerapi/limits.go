@@ -42,7 +42,9 @@ type stream struct{ http.ResponseWriter }
 
 func newStream(w http.ResponseWriter) stream {
 	w.Header().Set("Content-Type", "application/json")
-	_ = http.NewResponseController(w).Flush() // the next write fails too
+	control := http.NewResponseController(w)
+	_ = control.Flush() // the next write fails too
+	_ = control.SetWriteDeadline(time.Time{})
 	return stream{w}
 }
 
@@ -51,6 +53,6 @@ func (s stream) send(value any) bool {
 	control := http.NewResponseController(s.ResponseWriter)
 	_ = control.SetWriteDeadline(time.Now().Add(writeLimit))
 	sent := json.NewEncoder(s).Encode(value) == nil && control.Flush() == nil
-	_ = control.SetWriteDeadline(time.Time{})
+	_ = control.SetWriteDeadline(time.Time{}) // the stream may end much later
 	return sent
 }

@@ -1,0 +1,162 @@
+package dockerapi
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
+)
+
+// instanceOf returns an instance of the first replica of the App web. more has further keys and their values.
+func instanceOf(name, status string, phase app.Phase, generation int, more ...string) incus.Instance {
+	raw := incus.Instance{Name: name, Status: status}
+	raw.Config = map[string]string{app.KeyApp: "web", app.KeyReplica: "0", app.KeyPhase: string(phase), app.KeyGeneration: strconv.Itoa(generation)}
+	for pair := range slices.Chunk(more, 2) {
+		raw.Config[pair[0]] = pair[1]
+	}
+	return raw
+}
+
+func TestEachReplicaHasOneContainer(t *testing.T) {
+	t.Parallel()
+	const on, off = incus.StatusRunning, incus.StatusStopped
+	for name, c := range map[string]struct {
+		all  []incus.Instance
+		want []string
+	}{
+		"the promoted one beside a candidate": {[]incus.Instance{instanceOf("old", on, app.Active, 1), instanceOf("new", on, app.Candidate, 2)}, []string{"old"}},
+		"the one that runs":                   {[]incus.Instance{instanceOf("old", off, app.Active, 1), instanceOf("new", on, app.Candidate, 2)}, []string{"new"}},
+		"the newest":                          {[]incus.Instance{instanceOf("old", on, app.Active, 1), instanceOf("new", on, app.Active, 2)}, []string{"new"}},
+		"two replicas": {
+			[]incus.Instance{instanceOf("a", on, app.Active, 1), instanceOf("b", on, app.Active, 1, app.KeyReplica, "1")}, []string{"a", "b"},
+		},
+		"no foreign instance": {[]incus.Instance{{Name: "foreign", Status: on}}, nil},
+		"no agent":            {[]incus.Instance{instanceOf("agent", on, app.Active, 1, app.KeyDockerSocket, "{}")}, nil},
+		"no link":             {[]incus.Instance{instanceOf("link", on, app.Active, 1, app.KeyLinkOf, "shop")}, nil},
+		"no copy for a drill": {[]incus.Instance{instanceOf("web", off, app.Active, 1), instanceOf(temporary.SandboxName("web"), on, app.Active, 1)}, []string{"web"}},
+	} {
+		for range 2 {
+			slices.Reverse(c.all)
+			var got []string
+			for _, i := range choose("default", c.all) {
+				got = append(got, i.Name)
+			}
+			if slices.Sort(got); !slices.Equal(got, c.want) {
+				t.Errorf("%s: got %v", name, got)
+			}
+		}
+	}
+}
+
+func TestAServiceWithoutAllOfItsLabelsIsHidden(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		service, listing string
+		want             bool
+	}{
+		{"", "", false},
+		{"web", listing.Listing{}.Text(), false},
+		{"web", listing.Listing{Hidden: true}.Text(), true},
+		{"web", "", true}, // of an earlier release
+	} {
+		if got := isHidden(instanceOf("web", incus.StatusRunning, app.Active, 1, app.KeyService, c.service, listing.Key, c.listing)); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
+func pictureOf(all ...entry) *picture {
+	p := &picture{entries: map[string]entry{}}
+	for _, e := range all {
+		p.entries[e.id] = e
+	}
+	return p
+}
+
+func TestTheLastServerOfARouteStaysWhileItMayReturn(t *testing.T) {
+	t.Parallel()
+	up := entry{id: "a", app: "web", state: container.StateRunning}
+	down := entry{id: "a", app: "web", state: container.StateExited}
+	starting := entry{id: "a", app: "web", state: container.StateRunning, health: container.Starting}
+	healthy := entry{id: "a", app: "web", state: container.StateRunning, health: container.Healthy}
+	sibling := entry{id: "b", app: "web", state: container.StateRunning}
+	stranger := entry{id: "b", app: "wiki", state: container.StateRunning}
+
+	for name, c := range map[string]struct {
+		before, now     []entry
+		mayReturn, kept bool
+	}{
+		"stopped by an update":   {[]entry{up}, []entry{down}, true, true},
+		"between two instances":  {[]entry{healthy}, nil, true, true},
+		"not yet healthy":        {[]entry{healthy}, []entry{starting}, true, true},
+		"another App serves":     {[]entry{up}, []entry{down, stranger}, true, true},
+		"stopped for good":       {[]entry{up}, []entry{down}, false, false},
+		"another replica serves": {[]entry{up}, []entry{down, sibling}, true, false},
+		"it has never served":    {[]entry{starting}, []entry{down}, true, false},
+		"it serves again":        {[]entry{up}, []entry{healthy}, true, false},
+	} {
+		for range 20 { // the order of a map varies
+			p := pictureOf(c.now...)
+			p.keep(pictureOf(c.before...), func(entry) bool { return c.mayReturn })
+
+			want := pictureOf(c.now...).entries["a"]
+			if c.kept {
+				want = c.before[0]
+			}
+			if got := p.entries["a"]; got.state != want.state || got.health != want.health || p.isUnsettled != c.kept {
+				t.Fatalf("%s: got %+v", name, p)
+			}
+		}
+	}
+}
+
+func TestEventsOfAChange(t *testing.T) {
+	t.Parallel()
+	up := entry{id: "a", state: container.StateRunning, labels: map[string]string{"rule": "a"}}
+	with := func(change func(*entry)) entry {
+		e := up
+		e.labels = maps.Clone(up.labels)
+		change(&e)
+		return e
+	}
+	down := with(func(e *entry) { e.state = container.StateExited })
+	paused := with(func(e *entry) { e.state = container.StatePaused })
+	healthy := with(func(e *entry) { e.health = container.Healthy })
+
+	for _, c := range []struct {
+		before, now entry
+		want        string
+	}{
+		{up, up, "[]"},
+		{healthy, healthy, "[]"},
+		{entry{}, with(func(e *entry) { e.state = container.StateCreated }), "[create]"},
+		{entry{}, healthy, "[create start health_status: healthy]"},
+		{up, down, "[die stop]"},
+		{down, up, "[start]"},
+		{up, entry{}, "[die stop destroy]"},
+		{down, entry{}, "[destroy]"},
+		{up, paused, "[pause]"},
+		{paused, up, "[unpause]"},
+		{up, with(func(e *entry) { e.started = time.Unix(1, 0) }), "[die stop start]"},
+		{up, with(func(e *entry) { e.labels["rule"] = "b" }), "[start]"},
+		{up, with(func(e *entry) { e.address = netip.MustParseAddr("192.0.2.1") }), "[start]"},
+		{up, with(func(e *entry) { e.ports = network.PortMap{network.MustParsePort("80"): nil} }), "[start]"},
+		{up, with(func(e *entry) { e.networks = map[string][]string{"edge": nil} }), "[start]"},
+		{healthy, with(func(e *entry) { e.health = container.Unhealthy }), "[health_status: unhealthy]"},
+	} {
+		if got := fmt.Sprint(actionsBetween(c.before, c.now)); got != c.want {
+			t.Errorf("from %+v to %+v: got %s, want %s", c.before, c.now, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,183 @@
+package stacks_test
+
+import (
+	"encoding/json"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/dockerapi"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
+	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
+)
+
+// socketClient runs the agent of a socket, and asks it.
+type socketClient struct {
+	*TestResource
+	agent *dockerapi.Agent
+	url   string
+}
+
+// addSocket returns the diagnostics of the apply as text.
+func addSocket(w *World) (*socketClient, string) {
+	w.T.Helper()
+	w.NewOffsite(backuptest.NewRepository()) // for the image and the HTTPS API
+	c := &socketClient{TestResource: w.DockerSocket()}
+	diagnostics := c.Apply(Values{"name": "home"})
+	w.MustNot("apply", diagnostics)
+	c.MustBeSettled(Values{"name": "home"})
+
+	var settings backup.Settings
+	w.Must(json.Unmarshal([]byte(w.ConfigOf("docker-socket-home")[app.KeyDockerSocket]), &settings))
+	client, err := incus.New(incus.Config{Transport: w.Incus.Transport(), Project: settings.Project})
+	w.Must(err)
+	c.agent = dockerapi.New(settings, client, w.Clock, log.New(io.Discard, "", 0))
+
+	listener := httptest.NewUnstartedServer(nil).Listener
+	c.url = "http://" + listener.Addr().String()
+	go func() { _ = c.agent.Serve(w.T.Context(), listener) }()
+	w.Must(c.agent.Survey(w.T.Context()))
+	return c, Texts(diagnostics)
+}
+
+func (c *socketClient) get(path string) string {
+	c.T.Helper()
+	request, err := http.NewRequestWithContext(c.T.Context(), http.MethodGet, c.url+path, http.NoBody)
+	c.Must(err)
+	answer, err := http.DefaultClient.Do(request)
+	c.Must(err)
+	defer answer.Body.Close()
+	text, err := io.ReadAll(answer.Body)
+	c.Must(err)
+	return string(text)
+}
+
+// lists surveys, and fails unless exactly these containers run. Each has its name and its label "rule".
+func (c *socketClient) lists(want string) {
+	c.T.Helper()
+	_ = c.agent.Survey(c.T.Context()) // Incus may be away
+	var all []container.Summary
+	if err := json.Unmarshal([]byte(c.get("/containers/json")), &all); err != nil {
+		c.T.Error(err)
+	}
+
+	var got []string
+	for _, one := range all {
+		got = append(got, one.Names[0]+"="+one.Labels["rule"])
+	}
+	if slices.Sort(got); strings.Join(got, " ") != want {
+		c.T.Errorf("the socket lists %q, want %q", got, want)
+	}
+}
+
+const labelled = `services:
+  web: {SERVICE, restart: always, labels: {rule: "${RULE:-a}"}, volumes: ["media:/media"]}
+  door: {SERVICE, restart: always, container_name: door}
+volumes: {media: }`
+
+func TestARouteFollowsItsLabelsAndOutlivesUpdatesAndOutages(t *testing.T) {
+	t.Parallel()
+	s := NewShop(t)
+	s.Compose(labelled)
+	s.MustApply(s.Config)
+
+	// Without a socket, the stack of an earlier release has no change.
+	for _, name := range []string{"shop-web", "shop-door"} {
+		s.Edit(name, func(i *incus.Instance) { delete(i.Config, listing.Key) })
+	}
+	s.MustBeSettled(s.Config)
+	socket, said := addSocket(s.World)
+	if !strings.Contains(said, "Apply once more") {
+		t.Errorf("the apply of the socket said: %s", said)
+	}
+	socket.lists("")
+
+	s.Refresh()
+	wasStopped := s.NotesStops()
+	s.MustApply(s.Config)
+	socket.lists("/door= /shop-web-1=a")
+	s.MustApply(s.Vars(Values{"RULE": "b"}))
+	socket.lists("/door= /shop-web-1=b")
+	if wasStopped("shop-web") {
+		t.Error("a label has restarted its service")
+	}
+
+	// A rollback keeps the container listed, and brings back its labels.
+	onStart := s.Incus.OnStart
+	s.Incus.OnStart = func(i incus.Instance) error {
+		socket.lists("/door= /shop-web-1=b")
+		return onStart(i)
+	}
+	Says(t, s.Apply(s.Vars(Values{"RULE": "c", "TAG": "2.0.0-bad"})), "Rolled back", BadVersion)
+	s.Incus.OnStart = onStart
+	socket.lists("/door= /shop-web-1=b")
+
+	s.SetStatus("shop-web", incus.StatusError) // its node doesn't answer
+	socket.lists("/door= /shop-web-1=b")
+	s.SetStatus("shop-web", incus.StatusStopped)
+	s.Incus.FailNth(1, incustest.To(http.MethodGet, "/1.0/instances"), http.StatusForbidden, "not authorized")
+	socket.lists("/door= /shop-web-1=b")
+	socket.lists("/door=")
+
+	s.MustNot("destroy", socket.Destroy())
+	s.Has("shop-door", "shop-web")
+}
+
+func TestOnlyAMountGetsTheSocketAndNoAnswerHasASecret(t *testing.T) {
+	t.Parallel()
+	s := NewShop(t)
+	socket, _ := addSocket(s.World)
+	s.Incus.AddContainerImage(FollowedServer, "full:1", app.ImageConfig{Entrypoint: []string{"planted-entrypoint"}, Env: map[string]string{"A": "planted"}})
+	s.Write(".env", "DB_PASSWORD=planted-in-env-file")
+	s.Compose(`services:
+  web:
+    image: registry.example.net/full:1
+    restart: always
+    command: [planted-command]
+    working_dir: /planted
+    environment: {A: planted-variable, B: "${KEY}", C: "${DB_PASSWORD}"}
+    healthcheck: {test: [CMD, healthy, planted-check]}
+    volumes: ["planted:/planted-target"]
+    configs: [planted]
+    labels: {rule: a, homepage.widget.key: "${KEY}"}
+  guarded: {SERVICE, restart: always, labels: {rule: planted-route, users: "${DB_PASSWORD}"}}
+  door: {SERVICE, restart: always, volumes: ["/var/run/docker.sock:/var/run/docker.sock:ro"]}
+volumes: {planted: }
+configs: {planted: {content: planted-file}}`)
+	config := With(With(s.Config, "secrets_wo", Values{"KEY": "planted-secret"}), "secrets_wo_version", 1)
+	Says(t, s.Plan(config).Diagnostics, "Invalid Compose project", "docker_socket = homelabops_docker_socket.home.id")
+	Says(t, s.Plan(With(config, "docker_socket", "other/home")).Diagnostics, "Invalid Docker socket", `is in project "other"`)
+	s.AppliesWith(With(config, "docker_socket", "default/home"), listing.HiddenTitle, "service guarded has a secret in the label users")
+
+	for name, want := range map[string]bool{"shop-door": true, "shop-web": false} {
+		if i, _ := s.Incus.Instance(name); (i.Devices["docker.sock"] != nil) != want {
+			t.Errorf("%s has the devices %v", name, i.Devices)
+		}
+	}
+
+	socket.lists("/shop-door-1= /shop-web-1=a")
+	until := s.Clock.Now().Truncate(time.Second).Add(time.Second).Unix()
+	for path, want := range map[string]string{
+		"/version": "ApiVersion", "/info": `"Containers":2`, "/networks": "shop_default", "/networks/shop_default": "shop-web-1",
+		"/containers/json?all=1": "shop-web-1", "/containers/shop-web-1/json": `"healthy"`, "/containers/shop-guarded-1/json": "No such container",
+		"/containers/shop-web-1/stats?stream=0": "memory_stats", "/images/registry.example.net/full:1/json": "full@sha256:",
+		"/events?until=" + strconv.FormatInt(until, 10): `"start"`,
+	} {
+		if text := socket.get(path); strings.Contains(text, "planted") || !strings.Contains(text, want) {
+			t.Errorf("%s answers %s", path, text)
+		}
+	}
+}

@@ -1,0 +1,29 @@
+package compose
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestASecretInALabelHidesItsServiceOrItsWidget(t *testing.T) {
+	hiddenBy := func(label string) string { return `{"image":"","secret":["` + label + `"],"hidden":true}` }
+	for keys, want := range (files{
+		`labels: {rule: "${DOMAIN}", a: "${PUBLIC}"}`:                            `"labels":{"a":"shown","rule":"example.net"}`,
+		`labels: {rule: a, users: "me:${KEY}"}`:                                  hiddenBy("users"),
+		`labels: [rule=a, "users=me:${DB_PASSWORD}"]`:                            hiddenBy("users"),
+		`deploy: {labels: {url: "${URL}"}}`:                                      hiddenBy("url"),
+		`label_file: a.labels`:                                                   hiddenBy("label_file"),
+		`labels: {rule: a, homepage.widget.key: "${KEY}", homepage.widget.a: b}`: `"labels":{"rule":"a"},`,
+		`labels: {homepage.widget.key: "${KEY}", users: "${KEY}"}`:               `"hidden":true`,
+		`labels: {homepage.widget.type: a}`:                                      `"labels":{"homepage.widget.type":"a"}`,
+	}) {
+		all := web(keys, "environment: [KEY]")
+		all[".env"] = "DOMAIN=example.net\nDB_PASSWORD=hunter2-long\nURL=db://me:hunter2-long@db"
+		in := input(t, all)
+		in.Variables = files{"PUBLIC": "shown"}
+		in.Secrets = []string{"KEY"}
+		if got := serviceOf(t, in, "web").Listing().Text(); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+			t.Errorf("%s: got %s, want %s", keys, got, want)
+		}
+	}
+}
