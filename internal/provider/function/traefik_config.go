@@ -33,7 +33,7 @@ func (TraefikConfig) Definition(_ context.Context, _ function.DefinitionRequest,
 	resp.Definition = function.Definition{
 		Summary: "Turn Traefik's labels into a file for its file provider",
 		MarkdownDescription: "Returns the routers, services and middlewares that the labels of stacks describe, as YAML. " +
-			"If a label can't be translated, the function fails and names it. See [Traefik and its labels](../guides/domains.md#keep-traefik-and-its-labels).",
+			"If a label can't be translated, the function fails and names it. See [Traefik and its labels](../guides/domains.md#without-the-socket).",
 		Parameters: []function.Parameter{
 			function.DynamicParameter{
 				Name: "stacks", AllowUnknownValues: true, // a plan knows the labels, but not the addresses

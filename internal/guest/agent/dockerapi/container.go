@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -32,6 +33,8 @@ type entry struct {
 
 	image, imageID, digest, architecture string
 	created, started                     time.Time
+	// locked is the last time at which the entry was kept during an apply.
+	locked time.Time
 
 	state    container.ContainerState
 	health   container.HealthStatus // empty without a check
@@ -67,7 +70,7 @@ func describe(project string, raw incus.Instance, tags app.Tags) entry {
 	e := entry{
 		id: idOf(project, tags.App, tags.Replica), instance: raw.Name, app: tags.App, owner: cmp.Or(app.OwnerOf(raw.Config), tags.App),
 		name: nameOf(raw, tags, l), hostname: cmp.Or(l.Hostname, raw.Name),
-		image: cmp.Or(l.Image, imageOfApp(raw)), imageID: "sha256:" + tags.Image, digest: tags.Digest, architecture: raw.Architecture,
+		image: cmp.Or(l.Image, imageOfApp(raw, tags)), imageID: "sha256:" + tags.Image, digest: tags.Digest, architecture: raw.Architecture,
 		created: raw.CreatedAt, started: raw.LastUsedAt, state: stateOf(raw),
 		labels: map[string]string{}, ports: portsOf(raw, l, ofImage), networks: l.Networks,
 	}
@@ -111,9 +114,13 @@ func numberOf(replica string) string {
 	return replica
 }
 
-// imageOfApp returns what Incus knows of the image's name.
-func imageOfApp(raw incus.Instance) string {
-	return cmp.Or(raw.Config["image.id"], raw.Config["image.description"], "sha256:"+raw.Config[app.KeyImage])
+// imageOfApp returns what Incus knows of the image's name. That has no tag.
+func imageOfApp(raw incus.Instance, tags app.Tags) string {
+	name, isOfRegistry := strings.CutSuffix(raw.Config["image.description"], " (OCI)")
+	if isOfRegistry && tags.Digest != "" {
+		return name + "@" + tags.Digest
+	}
+	return cmp.Or(name, "sha256:"+tags.Image)
 }
 
 func stateOf(raw incus.Instance) container.ContainerState {

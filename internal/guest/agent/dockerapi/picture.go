@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
@@ -51,16 +52,35 @@ func choose(project string, all []incus.Instance) map[string]replicaInstance {
 	return chosen
 }
 
+// cause says why an entry no longer serves.
+type cause int
+
+const (
+	unexplained cause = iota
+	outOfSight
+	inUpdate
+)
+
 // keep puts back the entries that have served and may soon again, unless another replica serves. Without its last server, a proxy would
 // delete the route and answer 404. With it, clients wait for the update.
-func (p *picture) keep(before *picture, mayReturn func(entry) bool) {
+func (p *picture) keep(before *picture, now time.Time, causeFor func(entry) cause) {
 	served := map[string]bool{}
 	for _, e := range p.entries {
 		served[e.app] = served[e.app] || e.serves()
 	}
 
 	for id, e := range before.entries {
-		if e.serves() && !served[e.app] && mayReturn(e) {
+		if !e.serves() || served[e.app] {
+			continue
+		}
+
+		why := causeFor(e)
+		if why == inUpdate {
+			e.locked = now
+		}
+		// An apply doesn't wait until the instance that it has started has checked itself.
+		awaitsCheck := p.entries[id].health == container.Starting && p.entries[id].started.Before(e.locked)
+		if why == inUpdate || why == outOfSight || awaitsCheck {
 			p.entries[id] = e
 			p.isUnsettled = true
 		}

@@ -92,23 +92,30 @@ func TestTheLastServerOfARouteStaysWhileItMayReturn(t *testing.T) {
 	healthy := entry{id: "a", app: "web", state: container.StateRunning, health: container.Healthy}
 	sibling := entry{id: "b", app: "web", state: container.StateRunning}
 	stranger := entry{id: "b", app: "wiki", state: container.StateRunning}
+	kept := entry{id: "a", app: "web", state: container.StateRunning, health: container.Healthy, locked: time.Unix(5, 0)}
+	crashed := entry{id: "a", app: "web", state: container.StateRunning, health: container.Starting, started: time.Unix(6, 0)}
 
 	for name, c := range map[string]struct {
-		before, now     []entry
-		mayReturn, kept bool
+		before, now []entry
+		why         cause
+		kept        bool
 	}{
-		"stopped by an update":   {[]entry{up}, []entry{down}, true, true},
-		"between two instances":  {[]entry{healthy}, nil, true, true},
-		"not yet healthy":        {[]entry{healthy}, []entry{starting}, true, true},
-		"another App serves":     {[]entry{up}, []entry{down, stranger}, true, true},
-		"stopped for good":       {[]entry{up}, []entry{down}, false, false},
-		"another replica serves": {[]entry{up}, []entry{down, sibling}, true, false},
-		"it has never served":    {[]entry{starting}, []entry{down}, true, false},
-		"it serves again":        {[]entry{up}, []entry{healthy}, true, false},
+		"stopped by an update":      {[]entry{up}, []entry{down}, inUpdate, true},
+		"between two instances":     {[]entry{healthy}, nil, inUpdate, true},
+		"not yet healthy":           {[]entry{healthy}, []entry{starting}, inUpdate, true},
+		"not yet after the update":  {[]entry{kept}, []entry{starting}, unexplained, true},
+		"another App serves":        {[]entry{up}, []entry{down, stranger}, inUpdate, true},
+		"its node doesn't answer":   {[]entry{up}, []entry{down}, outOfSight, true},
+		"stopped for good":          {[]entry{kept}, []entry{down}, unexplained, false},
+		"crashed after the update":  {[]entry{kept}, []entry{crashed}, unexplained, false},
+		"crashed without an update": {[]entry{healthy}, []entry{crashed}, unexplained, false},
+		"another replica serves":    {[]entry{up}, []entry{down, sibling}, inUpdate, false},
+		"it has never served":       {[]entry{starting}, []entry{down}, inUpdate, false},
+		"it serves again":           {[]entry{up}, []entry{healthy}, inUpdate, false},
 	} {
 		for range 20 { // the order of a map varies
 			p := pictureOf(c.now...)
-			p.keep(pictureOf(c.before...), func(entry) bool { return c.mayReturn })
+			p.keep(pictureOf(c.before...), time.Unix(9, 0), func(entry) cause { return c.why })
 
 			want := pictureOf(c.now...).entries["a"]
 			if c.kept {
@@ -116,6 +123,9 @@ func TestTheLastServerOfARouteStaysWhileItMayReturn(t *testing.T) {
 			}
 			if got := p.entries["a"]; got.state != want.state || got.health != want.health || p.isUnsettled != c.kept {
 				t.Fatalf("%s: got %+v", name, p)
+			}
+			if isNoted := p.entries["a"].locked.Unix() == 9; isNoted != (c.kept && c.why == inUpdate) {
+				t.Fatalf("%s: it was last locked at %s", name, p.entries["a"].locked)
 			}
 		}
 	}

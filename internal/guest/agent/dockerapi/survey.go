@@ -91,7 +91,16 @@ func (s survey) draw(ctx context.Context, all []incus.Instance) *picture {
 	for _, raw := range all {
 		unseen[raw.Name] = raw.Status == incus.StatusError
 	}
-	p.keep(s.before, func(e entry) bool { return !hidden[e.id] && (unseen[e.instance] || s.isLocked(ctx, e.owner)) })
+	p.keep(s.before, s.clock.Now(), func(e entry) cause {
+		switch {
+		case hidden[e.id]: // it must go at once
+		case unseen[e.instance]:
+			return outOfSight
+		case s.isLocked(ctx, e.owner):
+			return inUpdate
+		}
+		return unexplained
+	})
 	return p
 }
 
@@ -141,7 +150,8 @@ func addressIn(state *incus.InstanceState, mac string) netip.Addr {
 
 // healthOf returns what an instance has found out about itself. It opens no file in an instance that an apply may want to stop.
 func (s survey) healthOf(ctx context.Context, raw incus.Instance, e entry) container.HealthStatus {
-	if !instance.IsWatched(raw.Config) || len(launcher.ParseWatch(raw.Config[launcher.WatchKey]).Probes) == 0 {
+	isCheck := func(p launcher.Probe) bool { return p.Listens == 0 } // in Docker, a service with only a port gets its route at once
+	if !instance.IsWatched(raw.Config) || !slices.ContainsFunc(launcher.ParseWatch(raw.Config[launcher.WatchKey]).Probes, isCheck) {
 		return ""
 	}
 	if raw.Status == incus.StatusReady {
