@@ -44,7 +44,7 @@ configs: {labels: {content: "${ROUTES:-none}"}}
 var ofAProvider = regexp.MustCompile(`@?(docker|file)\b|(\d+\.){3}\d+:|apps-[a-z-]+:`)
 
 // askTraefik returns its configuration, and its answers.
-func askTraefik(t *testing.T, network func(do func() error) error) (all []string) {
+func askTraefik(t *testing.T, network func(do func() error) error, more ...string) (all []string) {
 	dial := func(ctx context.Context, protocol, address string) (conn net.Conn, err error) {
 		_, port, _ := net.SplitHostPort(address)
 		err = network(func() error {
@@ -74,11 +74,11 @@ func askTraefik(t *testing.T, network func(do func() error) error) (all []string
 		t.Logf("%s: %d", part, strings.Count(text, `"provider"`))
 		all = append(all, strings.Split(text, "},{")...)
 	}
-	for _, url := range []string{
+	for _, url := range append(more,
 		"http://wiki.home.test:39280/", "https://wiki.home.test:39281/", "https://test:test@wiki.home.test:39281/", "https://test:wrong@wiki.home.test:39281/",
 		"https://files.home.test:39281/share/", "https://files.home.test:39281/", "http://closed.home.test:39280/", "http://lost.home.test:39280/",
 		"http://sso.home.test:39280/", "http://bare-apps:39280/", "http://hidden.home.test:39280/", "http://raw:39283/",
-	} {
+	) {
 		all = append(all, url+" "+get(url))
 	}
 	return all

@@ -32,7 +32,7 @@ func (m Member) Share(t testing.TB, address string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	relay(t, listener, address)
+	Relay(t, listener, "tcp", address)
 }
 
 // Offer returns an address at which the instances on the cluster's network reach a TCP address of this machine.
@@ -42,16 +42,17 @@ func (c *Cluster) Offer(t testing.TB, address string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	relay(t, listener, address)
+	Relay(t, listener, "tcp", address)
 	return listener.Addr().String()
 }
 
-func relay(t testing.TB, listener net.Listener, to string) {
+// Relay passes each connection of a listener on, until the test ends.
+func Relay(t testing.TB, listener net.Listener, network, to string) {
 	t.Helper()
 	t.Cleanup(func() { _ = listener.Close() })
 	pass := func(client net.Conn) {
 		defer func() { _ = client.Close() }()
-		server, err := new(net.Dialer).DialContext(t.Context(), "tcp", to)
+		server, err := new(net.Dialer).DialContext(t.Context(), network, to)
 		if err != nil {
 			return
 		}
