@@ -319,6 +319,9 @@ func BenchmarkHome(b *testing.B) {
 			if earlier == "" {
 				h.measureStatus()
 			}
+			if earlier == "" && size == largeHome {
+				h.measureSocket()
+			}
 			h.measureOneStack(small)
 			h.measureAllStacks(small)
 			if size != largeHome { // the lab ends after it
