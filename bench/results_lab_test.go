@@ -60,7 +60,7 @@ func median(values []float64) float64 {
 
 func (r *row) String() string {
 	format := "%.0f"
-	if r.unit == "×" || r.unit == " s" {
+	if r.unit == "×" || r.unit == " s" || r.unit == " %" {
 		format = "%.2f"
 	}
 	if r.section == atRest && r.unit == " MB" {

@@ -55,7 +55,7 @@ func (b blueprint) desired(s compose.Service, image compose.Image) (plan.Desired
 	return want, gate
 }
 
-// isProxied reports whether a proxy may lead to a service: one of another stack, or a service with ports that names it.
+// isProxied reports whether a proxy may point to a service: one of another stack, or a service with ports that names it.
 func (b blueprint) isProxied(s compose.Service) bool {
 	isFront := func(other compose.Service) bool {
 		return other.Name != s.Name && len(other.App.Ports) > 0 && slices.Contains(other.Reaches, s.Name)

@@ -38,6 +38,6 @@ func (s ServiceChange) hasOutdatedListing() bool {
 	if s.before == nil {
 		return false
 	}
-	wanted := listingDigest(s.service.Listing().Text())
+	wanted := listingDigest(s.service.ListingWith(s.before.Facts).Text())
 	return slices.ContainsFunc(s.before.Listings, func(digest string) bool { return digest != wanted })
 }

@@ -43,7 +43,7 @@ var tables = []table{
 	{path: "internal/stack/plan_storage_test.go", rules: []string{"plan_storage.go", "request_shared.go sharedFoldersIn storageChanges"}},
 
 	// What Docker's socket tells about a service.
-	{path: "internal/stack/compose/listing_test.go", rules: []string{"listing.go"}},
+	{path: "internal/stack/compose/listing_test.go", rules: []string{"listing.go readListing withoutSecrets"}},
 	{path: "internal/guest/agent/dockerapi/picture_test.go", rules: []string{"picture.go rank choose keep", "container.go isWorkload isHidden"}},
 
 	// Which folders `homelabops init` takes along.

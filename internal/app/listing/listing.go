@@ -55,7 +55,7 @@ func (l Listing) Warnings(service string) app.Warnings {
 	case slices.Contains(l.Secret, LabelFile):
 		return app.Warnings{app.Warningf(HiddenTitle, "%s has label_file, which is not read, so it has no route. Move its lines to labels.", service)}
 	case l.Hidden:
-		return app.Warnings{app.Warningf(HiddenTitle, "%s has a secret in the label %s, so it has no route. "+
+		return app.Warnings{app.Warningf(HiddenTitle, "%s has a secret in the label %s, so its routes and middlewares are missing. "+
 			"Give passwords to Traefik in a usersfile. %s", service, names, advice)}
 	case len(l.Secret) > 0:
 		return app.Warnings{app.Warningf("Docker's socket leaves out a widget", "%s has a secret in the label %s. "+

@@ -157,6 +157,6 @@ func (c *configuration) nameReaders(uses []use) {
 	c.todos = slices.Insert(c.todos, 0, fmt.Sprintf("TODO: NO ROLLBACK RESTORES THE DATA OF THESE STACKS: %s.\n"+
 		"Their folders stay on the server, because %s read-only, and would see no new data.\n"+
 		"If that is for a backup, remove the mount, and run this command again: it then adopts the folders. Give those stacks a backup before you apply:\n"+
-		"  backup = { to = homelabops_backup.home.id } # see %sguides/backups.md",
+		"  backup = { to = homelabops_backup.offsite.id } # %sguides/backup.md has that resource",
 		strings.Join(stacks, ", "), strings.Join(mounts, ", and "), app.Manual))
 }

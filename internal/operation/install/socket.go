@@ -79,8 +79,9 @@ func hiddenServices(project inventory.Project) (warnings app.Warnings) {
 	return warnings
 }
 
-// unlistedStacks warns of the stacks that only an earlier release has applied. Their next plan sees the socket.
-func unlistedStacks(project inventory.Project) app.Warnings {
+// UnlistedStacks warns of the stacks that only an earlier release has applied. Their next plan sees the socket.
+func (d DockerSocket) UnlistedStacks(ctx context.Context) app.Warnings {
+	project, _ := inventory.ReadProject(ctx, d.Engine.Incus, inventory.NoStates) // Check reports an error
 	names := map[string]bool{}
 	for _, raw := range project.Instances {
 		if _, has := listing.Of(raw.Config); !has && raw.Config[app.KeyService] != "" && !temporary.IsInstance(raw.Name) {
@@ -90,8 +91,9 @@ func unlistedStacks(project inventory.Project) app.Warnings {
 	if len(names) == 0 {
 		return nil
 	}
-	return app.Warnings{app.Warningf("Apply once more", "the server lacks the labels of these stacks, so they have no routes yet: %s. "+
-		"Their next apply stores the labels, and restarts nothing.", strings.Join(slices.Sorted(maps.Keys(names)), ", "))}
+	return app.Warnings{app.Warningf("Apply twice", "the server lacks the labels of these stacks: %s. "+
+		"The apply after this one stores them, and restarts nothing. Until then, a proxy that reads the socket has no routes to them.",
+		strings.Join(slices.Sorted(maps.Keys(names)), ", "))}
 }
 
 // Apply replaces each agent. Errors contain a *rollout.Failure.
@@ -103,7 +105,7 @@ func (d DockerSocket) Apply(ctx context.Context) (instances []string, warnings a
 	defer release()
 	d.Engine = locked
 
-	project, sites, err := d.read(ctx)
+	_, sites, err := d.read(ctx)
 	if err = cmp.Or(err, checkSites(ctx, d.Engine, sites)); err != nil {
 		return nil, nil, d.failure("start its agent", err)
 	}
@@ -126,7 +128,7 @@ func (d DockerSocket) Apply(ctx context.Context) (instances []string, warnings a
 		}
 		instances = append(instances, s.settings.Instance)
 	}
-	return instances, append(warnings, unlistedStacks(project)...), nil
+	return instances, warnings, nil
 }
 
 // prepare returns the request for a new agent. That has no network, and starts before the stacks.

@@ -149,6 +149,13 @@ func TestAppInASandboxHasNoLiveVolume(t *testing.T) {
 	}
 }
 
+func TestAppInASandboxHasNoDockerSocket(t *testing.T) {
+	live := launcher.Docker{Server: "/run/socket", Paths: []string{"/run/docker.sock"}}
+	if got := inSandbox(func(a *renderer.AppSpec) { a.Container.Options.Docker = live }).Container.Options.Docker; got.Server != "" || got.Paths != nil {
+		t.Errorf("the sandbox has %+v", got)
+	}
+}
+
 func TestAppInASandboxWritesToNoShare(t *testing.T) {
 	live := []launcher.Share{{Kind: launcher.NFS, Path: "/media"}, {Kind: launcher.CIFS, Path: "/books", ReadOnly: true}}
 	shares := inSandbox(func(a *renderer.AppSpec) { a.Container.Options.Shares = live }).Container.Options.Shares

@@ -154,6 +154,10 @@ func (t *trial) request(want plan.Request, at toolbox.Host) plan.Request {
 	t.mount(live, a, at)
 	t.replaceShares(a)
 	t.sealShares(&a.Container.Options)
+	if a.Container.Options.Docker.Server != "" {
+		a.Container.Options.Docker = launcher.Docker{}
+		t.lack("Docker's socket")
+	}
 	if shared := &a.Container.Options.Network; shared.Joins != "" {
 		shared.Joins = cmp.Or(t.names[shared.Joins], t.name) // never a live instance
 		a.Devices["eth0"] = map[string]string{"type": "none"}

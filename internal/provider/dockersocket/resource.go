@@ -85,6 +85,9 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	if onlyRepairs := status != ""; onlyRepairs { // an error would block all other resources
 		diags = workload.Postpone(diags)
 	}
+	if req.State.Raw.IsNull() && r.Connection.Known() {
+		diags.Append(outcome.Warnings(r.Noun, next.Name.ValueString(), next.on(r.Connection.Reader).UnlistedStacks(ctx))...)
+	}
 	resp.Diagnostics.Append(diags...)
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 }

@@ -82,7 +82,7 @@ func (c Subject) whyRefused(i *inventory.Instance) string {
 	return "only a new instance can make them wait. Any new variable gives it one"
 }
 
-// WaitingPorts returns the TCP ports of the server that lead to an instance and still will, and those of the instance itself.
+// WaitingPorts returns the TCP ports of the server that route to an instance and still will, and those of the instance itself.
 func WaitingPorts(want plan.DesiredState, i *inventory.Instance) (all []netip.AddrPort) {
 	add := func(address netip.Addr, port int) {
 		if one := netip.AddrPortFrom(address, uint16(port)); address.IsValid() && !slices.Contains(all, one) {

@@ -103,6 +103,16 @@ func (c *converter) addSocket(key, entry, at string) {
 	}
 }
 
+// checkDockerHost only warns, because DOCKER_HOST may name a real Docker on another machine.
+func (c *converter) checkDockerHost() {
+	_, hasHost := c.config.Environment["DOCKER_HOST"]
+	misfit := MisfitOf(c.config.Image)
+	if hasHost && misfit.Does != "" && c.DockerSocket != "" {
+		c.notes.Addf("Docker's socket only reads", "service %s %s, which a socket proxy on Incus can't do. "+
+			"Unless its DOCKER_HOST is a real Docker, set skip = true in its overrides. Instead, %s.", c.config.Name, misfit.Does, misfit.Instead)
+	}
+}
+
 // writtenName returns the name that the files give the project; empty for none.
 func (r *reader) writtenName() string {
 	name := ""

@@ -114,6 +114,12 @@ func TestAnErrorHidesValuesOfEnvFilesButNoNames(t *testing.T) {
 	}
 }
 
+func TestSoftwareThatControlsContainersThroughASocketProxyGetsAWarning(t *testing.T) {
+	in := project(t, `services: {a: {image: amir20/dozzle, environment: {DOCKER_HOST: "tcp://proxy:2375"}}}`)
+	in.DockerSocket = "default/home"
+	equal(t, "warned", strings.Contains(notes(load(t, in)), "service a reads the logs of containers"), true)
+}
+
 func TestTheAdviceForAGPUIsEnough(t *testing.T) {
 	for _, keys := range []string{
 		"gpus: all", "devices: [nvidia.com/gpu=all]", "deploy: {resources: {reservations: {devices: [{driver: nvidia, capabilities: [gpu]}]}}}",

@@ -27,6 +27,9 @@ var honoured = []string{
 	"ulimits", "user", "volumes", "volumes_from", "working_dir", "labels", "mac_address", "use_api_socket", "gpus",
 }
 
+// withoutDigest has the honoured keys that change an instance only through what they give it, or not at all.
+var withoutDigest = []string{"env_file", "labels", "use_api_socket", "gpus"}
+
 // refusals has the reason for each key without which an application can't work.
 var refusals = map[string]string{
 	"credential_spec": "is for Windows containers. Use an image for Linux",

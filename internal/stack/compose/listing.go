@@ -2,7 +2,9 @@ package compose
 
 import (
 	"maps"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
@@ -11,14 +13,19 @@ import (
 // widgetPrefix begins the labels with which Homepage shows figures of a service. They often have a key, and no route depends on them.
 const widgetPrefix = "homepage.widget"
 
+// secretLabel matches the labels whose value is a secret, whatever its variable is called.
+var secretLabel = regexp.MustCompile(`(?i)\.customrequestheaders\.|(auth\.users|key|token|secret|password)$`)
+
 // readListing sets what Docker's socket tells about the service, but for its networks.
 func (c *converter) readListing() {
 	l := listing.Listing{Name: c.config.ContainerName, Hostname: c.config.Hostname, Image: c.config.Image, Labels: c.writtenLabels()}
+	maps.Copy(l.Labels, c.config.Labels) // Docker's containers have these, and not those of deploy
 	l.Exposed = slices.Clone(c.config.Expose)
 
 	private := c.privateLabels()
 	for name, value := range l.Labels {
-		if label := private[name+"="+value]; slices.ContainsFunc(label.variables, c.mayBeSecret) {
+		label, isPrivate := private[name+"="+value]
+		if isPrivate && (secretLabel.MatchString(name) || slices.ContainsFunc(label.variables, c.mayBeSecret)) {
 			l.Secret = append(l.Secret, label.shown)
 		}
 	}
@@ -47,5 +54,14 @@ func (s Service) Listing() listing.Listing {
 	l := s.listing
 	l.Joins = s.App.Container.Options.Network.Joins
 	l.Networks = maps.Clone(s.Segment.Networks)
+	return l
+}
+
+// ListingWith adds the port of the image, which the tags of an earlier release's instance lack.
+func (s Service) ListingWith(image Image) listing.Listing {
+	l := s.Listing()
+	if image.Port != 0 && !l.Hidden {
+		l.Exposed = append(slices.Clone(l.Exposed), strconv.Itoa(image.Port))
+	}
 	return l
 }

@@ -8,10 +8,12 @@ import (
 func TestASecretInALabelHidesItsServiceOrItsWidget(t *testing.T) {
 	hiddenBy := func(label string) string { return `{"image":"","secret":["` + label + `"],"hidden":true}` }
 	for keys, want := range (files{
-		`labels: {rule: "${DOMAIN}", a: "${PUBLIC}"}`:                            `"labels":{"a":"shown","rule":"example.net"}`,
+		`labels: {rule: "${DOMAIN}", a: "${PUBLIC}"}`:                            `"labels":{"a":"shown","rule":"example.net"},"exposed":["80"]`,
 		`labels: {rule: a, users: "me:${KEY}"}`:                                  hiddenBy("users"),
 		`labels: [rule=a, "users=me:${DB_PASSWORD}"]`:                            hiddenBy("users"),
 		`deploy: {labels: {url: "${URL}"}}`:                                      hiddenBy("url"),
+		`labels: {a.basicauth.users: "${DOMAIN}"}`:                               hiddenBy("a.basicauth.users"),
+		`labels: {a.basicauth.users: written}`:                                   `"labels":{"a.basicauth.users":"written"}`,
 		`label_file: a.labels`:                                                   hiddenBy("label_file"),
 		`labels: {rule: a, homepage.widget.key: "${KEY}", homepage.widget.a: b}`: `"labels":{"rule":"a"},`,
 		`labels: {homepage.widget.key: "${KEY}", users: "${KEY}"}`:               `"hidden":true`,
@@ -22,7 +24,7 @@ func TestASecretInALabelHidesItsServiceOrItsWidget(t *testing.T) {
 		in := input(t, all)
 		in.Variables = files{"PUBLIC": "shown"}
 		in.Secrets = []string{"KEY"}
-		if got := serviceOf(t, in, "web").Listing().Text(); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+		if got := serviceOf(t, in, "web").ListingWith(Image{Port: 80}).Text(); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
 			t.Errorf("%s: got %s, want %s", keys, got, want)
 		}
 	}

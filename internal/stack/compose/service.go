@@ -54,7 +54,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	}}}
 	c.Sources = map[string]string{}
 	for key, value := range c.written {
-		if TreatmentOf(key) == Honoured && key != "env_file" && key != "labels" {
+		if TreatmentOf(key) == Honoured && !slices.Contains(withoutDigest, key) {
 			c.Keys[key] = digest(value)
 		}
 	}
@@ -64,7 +64,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	for _, read := range []func(){
 		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.checkGPU,
 		c.readNetwork, c.readPorts, c.readLAN, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readListing, c.readOptions, c.readRestart,
-		c.readPage, c.check,
+		c.readPage, c.checkDockerHost, c.check,
 	} {
 		read()
 	}

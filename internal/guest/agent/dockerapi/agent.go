@@ -112,7 +112,7 @@ func (a *Agent) watch(ctx context.Context, changed chan<- struct{}) {
 	}
 
 	for {
-		_ = a.incus.WatchLifecycle(ctx, hear) // a survey reports that Incus is away
+		_ = a.incus.WatchLifecycle(ctx, hear) // a survey reports that Incus is offline
 		if a.clock.Sleep(ctx, busyPause) != nil {
 			return
 		}

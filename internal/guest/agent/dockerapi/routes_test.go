@@ -176,7 +176,7 @@ func TestNoClientLocksOutAnother(t *testing.T) {
 		time.Sleep(writeLimit)
 		synctest.Wait()
 		if _, err := deaf[999].Read(make([]byte, 1)); err == nil {
-			t.Error("a stream that nobody reads is still open")
+			t.Error("a stream without a reader is still open")
 		}
 	})
 }

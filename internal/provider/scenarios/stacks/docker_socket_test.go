@@ -31,13 +31,13 @@ type socketClient struct {
 	url   string
 }
 
-// addSocket returns the diagnostics of the apply as text.
+// addSocket returns the diagnostics of the plan as text.
 func addSocket(w *World) (*socketClient, string) {
 	w.T.Helper()
 	w.NewOffsite(backuptest.NewRepository()) // for the image and the HTTPS API
 	c := &socketClient{TestResource: w.DockerSocket()}
-	diagnostics := c.Apply(Values{"name": "home"})
-	w.MustNot("apply", diagnostics)
+	planned := c.Plan(Values{"name": "home"})
+	w.MustNot("apply", c.CarryOut(planned))
 	c.MustBeSettled(Values{"name": "home"})
 
 	var settings backup.Settings
@@ -50,7 +50,7 @@ func addSocket(w *World) (*socketClient, string) {
 	c.url = "http://" + listener.Addr().String()
 	go func() { _ = c.agent.Serve(w.T.Context(), listener) }()
 	w.Must(c.agent.Survey(w.T.Context()))
-	return c, Texts(diagnostics)
+	return c, Texts(planned.Diagnostics)
 }
 
 func (c *socketClient) get(path string) string {
@@ -68,7 +68,7 @@ func (c *socketClient) get(path string) string {
 // lists surveys, and fails unless exactly these containers run. Each has its name and its label "rule".
 func (c *socketClient) lists(want string) {
 	c.T.Helper()
-	_ = c.agent.Survey(c.T.Context()) // Incus may be away
+	_ = c.agent.Survey(c.T.Context()) // Incus may be offline
 	var all []container.Summary
 	if err := json.Unmarshal([]byte(c.get("/containers/json")), &all); err != nil {
 		c.T.Error(err)
@@ -100,8 +100,8 @@ func TestARouteFollowsItsLabelsAndOutlivesUpdatesAndOutages(t *testing.T) {
 	}
 	s.MustBeSettled(s.Config)
 	socket, said := addSocket(s.World)
-	if !strings.Contains(said, "Apply once more") {
-		t.Errorf("the apply of the socket said: %s", said)
+	if !strings.Contains(said, "Apply twice") {
+		t.Errorf("the plan of the socket said: %s", said)
 	}
 	socket.lists("")
 

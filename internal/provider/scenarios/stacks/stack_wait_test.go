@@ -81,7 +81,7 @@ func TestAnUpdateThatKeepsItsPortsConvergesAfterAKill(t *testing.T) {
 		s.MustApply(config)
 		s.MustBeSettled(config)
 		if at := s.Incus.PortLeadsTo("", "tcp", "192.168.1.10", 8000); at != "shop-web" {
-			t.Errorf("after a kill at write %d, the port leads to %q", write, at)
+			t.Errorf("after a kill at write %d, the port routes to %q", write, at)
 		}
 		return false
 	})
