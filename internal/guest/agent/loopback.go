@@ -14,7 +14,7 @@ func raiseLoopback() error {
 	if err != nil {
 		return err
 	}
-	defer unix.Close(socket)
+	defer func() { _ = unix.Close(socket) }()
 
 	request, err := unix.NewIfreq("lo")
 	if err != nil {

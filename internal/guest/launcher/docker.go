@@ -51,7 +51,7 @@ func pingDocker() error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
 	_, _ = io.WriteString(conn, "GET /_ping HTTP/1.0\r\n\r\n") // the read fails too

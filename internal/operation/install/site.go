@@ -99,7 +99,8 @@ func (s site) state(trusted []string) string {
 func checkOnline(ctx context.Context, e *rollout.Engine) error {
 	nodes, err := fleet.Read(ctx, e.Incus)
 	if at := slices.IndexFunc(nodes.Nodes, func(node fleet.Node) bool { return !node.Online() }); at >= 0 {
-		return fmt.Errorf("%w: the agent on node %s would go on. Bring the node back, or remove it from the cluster", inventory.ErrOffline, nodes.Nodes[at].Name)
+		return fmt.Errorf("%w: the agent on node %s would go on. Bring the node back, or remove it from the cluster",
+			inventory.ErrOffline, nodes.Nodes[at].Name)
 	}
 	return err
 }

@@ -101,7 +101,7 @@ func (i Image) Tags() map[string]string {
 	if i.Digest != "" {
 		tags[app.KeyDigest] = i.Digest
 	}
-	if packed := packConfig(i.Config); packed != "" {
+	if packed := app.PackImageConfig(i.Config); packed != "" {
 		tags[app.KeyImageConfig] = packed
 	}
 	return tags

@@ -36,7 +36,7 @@ func (f Finder) KeptOf(ctx context.Context, i *inventory.Instance, name string) 
 
 	at.Reference = k.Digest
 	config, _ := f.Registry.Config(ctx, at, f.Architectures...)
-	k.Config = packConfig(config)
+	k.Config = app.PackImageConfig(config)
 	return k
 }
 
@@ -44,7 +44,7 @@ func (f Finder) KeptOf(ctx context.Context, i *inventory.Instance, name string) 
 func Known(all []Kept, remotes map[string]plan.ImageRemote) (known []registry.Known) {
 	for _, k := range all {
 		name, _ := RegistryName(k.Image, remotes)
-		if config := unpackConfig(k.Config); config != nil {
+		if config := app.UnpackImageConfig(k.Config); config != nil {
 			known = append(known, registry.Known{Name: name, Config: config})
 		}
 	}
@@ -77,7 +77,7 @@ func (f Finder) Fetch(ctx context.Context, wanted Wanted) (Kept, error) {
 	if wanted.NeedsConfig && s.unread != nil {
 		return Kept{}, &Error{Doing: "read the configuration of image " + a.Image, Cause: s.unread}
 	}
-	return Kept{Fingerprint: found.Fingerprint, Image: a.Image, Digest: s.image.Digest, Config: packConfig(s.image.Config)}, nil
+	return Kept{Fingerprint: found.Fingerprint, Image: a.Image, Digest: s.image.Digest, Config: app.PackImageConfig(s.image.Config)}, nil
 }
 
 // keptOrDownloaded returns the fingerprint of the image. If nothing says which build its name refers to, a kept one will do.

@@ -63,7 +63,7 @@ func (s *search) recordedDigest() string {
 // recordedConfig returns the configuration of the image, if an instance has it in its tags.
 func (s *search) recordedConfig() *app.ImageConfig {
 	for _, i := range s.Seen.Instances() {
-		if config := ConfigOf(i.Config); config != nil && config.Digest == s.image.Digest {
+		if config := app.UnpackImageConfig(i.Config[app.KeyImageConfig]); config != nil && config.Digest == s.image.Digest {
 			return config
 		}
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 func TestASecretInALabelHidesItsServiceOrItsWidget(t *testing.T) {
-	hiddenBy := func(label string) string { return `{"image":"","secret":["` + label + `"],"hidden":true}` }
+	hiddenBy := func(label string) string { return `"secret":["` + label + `"],"hidden":true}` }
 	for keys, want := range (files{
 		`labels: {rule: "${DOMAIN}", a: "${PUBLIC}"}`:                            `"labels":{"a":"shown","rule":"example.net"},"exposed":["80"]`,
 		`labels: {rule: a, users: "me:${KEY}"}`:                                  hiddenBy("users"),
@@ -24,7 +24,9 @@ func TestASecretInALabelHidesItsServiceOrItsWidget(t *testing.T) {
 		in := input(t, all)
 		in.Variables = files{"PUBLIC": "shown"}
 		in.Secrets = []string{"KEY"}
-		if got := serviceOf(t, in, "web").ListingWith(Image{Port: 80}).Text(); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+		l := serviceOf(t, in, "web").ListingWith(Image{Port: 80})
+		tellsTooMuch := l.Hidden && len(l.Labels) > 0
+		if got := l.Text(); !strings.Contains(got, want) || strings.Contains(got, "hunter2") || tellsTooMuch {
 			t.Errorf("%s: got %s, want %s", keys, got, want)
 		}
 	}

@@ -72,8 +72,9 @@ func TestEachHonouredKeyAndEachDifferenceHasAScenario(t *testing.T) {
 			}
 		}
 	}
+	unknownToCompose := []string{"gpus", "use_api_socket"} // Debian 13 has Compose 2.26
 	for _, key := range compose.HonouredKeys() {
-		if !used[key] {
+		if !used[key] && !slices.Contains(unknownToCompose, key) {
 			t.Errorf("no scenario has the key %s", key)
 		}
 	}

@@ -90,7 +90,8 @@ func describeContainers(t *testing.T, engine *docker.Docker, host string) (all [
 
 	const ofApps = "--filter=label=com.docker.compose.project=apps"
 	all = strings.Split(run("ps", ofApps, "--format", "{{.Names}} {{.Image}} {{.State}} {{.Ports}} {{.Networks}}"), "\n")
-	events := run("events", ofApps, "--filter=type=container", "--filter=event=start", "--since=1h", "--until=0s", "--format", "{{.Action}} {{.Actor.Attributes.name}}")
+	const ofEvent = "--format={{.Action}} {{.Actor.Attributes.name}}"
+	events := run("events", ofApps, ofEvent, "--filter=type=container", "--filter=event=start", "--since=1h", "--until=0s")
 	all = append(all, strings.Split(events, "\n")...)
 
 	var inspected []container.InspectResponse
@@ -174,12 +175,15 @@ func TestOfficialDockerSocketServesTraefik(t *testing.T) {
 		return result
 	}
 	const inFlight = 3 // a request that is under way at the stop fails
-	blog := func(tag int) string { return home + stack("blog", fmt.Sprintf("variables = { TAG = %d }", tag)) }
+	blog := func(tag int) string {
+		return home + stack("blog", withSocket, fmt.Sprintf("variables = { TAG = %d }", tag))
+	}
 
-	run.file("blog/compose.yaml", fmt.Sprintf(blogFile, ""))
+	run.file("blog/compose.yaml", fmt.Sprintf(blogFile, "use_api_socket: true"))
 	added := visit("a new stack", 1<<20, func() { run.apply(blog(1)) })
 	t.Logf("its route works %s after its start", added.First["1"].Sub(s.startOf("blog-blog")).Round(time.Millisecond))
 	answers(t, dial, blogURL, "1")
+	s.prints("blog-blog", "test -S /var/run/docker.sock && echo socket", "socket")
 
 	run.file("blog/compose.yaml", fmt.Sprintf(blogFile, `healthcheck: {test: [CMD, "true"]}`))
 	visit("an update", inFlight, func() { run.apply(blog(2)) })

@@ -17,7 +17,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
@@ -66,7 +65,7 @@ func isHidden(raw incus.Instance) bool {
 // describe returns the entry of an instance, without its health and its address.
 func describe(project string, raw incus.Instance, tags app.Tags) entry {
 	l, _ := listing.Of(raw.Config)
-	ofImage := cmp.Or(image.ConfigOf(raw.Config), &app.ImageConfig{})
+	ofImage := cmp.Or(app.UnpackImageConfig(raw.Config[app.KeyImageConfig]), &app.ImageConfig{})
 	e := entry{
 		id: idOf(project, tags.App, tags.Replica), instance: raw.Name, app: tags.App, owner: cmp.Or(app.OwnerOf(raw.Config), tags.App),
 		name: nameOf(raw, tags, l), hostname: cmp.Or(l.Hostname, raw.Name),

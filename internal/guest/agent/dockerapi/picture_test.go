@@ -31,20 +31,23 @@ func instanceOf(name, status string, phase app.Phase, generation int, more ...st
 func TestEachReplicaHasOneContainer(t *testing.T) {
 	t.Parallel()
 	const on, off = incus.StatusRunning, incus.StatusStopped
+	type instances = []incus.Instance
+	drill := temporary.SandboxName("web")
 	for name, c := range map[string]struct {
 		all  []incus.Instance
 		want []string
 	}{
-		"the promoted one beside a candidate": {[]incus.Instance{instanceOf("old", on, app.Active, 1), instanceOf("new", on, app.Candidate, 2)}, []string{"old"}},
-		"the one that runs":                   {[]incus.Instance{instanceOf("old", off, app.Active, 1), instanceOf("new", on, app.Candidate, 2)}, []string{"new"}},
-		"the newest":                          {[]incus.Instance{instanceOf("old", on, app.Active, 1), instanceOf("new", on, app.Active, 2)}, []string{"new"}},
+		"the promoted one beside a candidate": {instances{instanceOf("old", on, app.Active, 1), instanceOf("new", on, app.Candidate, 2)}, []string{"old"}},
+		"the one that runs":                   {instances{instanceOf("old", off, app.Active, 1), instanceOf("new", on, app.Candidate, 2)}, []string{"new"}},
+		"the newest":                          {instances{instanceOf("old", on, app.Active, 1), instanceOf("new", on, app.Active, 2)}, []string{"new"}},
+		"a first one before its start":        {instances{instanceOf("new", off, app.Candidate, 0)}, []string{"new"}},
 		"two replicas": {
-			[]incus.Instance{instanceOf("a", on, app.Active, 1), instanceOf("b", on, app.Active, 1, app.KeyReplica, "1")}, []string{"a", "b"},
+			instances{instanceOf("a", on, app.Active, 1), instanceOf("b", on, app.Active, 1, app.KeyReplica, "1")}, []string{"a", "b"},
 		},
-		"no foreign instance": {[]incus.Instance{{Name: "foreign", Status: on}}, nil},
-		"no agent":            {[]incus.Instance{instanceOf("agent", on, app.Active, 1, app.KeyDockerSocket, "{}")}, nil},
-		"no link":             {[]incus.Instance{instanceOf("link", on, app.Active, 1, app.KeyLinkOf, "shop")}, nil},
-		"no copy for a drill": {[]incus.Instance{instanceOf("web", off, app.Active, 1), instanceOf(temporary.SandboxName("web"), on, app.Active, 1)}, []string{"web"}},
+		"no foreign instance": {instances{{Name: "foreign", Status: on}}, nil},
+		"no agent":            {instances{instanceOf("agent", on, app.Active, 1, app.KeyDockerSocket, "{}")}, nil},
+		"no link":             {instances{instanceOf("link", on, app.Active, 1, app.KeyLinkOf, "shop")}, nil},
+		"no copy for a drill": {instances{instanceOf("web", off, app.Active, 1), instanceOf(drill, on, app.Active, 1)}, []string{"web"}},
 	} {
 		for range 2 {
 			slices.Reverse(c.all)

@@ -46,7 +46,8 @@ func TestEachCallThatDoesMoreThanDescribeIsForbidden(t *testing.T) {
 		"POST /containers/create", "POST /containers/web/start", "POST /containers/web/kill", "POST /containers/web/exec", "POST /containers/json",
 		"DELETE /containers/web", "PUT /containers/web/archive", "POST /images/create", "DELETE /images/postgres/json", "POST /build", "POST /auth",
 		"POST /networks/edge/connect", "DELETE /networks/edge", "POST /volumes/prune", "POST /events", "OPTIONS /version",
-		"GET /containers/web/logs", "GET /containers/web/top", "GET /containers/web/export", "GET /containers/web/archive?path=/", "HEAD /containers/web/archive",
+		"GET /containers/web/logs", "GET /containers/web/top", "GET /containers/web/export", "GET /containers/web/archive?path=/",
+		"HEAD /containers/web/archive",
 		"GET /containers/web/attach/ws", "GET /containers/web/changes", "GET /images/postgres/get", "GET /images/postgres/history", "GET /images/get",
 		"GET /secrets", "GET /volumes", "GET /services", "GET /1.0/instances", "GET /",
 		"GET /containers/../version", "GET /containers/%2e%2e/version", "GET /containers/..%2f..%2f1.0%2finstances/stats", "GET //version",
@@ -81,7 +82,8 @@ func TestAnswers(t *testing.T) {
 		"/images/none/json":              "404 No such image",
 		"/events?since=yesterday":        "400 invalid value for since",
 
-		"/images/registry.example.net:5000/web:1/json":                                                `200 "RepoDigests":["registry.example.net:5000/web@sha256:d1"]`,
+		"/images/registry.example.net:5000/web:1/json": `200 "RepoDigests":["registry.example.net:5000/web@sha256:d1"]`,
+
 		"/containers/json?filters=%7B":                                                                "400 invalid filter",
 		"/containers/json?filters=" + url.QueryEscape(`{"volume":["a"]}`):                             "400 this socket knows ancestor, health",
 		"/containers/json?filters=" + url.QueryEscape(`{"name":[`+strings.Repeat(`"a",`, 64)+`"a"]}`): "400 more than 64 values",

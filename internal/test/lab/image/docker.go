@@ -74,9 +74,12 @@ func probes() []Recipe {
 		}},
 	}
 	registry := Recipe{
-		Name: "official-registry", Version: "2", Suite: "trixie", Description: "Docker's registry like the official image", Packages: []string{"docker-registry"},
-		Without: []string{"adduser", "perl*", "debconf"}, Directories: []Directory{{Path: "/var/lib/registry", Mode: 0o755}},
-		Files: map[string]string{"/etc/docker/registry/config.yml": "version: 0.1\nstorage: {filesystem: {rootdirectory: /var/lib/registry}}\nhttp: {addr: ':5000'}\n"},
+		Name: "official-registry", Version: "2", Suite: "trixie", Description: "Docker's registry like the official image",
+		Packages: []string{"docker-registry"}, Without: []string{"adduser", "perl*", "debconf"},
+		Directories: []Directory{{Path: "/var/lib/registry", Mode: 0o755}},
+		Files: map[string]string{
+			"/etc/docker/registry/config.yml": "version: 0.1\nstorage: {filesystem: {rootdirectory: /var/lib/registry}}\nhttp: {addr: ':5000'}\n",
+		},
 		Official: &Official{Repository: "library/registry", Tag: "2", Busybox: true, Config: Config{
 			Entrypoint: []string{"docker-registry"}, Cmd: []string{"serve", "/etc/docker/registry/config.yml"}, Env: []string{defaultPath},
 			ExposedPorts: map[string]struct{}{"5000/tcp": {}}, Volumes: map[string]struct{}{"/var/lib/registry": {}},
