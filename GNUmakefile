@@ -1,4 +1,4 @@
-# `make` lists the targets. Each target installs what it needs.
+# `make` lists the targets. Each target installs what it needs, except micromamba.
 .DEFAULT_GOAL := help
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -6,6 +6,7 @@ MAKEFLAGS += --no-print-directory
 .NOTPARALLEL:
 # As in a release. All targets then share one build of the dependencies, apart from that for the race detector.
 export CGO_ENABLED ?= 0
+export GOFLAGS := $(GOFLAGS) $(shell cat tools/goflags)
 
 # Each suite runs only the tests whose names match RUN. test-unit and test-lab look in the packages that match PKG.
 PKG ?= ./...

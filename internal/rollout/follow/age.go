@@ -10,6 +10,11 @@ import (
 
 const timeLayout = "2006-01-02 15:04 UTC"
 
+// RipeAt returns when a build that counts from a moment has MinAge. A nightly job may come seconds early, and must not wait another night.
+func RipeAt(since time.Time, minAge time.Duration) time.Time {
+	return since.Add(minAge - min(time.Hour, minAge/24))
+}
+
 // newestOfAge returns the newest build of a moved tag that has MinAge, or else the present one. The warnings are about the later builds.
 func (p Policy) newestOfAge(t Tag, all map[string]Record) (Build, app.Warnings) {
 	chosen := t.Present
@@ -19,7 +24,7 @@ func (p Policy) newestOfAge(t Tag, all map[string]Record) (Build, app.Warnings) 
 	)
 	for _, s := range t.Pending {
 		s = t.withItsRelease(s, all)
-		isOldEnough := t.Checked.Sub(s.Since) >= p.MinAge
+		isOldEnough := !t.Checked.Before(RipeAt(s.Since, p.MinAge))
 		switch {
 		case isOldEnough && s.Gone:
 			lost = app.Warnings{app.Warningf(app.HeldTitle, "%q is not updated to %s: the registry has deleted that release since the tag "+
@@ -57,7 +62,9 @@ func (t Tag) withItsRelease(s Sighting, all map[string]Record) Sighting {
 }
 
 func (p Policy) waitingFor(t Tag, young []Sighting) app.Warnings {
-	until := func(s Sighting) string { return s.Since.Add(p.MinAge).Add(time.Minute - 1).UTC().Format(timeLayout) }
+	until := func(s Sighting) string {
+		return RipeAt(s.Since, p.MinAge).Add(time.Minute - 1).UTC().Format(timeLayout)
+	}
 	next, last := young[0], young[len(young)-1]
 
 	all := app.Warnings{app.Warningf(app.WaitsTitle, "%q: the build %s waits for min_age until %s.", t.Image, next.Build, until(next))}

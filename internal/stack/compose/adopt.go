@@ -61,6 +61,10 @@ func (r *reader) findAdopted() {
 	r.adoptable = outermost(r.writtenFolders())
 	r.adopted = outermost(slices.Concat(copied, fresh))
 
+	if len(r.adoptable)+len(r.project.Volumes) == 0 && len(r.adopted) > 0 {
+		r.notes.Addf("A new server would not restore a folder", "%s stays a volume, but no service mounts it for writing any more. "+
+			"If the stack has no other volume, undo that edit before you restore a lost server.", r.adopted[0])
+	}
 	for _, folder := range r.Adopted {
 		if !slices.ContainsFunc(r.adopted, func(source string) bool { return app.Within(source, folder) }) {
 			r.notes.Addf("Argument has no effect", "adopt_folders has %s, but no service mounts a folder at or below it for writing.", folder)

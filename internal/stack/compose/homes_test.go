@@ -120,6 +120,15 @@ func TestSoftwareThatControlsContainersThroughASocketProxyGetsAWarning(t *testin
 	equal(t, "warned", strings.Contains(notes(load(t, in)), "service a reads the logs of containers"), true)
 }
 
+func TestAnAdoptionThatOnlyTheServerRemembersGetsAWarning(t *testing.T) {
+	for mount, want := range map[string]bool{"/srv/x:/data": false, "/srv/x:/data:ro": true} {
+		in := input(t, web("volumes: ['"+mount+"']"))
+		in.Adopted = []string{"/srv"}
+		in.Copied = []string{"/srv/x"}
+		equal(t, mount, strings.Contains(notes(load(t, in)), "before you restore a lost server"), want)
+	}
+}
+
 func TestTheAdviceForAGPUIsEnough(t *testing.T) {
 	for _, keys := range []string{
 		"gpus: all", "devices: [nvidia.com/gpu=all]", "deploy: {resources: {reservations: {devices: [{driver: nvidia, capabilities: [gpu]}]}}}",

@@ -58,7 +58,18 @@ func TestOfficialReadme(t *testing.T) {
 func TestOfficialManualOnFailedUpdates(t *testing.T) {
 	t.Parallel()
 	t.Run("nightly", func(t *testing.T) { playNights(newLearner(t, "nightly")) })
+	t.Run("readme", func(t *testing.T) { playFirstScreen(newLearner(t, "readme")) })
 	t.Run("accidents", func(t *testing.T) { playAccidents(newLearner(t, "accidents")) })
+}
+
+// playFirstScreen records the result at the top of the README, with default settings.
+func playFirstScreen(r *learner) {
+	r.cli.installCommand()
+	r.edits("compose.yaml", "8080:80", "39703:80")
+	r.types(0, tfApply)
+	r.edits("compose.yaml", "2.7.4", "2.8.0")
+	outputHas(r.t, r.types(1, "homelabops apply -auto-approve"), "Error: Rolled back", brokenPage)
+	r.cli.destroy()
 }
 
 func playNights(r *learner) {

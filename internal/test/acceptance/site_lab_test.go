@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -117,6 +118,7 @@ func TestOfficialSiteOnAnOrdinaryCluster(t *testing.T) {
 	s.run.settled()
 
 	s.choose("1.0.1", "15.18")
+	s.plansAsInTheReadme()
 	good := s.underLoad("a good update", func() { hasNoWarning(t, s.run.applies(s.example)) })
 	s.choose("1.0.2", "15.18")
 	impatient := strings.Replace(s.example, "  health ", "  rollout = { healthy_deadline = \"30s\" }\n  health ", 1)
@@ -131,6 +133,20 @@ func TestOfficialSiteOnAnOrdinaryCluster(t *testing.T) {
 
 	s.run.settled()
 	s.run.destroy()
+}
+
+func (s *site) plansAsInTheReadme() {
+	s.run.installCommand()
+	plan := exec.CommandContext(s.t.Context(), "sh", "-c", "homelabops plan")
+	plan.Dir = s.w.Dir
+	plan.Env = s.w.Command(s.t.Context()).Env
+	out, err := plan.CombinedOutput()
+	s.do(err)
+
+	shown := strings.TrimPrefix(fromPage(s.t, "README.md", "A site on three servers", "text"), "$ homelabops plan\n")
+	if !strings.Contains(string(out), shown) {
+		s.t.Errorf("the README has another plan than:\n%s", out)
+	}
 }
 
 // showsNoPlainText captures the frames of a node that gets its requests only from other nodes.

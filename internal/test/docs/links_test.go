@@ -135,10 +135,10 @@ func TestIndexLinksToEachGuide(t *testing.T) {
 	}
 }
 
-func TestTheAppOfTheReadmeIsATestedExample(t *testing.T) {
-	const example = "examples/apps/agent/main.tf"
+func TestTheSiteOfTheReadmeIsATestedExample(t *testing.T) {
+	const example = "examples/modules/postgres-ha/example/main.tf"
 	for _, block := range codeBlock.FindAllStringSubmatch(read(t, "README.md"), -1) {
-		if block[1] == "hcl" && !strings.Contains(read(t, example), block[2]) {
+		if block[1] == "hcl" && !isExcerpt(strings.ReplaceAll(block[2], "# …", "…"), read(t, example)) {
 			t.Errorf("%s lacks this block of README.md:\n%s", example, block[2])
 		}
 	}

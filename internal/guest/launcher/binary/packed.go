@@ -22,7 +22,7 @@ type Packed struct {
 // Program is a build.
 type Program struct {
 	Content string
-	// Digest depends only on the source and on the release of Go, because tools/launcher --all leaves out paths and the state of Git.
+	// Digest depends only on the source and on the release of Go, because tools/launcher leaves out paths and the state of Git.
 	// It is not that of the packed file, which depends on the machine's gzip.
 	Digest string
 }

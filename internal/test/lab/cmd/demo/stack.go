@@ -26,7 +26,7 @@ provider "homelabops" {
 resource "homelabops_stack" "shop" {
   name    = "shop"
   files   = ["compose.yaml"]
-  rollout = { min_healthy_time = "2s", settle_time = "1s", healthy_deadline = %q, rehearse = %t }
+  rollout = { min_healthy_time = "2s", settle_time = "1s", client_wait = "1m", healthy_deadline = %q, rehearse = %t }
 }
 `
 
@@ -97,7 +97,7 @@ func (s stackStep) take(ctx context.Context, l *lab.Lab, u user, results *table)
 		return err
 	}
 
-	clients := load.Start(ctx, "http://127.0.0.1:8000/release", 1)
+	clients := load.StartVisitors(ctx, nil, "http://127.0.0.1:8000/release")
 	out, err := u.applies(ctx, s.text, s.status)
 	requests := clients.Stop()
 	switch {

@@ -12,9 +12,13 @@ import (
 // table has one row for each step.
 type table struct{ rows [][4]string }
 
+// row ends a step with its result.
 func (t *table) row(step string, took time.Duration, traffic, outcome string) {
 	if traffic == "" {
+		fmt.Printf("\nResult: %s\n", outcome)
 		traffic = "-"
+	} else {
+		fmt.Printf("\nResult: %s; %s\n", outcome, traffic)
 	}
 	t.rows = append(t.rows, [4]string{step, fmt.Sprintf("%.0fs", took.Seconds()), traffic, outcome})
 }
