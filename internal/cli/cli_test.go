@@ -175,7 +175,7 @@ func TestWhyABuildIsHeld(t *testing.T) {
 		{"a patch", "1.0.1", func(*move) {}, ""},
 		{"a failed one", "1.0.1", func(m *move) { m.last.Digest = "new" }, "held: this build was rolled back"},
 		{"after a failed one", "1.0.2", func(m *move) { m.last.Digest = "other" }, ""},
-		{"a young one", "1.0.1", func(m *move) { m.minAge = 2 * time.Hour }, "waits for min_age, at least until 2027-01-03 13:00 UTC"},
+		{"a young one", "1.0.1", func(m *move) { m.minAge = 2 * time.Hour }, "waits for min_age, at least until 2027-01-03 12:55 UTC"},
 		{"one that is old enough", "1.0.1", func(m *move) { m.minAge = time.Minute }, ""},
 		{"a major version", "2.0.0", func(*move) {}, "held: this is another major version than 1.0.0, and may convert the data"},
 		{"with consent", "2.0.0", func(m *move) { m.version = "2" }, ""},

@@ -40,7 +40,7 @@ func TestWhichBuildIsOldEnough(t *testing.T) {
 				continue
 			}
 			record.Latest = Build{Digest: string(build), Created: c.created}
-			record.sight(day(n+1), day(1), threeDays.MinAge)
+			record.sight(day(n+1).Add(-time.Duration(n)*time.Second), day(1), threeDays.MinAge) // each night a little earlier
 			tag := threeDays.Decide(map[string]Record{"web": record}, noObjection)[0]
 			record.Advance(tag.Latest)
 			runs[n] = tag.Latest.Digest[0]
@@ -71,8 +71,8 @@ func TestBuildsOfOneReleaseHaveOneAge(t *testing.T) {
 		gets, warns string
 	}{
 		"a worker of the same age":    {server, server, "3@7", ""},
-		"a later worker":              {server, record("1", seen("2", 7, 7), seen("3", 8, 8)), "2@6", "until 2027-03-11 04:00 UTC"},
-		"an earlier worker":           {record("1", seen("2", 8, 8)), server, "old", "until 2027-03-11 04:00 UTC"},
+		"a later worker":              {server, record("1", seen("2", 7, 7), seen("3", 8, 8)), "2@6", "until 2027-03-11 03:00 UTC"},
+		"an earlier worker":           {record("1", seen("2", 8, 8)), server, "old", "until 2027-03-11 03:00 UTC"},
 		"another application":         {server, record("0", seen("3", 8, 8)), "3@7", ""},
 		"no versions, seen together":  {record("", seen("", 9, 7)), record("", seen("", 9, 8)), "old", "until 2027-03-11"},
 		"no versions, seen apart":     {record("", seen("", 7, 7)), record("", seen("", 9, 8)), "@7", ""},
