@@ -58,7 +58,7 @@ func (d Diagnostic) Place() string {
 // IsError reports whether the event is an error.
 func (e Event) IsError() bool { return e.Diagnostic.Severity == "error" }
 
-// ParseEvent reads a line. A message that is no JSON becomes the Message.
+// ParseEvent reads a line. If that is no JSON, it becomes the Message.
 func ParseEvent(line []byte) (e Event) {
 	if json.Unmarshal(line, &e) != nil || e.Type == "" {
 		return Event{Message: strings.TrimSpace(string(line))}

@@ -231,7 +231,7 @@ func TestOfficialDockerSocketOnACluster(t *testing.T) {
 
 	visitors := load.StartVisitors(t.Context(), dial, blogURL)
 	run.apply(config(2))
-	run.fails(config(3))
+	run.rollsBack(config(3), "the migration failed")
 	result := visitors.Stop()
 	t.Logf("a rolling update, and one that fails: %s", result)
 	if result.Failed > 6 || result.Bodies["2"] == 0 {
