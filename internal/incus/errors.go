@@ -59,6 +59,8 @@ var (
 	ErrImageLimit = errors.New("rate limit of the image server is reached")
 	// ErrImageServer means that Incus can't connect to an image server.
 	ErrImageServer = errors.New("image server unreachable")
+	// ErrImagePlainHTTP means that Incus expects HTTPS from a registry without a certificate. It wraps ErrImageServer.
+	ErrImagePlainHTTP = fmt.Errorf("registry has no certificate: %w", ErrImageServer)
 	// ErrImageBusy means that the server of an image has failed, or has broken off a download.
 	ErrImageBusy = errors.New("image server has failed")
 	// ErrArchitecture means that an image doesn't exist for the server's architecture.

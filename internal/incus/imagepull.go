@@ -104,6 +104,7 @@ var pullKinds = []struct {
 	{": eof", ErrImageBusy},
 	{"connection reset", ErrImageBusy},
 	{"handshake timeout", ErrImageBusy},
+	{"http response to https client", ErrImagePlainHTTP},
 	{"pinging container registry", ErrImageServer},
 	{"dial tcp", ErrImageServer},
 }

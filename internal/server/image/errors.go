@@ -69,7 +69,7 @@ func (s *search) advice(err error) string {
 			advice += fmt.Sprintf(" This login has characters such as @ / : # %% !, which work only since Incus %s.", s.server.Recommended())
 		}
 		return advice + s.remoteHint()
-	case errors.Is(err, incus.ErrImageServer) && strings.Contains(err.Error(), "HTTP response to HTTPS client"):
+	case errors.Is(err, incus.ErrImagePlainHTTP):
 		return fmt.Sprintf("The Incus server doesn't know that %s has no certificate. See %s", server, app.Manual+"guides/own-images.md#allow-plain-http")
 	case errors.Is(err, incus.ErrImageServer):
 		return fmt.Sprintf("The Incus server can't connect to %s. Check the network, DNS and proxy settings of the Incus server. "+
