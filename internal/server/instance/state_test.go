@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -38,4 +40,29 @@ func TestStopWaitsBrieflyForAStoppingInstance(t *testing.T) {
 			}
 		}
 	})
+}
+
+// refusing is a server that refuses to change an instance, which it restarts after each exit.
+type refusing struct {
+	instance.Incus
+	with error
+}
+
+func (refusing) GetInstance(context.Context, string) (*incus.Instance, string, error) {
+	return &incus.Instance{Status: incus.StatusRunning, ExpandedConfig: map[string]string{renderer.RestartKey: "true"}}, "", nil
+}
+
+func (r refusing) PatchInstance(context.Context, string, incus.InstancePatch, string) error {
+	return r.with
+}
+
+func TestOnlyAnUnchangeableInstanceMayExitWithItsRestartsOn(t *testing.T) {
+	for refusal, goesOn := range map[error]bool{
+		incus.ErrRestricted: true, incus.ErrInvalid: true, incus.ErrForbidden: false, incus.ErrUnreachable: false,
+	} {
+		c := instance.Client{Incus: refusing{with: refusal}, Clock: retry.SystemClock{}}
+		if err := c.ExpectExit(t.Context(), &inventory.Instance{}); (err == nil) != goesOn {
+			t.Errorf("after %q: got the error %v", refusal, err)
+		}
+	}
 }

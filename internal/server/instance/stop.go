@@ -150,8 +150,8 @@ func (c *Client) endRestarts(ctx context.Context, name string) (*incus.Instance,
 		})
 		if err == nil {
 			c.awaitRestart(ctx, name)
-		} else if !retry.Temporary(err) && ctx.Err() == nil {
-			err = nil // an instance that a project's restrictions keep from changing can still be stopped
+		} else if isUnchangeable(err) && ctx.Err() == nil {
+			err = nil // it can still be stopped
 		}
 	}
 	if err != nil {
@@ -159,6 +159,11 @@ func (c *Client) endRestarts(ctx context.Context, name string) (*incus.Instance,
 		return nil, err
 	}
 	return raw, nil
+}
+
+// isUnchangeable reports whether a write has failed because of the instance, as it does if the instance breaks a restriction of its project.
+func isUnchangeable(err error) bool {
+	return !retry.Temporary(err) && !errors.Is(err, incus.ErrForbidden)
 }
 
 // awaitRestart waits for a restart that may have begun. Incus shows such an instance as stopped.
