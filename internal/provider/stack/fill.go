@@ -80,9 +80,12 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	}
 
 	a, unknown := s.Want.App, types.StringUnknown()
-	e := entry{"digest": unknown, "version": unknown, "address": unknown, "home_address": unknown, "status": unknown, "host": outcome.Text(c.HostOf(s))}
+	e := entry{"digest": unknown, "version": unknown, "address": unknown, "home_address": unknown, "status": unknown}
 	if prior != nil && !s.Plan.Has(plan.Create, plan.Replace) {
 		maps.Copy(e, prior)
+	}
+	if prior == nil || s.Plan.Has(plan.Create, plan.Replace, plan.Update) {
+		e["host"] = outcome.Text(c.HostOf(s))
 	}
 	e["nodes"] = prior["nodes"]
 	if prior == nil || !s.KeepsNodes() {

@@ -45,6 +45,13 @@ func TestUpgradeOfAHomeServerRestartsNoApplication(t *testing.T) {
 		w.HasReplacedOnlyAgentsAndLinks(before)
 		w.Rests("cabin-db", "attic")
 		w.Resolves("house-player", "web", "house-web-0", "house-web-1")
+
+		// An update in place gives the service of an earlier release its host name.
+		album := resources["album"]
+		album.MustApply(With(album.Arguments(), "backup", nil))
+		applied := At(album.State, "services")
+		album.MustNot("refresh", album.Refresh())
+		album.Expect("services", applied)
 	})
 }
 
