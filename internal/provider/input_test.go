@@ -177,5 +177,8 @@ func TestVRRPAddressIsWrittenInTheKernelsNotation(t *testing.T) {
 			t.Errorf("with listen_address = %s, keepalived.conf is\n%s", written, text)
 		}
 		r.MustBeSettled(config)
+
+		r.Plan(With(config, "environment", Values{"A": "b"})).Expect(t, "rollout_plan.summary",
+			"#2: 1.0.0 (same version), blue-green, open connections break when the address moves; changed: environment.A")
 	}
 }

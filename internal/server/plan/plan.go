@@ -44,6 +44,7 @@ type Plan struct {
 	policy  Policy
 	volumes bool // whether the App has volumes
 	udp     bool // whether the App's endpoint or ports forward UDP
+	floats  bool // whether one instance holds the App's address, with VRRP
 
 	startsFirst bool         // see Request.StartsFirst
 	staying     app.Warnings // about the replicas that can't leave a drained node
@@ -75,6 +76,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.udp = want.Endpoint != nil && slices.ContainsFunc(want.Endpoint.Ports, func(port app.Port) bool { return port.Protocol == "udp" })
 	p.udp = p.udp || slices.ContainsFunc(want.App.Ports, func(port app.Published) bool { return port.Protocol == "udp" })
 	p.Owned, p.RestorePoint = want.App.Owned(), want.GoesBackTo(seen)
+	p.floats = want.App.Floating != nil
 	p.startsFirst = want.StartsFirst()
 	p.ReadsVersion = want.FollowTag && p.Versions == nil && !namesOneRelease(want.App.Image)
 	leavers, staying := want.leavers(seen, class, exclusive)

@@ -27,6 +27,8 @@ func (p Plan) Summary(edits []string) string {
 		downtime = WithDowntime
 	case p.Strategy == Switchover:
 		downtime = "writes pause for a few seconds"
+	case p.floats && p.Has(Replace):
+		downtime = "open connections break when the address moves"
 	}
 	return fmt.Sprintf("%s, %s, %s", versions, p.method(), downtime) + CauseText(edits, p.ReasonsBeside(edits))
 }
