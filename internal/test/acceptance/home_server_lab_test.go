@@ -62,8 +62,11 @@ func TestOfficialHomeServer(t *testing.T) {
 
 	out := v.cli.applies(strings.NewReplacer(`"media.${`, `# "media.${`, "media = { app", "# media = { app").Replace(config))
 	outputHas(t, out, `(stack "media")`)
-	if strings.Contains(out, `(stack "vault")`) || strings.Contains(out, `(stack "news")`) {
-		t.Errorf("the vault and the news give no reason for a warning:\n%s", out)
+	for _, stack := range []string{`(stack "vault")`, `(stack "news")`} {
+		outputHas(t, out, "Followed image has no version "+stack) // the lab's images have no labels
+		if strings.Count(out, stack) != 1 {
+			t.Errorf("%s gives no reason for another warning:\n%s", stack, out)
+		}
 	}
 	if strings.Contains(out, "Missing on the server") {
 		t.Errorf("the plan misses what the same apply creates:\n%s", out)

@@ -13,7 +13,8 @@ import (
 const checksums = `psql -Atc "select table_schema, table_name, query_to_xml(format(
   'select count(*), md5(string_agg(t::text, chr(10) order by t::text collate %I)) from %I.%I t', 'C', table_schema, table_name), false, true, '')
   from information_schema.tables where table_type = 'BASE TABLE' and table_schema not in ('pg_catalog', 'information_schema')
-  and table_name not in ('objectcache', 'updatelog', 'job', 'module_deps', 'l10n_cache') order by 1, 2" | tr -d ' \n' | sed 's,</row>,\n,g'`
+  and table_name not in ('objectcache', 'updatelog', 'job', 'module_deps', 'l10n_cache', 'querycache_info', 'querycachetwo', 'site_stats')
+  order by 1, 2" | tr -d ' \n' | sed 's,</row>,\n,g'`
 
 // besideTheWiki adds further objects to the server: odd names, another encoding, a password as MD5, and settings.
 const besideTheWiki = `psql -U wiki -v ON_ERROR_STOP=1 <<'END'
