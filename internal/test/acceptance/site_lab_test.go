@@ -25,15 +25,14 @@ type site struct {
 	run     *cli
 	example string
 	address string
+	edge    string   // the image with keepalived
 	rows    []string // the IDs that the web App has confirmed
 }
 
-func newSite(t *testing.T) *site {
+func newSite(t *testing.T, images ...string) *site {
 	t.Helper()
-	s := &site{scene: newOrdinaryScene(t, "postgres/bookworm", "postgres/bookworm-security", "haproxy/trixie")}
+	s := &site{scene: newOrdinaryScene(t, images...), edge: "haproxy/3.0.11"}
 	s.run = &cli{t: t, w: s.w}
-	_, err := s.Incus(t.Context(), "image", "alias", "rename", "postgres/bookworm-security", "postgres/15.20")
-	s.do(err)
 	s.address = s.LANAddress(0).String()
 	s.w.Env = append(s.w.Env, "HOMELABOPS_ADDRESS=unix://"+s.Socket("m1"))
 
@@ -49,9 +48,9 @@ func newSite(t *testing.T) *site {
 
 func (s *site) choose(web, postgres string) {
 	s.run.file("terraform.tfvars", fmt.Sprintf(`lan = { interface = %q, address = %q, prefix_length = 24 }
-images = { web = "example/guestbook:%s", postgres = "postgres/%s", keepalived = "haproxy/3.0.11" }
+images = { web = "example/guestbook:%s", postgres = %q, keepalived = %q }
 passwords = { superuser = "super-6f1d", replication = "replication-6f1d", restapi = "restapi-6f1d" }
-`, lab.LANInterface, s.address, web, postgres))
+`, lab.LANInterface, s.address, web, postgres, s.edge))
 }
 
 // sql runs a statement from an instance of the web App.
@@ -110,29 +109,54 @@ func (s *site) secondsUntil(path string, since time.Time) (seconds float64) {
 
 func TestOfficialSiteOnAnOrdinaryCluster(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	s.choose("1.0.0", "15.18")
+	s := newSite(t, "postgres/bookworm", "postgres/bookworm-security", "haproxy/trixie")
+	_, err := s.Incus(t.Context(), "image", "alias", "rename", "postgres/bookworm-security", "postgres/15.20")
+	s.do(err)
+
+	s.choose("1.0.0", "postgres/15.18")
 	hasNoWarning(t, s.run.applies(s.example))
 	s.showsNoPlainText()
-	s.outlivesItsBusiestNode()
+	s.servesAgain(s.outlivesItsBusiestNode())
 	s.run.settled()
 
-	s.choose("1.0.1", "15.18")
+	s.choose("1.0.1", "postgres/15.18")
 	s.plansAsInTheReadme()
 	good := s.underLoad("a good update", func() { hasNoWarning(t, s.run.applies(s.example)) })
-	s.choose("1.0.2", "15.18")
+	s.choose("1.0.2", "postgres/15.18")
 	impatient := strings.Replace(s.example, "  health ", "  rollout = { healthy_deadline = \"30s\" }\n  health ", 1)
 	broken := s.underLoad("a broken update", func() { s.run.rollsBack(impatient, "404") })
 	if good.Failed+broken.Failed > 0 {
 		t.Errorf("the updates of the web App have failed requests: %v, %v", good.Errors, broken.Errors)
 	}
 
-	s.choose("1.0.1", "15.20")
+	s.choose("1.0.1", "postgres/15.20")
 	s.underLoad("a minor update of PostgreSQL", func() { s.run.apply(s.example) })
 	says(t, s.sql("show server_version"), "15.20")
 
 	s.run.settled()
 	s.run.destroy()
+}
+
+// TestOfficialSiteOnAClusterWithDebiansPackages builds the images as a user does, so that systemd runs Patroni, HAProxy and keepalived.
+func TestOfficialSiteOnAClusterWithDebiansPackages(t *testing.T) {
+	t.Parallel()
+	const base = "debian/13/networkd"
+	s := newSite(t, base)
+
+	began := time.Now()
+	server := s.FirstMember().Server()
+	built := mustShell(t, fmt.Sprintf("INCUS_DIR=%s INCUS_CONF=%s BASE=%s %s/module/example/build-images.sh", server.Dir, server.CLI, base, s.w.Dir))
+	s.timed("the images", began)
+
+	postgres := partOf(t, built, `postgres += "(.*?)"`)
+	s.edge = partOf(t, built, `keepalived = "(.*?)"`)
+	s.choose("1.0.0", postgres)
+	hasNoWarning(t, s.run.applies(s.example))
+	s.timed("the images and the site", began)
+
+	s.outlivesItsBusiestNode()
+	await(t, "both standbys follow", s.hasBothStandbys)
+	s.run.settled()
 }
 
 func (s *site) plansAsInTheReadme() {
@@ -172,9 +196,9 @@ func (s *site) showsNoPlainText() {
 	}
 }
 
-// outlivesItsBusiestNode turns off the node with the floating address and the primary. No apply follows.
-func (s *site) outlivesItsBusiestNode() {
-	node := s.nodeWith(s.address)
+// outlivesItsBusiestNode turns off the node with the floating address and the primary, and turns it on again. No apply follows.
+func (s *site) outlivesItsBusiestNode() (node string) {
+	node = s.nodeWith(s.address)
 	database := s.list("list", "^pg-db-", "location="+node, "--columns", "n")
 	await(s.t, "the primary is on "+node, func() bool {
 		_, err := s.Incus(s.t.Context(), "exec", database, "--", "patronictl", "-c", "/etc/patroni", "failover", "--force", "--candidate", database)
@@ -195,12 +219,19 @@ func (s *site) outlivesItsBusiestNode() {
 		s.waitUntilOffline(node)
 		s.endFault(node)
 	})
+	return node
+}
 
+func (s *site) hasBothStandbys() bool {
+	return s.sql("select count(*) from pg_stat_replication where state = 'streaming'") == "2"
+}
+
+func (s *site) servesAgain(node string) {
 	web := s.list("list", "^web-", "location="+node, "--columns", "n")
 	edge := s.list("list", "^edge-", "location="+node, "--columns", "n")
 	await(s.t, node+" serves again", func() bool {
 		_, err := s.Incus(s.t.Context(), "exec", edge, "--", "sh", "-ec", "wget -qO- http://"+web+":8080/; wget -qO- http://127.0.0.1/")
-		return err == nil && s.sql("select count(*) from pg_stat_replication where state = 'streaming'") == "2"
+		return err == nil && s.hasBothStandbys()
 	})
 }
 

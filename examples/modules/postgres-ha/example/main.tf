@@ -18,7 +18,7 @@ variable "lan" {
 }
 
 variable "images" {
-  description = "Your own images. The names of the last two end with the version of their software."
+  description = "Your application, and the two images that build-images.sh builds."
   type        = object({ web = string, postgres = string, keepalived = string })
   default     = { web = "registry.example.net/shop:1.0.0", postgres = "patroni/17.6", keepalived = "haproxy-keepalived/3.0.11" }
 }

@@ -13,12 +13,34 @@ import (
 // debian returns the recipe for a Debian image in which cloud-init installs packages at the first start, like images:debian/13/cloud.
 func debian() Recipe {
 	return Recipe{
-		Name: "debian", Version: "13/cloud", Suite: "trixie", Packages: []string{"nginx"}, CloudInit: true, Description: "Debian trixie with cloud-init",
+		Name: "debian", Version: "13/cloud", Suite: "trixie", CloudInit: true, Description: "Debian trixie with cloud-init",
+		Packages: []string{"cloud-init"}, Offered: []string{"nginx"},
 		Files: map[string]string{
-			"/etc/apt/sources.list":          "deb [trusted=yes lang=none] file:" + localPackages + " ./\n",
+			"/etc/apt/sources.list":          localSources,
 			"/etc/cloud/cloud.cfg.d/lab.cfg": labCloudConfig,
 		},
 		Service: cloudInitService, StopSignal: "TERM",
+	}
+}
+
+// debianForBuilds returns the recipe for a Debian image with systemd-networkd, like images:debian/13. It offers the packages that the example
+// of the module postgres-ha installs.
+func debianForBuilds() Recipe {
+	return Recipe{
+		Name: "debian", Version: "13/networkd", Suite: "trixie", CloudInit: true, Systemd: true, Description: "Debian trixie with systemd-networkd",
+		Packages: []string{"systemd-resolved", "udev", "iproute2"},
+		Offered:  []string{"postgresql-17", "patroni", "python3-etcd", "haproxy", "keepalived"},
+		Remove:   []string{"etc/resolv.conf"}, // a link whose target doesn't exist yet
+		Files: map[string]string{
+			"/etc/apt/sources.list":             localSources,
+			"/etc/hostname":                     "",
+			"/etc/machine-id":                   "",
+			"/etc/systemd/network/eth0.network": "[Match]\nName=eth0\n[Network]\nDHCP=yes\n[DHCPv4]\nUseDomains=yes\nUseMTU=yes\nClientIdentifier=mac\n",
+		},
+		Links: map[string]string{
+			"/etc/resolv.conf": "../run/systemd/resolve/stub-resolv.conf",
+			"/etc/systemd/system/multi-user.target.wants/systemd-networkd.service": "/usr/lib/systemd/system/systemd-networkd.service",
+		},
 	}
 }
 
@@ -41,6 +63,8 @@ done
 // localPackages is a package repository inside the image. Instances install packages from it, because tests have no access to a mirror.
 const localPackages = "/srv/packages"
 
+const localSources = "deb [trusted=yes lang=none] file:" + localPackages + " ./\n"
+
 // addPackages is a hook of mmdebstrap. It downloads packages with their dependencies to a local repository.
 const addPackages = `set -e
 root=$1 repository=$1` + localPackages + `
@@ -56,7 +80,7 @@ for file in *.deb; do
 done >Packages
 `
 
-// bootstrap installs Debian with cloud-init, and adds the recipe's packages as a local repository. With systemd, it installs them.
+// bootstrap installs Debian with the recipe's packages, and adds the offered ones as a local repository.
 func bootstrap(ctx context.Context, root string, recipe Recipe) error {
 	targets, err := machineTargets(ctx)
 	if err != nil {
@@ -66,13 +90,19 @@ func bootstrap(ctx context.Context, root string, recipe Recipe) error {
 	if err != nil {
 		return err
 	}
-	packages := "--customize-hook=" + fmt.Sprintf(addPackages, strings.Join(recipe.Packages, " "))
+
+	arguments := []string{"--quiet", "--mode=root", "--variant=minbase", "--include=" + strings.Join(recipe.Packages, ",")}
 	if recipe.Systemd {
-		packages = "--include=systemd,systemd-sysv,dbus," + strings.Join(recipe.Packages, ",")
+		arguments = append(arguments, "--include=systemd,systemd-sysv,dbus")
 	}
-	command := tool.Command(ctx, "mmdebstrap", "--quiet", "--mode=root", "--variant=minbase", "--include=cloud-init", packages,
-		"--dpkgopt=path-exclude=/usr/share/doc/*", "--dpkgopt=path-exclude=/usr/share/man/*", "--dpkgopt=path-exclude=/usr/share/locale/*",
-		"--dpkgopt=path-exclude=/usr/share/i18n/*", recipe.Suite, root, "-")
+	if len(recipe.Offered) > 0 {
+		arguments = append(arguments, "--customize-hook="+fmt.Sprintf(addPackages, strings.Join(recipe.Offered, " ")))
+	}
+	for _, folder := range []string{"doc", "man", "locale", "i18n"} {
+		arguments = append(arguments, "--dpkgopt=path-exclude=/usr/share/"+folder+"/*")
+	}
+
+	command := tool.Command(ctx, "mmdebstrap", append(arguments, recipe.Suite, root, "-")...)
 	command.Stdin = strings.NewReader(sources)
 	if output, err := command.CombinedOutput(); err != nil {
 		return fmt.Errorf("mmdebstrap (from `make setup`): %w: %s", err, output)

@@ -13,7 +13,7 @@ import (
 func kubeadmNode() Recipe {
 	return Recipe{
 		Name: "debian", Version: "13/systemd", Suite: "trixie", CloudInit: true, Systemd: true, Description: "Debian trixie with systemd and containerd",
-		Packages: []string{"containerd", "containernetworking-plugins", "iptables", "iproute2", "curl", "ca-certificates", "udhcpc"},
+		Packages: []string{"cloud-init", "containerd", "containernetworking-plugins", "iptables", "iproute2", "curl", "ca-certificates", "udhcpc"},
 		Remove:   []string{"etc/apt/sources.list.d/*"},
 		Files: map[string]string{
 			"/etc/apt/sources.list":                             "",
@@ -61,7 +61,11 @@ done
 
 // addSystemd is addSkeleton for an image with systemd.
 func addSystemd(root string, recipe Recipe) error {
-	return errors.Join(removeMatches(root, recipe.Remove), addFiles(root, recipe), os.Chmod(filepath.Join(root, "usr/local/sbin/init"), 0o755))
+	err := errors.Join(removeMatches(root, recipe.Remove), addFiles(root, recipe))
+	if _, hasOwn := recipe.Files["/usr/local/sbin/init"]; err != nil || !hasOwn {
+		return err
+	}
+	return os.Chmod(filepath.Join(root, "usr/local/sbin/init"), 0o755)
 }
 
 // KubeadmImages returns the images that kubeadm pulls for a release of Kubernetes, and the image "web". Of a tag that kubeadm chooses, such

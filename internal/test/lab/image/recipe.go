@@ -36,9 +36,11 @@ type Recipe struct {
 	Kubernetes []string `json:",omitempty"`
 	// SimulatedKubelet, if set, adds kubernetes/kubelet.go as /usr/local/bin/kubelet.
 	SimulatedKubelet bool `json:",omitempty"`
-	// CloudInit, if set, makes this a complete Debian, in which cloud-init can install Packages.
+	// CloudInit, if set, makes this a complete Debian.
 	CloudInit bool `json:",omitempty"`
-	// Systemd, if set with CloudInit, makes systemd the init, in place of the lab's init and Service. Packages are then already installed.
+	// Offered lists the packages that an instance of a complete Debian can install.
+	Offered []string `json:",omitempty"`
+	// Systemd, if set with CloudInit, makes systemd the init, in place of the lab's init and Service.
 	Systemd bool `json:",omitempty"`
 	// Module, if set, is a Go program (PACKAGE@VERSION) to install in /usr/bin. BuildAll skips such images, because they take minutes.
 	Module string `json:",omitempty"`

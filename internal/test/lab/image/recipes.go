@@ -47,6 +47,7 @@ func Recipes() []Recipe {
 		k8sAgent("1.34.3"),
 		sockets("bookworm"),
 		debian(),
+		debianForBuilds(),
 		kubeadmNode(),
 	}
 }
