@@ -131,10 +131,9 @@ func TestPullErrors(t *testing.T) {
 			incus.ErrImageServer, `pinging container registry registry.example.net: Get "https://registry.example.net/v2/": dial tcp 192.0.2.7:443: connect: connection refused`,
 		},
 		"registry without a certificate": {
-			failedSkopeo("registry.example.net/web:1 --no-tags",
-				image+`pinging container registry registry.example.net: Get "https://registry.example.net/v2/": http: server gave HTTP response to HTTPS client`),
-			incus.ErrImagePlainHTTP,
-			`pinging container registry registry.example.net: Get "https://registry.example.net/v2/": http: server gave HTTP response to HTTPS client`,
+			failedSkopeo("nas.lan/web:1 --no-tags",
+				image+`pinging container registry nas.lan: Get "https://nas.lan/v2/": http: server gave HTTP response to HTTPS client`),
+			incus.ErrImagePlainHTTP, `pinging container registry nas.lan: Get "https://nas.lan/v2/": http: server gave HTTP response to HTTPS client`,
 		},
 		"other architecture": {
 			failedSkopeo("registry.example.net/web:1 --no-tags", `Error parsing manifest for image: choosing image instance: no image found in image index for architecture "amd64", variant "", OS "linux"`),

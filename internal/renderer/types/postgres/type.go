@@ -24,7 +24,8 @@ func (Renderer) Type() renderer.Type {
 			"Anyone who can reach `restapi_port` can read Patroni's state. Without `secrets_wo.restapi`, they can also control Patroni.",
 		Example: "examples/self-hosted/postgres/main.tf",
 		Image: "For a single server, use the official container image, such as `postgres:17`.\n\n" +
-			"The image of a cluster must include PostgreSQL, `python3`, and Patroni with its client for etcd. Its init system must start `patroni " + configDir + "` as the user `" + osUser + "` once `" + startPath + "` exists, " +
+			"The image of a cluster must include PostgreSQL, `python3`, and Patroni with its client for etcd. " +
+			"Its init system must start `patroni " + configDir + "` as the user `" + osUser + "` once `" + startPath + "` exists, " +
 			"restart Patroni when it exits, and stop it with SIGTERM. It must also make that user the owner of `data_path`, because new volumes belong to root.",
 		Class: app.Asymmetric, UnusedVolumes: []string{"/var/lib/postgresql", "/var/lib/postgresql/data"},
 		Params: []renderer.Param{
