@@ -83,7 +83,8 @@ services:
   a: {image: probe, depends_on: [hub], volumes: [/data], environment: {SEE: "echo ${V:-1}; soon get hub"}}
   hub: {image: probe, healthcheck: {test: "timeout 2 wget -q -O - a:8080", interval: 1s}}
 ---
-x-scenario: {name: proxy that starts before its backend}
+# The default gate outlasts the first request, which can wait three seconds for a backend that isn't there yet.
+x-scenario: {name: proxy that starts before its backend, rollout: 'min_healthy_time = "10s"'}
 services:
   a: {image: probe, restart: always, environment: {FIRST: "get web || exit 1", SEE: get web}}
   web: {image: probe, depends_on: [a]}
