@@ -49,7 +49,9 @@ func (h *memoryHome) Apply(c life.Command) (run life.Run) {
 		if c.Target == "" && !written && !m.State.IsNull() {
 			run.Planned = append(run.Planned, messagesOf(m.name, m.Refresh())...)
 			steps = append(steps, step{managed: m, destroys: !m.State.IsNull()})
-			run.Planned = append(run.Planned, messagesOf(m.name, m.PlanRemoval().Diagnostics)...)
+			if !m.State.IsNull() { // Terraform plans nothing for a resource that is gone
+				run.Planned = append(run.Planned, messagesOf(m.name, m.PlanRemoval().Diagnostics)...)
+			}
 		}
 	}
 	if slices.ContainsFunc(run.Planned, func(m life.Message) bool { return m.Error }) {
