@@ -4,7 +4,7 @@
 set -eu
 base=${BASE:-images:debian/13}
 stamp=$(date +%y%m%d%H%M)
-builder=build-$$
+builder=image-builder-$stamp-$$ # no instance of yours has this name, so the trap can delete it
 trap 'incus delete --force "$builder" 2>/dev/null || true' EXIT
 
 # build NAME PACKAGE runs the commands on its input in a new instance, and publishes that with the version of the package.
