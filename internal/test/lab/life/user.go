@@ -1,6 +1,7 @@
 package life
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -78,7 +79,8 @@ func asksToApplyAgain(run Run) bool {
 // giveUp returns each refused workload to its fallback. It reports whether there was one.
 func (l *life) giveUp(run Run) (done bool) {
 	for _, m := range run.errors() {
-		w, former := l.home.find(m.Resource), l.fallback[m.Resource]
+		w := l.home.find(m.Resource)
+		former := cmp.Or(l.fallback[m.Resource], l.applied[m.Resource]) // one that was created stopped has no fallback
 		if !isRefusal(m) || w == nil || former == nil {
 			continue
 		}
