@@ -231,13 +231,16 @@ func keepIfWritten(b *rollback, ctx context.Context) error {
 	}
 	var failing []restore.Failing
 	for _, n := range g.newcomers() {
-		if n.rep.next.Seen == nil {
+		next, err := n.startedInstance(ctx)
+		switch {
+		case err != nil:
+			return b.notBegun(err)
+		case next == nil:
 			continue
-		}
-		if hasCopies(n.rep.next.Seen, n.rep.planned.Current) {
+		case hasCopies(next, n.rep.planned.Current):
 			return nil
 		}
-		failing = append(failing, restore.Failing{Change: restoreChange(n.run), Instance: n.rep.next.Seen, Volumes: n.rep.volumes})
+		failing = append(failing, restore.Failing{Change: restoreChange(n.run), Instance: next, Volumes: n.rep.volumes})
 	}
 	p := b.points().AfterFailure(g.Point, failing...)
 	if g.Creates { // a failed creation deletes the volumes that it has created
@@ -248,6 +251,23 @@ func keepIfWritten(b *rollback, ctx context.Context) error {
 	}
 	g.kept = p.Name
 	return b.notBegun(retry.WhileTemporary(ctx, b.Clock, func() error { return b.points().NoteServed(ctx, b.name, p) }))
+}
+
+// startedInstance returns the new instance if it may have run, also if the rollout has ended before its first check or between two of its starts.
+// It returns nil for one on an offline node, where a rollback can't delete a volume either.
+func (n newcomer) startedInstance(ctx context.Context) (next *inventory.Instance, err error) {
+	if n.rep.next.Seen != nil || !n.rep.mayHaveRun() {
+		return n.rep.next.Seen, nil
+	}
+
+	err = retry.WhileTemporary(ctx, n.run.Clock, func() (err error) {
+		next, err = n.run.reader().Instance(ctx, n.run.name, n.rep.next.Name)
+		if errors.Is(err, inventory.ErrOffline) {
+			return nil
+		}
+		return err
+	})
+	return next, err
 }
 
 // restorePoint returns all volumes to the restore point, if the journal says that they may have left it.

@@ -83,6 +83,31 @@ func TestRollbackKeepsTheDataOfAVersionThatWasNeverHealthy(t *testing.T) {
 	})
 }
 
+func TestRollbackBeforeTheFirstCheckKeepsTheDataOfANewVolume(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := NewShop(t)
+		s.Compose("services: {web: {SERVICE, volumes: [data:/data]}}\nvolumes: {data: }")
+		s.MustApply(s.Config)
+
+		ctx, cancel := context.WithCancel(t.Context())
+		s.Incus.OnStart = func(incus.Instance) error { cancel(); return nil }
+		s.Incus.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
+			s.Incus.Append(i.Name, "/uploads/rows", "acknowledged")
+			return nil
+		}
+		s.Compose("services: {web: {SERVICE, volumes: [data:/data, uploads:/uploads]}}\nvolumes: {data: , uploads: }")
+		point := KeptPoint(t, s.CarryOutIn(ctx, s.Plan(s.Tag("1.1.0"))))
+
+		hasRow := func(v incus.StorageVolume) bool {
+			return s.Incus.VolumeFiles(incustest.DefaultPool, v.Name+"/"+point)["/rows"] == "acknowledged"
+		}
+		if !slices.ContainsFunc(s.Incus.Volumes(), hasRow) {
+			t.Errorf("%s lacks the acknowledged row", point)
+		}
+	})
+}
+
 func TestFailedCreationKeepsWhatItHasWrittenToKeptVolumes(t *testing.T) {
 	t.Parallel()
 	eachExposed(t, func(t *testing.T, h exposed) {
