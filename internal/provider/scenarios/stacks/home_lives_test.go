@@ -94,13 +94,14 @@ type memoryHome struct {
 	ear          *Listener
 	crashing     string // an instance
 
-	mu     sync.Mutex
-	builds []life.Build
-	served map[string]bool // the instances that have had a write by a published port since their start
+	mu       sync.Mutex
+	builds   []life.Build
+	versions map[string]string // by the fingerprints of the images
+	served   map[string]bool   // the instances that have had a write by a published port since their start
 }
 
 func newMemoryHome(t *testing.T, driver string, clustered bool) *memoryHome {
-	h := &memoryHome{World: NewWorld(t), members: []string{""}, repositories: map[string]*backuptest.Repository{}}
+	h := &memoryHome{World: NewWorld(t), members: []string{""}, repositories: map[string]*backuptest.Repository{}, versions: map[string]string{}}
 	for _, name := range []string{"offsite/", "second/"} {
 		h.repositories[lifeRepository+name] = backuptest.NewRepository()
 	}
@@ -211,10 +212,14 @@ func (h *memoryHome) Release(b life.Build) {
 }
 
 func (h *memoryHome) push(b life.Build) {
-	h.Incus.AddContainerImage(FollowedServer, b.Repository+":"+b.Tag, app.ImageConfig{
+	fingerprint, _ := h.Incus.AddContainerImage(FollowedServer, b.Repository+":"+b.Tag, app.ImageConfig{
 		Command: []string{"serve", b.Mark()}, Volumes: strings.Fields(b.Volume), Labels: map[string]string{"org.opencontainers.image.version": b.Version},
 		Env: b.Variables(),
 	})
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.versions[fingerprint] = b.Version
 }
 
 // writesToAShare reads the lines from which the server's hook mounts the shares of an instance.
@@ -232,9 +237,6 @@ func (h *memoryHome) start(i incus.Instance) error {
 	if strings.HasPrefix(i.Name, "sandbox-") && writesToAShare(i) {
 		h.T.Errorf("%s can write to a share", i.Name)
 	}
-	if mountAt(i, life.DatabasePath) != nil && i.Config[app.KeyService] != "" {
-		h.convert(i.Name, life.DatabasePath, life.BuildOf(i).Version, life.BuildOf(i).Version)
-	}
 	if mountAt(i, life.Library)["source"] == libraryFolder {
 		h.Agents.Append(path.Join(libraryFolder, life.StartsFile), life.BuildOf(i).Mark()+"\n")
 	}
@@ -243,7 +245,7 @@ func (h *memoryHome) start(i incus.Instance) error {
 
 // convert changes the format of a database's data. The test fails if the data has another format than from.
 func (h *memoryHome) convert(instance, folder, from, to string) {
-	file := path.Join(folder, "PG_VERSION")
+	file := path.Join(folder, "formats")
 	history, _ := h.Incus.Append(instance, file, "")
 	formats := strings.Fields(history)
 	if len(formats) > 0 && formats[len(formats)-1] != from {
@@ -258,7 +260,11 @@ func (h *memoryHome) convert(instance, folder, from, to string) {
 func (h *memoryHome) upgrade(instance, script string) {
 	const volume, dumped = "/homelab-ops-volume", "dump"
 	i, _ := h.Incus.Instance(instance)
-	if version := i.Config["environment.PG_MAJOR"]; script == major.Dump {
+	h.mu.Lock()
+	version := h.versions[i.Config["volatile.base_image"]]
+	h.mu.Unlock()
+
+	if script == major.Dump {
 		h.convert(instance, volume, version, dumped)
 	} else {
 		h.convert(instance, volume, dumped, version)
@@ -296,6 +302,10 @@ func (h *memoryHome) check(instance string) (result incus.ExecResult) {
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if mountAt(i, life.DatabasePath) != nil && i.Config[app.KeyService] != "" {
+		h.convert(instance, life.DatabasePath, life.BuildOf(i).Version, life.BuildOf(i).Version)
+	}
+
 	fails := map[life.Flaw]bool{life.Broken: true, life.LiveOnly: !strings.HasPrefix(i.Name, "sandbox-"), life.Late: h.served[i.Name]}
 	if fails[life.BuildOf(i).Flaw] {
 		result.ExitCode = 1
