@@ -99,7 +99,7 @@ func (b Builder) Build(ctx context.Context, recipe Recipe) (Image, error) {
 // BuildAll builds all images that aren't cached, except those with cloud-init, a Go module or Kubernetes: they take long, and few tests use them.
 func (b Builder) BuildAll(ctx context.Context) error {
 	for _, recipe := range slices.Concat(Recipes(), Officials(), []Recipe{Bindfs(), OVN()}) {
-		if recipe.CloudInit || recipe.Module != "" || recipe.OnRequest() || recipe.Kubernetes != nil || recipe.SimulatedKubelet {
+		if recipe.Complete || recipe.Module != "" || recipe.OnRequest() || recipe.Kubernetes != nil || recipe.SimulatedKubelet {
 			continue
 		}
 		if _, err := b.Build(ctx, recipe); err != nil {
@@ -137,7 +137,7 @@ func (b Builder) build(ctx context.Context, recipe Recipe, directory string) (Im
 		return Image{}, err
 	}
 	version := recipe.Version
-	if recipe.CloudInit {
+	if recipe.Complete {
 		err = bootstrap(ctx, root, recipe)
 	} else {
 		err = makeLayout(root)
@@ -145,7 +145,7 @@ func (b Builder) build(ctx context.Context, recipe Recipe, directory string) (Im
 	if err != nil {
 		return Image{}, err
 	}
-	if len(recipe.Packages) > 0 && !recipe.CloudInit {
+	if len(recipe.Packages) > 0 && !recipe.Complete {
 		apt, err := newAptRoot(ctx, b.cache(), recipe)
 		if err != nil {
 			return Image{}, err

@@ -13,7 +13,7 @@ import (
 // debian returns the recipe for a Debian image in which cloud-init installs packages at the first start, like images:debian/13/cloud.
 func debian() Recipe {
 	return Recipe{
-		Name: "debian", Version: "13/cloud", Suite: "trixie", CloudInit: true, Description: "Debian trixie with cloud-init",
+		Name: "debian", Version: "13/cloud", Suite: "trixie", Complete: true, Description: "Debian trixie with cloud-init",
 		Packages: []string{"cloud-init"}, Offered: []string{"nginx"},
 		Files: map[string]string{
 			"/etc/apt/sources.list":          localSources,
@@ -27,7 +27,7 @@ func debian() Recipe {
 // of the module postgres-ha installs.
 func debianForBuilds() Recipe {
 	return Recipe{
-		Name: "debian", Version: "13/networkd", Suite: "trixie", CloudInit: true, Systemd: true, Description: "Debian trixie with systemd-networkd",
+		Name: "debian", Version: "13/networkd", Suite: "trixie", Complete: true, Systemd: true, Description: "Debian trixie with systemd-networkd",
 		Packages: []string{"systemd-resolved", "udev", "iproute2"},
 		Offered:  []string{"postgresql-17", "patroni", "python3-etcd", "haproxy", "keepalived"},
 		Remove:   []string{"etc/resolv.conf"}, // a link whose target doesn't exist yet

@@ -12,7 +12,7 @@ import (
 // examples/kubernetes installs, because tests have no access to a mirror.
 func kubeadmNode() Recipe {
 	return Recipe{
-		Name: "debian", Version: "13/systemd", Suite: "trixie", CloudInit: true, Systemd: true, Description: "Debian trixie with systemd and containerd",
+		Name: "debian", Version: "13/systemd", Suite: "trixie", Complete: true, Systemd: true, Description: "Debian trixie with systemd and containerd",
 		Packages: []string{"cloud-init", "containerd", "containernetworking-plugins", "iptables", "iproute2", "curl", "ca-certificates", "udhcpc"},
 		Remove:   []string{"etc/apt/sources.list.d/*"},
 		Files: map[string]string{

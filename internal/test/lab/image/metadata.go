@@ -34,7 +34,7 @@ func metadata(recipe Recipe, version string) string {
 	} {
 		fmt.Fprintf(&text, "  %s: %q\n", property.key, property.value)
 	}
-	if !recipe.CloudInit { // the version of its software is unknown until cloud-init installs it
+	if !recipe.Complete { // a complete Debian gets its software later
 		fmt.Fprintf(&text, "  version: %q\n", version)
 		return text.String()
 	}
@@ -54,7 +54,7 @@ func writeMetadata(path string, recipe Recipe, version string) (err error) {
 	compressed := gzip.NewWriter(file)
 	archive := tar.NewWriter(compressed)
 	files := map[string]string{"metadata.yaml": metadata(recipe, version)}
-	if recipe.CloudInit {
+	if recipe.Complete {
 		for name, template := range seeds {
 			files["templates/"+name] = template
 		}

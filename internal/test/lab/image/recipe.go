@@ -36,11 +36,11 @@ type Recipe struct {
 	Kubernetes []string `json:",omitempty"`
 	// SimulatedKubelet, if set, adds kubernetes/kubelet.go as /usr/local/bin/kubelet.
 	SimulatedKubelet bool `json:",omitempty"`
-	// CloudInit, if set, makes this a complete Debian.
-	CloudInit bool `json:",omitempty"`
+	// Complete makes this a whole Debian, instead of single packages on BusyBox.
+	Complete bool `json:",omitempty"`
 	// Offered lists the packages that an instance of a complete Debian can install.
 	Offered []string `json:",omitempty"`
-	// Systemd, if set with CloudInit, makes systemd the init, in place of the lab's init and Service.
+	// Systemd, if set with Complete, makes systemd the init, in place of the lab's init and Service.
 	Systemd bool `json:",omitempty"`
 	// Module, if set, is a Go program (PACKAGE@VERSION) to install in /usr/bin. BuildAll skips such images, because they take minutes.
 	Module string `json:",omitempty"`
@@ -112,7 +112,7 @@ func (r Recipe) key() string {
 			fmt.Fprintf(hash, "%s %d\n%s", name, len(standinSource(name)), standinSource(name))
 		}
 	}
-	if r.CloudInit {
+	if r.Complete {
 		fmt.Fprintf(hash, "%s %q\n", addPackages, seeds)
 	}
 	fmt.Fprintf(hash, "builder %d\n", builderVersion)

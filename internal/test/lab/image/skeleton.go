@@ -98,7 +98,7 @@ func addFiles(root string, recipe Recipe) error {
 		group += fmt.Sprintf("%s:x:%d:\n", user.Name, user.ID)
 	}
 	files := map[string]string{"/etc/hosts": "127.0.0.1 localhost\n", "/etc/resolv.conf": ""}
-	if !recipe.CloudInit { // a complete Debian has its own users
+	if !recipe.Complete { // a complete Debian has its own users
 		files["/etc/passwd"], files["/etc/group"] = passwd, group+"nogroup:x:65534:\n"
 	}
 	maps.Copy(files, recipe.Files)
