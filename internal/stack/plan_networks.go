@@ -163,7 +163,7 @@ func (r *record) host() string {
 // Host returns the name that resolves to all replicas, on any node. It is empty if the service has only the name of its instance.
 func (s *Service) Host() string { return s.record.host() }
 
-// HostOf returns what Service.Host will be for a service whose instances are new or updated.
+// HostOf returns what Service.Host will be after any apply.
 func (c Change) HostOf(s ServiceChange) string {
 	if !c.addressed {
 		return ""

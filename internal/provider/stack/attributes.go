@@ -127,8 +127,8 @@ func withUnreachable(services types.Map, all stack.Services) (types.Map, bool) {
 // ofFiles has the null values of the attributes that the server doesn't know.
 var ofFiles = entry{"labels": types.MapNull(types.StringType), "port": types.Int64Null()}
 
-// withoutNewLabels leaves ofFiles and single labels null where an earlier release or an import has, so that these alone cause no change.
-func withoutNewLabels(planned types.Map, state *model, project *compose.Project) types.Map {
+// withoutNewValues leaves ofFiles, single labels and the host null where an earlier release or an import has, so that these alone cause no change.
+func withoutNewValues(planned types.Map, state *model, project *compose.Project) types.Map {
 	if state == nil {
 		return planned
 	}
@@ -138,6 +138,9 @@ func withoutNewLabels(planned types.Map, state *model, project *compose.Project)
 		former, _ := types.MapValueFrom(context.Background(), types.StringType, s.FormerLabels)  // can't fail for strings
 		if entries[name] != nil && prior["port"].Equal(portValue(s.Exposed)) && s.Exposed != 0 { // see stack.ServiceChange.LowestPort
 			entries[name]["port"] = prior["port"]
+		}
+		if entries[name] != nil && prior["host"].IsNull() {
+			entries[name]["host"] = prior["host"]
 		}
 		switch {
 		case entries[name] == nil:

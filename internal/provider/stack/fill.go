@@ -84,9 +84,7 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	if prior != nil && !s.Plan.Has(plan.Create, plan.Replace) {
 		maps.Copy(e, prior)
 	}
-	if prior == nil || s.Plan.Has(plan.Create, plan.Replace, plan.Update) {
-		e["host"] = outcome.Text(c.HostOf(s))
-	}
+	e["host"] = outcome.Text(c.HostOf(s))
 	e["nodes"] = prior["nodes"]
 	if prior == nil || !s.KeepsNodes() {
 		e["nodes"] = types.ListUnknown(types.StringType)

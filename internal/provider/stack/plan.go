@@ -108,7 +108,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	}
 	next.fill(c, state)
 	services := next.Services
-	next.Services = withoutNewLabels(services, state, c.Project)
+	next.Services = withoutNewValues(services, state, c.Project)
 	if state != nil {
 		next.RolloutPlan = state.RolloutPlan
 	}

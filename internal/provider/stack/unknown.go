@@ -160,7 +160,7 @@ func (p *partial) keep(next *model, changed, same trial) {
 	placesAgain := guessesImage && changed.change.OnCluster() // an image may bring volumes
 	precise := p.onlyTexts(inPlace...) && !guessesMore && !placesAgain
 
-	entries, others := entriesOf(changed.planned.Services), entriesOf(withoutNewLabels(same.planned.Services, p.state, same.change.Project))
+	entries, others := entriesOf(changed.planned.Services), entriesOf(withoutNewValues(same.planned.Services, p.state, same.change.Project))
 	for _, s := range changed.change.Project.Services {
 		for key, value := range entries[s.Name] {
 			holds := precise

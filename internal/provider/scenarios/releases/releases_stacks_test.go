@@ -114,7 +114,9 @@ func TestStackThatAnEarlierReleaseLeftUnfinishedIsRolledBack(t *testing.T) {
 			config := r.Arguments()
 			r.MustNot("refresh", r.Refresh())
 			r.MustApply(config)
+			applied := At(r.State, "services")
 			r.MustBeSettled(config)
+			r.Expect("services", applied)
 			w.Has("pair-db", "pair-web")
 			for _, volume := range volumes {
 				if got, _ := w.Incus.VolumeContent(incustest.DefaultPool, volume); got != OwnData {
