@@ -2,11 +2,15 @@ package rollout_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 )
 
@@ -43,6 +47,20 @@ func TestOutputIsReadAgainIfARestartHasEmptiedTheConsole(t *testing.T) {
 		}
 		if got := s.Engine.Instances().LastOutput(t.Context(), "web-g0", false); got != "the schema is too new" {
 			t.Errorf("the output is %q", got)
+		}
+
+		// While the launcher delays a restart, only the log has what the program has printed.
+		const pause = launcher.PauseNotice + "7s\r\n"
+		s.Server.OnConsole = func(string) string { return pause }
+		log := map[string]string{"type": "none"}
+		if err := s.Server.Edit("web-g0", func(i *incus.Instance) { i.Devices[app.LogDevice] = log }); err != nil {
+			t.Fatal(err)
+		}
+		for n, text := range []string{"an earlier start", pause + "the table is missing", pause} {
+			s.Server.Append("web-g0", fmt.Sprint(launcher.LogFolder, "/", 100+n, launcher.RunSuffix(0, "1.0.0")), text)
+		}
+		if got := s.Engine.Instances().LastOutput(t.Context(), "web-g0", false); !strings.HasSuffix(got, "the table is missing") {
+			t.Errorf("the output during a pause is %q", got)
 		}
 	})
 }

@@ -1,6 +1,9 @@
 package launcher
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Incus 6.0 and 7.0 give up on an instance after ten restarts in a minute. These values stay below that, however the program exits.
 const (
@@ -12,4 +15,13 @@ const (
 func Pace(due, now time.Time) (wait time.Duration, next time.Time) {
 	ahead := min(max(due.Sub(now), 0), restartBurst+restartPause) // the clock may have been set back
 	return max(ahead-restartBurst, 0), now.Add(ahead + restartPause)
+}
+
+// PauseNotice begins the line that the launcher prints before it waits. The duration follows.
+const PauseNotice = "launcher: the program was restarted several times, and starts again in "
+
+// IsOnlyPause reports whether the output of a run says only that its program has not started yet.
+func IsOnlyPause(output string) bool {
+	first, rest, _ := strings.Cut(strings.TrimSpace(output), "\n")
+	return strings.HasPrefix(first, PauseNotice) && rest == ""
 }

@@ -27,7 +27,7 @@ func pace() {
 	if wait == 0 {
 		return
 	}
-	fmt.Fprintf(os.Stderr, "launcher: the program was restarted several times, and starts again in %s\n", wait.Round(time.Second))
+	fmt.Fprintln(os.Stderr, launcher.PauseNotice+wait.Round(time.Second).String())
 	_ = os.WriteFile(launcher.Waiting, []byte("waiting\n"), 0o644)
 	defer os.RemoveAll(launcher.Waiting)
 	sleepUnlessStopped(wait)

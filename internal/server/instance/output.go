@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -38,9 +39,9 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	for try := 1; (err != nil || (output == "" && mayCome())) && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyPause) == nil; try++ {
 		output, err = read(ctx, instance)
 	}
-	if output == "" {
-		var logErr error
-		output, logErr = c.loggedOutput(ctx, instance)
+	if output == "" || launcher.IsOnlyPause(output) {
+		logged, logErr := c.loggedOutput(ctx, instance)
+		output = cmp.Or(logged, output)
 		err = errors.Join(err, logErr)
 	}
 	if output == "" && err != nil {
@@ -50,8 +51,8 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	return Excerpt(ctx, instance, output)
 }
 
-// loggedOutput returns the end of a running container's present log; "" if it has none. Each read empties the console of a running container,
-// also one that fails. With a long output, some reads fail with "message too long" (Incus 7.0.2).
+// loggedOutput returns the end of the log of a running container's last program; "" if it has none. Each read empties the console of a running
+// container, also one that fails. With a long output, some reads fail with "message too long" (Incus 7.0.2).
 func (c *Client) loggedOutput(ctx context.Context, instance string) (string, error) {
 	const consoleSize = 128 << 10
 	raw, _, err := c.Incus.GetInstance(ctx, instance)
@@ -69,8 +70,11 @@ func (c *Client) loggedOutput(ctx context.Context, instance string) (string, err
 	names, err := files.Glob(launcher.LogFolder + "/*.log")
 	slices.Sort(names)
 	for _, name := range slices.Backward(names) {
-		if run, isRun := launcher.ParseRun(path.Base(name)); isRun && run.Generation == tags.Generation {
-			return files.ReadEnd(name, consoleSize)
+		if run, isRun := launcher.ParseRun(path.Base(name)); !isRun || run.Generation != tags.Generation {
+			continue
+		}
+		if output, err := files.ReadEnd(name, consoleSize); err != nil || !launcher.IsOnlyPause(output) {
+			return output, err
 		}
 	}
 	return "", err
