@@ -112,9 +112,10 @@ const savingCache = `image: probe, entrypoint: [sh, -c, "trap 'echo failed >>/jo
 func TestOfficialRollbackIsTrueForCachesUnloggedTablesAndOtherStacks(t *testing.T) {
 	s := newStage(t)
 	run := s.cli()
-	const shared = "networks: {default: {name: data}}\n"
-	run.file("shop/compose.yaml", strings.NewReplacer("image: probe", savingCache, "29432", "29433").Replace(besideFile)+shared)
-	run.file("other/compose.yaml", shared+`services: {app: {image: "example/service:${TAG}", restart: always, environment: {STANDIN_FAILS: 1}}}`)
+	sharesDatabase := strings.NewReplacer("image: probe", savingCache, "29432", "29433", "configs: [hba]", "configs: [hba]\n    networks: [default, data]")
+	run.file("shop/compose.yaml", sharesDatabase.Replace(besideFile)+"networks: {data: {name: data}}")
+	run.file("other/compose.yaml", `networks: {default: {name: data}}
+services: {app: {image: "example/service:${TAG}", restart: always, environment: {STANDIN_FAILS: 1}}}`)
 	config := func(shop, other int) string {
 		const tag = "variables = { TAG = %d }"
 		return s.provider() + stack("shop", fmt.Sprintf(tag, shop)) + stack("other", fmt.Sprintf(tag, other))
