@@ -73,8 +73,9 @@ func runExamples(t *testing.T, chosen func(file string) bool) {
 		}
 		for _, example := range examples {
 			name := filepath.Base(filepath.Dir(example))
-			// See TestOfficialComposeFolder, TestOfficialBackupSurvivesTheServer and TestOfficialMonitorReportsADayOfTroubles.
-			needsIncus7 := slices.Contains([]string{"homelabops_stack", "homelabops_backup", "homelabops_monitor"}, name)
+			// See TestOfficialComposeFolder, TestOfficialBackupSurvivesTheServer, TestOfficialMonitorReportsADayOfTroubles and
+			// TestOfficialDockerSocketOnACluster.
+			needsIncus7 := slices.Contains([]string{"homelabops_stack", "homelabops_backup", "homelabops_monitor", "homelabops_docker_socket"}, name)
 			if !chosen(example) || needsIncus7 || strings.HasPrefix(name, "k8s-") { // see TestLabKubernetesExamples
 				continue
 			}
