@@ -189,6 +189,10 @@ func TestNoFileIsUploadedInTheDowntime(t *testing.T) {
 
 func TestBootWaitsNoLongerWithMoreStacks(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, bootWaitsNoLongerWithMoreStacks) // a delay follows from the time of a start, which must not depend on the machine's load
+}
+
+func bootWaitsNoLongerWithMoreStacks(t *testing.T) {
 	first := NewShop(t)
 	var stacks []*Shop
 	for n := range 4 {
