@@ -3,8 +3,10 @@ package updates_test
 import (
 	"context"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,27 +87,48 @@ func TestRollbackKeepsTheDataOfAVersionThatWasNeverHealthy(t *testing.T) {
 
 func TestRollbackBeforeTheFirstCheckKeepsTheDataOfANewVolume(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := NewShop(t)
-		s.Compose("services: {web: {SERVICE, volumes: [data:/data]}}\nvolumes: {data: }")
-		s.MustApply(s.Config)
+	for name, readsFail := range map[string]bool{"at once": false, "in the next apply": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := NewShop(t)
+				const oneVolume = "services: {web: {SERVICE, volumes: [data:/data]}}\nvolumes: {data: }"
+				s.Compose(oneVolume)
+				s.MustApply(s.Config)
 
-		ctx, cancel := context.WithCancel(t.Context())
-		s.Incus.OnStart = func(incus.Instance) error { cancel(); return nil }
-		s.Incus.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
-			s.Incus.Append(i.Name, "/uploads/rows", "acknowledged")
-			return nil
-		}
-		s.Compose("services: {web: {SERVICE, volumes: [data:/data, uploads:/uploads]}}\nvolumes: {data: , uploads: }")
-		point := KeptPoint(t, s.CarryOutIn(ctx, s.Plan(s.Tag("1.1.0"))))
+				ctx, cancel := context.WithCancel(t.Context())
+				interrupt := sync.OnceFunc(func() {
+					cancel()
+					if readsFail {
+						s.Incus.FailNth(0, incustest.To(http.MethodGet, "/1.0/instances/**"), http.StatusInternalServerError, "disk I/O error")
+					}
+				})
+				s.Incus.OnStart = func(incus.Instance) error { interrupt(); return nil }
+				s.Incus.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
+					s.Incus.Append(i.Name, "/uploads/rows", "acknowledged")
+					return nil
+				}
+				s.Compose("services: {web: {SERVICE, volumes: [data:/data, uploads:/uploads]}}\nvolumes: {data: , uploads: }")
+				said := s.CarryOutIn(ctx, s.Plan(s.Tag("1.1.0")))
 
-		hasRow := func(v incus.StorageVolume) bool {
-			return s.Incus.VolumeFiles(incustest.DefaultPool, v.Name+"/"+point)["/rows"] == "acknowledged"
-		}
-		if !slices.ContainsFunc(s.Incus.Volumes(), hasRow) {
-			t.Errorf("%s lacks the acknowledged row", point)
-		}
-	})
+				var snapshot string // empty for the volume itself
+				if readsFail {
+					Mentions(t, said, "the rollback could not begin", "disk I/O error")
+					s.Incus.Revive()
+					s.Compose(oneVolume)
+					Mentions(t, s.Apply(s.Tag("1.0.0")), "Changed data kept", "shop-uploads")
+				} else {
+					snapshot = KeptPoint(t, said)
+				}
+
+				hasRow := func(v incus.StorageVolume) bool {
+					return s.Incus.VolumeFiles(incustest.DefaultPool, path.Join(v.Name, snapshot))["/rows"] == "acknowledged"
+				}
+				if !slices.ContainsFunc(s.Incus.Volumes(), hasRow) {
+					t.Error("the acknowledged row is lost")
+				}
+			})
+		})
+	}
 }
 
 func TestFailedCreationKeepsWhatItHasWrittenToKeptVolumes(t *testing.T) {
