@@ -132,9 +132,9 @@ func (p *pair) kill(want plan.Request, at killPoint, migrated string) {
 var jointPoints = map[string][]killPoint{
 	"update": slices.Concat(
 		during("^stop upstream App", "^take restore point", "^record how to return"), inSteps(0, plan.RenameNew, plan.StartInstance, plan.Promote),
-		during("^commit the rollout"), inSteps(0, plan.DeleteOld)),
+		during("^record that the new version stays"), inSteps(0, plan.DeleteOld)),
 	"rollback": slices.Concat(during("^roll back: could not", "^restore volume db", "^restore volume wiki"), inRollback(plan.ReleaseNew, plan.ResumeOld)),
-	"return":   during("^record how to return", "^restore volume db", "^restore volume wiki", "^commit the rollout"),
+	"return":   during("^record how to return", "^restore volume db", "^restore volume wiki", "^record that the new version stays"),
 }
 
 // TestTortureKilledJointUpdateKeepsAppAndDatabaseTogether kills an update, a failing update and a return to a restore point. The next apply
