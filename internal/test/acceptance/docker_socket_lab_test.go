@@ -216,13 +216,14 @@ func TestOfficialDockerSocketOnACluster(t *testing.T) {
 	c := newPrivateScene(t)
 	c.ShareRegistry(t)
 	run := &cli{t: t, w: c.w}
-	run.file("door/compose.yaml", strings.Replace(doorFile, "read_only: true", "deploy: {placement: {constraints: [node.hostname == m1]}}", 1))
-	run.file("door/dynamic/routes.yml", doorRoutes)
+	example := mustShell(t, "cat ../../../examples/resources/homelabops_docker_socket/resource.tf") + "\n"
+	run.file("compose.yaml", strings.Replace(doorFile, "read_only: true", "deploy: {placement: {constraints: [node.hostname == m1]}}", 1))
+	run.file("dynamic/routes.yml", doorRoutes)
 	run.file("blog/compose.yaml", fmt.Sprintf(blogFile, `healthcheck: {test: [CMD, "true"]}
     tmpfs: [/cache]
     deploy: {replicas: 2, update_config: {order: start-first}, placement: {constraints: [node.hostname != m1]}}`))
 	config := func(tag int) string {
-		return c.block() + socketResource + stack("door", withSocket) + stack("blog", fmt.Sprintf("variables = { TAG = %d }", tag))
+		return c.block() + example + stack("blog", fmt.Sprintf("variables = { TAG = %d }", tag))
 	}
 	run.apply(config(1))
 	run.settled()
