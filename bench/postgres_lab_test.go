@@ -86,12 +86,12 @@ var lastUpgrade = regexp.MustCompile(`(?s).*pg_upgrade took ([0-9.]+s)`)
 func BenchmarkDataPostgres(b *testing.B) {
 	for _, replicas := range []int{1, 3} {
 		b.Run(fmt.Sprint(replicas), func(b *testing.B) {
-			r := newRig(b)
-			for _, image := range []string{"etcd/trixie", "postgres/bookworm", "postgres/trixie"} {
-				r.lab.Image(b, image)
-			}
-			r.Env = []string{"TF_LOG_PROVIDER=INFO"}
 			for range dataPairs {
+				r := newRig(b) // a project remembers the last version of an App with upstreams, and would refuse the older one
+				for _, image := range []string{"etcd/trixie", "postgres/bookworm", "postgres/trixie"} {
+					r.lab.Image(b, image)
+				}
+				r.Env = []string{"TF_LOG_PROVIDER=INFO"}
 				r.compareUpgrade(r.lab.ForwardAddress(b), replicas)
 			}
 		})
