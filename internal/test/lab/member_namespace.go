@@ -8,8 +8,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/tool"
 )
@@ -99,11 +102,40 @@ func (m Member) makeMountNamespace(ctx context.Context) error {
 	if err := os.MkdirAll(passage, 0o700); err != nil {
 		return fmt.Errorf("create mount namespace of %s: %w", m.Name, err)
 	}
-	if err := shell(ctx, "nsenter", "--net="+m.networkNamespace(), "unshare", "--mount="+m.mountNamespace(), "--propagation=private",
+
+	// Linux binds only a mount namespace with a higher number than the caller's. In 6.18, each CPU counts by itself, so only the one that has
+	// made the caller's namespace is sure to succeed.
+	err := onAnyCPU(ctx, "nsenter", "--net="+m.networkNamespace(), "unshare", "--mount="+m.mountNamespace(), "--propagation=private", "true")
+	if err != nil {
+		return err
+	}
+
+	if err := shell(ctx, "nsenter", "--mount="+m.mountNamespace(), "--net="+m.networkNamespace(),
 		"sh", "-ec", mountScript, "sh", passage, m.state.namespaces()); err != nil {
 		return err
 	}
 	return os.Remove(passage)
+}
+
+// onAnyCPU runs a system tool on one CPU after the other, until it succeeds.
+func onAnyCPU(ctx context.Context, command ...string) error {
+	var allowed unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
+		return fmt.Errorf("list the CPUs: %w", err)
+	}
+
+	var failures []error
+	for cpu := 0; len(failures) < allowed.Count(); cpu++ {
+		if !allowed.IsSet(cpu) {
+			continue
+		}
+		err := shell(ctx, "taskset", append([]string{"--cpu-list", strconv.Itoa(cpu)}, command...)...)
+		if err == nil {
+			return nil
+		}
+		failures = append(failures, err)
+	}
+	return errors.Join(failures...)
 }
 
 // remove deletes the member's processes, links, namespaces, loop devices and files, if they exist. It doesn't remove
