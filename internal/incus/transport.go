@@ -62,7 +62,8 @@ func newTransport(cfg Config, ep endpoint) (http.RoundTripper, func(), error) {
 		// Each request gets its own connection. Otherwise, the transport sometimes opens a connection that it doesn't use: while it dials,
 		// another connection becomes free and takes the request. Until the unused connection is closed, Incus 6.0.4 accepts no other
 		// connection on its Unix socket, from any client. Incus 7.0.2 doesn't have this problem.
-		transport.DisableKeepAlives = true
+		// DisableKeepAlives would send "Connection: close". After a refusal, Incus then hangs up on a body that is still being written.
+		transport.MaxIdleConnsPerHost = -1
 		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 			conn, err := dialer.DialContext(ctx, "unix", ep.socket)
 			if err != nil {
