@@ -324,9 +324,7 @@ func BenchmarkHome(b *testing.B) {
 			}
 			h.measureOneStack(small)
 			h.measureAllStacks(small)
-			if size != largeHome { // the lab ends after it
-				h.run(h.Destroy)
-			}
+			h.run(h.Destroy) // the bridges would outlast the project, and slow down later benchmarks
 		})
 	}
 }

@@ -51,7 +51,7 @@ func watcherMemory(lines ...string) (all []float64) {
 
 // BenchmarkAtRest measures what the health checks of a home cost between two applies.
 func BenchmarkAtRest(b *testing.B) {
-	w := twins{rig: newRig(b), docker: docker.Start(b, "library/probe")}
+	w := twins{rig: newRig(b), docker: docker.Start(b, "library/probe:latest")}
 	file := "services:\n"
 	for n := range restingServices / 2 { // a stack has at most 50
 		file += fmt.Sprintf("  s%d: {image: probe, restart: always, healthcheck: {test: pidof httpd, interval: 10s}}\n", n)
