@@ -118,7 +118,9 @@ func TestARouteFollowsItsLabelsAndOutlivesUpdatesAndOutages(t *testing.T) {
 	// A rollback keeps the container listed, and brings back its labels.
 	onStart := s.Incus.OnStart
 	s.Incus.OnStart = func(i incus.Instance) error {
-		socket.lists("/door= /shop-web-1=b")
+		if i.Config[app.KeyService] == "web" { // door may start while the new web runs, with its new label
+			socket.lists("/door= /shop-web-1=b")
+		}
 		return onStart(i)
 	}
 	Says(t, s.Apply(s.Vars(Values{"RULE": "c", "TAG": "2.0.0-bad"})), "Rolled back", BadVersion)
