@@ -44,7 +44,7 @@ test: ## run the tests in memory, and the main flows on a real Incus if this mac
 	@$(suite) $@
 
 .PHONY: check
-check: lab-needs micromamba npm setup ## the gate of a release: test, lint, docs, races, mutants, kill tables, the package, and tools/gate.txt
+check: lab-needs micromamba npm setup ## the gate of a release: test, lint, docs, races, mutants, killed applies, the package, and tools/gate.txt
 	@$(suite) $@
 
 .PHONY: test-all

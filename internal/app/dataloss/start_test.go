@@ -49,6 +49,7 @@ func TestWhoseDataAVolumeMayStartOn(t *testing.T) {
 		"it starts empty":                     {with(marked, startsEmpty), missing, WarnEmpty},
 		"it has started empty, and failed":    {with(marked, startsEmpty), files(Mark{}), WarnExisting},
 		"a restore fills it":                  {with(marked, restores), missing, Safe},
+		"a restore has filled it, and failed": {with(marked, restores), files(Mark{}), WarnExisting},
 		"accept_data is no start_empty":       {with(marked, accepts(Unmarked)), empty(Mark{}), RefuseEmpty},
 		"an empty foreign folder is accepted": {with(marked, accepts("other-7")), empty(foreign), Safe},
 		"the mark was deleted":                {marked, files(Mark{}), RefuseUnmarked},

@@ -1,6 +1,7 @@
 package movein
 
 import (
+	"fmt"
 	"path"
 	"strings"
 	"testing"
@@ -14,7 +15,7 @@ func usesOf(text string) (all []use) {
 	roles := map[string]role{"users": usersFiles, "system": systemFiles, "unclear": unclear}
 	for one := range strings.SplitSeq(text, ",") {
 		words := strings.Fields(one)
-		u := use{stack: words[0], Mount: compose.Mount{Source: words[1]}, path: absolute("/srv/"+words[0], words[1])}
+		u := use{stack: words[0], service: "web", Mount: compose.Mount{Source: words[1]}, path: absolute("/srv/"+words[0], words[1])}
 		if !strings.Contains(u.Source, "/") {
 			u.Kind = compose.VolumeMount
 			u.path = path.Join("/docker", u.Source)
@@ -32,6 +33,8 @@ func usesOf(text string) (all []use) {
 				u.Kind = compose.ExternalMount
 			case "unknown":
 				u.path = ""
+			case "stackless":
+				u.service = ""
 			}
 		}
 		all = append(all, u)
@@ -86,6 +89,28 @@ func TestWhatBecomesOfTheFirstMount(t *testing.T) {
 		all := usesOf(uses)
 		f := fateOf(all[0], all)
 		if got := strings.TrimSpace(string(f.action) + " " + f.folder + f.why); got != want {
+			t.Errorf("%s: got %q, want %q", uses, got, want)
+		}
+	}
+}
+
+func TestWhichReadersKeepFoldersFromBecomingVolumes(t *testing.T) {
+	for uses, want := range map[string]string{
+		"a /x/db, b /x ro":                "[/x] keep [a]",
+		"a ./data, b /srv ro":             "[/srv] keep [a]",
+		"a /x/db, b /x ro, c /y, d /z ro": "[/x] keep [a]",
+		"a /x/db, b /x":                   "[] keep []",
+		"a /x, b /x ro":                   "[] keep []",
+		"a /x/db empty, b /x ro":          "[] keep []",
+		"a /x/db stackless, b /x ro":      "[] keep []",
+	} {
+		readers, stacks := readersOfOthers(usesOf(uses))
+
+		var paths []string
+		for _, reader := range readers {
+			paths = append(paths, reader.path)
+		}
+		if got := fmt.Sprintf("%v keep %v", paths, stacks); got != want {
 			t.Errorf("%s: got %q, want %q", uses, got, want)
 		}
 	}

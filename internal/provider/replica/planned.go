@@ -1,8 +1,9 @@
 package replica
 
 import (
-	"github.com/hashicorp/terraform-plugin-framework/types"
 	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"

@@ -116,7 +116,7 @@ func TestTheLastServerOfARouteStaysWhileItMayReturn(t *testing.T) {
 		"it has never served":       {[]entry{starting}, []entry{down}, inUpdate, false},
 		"it serves again":           {[]entry{up}, []entry{healthy}, inUpdate, false},
 	} {
-		for range 20 { // the order of a map varies
+		for range 200 { // a small map reverses its order in only one of eight loops
 			p := pictureOf(c.now...)
 			p.keep(pictureOf(c.before...), time.Unix(9, 0), func(entry) cause { return c.why })
 
