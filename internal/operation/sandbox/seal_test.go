@@ -121,12 +121,13 @@ func TestBridgeOfASandboxIsSealed(t *testing.T) {
 }
 
 // inSandbox returns the service web of shop as a sandbox gets it, after a change of the live one.
-func inSandbox(change func(*renderer.AppSpec)) renderer.App {
+func inSandbox(change func(*renderer.AppSpec)) renderer.App { return inTrial(newTrial(), change) }
+
+func inTrial(sandbox *trial, change func(*renderer.AppSpec)) renderer.App {
 	want := plan.Request{DesiredState: plan.DesiredState{Replicas: app.Replicas{Count: 1}}}
 	want.App.AppSpec = renderer.AppSpec{Name: "shop-web", Owner: "shop", Config: map[string]string{app.KeyStack: "shop"}}
 	change(&want.App.AppSpec)
 
-	sandbox := newTrial()
 	sandbox.Layout = network.Layout{{Names: map[string]string{"db": "shop-db", "web": "shop-web"}}}
 	at := toolbox.Host{Devices: map[string]map[string]string{"root": deviceOf("disk pool=default path=/")}}
 	maps.Copy(at.Devices, want.App.Devices)
@@ -150,9 +151,19 @@ func TestAppInASandboxHasNoLiveVolume(t *testing.T) {
 }
 
 func TestAppInASandboxHasNoDockerSocket(t *testing.T) {
-	live := launcher.Docker{Server: "/run/socket", Paths: []string{"/run/docker.sock"}}
-	if got := inSandbox(func(a *renderer.AppSpec) { a.Container.Options.Docker = live }).Container.Options.Docker; got.Server != "" || got.Paths != nil {
-		t.Errorf("the sandbox has %+v", got)
+	for lacks, live := range map[string]launcher.Docker{
+		"":                {},
+		"Docker's socket": {Server: "/run/socket", Paths: []string{"/run/docker.sock"}},
+	} {
+		sandbox := newTrial()
+		a := inTrial(sandbox, func(a *renderer.AppSpec) { a.Container.Options.Docker = live })
+
+		if got := a.Container.Options.Docker; got.Server != "" || got.Paths != nil {
+			t.Errorf("the sandbox has %+v", got)
+		}
+		if got := strings.Join(sandbox.lacks, ", "); got != lacks {
+			t.Errorf("with %+v it lacks %q, want %q", live, got, lacks)
+		}
 	}
 }
 
