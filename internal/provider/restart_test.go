@@ -32,12 +32,17 @@ func TestRestartAndStopTimeoutAreUpdatedInPlace(t *testing.T) {
 	}
 }
 
-func TestUpdateWaitsWhileIncusCleansUpAfterACrash(t *testing.T) {
+func TestUpdateWaitsWhileIncusCleansUp(t *testing.T) {
 	t.Parallel()
-	for _, method := range []string{http.MethodPut, http.MethodPatch} {
+	const afterCrash = `Instance is busy running a "stop" operation`
+	for _, c := range []struct{ method, answer string }{
+		{http.MethodPut, afterCrash},
+		{http.MethodPatch, afterCrash},
+		{http.MethodPut, incustest.LostFileServer},
+	} {
 		for nth := 1; nth <= 3; nth++ {
 			s := RunningShop(t)
-			s.Incus.FailNth(nth, incustest.To(method, "/1.0/instances/shop-web"), http.StatusBadRequest, `Instance is busy running a "stop" operation`)
+			s.Incus.FailNth(nth, incustest.To(c.method, "/1.0/instances/shop-web"), http.StatusBadRequest, c.answer)
 			s.MustApply(s.Tag("1.1.0"))
 			s.MustBeSettled(s.Tag("1.1.0"))
 		}

@@ -13,6 +13,9 @@ import (
 	"time"
 )
 
+// LostFileServer is the answer of Incus 7.0.2 to the removal of a disk from a running container, if its helper for files is just exiting.
+const LostFileServer = `Failed to stop device "data": read unix @->/proc/self/fd/46/forkfile.sock: read: connection reset by peer`
+
 // Request is a recorded request.
 type Request struct {
 	N      int // number of the request, counted from 1

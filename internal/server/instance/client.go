@@ -64,16 +64,22 @@ func (c *Client) Tag(ctx context.Context, name, description string, tags map[str
 	})
 }
 
-// afterCleanup repeats a write that Incus 7.0.2 refuses because it still cleans up after a container whose process has ended by itself. The
-// instance shows as stopped meanwhile.
+// afterCleanup repeats a write that Incus 7.0.2 refuses because it still cleans up: after a container whose process has ended by itself, which
+// shows as stopped meanwhile, or after its helper for files, without which it can't remove a disk from a running container.
 func (c *Client) afterCleanup(ctx context.Context, write func() error) error {
 	for end := c.Clock.Now().Add(retry.SwitchLimit); ; {
 		err := write()
-		ending := errors.Is(err, incus.ErrBusy) && strings.Contains(err.Error(), `"stop" operation`)
-		if !ending || !c.Clock.Now().Before(end) || c.Clock.Sleep(ctx, retry.BusyPause) != nil {
+		if !isCleaningUp(err) || !c.Clock.Now().Before(end) || c.Clock.Sleep(ctx, retry.BusyPause) != nil {
 			return err
 		}
 	}
+}
+
+func isCleaningUp(err error) bool {
+	if !errors.Is(err, incus.ErrBusy) {
+		return false
+	}
+	return strings.Contains(err.Error(), `"stop" operation`) || strings.Contains(err.Error(), "forkfile.sock")
 }
 
 // Demote tags an instance as a candidate again. It also turns off automatic restarts if the server has them. It succeeds if the instance is gone.

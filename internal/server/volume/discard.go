@@ -51,11 +51,16 @@ const editTries = 50
 
 // EditDevices adds or removes devices of an instance that others change too.
 func (s *Store) EditDevices(ctx context.Context, instance string, edit func(map[string]map[string]string)) error {
-	for try := 1; ; try++ {
-		err := s.editInstance(ctx, instance, func(put *incus.InstancePut) error {
+	readAndWrite := func() error {
+		return s.editInstance(ctx, instance, func(put *incus.InstancePut) error {
 			edit(put.Devices)
 			return nil
 		})
+	}
+
+	deadline := s.Clock.Now().Add(retry.SwitchLimit)
+	for try := 1; ; try++ {
+		err := retry.WhileBusy(ctx, s.Clock, deadline, readAndWrite)
 		if try == editTries || !errors.Is(err, incus.ErrPrecondition) {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
@@ -30,6 +31,7 @@ func TestRestoreOfVolumesContinuesUntilADestroy(t *testing.T) {
 		s.RunningOffsite(o.Repository)
 		o.Repository.CutRestoreAfter(2)
 		Mentions(t, s.Apply(BackedUp(s.Config, "restore", "latest")), "the next apply continues")
+		s.Incus.FailOperation(2, incustest.To(http.MethodPut, "/1.0/instances/backup-offsite"), incustest.LostFileServer) // it detaches a volume
 		s.MustApply(BackedUp(s.Config, "restore", "latest"))
 		s.HasUpload("a", "photo a")
 		s.HasUpload("c", "photo c")
