@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -30,7 +31,7 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 		return f
 	}
 	if (r.image.Container || service) && f.Instance != "" {
-		f.Output = r.instances.LastOutput(ctx, f.Instance, false)
+		f.Output = r.outputOf(ctx, f.Instance, cause)
 	} else if at >= 0 && r.replicas[at].stage >= started {
 		f.Output = r.instances.LastOutput(ctx, f.Instance, r.replicas[at].next.UsesCloudInit())
 	}
@@ -50,6 +51,14 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 		f.Now = append(f.Now, rep.volumes.Unwritable(ctx, rep.next.Seen)...)
 	}
 	return f
+}
+
+// outputOf returns what a container printed before it failed.
+func (r *run) outputOf(ctx context.Context, instance string, cause error) string {
+	if health.HasExited(cause) {
+		return r.instances.OutputAtExit(ctx, instance)
+	}
+	return r.instances.LastOutput(ctx, instance, false)
 }
 
 // failure returns what failed and why, without the state that the apply leaves.

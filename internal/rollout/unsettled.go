@@ -39,7 +39,7 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 		if ctx.Err() == nil {
 			f.Kind = ErrSettle
 			f.Checks = s.History.String()
-			f.Output = r.instances.LastOutput(ctx, s.Name, false)
+			f.Output = r.outputOf(ctx, s.Name, err)
 			f.Now = []string{fmt.Sprintf("An interrupted apply has promoted %s. It keeps its data, and the old instance %s and all restore points are kept.",
 				s.Name, rep.Discard[at].Name)}
 			f.Advice = r.adviceToReturn(ctx, rep.Discard[at])

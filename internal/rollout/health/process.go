@@ -69,6 +69,11 @@ func (c *Checker) IsRestartable(ctx context.Context, s *Subject) bool {
 	}
 }
 
+var errRestarted = errors.New("was restarted after it had become healthy")
+
+// HasExited reports whether an error of a check says that the main process has ended, whether or not the instance runs again.
+func HasExited(err error) bool { return errors.Is(err, ErrExited) || errors.Is(err, errRestarted) }
+
 // sameProcess returns an error if the instance was restarted since it first passed a check. Software that comes back between two checks
 // would otherwise look healthy.
 func (c *Checker) sameProcess(ctx context.Context, s *Subject, passed bool) error {
@@ -91,7 +96,7 @@ func (c *Checker) sameProcess(ctx context.Context, s *Subject, passed bool) erro
 	case p.started.Equal(raw.LastUsedAt):
 		return nil
 	}
-	err = fmt.Errorf("instance %s was restarted after it had become healthy: its main process exited, or it was rebooted", s.Name)
+	err = fmt.Errorf("instance %s %w: its main process exited, or it was rebooted", s.Name, errRestarted)
 	if s.UsesCloudInit() { // cloud-init may reboot as its last step
 		p.started = time.Time{}
 		return err

@@ -40,7 +40,7 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 		output, err = read(ctx, instance)
 	}
 	if output == "" || launcher.IsOnlyPause(output) {
-		logged, logErr := c.loggedOutput(ctx, instance)
+		logged, logErr := c.loggedOutput(ctx, instance, 0)
 		output = cmp.Or(logged, output)
 		err = errors.Join(err, logErr)
 	}
@@ -51,9 +51,22 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	return Excerpt(ctx, instance, output)
 }
 
-// loggedOutput returns the end of the log of a running container's last program; "" if it has none. Each read empties the console of a running
-// container, also one that fails. With a long output, some reads fail with "message too long" (Incus 7.0.2).
-func (c *Client) loggedOutput(ctx context.Context, instance string) (string, error) {
+// OutputAtExit is LastOutput for a container whose program has exited. If the container runs again, its console has only that new start.
+func (c *Client) OutputAtExit(ctx context.Context, instance string) string {
+	console := c.LastOutput(ctx, instance, false) // first, because Incus may restart the container meanwhile
+
+	ctx, stop := context.WithTimeout(ctx, retry.OutputLimit)
+	defer stop()
+	ended, err := c.loggedOutput(ctx, instance, 1)
+	if err != nil || ended == "" {
+		return console
+	}
+	return Excerpt(ctx, instance, ended)
+}
+
+// loggedOutput returns the end of the log of a running container's last program, after skipping some runs; "" if it has none. Each read empties
+// the console of a running container, also one that fails. With a long output, some reads fail with "message too long" (Incus 7.0.2).
+func (c *Client) loggedOutput(ctx context.Context, instance string, skipped int) (string, error) {
 	const consoleSize = 128 << 10
 	raw, _, err := c.Incus.GetInstance(ctx, instance)
 	if err != nil || !raw.Running() || raw.Devices[app.LogDevice] == nil {
@@ -68,11 +81,14 @@ func (c *Client) loggedOutput(ctx context.Context, instance string) (string, err
 	defer files.Close()
 
 	names, err := files.Glob(launcher.LogFolder + "/*.log")
+	names = slices.DeleteFunc(names, func(name string) bool {
+		run, isRun := launcher.ParseRun(path.Base(name))
+		return !isRun || run.Generation != tags.Generation
+	})
 	slices.Sort(names)
+	names = names[:max(0, len(names)-skipped)]
+
 	for _, name := range slices.Backward(names) {
-		if run, isRun := launcher.ParseRun(path.Base(name)); !isRun || run.Generation != tags.Generation {
-			continue
-		}
 		if output, err := files.ReadEnd(name, consoleSize); err != nil || !launcher.IsOnlyPause(output) {
 			return output, err
 		}

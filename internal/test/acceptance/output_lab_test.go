@@ -33,4 +33,12 @@ func TestOfficialLongOutputOutlivesAReadOfTheConsole(t *testing.T) {
 	for range 2 {
 		says(t, instances.LastOutput(t.Context(), "loud-web", false), "30000", "no such table")
 	}
+
+	first := s.startOf("loud-web")
+	if _, err := runShell("kill -KILL " + s.pidOf("loud-web")); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "loud-web is restarted", func() bool { return s.startOf("loud-web").After(first) })
+	s.eventually("loud-web", "echo 'starting again' | tee /dev/console", func(out string) bool { return out == "starting again" })
+	says(t, instances.OutputAtExit(t.Context(), "loud-web"), "30000", "no such table")
 }

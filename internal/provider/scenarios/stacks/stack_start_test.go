@@ -9,8 +9,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
@@ -40,6 +42,29 @@ func TestUpdateGetsASecondStartOnlyIfItsPredecessorNeededOne(t *testing.T) {
 	s.TestResource = s.Stack()
 	exits.Store(1)
 	Says(t, s.Apply(s.Config), "Main process exited") // on the kept data
+}
+
+func TestErrorQuotesTheStartThatHasExitedAndNotTheNextOne(t *testing.T) {
+	t.Parallel()
+	s, checks := RunningShop(t), &atomic.Int32{}
+	s.Config["rollout"] = Values{"min_healthy_time": "5s"}
+	s.Incus.OnConsole = func(string) string { return "starting again" }
+	s.Incus.OnExec = func(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
+		if c.Instance != "shop-web" || s.ConfigOf(c.Instance)[app.KeyVersion] != "1.1.0" || checks.Add(1) != 2 {
+			return incus.ExecResult{}, nil
+		}
+
+		s.Edit(c.Instance, func(i *incus.Instance) {
+			i.LastUsedAt = i.LastUsedAt.Add(time.Second)
+			i.Devices[app.LogDevice] = map[string]string{"type": "none"} // the simulated server reads only files of the root disk
+		})
+		suffix := launcher.RunSuffix(1, "1.1.0")
+		s.Incus.Append(c.Instance, launcher.LogFolder+"/100"+suffix, "file is not a database")
+		s.Incus.Append(c.Instance, launcher.LogFolder+"/101"+suffix, "starting again")
+		return incus.ExecResult{}, nil
+	}
+
+	Says(t, s.Apply(s.Tag("1.1.0")), "Rolled back", "was restarted after it had become healthy", "file is not a database")
 }
 
 func TestRetriesOfAHealthcheckCutNoMigrationShort(t *testing.T) {
