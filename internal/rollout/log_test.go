@@ -62,5 +62,16 @@ func TestOutputIsReadAgainIfARestartHasEmptiedTheConsole(t *testing.T) {
 		if got := s.Engine.Instances().LastOutput(t.Context(), "web-g0", false); !strings.HasSuffix(got, "the table is missing") {
 			t.Errorf("the output during a pause is %q", got)
 		}
+
+		s.Server.Append("web-g0", launcher.LogFolder+"/103"+launcher.RunSuffix(0, "1.0.0"), "the cause\na later line")
+		for console, want := range map[string]string{
+			"a later line":            "the cause\na later line", // after a read of the console
+			"no space left on device": "no space left on device", // which the log lacks for the same reason
+		} {
+			s.Server.OnConsole = func(string) string { return console }
+			if got := s.Engine.Instances().LastOutput(t.Context(), "web-g0", false); got != want {
+				t.Errorf("with %q on the console, the output is %q", console, got)
+			}
+		}
 	})
 }

@@ -20,7 +20,7 @@ import (
 // consoleTries limits the attempts to read an instance's console log. Incus 7.0 rejects the request while the instance is stopping.
 const consoleTries = 5
 
-// LastOutput returns the last lines of an instance's console, or of its cloud-init log. It returns "" if it can't read them.
+// LastOutput returns the last lines of an instance's output, or of its cloud-init log. It returns "" if it can't read them.
 func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool) string {
 	read := c.Incus.GetInstanceConsole
 	if cloudInit {
@@ -39,11 +39,13 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	for try := 1; (err != nil || (output == "" && mayCome())) && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyPause) == nil; try++ {
 		output, err = read(ctx, instance)
 	}
-	if output == "" || launcher.IsOnlyPause(output) {
-		logged, logErr := c.loggedOutput(ctx, instance, 0)
+
+	// The console has only what followed its last read, and the log lacks what didn't fit on its disk.
+	logged, logErr := c.loggedOutput(ctx, instance, 0)
+	if strings.Contains(logged, output) || launcher.IsOnlyPause(output) {
 		output = cmp.Or(logged, output)
-		err = errors.Join(err, logErr)
 	}
+	err = errors.Join(err, logErr)
 	if output == "" && err != nil {
 		c.Log(ctx, "could not read the output of an instance", map[string]any{"instance": instance, "error": err.Error()})
 		return ""
@@ -58,7 +60,10 @@ func (c *Client) OutputAtExit(ctx context.Context, instance string) string {
 	ctx, stop := context.WithTimeout(ctx, retry.OutputLimit)
 	defer stop()
 	ended, err := c.loggedOutput(ctx, instance, 1)
-	if err != nil || ended == "" {
+	if err != nil {
+		c.Log(ctx, "could not read the log of an instance", map[string]any{"instance": instance, "error": err.Error()})
+	}
+	if ended == "" {
 		return console
 	}
 	return Excerpt(ctx, instance, ended)

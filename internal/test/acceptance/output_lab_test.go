@@ -33,6 +33,8 @@ func TestOfficialLongOutputOutlivesAReadOfTheConsole(t *testing.T) {
 	for range 2 {
 		says(t, instances.LastOutput(t.Context(), "loud-web", false), "30000", "no such table")
 	}
+	s.inside("loud-web", "echo 'a later line' >/dev/console")
+	says(t, instances.LastOutput(t.Context(), "loud-web", false), "30000", "no such table", "a later line")
 
 	first := s.startOf("loud-web")
 	if _, err := runShell("kill -KILL " + s.pidOf("loud-web")); err != nil {
