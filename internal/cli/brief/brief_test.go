@@ -1,12 +1,16 @@
 package brief
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
 const secret = "hunter2"
@@ -95,5 +99,21 @@ held  [a major version.] [] [] []
 `
 	if strings.Join(got, "") != want || len(p.Messages) != 1 || p.Totals() != "1 to destroy, 2 to update" {
 		t.Errorf("got:\n%s%v\n%s", strings.Join(got, ""), p.Messages, p.Totals())
+	}
+}
+
+func TestPlanOfAnEarlierReleaseKeepsAllItsFields(t *testing.T) {
+	for _, release := range recording.WithNetworks {
+		recorded, err := os.ReadFile(filepath.Join("../../provider/testdata/releases", release, "plan.json"))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		var plan Plan
+		decoder := json.NewDecoder(bytes.NewReader(recorded))
+		decoder.DisallowUnknownFields()
+		if err := decoder.Decode(&plan); err != nil || len(plan.Resources) != 1 || plan.Resources[0].Action != Update {
+			t.Errorf("%s: got %+v and %v, want one update", release, plan, err)
+		}
 	}
 }

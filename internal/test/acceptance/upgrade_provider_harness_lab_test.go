@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/addresses"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
@@ -28,6 +29,7 @@ type upgrade struct {
 	*stage
 	release      string
 	earlier, now *cli
+	earlierDir   string // has the program of the earlier provider
 	registries   []*movingTag
 	cluster      *scene // nil on a standalone server
 }
@@ -39,7 +41,7 @@ func newUpgrade(s *stage, release string) *upgrade {
 		s.t.Fatal(err)
 	}
 	now := s.cli()
-	return &upgrade{stage: s, release: release, now: now, earlier: &cli{t: s.t, w: built.In(now.w.Dir)}}
+	return &upgrade{stage: s, release: release, now: now, earlier: &cli{t: s.t, w: built.In(now.w.Dir)}, earlierDir: built.Dir}
 }
 
 func (u *upgrade) must(err error) {
@@ -165,6 +167,7 @@ func (u *upgrade) read() recording.Stored {
 		r.Backups = u.readBackups()
 	}
 	r.Rosters = u.readProfiles(u.project, func(p incus.Profile) bool { return p.Config[app.TagPrefix+"bridges"] != "" })
+	r.Ledgers = u.readProfiles(u.project, func(p incus.Profile) bool { return addresses.In(p) != nil })
 	r.Histories = u.readHistories()
 	if u.cluster != nil {
 		u.query("/1.0/cluster/members", &r.Members)

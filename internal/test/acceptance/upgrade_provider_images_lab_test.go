@@ -38,14 +38,16 @@ func (u *upgrade) readImages() (all []recording.Image) {
 	return all
 }
 
-// readNetworks returns the bridges and the hubs of the project's stacks.
+// readNetworks returns the project's homelabops_networks, and the bridges and the hubs of its stacks.
 func (u *upgrade) readNetworks() (all []recording.Network) {
 	u.t.Helper()
 	var networks []incus.Network
 	u.query("/1.0/networks", &networks)
 	for _, n := range slices.DeleteFunc(networks, func(n incus.Network) bool { return n.Config[app.KeyProject] != u.project }) {
 		one := recording.Network{Name: n.Name, Config: withoutVolatile(n.Config)}
-		u.query("/1.0/network-acls/"+n.Name, &one.ACL)
+		if n.Config[app.KeyNetwork] == "" { // a homelabops_network has no firewall
+			u.query("/1.0/network-acls/"+n.Name, &one.ACL)
+		}
 		all = append(all, one)
 	}
 	return all

@@ -234,6 +234,7 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 		{"22a7f2de", "app", "2.0.0-corrupt", "1.0.0"},
 		{"27526c9d", "app", "2.0.0-corrupt", "1.0.0"},
 		{"5d182c05", "app", "2.0.0-corrupt", "1.0.0"},
+		{"bb7b1b59", "app", "2.0.0-corrupt", "1.0.0"},
 	}) {
 		t.Run(fmt.Sprint(c.release, "-", c.resource, "-", c.image), func(t *testing.T) {
 			u := newUpgrade(newStage(t, "notes/1.0.0", "notes/"+c.image), c.release)

@@ -86,7 +86,10 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 		w.Incus.OnRead = ListensAsRecorded
 	}
 	client := w.Incus.Client(t)
-	for _, n := range r.Networks {
+	withFirewall := func() []recording.Network {
+		return slices.DeleteFunc(slices.Clone(r.Networks), func(n recording.Network) bool { return n.ACL.Name == "" })
+	}
+	for _, n := range withFirewall() {
 		w.Must(client.CreateNetworkACL(t.Context(), n.ACL))
 	}
 	for _, n := range r.Networks { // a bridge also has the ACL of its hub
@@ -132,7 +135,7 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 	moved := ipv4.ReplaceAllStringFunc(string(text), func(was string) string { return cmp.Or(addresses[was], was) })
 	r = recording.Stored{}
 	w.Must(json.Unmarshal([]byte(strings.NewReplacer(others...).Replace(moved)), &r))
-	for _, n := range r.Networks {
+	for _, n := range withFirewall() {
 		w.Must(client.UpdateNetworkACL(t.Context(), n.ACL, ""))
 	}
 	for _, i := range r.Instances {
@@ -185,7 +188,7 @@ func (w *World) Await(op incus.Operation, err error) {
 
 func (w *World) replayProfiles(client *incus.Client, r recording.Stored) {
 	w.T.Helper()
-	for _, profile := range slices.Concat(r.Fences, r.Rosters) {
+	for _, profile := range slices.Concat(r.Fences, r.Rosters, r.Ledgers) {
 		w.Must(client.CreateProfile(w.T.Context(), profile))
 	}
 	if len(r.Histories) == 0 {
@@ -297,7 +300,7 @@ const (
 func (w *World) recordedAgent(r recording.Stored) (settings backup.Settings) {
 	w.T.Helper()
 	for _, i := range r.Instances {
-		if text := cmp.Or(i.Config[app.KeyAgent], i.Config[app.KeyMonitor]); text != "" {
+		if text := cmp.Or(i.Config[app.KeyAgent], i.Config[app.KeyMonitor], i.Config[app.KeyDockerSocket]); text != "" {
 			w.Must(json.Unmarshal([]byte(text), &settings))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Releases are the commits that users may have deployed with, oldest first. Each has a folder in provider/testdata/releases.
-var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de", "27526c9d", "5d182c05"}
+var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de", "27526c9d", "5d182c05", "bb7b1b59"}
 
 var (
 	// WithStacks are the releases with stacks, restore points, ports and followed tags.
@@ -24,6 +24,8 @@ var (
 	WithMonitors = Releases[5:]
 	// WithPages lists the releases that also have pages, min_age, renamed stacks and shared storage.
 	WithPages = Releases[6:]
+	// WithNetworks lists the releases that also have homelabops_network, Docker's socket, fixed addresses, and marks in shared storage.
+	WithNetworks = Releases[7:]
 )
 
 // Stored holds the data that an earlier release has left in Terraform's state and on a real Incus.
@@ -42,6 +44,7 @@ type Stored struct {
 	Fences  []incus.Profile       `json:",omitempty"`
 
 	Rosters   []incus.Profile `json:",omitempty"`
+	Ledgers   []incus.Profile `json:",omitempty"` // the addresses of each homelabops_network
 	Histories []incus.Profile `json:",omitempty"` // in the project of the locks
 }
 
@@ -76,7 +79,7 @@ type Volume struct {
 	Log map[string]string `json:",omitempty"`
 }
 
-// Network is the bridge of a stack, or a hub.
+// Network is a homelabops_network, the bridge of a stack, or a hub.
 type Network struct {
 	Name   string
 	Config map[string]string

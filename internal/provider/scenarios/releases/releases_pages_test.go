@@ -21,7 +21,7 @@ func TestEarlierRenamedStackKeepsItsPagesAndTheAgeOfABuild(t *testing.T) {
 			t.Errorf("the pages are %v, want one that answers 200", pages)
 		}
 
-		w.Clock.Time = web.LastUsedAt.Add(71 * time.Hour) // the release saw the build some seconds after that start
+		w.Clock.Time = web.LastUsedAt.Add(71*time.Hour - time.Minute) // the release saw the build some seconds after that start
 		journal.MustStayAsItIs("journal")
 		Warns(t, journal.Plan(config).Diagnostics, "Update waits", "1.35.0")
 		if n := w.Incus.Count(ChangesObjects); n > 0 {

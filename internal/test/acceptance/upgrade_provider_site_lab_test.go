@@ -1,0 +1,61 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
+)
+
+// TestOfficialUpgradeWithANetworkAndDockersSocket lets an earlier provider put Apps on a network, and update one of them. The present provider
+// must restart no application, and give new instances addresses that the earlier one has not used.
+func TestOfficialUpgradeWithANetworkAndDockersSocket(t *testing.T) {
+	t.Parallel()
+	for _, release := range sample.Of(t, 1, recording.WithNetworks) {
+		t.Run(release, func(t *testing.T) {
+			u := newClusterUpgrade(t, release)
+			config := u.configIn("site.tf")
+			u.earlier.apply(config)
+			u.now.file("terraform.tfvars", "release = 2\n")
+			u.recordPlan()
+			u.earlier.apply(config)
+			u.record("site")
+			used := []string{u.addressOf("front-0-g1"), u.addressOf("front-1-g1"), u.addressOf("back")}
+
+			u.checkOnlyAgentsAndLinksAreReplaced("homelabops_docker_socket.home", "homelabops_network.site")
+			u.prints("board-web", "test -S /var/run/docker.sock && echo socket", "socket")
+
+			u.now.file("terraform.tfvars", "release = 1\n")
+			u.now.apply("")
+			for _, instance := range []string{"front-0-g2", "front-1-g2"} {
+				u.prints("back", fetch(instance+":8080/release"), "1")
+				if address := u.addressOf(instance); slices.Contains(used, address) {
+					t.Errorf("%s has the address %s, which the earlier provider has given out", instance, address)
+				}
+			}
+			u.now.destroy()
+		})
+	}
+}
+
+// recordPlan writes the output of the earlier release's `homelabops plan --json` for the unit tests, if the test runs with -record.
+func (u *upgrade) recordPlan() {
+	u.t.Helper()
+	if !*record {
+		return
+	}
+
+	w := u.earlier.w
+	plan := exec.CommandContext(u.t.Context(), filepath.Join(u.earlierDir, "terraform-provider-homelabops"), "plan", "--json")
+	plan.Dir = w.Dir
+	plan.Env = append(w.Command(u.t.Context()).Env, "TERRAFORM="+w.CLI)
+	text, err := plan.Output()
+	u.must(err)
+	u.must(os.WriteFile(filepath.Join(recordings, u.release, "plan.json"), text, 0o644))
+}
