@@ -42,7 +42,8 @@ type Backup struct {
 // BackupTag tells an agent what it can't see on an instance. Its JSON names are part of Format.
 type BackupTag struct {
 	Backup
-	Image string `json:"image"` // as the user wrote it
+	Image  string  `json:"image"`            // as the user wrote it
+	Source *Source `json:"source,omitempty"` // nil unless the instances form a cluster
 }
 
 // Destinations returns the names of all its homelabops_backup.

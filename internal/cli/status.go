@@ -47,6 +47,7 @@ func statusCommand(s *settings) *cobra.Command {
 			return err
 		}
 		overview.Updates = on.notices(ctx, chosen)
+		overview.Problems = append(overview.Problems, on.audit(ctx, chosen)...)
 
 		if *asJSON {
 			return printJSON(cmd.OutOrStdout(), overview)
@@ -54,6 +55,16 @@ func statusCommand(s *settings) *cobra.Command {
 		return printStatus(cmd.OutOrStdout(), overview)
 	})
 	return cmd
+}
+
+// audit returns the problems with the software of clusters.
+func (s server) audit(ctx context.Context, chosen replicas) (problems []string) {
+	for _, r := range chosen.firstOfEach() {
+		for _, w := range s.Engine.Audit(ctx, r.app) {
+			problems = append(problems, r.owner()+": "+strings.TrimSuffix(w.Text, "."))
+		}
+	}
+	return problems
 }
 
 func printStatus(out io.Writer, o status) error {

@@ -73,8 +73,11 @@ type Cluster struct {
 	// DataElsewhere means that the replica's data is on a volume that Self doesn't mount, left behind by a deleted instance.
 	// It is set only in calls to Join, and only if Forming is true.
 	DataElsewhere bool
-	Machine       Machine
-	Look          Look
+	// Restored means that a volume has the data of a backup or a restore point. The cluster must not start without that data, and may find other
+	// passwords and settings in it than the configured ones. It is set only in calls to Found and Join.
+	Restored bool
+	Machine  Machine
+	Look     Look
 }
 
 // Peer is an instance of a clustered App.

@@ -128,6 +128,7 @@ type SecretSpec struct {
 	Description string
 	Required    bool
 	Upstream    string             // name of an upstream that, if configured, makes the secret required
+	Param       string             // name of a parameter without which the type leaves the secret to the user, and with which it is required
 	Check       func(string) error // optional validation; its error must not reveal the secret
 }
 
@@ -148,6 +149,8 @@ type App struct {
 	Variables map[string]string
 	// WrittenPaths is set for a service of a stack.
 	WrittenPaths WrittenPaths
+	// Alone is set in the drill of a cluster. The App then has one replica and no upstreams, and only has to answer queries.
+	Alone bool
 	// Unknown lists the arguments that Terraform doesn't fully know yet. In the other fields of App, the unknown values are
 	// empty or missing. Unknown is set only during validation.
 	Unknown []string
@@ -321,6 +324,8 @@ type Machine interface {
 	ReadFile(ctx context.Context, instance, path string) (content string, names []string, err error)
 	// PushFile writes a file and creates missing parent folders.
 	PushFile(ctx context.Context, instance string, file File) error
+	// RemoveAll deletes a file, or a folder with all that it contains. It succeeds if path doesn't exist.
+	RemoveAll(ctx context.Context, instance, path string) error
 }
 
 // Handover is the input for Promote. Blue is the old instance, or empty if there is none. Green is the candidate.

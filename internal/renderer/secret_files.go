@@ -18,7 +18,7 @@ var secretName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,63}$`)
 func (s *Spec) AddSecrets(t Type, a App) error {
 	s.Secrets = a.SecretsVersion
 	for _, name := range slices.Sorted(maps.Keys(a.Secrets)) {
-		if t.takes(name) {
+		if t.takes(a, name) {
 			continue
 		}
 		file := File{Path: SecretsPath + name, Content: a.Secrets[name], Mode: 0o400, UID: a.SecretsUID, Secret: true}
@@ -35,10 +35,12 @@ func IsUserSecret(f File) bool {
 	return strings.HasPrefix(f.Path, SecretsPath) || isDeprecatedSecret(f)
 }
 
-// takes reports whether Type.Secrets contains a secret with this name.
-func (t Type) takes(name string) bool {
-	return slices.ContainsFunc(t.Secrets, func(s SecretSpec) bool { return s.Name == name })
+// takes reports whether the type reads the App's secret with this name.
+func (t Type) takes(a App, name string) bool {
+	return slices.ContainsFunc(t.Secrets, func(s SecretSpec) bool { return s.Name == name && s.appliesTo(a) })
 }
+
+func (s SecretSpec) appliesTo(a App) bool { return s.Param == "" || a.Params.Has(s.Param) }
 
 // CheckSecrets returns the problems in an App's secrets. The messages never contain a secret's value.
 func CheckSecrets(t Type, a App) []Problem {
@@ -49,7 +51,7 @@ func missingSecrets(t Type, a App) (problems []Problem) {
 	for _, s := range t.Secrets {
 		_, given := a.Secrets[s.Name]
 		_, used := a.Upstreams[s.Upstream]
-		if (s.Required || used) && !given {
+		if (s.Required || used || a.Params.Has(s.Param)) && !given {
 			text := fmt.Sprintf("Apps of type %s need the secret %s: %s", t.Name, s.Name, s.Description)
 			problems = append(problems, Problem{"secrets_wo", "Missing secret", text})
 		}
@@ -63,7 +65,7 @@ func CheckGivenSecrets(t Type, a App) []Problem {
 	secrets := a.Secrets
 	for _, s := range t.Secrets {
 		value, given := secrets[s.Name]
-		if given && s.Check != nil {
+		if given && s.Check != nil && s.appliesTo(a) {
 			if err := s.Check(value); err != nil {
 				problems = append(problems, Problem{"secrets_wo", "Invalid secret", fmt.Sprintf("The secret %s %s", s.Name, sentence(err))})
 			}

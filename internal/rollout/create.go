@@ -208,6 +208,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	c.Tags[app.KeyPages] = rep.next.Pages.Text()
 	c.Tags[listing.Key] = r.want.Listing
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
+	c.Tags[app.KeyReturn] = r.undoPoint
 	if len(r.want.Drained) > 0 && r.site.Mode == fleet.Cluster {
 		c.Tags[app.KeyAvoids] = strings.Join(r.want.Drained, ",")
 	}

@@ -107,6 +107,9 @@ func (d *destruction) run(ctx context.Context) error {
 	if err := d.rollBackJournal(ctx); err != nil {
 		return err
 	}
+	if err := d.endReturn(ctx); err != nil {
+		return err
+	}
 	if err := d.finishCommit(ctx, d.app); err != nil {
 		return err
 	}
@@ -154,4 +157,11 @@ func (d *destruction) undoLeftovers(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (d *destruction) readAgain(ctx context.Context) (err error) {
+	reader := d.reader()
+	reader.States = inventory.NoStates
+	d.app, err = reader.Read(ctx, d.name, d.app)
+	return err
 }

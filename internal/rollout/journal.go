@@ -51,20 +51,16 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 	return done, nil
 }
 
-// observeResolved is observe, after it has ended any interrupted joint rollout. That changes the Apps, so it plans them again. It also
+// observeResolved is observe, after it has ended any interrupted joint rollout or return. That changes the Apps, so it plans them again. It also
 // returns the Apps whose data it has restored, and which are now stopped.
 func (e *Engine) observeResolved(ctx context.Context, wants []plan.Request, results []Result) (*group, []string, error) {
 	g, err := e.observe(ctx, wants, results)
-	at := slices.IndexFunc(g.runs, func(r *run) bool { return r.seen.Journal != nil })
+	at := slices.IndexFunc(g.runs, func(r *run) bool { return r.seen.Journal != nil || len(r.seen.Returning()) > 0 })
 	if at < 0 {
 		return g, nil, err
 	}
 	r := g.runs[at]
-	keep := restore.KeepAll
-	if r.want.Rollout.DiscardsFailedData {
-		keep = restore.KeepNothing
-	}
-	done, err := r.resolveJournal(ctx, r.seen, keep)
+	done, err := r.resolve(ctx)
 	if err != nil {
 		results[at].Warnings = r.warnings
 		return &group{}, nil, err
@@ -76,6 +72,22 @@ func (e *Engine) observeResolved(ctx context.Context, wants []plan.Request, resu
 		g.runs[at].warnings = append(r.warnings, g.runs[at].warnings...)
 	}
 	return g, append(restored, done.Restored...), err
+}
+
+func (r *run) resolve(ctx context.Context) (restore.Outcome, error) {
+	if r.seen.Journal == nil {
+		defer r.router.Close()
+		if err := r.resolveReturn(ctx, r.seen, r.switchToNew); err != nil {
+			return restore.Outcome{}, r.unfinishedReturn(err)
+		}
+		return restore.Outcome{}, nil
+	}
+
+	keep := restore.KeepAll
+	if r.want.Rollout.DiscardsFailedData {
+		keep = restore.KeepNothing
+	}
+	return r.resolveJournal(ctx, r.seen, keep)
 }
 
 // revive starts the old instances again if an apply has restored their data, and then fails before its own first step.
@@ -139,10 +151,7 @@ func (d *destruction) rollBackJournal(ctx context.Context) error {
 	if err := d.points().Start(ctx, others); err != nil {
 		return err
 	}
-	reader := d.reader()
-	reader.States = inventory.NoStates
-	d.app, err = reader.Read(ctx, d.name, d.app)
-	return err
+	return d.readAgain(ctx)
 }
 
 // adviceOnRestore returns Failure.Advice for an error of package restore.

@@ -142,6 +142,10 @@ func (r *run) preflight(ctx context.Context) error {
 
 // problems returns all problems that would stop the run, and notices for the user.
 func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
+	if len(r.seen.Returning()) > 0 { // names and volumes are about to change; the apply checks again when it has ended the return
+		return restoreChange(r).InterruptedReturn(), nil
+	}
+
 	all, err := preflight.Check(ctx, changeOf(r))
 	if err != nil {
 		return nil, err
@@ -153,7 +157,8 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 	if all = append(all, ofData...); err != nil || r.members == nil {
 		return all, err
 	}
-	return append(all, r.members.SkewProblems(ctx)...), nil
+	ofVolumes, err := r.members.VolumeProblems(ctx)
+	return slices.Concat(all, ofVolumes, r.members.SkewProblems(ctx)), err
 }
 
 // waitForUpstreams waits until the upstreams are healthy, because new instances would fail without them. Proxies don't wait: a single

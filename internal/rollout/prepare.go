@@ -32,10 +32,8 @@ func (r *run) prepare(ctx context.Context) error {
 	if err := r.volumes.FinishExchanges(ctx, r.seen); err != nil {
 		return r.stopped("finish the rollback of an earlier apply", "", err)
 	}
-	if r.plan.Forming {
-		if err := r.volumes.Adopt(ctx); err != nil {
-			return r.unchanged(nil, "start the rollout", err)
-		}
+	if err := r.findData(ctx); err != nil {
+		return r.unchanged(nil, "start the rollout", err)
 	}
 	nodes, err := r.place(ctx)
 	if err != nil {
@@ -63,6 +61,17 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	if err := r.router.Repair(ctx, r.seen); err != nil {
 		return r.stopped("switch the endpoint to a running instance", "", err)
+	}
+	return nil
+}
+
+// findData finds the volumes with which a new cluster starts.
+func (r *run) findData(ctx context.Context) error {
+	switch {
+	case r.plan.Reforms():
+		return r.readSeeds(ctx)
+	case r.plan.Forming:
+		return r.volumes.Adopt(ctx)
 	}
 	return nil
 }

@@ -73,11 +73,20 @@ var majorUpgrade = strategy{
 	PlansAgain: true,
 }
 
+// reform returns a cluster to a restore point: a new cluster forms on that data, beside the old one. No client reaches it before the commit.
+var reform = strategy{
+	Start:  []stage[*run]{{formBeside, once}, {keepIfKilled, once}},
+	Commit: []stage[*run]{{commitReturn, once}, {(*run).commit, once}},
+	Back:   []stage[*rollback]{{revokeKeeping, once}, {removeNew, once}, {resumeOld, once}},
+}
+
 // strategyOf returns the strategy for the plans of a group.
 func strategyOf(g *group) strategy {
 	switch first := g.runs[0]; {
 	case first.plan.Strategy == plan.MajorUpgrade:
 		return majorUpgrade
+	case first.plan.Reforms():
+		return reform
 	case !g.isJoint():
 		return byReplica
 	case first.want.LeavesData():

@@ -31,6 +31,12 @@ var tables = []table{
 		},
 	},
 
+	// What the backup of a cluster has, and with which data a new cluster starts.
+	{path: "internal/operation/recovery/decide_cluster_test.go", rules: []string{"decide_cluster.go"}},
+	{path: "internal/server/restore/cluster_check_test.go", rules: []string{"cluster_check.go problems"}},
+	{path: "internal/server/restore/space_test.go", rules: []string{"space.go"}},
+	{path: "internal/rollout/members/seed_test.go", rules: []string{"seed.go leftOut"}},
+
 	// The place and the owner of a copied file, and what `df` offers to delete.
 	{path: "internal/cli/files/rules_test.go", rules: []string{"rules.go"}},
 	{path: "internal/cli/space/leftover_test.go", rules: []string{"leftover.go"}},
@@ -238,7 +244,7 @@ var tables = []table{
 	{path: "internal/operation/recovery/catalog_test.go", rules: []string{"catalog.go choose latest"}},
 	{path: "internal/operation/recovery/point_test.go", rules: []string{"point.go checkReturn", "find.go checkVersions"}},
 	{path: "internal/operation/recovery/check_test.go", rules: []string{"check.go checkPool", "find.go downloadsBuild"}},
-	{path: "internal/operation/sandbox/check_test.go", rules: []string{"check.go obstacles SpaceProblems", "rehearsal.go poolProblems"}},
+	{path: "internal/operation/sandbox/check_test.go", rules: []string{"check.go obstacles", "rehearsal.go poolProblems"}},
 	{path: "internal/operation/recovery/decide_test.go", rules: []string{"decide.go"}},
 	{path: "internal/operation/recovery/decide_folder_test.go", rules: []string{"decide_folder.go"}},
 	{

@@ -35,7 +35,10 @@ func (b Backup) sites(ctx context.Context) ([]site, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sitesOnNodes(ctx, b.Engine, "backup-"+b.Settings.Name, b.Settings, agents)
+
+	settings := b.Settings
+	settings.Clusters = true
+	return sitesOnNodes(ctx, b.Engine, "backup-"+settings.Name, settings, agents)
 }
 
 // Read returns the state of each agent by its instance, and the failures of their last runs that concern no single owner.

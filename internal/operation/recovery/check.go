@@ -39,7 +39,7 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 		all = append(all, inventory.Notice("Drill is due", "at its end, this apply restores the latest backup into a sandbox, "+
 			"and runs the health checks there"))
 	}
-	return append(all, j.foresee(ctx)...), err
+	return slices.Concat(all, j.foresee(ctx), j.archiveNotices()), err
 }
 
 // foresee asks the repository. Trouble with that is no reason to fail, because the same apply may create or change the homelabops_backup.
@@ -106,14 +106,15 @@ func (j *Job) coverage(ctx context.Context) ([]inventory.Problem, error) {
 		return nil, err
 	}
 	namesake := j.checkNamesakes(project, j.owner(), first.App.Owner)
-	switch class, _ := plan.ClassOf(kind, first.App); {
+	var ofCluster error
+	if class, _ := plan.ClassOf(kind, first.App); class.Rolls() {
+		ofCluster = j.checkCluster()
+	}
+	switch {
 	case j.Project != "" && j.Project != j.Engine.Incus.Project():
 		return []inventory.Problem{inventory.Refusal("backup %q is in project %q. Each project needs its own homelabops_backup", j.To, j.Project)}, nil
-	case class.Rolls():
-		return []inventory.Problem{inventory.Refusal("its instances form a cluster, which a pause would disturb and which snapshots can't restore. " +
-			"Remove backup. Let the software write a dump (pg_dumpall, etcdctl snapshot save, mariadb-dump) to a volume of another App, and back that up")}, nil
-	case namesake != nil:
-		return []inventory.Problem{{Err: namesake}}, nil
+	case ofCluster != nil || namesake != nil:
+		return []inventory.Problem{{Err: cmp.Or(ofCluster, namesake)}}, nil
 	}
 	if err := cmp.Or(j.checkScope(ctx), j.checkRepositories(project, j.Before.Scope)); errors.Is(err, inventory.ErrRefused) {
 		return []inventory.Problem{{Err: err}}, nil
@@ -164,6 +165,10 @@ func (j *Job) checkPool(pool fleet.Pool) []inventory.Problem {
 	spread := len(j.live.Nodes()) > 1 || willSpread
 
 	switch {
+	case j.source != nil && pool.Driver == "dir":
+		return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, which can't take a snapshot of a running member at one moment. "+
+			"Put the volume of a cluster into a pool with btrfs, ZFS or LVM", pool.Name)}
+	case j.source != nil: // a backup needs only the volume of one member
 	case pool.Driver == "dir" && j.MaxPause == 0:
 		return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, so each backup freezes the instances while it copies all their data. "+
 			"To accept that, set backup.max_pause, such as \"10m\". On btrfs, ZFS and LVM, the pause takes seconds", pool.Name)}
@@ -206,7 +211,8 @@ func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 	}
 	for _, raw := range project.OfApp(j.Wants[0].App.Named()...) {
 		a, name := j.Wants[0].App, raw.Config[app.KeyApp]
-		if a.Owner == "" && !a.Restore[name] && app.HasDataDisk(raw.Devices) && app.BackupOf(raw.Config).To == "" {
+		mayRestore := a.Owner == "" && j.source == nil // a new cluster needs nothing of its upstreams' data
+		if mayRestore && !a.Restore[name] && app.HasDataDisk(raw.Devices) && app.BackupOf(raw.Config).To == "" {
 			outside = append(outside, fmt.Sprintf("the data of upstream App %q (set restore = true)", name))
 		}
 	}

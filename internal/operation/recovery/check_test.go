@@ -27,6 +27,7 @@ func TestWhichPoolCanBeBackedUp(t *testing.T) {
 		node              string
 		stored            []volume.Stored
 		maxPause          time.Duration
+		source            *app.Source
 		want              string
 	}{
 		{what: "snapshots", pool: local, replicas: 1, volumes: 1},
@@ -37,11 +38,14 @@ func TestWhichPoolCanBeBackedUp(t *testing.T) {
 		{what: "two without volumes", pool: local, replicas: 2},
 		{what: "two on a remote pool", pool: remote, replicas: 2, volumes: 1},
 		{what: "an upstream on another node", pool: local, stored: onTwoNodes, want: spread},
+		{what: "a cluster", pool: local, replicas: 3, volumes: 1, stored: onTwoNodes, source: &app.Source{}},
+		{what: "a cluster without snapshots", pool: dir, maxPause: time.Minute, source: &app.Source{}, want: "a running member"},
 	} {
 		j := jobFor(renderer.AppSpec{Volumes: make([]renderer.Volume, c.volumes)}, c.replicas)
 		j.Wants[0].Node = c.node
 		j.live.Volumes = c.stored
 		j.MaxPause = c.maxPause
+		j.source = c.source
 		if err := inventory.Errors(j.checkPool(c.pool)); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %v", c.what, err)
 		}

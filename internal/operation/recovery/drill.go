@@ -95,7 +95,7 @@ func (j *Job) drill(ctx context.Context) error {
 	}
 	pool := like.Root()["pool"]
 	box := j.drillSandbox(pool)
-	box.Wants = slices.Clone(j.Wants)
+	box.Wants = slices.Clone(box.Wants)
 	for n := range box.Wants {
 		want := &box.Wants[n]
 		f.pin(want)
@@ -128,6 +128,13 @@ func (j *Job) drill(ctx context.Context) error {
 
 // checkComplete returns an error if a volume would start empty. Most software is healthy without its data.
 func (j *Job) checkComplete(f *found) error {
+	if j.source != nil {
+		if len(f.Volumes) == 0 {
+			return fmt.Errorf("%s lacks volume %s", f, j.source.Volume)
+		}
+		return nil
+	}
+
 	for _, source := range j.Folders {
 		if f.folder(source) == nil {
 			return fmt.Errorf("%s lacks folder %s", f, source)

@@ -10,6 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/sandbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
@@ -33,6 +35,9 @@ func (j *Job) standsIn(source string) bool {
 // drillSandbox returns the sandbox of a drill whose volume is in a pool.
 func (j *Job) drillSandbox(pool string) sandbox.Sandbox {
 	box := j.Sandbox
+	if j.source != nil && len(j.Wants[0].ReplicaList()) > 0 {
+		box.Wants = []plan.Request{alone(j.Wants[0])}
+	}
 	box.SavedShares = j.savedShares()
 	box.StandIn = func(device map[string]string) map[string]string {
 		if !j.standsIn(device["source"]) {
@@ -62,7 +67,7 @@ func (j *Job) fillStandIn(ctx context.Context, f *found, pool string) error {
 	p.Config = map[string]string{incus.ShiftedKey: "true"}
 	folders := slices.DeleteFunc(slices.Clone(j.Folders), j.seesLive)
 	if len(folders) > 0 {
-		if err := inventory.Errors(j.SpaceProblems(ctx, map[inventory.Place]uint64{p.Place: uint64(f.snapshot.Size)})); err != nil {
+		if err := inventory.Errors(restore.SpaceProblems(ctx, j.Engine.Incus, map[inventory.Place]uint64{p.Place: uint64(f.snapshot.Size)})); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -126,5 +127,5 @@ func (j *Job) checkSpace(ctx context.Context, f *found, volumes map[string]volum
 			needs[p.Place] += v.Bytes
 		}
 	}
-	return inventory.Errors(j.SpaceProblems(ctx, needs))
+	return inventory.Errors(restore.SpaceProblems(ctx, j.Engine.Incus, needs))
 }

@@ -85,7 +85,9 @@ func (j *Job) open(ctx context.Context, c catalog, s backup.Snapshot) (*found, e
 	a := j.Wants[0].App
 	owned := maps.Clone(a.Uses())
 	maps.DeleteFunc(owned, func(_, name string) bool { return !a.Restore[name] })
-	return &found{Manifest: m.For(j.owner(), owned), snapshot: s, newest: c.of(s.Owner)[0]}, nil
+	f := &found{Manifest: m.For(j.owner(), owned), snapshot: s, newest: c.of(s.Owner)[0]}
+	f.Volumes, err = seeded(f.Volumes, j.Wants[0].DesiredState, j.source)
+	return f, err
 }
 
 // downloadsBuild reports whether a restore needs the build of a backup from its registry.
@@ -96,7 +98,7 @@ func (j *Job) downloadsBuild(want plan.Request, then backup.App) bool {
 
 // checkImages returns an error if the images can't start on the data of a backup.
 func (j *Job) checkImages(ctx context.Context, f *found) error {
-	if err := cmp.Or(j.checkVersions(f), j.checkDatabases(ctx, f)); err != nil {
+	if err := cmp.Or(j.checkSeed(f), j.checkVersions(f), j.checkDatabases(ctx, f)); err != nil {
 		return err
 	}
 	for _, want := range j.Wants {

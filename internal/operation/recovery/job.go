@@ -60,8 +60,9 @@ type Job struct {
 
 	agents   backup.Agents
 	live     restore.Live
-	restored *found // what RestoreData has restored, now or in an earlier apply; nil for nothing
-	damage   string // lists the files that the downloads could not give whole, until judgeDamage
+	source   *app.Source // nil unless the job is for a cluster that can be backed up
+	restored *found      // what RestoreData has restored, now or in an earlier apply; nil for nothing
+	damage   string      // lists the files that the downloads could not give whole, until judgeDamage
 	warnings app.Warnings
 }
 
@@ -84,6 +85,12 @@ func (j *Job) hasHolder(v volume.Identity) bool {
 }
 
 func (j *Job) read(ctx context.Context) (err error) {
+	kind, err := j.Engine.Types.Get(j.Wants[0].App.Type)
+	if err != nil {
+		return err
+	}
+	j.source = plan.SourceOf(kind, j.Wants[0].App)
+
 	j.agents, err = backup.FindAgents(ctx, j.Engine.Points(), j.To)
 	if err == nil {
 		j.live, err = j.Engine.ReadLive(ctx, j.Wants)
@@ -142,6 +149,9 @@ func (j *Job) admit(ctx context.Context) error {
 			return cmp.Or(err, refuse("this project has no homelabops_backup named %q. Refer to its id in backup.also_to", name))
 		}
 	}
+	if err := j.checkAgents(ctx); err != nil {
+		return err
+	}
 	problems, err := j.coverage(ctx)
 	return errors.Join(err, inventory.Errors(problems))
 }
@@ -198,7 +208,7 @@ func DeleteDownloads(ctx context.Context, e *rollout.Engine, owner string) error
 		return v.Config[app.KeyDownload] == owner || volume.IsPartialOf(unfinished(owner), v.Name)
 	})
 	for _, v := range all {
-		if at := strings.LastIndex(v.Name, app.BackupPoint("")); at >= 0 {
+		if at := strings.LastIndex(v.Name, app.BackupPoint("")); at >= 0 && v.Original() != "" {
 			err = errors.Join(err, volumes.DeleteSnapshot(ctx, v.Place, v.Original(), v.Name[at:]))
 		}
 		err = errors.Join(err, volumes.Discard(ctx, v.Place, v.Name))

@@ -19,9 +19,15 @@ type wanted struct {
 	renderer.Volume
 	name, app, replica string
 	pool               string // empty for the default
+	ofCluster          bool   // the volume of any member has the data
 }
 
-func (w wanted) is(v volume.Identity) bool { return v.Is(w.app, w.replica, w.Volume) }
+func (w wanted) is(v volume.Identity) bool {
+	if w.ofCluster {
+		return v.Is(w.app, v.Config[app.KeyReplica], w.Volume)
+	}
+	return v.Is(w.app, w.replica, w.Volume)
+}
 
 // key returns the app.KeyVolume of its volume.
 func (w wanted) key() string {
@@ -32,10 +38,15 @@ func (w wanted) key() string {
 }
 
 func (j *Job) wanted() (all []wanted) {
+	isCluster := j.source != nil
 	for _, want := range j.Wants {
-		for _, replica := range want.ReplicaList() {
+		replicas := want.ReplicaList()
+		if isCluster {
+			replicas = replicas[:min(len(replicas), 1)]
+		}
+		for _, replica := range replicas {
 			for _, v := range want.App.Volumes {
-				w := wanted{v, want.VolumeName(replica.Key, v), want.App.Name, replica.Key, v.Pool}
+				w := wanted{v, want.VolumeName(replica.Key, v), want.App.Name, replica.Key, v.Pool, isCluster}
 				if v.Common != nil {
 					w.pool = v.Common.Pool
 				}
@@ -92,6 +103,9 @@ func (j *Job) node(ctx context.Context) (string, error) {
 	}
 	want := j.Wants[0]
 	choices := slices.Concat(j.live.Nodes(), []string{want.Node}, want.Nodes)
+	if replicas := want.ReplicaList(); j.source != nil && len(replicas) > 0 {
+		choices = slices.Insert(choices, 0, replicas[0].Node)
+	}
 	var open []string
 	for _, node := range nodes.Nodes {
 		if node.Online() && (want.Group == "" || slices.Contains(node.Groups, want.Group)) {

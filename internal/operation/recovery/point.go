@@ -3,7 +3,6 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -34,18 +33,23 @@ func (j *Job) target(ctx context.Context, id string) (*found, error) {
 	if err := j.checkReturn(f); err != nil {
 		return nil, err
 	}
-	return f, j.checkImages(ctx, f)
+	if err := j.checkImages(ctx, f); err != nil || j.source == nil {
+		return f, err
+	}
+	return f, inventory.Errors(restore.SpaceProblems(ctx, j.Engine.Incus, j.copiesNeeded(f.Volumes[0])))
 }
 
 // checkReturn refuses a backup that has other images than the configuration, or lacks one of its volumes.
 func (j *Job) checkReturn(f *found) error {
 	for _, want := range j.Wants {
-		if then, _ := f.App(want.App.Name); then.Image != "" && len(want.ReplicaList()) > 0 && !want.HasImage(then.Image) {
+		then, _ := f.App(want.App.Name)
+		goesByVersion := j.source != nil && then.Version != "" && want.App.Version != "" // see checkVersions
+		if then.Image != "" && len(want.ReplicaList()) > 0 && !want.HasImage(then.Image) && !goesByVersion {
 			return refuse("%s has the data of %s, but %s has the image %q. Change that image too", f, then.Image, want.App.Name, want.App.Image)
 		}
 	}
 	for _, w := range j.wanted() {
-		excluded := slices.Contains(f.Exclude, w.key()) // it keeps its present data
+		excluded := slices.Contains(f.Exclude, w.key()) || (w.ofCluster && j.Excludes(w.key())) // the return doesn't need it
 		if !w.IsFile() && !w.isAdopted() && !excluded && !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.is(v.Identity) }) {
 			return refuse("%s lacks volume %s. Choose another backup, or return to the volumes of that time", f, w.name)
 		}
@@ -59,22 +63,33 @@ func (j *Job) checkReturn(f *found) error {
 // download makes a backup a restore point of the running group.
 func (j *Job) download(ctx context.Context, id string) error {
 	f, err := j.target(ctx, id)
-	if err == nil {
+	if err != nil {
+		return err
+	}
+
+	if j.source != nil {
+		err = j.asSeed(ctx, f)
+	} else {
 		_, err = j.asPoint(ctx, f, j.live.Volumes)
 	}
 	if err == nil {
-		text := fmt.Sprintf("restore point %s has the data of %s%s.", app.BackupPoint(id), f, f.without()+j.adoptedAfter(f))
-		j.warnings = append(j.warnings, app.Warning{Title: "Backup was downloaded", Text: text})
+		j.warn("Backup was downloaded", "restore point %s has the data of %s%s.", app.BackupPoint(id), f, f.without()+j.adoptedAfter(f))
 	}
 	return err
 }
 
-// asPoint restores a backup into spares of some volumes, and makes these a restore point. It reuses what an earlier apply has completed.
-func (j *Job) asPoint(ctx context.Context, f *found, of []volume.Stored) (restore.Point, error) {
+// pointOf returns the restore point of a backup, without its volumes.
+func (j *Job) pointOf(f *found) restore.Point {
 	p := restore.Point{Name: app.BackupPoint(f.snapshot.ID), Owner: j.owner(), Reason: restore.Backup, Time: f.Time, Joint: true}
 	for _, a := range f.Apps {
 		p.Apps = append(p.Apps, restore.App{Name: a.Name, Version: a.Version, Image: a.Image, Digest: a.Digest, Upstream: a.Upstream != ""})
 	}
+	return p
+}
+
+// asPoint restores a backup into spares of some volumes, and makes these a restore point. It reuses what an earlier apply has completed.
+func (j *Job) asPoint(ctx context.Context, f *found, of []volume.Stored) (restore.Point, error) {
+	p := j.pointOf(f)
 	complete, err := j.Engine.Volumes(nil).Where(ctx, nil, mayBeDownload, func(v volume.Stored) bool { return v.Config[app.KeyDownload] == j.owner() })
 	spares, missing := map[string]string{}, map[string]volume.Partial{}
 	for _, v := range f.Volumes {

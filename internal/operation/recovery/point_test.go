@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -71,5 +72,32 @@ func TestWhichVersionCanOpenABackup(t *testing.T) {
 		j.Engine = &rollout.Engine{Types: types}
 		j.live.Instances = []incus.Instance{{Config: map[string]string{app.KeyApp: "db", app.KeyType: "postgres", app.KeyVersion: "15.2"}}}
 		expect(t, c.what, "", j.checkVersions(&found{Manifest: backup.Manifest{Apps: []backup.App{c.then}}}), c.want)
+	}
+}
+
+func TestToWhichBackupAClusterCanReturn(t *testing.T) {
+	saved := []backup.Volume{{Identity: volume.Identity{Config: map[string]string{app.KeyApp: "db", app.KeyReplica: "0", app.KeyVolume: "data"}}}}
+	for _, c := range []struct {
+		what, then, now string // versions of the images db:old and db:new
+		second, exclude string // a further volume, and backup.exclude
+		isSingle        bool
+		want            string
+	}{
+		{what: "another image with a known version", then: "17.5", now: "17.6"},
+		{what: "a backup without a version", now: "17.6", want: "Change that image too"},
+		{what: "an image without a version", then: "17.5", want: "Change that image too"},
+		{what: "another image of a single server", then: "17.5", now: "17.6", isSingle: true, want: "Change that image too"},
+		{what: "a volume that is excluded now", then: "17.5", now: "17.6", second: "new", exclude: "new"},
+		{what: "a volume that is not", then: "17.5", now: "17.6", second: "new", want: "lacks volume db-0-new"},
+	} {
+		spec := renderer.AppSpec{Name: "db", Image: "db:new", Version: c.now, Volumes: []renderer.Volume{{Name: "data"}, {Name: cmp.Or(c.second, "data")}}}
+		j := jobFor(spec, 3)
+		j.Exclude = []string{c.exclude}
+		if !c.isSingle {
+			j.source = &app.Source{Volume: "data"}
+		}
+
+		manifest := backup.Manifest{Apps: []backup.App{{Name: "db", Image: "db:old", Version: c.then}}, Volumes: saved}
+		expect(t, c.what, "", j.checkReturn(&found{Manifest: manifest}), c.want)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
 // Check returns what would keep the sandbox from running, and notices about how it differs. It changes nothing.
@@ -37,9 +38,11 @@ func (t *trial) problems(ctx context.Context) []inventory.Problem {
 
 	needs := map[inventory.Place]uint64{{Pool: t.rootPool, Node: t.node}: 0}
 	for _, v := range t.live.Volumes {
-		needs[v.Place] = 0
+		if v.Node == "" || v.Node == t.node {
+			needs[v.Place] = 0
+		}
 	}
-	return slices.Concat(all, t.memoryProblems(ctx), t.SpaceProblems(ctx, needs))
+	return slices.Concat(all, t.memoryProblems(ctx), restore.SpaceProblems(ctx, t.Engine.Incus, needs))
 }
 
 // obstacles returns why the sandbox can't run, or could reach live data.
@@ -54,12 +57,12 @@ func (t *trial) obstacles(offlineNodes []string) (all []inventory.Problem) {
 		all = append(all, inventory.Refusal("a sandbox needs a new network, but Incus creates none while a node is offline: %s. "+
 			"Bring the node back, or do without rollout.rehearse until then", inventory.Joined(offlineNodes)))
 	}
-	if len(t.live.Nodes()) > 1 || len(t.requests[0].Nodes) > 1 {
-		refuse("it is on several nodes")
-	}
 
 	a := t.Wants[0].App
-	if kind, err := t.Engine.Types.Get(a.Type); err == nil {
+	if !a.Alone && (len(t.live.Nodes()) > 1 || len(t.requests[0].Nodes) > 1) {
+		refuse("it is on several nodes")
+	}
+	if kind, err := t.Engine.Types.Get(a.Type); err == nil && !a.Alone {
 		if class, _ := plan.ClassOf(kind, a); class.Rolls() {
 			refuse("its instances form a cluster")
 		}
@@ -79,7 +82,11 @@ func (t *trial) obstacles(offlineNodes []string) (all []inventory.Problem) {
 func (t *trial) memoryProblems(ctx context.Context) []inventory.Problem {
 	var used int64
 	for _, raw := range t.project.Where(func(raw incus.Instance) bool { return t.names[raw.Config[app.KeyApp]] != "" && raw.State != nil }) {
-		used += raw.State.Memory.Usage
+		if t.Wants[0].App.Alone { // one member
+			used = max(used, raw.State.Memory.Usage)
+		} else {
+			used += raw.State.Memory.Usage
+		}
 	}
 	server, err := t.Engine.Incus.UseTarget(t.node).GetResources(ctx)
 	if err != nil || used <= server.Memory.Total-server.Memory.Used {
@@ -88,18 +95,4 @@ func (t *trial) memoryProblems(ctx context.Context) []inventory.Problem {
 	t.cramped = true
 	return []inventory.Problem{inventory.Notice("Not enough memory", "a sandbox is a second copy of what uses %s, but the server has %s free. "+
 		"Free some memory, or remove rehearse and drill_every", humanize.IBytes(uint64(used)), humanize.IBytes(uint64(server.Memory.Total-server.Memory.Used)))}
-}
-
-// reserve is the space that must be left for the writes of the sandbox and of the live instances.
-const reserve = 512 << 20
-
-// SpaceProblems refuses copies of these sizes if they would fill a pool.
-func (s Sandbox) SpaceProblems(ctx context.Context, needs map[inventory.Place]uint64) (all []inventory.Problem) {
-	for at, need := range needs {
-		if free, err := s.Engine.Incus.UseTarget(at.Node).GetStoragePoolFreeSpace(ctx, at.Pool); err == nil && free < need+reserve {
-			all = append(all, inventory.Refusal("a second copy of its data needs %s in %s, which has %s free. Free some space or grow the pool",
-				humanize.IBytes(need+reserve), at, humanize.IBytes(free)))
-		}
-	}
-	return all
 }

@@ -17,24 +17,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-func TestSecondCopyNeedsMemoryAndSpace(t *testing.T) {
+func TestSecondCopyNeedsMemory(t *testing.T) {
 	var hardware incus.Resources
 	hardware.Memory.Total, hardware.Memory.Used = 4<<30, 3<<30
 	server := incustest.New()
 	server.SetHardware(hardware)
 	db := incus.Instance{Config: map[string]string{app.KeyApp: "db"}, State: &incus.InstanceState{}}
 	box := &trial{
-		Sandbox: Sandbox{Engine: &rollout.Engine{Incus: server.Client(t)}}, names: map[string]string{"db": temporary.SandboxName("db")},
+		Sandbox: Sandbox{Engine: &rollout.Engine{Incus: server.Client(t)}, Wants: make([]plan.Request, 1)},
+		names:   map[string]string{"db": temporary.SandboxName("db")},
 		project: inventory.Project{Instances: []incus.Instance{db}},
 	}
 	for gibibytes, want := range map[int64]string{1: "", 100: "uses 100 GiB, but the server has 1.0 GiB free"} {
 		db.State.Memory.Usage = gibibytes << 30
 		if found := box.memoryProblems(t.Context()); (len(found) > 0) != (want != "") || (want != "" && !strings.Contains(found[0].Err.Error(), want)) {
 			t.Errorf("with %d GiB of memory: %v, want %q", gibibytes, found, want)
-		}
-		needs := map[inventory.Place]uint64{{Pool: incustest.DefaultPool}: uint64(gibibytes << 30)}
-		if err := inventory.Errors(box.SpaceProblems(t.Context(), needs)); (err != nil) != (want != "") {
-			t.Errorf("with %d GiB of data in a pool of 100 GiB: %v", gibibytes, err)
 		}
 	}
 }
@@ -72,6 +69,11 @@ func TestWhatKeepsASandboxFromRunning(t *testing.T) {
 		{"it runs on two nodes", func(box *trial) { box.live.Volumes = onTwoNodes }, nil, "on several nodes"},
 		{"it will", func(box *trial) { box.requests[0].Nodes = []string{"m1", "m2"} }, nil, "on several nodes"},
 		{"a cluster", func(box *trial) { box.Engine.Types = withDatabase{class: app.QuorumMember} }, nil, "form a cluster"},
+		{"one member of it", func(box *trial) {
+			box.Engine.Types = withDatabase{class: app.QuorumMember}
+			box.live.Volumes = onTwoNodes
+			box.Wants[0].App.Alone = true
+		}, nil, ""},
 		{"an upstream with a copy", uses("db"), nil, ""},
 		{"an upstream without one", uses("other"), nil, "needs its upstream"},
 		{"an existing volume", mounts(renderer.Volume{Existing: "photos"}, ""), nil, "doesn't copy the existing volume"},

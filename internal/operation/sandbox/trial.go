@@ -104,6 +104,9 @@ func (t *trial) readServer(ctx context.Context) error {
 	}
 	if server.Environment.ServerClustered { // each node has its own bridge
 		t.node = cmp.Or(append(t.live.Nodes(), t.Wants[0].Node, server.Environment.ServerName)...)
+		if first := t.Wants[0]; first.App.Alone {
+			t.node = cmp.Or(first.ReplicaList()[0].Node, t.node)
+		}
 	}
 	return nil
 }
@@ -137,6 +140,7 @@ func (t *trial) request(want plan.Request, at toolbox.Host) plan.Request {
 	in.Rollout.HealthyDeadline += in.Rollout.SettleTime
 	a := &in.App
 	a.Name = t.names[live.Name]
+	a.Alone = live.Alone
 	a.Owner = t.names[live.Owner]
 	a.Network = t.network.Name()
 	a.Config = map[string]string{}

@@ -36,6 +36,9 @@ func steps(p plan.Plan) types.List {
 			all = append(all, fmt.Sprintf("%s %s", t.Action, t.Instance))
 		}
 	}
+	for _, old := range p.Former {
+		all = append(all, "remove "+old.Name)
+	}
 	return Texts(all)
 }
 

@@ -116,7 +116,7 @@ func (p *Planning) unreached(ctx context.Context) app.Warnings {
 
 // estimate returns the expected downtime. It returns nil if there is none, or after an error, which look then reports.
 func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
-	if p.Plan.Downtime == "" || !p.Connection.Known() {
+	if p.Plan.Downtime == "" || p.Plan.Reforms() || !p.Connection.Known() { // a new cluster is healthy before the old one stops
 		return nil
 	}
 	now, err := p.Connection.Reader.Observe(ctx, p.Draft.Want.App.Name, p.seen)
@@ -128,6 +128,15 @@ func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
 		return nil
 	}
 	return &estimate
+}
+
+// audit returns the warnings about the software of a cluster. It leaves them out if the plan changes the image, which may be the cure.
+func (p *Planning) audit(ctx context.Context) diag.Diagnostics {
+	want := p.Draft.Want
+	if !p.Connection.Known() || p.Assumed || !want.HasImage(p.Before.Want.App.Image) {
+		return nil
+	}
+	return outcome.Warnings(p.Noun, want.App.Name, p.Connection.Reader.Audit(ctx, p.seen))
 }
 
 // troubles returns the warnings about instances that keep crashing or are unhealthy, and about their pools.

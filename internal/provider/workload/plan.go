@@ -159,6 +159,7 @@ func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnosti
 		p.Warnings.Add(p.tag.decided.Later...)
 		p.warnOfStaleVersion()
 		diags.Append(p.troubles(ctx)...)
+		diags.Append(p.audit(ctx)...)
 		p.Warnings = append(p.Warnings, outcome.Downtime(p.Noun, *p.Plan, p.estimate(ctx))...)
 		diags.Append(outcome.Caution(p.Noun, *p.Plan)...)
 		diags.Append(outcome.Warnings(p.Noun, p.Plan.App, append(p.Plan.ManualChanges(), p.Plan.Warnings()...))...)
@@ -234,7 +235,7 @@ func (p *Planning) fill(next Model) {
 func (p *Planning) planDrill(next *Common) {
 	prior := p.State.Shared()
 	outdates := p.Replaces() && (p.Plan.RestorePoint != "" || p.Plan.Strategy == plan.MajorUpgrade || !next.Image.Equal(prior.Image))
-	next.Plan(prior.Protection, outdates || (p.Plan != nil && p.Plan.Has(plan.Start)))
+	next.Plan(prior.Protection, outdates || (p.Plan != nil && (p.Plan.Has(plan.Start) || p.Plan.Reforms())))
 	p.backup = next.Protection
 	if p.Plan == nil && !next.Drill.IsNull() {
 		next.Drill = types.StringUnknown()

@@ -178,3 +178,9 @@ func (c *Container) PushFile(ctx context.Context, instance string, f renderer.Fi
 	}
 	return push()
 }
+
+// RemoveAll implements renderer.Machine.
+func (c *Container) RemoveAll(ctx context.Context, instance, file string) error {
+	_, err := c.Exec(ctx, instance, incus.ExecPost{Command: []string{"rm", "-rf", "--", file}})
+	return err
+}

@@ -174,3 +174,12 @@ func (m *Machine) after() {
 		m.After()
 	}
 }
+
+// RemoveAll implements renderer.Machine.
+func (m *Machine) RemoveAll(_ context.Context, _, file string) error {
+	if err := m.call("remove " + file); err != nil {
+		return err
+	}
+	defer m.after()
+	return os.RemoveAll(m.Path(file))
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -45,6 +46,8 @@ type Cluster struct {
 	LastKnown func() inventory.App
 
 	recovering bool // members were down when Recover was called
+	founding   sync.Once
+	foundErr   error
 }
 
 // Read reads the App's instances from Incus. Instances on offline nodes count as stopped. Cluster.Self, the instance about to change, is
@@ -67,10 +70,16 @@ func (m *Cluster) Read(ctx context.Context, key, name string) (renderer.Cluster,
 
 func (m *Cluster) of(a inventory.App, key, name string) renderer.Cluster {
 	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Instances, Look: m.Look}
-	c.Replicas = slices.AppendSeq(slices.Collect(maps.Keys(m.Plan.Rendered)), maps.Keys(m.Want.Prior.Generations))
+	c.Replicas = slices.Collect(maps.Keys(m.Plan.Rendered))
+	if !m.Plan.Reforms() {
+		c.Replicas = slices.AppendSeq(c.Replicas, maps.Keys(m.Want.Prior.Generations))
+	}
 	for _, key := range a.Keys() {
 		replica := a.Replicas[key]
 		for _, i := range replica.Instances() {
+			if m.Plan.Reforms() && i.Tags.Generation < m.Plan.Tasks[0].Generation { // the two clusters must not meet
+				continue
+			}
 			p := peer(key, i)
 			p.Active = i == replica.Active
 			c.Peers = append(c.Peers, p)
@@ -117,6 +126,10 @@ func (m *Cluster) Join(ctx context.Context, key string, s *health.Subject, deadl
 		return err
 	}
 	c.App, c.DataElsewhere = s.App, m.Plan.Forming && m.Volumes.DataElsewhere(key, s.Seen)
+	c.Restored = m.Plan.RestorePoint != "" || m.Volumes.Restored() || c.App.Alone
+	if err := m.found(ctx, c, deadline); err != nil {
+		return err
+	}
 	return m.Type.Join(ctx, c)
 }
 

@@ -36,7 +36,7 @@ func (m *Cluster) down() (all []string) {
 func (m *Cluster) RecoveryNotices(ctx context.Context) []inventory.Problem {
 	const title = "Cluster members are down"
 	recoverer, ok := m.Type.(renderer.Recoverer)
-	if ok && m.Plan.Forming && len(m.Want.Prior.Generations) > 0 {
+	if ok && m.Plan.Forming && !m.Plan.Reforms() && len(m.Want.Prior.Generations) > 0 {
 		return []inventory.Problem{{Notice: title, Err: errors.New("all members were deleted. The apply creates a new cluster. " +
 			"The cluster starts empty unless the App's volumes or an upstream still have the data")}}
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -124,7 +125,8 @@ func (a Agent) Tidy(ctx context.Context) error {
 			continue
 		}
 		l, err := a.Points.ReadLive(ctx, owner, status.Apps...)
-		if err == nil {
+		if err == nil { // the members of a cluster on other nodes have their own agents
+			l.Volumes = slices.DeleteFunc(l.Volumes, func(v volume.Stored) bool { return v.Node != "" && v.Node != a.Node() })
 			err = a.Points.DeleteMoment(ctx, restore.Moment{Live: l, Purpose: a.Purpose()})
 		}
 		if err == nil && len(SharesOf(l.Instances)) > 0 {

@@ -152,6 +152,9 @@ func (c coverage) volume(raw incus.Instance, pool, name string) Item {
 	}
 	v := c.volumes[at].Identity()
 	tag := app.BackupOf(raw.Config)
+	if tag.Source != nil {
+		v = AsSeed(v)
+	}
 	users := c.project.Where(func(user incus.Instance) bool {
 		return c.has(user) && slices.Contains(app.Restores(user.Config), item.Owner)
 	})

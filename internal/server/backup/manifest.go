@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
@@ -71,6 +72,13 @@ type Volume struct {
 	Folder string `json:"folder"`
 	Bytes  uint64 `json:"bytes"`            // that its files took on the disk
 	Unused bool   `json:"unused,omitempty"` // no instance had it
+	Seed   bool   `json:"seed,omitempty"`   // it is from a member of a cluster, and belongs to no particular replica
+}
+
+// AsSeed returns the identity that the volume of any member of a cluster has in its backups.
+func AsSeed(v volume.Identity) volume.Identity {
+	name := app.VolumeName(v.Holder(), "", v.Config[app.KeyVolume], true)
+	return volume.Identity{Name: name, Config: inventory.Patched(v.Config, map[string]string{app.KeyReplica: ""})}
 }
 
 // Describe returns the manifest for a backup of an owner's present data.
@@ -143,8 +151,9 @@ type Snapshot struct {
 	Owner    string            `json:"owner"`
 	Origin   string            `json:"origin"` // see Settings.Origin; empty if the user has changed its host or removed its tags
 	Time     time.Time         `json:"time"`
-	Size     int64             `json:"size"`  // of its files
-	Added    int64             `json:"added"` // to the repository
+	Size     int64             `json:"size"`           // of its files
+	Logs     int64             `json:"logs,omitempty"` // the part of Size in app.Source.Logs
+	Added    int64             `json:"added"`          // to the repository
 	Versions map[string]string `json:"versions"`
 	Manual   bool              `json:"manual,omitempty"` // made by `backup now`
 	Failed   bool              `json:"failed,omitempty"` // the agent has tagged it, because restic could not read all files

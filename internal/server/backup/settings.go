@@ -37,6 +37,7 @@ type Settings struct {
 	Certificate string         `json:"certificate"`       // fingerprint of the agent's
 	Program     string         `json:"program,omitempty"` // digest of the agent; empty for one of b3915cf7
 	Check       Check          `json:"check,omitzero"`
+	Clusters    bool           `json:"clusters,omitempty"`     // the agent knows app.Source; an earlier one would freeze all members
 	UploadLimit uint64         `json:"upload_limit,omitempty"` // in KiB per second; 0 for none
 }
 

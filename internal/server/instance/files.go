@@ -48,6 +48,29 @@ func (c *Client) PushFile(ctx context.Context, instance string, file renderer.Fi
 	return c.withFileServer(ctx, func() error { return c.pushWithFolders(ctx, instance, file) })
 }
 
+// RemoveAll deletes a file, or a folder with all that it contains. It succeeds if the path doesn't exist.
+func (c *Client) RemoveAll(ctx context.Context, instance, file string) error {
+	remove := func() error {
+		_, err := retry.Gone(c.Incus.DeleteInstanceFile(ctx, instance, file))
+		return err
+	}
+	refused := c.withFileServer(ctx, remove) // first, because a read would download a whole file
+	if refused == nil {
+		return nil
+	}
+
+	_, info, err := c.Incus.GetInstanceFile(ctx, instance, file)
+	if err != nil || len(info.Entries) == 0 {
+		return refused
+	}
+	for _, name := range info.Entries {
+		if err := c.RemoveAll(ctx, instance, path.Join(file, name)); err != nil {
+			return err
+		}
+	}
+	return c.withFileServer(ctx, remove)
+}
+
 // EndFileServer ends the process that has served the files of a stopped instance. Incus 7.0 loses track of it at a rename, and the next start
 // then waits until it ends by itself. A snapshot is the only request that ends it and changes nothing else.
 func (c *Client) EndFileServer(ctx context.Context, instance string) error {

@@ -76,3 +76,22 @@ func (a App) WithoutCommit(r *Replica) *Replica {
 	demoted.Tags.Phase = app.Candidate
 	return Arrange(append(slices.Clone(r.Retired), &demoted))
 }
+
+// Returning returns the members of the new cluster of an unfinished return to a restore point; see app.KeyReturn.
+func (a App) Returning() []*Instance {
+	return slices.DeleteFunc(a.Instances(), func(i *Instance) bool { return i.Config[app.KeyReturn] == "" })
+}
+
+// retireFormer presents all members of the old cluster as replaced once a return is committed, also those of replicas that the new one lacks.
+func (a *App) retireFormer() {
+	members := a.Returning()
+	if len(members) == 0 || members[0].Undecided {
+		return
+	}
+
+	for _, r := range a.Replicas {
+		if r.Active != nil && r.Active.Tags.Generation < members[0].Tags.Generation {
+			r.Retired, r.Active = append(r.Retired, r.Active), nil
+		}
+	}
+}

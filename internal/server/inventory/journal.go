@@ -59,5 +59,5 @@ func (a App) WasInterrupted() bool {
 			return true
 		}
 	}
-	return a.Journal != nil || len(a.Pending) > 0
+	return a.Journal != nil || len(a.Pending) > 0 || len(a.Returning()) > 0
 }

@@ -18,6 +18,12 @@ func TestWhenRestorePointActs(t *testing.T) {
 		}
 		return seen
 	}
+	with := func(seen inventory.App, further inventory.Replica) inventory.App {
+		seen.Replicas["9"] = &further
+		return seen
+	}
+	retired := []*inventory.Instance{{}}
+
 	for _, c := range []struct {
 		what, now string
 		prior     Prior
@@ -29,6 +35,10 @@ func TestWhenRestorePointActs(t *testing.T) {
 		{"the instances are gone", "g1", Prior{}, replicas(), true},
 		{"a replica has no instance", "g1", Prior{}, inventory.App{Replicas: map[string]*inventory.Replica{"0": {}}}, true},
 		{"only one replica has returned", "g1", Prior{}, replicas("g1", ""), true},
+		{"one has not, and has a leftover", "g1", Prior{}, with(replicas("g1"), inventory.Replica{Active: retired[0], Retired: retired}), true},
+		{"one has lost its instance", "g1", Prior{}, with(replicas("g1"), inventory.Replica{}), true},
+		{"only a leftover exists", "g1", Prior{}, with(replicas(), inventory.Replica{Retired: retired}), true},
+		{"only the old cluster has had a replica", "g1", Prior{}, with(replicas("g1"), inventory.Replica{Retired: retired}), false},
 		{"it has acted", "g1", Prior{RestorePoint: "g1"}, replicas(""), false},
 		{"it has acted, but the state was not saved", "g1", Prior{}, replicas("g1", "g1"), false},
 		{"the App is new", "g1", Prior{New: true}, replicas(), false},

@@ -10,6 +10,9 @@ func (p Plan) Steps() []string {
 	if p.Strategy == MajorUpgrade && p.Downtime != "" {
 		return p.upgradeTexts()
 	}
+	if p.Reforms() {
+		return p.reformTexts()
+	}
 	var all []string
 	for _, t := range p.Tasks {
 		for _, i := range t.Discard {

@@ -16,6 +16,9 @@ func (r Request) GoesBackTo(seen inventory.App) string {
 		return ""
 	}
 	for _, replica := range seen.Replicas {
+		if replica.Active == nil && len(replica.Retired) > 0 && seen.First() != nil { // only the cluster from before the return has had it
+			continue
+		}
 		if replica.Active == nil || replica.Active.Tags.Restored != r.RestorePoint {
 			return r.RestorePoint
 		}

@@ -28,8 +28,10 @@ type Plan struct {
 	Downtime     string // expected downtime, such as "up to 5m"; empty for none
 	Tasks        []Task
 	Order        Order
-	// Forming reports whether the new instances must form the App's cluster, because no instance is in service.
+	// Forming reports whether the new instances must form the App's cluster, because no instance is in service, or because of Former.
 	Forming bool
+	// Former has the instances of the cluster that a return to a restore point replaces; see Reforms.
+	Former []*inventory.Instance
 	// StableNames reports whether instances keep their names through updates.
 	StableNames bool
 	// Joint reports whether the new instances of the group start together. Unless Request.LeavesData, all stop first for one restore point, also
@@ -79,6 +81,11 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.floats = want.App.Floating != nil
 	p.startsFirst = want.StartsFirst()
 	p.ReadsVersion = want.FollowTag && p.Versions == nil && !namesOneRelease(want.App.Image)
+	if _, seeds := kind.(renderer.Seeder); seeds && class.Rolls() && p.RestorePoint != "" && seen.First() != nil {
+		p.reform(kind, want, seen)
+		return p
+	}
+
 	leavers, staying := want.leavers(seen, class, exclusive)
 	p.staying = staying
 	wanted := map[string]bool{}

@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -58,7 +59,7 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 			spec.InPlace.Config[app.KeyRestores] = strings.Join(owned, ",")
 		}
 		if a.Backup.To != "" {
-			spec.InPlace.Config[app.KeyBackup] = app.BackupTag{Backup: a.Backup, Image: a.Image}.Text()
+			spec.InPlace.Config[app.KeyBackup] = app.BackupTag{Backup: a.Backup, Image: a.Image, Source: SourceOf(r, a)}.Text()
 		}
 		if r.Type().TracksReplicas() {
 			spec.InPlace.Binding = renderer.BindingOf(a)
@@ -72,6 +73,24 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 		}
 	}
 	return all, nil
+}
+
+// SourceOf returns how an agent backs up an App whose instances form a cluster; nil for any other App. Its Volume is empty if no volume has the data.
+func SourceOf(r renderer.Renderer, a renderer.App) *app.Source {
+	seeder, ok := r.(renderer.Seeder)
+	if class, _ := ClassOf(r, a); !ok || !class.Rolls() {
+		return nil
+	}
+
+	data := seeder.Source(a)
+	source := &app.Source{Command: data.Command}
+	if v, there := a.VolumeAt(data.Path); there {
+		source.Volume = v.Name
+		if data.Logs != "" {
+			source.Logs = strings.TrimPrefix(path.Join(data.Path, data.Logs), path.Clean(v.Path)+"/")
+		}
+	}
+	return source
 }
 
 // RenderChange is like Render, and compares each replica with the previous configuration, if that is known.
@@ -117,6 +136,9 @@ func FindDrift(a inventory.App, rendered map[string]Rendered) {
 			// An apply was interrupted before the stop, or a user has started the instance since. Beside an old instance, it waits for its commit.
 			if i.Tags.Spec == want.Cold && i.RestartsPaused && i.Running() && len(replica.Retired) == 0 {
 				i.Drift = slices.Sorted(slices.Values(append(i.Drift, renderer.RestartKey)))
+			}
+			if i == replica.Active && i.Config[app.KeyReturn] != "" { // an apply must finish the return
+				i.Drift = append(i.Drift, app.KeyReturn)
 			}
 			if slices.Contains(wrongPorts, i) {
 				i.Drift = append(i.Drift, "ports")

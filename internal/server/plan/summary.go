@@ -35,6 +35,10 @@ func (p Plan) Summary(edits []string) string {
 
 // method names the strategy, and the replicas that come and go. A strategy says nothing about a plan that has only those.
 func (p Plan) method() string {
+	if p.Reforms() {
+		return "new cluster"
+	}
+
 	var parts []string
 	if p.Has(Replace, Update) || !p.Has(Create, Remove) {
 		parts = append(parts, string(p.Strategy))

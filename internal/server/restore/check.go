@@ -22,6 +22,10 @@ func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, e
 			inventory.Joined(inventory.JournalApps(on)))}, nil
 	}
 	all := slices.Concat(c.sharingProblems(), c.interruptedReplicas())
+	if c.Plan.Reforms() && !c.Want.App.SharesRestorePoints() {
+		found, err := s.reformProblems(ctx, c)
+		return append(all, found...), err
+	}
 	if !c.Want.App.SharesRestorePoints() && c.Plan.RestorePoint == "" {
 		return all, nil
 	}
@@ -50,7 +54,7 @@ func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, e
 func (c PlannedApp) strategyProblems() []inventory.Problem {
 	offline := slices.IndexFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Skip })
 	switch {
-	case c.Plan.Class.Rolls():
+	case c.Plan.Class.Rolls() && (c.Want.App.SharesRestorePoints() || !c.Plan.Forming):
 		return []inventory.Problem{inventory.Refusal("the instances of this App form a cluster, which snapshots can't restore. " +
 			"Remove restore_point and restore = true")}
 	case c.Plan.Strategy == plan.MajorUpgrade:

@@ -30,7 +30,12 @@ func (s *Store) List(ctx context.Context, owner string, apps []string) ([]Point,
 		}
 	}
 	all, err := s.read(ctx, owner, present)
-	return slices.DeleteFunc(all, func(p Point) bool { return !p.usable() }), err
+	if err != nil {
+		return nil, err
+	}
+
+	ofCluster, err := s.OfCluster(ctx, owner)
+	return slices.DeleteFunc(append(ofCluster, all...), func(p Point) bool { return !p.usable() }), err
 }
 
 func (p Point) usable() bool { return !p.leftover && p.complete() }

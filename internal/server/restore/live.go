@@ -90,6 +90,8 @@ type Moment struct {
 	Freeze  []string      // the instances to freeze
 	Limit   time.Duration // of the pause
 	Record  PauseRecord   // needed if anything is frozen
+	// Confirm is for a single volume whose instance keeps running. It returns an error if the snapshot must be discarded.
+	Confirm func(context.Context) error
 }
 
 // PauseRecord lets another process end a pause if this one is killed.
@@ -136,6 +138,9 @@ func (s *Store) takeMoment(ctx context.Context, m Moment) (time.Duration, error)
 	pause, err := s.Instances.WhileFrozen(ctx, m.Freeze, m.Limit, func(ctx context.Context) error {
 		if err := s.snapshot(ctx, m.point()); err != nil {
 			return err
+		}
+		if m.Confirm != nil {
+			return m.Confirm(ctx)
 		}
 		return s.checkStill(ctx, m)
 	})

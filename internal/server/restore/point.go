@@ -27,8 +27,9 @@ type Point struct {
 	Volumes []Volume  `json:"volumes"`
 
 	snapshots []snapshot
-	located   bool // snapshots has all that counts; see Store.locate
-	leftover  bool // its update is unfinished or was rolled back
+	seeds     []volume.Stored // for a cluster, in place of snapshots
+	located   bool            // snapshots has all that counts; see Store.locate
+	leftover  bool            // its update is unfinished or was rolled back
 }
 
 // Reason says what followed a restore point.
@@ -177,6 +178,9 @@ func (p Point) Holders() []string {
 	for _, one := range p.snapshots {
 		all = append(all, one.Pool+"/"+one.holder)
 	}
+	for _, v := range p.seeds {
+		all = append(all, v.Pool+"/"+v.Name)
+	}
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
@@ -207,7 +211,7 @@ func (p Point) lacks(volumes []Volume) []string {
 	return names
 }
 
-func (p Point) complete() bool { return len(p.lacks(p.Volumes)) == 0 }
+func (p Point) complete() bool { return len(p.seeds) > 0 || len(p.lacks(p.Volumes)) == 0 }
 
 // images returns the fingerprints of the images that the server has downloaded for the restore point's Apps.
 func (p Point) images() []string {

@@ -66,10 +66,10 @@ func (s *Set) checkKeptAnywhere(ctx context.Context, t plan.Task, v Volume) ([]i
 	return nil, nil
 }
 
-// Promote marks the replica's volumes as holding its live data.
+// Promote marks the replica's volumes as holding its live data. In a return, the old cluster has that until the commit; see Store.Activate.
 func (s *Set) Promote(ctx context.Context) error {
 	for _, v := range s.All() {
-		if !s.store.perGeneration(v.Want) {
+		if !s.store.perGeneration(v.Want) || s.store.reforms {
 			continue
 		}
 		if err := s.store.setPhase(ctx, s.here(), v.Pool, v.Name, app.Active); err != nil {
@@ -180,6 +180,7 @@ func (s *Store) Adopt(ctx context.Context) error {
 	s.adopted = map[volumeKey]string{}
 	for at, have := range found {
 		s.adopted[at] = have.Name
+		s.restored = s.restored || have.Config[app.KeyRestoring] != ""
 	}
 	return nil
 }

@@ -173,7 +173,7 @@ func (s *Set) provide(ctx context.Context, v Volume) error {
 	} else if deleted {
 		return s.create(ctx, v)
 	}
-	if have.Config[incus.LastIDMapKey] == "" && !v.Want.Shared { // an earlier apply was interrupted after it had created the volume
+	if have.Config[incus.LastIDMapKey] == "" && !v.Want.Shared && !s.isNew(v) { // an earlier apply was interrupted after it had created the volume
 		s.unused = append(s.unused, v)
 	}
 	put := have.Put()
@@ -204,7 +204,6 @@ func (s *Set) provide(ctx context.Context, v Volume) error {
 
 func (s *Set) create(ctx context.Context, v Volume) error {
 	s.created = append(s.created, v) // record it first, in case the response is lost; Undo verifies that this apply created it
-	s.unused = append(s.unused, v)
 	s.store.Log(ctx, "create volume "+v.Name, map[string]any{"pool": v.Pool})
 	config := s.tags(v)
 	config[app.KeyRun] = s.store.Run
@@ -224,9 +223,13 @@ func (s *Set) create(ctx context.Context, v Volume) error {
 	if of := v.Want.Common; of != nil {
 		description = fmt.Sprintf("volume %s of stack %s", of.Key, of.Owner)
 	}
-	return s.here().CreateStoragePoolVolume(ctx, v.Pool, incus.StorageVolume{
-		Name: v.Name, Description: description, Config: config,
-	})
+
+	volume := incus.StorageVolume{Name: v.Name, Description: description, Config: config}
+	if seed, there := s.store.seeds[volumeKey{s.Key, v.Want.Name}]; there && s.store.perGeneration(v.Want) {
+		return s.cloneSeed(ctx, seed, v, volume)
+	}
+	s.unused = append(s.unused, v)
+	return s.here().CreateStoragePoolVolume(ctx, v.Pool, volume)
 }
 
 // Unused reports whether any volume has never been used and so needs Fill.

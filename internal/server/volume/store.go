@@ -73,12 +73,15 @@ type Store struct {
 	KnownPools    []string          // pools to search if the client isn't allowed to list all pools
 
 	forming bool // there is no cluster yet: the new instances form it
+	reforms bool // the new instances form a cluster beside the old one
 	rolls   bool // a new instance joins the cluster of the old one
 
 	ofStack bool // the stack moves the volumes; see Transfer
 
-	adopted map[volumeKey]string // volumes of an earlier cluster
-	sharing sync.Mutex           // held while a shared volume is created
+	adopted  map[volumeKey]string // volumes of an earlier cluster
+	restored bool                 // one of them is from a backup
+	seeds    map[volumeKey]Stored // see Seed
+	sharing  sync.Mutex           // held while a shared volume is created
 }
 
 // NewStore returns the volumes of an App for a plan or an apply.
@@ -88,7 +91,7 @@ func NewStore(env Env, at site.Site, kind renderer.Renderer, want plan.Request, 
 		Env: env, App: want.App.Name, Project: at.Project, Cluster: at.Mode == fleet.Cluster,
 		Volumes: want.App.Volumes, FixedName: want.FixedName, PerGeneration: clustered,
 		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools, CopiesAhead: at.Server.HasExtension("custom_volume_sftp"),
-		forming: p.Forming, rolls: p.Order == plan.Members, ofStack: want.App.IsService(),
+		forming: p.Forming && !p.Reforms(), reforms: p.Reforms(), rolls: p.Order == plan.Members, ofStack: want.App.IsService(),
 	}
 }
 

@@ -37,6 +37,10 @@ func (s *Set) Attaching() []Stored {
 // DataNode returns the node that has the replica's local volumes; empty if there are none. It returns an error if several nodes have such
 // volumes.
 func (s *Set) DataNode(ctx context.Context) (string, error) {
+	if node := s.seedNode(); node != "" {
+		return node, nil
+	}
+
 	data, err := s.Data(ctx)
 	if err != nil {
 		return "", err

@@ -38,7 +38,11 @@ func (m Member) Share(t testing.TB, address string) {
 // Offer returns an address at which the instances on the cluster's network reach a TCP address of this machine.
 func (c *Cluster) Offer(t testing.TB, address string) string {
 	t.Helper()
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", c.record.Subnet.Gateway().String()+":0")
+	own := c.record.Subnet.Gateway()
+	if c.Network() == ordinaryBridge { // its instances get out through NAT, to the LAN of the members
+		own = c.record.Subnet.address(0, 1)
+	}
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", own.String()+":0")
 	if err != nil {
 		t.Fatal(err)
 	}

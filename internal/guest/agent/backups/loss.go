@@ -40,7 +40,7 @@ func fullerThan(s backup.Snapshot, after string, all []backup.Snapshot) string {
 		earlier := other.Owner == s.Owner && other.Complete && other.Time.Before(s.Time)
 		return earlier && (after == "" || after == secondOf(other))
 	})
-	if at < 0 || 2*s.Size >= all[at].Size {
+	if at < 0 || 2*(s.Size-s.Logs) >= all[at].Size-all[at].Logs {
 		return ""
 	}
 	return all[at].ID

@@ -50,8 +50,13 @@ func (p *Process) losses(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, owner := range slices.Sorted(maps.Keys(p.subjectsOf(self, project))) {
-		if loss := self.Statuses()[owner].Loss; loss != "" {
+	subjects := p.subjectsOf(self, project)
+	for _, owner := range slices.Sorted(maps.Keys(subjects)) {
+		loss := self.Statuses()[owner].Loss
+		if s := subjects[owner]; s.source != nil {
+			loss = s.last.Loss
+		}
+		if loss != "" {
 			err = errors.Join(err, fmt.Errorf("%s: %s", owner, loss))
 		}
 	}

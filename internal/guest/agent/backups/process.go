@@ -55,6 +55,8 @@ type Process struct {
 	acceptsFolders bool            // as they are now
 	acceptsLoss    bool            // of most of the data
 	sharedPools    map[string]bool // in a cluster; set by self
+
+	left map[string]backup.Agent // the owners that the last run has left to other agents
 }
 
 // New returns a process of the agent that has these secrets.
@@ -134,7 +136,8 @@ func (p *Process) now(ctx context.Context, arguments []string) error {
 		return fmt.Errorf("%w\n%s", err, usage)
 	}
 	p.manual = true
-	return p.afterTidying(ctx, func() error { return p.run(ctx, flags.Args(), time.Time{}) })
+	err := p.afterTidying(ctx, func() error { return p.run(ctx, flags.Args(), time.Time{}) })
+	return errors.Join(err, p.forward(ctx, arguments[:len(arguments)-flags.NArg()]))
 }
 
 // self reads the agent's instance, and the project around it.

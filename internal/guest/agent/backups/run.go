@@ -25,6 +25,10 @@ type subject struct {
 	location string   // the agent there backs it up
 	maxPause time.Duration
 	services []incus.Instance // of a stack
+
+	// Of a cluster.
+	source *app.Source
+	last   backup.Status // on any node
 }
 
 // owns reports whether a volume is not that of an upstream, to which Scope doesn't apply.
@@ -38,6 +42,14 @@ func (p *Process) subjectsOf(self backup.Agent, project inventory.Project) map[s
 		if !slices.Contains(tag.Destinations(), self.Settings.Name) {
 			continue
 		}
+		if all[raw.Config[app.KeyApp]].source != nil && s.owner == "" { // the members may have different tags during an update
+			continue
+		}
+		if tag.Source != nil {
+			all[raw.Config[app.KeyApp]] = clusterOf(self, project, raw)
+			continue
+		}
+
 		s.Scope = tag.Scope
 		s.maxPause = tag.MaxPause
 		if s.owner == "" {
@@ -76,6 +88,7 @@ func (p *Process) dataNode(instances []incus.Instance, scope app.Scope) string {
 
 // run backs up some owners, or all, and reports the outcome. next is the time of the run after it; zero for none.
 func (p *Process) run(ctx context.Context, only []string, next time.Time) error {
+	p.left = map[string]backup.Agent{}
 	self, project, err := p.self(ctx)
 	if err != nil {
 		return errors.Join(err, p.ping(ctx, err))
@@ -87,8 +100,11 @@ func (p *Process) run(ctx context.Context, only []string, next time.Time) error 
 		}
 	}
 	maps.DeleteFunc(subjects, func(name string, _ subject) bool { return len(only) > 0 && !slices.Contains(only, name) })
-	if len(subjects) == 0 { // without a ping, which would hide the silence of another node
+	if len(subjects) == 0 {
 		p.Log.Print("nothing uses this backup")
+	}
+	p.leaveClusters(ctx, self, project, subjects)
+	if len(subjects) == 0 { // without a ping, which would hide the silence of another node
 		return self.SetStatus(ctx, backup.WholeRun, backup.Status{Began: p.Clock.Now().UTC()})
 	}
 	whole, err := p.begin(ctx, self, subject{owner: backup.WholeRun})
@@ -100,7 +116,9 @@ func (p *Process) run(ctx context.Context, only []string, next time.Time) error 
 		general = errors.Join(general, fmt.Errorf("the run took %s, so the one at %s was left out. If that happens again, choose a longer interval",
 			retry.Seconds(p.Clock.Now().Sub(whole.Began)), backup.When(next)))
 	}
-	general = errors.Join(general, p.report(ctx, errors.Join(failed, general), len(only) == 0))
+	isWhole := len(only) == 0 || !p.manual // a takeover completes a scheduled run
+	hasBackedUp := slices.ContainsFunc(slices.Collect(maps.Keys(subjects)), func(name string) bool { return p.left[name].Name == "" })
+	general = errors.Join(general, p.report(ctx, errors.Join(failed, general), isWhole && hasBackedUp))
 	if err := errors.Join(failed, general, p.end(ctx, self, backup.WholeRun, whole, general)); err != nil {
 		return err
 	}
@@ -159,6 +177,9 @@ func (p *Process) othersAreWell(ctx context.Context) bool {
 			return false
 		}
 		for owner := range p.subjectsOf(other, project) {
+			if agents.Statuses()[owner].Error != "" {
+				return false
+			}
 			if other.Name != self.Name && (len(agents.Warnings(owner, p.Clock.Now())) > 0 || other.Statuses()[backup.WholeRun].Error != "") {
 				return false
 			}
@@ -177,6 +198,10 @@ func (p *Process) backUpAll(ctx context.Context, self backup.Agent, subjects map
 				good, err = nil, errors.Join(err, unusable)
 			}
 		}
+		if unusable == nil && p.leaves(name, err) {
+			failed = errors.Join(failed, self.SetStatus(context.WithoutCancel(ctx), name, self.Statuses()[name])) // as it was before
+			continue
+		}
 		if err = errors.Join(err, p.end(ctx, self, name, status, err)); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", name, err))
 			continue
@@ -191,6 +216,9 @@ func (p *Process) backUpAll(ctx context.Context, self backup.Agent, subjects map
 // begin records that a backup is under way. The last error stays until it has ended.
 func (p *Process) begin(ctx context.Context, self backup.Agent, of subject) (backup.Status, error) {
 	s := self.Statuses()[of.owner]
+	if of.source != nil { // another agent may have taken the last one
+		s = of.last
+	}
 	s.Apps = of.apps
 	s.Began = p.Clock.Now().UTC()
 	s.Running = true

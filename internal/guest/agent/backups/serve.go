@@ -47,6 +47,8 @@ func (p *Process) Serve(ctx context.Context) error {
 		switch {
 		case schedule.due():
 			err = schedule.act(ctx)
+		case schedule.standby.due():
+			err = schedule.standby.act(ctx)
 		case p.Machine.Exists(untidyFile):
 			err = p.afterTidying(ctx, func() error { return nil })
 		}

@@ -22,7 +22,8 @@ const (
 	uncounted  = "unknown" // after filesTag
 	failedTag  = "homelab-ops-failed"
 	originTag  = "origin="
-	versionTag = "@" // between an App and its version
+	logsTag    = "logs=" // see backup.Snapshot.Logs
+	versionTag = "@"     // between an App and its version
 )
 
 func (p *Process) tagsOf(m backup.Manifest, files string) []string {
@@ -126,6 +127,7 @@ func (l listed) backup(failed bool) backup.Snapshot {
 	if s.Owner == l.Hostname && slices.Contains(l.Tags, ourTag) {
 		s.Origin = l.value(originTag)
 	}
+	s.Logs, _ = strconv.ParseInt(l.value(logsTag), 10, 64) // 0 without the tag
 	read := l.Summary.New + l.Summary.Changed + l.Summary.Unmodified
 	files, err := strconv.Atoi(l.value(filesTag))
 	if l.value(filesTag) == uncounted {

@@ -29,7 +29,7 @@ type taking struct {
 	self     backup.Agent
 	subject  subject // as it was under the locks
 	manifest backup.Manifest
-	clones   map[string]volume.Partial // by the name of the original
+	clones   map[string]volume.Partial // by their folders in the backup
 	pause    time.Duration
 }
 
@@ -37,7 +37,7 @@ type taking struct {
 // The caller must tidy up.
 func (p *Process) backUp(ctx context.Context, owner string, status *backup.Status) error {
 	t := &taking{Process: p, clones: map[string]volume.Partial{}}
-	err := t.awaitLocksAndClone(ctx, owner)
+	err := t.awaitSourceAndClone(ctx, owner)
 	status.Pause = t.pause
 	if err != nil {
 		return err
@@ -52,6 +52,22 @@ func (p *Process) backUp(ctx context.Context, owner string, status *backup.Statu
 		return err
 	}
 	return p.upload(ctx, t.subject, t.manifest, status)
+}
+
+// awaitSourceAndClone lets go of the locks between its tries, because an apply may have to repair the cluster.
+func (t *taking) awaitSourceAndClone(ctx context.Context, owner string) error {
+	var end time.Time
+	for {
+		err := t.awaitLocksAndClone(ctx, owner)
+		if end.IsZero() {
+			end = t.Clock.Now().Add(SourceWait)
+		}
+
+		mayPass := errors.Is(err, errNoSource) || (t.subject.source != nil && retry.Temporary(err) && len(t.clones) == 0) // such as a lost node
+		if !mayPass || t.Clock.Now().After(end) || t.Clock.Sleep(ctx, sourcePause) != nil {
+			return err
+		}
+	}
 }
 
 func (t *taking) awaitLocksAndClone(ctx context.Context, owner string) error {
@@ -99,8 +115,13 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 	if err := (temporary.Sweeper{Points: t.points}).Sweep(ctx, owner); err != nil {
 		t.Log.Printf("%s: could not clean up after a killed apply: %s", owner, err)
 	}
+	if s.source != nil {
+		return t.cloneSource(ctx)
+	}
 	return t.clone(ctx, s)
 }
+
+var errUnsettled = errors.New("an apply was interrupted, so the data may be between two versions. Run `terraform apply`, without running = false")
 
 func (t *taking) clone(ctx context.Context, s subject) error {
 	l, err := t.points.ReadLive(ctx, s.owner, s.apps...)
@@ -113,7 +134,7 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 	t.manifest = backup.Describe(s.owner, l, t.Clock.Now())
 	switch {
 	case l.Unsettled():
-		return errors.New("an apply was interrupted, so the data may be between two versions. Run `terraform apply`, without running = false")
+		return errUnsettled
 	case len(t.manifest.Apps) < max(len(s.apps), 1):
 		return errors.New("one of its Apps has no instance, or its node is offline")
 	case slices.ContainsFunc(l.Volumes, elsewhere):
@@ -126,18 +147,25 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 		}
 	}
 	m.Record = temporary.FreezeRecord{Instances: t.points.Instances, Agent: t.self.Instance, Owner: s.owner, Purpose: temporary.ForBackup}
-	t.pause, err = t.points.CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
+	t.pause, err = t.cloneMoment(ctx, m)
+	return err
+}
+
+// cloneMoment clones the volumes of a moment, which has them in the order of the manifest. It returns the length of the pause.
+func (t *taking) cloneMoment(ctx context.Context, m restore.Moment) (time.Duration, error) {
+	pause, err := t.points.CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
+		at := slices.IndexFunc(m.Volumes, func(other volume.Stored) bool { return other.Name == v.Name })
 		clone := t.self.Clone(v)
-		t.clones[v.Name] = clone
+		t.clones[t.manifest.Volumes[at].Folder] = clone
 		return incus.StorageVolume{Name: clone.Name(), Description: "volume " + v.Name + " during a backup", Config: clone.Config}
 	})
 	if errors.Is(err, instance.ErrPauseTooLong) {
-		return fmt.Errorf("%w. Increase backup.max_pause, or use a pool with instant snapshots", err)
+		return pause, fmt.Errorf("%w. Increase backup.max_pause, or use a pool with instant snapshots", err)
 	}
 	for _, clone := range t.clones {
 		if err == nil {
 			err = t.points.Volumes.Copied(ctx, clone)
 		}
 	}
-	return err
+	return pause, err
 }

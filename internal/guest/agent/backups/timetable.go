@@ -26,11 +26,13 @@ func (e offlineError) Unwrap() error { return e.error }
 // timetable decides when Serve backs up. It makes up for the times at which the server was off, or the repository was offline.
 type timetable struct {
 	*Process
-	times  cron.Schedule
-	next   time.Time     // of the next run; zero until the agent has read its notes
-	missed bool          // next is no time of the schedule
-	look   time.Time     // of the next look for the repository; zero for none
-	pause  time.Duration // before that look
+	times   cron.Schedule
+	next    time.Time // of the next run; zero until the agent has read its notes
+	planned time.Time // the time of the schedule that the run is for
+	standby standby
+	missed  bool          // next is no time of the schedule
+	look    time.Time     // of the next look for the repository; zero for none
+	pause   time.Duration // before that look
 }
 
 // now has no monotonic reading, which stands still while the server is suspended.
@@ -53,12 +55,15 @@ func (t *timetable) act(ctx context.Context) error {
 			return err
 		}
 		t.missed = true
+	case !t.missed:
+		t.planned = t.next
 	}
 	after := t.times.Next(t.now())
 	if t.missed {
 		after = time.Time{} // it may come at any moment
 	}
 	err := t.runBefore(ctx, after)
+	t.standby = t.standBy(t.planned)
 	t.next = t.times.Next(t.now())
 	t.missed = false
 	if errors.As(err, new(offlineError)) {
@@ -103,6 +108,7 @@ func (t *timetable) read(ctx context.Context) error {
 	t.next = t.times.Next(served)
 	if t.next.Before(t.now()) {
 		t.Log.Printf("the backup at %s was missed, and begins in %s", backup.When(t.next), bootWait)
+		t.planned = t.next
 		t.next = t.now().Add(bootWait)
 		t.missed = true
 	}

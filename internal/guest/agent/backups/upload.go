@@ -228,6 +228,10 @@ func (u *uploading) run(ctx context.Context) (saved string, err error) {
 	for _, tag := range append(u.tagsOf(u.manifest, files), u.afterTags(ctx)...) {
 		arguments = append(arguments, "--tag", tag)
 	}
+	if u.source != nil && u.source.Logs != "" {
+		size := u.sizeOfLogs(path.Join(u.folder, u.manifest.Volumes[0].Folder, u.source.Logs))
+		arguments = append(arguments, "--tag", fmt.Sprint(logsTag, size))
+	}
 	output, err := u.restic(ctx, arguments...)
 	if found := savedLine.FindSubmatch(output); found != nil {
 		saved = string(found[1])

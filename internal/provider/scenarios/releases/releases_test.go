@@ -1,6 +1,7 @@
 package releases_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"maps"
 	"path/filepath"
@@ -37,7 +38,10 @@ func TestEarlierReleasesPlanNoChange(t *testing.T) {
 				}
 				r.MustPlanNothing(name, config)
 			}
-			if n := w.Incus.Count(incustest.Request.Mutating); n > 0 {
+			isWrite := func(r incustest.Request) bool { // a plan asks a cluster for the version of its Patroni
+				return r.Mutating() && !bytes.Contains(r.Body, []byte(`"command":["patroni","--version"]`))
+			}
+			if n := w.Incus.Count(isWrite); n > 0 {
 				t.Errorf("refresh and plan have sent %d writes", n)
 			}
 			for name, r := range resources {

@@ -31,7 +31,7 @@ type configuration struct {
 	Initial string `yaml:"initial-cluster"`
 	State   string `yaml:"initial-cluster-state"`
 	Token   string `yaml:"initial-cluster-token,omitempty"`
-	// Force makes etcd forget all other members. It must be turned off again before new members join.
+	// Force makes etcd forget all other members. Only earlier releases set it. It must be turned off before new members join.
 	Force bool `yaml:"force-new-cluster,omitempty"`
 
 	// Gateway enables JSON over HTTP, which Patroni uses. It is off by default when etcd is started with a configuration file.
@@ -114,11 +114,11 @@ func initial(urls map[string]string) string {
 	return strings.Join(all, ",")
 }
 
-// continueWith returns the configuration that starts a new single-member cluster from an existing data folder.
-func (c configuration) continueWith(data string) configuration {
-	c.Data, c.Force = data, true
-	return c
-}
+// restoredToken begins the token of a cluster that has started on the data of an earlier one. No instance name has a colon.
+const restoredToken = "restored:"
+
+// isRestored reports whether this member has started such a cluster.
+func (c configuration) isRestored() bool { return strings.HasPrefix(c.Token, restoredToken) }
 
 // at returns a copy of c with its URLs updated for the given address.
 func (c configuration) at(address string) configuration {

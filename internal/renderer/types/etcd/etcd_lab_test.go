@@ -187,6 +187,7 @@ func TestLabEtcdContinuesWithDataOnVolume(t *testing.T) {
 		p := r.create("etcd/trixie", "0", generation, volume)
 		c := r.clusterOf(p)
 		c.Forming = true
+		r.must(Renderer{}.Found(t.Context(), c))
 		r.must(Renderer{}.Join(t.Context(), c))
 		r.awaitHealthy(p)
 		r.promote(renderer.Peer{}, p)
@@ -202,7 +203,7 @@ func TestLabEtcdContinuesWithDataOnVolume(t *testing.T) {
 	if len(answer.Kvs) != 1 || string(answer.Kvs[0].Value) != "was here" {
 		t.Errorf("%v", answer.Kvs)
 	}
-	// etcd started on the existing data with force-new-cluster, which removes all other members. A restart must not do that again.
+	// The first member has started alone, but must keep the others after a restart.
 	r.app.Replicas = 3
 	other := r.create("etcd/trixie", "1", 0, nil)
 	r.must(Renderer{}.Join(t.Context(), r.clusterOf(other)))

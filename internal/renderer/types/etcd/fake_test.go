@@ -205,6 +205,15 @@ func (f *fake) PushFile(ctx context.Context, instance string, file renderer.File
 	return err
 }
 
+// RemoveAll implements renderer.Machine for all instances.
+func (f *fake) RemoveAll(ctx context.Context, instance, path string) error {
+	f.call()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return f.hosts[instance].RemoveAll(ctx, instance, path)
+}
+
 // dial connects to an instance if its etcd listens on the port.
 func (f *fake) dial(ctx context.Context, t renderer.Target, port int) (net.Conn, error) {
 	f.mu.Lock()
@@ -234,11 +243,7 @@ func (h *host) start() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	h.run(c)
-	switch {
-	case c.Force:
-		f.continueWith(h)
-		return
-	case c.State == stateNew:
+	if c.State == stateNew {
 		f.form(h)
 		return
 	}
@@ -317,15 +322,6 @@ func (f *fake) form(h *host) {
 	for _, other := range there {
 		f.members = append(f.members, &pb.Member{ID: other.id, Name: other.config.Name, PeerURLs: []string{other.config.AdvertisePeers}, ClientURLs: []string{other.config.AdvertiseClient}})
 	}
-	f.elect()
-}
-
-// continueWith creates a cluster of one member from the data of an earlier instance. The member still has the peer
-// address of that instance.
-func (f *fake) continueWith(h *host) {
-	h.cluster, h.id = 7, 77
-	f.cluster = h.cluster
-	f.members = []*pb.Member{{ID: h.id, Name: h.config.Name, PeerURLs: []string{"http://10.9.9.9:2380"}, ClientURLs: []string{h.config.AdvertiseClient}}}
 	f.elect()
 }
 

@@ -76,35 +76,12 @@ func (j *joining) form(ctx context.Context) (done bool, err error) {
 	want := configure(j.App, j.Self.Instance, j.Self.Addresses[0]).form(urls)
 	switch {
 	case j.have == nil:
-		left, err := existingData(ctx, j.Machine, j.Self.Instance)
-		if err != nil {
-			return false, err
-		}
-		if len(left) > 0 {
-			if want, err = j.continueWith(want, left); err != nil {
-				return false, err
-			}
-		}
 		j.have = &want
-		return !want.Force, j.write(ctx, want)
+		return true, j.write(ctx, want)
 	case j.have.Initial == want.Initial && !j.have.Force:
 		return true, nil
 	}
 	return false, nil
-}
-
-// continueWith configures the instance to reuse the data folder left by an earlier cluster. It returns an error if there
-// are several instances or folders, because the provider can't tell which has the latest data.
-func (j *joining) continueWith(c configuration, left []string) (configuration, error) {
-	if len(j.Peers) == 1 && len(left) == 1 {
-		return c.continueWith(left[0]), nil
-	}
-	way := "Set replicas to 1 and apply: that instance continues with the data, and replicas that you add later copy it. " +
-		"To start with an empty cluster, delete or rename the App's volumes"
-	if len(left) > 1 {
-		way = "Keep only one of these folders, or delete the volume to start with an empty cluster"
-	}
-	return c, renderer.Terminal(fmt.Errorf("the instance's volume contains data of an earlier cluster in %s. %s", strings.Join(left, " and "), way))
 }
 
 // step performs the next step of the join. done is true once the instance is a member and has its configuration.
@@ -199,7 +176,8 @@ func (j *joining) configureAdded(ctx context.Context, v view, self member) error
 }
 
 // refresh updates an existing member, one step per call. If the instance's address has changed, refresh updates the
-// cluster's list of members, rewrites the configuration and restarts etcd. The last step turns off force-new-cluster.
+// cluster's list of members, rewrites the configuration and restarts etcd. The last step turns off force-new-cluster
+// if an earlier release has left it on.
 func (j *joining) refresh(ctx context.Context, v view, m member) (done bool, err error) {
 	if j.have == nil {
 		return false, final{fmt.Errorf("the instance is a member of the cluster, but its configuration file %s is missing: delete the instance and apply again", Path)}

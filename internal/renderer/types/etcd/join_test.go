@@ -3,7 +3,6 @@ package etcd
 import (
 	"errors"
 	"fmt"
-	"path"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -172,60 +171,6 @@ func TestMembersWithOldPortAreFound(t *testing.T) {
 		s.expectMembers("dcs-0-g1 dcs-1-g0 dcs-2-g0", "")
 		s.expectChanges("add http://10.0.0.11:12380", "promote dcs-0-g1", "lead dcs-0-g1", "remove dcs-0-g0")
 	})
-}
-
-func TestSingleMemberContinuesWithDataOnVolume(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &stage{fake: newFake(t), app: etcdApp(t, nil)}
-		p := s.create("0", 0)
-		s.hosts[p.Instance].Write(t, path.Join(DataPath, "dcs-g4", "member", "wal", "0.wal"), "x")
-		s.hosts[p.Instance].Write(t, path.Join(DataPath, "lost+found", "x"), "x")
-		c := s.clusterOf(p)
-		c.Forming = true
-		for range 2 {
-			s.must(Renderer{}.Join(t.Context(), c))
-		}
-		s.expectChanges("update dcs-0-g0 http://10.0.0.10:2380")
-		started := *s.hosts[p.Instance].config
-		if !started.Force || started.Data != DataPath+"/dcs-g4" {
-			t.Errorf("etcd was started with %+v", started)
-		}
-		// Only the first start uses force-new-cluster. Join must then remove it from the file, or a later restart would remove all other members.
-		if text := s.hosts[p.Instance].Read(t, Path); strings.Contains(text, "force") || !strings.Contains(text, "data-dir: /var/lib/etcd/dcs-g4\n") {
-			t.Error(text)
-		}
-		s.promote(renderer.Peer{}, p)
-		s.must(s.healthy(p))
-	})
-}
-
-func TestSeveralMembersRefuseExistingData(t *testing.T) {
-	for name, c := range map[string]struct {
-		members int
-		folders []string
-		words   string
-	}{
-		"several members": {3, []string{"dcs-0-g4"}, "in /var/lib/etcd/dcs-0-g4. Set replicas to 1 and apply"},
-		"several folders": {1, []string{"dcs-g3", "dcs-g4"}, "in /var/lib/etcd/dcs-g3 and /var/lib/etcd/dcs-g4. Keep only one of these folders"},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			s := &stage{fake: newFake(t), app: etcdApp(t, nil)}
-			for n := range c.members {
-				s.create(fmt.Sprint(n), 0)
-			}
-			p := s.peers[0]
-			for _, folder := range c.folders {
-				s.hosts[p.Instance].Write(t, path.Join(DataPath, folder, "member", "wal", "0.wal"), "x")
-			}
-			cluster := s.clusterOf(p)
-			cluster.Forming = true
-			err := Renderer{}.Join(t.Context(), cluster)
-			s.expectError(err, c.words)
-			if !errors.Is(err, renderer.ErrTerminal) || s.hosts[p.Instance].Read(t, Path) != "" {
-				t.Errorf("%s: %v", name, err)
-			}
-		})
-	}
 }
 
 func TestKilledJoinIsRepeated(t *testing.T) {

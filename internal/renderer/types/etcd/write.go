@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,25 +32,6 @@ func readConfiguration(ctx context.Context, machine renderer.Machine, instance s
 		return nil, err
 	}
 	return &c, nil
-}
-
-// existingData returns the folders in DataPath that earlier instances left behind. It must be called before etcd first
-// starts in this instance.
-func existingData(ctx context.Context, machine renderer.Machine, instance string) ([]string, error) {
-	_, names, err := machine.ReadFile(ctx, instance, DataPath)
-	var left []string
-	for _, name := range names {
-		folder := path.Join(DataPath, name)
-		_, inside, unread := machine.ReadFile(ctx, instance, folder)
-		err = errors.Join(err, unread)
-		if slices.Contains(inside, "member") {
-			left = append(left, folder)
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("could not look for data in %s: %w", DataPath, err)
-	}
-	return left, nil
 }
 
 // write writes the instance's certificate and configuration, then starts etcd.

@@ -25,6 +25,7 @@ var (
 	_ renderer.Renderer  = Renderer{}
 	_ renderer.Clustered = Renderer{}
 	_ renderer.Recoverer = Renderer{}
+	_ renderer.Seeder    = Renderer{}
 	_ renderer.Validator = Renderer{}
 	_ renderer.Ports     = Renderer{}
 )

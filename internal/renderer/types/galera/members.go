@@ -33,7 +33,7 @@ func (Renderer) Join(ctx context.Context, c renderer.Cluster) error {
 	}
 	if !c.Forming { // in a new cluster, each peer gets its list from its own Join
 		err = writeLists(ctx, c.Machine, all, others(c)...)
-	} else if !c.DataElsewhere {
+	} else if !c.DataElsewhere && !c.Restored {
 		err = write(ctx, c.Machine, c.Self, newPath, "")
 	}
 	if err != nil {

@@ -15,6 +15,9 @@ func (r Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.Ap
 	if a.Health != nil {
 		return a.Health.Probe(ctx, look, t)
 	}
+	if a.Alone {
+		return look.Exec(ctx, t, aloneHealth(a))
+	}
 	if !managed(a) {
 		return look.Exec(ctx, t, singleHealth(a))
 	}

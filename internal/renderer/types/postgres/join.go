@@ -15,7 +15,7 @@ import (
 // Join implements renderer.Clustered. It writes the instance's current address to startPath, which starts
 // Patroni. The instance joins the existing cluster, or a new one if c.Forming is set.
 func (r Renderer) Join(ctx context.Context, c renderer.Cluster) error {
-	if !managed(c.App) {
+	if !managed(c.App) || c.App.Alone {
 		return nil
 	}
 	if err := r.join(ctx, c); err != nil {

@@ -27,6 +27,8 @@ var (
 	_ renderer.Adviser   = Renderer{}
 	_ renderer.Ports     = Renderer{}
 	_ renderer.Accorder  = Renderer{}
+	_ renderer.Seeder    = Renderer{}
+	_ renderer.Auditor   = Renderer{}
 )
 
 // wait waits until d has passed or the context is done.
@@ -57,6 +59,9 @@ func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) 
 	spec := renderer.Base(a, id)
 	if !managed(a) {
 		return desiredSingle(a, spec)
+	}
+	if a.Params.Has("database") { // a change replaces the instances, whose promotion creates the database
+		spec.Config["user.postgres.database"] = a.Params.String("database")
 	}
 	server, err := file(serverPath, serverConfig(a))
 	if err != nil {
@@ -90,6 +95,9 @@ func (r Renderer) Validate(a renderer.App) error {
 	}
 	if _, given := a.Environment["POSTGRES_PASSWORD"]; given && withoutPatroni { // the image rejects this variable if POSTGRES_PASSWORD_FILE is set too
 		return renderer.Problem{Path: "environment", Summary: "Invalid environment", Detail: "Remove POSTGRES_PASSWORD. Set the password with secrets_wo = { superuser = … } instead."}
+	}
+	if err := validateDatabase(a); err != nil {
+		return err
 	}
 	p := a.Params
 	if loop, retry, ttl := p.Duration("loop_wait"), p.Duration("retry_timeout"), p.Duration("ttl"); p.Has("ttl") && loop+2*retry > ttl {

@@ -13,9 +13,16 @@ import (
 // Promote implements renderer.Renderer. If the old instance is the leader, Promote switches over to the candidate or, failing
 // that, to another standby that has caught up. It is idempotent. To roll back, the caller swaps h.Blue and h.Green.
 func (r Renderer) Promote(ctx context.Context, h renderer.Handover) error {
-	if !managed(h.App) {
+	if !managed(h.App) || h.App.Alone {
 		return nil
 	}
+	if err := r.promote(ctx, h); err != nil || !h.Last {
+		return err
+	}
+	return provideDatabase(ctx, h)
+}
+
+func (r Renderer) promote(ctx context.Context, h renderer.Handover) error {
 	if r.Class(h.App) == app.ExclusiveHolder && !runs(h.Peers, h.Blue.Instance) {
 		return r.applyClusterConfig(ctx, h)
 	}

@@ -15,10 +15,10 @@ import (
 // An App that has no "dcs" upstream runs without Patroni, as a single server from the official container image. The image's
 // entrypoint creates the database.
 
-// managed reports whether Patroni manages the servers.
+// managed reports whether the image is one with Patroni. Patroni then manages the servers, except in a drill.
 func managed(a renderer.App) bool {
 	_, ok := a.Upstreams["dcs"]
-	return ok
+	return ok || a.Alone
 }
 
 // Files of a server that runs without Patroni.

@@ -20,11 +20,11 @@ func (Renderer) Type() renderer.Type {
 			"A single server ignores the parameters for Patroni. To change a single server into a cluster, create a new App and copy the data.\n\n" +
 			"For a [cluster](postgres.md#high-availability), set `upstreams.dcs` to an etcd App. " +
 			"A [new major version](postgres.md#upgrade-to-a-new-major-version) causes downtime.\n\n" +
-			"In a cluster, every apply needs the passwords, because new instances use them to connect to the others. To change a password, first change it in the database with `ALTER ROLE`, then in `secrets_wo`. " +
+			"In a cluster, every apply needs the passwords, because new instances use them to connect to the others. To change `superuser` or `replication`, first change it in the database with `ALTER ROLE`, then in `secrets_wo`. " +
 			"Anyone who can reach `restapi_port` can read Patroni's state. Without `secrets_wo.restapi`, they can also control Patroni.",
 		Example: "examples/self-hosted/postgres/main.tf",
 		Image: "For a single server, use the official container image, such as `postgres:17`.\n\n" +
-			"The image of a cluster must include PostgreSQL, `python3`, and Patroni with its client for etcd. " +
+			"The image of a cluster must include PostgreSQL, `python3`, and Patroni " + firstSafePatroni + " or later with its client for etcd. " +
 			"Its init system must start `patroni " + configDir + "` as the user `" + osUser + "` once `" + startPath + "` exists, " +
 			"restart Patroni when it exits, and stop it with SIGTERM. It must also make that user the owner of `data_path`, because new volumes belong to root.",
 		Class: app.Asymmetric, UnusedVolumes: []string{"/var/lib/postgresql", "/var/lib/postgresql/data"},
@@ -33,6 +33,11 @@ func (Renderer) Type() renderer.Type {
 			{Name: "postgresql", Kind: renderer.Texts, Check: checkSettings, Description: "Settings, as in `postgresql.conf`. PostgreSQL reloads most changes without a restart. " +
 				"If it rejects a value, the apply fails and the old value stays active. Changing a startup-only setting, such as `shared_buffers` or " +
 				"`max_connections`, replaces the instances."},
+			{
+				Name: "database", Kind: renderer.String, Check: checkDatabaseName,
+				Description: "Name of a database to create in a cluster, and of a role that owns it and is no superuser. Requires the secret `" +
+					ownerSecret + "`. A change replaces the instances, and deletes neither the former database nor its role.",
+			},
 			{Name: "pg_hba", Kind: renderer.List, Check: checkRules, Description: "Lines of `pg_hba.conf` that control access. Defaults to `host all all all scram-sha-256`. " +
 				"The provider adds the lines for replication."},
 			{Name: "synchronous", Kind: renderer.Bool, Default: true, Description: "Whether commits wait until a standby has the data, so that a failover loses nothing. If no standby is available, " +
@@ -58,6 +63,7 @@ func (Renderer) Type() renderer.Type {
 		Secrets: []renderer.SecretSpec{
 			{Name: "superuser", Required: true, Check: plain, Description: "Password of the role `" + superuser + "`."},
 			{Name: "replication", Upstream: "dcs", Check: plain, Description: "Password of the roles `" + replicationUser + "` and `" + rewindUser + "`, which the servers use to connect to each other. Required if `upstreams.dcs` is set."},
+			{Name: ownerSecret, Param: "database", Check: plain, Description: "Password of the role that owns `database`. Required if `database` is set."},
 			{Name: "restapi", Check: plain, Description: "Password of the user `" + restUser + "` for Patroni's REST API. If it is not set, the API accepts changes without a password."},
 		},
 	}

@@ -225,6 +225,24 @@ func (a aptRoot) fetch(ctx context.Context, packages, without []string) (files [
 	return files, version, nil
 }
 
+// withNewer replaces the files of some packages with those of other suites; see Recipe.Newer.
+func (b Builder) withNewer(ctx context.Context, files []string, suites map[string]string) ([]string, error) {
+	for name, suite := range suites {
+		apt, err := newAptRoot(ctx, b.cache(), Recipe{Suite: suite})
+		if err != nil {
+			return nil, err
+		}
+		newer, _, err := apt.fetch(ctx, []string{name}, []string{"*"})
+		if err != nil {
+			return nil, err
+		}
+
+		files = slices.DeleteFunc(files, func(file string) bool { return strings.HasPrefix(filepath.Base(file), name+"_") })
+		files = append(files, newer...)
+	}
+	return files, nil
+}
+
 // matchesOne reports whether the name matches one of the patterns (see path.Match).
 func matchesOne(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {

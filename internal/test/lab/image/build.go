@@ -154,6 +154,10 @@ func (b Builder) build(ctx context.Context, recipe Recipe, directory string) (Im
 		if err != nil {
 			return Image{}, err
 		}
+		files, err = b.withNewer(ctx, files, recipe.Newer)
+		if err != nil {
+			return Image{}, err
+		}
 		if err := unpack(ctx, files, root); err != nil {
 			return Image{}, err
 		}

@@ -29,6 +29,17 @@ func postgres(suite, major string) Recipe {
 	for _, program := range []string{"psql", "pg_isready", "pg_controldata", "pg_ctl", "pg_dump"} {
 		recipe.Links["/usr/bin/"+program] = programs + "/" + program
 	}
+	if major == "15" { // Debian 12 has Patroni 3.0.2, with which the provider creates no cluster
+		recipe.Newer = map[string]string{"patroni": "trixie"}
+	}
+	return recipe
+}
+
+// postgresWithOldPatroni returns the recipe for PostgreSQL with Debian 12's own Patroni, which earlier releases have deployed.
+func postgresWithOldPatroni() Recipe {
+	recipe := postgres("bookworm", "15")
+	recipe.Name = "postgres-old-patroni"
+	recipe.Newer = nil
 	return recipe
 }
 

@@ -29,6 +29,8 @@ type Recipe struct {
 	StopSignal  string            // signal that stops the service gracefully
 	// Experimental is a pattern of packages that come from Debian's experimental suite, if they are newer there.
 	Experimental string `json:",omitempty"`
+	// Newer has the suites of some packages that replace those of Suite. They are added without their dependencies.
+	Newer map[string]string `json:",omitempty"`
 	// Companion is a shell script that controls a second program. Init calls it with `start`, and again whenever the program
 	// exits. At shutdown, init calls it with `stop` before stopping the service.
 	Companion string `json:",omitempty"`

@@ -33,6 +33,7 @@ func Recipes() []Recipe {
 		postgres("bookworm", "15"),
 		postgres("bookworm-security", "15"),
 		postgres("trixie", "17"),
+		postgresWithOldPatroni(),
 		prometheus("bookworm"),
 		prometheus("trixie"),
 		brokenPrometheus(),

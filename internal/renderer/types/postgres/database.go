@@ -1,0 +1,72 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// This file has the parameter database: a database for an application, and a role of the same name that owns it.
+
+// ownerSecret is the password of that role.
+const ownerSecret = "owner"
+
+var databaseName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
+
+func checkDatabaseName(v any) error {
+	name := v.(string)
+	reserved := []string{superuser, replicationUser, rewindUser, "template0", "template1", "public", "none"}
+	switch {
+	case !databaseName.MatchString(name):
+		return errors.New("must begin with a lowercase letter, and have at most 63 lowercase letters, digits and underscores")
+	case slices.Contains(reserved, name) || strings.HasPrefix(name, "pg_"):
+		return fmt.Errorf("can't be %q, which PostgreSQL or Patroni uses. Choose the name of your application", name)
+	}
+	return nil
+}
+
+// validateDatabase returns an error if the parameter would have no effect.
+func validateDatabase(a renderer.App) error {
+	if !a.Params.Has("database") || !a.Known("upstreams") || managed(a) {
+		return nil
+	}
+	return renderer.Problem{
+		Path: "params.database", Summary: "Invalid parameter",
+		Detail: "`database` is for a cluster with Patroni. For a single server, set POSTGRES_DB in environment instead.",
+	}
+}
+
+// provideDatabase creates the database and its owner unless they exist, and sets the owner's password. It is idempotent, and all members of a new
+// cluster call it at the same time.
+func provideDatabase(ctx context.Context, h renderer.Handover) error {
+	name := h.App.Params.String("database")
+	if name == "" {
+		return nil
+	}
+
+	v, _, err := askAny(ctx, h.App, h.Look, append([]renderer.Target{h.Green}, targets(h.Peers, h.Green.Instance)...))
+	if err != nil {
+		return err
+	}
+	leader, err := v.leader()
+	if err != nil {
+		return err
+	}
+	verifier, err := scramVerifier(h.App.Secrets[ownerSecret])
+	if err != nil {
+		return err
+	}
+
+	statements := fmt.Sprintf(`select pg_advisory_lock(hashtext('homelab-ops'));
+select 'create role "%[1]s"' where not exists (select from pg_roles where rolname = '%[1]s') \gexec
+alter role "%[1]s" login password '%[2]s';
+select 'create database "%[1]s"' where not exists (select from pg_database where datname = '%[1]s') \gexec
+alter database "%[1]s" owner to "%[1]s";
+`, name, verifier)
+	return inside{h.Machine, leader.Name}.sql(ctx, h.App, "create the database "+name, statements)
+}

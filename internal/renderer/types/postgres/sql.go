@@ -1,0 +1,60 @@
+package postgres
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"path"
+	"strconv"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// asOwnerProgram runs its arguments as osUser. Each image with Patroni has Python, but not each has su.
+const asOwnerProgram = `import os, pwd, sys
+user = pwd.getpwnam("` + osUser + `")
+os.setgid(user.pw_gid)
+os.setuid(user.pw_uid)
+os.chdir("/")
+os.execv(sys.argv[1], sys.argv[1:])`
+
+// asOwner returns the command that runs a program of PostgreSQL as the owner of the data, whom the server trusts as its superuser.
+func asOwner(a renderer.App, program string, arguments ...string) []string {
+	return append([]string{"python3", "-c", asOwnerProgram, path.Join(a.Params.String("bin_dir"), program)}, arguments...)
+}
+
+// psql returns the command that connects to the server whose socket is in a folder.
+func psql(a renderer.App, folder string, arguments ...string) []string {
+	login := []string{"-XAtqw", "-v", "ON_ERROR_STOP=1", "-h", folder, "-p", strconv.Itoa(a.Params.Int("port")), "-U", superuser, "-d", "postgres"}
+	return asOwner(a, "psql", append(login, arguments...)...)
+}
+
+// sql runs statements that are safe to repeat in a server that Patroni manages. They don't wait for a standby, because there may be none yet.
+func (i inside) sql(ctx context.Context, a renderer.App, what, statements string) error {
+	const settings = "set synchronous_commit = local; set default_transaction_read_only = off; set statement_timeout = '1min';\n"
+	_, err := i.run(ctx, what, psql(a, socketDir), settings+statements)
+	return err
+}
+
+// scramVerifier returns what PostgreSQL stores for a password (RFC 7677). Unlike the password, it may appear in the server's log.
+func scramVerifier(password string) (string, error) {
+	const iterations = 4096
+	salt := []byte(rand.Text())
+	salted, err := pbkdf2.Key(sha256.New, password, salt, iterations, sha256.Size)
+	if err != nil {
+		return "", fmt.Errorf("could not hash a password: %w", err)
+	}
+
+	key := func(name string) []byte {
+		mac := hmac.New(sha256.New, salted)
+		mac.Write([]byte(name))
+		return mac.Sum(nil)
+	}
+	stored := sha256.Sum256(key("Client Key"))
+	encode := base64.StdEncoding.EncodeToString
+	return fmt.Sprintf("SCRAM-SHA-256$%d:%s$%s:%s", iterations, encode(salt), encode(stored[:]), encode(key("Server Key"))), nil
+}

@@ -1,0 +1,75 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+)
+
+// reformProblems refuses the return of a cluster, or says which data it restores.
+func (s *Store) reformProblems(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
+	for _, i := range c.Seen.Instances() {
+		if i.Tags.Phase == app.Candidate {
+			return []inventory.Problem{inventory.Refusal("an interrupted update has left %s. First apply without restore_point, or delete that instance",
+				i.Name)}, nil
+		}
+	}
+
+	r, err := s.ReadReformation(ctx, c)
+	switch {
+	case err != nil:
+		return nil, err
+	case app.BackupID(c.Plan.RestorePoint) != "" && c.Want.App.Backup.To != "":
+		return nil, nil // package recovery checks it
+	case r.Target == nil:
+		return []inventory.Problem{inventory.Refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(r.all))}, nil
+	}
+	return append(s.spaceProblems(ctx, r.Target.seeds), r.problems(c)...), nil
+}
+
+// spaceProblems refuses a return that would fill a pool under the running cluster. Most members discard their clone, and copy the leader's data.
+func (s *Store) spaceProblems(ctx context.Context, seeds []volume.Stored) (all []inventory.Problem) {
+	needs := map[inventory.Place]uint64{}
+	for _, v := range seeds {
+		needs[v.Place] += uint64(max(s.Volumes.Usage(ctx, v.Place, v.Name), 0))
+	}
+	return SpaceProblems(ctx, s.Incus, needs)
+}
+
+func (r Reformation) problems(c PlannedApp) []inventory.Problem {
+	p := r.Target
+	then, _ := p.App(c.Want.App.Name)
+	if step := version.CheckStep(c.Plan.Versions, then.Version, c.Want.App.Version); !step.Allowed || step.Upgrade {
+		return []inventory.Problem{inventory.Refusal("restore point %s has the data of version %s, which version %s can't open. "+
+			"Set image to that version too", p.Name, then.Version, c.Want.App.Version)}
+	}
+	for _, v := range p.seeds {
+		if _, configured := c.Plan.Rendered[v.Config[app.KeyReplica]]; !configured {
+			return []inventory.Problem{inventory.Refusal("restore point %s has volume %s of replica %q, which may have its latest data. "+
+				"Return with the replicas of that time, and change them afterwards", p.Name, v.Name, v.Config[app.KeyReplica])}
+		}
+	}
+
+	all := []inventory.Problem{inventory.Notice("Data will be restored", "the data of %s returns to %s (restore point %s). "+
+		"The present data becomes restore point %s, so that you can undo this", c.Want.App.Name, p.When(), p.Name, r.Undo)}
+	if len(p.seeds) < len(p.Volumes) {
+		all = append(all, inventory.Notice("Restore point is incomplete", "restore point %s has only %d of its %d volumes. "+
+			"The others may have had its latest writes", p.Name, len(p.seeds), len(p.Volumes)))
+	}
+	return all
+}
+
+// InterruptedReturn says how the apply ends the unfinished return of a cluster, which the App must have.
+func (c PlannedApp) InterruptedReturn() []inventory.Problem {
+	members := c.Seen.Returning()
+	ending := "The old cluster still has all its data. This apply first deletes the new one"
+	if !members[0].Undecided {
+		ending = fmt.Sprintf("This apply first completes the return to %s. The data of the old cluster becomes restore point %s",
+			members[0].Tags.Restored, members[0].Config[app.KeyReturn])
+	}
+	return []inventory.Problem{inventory.Notice("Interrupted update", "an apply was interrupted during a return to a restore point. %s", ending)}
+}
