@@ -76,11 +76,7 @@ func (e *Engine) observeResolved(ctx context.Context, wants []plan.Request, resu
 
 func (r *run) resolve(ctx context.Context) (restore.Outcome, error) {
 	if r.seen.Journal == nil {
-		defer r.router.Close()
-		if err := r.resolveReturn(ctx, r.seen, r.switchToNew); err != nil {
-			return restore.Outcome{}, r.unfinishedReturn(err)
-		}
-		return restore.Outcome{}, nil
+		return restore.Outcome{}, r.continueReturn(ctx)
 	}
 
 	keep := restore.KeepAll

@@ -99,6 +99,11 @@ func (s *scope) completeReturn(ctx context.Context, seen inventory.App, switchCl
 		if err := s.handOver(ctx, old, next, switchClients); err != nil {
 			return err
 		}
+	}
+	if err := checkReachable(seen); err != nil { // after the switch, so that the loss of a node doesn't keep the database down
+		return err
+	}
+	if len(old) > 0 {
 		if err := s.keepOld(ctx, point, old, next); err != nil {
 			return err
 		}
@@ -124,22 +129,7 @@ func (s *scope) completeReturn(ctx context.Context, seen inventory.App, switchCl
 func (s *scope) handOver(ctx context.Context, old, next []*inventory.Instance, switchClients clientSwitch) error {
 	s.log(ctx, "stop the old cluster", app.IsStep())
 	began := s.Clock.Now()
-
-	var stops errgroup.Group
-	for _, i := range old {
-		if err := s.router.Vacate(ctx, i); err != nil {
-			return err
-		}
-	}
-	for _, i := range old {
-		stops.Go(func() error {
-			if err := s.instances.SetBoot(ctx, i.Name, inventory.NoBoot); err != nil {
-				return err
-			}
-			return s.instances.Stop(ctx, i.Name, i.VM)
-		})
-	}
-	if err := stops.Wait(); err != nil {
+	if err := s.stopTogether(ctx, slices.DeleteFunc(slices.Clone(old), (*inventory.Instance).Unreachable)); err != nil {
 		return fmt.Errorf("could not stop the old cluster: %w", err)
 	}
 
@@ -151,6 +141,34 @@ func (s *scope) handOver(ctx context.Context, old, next []*inventory.Instance, s
 		s.noteDowntime(i.Tags.Replica, downtime)
 	}
 	s.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), app.IsStep())
+	return nil
+}
+
+// stopTogether stops instances for good. A member that outlasted the others would start an election.
+func (s *scope) stopTogether(ctx context.Context, instances []*inventory.Instance) error {
+	for _, i := range instances {
+		if err := s.router.Vacate(ctx, i); err != nil {
+			return err
+		}
+	}
+
+	var stops errgroup.Group
+	for _, i := range instances {
+		stops.Go(func() error {
+			if err := s.instances.SetBoot(ctx, i.Name, inventory.NoBoot); err != nil {
+				return err
+			}
+			return s.instances.Stop(ctx, i.Name, i.VM)
+		})
+	}
+	return stops.Wait()
+}
+
+func checkReachable(seen inventory.App) error {
+	if offline := seen.Unreachable(); len(offline) > 0 {
+		return fmt.Errorf("%w: the node of %s can't be reached. Bring it back, or remove it from the Incus cluster",
+			inventory.ErrOffline, inventory.Joined(offline))
+	}
 	return nil
 }
 
@@ -178,15 +196,16 @@ func (s *scope) keepOld(ctx context.Context, point string, old, next []*inventor
 
 // resolveReturn ends the return that an earlier apply has begun. It deletes a new cluster that was not committed, which no client has reached.
 func (s *scope) resolveReturn(ctx context.Context, seen inventory.App, switchClients clientSwitch) error {
-	if offline := seen.Unreachable(); len(offline) > 0 {
-		return fmt.Errorf("%w: the node of %s can't be reached", inventory.ErrOffline, inventory.Joined(offline))
-	}
 	ctx, stop := retry.Detached(s.prefix(ctx), retry.CleanupLimit)
 	defer stop()
 
 	members := seen.Returning()
 	if !members[0].Undecided {
 		return s.completeReturn(ctx, seen, switchClients)
+	}
+
+	if err := checkReachable(seen); err != nil {
+		return err
 	}
 	for _, i := range members {
 		s.log(ctx, "delete "+i.Name+", left over from an interrupted return", app.IsStep())
@@ -196,6 +215,27 @@ func (s *scope) resolveReturn(ctx context.Context, seen inventory.App, switchCli
 		if err := s.volumes.DeleteCreatedFor(ctx, i); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// continueReturn is resolveReturn for an apply. It gives up no running cluster for one that has stopped since its health gate.
+func (r *run) continueReturn(ctx context.Context) error {
+	defer r.router.Close()
+
+	members := r.seen.Returning()
+	down := slices.IndexFunc(members, func(i *inventory.Instance) bool { return !i.Running() })
+	oldRuns := slices.ContainsFunc(r.seen.Instances(), func(i *inventory.Instance) bool {
+		return i.Running() && i.Tags.Generation < members[0].Tags.Generation
+	})
+	if !members[0].Undecided && oldRuns && down >= 0 {
+		f := r.unfinishedReturn(fmt.Errorf("%s of the new cluster has stopped, and the old cluster still runs", members[down].Name))
+		f.Advice = "Start that instance, and apply again. To keep the old cluster instead, first delete all instances of the new one."
+		return f
+	}
+
+	if err := r.resolveReturn(ctx, r.seen, r.switchToNew); err != nil {
+		return r.unfinishedReturn(err)
 	}
 	return nil
 }

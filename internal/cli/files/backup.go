@@ -59,7 +59,7 @@ func FindBackup(ctx context.Context, agents backup.Agents, owner, id string) (Ba
 // Source returns what the backup has of a path of an instance.
 func (b Backup) Source(ctx context.Context, i *inventory.Instance, name string) Source {
 	return Source{name, func(visit func(entry) error) error {
-		inside, found := b.pathOf(locateIn(i, name))
+		inside, found := b.pathOf(i, locateIn(i, name))
 		if !found {
 			return fmt.Errorf("%s of %s is in no volume and no folder of backup %s", name, i.Name, b.ID)
 		}
@@ -82,8 +82,11 @@ func (b Backup) Source(ctx context.Context, i *inventory.Instance, name string) 
 	}}
 }
 
-func (b Backup) pathOf(at location) (string, bool) {
+func (b Backup) pathOf(i *inventory.Instance, at location) (string, bool) {
 	for _, v := range b.manifest.Volumes {
+		if v.Seed { // it is the volume of any member
+			v.Name = i.VolumeAt(v.Config[app.KeyVolume])
+		}
 		if v.Name == at.volume {
 			return path.Join(v.Folder, at.path), true
 		}

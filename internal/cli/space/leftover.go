@@ -33,6 +33,7 @@ type volume struct {
 	points     []string // the names of its restore points
 	images     []string // that each of them needs
 	pointOwner string
+	seedOwner  string // set if the whole volume belongs to a restore point of a cluster
 	original   string // set for a spare, which a restore has left
 }
 
@@ -45,7 +46,7 @@ func (f serverState) ownerOf(v volume) string {
 		}
 		v = f.volumes[at]
 	}
-	return cmp.Or(v.Config[app.KeyStack], v.Config[app.KeyApp])
+	return cmp.Or(v.Config[app.KeyStack], v.Config[app.KeyApp], v.seedOwner)
 }
 
 // isGone reports whether a stack or an App was destroyed.

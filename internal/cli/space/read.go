@@ -112,6 +112,11 @@ func readVolume(ctx context.Context, server *incus.Client, pool string, stored i
 		}
 	}
 
+	if owner, point := restore.SeedOf(v.Config); owner != "" {
+		v.seedOwner = owner
+		v.points = append(v.points, point)
+	}
+
 	if size, err := measure(ctx, server, v); err == nil { // Incus 6.0 can't
 		v.bytes = &size
 	}

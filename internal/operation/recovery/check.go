@@ -106,15 +106,15 @@ func (j *Job) coverage(ctx context.Context) ([]inventory.Problem, error) {
 		return nil, err
 	}
 	namesake := j.checkNamesakes(project, j.owner(), first.App.Owner)
-	var ofCluster error
+	refusal := cmp.Or(j.checkArchive(), namesake)
 	if class, _ := plan.ClassOf(kind, first.App); class.Rolls() {
-		ofCluster = j.checkCluster()
+		refusal = cmp.Or(j.checkCluster(), refusal)
 	}
 	switch {
 	case j.Project != "" && j.Project != j.Engine.Incus.Project():
 		return []inventory.Problem{inventory.Refusal("backup %q is in project %q. Each project needs its own homelabops_backup", j.To, j.Project)}, nil
-	case ofCluster != nil || namesake != nil:
-		return []inventory.Problem{{Err: cmp.Or(ofCluster, namesake)}}, nil
+	case refusal != nil:
+		return []inventory.Problem{{Err: refusal}}, nil
 	}
 	if err := cmp.Or(j.checkScope(ctx), j.checkRepositories(project, j.Before.Scope)); errors.Is(err, inventory.ErrRefused) {
 		return []inventory.Problem{{Err: err}}, nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -15,10 +16,10 @@ import (
 
 // The backup of a cluster has the volume of one member. A restore gives it to the first replica, and the engine forms a new cluster from that.
 
-// archive returns renderer.Source.Archive of a cluster.
+// archive returns renderer.Source.Archive. A single server can have one too.
 func (j *Job) archive() string {
 	kind, _ := j.Engine.Types.Get(j.Wants[0].App.Type)
-	if seeder, ok := kind.(renderer.Seeder); ok && j.source != nil {
+	if seeder, ok := kind.(renderer.Seeder); ok {
 		return seeder.Source(j.Wants[0].App).Archive
 	}
 	return ""
@@ -30,10 +31,11 @@ func (j *Job) checkCluster() error {
 		return refuse("its instances form a cluster, which a pause would disturb and which snapshots can't restore. " +
 			"Remove backup. Let the software write a dump to a volume of another App, and back that up")
 	}
-	if err := j.coversCluster(j.source.Volume, j.Wants[0].App.Volumes); err != nil {
-		return err
-	}
+	return j.coversCluster(j.source.Volume, j.Wants[0].App.Volumes)
+}
 
+// checkArchive refuses a copy that would write into the archive of its original.
+func (j *Job) checkArchive() error {
 	if j.archive() != "" && j.From != "" && j.Restores() && !j.serves() {
 		return refuse("a copy with backup.from would write into the archive of the original, because it has %s. "+
 			"Create it without that setting, and then give it an archive of its own", j.archive())
@@ -104,6 +106,10 @@ func (j *Job) asSeed(ctx context.Context, f *found) error {
 
 // copiesNeeded returns the space that the members of a new cluster need for their copies of a backup, beside the live ones.
 func (j *Job) copiesNeeded(seed backup.Volume) map[inventory.Place]uint64 {
+	if slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyReturn] != "" }) {
+		return nil // an interrupted return has passed this check, and its members have the space now
+	}
+
 	needs := map[inventory.Place]uint64{}
 	for _, v := range j.live.Volumes {
 		if v.Config[app.KeyVolume] == seed.Config[app.KeyVolume] {

@@ -142,7 +142,7 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 
 // noteReturn rejects the build that a return to a restore point has left. Otherwise the next plan would follow the tag again.
 func (o *opened) noteReturn(result rollout.Result) {
-	if o.state == nil || result.Plan.RestorePoint == "" {
+	if o.state == nil || result.Plan.RestorePoint == "" || result.Plan.Reforms() {
 		return
 	}
 	if left := o.state.Shared().ImageDigest.ValueString(); left != "" {

@@ -26,11 +26,21 @@ type tagPlan struct {
 
 // decideImage plans the rollout and the attributes of its image.
 func (p *Planning) decideImage(c *Common) {
-	if p.Draft.Want.GoesBackTo(p.seen) != "" {
-		p.decide(p.seen) // the apply takes the build from the restore point
+	returns := p.Draft.Want.GoesBackTo(p.seen) != ""
+	if returns {
+		p.decide(p.seen)
+	}
+
+	build := p.presentBuild()
+	switch {
+	case !returns:
+		build = p.followTag(build)
+	case p.Plan.Reforms(): // a cluster keeps its build
+		p.decideFor(build.Digest)
+	default: // the apply takes the build from the restore point
 		return
 	}
-	build := p.followTag(p.presentBuild())
+
 	if fingerprint := p.Draft.Want.Expected.Fingerprint; fingerprint != "" {
 		c.ImageFingerprint = types.StringValue(fingerprint)
 	}

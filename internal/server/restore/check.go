@@ -65,6 +65,9 @@ func (c PlannedApp) strategyProblems() []inventory.Problem {
 			t.Replica.Key, t.Reasons[0])}
 	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.IsService():
 		return nil
+	case c.Plan.Class.Rolls():
+		return []inventory.Problem{inventory.Refusal("restore_point needs an existing instance. Apply without restore_point, then set it. "+
+			"If the data is too damaged for that, give the volumes names that don't begin with %q, and set backup.restore instead", c.Want.App.Name+"-")}
 	case !c.Plan.Has(plan.Replace):
 		return []inventory.Problem{inventory.Refusal("restore_point needs an existing instance. Apply without restore_point, then set it")}
 	}

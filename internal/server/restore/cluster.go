@@ -28,6 +28,13 @@ func (p Point) SeedTag() string {
 	return string(text)
 }
 
+// SeedOf returns the owner and the name of the restore point of a cluster to which a volume belongs. Both are empty for any other volume.
+func SeedOf(config map[string]string) (owner, name string) {
+	var record clusterRecord
+	_ = json.Unmarshal([]byte(config[app.KeyPoint]), &record)
+	return record.Owner, record.Name
+}
+
 // Seeds returns the volumes of a restore point of a cluster; none for any other restore point.
 func (p Point) Seeds() []volume.Stored { return p.seeds }
 

@@ -33,9 +33,13 @@ func (s *Store) List(ctx context.Context, owner string, apps []string) ([]Point,
 	if err != nil {
 		return nil, err
 	}
+	all = slices.DeleteFunc(all, func(p Point) bool { return !p.usable() })
+	if !slices.Contains(apps, owner) { // a stack is no cluster
+		return all, nil
+	}
 
 	ofCluster, err := s.OfCluster(ctx, owner)
-	return slices.DeleteFunc(append(ofCluster, all...), func(p Point) bool { return !p.usable() }), err
+	return append(ofCluster, all...), err
 }
 
 func (p Point) usable() bool { return !p.leftover && p.complete() }

@@ -94,12 +94,17 @@ type database struct {
 // newDatabase returns the App before its first apply. Its source is on m2.
 func newDatabase(t *testing.T, repository *backuptest.Repository) *database {
 	t.Helper()
+	return newDatabaseOn(t, repository, HomeCluster)
+}
+
+func newDatabaseOn(t *testing.T, repository *backuptest.Repository, server []incustest.Option) *database {
+	t.Helper()
 	var w *World
 	types, err := renderer.NewRegistry(replicated{&w}, generic.Stateless{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	w = NewWorldOf(t, types, append(slices.Clone(HomeCluster), StackIncus, incustest.WithPool("plain", "dir"))...)
+	w = NewWorldOf(t, types, append(slices.Clone(server), StackIncus, incustest.WithPool("plain", "dir"))...)
 	w.Configure(Values{"lock_timeout": "2m"})
 	for _, version := range []string{"17.5", "17.6", "18.1"} {
 		w.Incus.AddImage("db/"+version, version)

@@ -1,12 +1,16 @@
 package backups_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -26,6 +30,10 @@ func TestClusterReturnsToABackupAndBack(t *testing.T) {
 		d.has("db", 3, "ab")
 		d.Incus.OnStart = nil
 
+		t.Log("the old cluster needn't run")
+		for _, member := range d.members("db") {
+			d.Await(d.Incus.Client(t).UpdateInstanceState(t.Context(), member, incus.InstanceStatePut{Action: "stop"}))
+		}
 		d.Refresh()
 		d.AppliesWith(d.returning(), "Data will be restored")
 		d.has("db", 3, "a")
@@ -97,6 +105,70 @@ func TestReturnOfAClusterIsKilledAfterEachWrite(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestInterruptedReturnOfAClusterMeetsAFault(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := backedUpDatabase(t)
+		state, private := d.State, d.Private
+		commits := func(r incustest.Request) bool { return bytes.Contains(r.Body, []byte(app.KeyCommitted)) }
+		d.Incus.Kill(3, commits, true)
+		d.Apply(d.returning())
+		d.Incus.Revive()
+		d.State, d.Private = state, private
+		time.Sleep(2 * time.Minute) // its locks expire
+
+		t.Log("a new member has stopped")
+		d.Await(d.Incus.Client(t).UpdateInstanceState(t.Context(), "db-1-g1", incus.InstanceStatePut{Action: "stop"}))
+		d.Refresh()
+		Says(t, d.Apply(d.returning()), "Apply failed", "db-1-g1 of the new cluster has stopped")
+		d.Sees("db-0-g0", Rows, "ab")
+		d.Await(d.Incus.Client(t).UpdateInstanceState(t.Context(), "db-1-g1", incus.InstanceStatePut{Action: "start"}))
+
+		t.Log("a node is lost")
+		d.Incus.OfflineMember("m3")
+		d.Refresh()
+		Mentions(t, d.Apply(d.returning()), "Bring it back, or remove it")
+		d.Rests("db-0-g0", "db-1-g0")
+
+		d.Incus.OnlineMember("m3")
+		d.Refresh()
+		d.MustApply(d.returning())
+		d.has("db", 3, "a")
+	})
+}
+
+func TestClientsOfAClusterFollowItsReturn(t *testing.T) {
+	t.Parallel()
+	const address = "10.99.1.1"
+	setUp := func(t *testing.T) *database {
+		d := newDatabaseOn(t, backuptest.NewRepository(), []incustest.Option{incustest.WithPool(incustest.DefaultPool, "btrfs")})
+		d.isSource = func(string) bool { return true }
+		d.config["ports"] = []any{"5432:5432"}
+		d.config["endpoint"] = Values{"listen_address": address, "ports": []any{Values{"listen": 5432}}}
+		d.MustApply(d.config)
+		d.write("a")
+		d.Must(d.offsite.BackUpNow())
+		return d
+	}
+
+	AfterEachWrite(t, 7, setUp, func(d *database, write int) bool {
+		killed := d.KilledAt(write, d.returning())
+		forward, _ := d.Incus.ForwardInForce(incustest.DefaultNetwork, address)
+		old, _ := d.Incus.Instance("db-0-g0")
+		if old.Running() && forward.Ports[0].TargetAddress != d.Incus.Address(old.Name) {
+			t.Errorf("the old cluster runs, but the endpoint leads to %s", forward.Ports[0].TargetAddress)
+		}
+
+		d.Refresh()
+		d.MustApply(d.returning())
+		d.PortLeadsTo(5432, "db-0-g1")
+		if forward, _ = d.Incus.ForwardInForce(incustest.DefaultNetwork, address); forward.Ports[0].TargetAddress != d.Incus.Address("db-0-g1") {
+			t.Errorf("the endpoint leads to %s", forward.Ports[0].TargetAddress)
+		}
+		return !killed
+	})
 }
 
 // decidedRows returns the rows that an interrupted return leaves, if no apply continues it.

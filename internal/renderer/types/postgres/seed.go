@@ -130,8 +130,15 @@ func (r Renderer) awaitPrimary(ctx context.Context, p patroni) error {
 	}
 }
 
+// provideRoles creates the roles that Patroni creates only in an empty database. The data of a server without Patroni lacks them.
+const provideRoles = `select 'create role ` + replicationUser + ` login replication' where to_regrole('` + replicationUser + `') is null \gexec
+select 'create role ` + rewindUser + ` login' where to_regrole('` + rewindUser + `') is null \gexec
+grant execute on function pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), pg_read_binary_file(text),
+	pg_read_binary_file(text, bigint, bigint, boolean) to ` + rewindUser + ";\n"
+
 func setPasswords(ctx context.Context, a renderer.App, primary inside) error {
 	var statements strings.Builder
+	statements.WriteString(provideRoles)
 	for _, login := range [][2]string{{superuser, "superuser"}, {replicationUser, "replication"}, {rewindUser, "replication"}} {
 		verifier, err := scramVerifier(a.Secrets[login[1]])
 		if err != nil {
