@@ -24,7 +24,15 @@ resource "homelabops_app" "db" {
   rollout       = var.rollout
 
   upstreams = { dcs = { app = homelabops_app.dcs.id } }
-  params    = { postgresql = var.postgresql, bin_dir = var.bin_dir }
+  params    = { for name, value in local.params : name => value if value != null }
+
+  command      = var.command
+  files        = var.files
+  limits       = var.limits
+  stop_timeout = var.stop_timeout
+
+  backup        = var.backup
+  restore_point = var.restore_point
 
   volumes = {
     data = {
@@ -34,7 +42,7 @@ resource "homelabops_app" "db" {
     }
   }
 
-  secrets_wo         = var.passwords
+  secrets_wo         = { for name, value in var.passwords : name => value if value != null }
   secrets_wo_version = var.passwords_version
 }
 
@@ -77,4 +85,16 @@ resource "homelabops_app" "proxy" {
 
 locals {
   lan = try(var.endpoint.vrrp.parent, null)
+
+  # Those that are null are left out, so that they keep the defaults of the type.
+  params = {
+    postgresql         = var.postgresql
+    bin_dir            = var.bin_dir
+    database           = var.database
+    pg_hba             = var.pg_hba
+    synchronous_strict = var.synchronous_strict
+    ttl                = var.ttl
+    loop_wait          = var.loop_wait
+    retry_timeout      = var.retry_timeout
+  }
 }

@@ -34,11 +34,12 @@ variable "replicas" {
 }
 
 variable "passwords" {
-  description = "Passwords of PostgreSQL's superuser and replication user, and of Patroni's REST API."
+  description = "Passwords of PostgreSQL's superuser and replication user, of Patroni's REST API, and of the owner of database."
   type = object({
     superuser   = string
     replication = string
     restapi     = string
+    owner       = optional(string)
   })
   ephemeral = true # not stored in the state or plan
 }
@@ -49,10 +50,96 @@ variable "passwords_version" {
   default     = 1
 }
 
+variable "database" {
+  description = "Name of a database for your application, and of a role that owns it and is no superuser. Requires passwords.owner."
+  type        = string
+  default     = null
+}
+
+variable "backup" {
+  description = "Backups of PostgreSQL, as in homelabops_app. etcd and the proxies need none."
+  type = object({
+    to            = string
+    also_to       = optional(list(string))
+    restore       = optional(string)
+    from          = optional(string)
+    drill_every   = optional(string)
+    accept_damage = optional(string)
+    pin_images    = optional(bool)
+  })
+  default = null
+}
+
+variable "restore_point" {
+  description = "Backup or restore point to which PostgreSQL returns, as in homelabops_app."
+  type        = string
+  default     = null
+}
+
 variable "postgresql" {
   description = "PostgreSQL settings, as in postgresql.conf."
   type        = map(string)
   default     = {}
+}
+
+variable "pg_hba" {
+  description = "Lines of pg_hba.conf. By default, each role may connect from anywhere with its password."
+  type        = list(string)
+  default     = null
+}
+
+variable "synchronous_strict" {
+  description = "Whether commits wait while no standby is available."
+  type        = bool
+  default     = null
+}
+
+variable "ttl" {
+  description = "How long the primary may be silent before a failover. It must be at least loop_wait + 2 × retry_timeout."
+  type        = string
+  default     = null
+}
+
+variable "loop_wait" {
+  description = "Time between two of Patroni's checks."
+  type        = string
+  default     = null
+}
+
+variable "retry_timeout" {
+  description = "How long Patroni retries etcd and PostgreSQL before the primary steps down."
+  type        = string
+  default     = null
+}
+
+variable "limits" {
+  description = "Incus limits of each PostgreSQL replica, such as memory."
+  type        = map(string)
+  default     = null
+}
+
+variable "stop_timeout" {
+  description = "Time for a clean stop of a PostgreSQL replica."
+  type        = string
+  default     = null
+}
+
+variable "command" {
+  description = "Command of the PostgreSQL replicas, for a container image whose own command starts no Patroni."
+  type        = list(string)
+  default     = null
+}
+
+variable "files" {
+  description = "Files of the PostgreSQL replicas, as in homelabops_app."
+  type = map(object({
+    content        = optional(string)
+    content_base64 = optional(string)
+    mode           = optional(string)
+    uid            = optional(number)
+    gid            = optional(number)
+  }))
+  default = null
 }
 
 variable "bin_dir" {

@@ -5,6 +5,7 @@ package acceptance_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -23,6 +24,7 @@ type writer struct {
 
 	mu           sync.Mutex
 	acknowledged []int
+	times        []time.Time // of acknowledged
 	last         time.Time
 	gap          time.Duration // longest time between two acknowledged rows
 	readOnly     int           // connections to a standby
@@ -114,6 +116,15 @@ func (w *writer) acknowledge(n int) {
 	}
 	w.last = now
 	w.acknowledged = append(w.acknowledged, n)
+	w.times = append(w.times, now)
+}
+
+// before returns the rows that were acknowledged before a time.
+func (w *writer) before(moment time.Time) []int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	count, _ := slices.BinarySearchFunc(w.times, moment, time.Time.Compare)
+	return slices.Clone(w.acknowledged[:count])
 }
 
 func (w *writer) end() {

@@ -33,7 +33,7 @@ func TestTortureOfficialLifeOfACluster(t *testing.T) {
 
 	t.Logf("SEED=%d repeats this life", sample.Seed())
 	settings := life.Settings{Folder: h.run.w.Dir, ServerFolder: h.folder, Registry: h.registry.address, Deadline: "3m", Clustered: true, OfNodes: true}
-	settings.Repository = "rest:http://" + s.Offer(t, strings.Trim(strings.TrimPrefix(outside, "rest:http:"), "/")) + "/"
+	settings.Repository = s.offerRepository(outside)
 	settings.Events = 9
 	settings.Workloads = 2
 	life.Live(t, h, settings, rand.New(rand.NewPCG(uint64(sample.Seed()), 0)))

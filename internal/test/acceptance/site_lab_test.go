@@ -27,11 +27,20 @@ type site struct {
 	address string
 	edge    string   // the image with keepalived
 	rows    []string // the IDs that the web App has confirmed
+
+	repository string // outside the cluster
 }
 
 func newSite(t *testing.T, images ...string) *site {
 	t.Helper()
+	return newSiteWith(t, newStage(t).restServer(), images...)
+}
+
+// newSiteWith returns an empty cluster whose site has its backups in the repository of restServer.
+func newSiteWith(t *testing.T, repository string, images ...string) *site {
+	t.Helper()
 	s := &site{scene: newOrdinaryScene(t, images...), edge: "haproxy/3.0.11"}
+	s.repository = s.offerRepository(repository)
 	s.run = &cli{t: t, w: s.w}
 	s.address = s.LANAddress(0).String()
 	s.w.Env = append(s.w.Env, "HOMELABOPS_ADDRESS=unix://"+s.Socket("m1"))
@@ -49,15 +58,22 @@ func newSite(t *testing.T, images ...string) *site {
 func (s *site) choose(web, postgres string) {
 	s.run.file("terraform.tfvars", fmt.Sprintf(`lan = { interface = %q, address = %q, prefix_length = 24 }
 images = { web = "example/guestbook:%s", postgres = %q, keepalived = %q }
-passwords = { superuser = "super-6f1d", replication = "replication-6f1d", restapi = "restapi-6f1d" }
-`, lab.LANInterface, s.address, web, postgres, s.edge))
+passwords = { superuser = "super-6f1d", replication = "replication-6f1d", restapi = "restapi-6f1d", owner = "owner-6f1d" }
+repository = %q
+backup_password = %q
+`, lab.LANInterface, s.address, web, postgres, s.edge, s.repository, resticPassword))
 }
 
-// sql runs a statement from an instance of the web App.
+// offerRepository returns the address at which the cluster reaches the repository of restServer.
+func (s *scene) offerRepository(repository string) string {
+	return "rest:http://" + s.Offer(s.t, strings.Trim(strings.TrimPrefix(repository, "rest:http:"), "/")) + "/"
+}
+
+// sql runs a statement as the superuser, from an instance of the web App.
 func (s *site) sql(statement string) string {
 	s.t.Helper()
 	web := strings.Fields(s.list("list", "^web-", "status=running", "--columns", "n"))[0]
-	return strings.TrimSpace(s.Exec(s.t, s.project, web, "sh", "-c", `PGPASSWORD=super-6f1d psql "$DATABASE_URL" -XAtc "$0"`, statement))
+	return strings.TrimSpace(s.Exec(s.t, s.project, web, "sh", "-c", `PGPASSWORD=super-6f1d psql "$DATABASE_URL&user=postgres" -XAtc "$0"`, statement))
 }
 
 // underLoad adds rows during a call. It fails if any confirmed row is lost afterwards.

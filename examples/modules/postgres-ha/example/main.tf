@@ -1,4 +1,4 @@
-# A site that survives the loss of one of three servers: a floating address, a web App and PostgreSQL.
+# A site that survives the loss of one of three servers: a floating address, a web App and PostgreSQL with backups.
 terraform {
   required_version = ">= 1.11" # for write-only arguments
 
@@ -24,14 +24,49 @@ variable "images" {
 }
 
 variable "passwords" {
-  description = "Passwords of PostgreSQL and Patroni."
-  type        = object({ superuser = string, replication = string, restapi = string })
+  description = "Passwords of PostgreSQL, Patroni and the web App's role."
+  type        = object({ superuser = string, replication = string, restapi = string, owner = string })
   sensitive   = true
   ephemeral   = true
 }
 
+variable "repository" {
+  description = "A restic repository outside the three servers."
+  type        = string
+  default     = "rest:http://nas.example.net:8000/site"
+}
+
+variable "backup_password" {
+  description = "Password of that repository. Keep a copy elsewhere: without it, no backup opens."
+  type        = string
+  sensitive   = true
+  ephemeral   = true
+}
+
+variable "restore" {
+  description = "Set this to latest on a new cluster, to start with the data of the last backup."
+  type        = string
+  default     = null
+}
+
+variable "restore_point" {
+  description = "Set this to backup.ID, to return the running database to that backup."
+  type        = string
+  default     = null
+}
+
 resource "homelabops_network" "site" {
   name = "hl-site"
+}
+
+resource "homelabops_backup" "offsite" {
+  name       = "offsite"
+  repository = var.repository
+  schedule   = "15 * * * *"
+  keep       = { hourly = 24, daily = 7, weekly = 4 }
+
+  secrets_wo         = { RESTIC_PASSWORD = var.backup_password }
+  secrets_wo_version = 1
 }
 
 module "pg" {
@@ -41,6 +76,10 @@ module "pg" {
   images       = { etcd = "quay.io/coreos/etcd:v3.5.16", postgres = var.images.postgres, haproxy = "haproxy:3.0.11" }
   passwords    = var.passwords
   stable_names = true
+  database     = "shop"
+
+  backup        = { to = homelabops_backup.offsite.id, restore = var.restore }
+  restore_point = var.restore_point
 }
 
 resource "homelabops_app" "web" {
@@ -53,9 +92,9 @@ resource "homelabops_app" "web" {
   health    = { http = { port = 8080, path = "/health" } }
 
   # The client tries the next proxy if one doesn't answer. Use the names that your application expects.
-  environment = { DATABASE_URL = "postgres://postgres@${join(",", module.pg.hosts)}/postgres?connect_timeout=2" }
+  environment = { DATABASE_URL = "postgres://shop@${join(",", module.pg.hosts)}/shop?connect_timeout=2" }
 
-  secrets_wo         = { database = var.passwords.superuser }
+  secrets_wo         = { database = var.passwords.owner }
   secrets_wo_version = 1
 }
 
