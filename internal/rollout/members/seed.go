@@ -60,7 +60,7 @@ func leftOut(ofMembers []volume.Stored, replicas map[string]plan.Rendered) (name
 		_, configured := replicas[v.Config[app.KeyReplica]]
 		stays := v.Config[app.KeyRetain] != "false" && v.Config[app.KeyPhase] != string(app.Candidate)
 		if !configured && stays {
-			names = append(names, v.Name+" in "+v.Place.String())
+			names = append(names, fmt.Sprintf("%s in %s", v.Name, v.Place))
 		}
 	}
 	return names

@@ -17,7 +17,7 @@ import (
 
 const sitePostgres = "postgres/17.12"
 
-// newBackedUpSite returns a site with a schedule, whose floating address also leads to the database.
+// newBackedUpSite returns a site with a schedule, whose floating address also routes to the database.
 func newBackedUpSite(t *testing.T, repository, schedule string) *site {
 	t.Helper()
 	s := newSiteWith(t, repository, "postgres/trixie", "haproxy/trixie")
@@ -159,14 +159,17 @@ func (s *site) hasAllRowsIn(one backup.Snapshot, client *writer) {
 	}
 }
 
-// orders returns the statement that creates a table of about 10 MB, or of 1 GB with TORTURE=all.
-func orders() (statement, rows string) {
-	rows = "60000"
+// orders returns the statements that create a table of about 10 MB, or of 1 GB with TORTURE=all. Each one ends within the time limit of a command.
+func orders() (statements []string, rows string) {
+	batch, batches := 60_000, 1
 	if sample.All() {
-		rows = "6000000"
+		batch, batches = 600_000, 10
 	}
-	return "create table orders as select n, md5(n::text) || md5('a' || n) || md5('b' || n) || md5('c' || n) as text from generate_series(1, " +
-		rows + ") as n", rows
+
+	insert := fmt.Sprintf("insert into orders select n, md5(random()::text) || md5(random()::text) || md5(random()::text) || md5(random()::text) "+
+		"from generate_series(1, %d) as n", batch)
+	statements = append([]string{"create table orders (n int, text text)"}, slices.Repeat([]string{insert}, batches)...)
+	return statements, strconv.Itoa(batch * batches)
 }
 
 const changedPasswords = `passwords = { superuser = "super-6f1d", replication = "replication-7a2e", restapi = "restapi-7a2e", owner = "owner-7a2e" }`
@@ -180,7 +183,9 @@ func TestOfficialSiteReturnsToABackupAndOutlivesAllItsNodes(t *testing.T) {
 		s := newBackedUpSite(t, repository, "@every 9000h")
 		s.change(`database     = "shop"`, "database = \"shop\"\nttl = \"40s\"\npostgresql = { max_connections = 200 }")
 		s.appliesWith()
-		s.sql(create)
+		for _, statement := range create {
+			s.sql(statement)
+		}
 		t.Log("the database has", s.sql("select pg_size_pretty(pg_database_size('shop'))"))
 		says(t, s.sql("select rolsuper::text from pg_roles where rolname = 'shop'"), "false")
 
@@ -207,6 +212,8 @@ func TestOfficialSiteReturnsToABackupAndOutlivesAllItsNodes(t *testing.T) {
 		s.run.settled()
 	})
 
+	t.Run("a single server", func(t *testing.T) { restoresASingleServer(t, repository) })
+
 	t.Run("a new cluster", func(t *testing.T) {
 		s := newBackedUpSite(t, repository, "@every 9000h")
 		s.change(`database     = "shop"`, "database = \"shop\"\nsynchronous_strict = true")
@@ -226,8 +233,6 @@ func TestOfficialSiteReturnsToABackupAndOutlivesAllItsNodes(t *testing.T) {
 		s.appliesWith(changedPasswords)
 		says(t, s.run.applies(s.example), "Drill passed")
 	})
-
-	t.Run("a single server", func(t *testing.T) { restoresASingleServer(t, repository) })
 }
 
 const singleServer = `resource "homelabops_app" "single" {
@@ -256,7 +261,9 @@ func restoresASingleServer(t *testing.T, repository string) {
 		s, run, config := onNewCluster(t)
 		says(t, run.fails(config(`from = "pg-db", `+latest)), "a plain server can't start")
 		run.apply(config(""))
-		s.Exec(t, s.project, "single", "sh", "-c", psql(create))
+		for _, statement := range create {
+			s.Exec(t, s.project, "single", "sh", "-c", psql(statement))
+		}
 		node, err := s.Location(t.Context(), s.project, "single")
 		s.do(err)
 		s.Exec(t, s.project, theAgent+"-"+node, "backup", "now")

@@ -166,7 +166,8 @@ func (t *taking) cloneSource(ctx context.Context) error {
 func (t *taking) liveOf(ctx context.Context, source incus.Instance) (restore.Live, error) {
 	mounted, there := inventory.MountsOf(source.Devices)[t.subject.source.Volume]
 	if !there {
-		return restore.Live{}, fmt.Errorf("%s lacks the volume %q, because an update is unfinished. Run `terraform apply`", source.Name, t.subject.source.Volume)
+		return restore.Live{}, fmt.Errorf("%s lacks the volume %q, because an update is unfinished. Run `terraform apply`",
+			source.Name, t.subject.source.Volume)
 	}
 
 	volumes, err := t.points.Volumes.InPool(ctx, mounted.Pool, incus.Named(mounted.Volume))

@@ -72,7 +72,7 @@ func TestReturnOfAClusterIsKilledAfterEachWrite(t *testing.T) {
 			d.MustBeSettled(returning)
 			Warns(d.T, d.Plan(With(d.config, "restore_point", "db-g0-17.5")).Diagnostics, "Data will be restored")
 		},
-		"taken back": func(d *database, _ Values) {
+		"rolled back": func(d *database, _ Values) {
 			rows := d.decidedRows()
 			d.MustApply(d.config)
 			d.has("db", 3, rows)
@@ -158,14 +158,14 @@ func TestClientsOfAClusterFollowItsReturn(t *testing.T) {
 		forward, _ := d.Incus.ForwardInForce(incustest.DefaultNetwork, address)
 		old, _ := d.Incus.Instance("db-0-g0")
 		if old.Running() && forward.Ports[0].TargetAddress != d.Incus.Address(old.Name) {
-			t.Errorf("the old cluster runs, but the endpoint leads to %s", forward.Ports[0].TargetAddress)
+			t.Errorf("the old cluster runs, but the endpoint routes to %s", forward.Ports[0].TargetAddress)
 		}
 
 		d.Refresh()
 		d.MustApply(d.returning())
 		d.PortLeadsTo(5432, "db-0-g1")
 		if forward, _ = d.Incus.ForwardInForce(incustest.DefaultNetwork, address); forward.Ports[0].TargetAddress != d.Incus.Address("db-0-g1") {
-			t.Errorf("the endpoint leads to %s", forward.Ports[0].TargetAddress)
+			t.Errorf("the endpoint routes to %s", forward.Ports[0].TargetAddress)
 		}
 		return !killed
 	})

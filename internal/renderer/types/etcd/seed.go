@@ -86,10 +86,11 @@ func latestData(ctx context.Context, c renderer.Cluster) (*folder, error) {
 
 	revisions := make([]int64, len(all))
 	for n, f := range all {
-		var err error
-		if revisions[n], err = f.revision(ctx); err != nil {
+		revision, err := f.revision(ctx)
+		if err != nil {
 			return nil, errors.Join(err, fmt.Errorf("to continue with the data of the other replicas, delete the volume of replica %q", f.peer.Replica))
 		}
+		revisions[n] = revision
 	}
 	return &all[slices.Index(revisions, slices.Max(revisions))], nil
 }

@@ -20,7 +20,8 @@ func (Renderer) Type() renderer.Type {
 			"A single server ignores the parameters for Patroni. To change a single server into a cluster, create a new App and copy the data.\n\n" +
 			"For a [cluster](postgres.md#high-availability), set `upstreams.dcs` to an etcd App. " +
 			"A [new major version](postgres.md#upgrade-to-a-new-major-version) causes downtime.\n\n" +
-			"In a cluster, every apply needs the passwords, because new instances use them to connect to the others. To change `superuser` or `replication`, first change it in the database with `ALTER ROLE`, then in `secrets_wo`. " +
+			"In a cluster, every apply needs the passwords, because new instances use them to connect to the others. " +
+			"To change `superuser` or `replication`, first change it in the database with `ALTER ROLE`, then in `secrets_wo`. " +
 			"Anyone who can reach `restapi_port` can read Patroni's state. Without `secrets_wo.restapi`, they can also control Patroni.",
 		Example: "examples/self-hosted/postgres/main.tf",
 		Image: "For a single server, use the official container image, such as `postgres:17`.\n\n" +
