@@ -124,7 +124,6 @@ func (s *site) secondsUntil(path string, since time.Time) (seconds float64) {
 }
 
 func TestOfficialSiteOnAnOrdinaryCluster(t *testing.T) {
-	t.Parallel()
 	s := newSite(t, "postgres/bookworm", "postgres/bookworm-security", "haproxy/trixie")
 	_, err := s.Incus(t.Context(), "image", "alias", "rename", "postgres/bookworm-security", "postgres/15.20")
 	s.do(err)
@@ -155,7 +154,6 @@ func TestOfficialSiteOnAnOrdinaryCluster(t *testing.T) {
 
 // TestOfficialSiteOnAClusterWithDebiansPackages builds the images as a user does, so that systemd runs Patroni, HAProxy and keepalived.
 func TestOfficialSiteOnAClusterWithDebiansPackages(t *testing.T) {
-	t.Parallel()
 	const base = "debian/13/networkd"
 	s := newSite(t, base)
 

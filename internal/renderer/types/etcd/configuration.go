@@ -31,7 +31,7 @@ type configuration struct {
 	Initial string `yaml:"initial-cluster"`
 	State   string `yaml:"initial-cluster-state"`
 	Token   string `yaml:"initial-cluster-token,omitempty"`
-	// Force makes etcd forget all other members. Only earlier releases set it. It must be turned off before new members join.
+	// Force makes etcd forget all other members. It must be turned off again before new members join.
 	Force bool `yaml:"force-new-cluster,omitempty"`
 
 	// Gateway enables JSON over HTTP, which Patroni uses. It is off by default when etcd is started with a configuration file.

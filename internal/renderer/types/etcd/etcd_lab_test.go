@@ -203,7 +203,7 @@ func TestLabEtcdContinuesWithDataOnVolume(t *testing.T) {
 	if len(answer.Kvs) != 1 || string(answer.Kvs[0].Value) != "was here" {
 		t.Errorf("%v", answer.Kvs)
 	}
-	// The first member has started alone, but must keep the others after a restart.
+	// etcd started on the existing data with force-new-cluster, which removes all other members. A restart must not do that again.
 	r.app.Replicas = 3
 	other := r.create("etcd/trixie", "1", 0, nil)
 	r.must(Renderer{}.Join(t.Context(), r.clusterOf(other)))

@@ -243,7 +243,11 @@ func (h *host) start() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	h.run(c)
-	if c.State == stateNew {
+	switch {
+	case c.Force:
+		f.continueWith(h)
+		return
+	case c.State == stateNew:
 		f.form(h)
 		return
 	}
@@ -322,6 +326,15 @@ func (f *fake) form(h *host) {
 	for _, other := range there {
 		f.members = append(f.members, &pb.Member{ID: other.id, Name: other.config.Name, PeerURLs: []string{other.config.AdvertisePeers}, ClientURLs: []string{other.config.AdvertiseClient}})
 	}
+	f.elect()
+}
+
+// continueWith creates a cluster of one member from the data of an earlier instance. The member still has the peer
+// address of that instance.
+func (f *fake) continueWith(h *host) {
+	h.cluster, h.id = 7, 77
+	f.cluster = h.cluster
+	f.members = []*pb.Member{{ID: h.id, Name: h.config.Name, PeerURLs: []string{"http://10.9.9.9:2380"}, ClientURLs: []string{h.config.AdvertiseClient}}}
 	f.elect()
 }
 

@@ -176,8 +176,7 @@ func (j *joining) configureAdded(ctx context.Context, v view, self member) error
 }
 
 // refresh updates an existing member, one step per call. If the instance's address has changed, refresh updates the
-// cluster's list of members, rewrites the configuration and restarts etcd. The last step turns off force-new-cluster
-// if an earlier release has left it on.
+// cluster's list of members, rewrites the configuration and restarts etcd. The last step turns off force-new-cluster.
 func (j *joining) refresh(ctx context.Context, v view, m member) (done bool, err error) {
 	if j.have == nil {
 		return false, final{fmt.Errorf("the instance is a member of the cluster, but its configuration file %s is missing: delete the instance and apply again", Path)}

@@ -28,7 +28,11 @@ func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 		return err
 	}
 
-	c.Forming = false
+	c.Forming, c.Self = false, *founder
+	if err := r.Join(ctx, c); err != nil { // corrects the founder's address, and turns off force-new-cluster
+		return err
+	}
+
 	for _, peer := range c.Peers {
 		if peer.Instance == founder.Instance {
 			continue
@@ -95,14 +99,21 @@ func latestData(ctx context.Context, c renderer.Cluster) (*folder, error) {
 	return &all[slices.Index(revisions, slices.Max(revisions))], nil
 }
 
-// startAlone starts a cluster of one member on the data. A random token gives the cluster and the member new IDs: with its former ones, a copy
-// would take over the connections of the original.
+// startAlone starts a cluster of one member on the data.
+//
+// An App's own data continues in place, because etcd then replays its log. The database alone lacks the last writes of a member that was killed.
+// Restored data gets new IDs from the random token: with its former ones, a copy would take over the connections of the original.
 func (f folder) startAlone(ctx context.Context, c renderer.Cluster) error {
 	config := configure(c.App, f.peer.Instance, f.peer.Addresses[0])
 	config = config.form(map[string]string{config.Name: config.AdvertisePeers})
 	config.Token = restoredToken + rand.Text()
-	config.Data = f.successor().path
 
+	if !c.Restored {
+		config.Data, config.Force = f.path, true
+		return write(ctx, c.Machine, c.App, f.peer, config)
+	}
+
+	config.Data = f.successor().path
 	if err := f.restore(ctx, config); err != nil {
 		return err
 	}

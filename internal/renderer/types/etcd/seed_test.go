@@ -53,30 +53,41 @@ func (s *stage) found(ctx context.Context, restored bool) error {
 }
 
 func TestMemberWithTheLatestRevisionFoundsTheCluster(t *testing.T) {
-	for call, killed := 1, true; killed; call += 3 {
-		synctest.Test(t, func(t *testing.T) {
-			s := withData(t, map[string]int{"0/dcs-0-g0": 43, "1/dcs-1-g0": 151, "2/dcs-2-g0": 150})
-			ctx, kill := context.WithCancel(t.Context())
-			defer kill()
-			s.at, s.hook = call, kill
+	for _, restored := range []bool{true, false} {
+		for call, killed := 1, true; killed; call += 3 {
+			synctest.Test(t, func(t *testing.T) {
+				s := withData(t, map[string]int{"0/dcs-0-g0": 43, "1/dcs-1-g0": 151, "2/dcs-2-g0": 150})
+				ctx, kill := context.WithCancel(t.Context())
+				defer kill()
+				s.at, s.hook = call, kill
 
-			killed = s.found(ctx, false) != nil
-			s.at = 0
-			s.must(s.found(t.Context(), false))
-			s.expectMembers("dcs-0-g1 dcs-1-g1 dcs-2-g1", "")
+				killed = s.found(ctx, restored) != nil
+				s.at = 0
+				s.must(s.found(t.Context(), restored))
+				s.expectMembers("dcs-0-g1 dcs-1-g1 dcs-2-g1", "")
+				s.expectFounder("dcs-1-g1", restored, call)
+			})
+		}
+	}
+}
 
-			founder := s.hosts["dcs-1-g1"]
-			revision, _ := strconv.ParseInt(founder.Read(t, path.Join(founder.config.Data, "member/snap/db")), 10, 64)
-			if !founder.config.isRestored() || revision < time.Now().Add(-time.Hour).UnixMicro() {
-				t.Errorf("killed at call %d: it has started with revision %d and %+v", call, revision, founder.config)
-			}
-			for name, h := range s.hosts {
-				databases := slices.DeleteFunc(h.Files(t), func(file string) bool { return path.Base(file) != "db" })
-				if h != founder && len(databases) > 0 {
-					t.Errorf("killed at call %d: %s keeps %v", call, name, databases)
-				}
-			}
-		})
+// expectFounder checks that only one instance keeps its data, and that its revision has jumped if and only if the data was restored.
+func (s *stage) expectFounder(instance string, restored bool, call int) {
+	t, founder := s.t, s.hosts[instance]
+	revision, _ := strconv.ParseInt(founder.Read(t, path.Join(founder.config.Data, "member/snap/db")), 10, 64)
+	jumped := revision > time.Now().Add(-time.Hour).UnixMicro()
+	if jumped != restored || founder.config.Force == restored {
+		t.Errorf("killed at call %d: it has started with revision %d and %+v", call, revision, founder.config)
+	}
+	if text := founder.Read(t, Path); strings.Contains(text, "force") {
+		t.Errorf("killed at call %d: a restart would remove the other members:\n%s", call, text)
+	}
+
+	for name, h := range s.hosts {
+		databases := slices.DeleteFunc(h.Files(t), func(file string) bool { return path.Base(file) != "db" })
+		if h != founder && len(databases) > 0 {
+			t.Errorf("killed at call %d: %s keeps %v", call, name, databases)
+		}
 	}
 }
 
