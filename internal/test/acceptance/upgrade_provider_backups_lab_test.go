@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -104,8 +105,12 @@ func (u *upgrade) checkOnlyAgentsAndLinksAreReplaced(resources ...string) {
 	u.now.apply("")
 	after := u.processes()
 	u.t.Logf("before the upgrade: %v\nafter it: %v", before, after)
+	changesLinks := slices.ContainsFunc(resources, func(address string) bool {
+		return strings.HasPrefix(address, "homelabops_stack.") || strings.HasPrefix(address, "homelabops_network.")
+	})
 	for _, i := range u.instances() {
-		if !app.IsAgent(i.Config) && i.Config[app.KeyLink] == "" {
+		isChangedLink := changesLinks && i.Config[app.KeyLink] != ""
+		if !app.IsAgent(i.Config) && !isChangedLink {
 			continue
 		}
 		if before[i.Name].uuid == after[i.Name].uuid {

@@ -28,7 +28,11 @@ func TestOfficialUpgradeWithANetworkAndDockersSocket(t *testing.T) {
 			u.record("site")
 			used := []string{u.addressOf("front-0-g1"), u.addressOf("front-1-g1"), u.addressOf("back")}
 
-			u.checkOnlyAgentsAndLinksAreReplaced("homelabops_docker_socket.home", "homelabops_network.site")
+			changed := []string{"homelabops_docker_socket.home"}
+			if network := "homelabops_network.site"; slices.Contains(u.plannedChanges(), network) { // if the program of the links has changed
+				changed = append(changed, network)
+			}
+			u.checkOnlyAgentsAndLinksAreReplaced(changed...)
 			u.prints("board-web", "test -S /var/run/docker.sock && echo socket", "socket")
 
 			u.now.file("terraform.tfvars", "release = 1\n")
