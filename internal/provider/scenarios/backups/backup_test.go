@@ -63,7 +63,7 @@ func TestPlanSaysWhatABackupLacks(t *testing.T) {
 	slow.MustNot("plan", slow.Plan(config("max_pause", "10m")).Diagnostics)
 
 	etcd := Values{"name": "etcd", "type": "etcd", "image": "web/1.0.0", "version": "3.5.16", "replicas": "3", "backup": Values{"to": "offsite"}}
-	Mentions(t, s.App().Plan(etcd).Diagnostics, "Change refused", "its instances form a cluster")
+	Mentions(t, s.App().Plan(etcd).Diagnostics, "Change refused", "its data is on no volume")
 }
 
 func TestCopiesInADirPoolAreReadOnlyOnceAMonth(t *testing.T) {
