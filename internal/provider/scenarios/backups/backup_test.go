@@ -64,6 +64,9 @@ func TestPlanSaysWhatABackupLacks(t *testing.T) {
 
 	etcd := Values{"name": "etcd", "type": "etcd", "image": "web/1.0.0", "version": "3.5.16", "replicas": "3", "backup": Values{"to": "offsite"}}
 	Mentions(t, s.App().Plan(etcd).Diagnostics, "Change refused", "its data is on no volume")
+
+	k8s := Values{"name": "k8s", "type": "k8s-control-plane", "image": "web/1.0.0", "version": "1.33.4", "replicas": "3", "backup": Values{"to": "offsite"}}
+	Mentions(t, s.App().Plan(k8s).Diagnostics, "Change refused", "its instances form a cluster")
 }
 
 func TestCopiesInADirPoolAreReadOnlyOnceAMonth(t *testing.T) {
