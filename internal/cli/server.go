@@ -59,7 +59,8 @@ func (s *settings) connect(ctx context.Context) (server, error) {
 	defer stop()
 	info, err := c.Client.GetServer(ctx)
 	if ctx.Err() != nil {
-		err = fmt.Errorf("no answer within %s", contactLimit)
+		return server{}, fmt.Errorf("could not use Incus at %s: no answer within %s. %s", c.Client.Address(), contactLimit,
+			strings.TrimSuffix(connection.NoResponseAdvice, "."))
 	}
 	if err != nil {
 		return server{}, fmt.Errorf("could not use Incus at %s: %w. Check the server, or choose another with --remote", c.Client.Address(), err)

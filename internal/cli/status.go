@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
@@ -24,6 +26,7 @@ func statusCommand(s *settings) *cobra.Command {
 		Aliases: []string{"ps"},
 		Short:   "Show versions, health, ports, backups and problems",
 		Long: "Show versions, health, ports, backups and problems, and the updates that were\nrolled back or are held.\n\n" +
+			"For the members of a database cluster, it also shows the node, the role and the lag.\n" +
 			"With a name, it also asks the web pages of that stack or App.",
 		Example:           "  homelabops status\n  homelabops status shop --json",
 		Args:              takes(0, 1),
@@ -42,7 +45,7 @@ func statusCommand(s *settings) *cobra.Command {
 		}
 
 		var overview status
-		overview.Overview, err = monitor.Survey(ctx, on.Client, on.Engine.Leases.Project, only...)
+		overview.Overview, err = monitor.Survey(ctx, on.Client, on.Engine.Redundancy(), on.Engine.Leases.Project, only...)
 		if err != nil {
 			return err
 		}
@@ -57,7 +60,7 @@ func statusCommand(s *settings) *cobra.Command {
 	return cmd
 }
 
-// audit returns the problems with the software of clusters.
+// audit returns the known weaknesses of the instances.
 func (s server) audit(ctx context.Context, chosen replicas) (problems []string) {
 	for _, r := range chosen.firstOfEach() {
 		for _, w := range s.Engine.Audit(ctx, r.app) {
@@ -67,11 +70,29 @@ func (s server) audit(ctx context.Context, chosen replicas) (problems []string) 
 	return problems
 }
 
+// roleColumn is where the columns for the members of clusters begin. Other projects don't have them.
+const roleColumn = 5
+
+func lagText(bytes *int64) string {
+	if bytes == nil {
+		return ""
+	}
+	return humanize.IBytes(uint64(*bytes))
+}
+
 func printStatus(out io.Writer, o status) error {
 	rows := [][]string{{"NAME", "SERVICE", "INSTANCE", "VERSION", "HEALTH", "PORTS", "LAST BACKUP"}}
+	hasRoles := slices.ContainsFunc(o.Instances, func(r monitor.Row) bool { return r.Role != "" })
+	if hasRoles {
+		rows[0] = slices.Insert(rows[0], roleColumn, "NODE", "ROLE", "LAG")
+	}
 	for _, r := range o.Instances {
 		build := cmp.Or(r.Version, fmt.Sprintf("%.19s", r.Digest))
-		rows = append(rows, []string{r.Name, r.Service, r.Instance, build, r.Health, strings.Join(r.Ports, ", "), r.BackupText()})
+		row := []string{r.Name, r.Service, r.Instance, build, r.Health, strings.Join(r.Ports, ", "), r.BackupText()}
+		if hasRoles {
+			row = slices.Insert(row, roleColumn, r.Node, r.Role, lagText(r.Lag))
+		}
+		rows = append(rows, row)
 	}
 
 	var below []string

@@ -37,6 +37,9 @@ var (
 	ErrNoQuorum = fmt.Errorf("no quorum: %w", ErrBusy)
 	// ErrUnreachable means that there was no response, since the connection or the TLS handshake failed.
 	ErrUnreachable = errors.New("server unreachable")
+	// ErrNoResponse comes with ErrUnreachable if the server has accepted the connection, but has not answered in time. Incus 7.0.2 does that
+	// while it starts, and a node of a cluster finishes its start only when the cluster's database has a quorum.
+	ErrNoResponse = errors.New("no response")
 	// ErrOperation means that a background operation failed.
 	ErrOperation = errors.New("operation failed")
 	// ErrOutcomeUnknown means that a change may have been made, but the response was lost or the operation no longer

@@ -22,6 +22,9 @@ type noAnswer time.Duration
 // Error implements error.
 func (n noAnswer) Error() string { return fmt.Sprintf("no response within %s", time.Duration(n)) }
 
+// Is makes a noAnswer match ErrNoResponse.
+func (noAnswer) Is(target error) bool { return target == ErrNoResponse }
+
 // bounded returns a context with the request's timeout. For a write, that context outlives ctx by up to lingerTime, because the
 // caller needs the response to decide whether to complete or undo the change.
 func bounded(ctx context.Context, k call) (context.Context, context.CancelFunc) {

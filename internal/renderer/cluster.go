@@ -59,7 +59,7 @@ type ClusterStep string
 const (
 	StepAdd     ClusterStep = "add"     // scale up by one replica
 	StepReplace ClusterStep = "replace" // a new instance takes over from an old one
-	StepRepair  ClusterStep = "repair"  // a replica gets a new instance because its old one is gone or dead
+	StepRepair  ClusterStep = "repair"  // a replica gets a new instance because its old one is gone, dead or Broken
 	StepRemove  ClusterStep = "remove"  // scale down by one replica
 )
 

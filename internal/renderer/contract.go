@@ -173,7 +173,7 @@ type Floating struct {
 //
 // Only the files in Spec.InPlace may depend on Replicas. When Replicas changes, the provider renders these files again
 // from the Binding stored on each dependent instance. In that call, Desired receives only the replica key and the App's
-// name, type, version, parameters, environment and upstreams.
+// name, type, version, parameters, environment, upstreams and floating address.
 type Upstream struct {
 	App      string            `json:"app"`                // name of the App
 	Type     string            `json:"type,omitempty"`     // App type; empty if the replicas are unknown
@@ -242,6 +242,9 @@ type File struct {
 	ForUser bool `json:",omitempty"`
 	// ReadOnly keeps even root in a container from writing to the file. It is not hashed.
 	ReadOnly bool `json:",omitempty"`
+	// HashedAs is the Digest that hashes use in place of that of Content. A type sets it to the digest of the content that earlier releases
+	// wrote, so that an improved file reaches new instances without replacing the deployed ones.
+	HashedAs string `json:",omitempty"`
 	// Volume is the name of the volume that contains the file; empty for the root disk. The engine sets it.
 	Volume string
 }

@@ -1,6 +1,7 @@
 package renderer
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -99,10 +100,15 @@ func canonicalFiles(files []File) []canonicalFile {
 		if f.Secret {
 			continue
 		}
-		sum := sha256.Sum256([]byte(f.Content))
-		all = append(all, canonicalFile{f.Path, hex.EncodeToString(sum[:]), f.Permissions(), f.UID, f.GID})
+		all = append(all, canonicalFile{f.Path, cmp.Or(f.HashedAs, Digest(f.Content)), f.Permissions(), f.UID, f.GID})
 	}
 	return all
+}
+
+// Digest returns the SHA-256 hash of a file's content.
+func Digest(content string) string {
+	sum := sha256.Sum256([]byte(content))
+	return hex.EncodeToString(sum[:])
 }
 
 // Permissions returns the permission bits of the file, 0644 by default.

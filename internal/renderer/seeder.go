@@ -28,8 +28,12 @@ type Source struct {
 	Archive string
 }
 
-// Auditor is a Clustered type that knows releases of its software with which a cluster can lose data.
+// Auditor is a type whose deployed instances may have a known weakness, such as a release of its software that can lose data, or a script
+// from an earlier provider.
 type Auditor interface {
-	// Audit returns a warning if a running instance has such a release. It returns none if it can't tell.
+	// Audit returns a warning if a running instance has such a weakness. It returns none if it can't tell.
 	Audit(ctx context.Context, machine Machine, instance string) app.Warnings
 }
+
+// ReplaceAdvice tells the user how to get new instances without another change.
+const ReplaceAdvice = "The next update that replaces the instances fixes this. To replace them now, add any variable to environment"

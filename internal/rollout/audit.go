@@ -13,7 +13,7 @@ import (
 // auditLimit lets a small server start a large program.
 const auditLimit = 15 * time.Second
 
-// Audit warns if a member of a cluster runs software that can lose data; see renderer.Auditor. It asks one member for each image.
+// Audit warns if the replicas of an App have a known weakness; see renderer.Auditor. It asks one instance for each image.
 func (e *Engine) Audit(ctx context.Context, a inventory.App) (warnings app.Warnings) {
 	if len(a.Replicas) < 2 {
 		return nil

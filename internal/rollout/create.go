@@ -8,10 +8,8 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -100,9 +98,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	files := slices.Concat(rep.want.Spec.Files, inPlace, r.containers.Files(rep.want.Spec))
 	issuer, issues := r.kind.(renderer.Issuer)
 	post := r.post(rep)
-	if watch := r.watchOf(ctx, rep, post.Config).Text(); watch != "" {
-		post.Config[launcher.WatchKey] = watch
-	}
+	post.Config = inventory.Patched(post.Config, r.monitoringTags(ctx, rep, post.Config, r.watchOf(ctx, rep, post.Config)))
 	rep.log = logs.In(post.Devices)
 	fills := r.image.Container && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
@@ -209,8 +205,9 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	c.Tags[listing.Key] = r.want.Listing
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
 	c.Tags[app.KeyReturn] = r.undoPoint
-	if len(r.want.Drained) > 0 && r.site.Mode == fleet.Cluster {
-		c.Tags[app.KeyAvoids] = strings.Join(r.want.Drained, ",")
+	c.Tags[app.KeyAvoids] = r.avoidsTag(rep)
+	if rep.Fault != nil && rep.Fault.KeepsVolumes {
+		c.Tags[app.KeyRebuilds] = rep.Current.Name
 	}
 	if rep.Current == nil && r.want.App.IsService() {
 		c.Tags[app.KeyFirstImage] = r.want.App.Image

@@ -87,7 +87,7 @@ func (e *Engine) logAdvice(instance string) string {
 const notHealthy = "Not healthy"
 
 // Unhealthy returns a warning if the health check of an App fails three times in a row. The members of a cluster are
-// not checked, because their checks need a rollout's view of the cluster.
+// not checked, because each refresh does that; see NoteFaults.
 func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) app.Warnings {
 	const tries = 3
 	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() {

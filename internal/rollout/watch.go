@@ -66,7 +66,7 @@ func (r *run) whyNoRestart(spec renderer.Spec, w launcher.Watch) string {
 	return ""
 }
 
-// commitWatches gives each instance that serves its Watch. That is in no hash, so a change of the timing restarts nothing.
+// commitWatches gives each instance that serves its monitoringTags. They are in no hash, so a change of the timing restarts nothing.
 func (r *run) commitWatches(ctx context.Context) error {
 	for _, rep := range r.replicas {
 		i := rep.serving()
@@ -78,13 +78,12 @@ func (r *run) commitWatches(ctx context.Context) error {
 		if port := rep.next.Unanswered; port != 0 { // i may be from before its promotion
 			config[app.KeyUnanswered] = strconv.Itoa(port)
 		}
-		w := r.committedWatchOf(ctx, rep, config)
-		if w.Text() == config[launcher.WatchKey] {
+		tags := r.monitoringTags(ctx, rep, config, r.committedWatchOf(ctx, rep, config))
+		maps.DeleteFunc(tags, func(key, value string) bool { return config[key] == value })
+		if len(tags) == 0 {
 			continue
 		}
-		err := retry.WhileTemporary(ctx, r.Clock, func() error {
-			return r.instances.Tag(ctx, i.Name, rep.want.Spec.InPlace.Description, map[string]string{launcher.WatchKey: w.Text()})
-		})
+		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.instances.Tag(ctx, i.Name, rep.want.Spec.InPlace.Description, tags) })
 		if err != nil {
 			return fmt.Errorf("%s: %w", i.Name, err)
 		}

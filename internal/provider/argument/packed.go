@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math/big"
 	"slices"
 	"strconv"
@@ -23,9 +22,6 @@ import (
 
 // The configuration is stored on the instances, so that an import can restore it. The attributes that are set are encoded with their
 // types, in the JSON format of Terraform's protocol, and then compressed.
-
-// packedFormat is the prefix of packed arguments. It names the app.Format that last changed them; format 0 has the same prefix.
-const packedFormat = "1:"
 
 // packedLimit is the maximum length of packed arguments. They are part of the instance's configuration, which Incus sends with every list
 // of instances.
@@ -72,7 +68,7 @@ func PackWhole(config tfsdk.Config, leave ...string) string {
 	if _, err := w.Write(value); err != nil || w.Close() != nil {
 		return ""
 	}
-	return packedFormat + base64.RawStdEncoding.EncodeToString(packed.Bytes())
+	return app.PackedFormat + base64.RawStdEncoding.EncodeToString(packed.Bytes())
 }
 
 // plain converts a known value to plain Go values whose JSON encoding matches Terraform's.
@@ -129,19 +125,7 @@ func Unpack(text string, resource tftypes.Type) (map[string]tftypes.Value, error
 	if err := CheckPacked(text); err != nil {
 		return nil, err
 	}
-	encoded, ok := strings.CutPrefix(text, packedFormat)
-	if !ok {
-		return nil, fmt.Errorf("unknown format %.2q", text)
-	}
-	packed, err := base64.RawStdEncoding.DecodeString(encoded)
-	if err != nil {
-		return nil, err
-	}
-	r, err := gzip.NewReader(bytes.NewReader(packed))
-	if err != nil {
-		return nil, err
-	}
-	value, err := io.ReadAll(r)
+	value, err := app.UnpackArguments(text)
 	if err != nil {
 		return nil, err
 	}

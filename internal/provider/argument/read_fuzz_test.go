@@ -13,6 +13,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // FuzzUnpack checks that Unpack handles any input without panicking. Unpack reads resource arguments from an instance's
@@ -32,13 +34,13 @@ func FuzzUnpack(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
 		_, _ = Unpack(string(value), ty)
-		_, _ = Unpack(packedFormat+string(value), ty)
+		_, _ = Unpack(app.PackedFormat+string(value), ty)
 		var packed bytes.Buffer
 		w := gzip.NewWriter(&packed)
 		if _, err := w.Write(value); err != nil || w.Close() != nil {
 			t.Fatal(err)
 		}
-		text := packedFormat + base64.RawStdEncoding.EncodeToString(packed.Bytes())
+		text := app.PackedFormat + base64.RawStdEncoding.EncodeToString(packed.Bytes())
 		got, err := Unpack(text, ty)
 		if err != nil {
 			if err.Error() == "" {

@@ -23,6 +23,10 @@ import (
 // explainTime is the timeout for the extra requests that diagnose a failure.
 const explainTime = 10 * time.Second
 
+// NoResponseAdvice explains incus.ErrNoResponse.
+const NoResponseAdvice = "Incus does that while it starts. In a cluster, it waits for a quorum: start more than half of the nodes, and try again. " +
+	"Otherwise, see the server's log (`journalctl -u incus` on most systems)."
+
 // Diagnose returns a diagnostic for a failed request.
 func (c *Connection) Diagnose(ctx context.Context, attempted string, err error) diag.Diagnostic {
 	if errors.Is(err, inventory.ErrOffline) {
@@ -97,6 +101,8 @@ func (c *Connection) Explain(ctx context.Context, err error) (summary, advice st
 			"Start Incus on the other members or fix the network between them, then try again. If members are permanently lost, see \"How to recover a cluster\" in the Incus documentation.", address), true
 	case errors.Is(err, inventory.ErrOffline):
 		return "", "", false
+	case errors.Is(err, incus.ErrNoResponse):
+		return "Server does not respond", fmt.Sprintf("The server at %s accepts connections, but doesn't answer. %s", address, NoResponseAdvice), true
 	case errors.Is(err, incus.ErrUnreachable):
 		return "Server is not reachable", reach(address, err), true
 	case errors.Is(err, incus.ErrNotFound) && c.projectMissing(ctx):

@@ -49,6 +49,7 @@ type storedInstance struct {
 	HeedsFence  bool                         `json:"heeds_fence,omitempty"`
 	Watched     bool                         `json:"watched,omitempty"`
 	Avoids      []string                     `json:"avoids,omitempty"`
+	Fault       *inventory.Fault             `json:"fault,omitempty"`
 }
 
 // storedTags, storedMount and storedPort have the fields of the types that they store, so the compiler reports a change of those.
@@ -123,7 +124,7 @@ func store(i *inventory.Instance) *storedInstance {
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
 		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: restartsIfCrashing(i), Halted: i.Halted,
 		Interrupted: i.Interrupted, Sick: i.Sick, HeedsFence: i.HeedsFence, Avoids: i.Avoids,
-		Watched: i.Watched,
+		Watched: i.Watched, Fault: i.Fault,
 	}
 }
 
@@ -144,7 +145,7 @@ func load(i *storedInstance) *inventory.Instance {
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
 		Mounts: convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }), Halted: i.Halted,
 		Restarted: i.Restarted, Crashing: i.Restarted != nil, Interrupted: i.Interrupted, Sick: i.Sick, HeedsFence: i.HeedsFence, Avoids: i.Avoids,
-		Watched: i.Watched,
+		Watched: i.Watched, Fault: i.Fault,
 	}
 }
 

@@ -13,6 +13,7 @@ const (
 	Stopped     = "stopped"
 	NoAddress   = "no-address"
 	Missing     = "missing"
+	Broken      = "broken"
 	Drifted     = "drifted"
 	Unfinished  = "unfinished"
 	Candidate   = "candidate"
@@ -29,6 +30,8 @@ func statusOf(m *inventory.Replica, nodes map[string]app.NodeStatus, want plan.R
 		return Unreachable
 	case node != "" && node != app.NodeOnline:
 		return string(node)
+	case m.Active.Fault != nil:
+		return Broken
 	case !m.Active.Running():
 		return Stopped
 	case m.Active.Unaddressed:

@@ -130,7 +130,7 @@ func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
 	return &estimate
 }
 
-// audit returns the warnings about the software of a cluster. It leaves them out if the plan changes the image, which may be the cure.
+// audit returns the warnings about known weaknesses of the instances. It leaves them out if the plan changes the image, which may be the cure.
 func (p *Planning) audit(ctx context.Context) diag.Diagnostics {
 	want := p.Draft.Want
 	if !p.Connection.Known() || p.Assumed || !want.HasImage(p.Before.Want.App.Image) {

@@ -53,10 +53,11 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 		c.Class = types.StringValue(class.String())
 	}
 	c.ID = types.StringValue(o.Connection.Project + "/" + name)
+	o.Connection.Reader.NoteTroubles(ctx, now)
+	diags.Append(outcome.Warnings(o.Noun, name, o.Connection.Engine.NoteFaults(ctx, now))...)
 	o.observed(ctx, state, d, o.seen, now)
 	diags.Append(o.refreshTag(ctx, o.private, o.private, c, d, now)...)
 	diags.Append(o.RefreshProtection(ctx, name, &c.Protection, c.Rollout, now.Project)...)
-	o.Connection.Reader.NoteTroubles(ctx, now)
 	diags.Append(outcome.Remember(ctx, o.private, now)...)
 	if o.takeover.Moved {
 		o.takeover.Moved = false

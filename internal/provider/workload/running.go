@@ -92,7 +92,7 @@ func withBackupOf(other, state tftypes.Value) tftypes.Value {
 // whenStopped returns a plan or a state in which no instance runs or has an address. status takes the place of the status of one that runs.
 func whenStopped(of tfsdk.Plan, status any) tftypes.Value {
 	attributes := of.Schema.GetAttributes()
-	runs := []string{replica.Running, replica.Drifted, replica.NoAddress, replica.Unfinished}
+	runs := []string{replica.Running, replica.Drifted, replica.NoAddress, replica.Broken, replica.Unfinished}
 	stopped, _ := tftypes.Transform(of.Raw, func(at *tftypes.AttributePath, value tftypes.Value) (tftypes.Value, error) {
 		root, _ := at.NextStep().(tftypes.AttributeName)
 		if a := attributes[string(root)]; a == nil || a.IsOptional() || a.IsRequired() {

@@ -11,7 +11,8 @@ func Format0(files []renderer.File) {
 	for n, f := range files {
 		switch f.Path {
 		case configPath:
-			files[n].Content = strings.Replace(f.Content, "all replicas of the App", "all members of the App", 1)
+			files[n].Content = strings.Replace(withoutPenalty(f.Content), "all replicas of the App", "all members of the App", 1)
+			files[n].HashedAs = ""
 		case notePath:
 			files[n].Content = "#!/bin/sh\necho \"$3\" >/run/homelab-ops-vrrp\n"
 		}

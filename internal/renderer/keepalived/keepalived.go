@@ -41,8 +41,9 @@ func Files(f renderer.Floating, process string) []renderer.File {
 	if strings.Contains(f.Address, ":") {
 		family = "    native_ipv6\n"
 	}
+	plain := fmt.Sprintf(config, priorityPath, servesPath, f.Interface, f.Router, family, f.Address, f.Interface, notePath)
 	return []renderer.File{
-		{Path: configPath, Content: fmt.Sprintf(config, priorityPath, servesPath, f.Interface, f.Router, family, f.Address, f.Interface, notePath)},
+		{Path: configPath, Content: withPenalty(plain), HashedAs: renderer.Digest(plain)},
 		{Path: servesPath, Mode: 0o755, Content: fmt.Sprintf(serves, process)},
 		{Path: notePath, Mode: 0o755, Content: fmt.Sprintf(note, path.Dir(statePath), statePath)},
 	}
@@ -181,7 +182,7 @@ const (
 	// advertisement intervals before it does so (RFC 5798, 6.1).
 	electionTime = 2500 * time.Millisecond
 	// moveTimeout is how long to wait for the address to move, with a margin for busy hosts.
-	moveTimeout  = 10 * time.Second
+	moveTimeout  = 10*time.Second + preemptDelay
 	pollInterval = 200 * time.Millisecond
 )
 

@@ -53,19 +53,27 @@ type Cluster struct {
 // Read reads the App's instances from Incus. Instances on offline nodes count as stopped. Cluster.Self, the instance about to change, is
 // identified by its replica key and instance name. Pass an empty name if it doesn't exist yet.
 func (m *Cluster) Read(ctx context.Context, key, name string) (renderer.Cluster, error) {
-	prior := m.Seen // while a cluster is forming, LastKnown would race with the creation of the other instances
-	if !m.Plan.Forming {
-		prior = m.LastKnown()
-	}
-	a, err := m.Reader.Read(ctx, m.Want.App.Name, prior)
+	a, err := m.readApp(ctx)
 	if err != nil {
-		return renderer.Cluster{}, fmt.Errorf("could not read the App's instances: %w", err)
+		return renderer.Cluster{}, err
 	}
 	c := m.of(a, key, name)
 	if name != "" && c.Self.Instance == "" {
 		return c, fmt.Errorf("instance %s was deleted or changed by another user or process", name)
 	}
 	return c, nil
+}
+
+func (m *Cluster) readApp(ctx context.Context) (inventory.App, error) {
+	prior := m.Seen // while a cluster is forming, LastKnown would race with the creation of the other instances
+	if !m.Plan.Forming {
+		prior = m.LastKnown()
+	}
+	a, err := m.Reader.Read(ctx, m.Want.App.Name, prior)
+	if err != nil {
+		return a, fmt.Errorf("could not read the App's instances: %w", err)
+	}
+	return a, nil
 }
 
 func (m *Cluster) of(a inventory.App, key, name string) renderer.Cluster {
@@ -113,6 +121,9 @@ func (m *Cluster) ToleratesNew(ctx context.Context, t plan.Task) error {
 	if t.Current != nil {
 		name, change = t.Current.Name, renderer.StepReplace
 	}
+	if t.Fault != nil {
+		change = renderer.StepRepair
+	}
 	return m.Tolerates(ctx, t.Replica.Key, name, change)
 }
 
@@ -135,10 +146,11 @@ func (m *Cluster) Join(ctx context.Context, key string, s *health.Subject, deadl
 
 // Leave removes an instance permanently from the cluster.
 func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) error {
-	c, err := m.Read(ctx, key, "")
+	a, err := m.readApp(ctx)
 	if err != nil {
 		return err
 	}
+	c := m.of(a, key, "")
 	c.Self = peer(key, i)
 	for _, p := range c.Peers {
 		if p.Instance == i.Name {
@@ -151,7 +163,27 @@ func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) 
 	if err := m.Type.Leave(ctx, c); err != nil || m.Plan.Forming { // while the cluster is forming, no other member has the data
 		return err
 	}
+	if slices.ContainsFunc(a.Instances(), func(next *inventory.Instance) bool { return next.Config[app.KeyRebuilds] == i.Name }) {
+		m.warnOfKeptVolumes(i)
+		return nil
+	}
 	return m.Volumes.Forgo(ctx, i)
+}
+
+func (m *Cluster) warnOfKeptVolumes(broken *inventory.Instance) {
+	for _, device := range slices.Sorted(maps.Keys(broken.Mounts)) {
+		mount := broken.Mounts[device]
+		if slices.ContainsFunc(m.Want.App.Volumes, func(v renderer.Volume) bool { return v.Name == device && (v.Shared || v.Existing != "") }) {
+			continue
+		}
+
+		command := fmt.Sprintf("incus storage volume delete %s %s --project %s", mount.Pool, mount.Volume, m.Reader.Project())
+		if mount.Local {
+			command += " --target " + broken.Node
+		}
+		m.Warn("Volume of a broken member kept", "%s may have had the only copy of some writes. If no data is missing, delete its volume with `%s`.",
+			broken.Name, command)
+	}
 }
 
 // MayLead reports whether an instance that is not the active one of its replica may have a role that HandOver must take away. In a cluster

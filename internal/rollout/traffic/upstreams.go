@@ -142,6 +142,9 @@ func (u *Upstreams) dependentOf(config map[string]string, tags app.Tags) (depend
 		return d, r, fmt.Errorf("the instance's configuration key %s is invalid for App type %s: %w", app.KeyBinding, tags.Type, err)
 	}
 	d.app.Name, d.app.Version = tags.App, tags.Version
+	if address, _ := inventory.FloatingOf(config); address != "" {
+		d.app.Floating = &renderer.Floating{Address: address}
+	}
 	return d, r, nil
 }
 

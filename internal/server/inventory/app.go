@@ -233,8 +233,8 @@ func (a *App) hasRenamed(key string, i *Instance) bool {
 	return a.Replicas[key] != nil && slices.ContainsFunc(a.Replicas[key].Instances(), same)
 }
 
-// locate adds the cluster's nodes, and sets Replica.Offline if a replica's node is offline.
-func (a *App) locate(f fleet.Fleet) {
+// Locate adds the cluster's nodes, and sets Replica.Offline if a replica's node is offline.
+func (a *App) Locate(f fleet.Fleet) {
 	if f.Mode != fleet.Cluster {
 		return
 	}

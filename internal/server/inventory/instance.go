@@ -75,12 +75,14 @@ type Instance struct {
 	HeedsFence bool
 	// Watched is launcher.Settings.Watched. Such an instance has a container image, and may have hooks.
 	Watched bool
-	// Avoids has the nodes that were drained when the instance was created.
+	// Avoids has the nodes that were drained when the instance was created, and perhaps app.AnyNode.
 	Avoids []string
 	// Crashing reports whether a refresh has found that the instance keeps crashing; see rollout.Engine.NoteTroubles.
 	Crashing bool
 	// Sick reports whether a refresh has found that it is unhealthy.
 	Sick bool
+	// Fault is nil unless a refresh has found that it is a broken member of a cluster; see package redundancy.
+	Fault *Fault
 }
 
 // Restarts says when an instance has started without an apply. Private state has it, so its JSON names never change.

@@ -70,7 +70,7 @@ func (r Reader) Read(ctx context.Context, name string, prior App) (App, error) {
 	a.recall(prior, nodes)
 	a.demoteUndecided()
 	a.retireFormer()
-	a.locate(nodes)
+	a.Locate(nodes)
 	r.readLeases(ctx, a)
 	if err := r.readPools(ctx, &a, nodes); err != nil {
 		return a, err

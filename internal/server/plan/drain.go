@@ -12,11 +12,15 @@ import (
 // StaysOnDrained is the title of a warning.
 const StaysOnDrained = "Stays on a drained node"
 
-// leavers returns why each replica of an App has to leave its node: that is drained, or a node that it has avoided is back. It warns of those
-// that can't. exclusive is from ClassOf.
+// removeNodeAdvice is for a replica that can't be replaced while its node is offline.
+const removeNodeAdvice = "If the node is lost for good, run `incus cluster remove --force` with its name, and apply"
+
+// leavers returns why each replica of an App has to leave its node: that is drained, a better node has become available, or the node has most
+// members of a cluster. It warns of those that can't leave a drained node. exclusive is from ClassOf.
 func (r Request) leavers(seen inventory.App, class app.Class, exclusive []string) (reasons map[string]string, staying app.Warnings) {
 	counts := r.replicasOnOpenNodes(seen)
 	reasons = map[string]string{}
+	var movable []*inventory.Instance
 	for _, replica := range r.ReplicaList() {
 		now := seen.Replicas[replica.Key]
 		if now == nil || now.Active == nil || len(seen.Nodes) == 0 {
@@ -35,14 +39,43 @@ func (r Request) leavers(seen inventory.App, class app.Class, exclusive []string
 		case isDrained:
 			reasons[replica.Key] = "node " + i.Node + " is drained"
 		case why == "" && class != app.ExclusiveHolder && now.Offline == "":
-			if back := returnsTo(i, counts); back != "" {
-				reasons[replica.Key] = "node " + back + " is no longer drained"
-				counts[back]++
-				counts[i.Node]--
-			}
+			movable = append(movable, i)
 		}
 	}
+
+	waitsForNode := class.Peers() && slices.ContainsFunc(seen.Keys(), func(key string) bool { return seen.Replicas[key].Offline != "" })
+	if !waitsForNode { // a cluster accepts a new member only while it has all others
+		maps.Copy(reasons, spread(movable, counts, class.Peers(), len(r.ReplicaList())))
+	}
 	return reasons, staying
+}
+
+// spread returns why some of the movable instances go to an emptier node, by replica. An instance that the user may have placed on purpose
+// stays, unless its node has most members of a cluster.
+func spread(movable []*inventory.Instance, counts map[string]int, isCluster bool, replicas int) map[string]string {
+	reasons := map[string]string{}
+	move := func(i *inventory.Instance, to, why string) {
+		reasons[i.Tags.Replica] = why
+		counts[to]++
+		counts[i.Node]--
+	}
+
+	for _, i := range movable {
+		if back := emptierNode(i, counts, i.Avoids); back != "" {
+			move(i, back, "node "+back+" is no longer drained")
+		}
+	}
+	for _, i := range movable {
+		to := emptierNode(i, counts, slices.Sorted(maps.Keys(counts)))
+		switch {
+		case to == "" || reasons[i.Tags.Replica] != "":
+		case isCluster && inventory.Crowded(counts, replicas) == i.Node:
+			move(i, to, "node "+i.Node+" has most of its members")
+		case slices.Contains(i.Avoids, app.AnyNode):
+			move(i, to, "node "+to+" has room for a replica")
+		}
+	}
+	return reasons
 }
 
 // replicasOnOpenNodes returns the number of replicas on each node that can get new ones.
@@ -64,9 +97,9 @@ func (r Request) replicasOnOpenNodes(seen inventory.App) map[string]int {
 	return counts
 }
 
-// returnsTo returns a node that an instance has avoided, and on which it would make the spread more even; empty for none.
-func returnsTo(i *inventory.Instance, counts map[string]int) string {
-	for _, node := range i.Avoids {
+// emptierNode returns the first of some nodes on which an instance would make the spread more even; empty for none.
+func emptierNode(i *inventory.Instance, counts map[string]int, nodes []string) string {
+	for _, node := range nodes {
 		if count, isOpen := counts[node]; isOpen && count+1 < counts[i.Node] {
 			return node
 		}
@@ -94,7 +127,7 @@ func (r Request) whyStays(replica app.Replica, now *inventory.Replica, class app
 	case len(exclusive) > 0 && !r.Rollout.AllowDowntime:
 		return "a move would stop it. To allow that, set rollout.allow_downtime = true"
 	case now.Offline != "" && !isDisposable:
-		return now.Offline + ", and its replacement needs it"
+		return now.Offline + ", and its replacement needs it. " + removeNodeAdvice
 	}
 	return ""
 }

@@ -48,6 +48,8 @@ type Plan struct {
 	udp     bool // whether the App's endpoint or ports forward UDP
 	floats  bool // whether one instance holds the App's address, with VRRP
 
+	votesTwice bool // one node briefly has the votes of an old and a new member, and so enough of them to take the quorum with it
+
 	startsFirst bool         // see Request.StartsFirst
 	staying     app.Warnings // about the replicas that can't leave a drained node
 }
@@ -78,6 +80,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.udp = want.Endpoint != nil && slices.ContainsFunc(want.Endpoint.Ports, func(port app.Port) bool { return port.Protocol == "udp" })
 	p.udp = p.udp || slices.ContainsFunc(want.App.Ports, func(port app.Published) bool { return port.Protocol == "udp" })
 	p.Owned, p.RestorePoint = want.App.Owned(), want.GoesBackTo(seen)
+	p.votesTwice = class == app.QuorumMember && len(seen.Nodes) > 1 && len(seen.Replicas) > 1
 	p.floats = want.App.Floating != nil
 	p.startsFirst = want.StartsFirst()
 	p.ReadsVersion = want.FollowTag && p.Versions == nil && !namesOneRelease(want.App.Image)

@@ -27,6 +27,8 @@ func (p Plan) Summary(edits []string) string {
 		downtime = WithDowntime
 	case p.Strategy == Switchover:
 		downtime = "writes pause for a few seconds"
+	case p.votesTwice && p.Has(Replace):
+		downtime = "no downtime unless a node fails while an old and a new member both vote on it"
 	case p.floats && p.Has(Replace):
 		downtime = "open connections break when the address moves"
 	}

@@ -37,6 +37,8 @@ type Task struct {
 	Data       []DataMove            // volumes that move to another pool or node; only for the action Replace
 	Leaves     bool                  // its new instance must get another node than the old one has
 	OnlyMoves  bool                  // it is replaced for no other reason than its node
+	Fault      *inventory.Fault      // nil unless Current is a broken member, which the task replaces
+	Outdated   bool                  // for the action Skip: Current lacks a change of the configuration
 	Kept       bool                  // whether Candidate keeps the secrets that it was created with
 	Steps      Steps
 	Reasons    []string
@@ -57,7 +59,7 @@ func (t Task) Restores() bool {
 // earlier apply.
 func (t Task) WasStopped() bool {
 	return t.Action == Replace && t.Current != nil && !t.Current.Running() && !t.Current.Suspended && t.Candidate == nil && t.Current.Tags.Upgrade == "" &&
-		t.Current.Config[app.KeyEnds] == ""
+		t.Current.Config[app.KeyEnds] == "" && t.Fault == nil
 }
 
 func skip(t Task, reason string) Task {
@@ -104,10 +106,12 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class, leave
 	known, isKnown := s.Prior.Generations[key]
 	if why := offline(seen, r, node); why != "" && leaves == "" {
 		t.Instance, t.Generation = s.instanceName(class, key, known, nil), known
+		t.Outdated = r.Active != nil && (!want.runs(r.Active) || r.Active.Tags.InPlace != want.InPlace || !s.Expected.hasImage(r.Active))
 		return skip(t, why)
 	}
 	t.Leaves = leaves != ""
 	relocates := t.Leaves || s.leavesNode(r.Active, want.Replica)
+	fault := s.faultOf(r.Active, class)
 	switch {
 	case t.Leaves && r.Offline != "": // if the node is offline, a later apply deletes what it has there
 		t.Action, t.Generation = Create, r.Active.Tags.Generation+1
@@ -125,7 +129,7 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class, leave
 		return t
 	case s.Stopped:
 		return keep(s, want, class, r, t)
-	case !want.runs(r.Active) || !s.Expected.hasImage(r.Active) || relocates || s.GoesBackTo(seen) != "":
+	case !want.runs(r.Active) || !s.Expected.hasImage(r.Active) || relocates || s.GoesBackTo(seen) != "" || fault != nil:
 		if why := nodeOffline(seen, node); why != "" {
 			return skip(t, why)
 		}
@@ -142,8 +146,14 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class, leave
 		case relocates:
 			t.Reasons = []string{cmp.Or(leaves, "moves to node "+node)}
 			t.OnlyMoves = s.Expected.hasImage(r.Active)
-		default:
+		case !s.Expected.hasImage(r.Active):
 			t.Reasons = []string{"the tag of the image has moved"}
+		default:
+			t.Reasons = nil
+		}
+		if fault != nil {
+			t.Fault = fault
+			t.Reasons = append(t.Reasons, "rebuilds the broken member "+r.Active.Name)
 		}
 		if class == app.ExclusiveHolder {
 			t.Data = DataMoves(seen, s.DesiredState, t)
@@ -161,6 +171,17 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class, leave
 		t.Instance = t.Candidate.Name
 	}
 	return t
+}
+
+// faultOf returns the fault that the refresh has found in an instance. The apply goes by that too, so that it does what the plan has shown.
+func (r Request) faultOf(i *inventory.Instance, class app.Class) *inventory.Fault {
+	if i == nil || !class.Peers() {
+		return nil
+	}
+	if _, known := r.Prior.App.Find(i.Name); known != nil {
+		return known.Fault
+	}
+	return nil
 }
 
 // keep returns the task for a replica that keeps its instance.

@@ -28,6 +28,9 @@ func (p Plan) Warnings() app.Warnings {
 			all = append(all, app.Warningf("Secrets kept", "instance %s was created by an earlier apply that did not finish, "+
 				"and still has the secrets from that apply. If the secrets have changed since, increase secrets_wo_version.", t.Candidate.Name))
 		}
+		if t.Fault != nil {
+			all = append(all, t.rebuildWarning())
+		}
 		if t.Action != Skip {
 			continue
 		}
@@ -35,7 +38,7 @@ func (p Plan) Warnings() app.Warnings {
 		if len(p.Tasks) == 1 {
 			who = "the instance"
 		}
-		all = append(all, app.Warningf("Replica skipped", "%s is skipped: %s. Apply again when the node is online.", who, t.Reasons[0]))
+		all = append(all, app.Warningf("Replica skipped", "%s is skipped: %s. Apply again when the node is online. %s.", who, t.Reasons[0], removeNodeAdvice))
 	}
 	return all
 }
@@ -67,4 +70,15 @@ func (p Plan) ManualChanges() app.Warnings {
 // has a launcher.NATCleaner.
 func (t Task) strandsFlows() bool {
 	return t.Action == Replace && t.Current != nil && !t.Current.Watched
+}
+
+func (t Task) rebuildWarning() app.Warning {
+	data := "Its volumes are deleted, because the other members have all of its data."
+	if t.Fault.KeepsVolumes {
+		data = "Its volumes are kept, because it may have the only copy of some writes."
+	}
+	if len(t.Current.Mounts) == 0 {
+		data = "It has no volume, so it is deleted with its data."
+	}
+	return app.Warningf("Member will be rebuilt", "%s is replaced by %s, which copies the data from the other members. %s", t.Current.Name, t.Instance, data)
 }

@@ -24,7 +24,9 @@ cluster:
 {{- if eq .PoolDriver "btrfs"}}
   - {entity: storage-pool, name: {{.Pool}}, key: size, value: {{.PoolSize}}GiB}
 {{- end}}
+{{- if .Network}}
   - {entity: network, name: {{.Network}}, key: bridge.external_interfaces, value: eth1}
+{{- end}}
 `))
 
 // Join adds a member to the cluster and returns when it is online. The new member has a storage pool like the others,
@@ -86,12 +88,16 @@ func (c *Cluster) joinDaemon(ctx context.Context, member Member) error {
 	if err != nil {
 		return err
 	}
+	network := clusterNetwork
+	if c.Network() == ordinaryBridge { // it has no settings for each member
+		network = ""
+	}
 	var text strings.Builder
 	if err := joiningPreseed.Execute(&text, struct {
 		Name, Address, Token, Pool, PoolDriver, Network string
 		PoolSize                                        int
 	}{
-		member.Name, member.listen(), strings.TrimSpace(token), poolName, c.record.PoolDriver, clusterNetwork, c.record.PoolSize,
+		member.Name, member.listen(), strings.TrimSpace(token), poolName, c.record.PoolDriver, network, c.record.PoolSize,
 	}); err != nil {
 		return fmt.Errorf("build preseed: %w", err)
 	}

@@ -4,6 +4,7 @@ package lab
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"strings"
 	"testing"
@@ -44,21 +45,43 @@ func OrdinaryCluster(t testing.TB) *Cluster {
 // LANAddress returns an unused address in the /24 of the LAN, outside its DHCP range. n is from 0 to 50.
 func (c *Cluster) LANAddress(n byte) netip.Addr { return c.record.Subnet.address(0, 200+n) }
 
-// PowerOff is Cut and Crash. After Crash alone, the member's kernel still refuses connections, which clients notice sooner than silence.
-func (c *Cluster) PowerOff(ctx context.Context, name string) error {
-	pids, err := c.Incus(ctx, "list", "location="+name, "status=running", "--columns", "p", "--format", "csv")
-	if err != nil {
-		return err
+// PowerOff is Cut and Crash for some members at once. After Crash alone, a member's kernel still refuses connections, which clients notice sooner
+// than silence.
+func (c *Cluster) PowerOff(ctx context.Context, names ...string) error {
+	var pids []string
+	for _, name := range names {
+		own, err := c.Incus(ctx, "list", "location="+name, "status=running", "--columns", "p", "--format", "csv")
+		if err != nil {
+			return err
+		}
+		pids = append(pids, strings.Fields(own)...)
 	}
-	if err := c.Cut(ctx, name); err != nil {
-		return err
+	for _, name := range names {
+		if err := c.Cut(ctx, name); err != nil {
+			return err
+		}
 	}
 
 	// The open connections of a killed container keep its network alive for minutes, and that would answer in place of its successor.
-	for pid := range strings.FieldsSeq(pids) {
+	for _, pid := range pids {
 		if err := shell(ctx, "nsenter", "--net=/proc/"+pid+"/ns/net", "ip", "link", "set", "group", "default", "down"); err != nil {
 			return err
 		}
 	}
-	return c.Crash(name)
+	for _, name := range names {
+		if err := c.Crash(name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// PowerOn starts a member's daemon. Unlike Start, it doesn't wait, because the daemon isn't ready before most members run.
+func (c *Cluster) PowerOn(ctx context.Context, name string) error {
+	return c.onMember(name, func(m Member) error { return errors.Join(m.heal(ctx), m.Server.spawn()) })
+}
+
+// Scrap deletes a member that the test has removed from the cluster.
+func (c *Cluster) Scrap(ctx context.Context, name string) error {
+	return c.onMember(name, func(m Member) error { return c.deleteMember(ctx, m) })
 }

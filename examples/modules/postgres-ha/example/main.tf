@@ -9,7 +9,15 @@ terraform {
   }
 }
 
-provider "homelabops" {}
+provider "homelabops" {
+  drain_nodes = var.drain_nodes
+}
+
+variable "drain_nodes" {
+  description = "The nodes that the replicas leave, for maintenance."
+  type        = list(string)
+  default     = []
+}
 
 variable "lan" {
   description = "The nodes' interface on your LAN, and an unused address there."

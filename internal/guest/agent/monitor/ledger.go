@@ -39,6 +39,7 @@ type Trouble struct {
 	// Relapses counts how often it has come back soon after its end.
 	Relapses int `json:"relapses,omitempty"`
 
+	full  string        // Text with its cause, which may quote a program; empty if there is no more to say
 	grace time.Duration // how long it must last to be reported
 	gone  time.Time     // since when each look has found the subject well
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/redundancy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -28,7 +29,7 @@ const (
 	// Pause is the time between two looks.
 	Pause = 10 * time.Second
 	// lookLimit keeps a server that hangs from silencing the monitor.
-	lookLimit = 40 * time.Second
+	lookLimit = time.Minute
 )
 
 // Env holds the dependencies of a monitor.
@@ -38,6 +39,8 @@ type Env struct {
 	Web    http.RoundTripper // for the receivers; see NewTransport
 	Lookup Lookup
 	Log    *log.Logger
+	// Checker runs the checks that instances can't run themselves. The default is that of NewChecker.
+	Checker redundancy.Checker
 }
 
 // Monitor is one process of a monitor.
@@ -53,6 +56,9 @@ type Monitor struct {
 	visits map[string]*visits // by instance
 	disks  map[string]*disks  // likewise
 
+	checks       map[string]checked // by App
+	probeRetries int
+
 	wasSick map[string]bool // the instances that have failed a check, and have not passed one since
 
 	launched map[string]time.Time // the start of each instance whose program is known to run
@@ -60,7 +66,11 @@ type Monitor struct {
 
 // New returns a process of the monitor that has some secrets.
 func New(secrets backup.Secrets, env Env) *Monitor {
+	if env.Checker.Types == nil {
+		env.Checker = NewChecker(env.Incus, env.Clock)
+	}
 	return &Monitor{
+		checks: map[string]checked{}, probeRetries: probeRetries,
 		Secrets: secrets, Env: env, receivers: receiversOf(secrets),
 		starts: map[string]starts{}, exits: map[string]exit{}, launched: map[string]time.Time{}, wasSick: map[string]bool{},
 	}

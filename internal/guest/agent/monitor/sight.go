@@ -126,16 +126,18 @@ func (m *Monitor) look(ctx context.Context) sight {
 		s.unclear[raw.Name] = raw.Unreachable()
 		s.unclear[allNodes] = s.unclear[allNodes] || raw.Unreachable()
 	}
-	p.nodes = m.lookAtNodes(ctx, s)
+	p.nodes = m.lookAtNodes(ctx, p, s)
 	pools := m.readGauges(ctx, p, s)
 	m.lookAtPools(ctx, pools, s)
 	m.lookAtDisks(ctx, p, pools, s)
 	m.lookAtBackups(p, s)
 	m.lookAtNetworks(ctx, p, s)
 	m.visitPages(ctx, p)
+	m.runChecks(ctx, p, checksLimit)
 	for owner := range p.apps {
 		m.lookAtOwner(ctx, p, owner, s)
 	}
+	m.mergeCrowding(s)
 
 	for _, t := range m.ledger.Open { // the only instance of an owner is gone for a moment in `apply -replace`
 		for _, scope := range t.Scopes {
@@ -153,12 +155,19 @@ func (m *Monitor) isLocked(ctx context.Context, owner string) bool {
 	return leases.MayBeHeld(ctx, m.Settings.Project, owner)
 }
 
-func (m *Monitor) lookAtNodes(ctx context.Context, s sight) map[string]app.NodeStatus {
+// lookAtNodes also tells the Apps of a project which nodes there are.
+func (m *Monitor) lookAtNodes(ctx context.Context, p project, s sight) map[string]app.NodeStatus {
 	const scope = "(cluster)"
 	all, err := fleet.Read(ctx, m.Incus)
 	s.unclear[scope] = err != nil
 	if all.Mode != fleet.Cluster {
 		return nil
+	}
+
+	for _, apps := range p.apps {
+		for n := range apps {
+			apps[n].Locate(all)
+		}
 	}
 
 	nodes := map[string]app.NodeStatus{}
@@ -167,7 +176,9 @@ func (m *Monitor) lookAtNodes(ctx context.Context, s sight) map[string]app.NodeS
 		if node.Evacuated { // a reboot is no trouble then
 			nodes[node.Name] = app.NodeEvacuated
 		} else if node.Status == app.NodeOffline {
-			s.troubles["node "+node.Name] = Trouble{Kind: offline, Text: "node " + node.Name + " is offline", Scopes: []string{scope}, grace: deadGrace}
+			t := Trouble{Kind: offline, Text: "node " + node.Name + " is offline", Scopes: []string{scope, membersOn(node.Name)}, grace: deadGrace}
+			t.full = t.Text + ". If it is lost for good, see " + app.Manual + "guides/operate-site.md#replace-a-dead-node"
+			s.troubles["node "+node.Name] = t
 		}
 	}
 	return nodes

@@ -26,7 +26,8 @@ func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 	}
 	m.load(p.self)
 	unused := sight{troubles: map[string]Trouble{}, unclear: map[string]bool{}}
-	p.nodes = m.lookAtNodes(ctx, unused)
+	p.nodes = m.lookAtNodes(ctx, p, unused)
+	m.checkOnce(ctx, p)
 	m.visitPages(ctx, p)
 
 	table := tabwriter.NewWriter(output, 0, 0, 2, ' ', 0)

@@ -7,6 +7,7 @@ import (
 	"log"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/redundancy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -35,15 +37,17 @@ type Row struct {
 	Version    string    `json:"version"`
 	Digest     string    `json:"digest"`
 	Health     string    `json:"health"`
+	Role       string    `json:"role,omitempty"`      // in its cluster
+	Lag        *int64    `json:"lag_bytes,omitempty"` // of a standby
 	Ports      []string  `json:"ports"`
 	BackedUp   bool      `json:"has_backup"`
 	LastBackup time.Time `json:"last_backup,omitzero"`
 }
 
 // Survey looks once, without a monitor. With the names of some Apps, it looks only at their owners, and also asks their pages.
-func Survey(ctx context.Context, server *incus.Client, lockProject string, apps ...string) (Overview, error) {
+func Survey(ctx context.Context, server *incus.Client, checker redundancy.Checker, lockProject string, apps ...string) (Overview, error) {
 	settings := backup.Settings{Project: server.Project(), LockProject: lockProject}
-	m := New(backup.Secrets{Settings: settings}, Env{Incus: server, Clock: retry.SystemClock{}, Log: log.New(io.Discard, "", 0)})
+	m := New(backup.Secrets{Settings: settings}, Env{Incus: server, Clock: retry.SystemClock{}, Log: log.New(io.Discard, "", 0), Checker: checker})
 	m.ledger = LedgerOf(nil)
 	p, err := m.readProject(ctx)
 	if err != nil {
@@ -57,7 +61,7 @@ func Survey(ctx context.Context, server *incus.Client, lockProject string, apps 
 	} else {
 		p.addMonitored(s)
 	}
-	p.nodes = m.lookAtNodes(ctx, s)
+	p.nodes = m.lookAtNodes(ctx, p, s)
 	m.lookAtPools(ctx, m.readGauges(ctx, p, s), s)
 	m.lookAtBackups(p, s)
 
@@ -66,12 +70,15 @@ func Survey(ctx context.Context, server *incus.Client, lockProject string, apps 
 		o.Networks = m.lookAtNetworks(ctx, p, s)
 	}
 	crashes := m.findCrashes(ctx, p)
+	m.checkOnce(ctx, p)
 	for _, owner := range slices.Sorted(maps.Keys(p.apps)) {
 		m.lookAtOwner(ctx, p, owner, s)
 		shared := p.rowOf(owner)
 		for _, i := range p.replicasOf(owner) {
 			row := shared.with(i)
 			row.Health = m.statusOf(ctx, p, i)
+			member := m.checks[i.Tags.App].cluster.Members[i.Name]
+			row.Role, row.Lag = member.Role, member.Lag
 			if crashes[i.Name] {
 				row.Health = string(crashing)
 				s.troubles[subjectOf(i)] = Trouble{Text: i.Name + " keeps crashing"}
@@ -84,7 +91,14 @@ func Survey(ctx context.Context, server *incus.Client, lockProject string, apps 
 	}
 
 	for _, subject := range slices.Sorted(maps.Keys(s.troubles)) {
-		o.Problems = append(o.Problems, s.troubles[subject].Text)
+		if t := s.troubles[subject]; t.Kind != kind(redundancy.Behind) { // its row says so, and only time makes it a problem
+			o.Problems = append(o.Problems, cmp.Or(t.full, t.Text))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.checks)) {
+		for _, w := range m.checks[name].cluster.Warnings {
+			o.Problems = append(o.Problems, name+": "+strings.TrimSuffix(w.Text, "."))
+		}
 	}
 	return o, ctx.Err()
 }
@@ -148,7 +162,8 @@ func (m *Monitor) findCrashes(ctx context.Context, p project) map[string]bool {
 
 				guard.Lock()
 				defer guard.Unlock()
-				crashes[i.Name] = found != nil && !i.Halted
+				i.Crashing = found != nil && !i.Halted
+				crashes[i.Name] = i.Crashing
 			})
 		}
 	}

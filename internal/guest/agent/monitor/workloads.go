@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -25,6 +26,7 @@ func (m *Monitor) lookAtOwner(ctx context.Context, p project, owner string, s si
 	wasInterrupted := false
 	for _, a := range p.apps[owner] {
 		wasInterrupted = wasInterrupted || (a.WasInterrupted() && !a.Halted())
+		maps.Copy(troubles, m.redundancyTroubles(a, s))
 		for _, replica := range a.Replicas {
 			i := replica.Active
 			if i == nil {
@@ -108,7 +110,7 @@ func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *i
 	case status == pageBroken:
 		return m.pageTrouble(i), true
 	case status == string(launcher.Unknown): // its status could not be read, unless it has none
-		return t, !instance.IsWatched(raw.Config)
+		return t, !instance.IsWatched(raw.Config) && !needsProbe(i)
 	default:
 		return t, status != string(launcher.Starting)
 	}
@@ -133,7 +135,7 @@ func (m *Monitor) statusOf(ctx context.Context, p project, i *inventory.Instance
 		if lack := m.lackOf(ctx, raw); lack != "" {
 			return lack
 		}
-		status := m.instances().Health(ctx, raw).Status
+		status := cmp.Or(launcher.Status(m.checkedStatus(i)), m.instances().Health(ctx, raw).Status)
 		m.noteHealth(p, i, status)
 		if status.IsReady() && m.pageTrouble(i).Kind != "" {
 			return pageBroken

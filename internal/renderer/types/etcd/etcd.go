@@ -25,6 +25,7 @@ var (
 	_ renderer.Validator = Renderer{}
 	_ renderer.Ports     = Renderer{}
 	_ renderer.Accorder  = Renderer{}
+	_ renderer.Inspector = Renderer{}
 )
 
 const (
@@ -33,6 +34,8 @@ const (
 	// DataPath is the folder for the data. Each instance has its own subfolder, because etcd must never join with the data of
 	// another member, current or removed.
 	DataPath = "/var/lib/etcd"
+
+	paramKeyPrefix = "user.etcd."
 )
 
 // Type implements renderer.Renderer.
@@ -78,7 +81,7 @@ func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) 
 	}
 	for _, p := range (Renderer{}).Type().Params {
 		if p.Kind != renderer.Object && a.Params.Has(p.Name) {
-			spec.Config["user.etcd."+p.Name] = fmt.Sprint(a.Params[p.Name])
+			spec.Config[paramKeyPrefix+p.Name] = fmt.Sprint(a.Params[p.Name])
 		}
 	}
 	if tls, ok := certificate.Given(a.Params); ok {

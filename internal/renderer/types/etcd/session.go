@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -36,6 +37,7 @@ type session struct {
 	app     renderer.App
 	dialer  renderer.Dialer
 	machine renderer.Machine // may be nil
+	tls     *tls.Config      // nil for a certificate from the App's CA
 	nodes   []*node
 	refused int // number of changes that a member has refused because it found the cluster unhealthy
 }
@@ -53,18 +55,25 @@ type node struct {
 // only for invalid settings.
 func connect(a renderer.App, dialer renderer.Dialer, machine renderer.Machine, peers []renderer.Peer) (*session, error) {
 	s := &session{app: a, dialer: dialer, machine: machine}
+	if err := s.connect(peers); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *session) connect(peers []renderer.Peer) error {
 	for _, p := range peers {
 		n := &node{Peer: p, session: s}
 		s.nodes = append(s.nodes, n)
 		if !p.Running || len(p.Addresses) == 0 {
 			continue
 		}
-		if err := n.open(clientURL(a, p.Addresses[0])); err != nil {
+		if err := n.open(clientURL(s.app, p.Addresses[0])); err != nil {
 			s.close()
-			return nil, err
+			return err
 		}
 	}
-	return s, nil
+	return nil
 }
 
 func (s *session) close() {
@@ -102,7 +111,12 @@ func (n *node) open(address string) error {
 			grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 200 * time.Millisecond, Multiplier: 1.5, MaxDelay: time.Second}, MinConnectTimeout: queryTimeout}),
 		},
 	}
-	if u.Scheme == "https" {
+	switch {
+	case u.Scheme != "https":
+	case n.session.tls != nil:
+		config.TLS = n.session.tls.Clone()
+		config.TLS.ServerName = n.Instance
+	default:
 		settings, ok := certificate.Given(n.session.app.Params)
 		if !ok {
 			return fmt.Errorf("etcd of %s uses TLS, which can't be disabled in an existing cluster. Restore the App's tls parameter", n.Instance)

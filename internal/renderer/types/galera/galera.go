@@ -28,6 +28,8 @@ var (
 	_ renderer.Seeder    = Renderer{}
 	_ renderer.Validator = Renderer{}
 	_ renderer.Ports     = Renderer{}
+	_ renderer.Inspector = Renderer{}
+	_ renderer.Auditor   = Renderer{}
 )
 
 const configPath = "/etc/mysql/mariadb.conf.d/99-homelabops.cnf"
@@ -48,6 +50,9 @@ var (
 	//go:embed description.md
 	description string
 )
+
+// firstScriptDigest is the digest of member.sh in the releases up to bb7b1b59.
+const firstScriptDigest = "7da1b9a073ad0cb44dfa7a63625c647361057c7ac0614d787714d5104b93868d"
 
 // unit replaces the systemd unit of Debian's package.
 const unit = `[Unit]
@@ -151,7 +156,7 @@ func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) 
 	spec := renderer.Base(a, id)
 	spec.Container = a.Container.Or(renderer.Container{Command: []string{scriptPath, "run"}})
 	err := spec.AddFiles(
-		renderer.File{Path: scriptPath, Content: script, Mode: 0o755},
+		renderer.File{Path: scriptPath, Content: script, Mode: 0o755, HashedAs: firstScriptDigest},
 		renderer.File{Path: configPath, Content: config},
 		renderer.File{Path: "/etc/systemd/system/mariadb.service", Content: unit},
 		renderer.File{Path: "/etc/systemd/system/mariadb.socket"}, // an empty file masks this unit, which would occupy the port

@@ -2,7 +2,9 @@
 # Written by homelabops. Runs MariaDB as a member of a Galera cluster.
 #
 #   member run      runs MariaDB and restarts it if necessary
-#   member status   succeeds if this member is synced; otherwise prints the reason
+#   member status   succeeds if this member is synced; otherwise prints the reason, and exits with 3 if the member is catching up,
+#                   with 4 if it is broken, and otherwise with 1
+#   member vote N   gives this member N votes, if it has joined without one
 #   member check    checks the image and the configuration
 #   member sql      runs SQL as root
 #
@@ -13,6 +15,8 @@
 #
 # LIST contains the addresses of all members. RANK is 0 without data, 1 if Galera has marked the data as unsafe, otherwise 2.
 # RANK "unknown" keeps all members from bootstrapping. So does any other line, which is a text for the user.
+# START is TIME/VIEW/SIZE: when the member began to wait, and the ID and the size of the last primary component that it was in.
+# SIZE is 0 if the member doesn't know that component. The script of earlier releases sends only TIME, and needs seven words.
 # STATE is Galera's, such as "Synced". The check "galera" of the App type haproxy reads it.
 #
 # The file "position" contains SEQNO and RANK for Terraform's plan. It exists only while MariaDB is stopped.
@@ -37,17 +41,41 @@ query() {
 }
 
 # decide ADDRESS LIST UUID reads the states of all members, and prints "join", "bootstrap", or the reason to wait. A bootstrap
-# needs all members, because each of them may have the latest transaction.
+# needs each member that may have the latest transaction. If all members of a primary component report it as their last one,
+# no later one has existed, so these members are enough. Otherwise all listed members are needed.
 decide() {
 	awk -v self="$1" -v list="$2" -v uuid="$3" -v none=$none '
+		function better(a, b) { return !b || seqno[a] > seqno[b] || seqno[a] == seqno[b] && rank[a] > rank[b] }
 		$1 == "primary" && index("," $2 ",", "," self ",") && (uuid == none || uuid == $4) { join = 1 }
 		$1 == "primary" { wait = $3 " belongs to another cluster"; next }
+		/^[^ ]+ does not answer$/ { absent = $0; next }
 		$1 != "waiting" || NF != 7 { wait = $0; next }
 		$2 != list || seen[$3]++ { wait = $3 " has another list of members"; next }
 		$6 == "unknown" { wait = $3 " does not know its last transaction"; next }
 		$4 != none { if (cluster && cluster != $4) wait = "the members have data of different clusters"; cluster = $4 }
-		!best || $5 > seqno || $5 == seqno && $6 > rank { best = $3; seqno = $5; rank = $6 }
-		END { print join ? "join" : wait ? wait : best == self ? "bootstrap" : best " has the latest data and starts first" }'
+		{ seqno[$3] = $5; rank[$3] = $6; if (better($3, best)) best = $3 }
+		split($7, start, "/") != 3 { earlier_script = 1; next }
+		{ view = start[2]; if (better($3, best_in[view])) best_in[view] = $3 }
+		++present[view] == start[3] { last = view; complete++ }
+		END {
+			if (complete == 1 && !earlier_script && seqno[best_in[last]] >= seqno[best]) { best = best_in[last]; absent = "" }
+			print join ? "join" : wait ? wait : absent ? absent : best == self ? "bootstrap" : best " has the latest data and starts first"
+		}'
+}
+
+# last_view prints VIEW/SIZE. Galera writes gvwstate.dat for each primary component, and deletes it when the member leaves cleanly.
+# The last member to leave is marked as safe to bootstrap. Both count only if this instance has written them, and not a predecessor
+# whose volume it has inherited.
+last_view() {
+	if [ ! -e $etc/served ]; then
+		echo unknown/0
+	elif [ -s $data/gvwstate.dat ]; then
+		awk '$1 == "view_id:" { id = $3 "-" $4 } $1 == "member:" { size++ } $1 == "#vwend" { whole = 1 } END { print id "/" whole * size }' $data/gvwstate.dat
+	elif [[ $rank = 2 && $(saved safe_to_bootstrap) = 1 ]]; then
+		echo "only-$self/1"
+	else
+		echo unknown/0
+	fi
 }
 
 # read_position finds the last transaction in this member's data.
@@ -74,14 +102,15 @@ read_position() {
 # await waits until this member can join or bootstrap. The members answer one after the other, so a bootstrap needs the same
 # answers twice: then all were waiting at the same time.
 await() {
-	local start=$EPOCHREALTIME states='' before address
+	local start states='' before address
+	start=$EPOCHREALTIME/$(last_view)
 	echo "$seqno $rank" >$etc/position
 	while is_member; do
 		report waiting "$list" "$self" "$uuid" "$seqno" "$rank" "$start"
 		before=$states states=$(for address in ${list//,/ }; do ask "$address"; done)
 		action=$(decide "$self" "$list" "$uuid" <<<"$states")
 		[[ $action = bootstrap && $rank = 0 && ! -e $etc/new ]] && action="no member has the data"
-		[[ $action = join || $action = bootstrap && $states = "$before" ]] && return
+		[[ $action = join || $action = bootstrap && $states = "$before" ]] && rm -f $run/reason && return
 		[ "$states" = "$before" ] || echo "waiting for the other members: $action" | tee $run/reason
 		sleep 1
 	done
@@ -101,7 +130,7 @@ prepare_bootstrap() {
 # serve runs MariaDB until it exits, is removed from the cluster or has lost its quorum. Without a quorum it rejects all queries,
 # but a proxy with a TCP check would still send it connections.
 serve() {
-	local lost=0
+	local lost=0 signal=TERM
 	rm -f $etc/position $etc/upgraded && sync $etc # each start can replace the data with a state transfer
 	rm -f $data/gvwstate.dat # otherwise Galera would wait for the members of its last view, even for deleted ones
 	mariadbd --wsrep-node-address="$self" --wsrep-cluster-address="gcomm://$list" --wsrep-start-position="$uuid:$seqno" "$@" 2> >(sed -u "/ERROR/w $run/log") &
@@ -110,7 +139,8 @@ serve() {
 		if query && [ "$component" = Primary ]; then
 			lost=0
 			report primary "$list" "$self" "$cluster" "$state"
-			rm -f $etc/new $run/error
+			rm -f $etc/new $run/error $run/failures
+			[ -e $etc/served ] || { touch $etc/served && sync $etc; }
 			if [[ $state = Synced && ! -e $etc/upgraded ]]; then # the data may come from an older release
 				mariadb-upgrade "${client[@]}" --skip-write-binlog --silent 2>$run/error && touch $etc/upgraded
 			fi
@@ -123,9 +153,15 @@ serve() {
 		sleep 1
 	done
 	report "$self is stopping"
-	kill $pid 2>/dev/null && { timeout 30 tail -s 0.1 --pid=$pid -f /dev/null || kill -KILL $pid; }
+	((lost < 5)) || signal=KILL # a clean stop would delete gvwstate.dat
+	kill -$signal $pid 2>/dev/null && { timeout 30 tail -s 0.1 --pid=$pid -f /dev/null || kill -KILL $pid; }
 	wait $pid
 	pid=
+}
+
+join_cluster() {
+	sed -i 's/^safe_to_bootstrap: 1/safe_to_bootstrap: 0/' $data/grastate.dat 2>/dev/null # the cluster has gone on without this member
+	if [ -s $etc/no-vote ]; then serve --wsrep-provider-options="$(cat $etc/no-vote)"; else serve; fi
 }
 
 shut_down() {
@@ -150,8 +186,9 @@ main() {
 		report "$self is reading its data"
 		if read_position && await; then
 			report "$self is starting or receiving data"
-			if [ "$action" = join ]; then serve; else prepare_bootstrap && serve --wsrep-new-cluster; fi
+			if [ "$action" = join ]; then join_cluster; else prepare_bootstrap && serve --wsrep-new-cluster; fi
 		fi
+		echo >>$run/failures
 		grep -s -m 3 ERROR $run/log >$run/error
 	done
 }
@@ -169,7 +206,27 @@ status() {
 	*) cat $run/state ;;
 	esac 2>/dev/null
 	cat $run/error 2>/dev/null
-	return 1
+	condition
+}
+
+# condition returns the exit code of a member that is not synced. A member that waits for the others is not broken.
+condition() {
+	local failures
+	failures=$(cat $run/failures 2>/dev/null | wc -l)
+	case $(cat $run/state 2>/dev/null) in
+	primary*) return 3 ;;
+	"" | "not a member" | "MariaDB does not answer"*) return 4 ;;
+	*"receiving data" | *"reading its data") ((failures >= 3 && EPOCHSECONDS - $(stat -c %Y $run/state) < 60)) && return 4 || return 3 ;;
+	*) ((failures >= 3)) && [[ -s $run/error && $(cat $run/reason 2>/dev/null) != *"does not answer" ]] && return 4 || return 1 ;;
+	esac
+}
+
+# vote sets the weight of a running MariaDB. One that starts later gets it from its configuration.
+vote() {
+	if pgrep -x mariadbd >/dev/null; then
+		mariadb "${client[@]}" -e "set global wsrep_provider_options = 'pc.weight=$1'" || return
+	fi
+	rm $etc/no-vote && sync $etc
 }
 
 check() {
@@ -184,6 +241,7 @@ case $1 in
 run) main ;;
 status) status ;;
 check) check ;;
+vote) vote "$2" ;;
 sql) exec mariadb "${client[@]}" --loose-skip-print-query-on-error ;;
 decide) decide "${@:2}" ;;
 *) exit 2 ;;

@@ -13,7 +13,8 @@ import (
 )
 
 // The file at membersPath holds the instance's own address, followed by those of all members. MariaDB doesn't start without
-// this list, and bootstraps only if all listed members are present. An instance is added to its peers' lists before it starts
+// this list, and bootstraps only if all members that may have the latest data are present.
+// An instance is added to its peers' lists before it starts
 // MariaDB, and removed after it has stopped MariaDB. This order keeps an interrupted apply from creating a second cluster.
 
 // removed is the content of membersPath after an instance was told to leave.
@@ -26,6 +27,9 @@ func (Renderer) Join(ctx context.Context, c renderer.Cluster) error {
 	}
 	if _, err := run(ctx, c.Machine, c.Self.Instance, "", scriptPath, "check"); err != nil {
 		return fmt.Errorf("MariaDB can't start: %w", err)
+	}
+	if err := withholdVote(ctx, c); err != nil {
+		return err
 	}
 	all, err := members(ctx, c, c.Self.Instance)
 	if err != nil {
@@ -65,6 +69,9 @@ func stop(ctx context.Context, c renderer.Cluster) error {
 	if err := awaitMajority(ctx, c); err != nil {
 		return err
 	}
+	if err := handOverVote(ctx, c); err != nil {
+		return err
+	}
 	if err := write(ctx, c.Machine, c.Self, membersPath, removed); err != nil || !c.Self.Running {
 		return err
 	}
@@ -80,7 +87,10 @@ func (Renderer) Recover(ctx context.Context, c renderer.Cluster) error {
 	if err != nil {
 		return err
 	}
-	return writeLists(ctx, c.Machine, all, c.Peers...)
+	if err := writeLists(ctx, c.Machine, all, c.Peers...); err != nil {
+		return err
+	}
+	return grantVotes(ctx, c, c.Peers)
 }
 
 // members maps instance names to addresses, for the current members and the instance that is joining.

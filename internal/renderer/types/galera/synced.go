@@ -176,7 +176,15 @@ func run(ctx context.Context, m renderer.Machine, instance, input string, comman
 	})
 	if err == nil && result.ExitCode != 0 {
 		output := strings.ToValidUTF8(string(result.Stdout)+" "+string(result.Stderr), "�")
-		err = fmt.Errorf("%s (exit code %d)", strings.Join(strings.Fields(output), " "), result.ExitCode)
+		err = exitError{strings.Join(strings.Fields(output), " "), result.ExitCode}
 	}
 	return string(result.Stdout), err
 }
+
+// exitError is the error of a command that has failed.
+type exitError struct {
+	output string
+	code   int
+}
+
+func (e exitError) Error() string { return fmt.Sprintf("%s (exit code %d)", e.output, e.code) }

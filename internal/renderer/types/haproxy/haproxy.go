@@ -27,6 +27,7 @@ var (
 	_ renderer.Ports     = Renderer{}
 	_ renderer.Issuer    = Renderer{}
 	_ renderer.Yielder   = Renderer{}
+	_ renderer.Auditor   = Renderer{}
 )
 
 // Type implements renderer.Renderer.
@@ -56,7 +57,7 @@ func (Renderer) Type() renderer.Type {
 func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {
 	spec := renderer.Base(a, id)
 	spec.Container = a.Container.Or(renderer.Container{Command: []string{"haproxy", "-W", "-db", "-f", pathOf(a)}, StopSignal: "SIGUSR1"})
-	if err := spec.AddInPlaceFiles(renderer.File{Path: pathOf(a), Content: configuration(a)}); err != nil {
+	if err := spec.AddInPlaceFiles(configFile(a)); err != nil {
 		return renderer.Spec{}, err
 	}
 	if a.Floating != nil {
@@ -72,7 +73,7 @@ func (Renderer) Issue(a renderer.App, _ app.Identity, _ time.Time) ([]renderer.F
 	if a.Floating == nil {
 		return nil, nil
 	}
-	return []renderer.File{keepalived.Candidate()}, nil
+	return []renderer.File{keepalived.Candidate(), keepalived.Measure(measureScript)}, nil
 }
 
 // Promote implements renderer.Renderer. Without a VRRP address there is nothing to do, since the candidate

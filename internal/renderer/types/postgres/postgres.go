@@ -29,6 +29,7 @@ var (
 	_ renderer.Accorder  = Renderer{}
 	_ renderer.Seeder    = Renderer{}
 	_ renderer.Auditor   = Renderer{}
+	_ renderer.Inspector = Renderer{}
 )
 
 // wait waits until d has passed or the context is done.

@@ -19,6 +19,9 @@ func (r Renderer) Promote(ctx context.Context, h renderer.Handover) error {
 	if err := r.promote(ctx, h); err != nil || !h.Last {
 		return err
 	}
+	if err := r.limitSlots(ctx, h.App, patroniOf(h.App, h.Look, h.Green)); err != nil {
+		return fmt.Errorf("could not set %s: %w", slotLimitSetting, err)
+	}
 	return provideDatabase(ctx, h)
 }
 

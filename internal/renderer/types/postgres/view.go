@@ -103,8 +103,11 @@ func (m member) follows(leader member) error {
 type status struct {
 	State string `json:"state"`
 	Role  string `json:"role"` // "replica" or "primary" ("master" before Patroni 4)
-	Xlog  struct {
+	// Timeline is 0 while PostgreSQL doesn't run.
+	Timeline int64 `json:"timeline"`
+	Xlog     struct {
 		Location int64 `json:"location"`          // WAL write position; leader only
+		Received int64 `json:"received_location"` // end of the WAL that a standby has streamed
 		Replayed int64 `json:"replayed_location"` // WAL replay position; standbys only
 		Paused   bool  `json:"paused"`
 	} `json:"xlog"`
@@ -131,4 +134,14 @@ func (s status) streamsTo(name string) error {
 		}
 	}
 	return fmt.Errorf("the leader does not replicate to %s", name)
+}
+
+// sendsTo reports whether the given standby is connected to the leader, even if it has yet to catch up.
+func (s status) sendsTo(name string) bool {
+	for _, r := range s.Replication {
+		if r.Name == name && r.State != "startup" { // a standby whose WAL is gone connects every few seconds, and gets no further
+			return true
+		}
+	}
+	return false
 }

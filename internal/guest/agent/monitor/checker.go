@@ -1,0 +1,27 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/etcd"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/galera"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/postgres"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/redundancy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// NewChecker returns the checker of a monitor, which reaches the instances only through Incus.
+func NewChecker(server *incus.Client, clock retry.Clock) redundancy.Checker {
+	types, _ := renderer.NewRegistry(postgres.Renderer{}, galera.Renderer{}, etcd.Renderer{}) // fails only for a faulty type
+	noRoute := func(context.Context, string, string) (net.Conn, error) {
+		return nil, errors.New("the monitor is not on the instance's network") // another instance may have the same address on its bridge
+	}
+	machine := &instance.Client{Incus: server, Clock: clock, Log: func(context.Context, string, map[string]any) {}}
+	return redundancy.Checker{Types: types, Look: &probe.Prober{Server: server, Direct: noRoute}, Machine: machine, Clock: clock}
+}

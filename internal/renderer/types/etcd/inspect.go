@@ -1,0 +1,111 @@
+package etcd
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// Inspect implements renderer.Inspector.
+func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Inspection {
+	s, err := r.connectAsMember(ctx, c)
+	if err != nil {
+		return renderer.Inspection{Outage: err}
+	}
+	defer s.close()
+
+	v, err := s.view(ctx)
+	if err == nil {
+		err = v.checkQuorum()
+	}
+	if err != nil {
+		return renderer.Inspection{Outage: err}
+	}
+
+	members := map[string]renderer.Member{}
+	for _, i := range v.instances {
+		if i.Running {
+			members[i.Instance] = v.inspect(i)
+		}
+	}
+	return renderer.Inspection{Members: members}
+}
+
+func (v view) inspect(i *instance) renderer.Member {
+	m := v.find(i.Instance)
+	if m == nil {
+		return renderer.Member{Condition: renderer.Broken, Cause: errors.New("it is not in the cluster's list of members")}
+	}
+
+	found := renderer.Member{Condition: renderer.Healthy, Role: "follower"}
+	switch why := v.unhealthy(*m); {
+	case i.answer == nil:
+		return renderer.Member{Condition: renderer.Broken, Cause: errors.New("etcd " + why)}
+	case why != "": // etcd runs, but doesn't reach the others
+		return renderer.Member{Condition: renderer.Failing, Cause: errors.New("etcd " + why)}
+	case m.learner:
+		found = renderer.Member{Condition: renderer.CatchingUp, Role: "learner"}
+	case m.id == v.leader:
+		found.Role = "leader"
+	}
+	return found
+}
+
+// connectAsMember is connect without Terraform's configuration. It takes the parameters from the instance's keys. If clients need a
+// certificate, it uses that of a member, because only Terraform has the key of the CA.
+func (r Renderer) connectAsMember(ctx context.Context, c renderer.Cluster) (*session, error) {
+	given := map[string]any{}
+	for key, value := range c.App.Config {
+		if name, isParam := strings.CutPrefix(key, paramKeyPrefix); isParam {
+			given[name] = value
+		}
+	}
+	a := c.App
+	a.Params, _ = renderer.CheckParams(r.Type().Params, given) // an apply has checked them
+
+	s := &session{app: a, dialer: c.Look}
+	if a.Params.Bool("client_tls") {
+		var err error
+		for _, peer := range c.Running() {
+			if s.tls, err = memberTLS(ctx, c.Machine, peer.Instance); err == nil {
+				break
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return s, s.connect(c.Peers)
+}
+
+func memberTLS(ctx context.Context, machine renderer.Machine, instance string) (*tls.Config, error) {
+	have, err := readConfiguration(ctx, machine, instance)
+	if err != nil {
+		return nil, err
+	}
+	if have == nil || have.Clients == nil {
+		return nil, fmt.Errorf("%s in %s names no certificate", Path, instance)
+	}
+
+	files := map[string][]byte{}
+	for _, path := range []string{have.Clients.Certificate, have.Clients.Key, have.Clients.CA} {
+		text, _, err := machine.ReadFile(ctx, instance, path)
+		if err != nil {
+			return nil, fmt.Errorf("could not read %s in %s: %w", path, instance, err)
+		}
+		files[path] = []byte(text)
+	}
+
+	pair, err := tls.X509KeyPair(files[have.Clients.Certificate], files[have.Clients.Key])
+	if err != nil {
+		return nil, fmt.Errorf("could not load the certificate of %s: %w", instance, err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(files[have.Clients.CA])
+	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{pair}}, nil
+}

@@ -1,0 +1,46 @@
+package galera
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// conditions maps the exit codes of `member status` to what they mean. The script of earlier releases has only the code 1.
+var conditions = map[int]renderer.Condition{1: renderer.Failing, 3: renderer.CatchingUp, 4: renderer.Broken}
+
+// Inspect implements renderer.Inspector. The data of a broken member is never expendable, because nothing tells where it ends.
+func (Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Inspection {
+	members := map[string]renderer.Member{}
+	var causes []error
+	for _, p := range c.Running() {
+		_, err := viewOf(ctx, c.Machine, p)
+		if err == nil {
+			members[p.Instance] = renderer.Member{Condition: renderer.Healthy, Role: "synced"}
+			continue
+		}
+
+		var exit exitError
+		errors.As(err, &exit)
+		members[p.Instance] = renderer.Member{Condition: cmp.Or(conditions[exit.code], renderer.Failing), Cause: err}
+		causes = append(causes, err)
+	}
+
+	if len(causes) == len(members) {
+		return renderer.Inspection{Outage: fmt.Errorf("no member is synced: %w", errors.Join(causes...))}
+	}
+	return renderer.Inspection{Members: members}
+}
+
+// Audit implements renderer.Auditor.
+func (Renderer) Audit(ctx context.Context, machine renderer.Machine, instance string) app.Warnings {
+	if text, _, _ := machine.ReadFile(ctx, instance, scriptPath); renderer.Digest(text) != firstScriptDigest {
+		return nil
+	}
+	return app.Warnings{app.Warningf("Galera waits for all members", "an earlier provider has created its instances. If they lose their quorum "+
+		"while a node is offline, they stay down until that node is back. %s.", renderer.ReplaceAdvice)}
+}

@@ -1,0 +1,73 @@
+package redundancy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// Check is the health check of an instance that can't run it itself. Its JSON is the value of app.KeyCheck, so the names are part of app.Format.
+type Check struct {
+	Probes      []launcher.Probe `json:"probes,omitempty"` // empty if the instance only has to run
+	Timeout     time.Duration    `json:"timeout,omitempty"`
+	StartPeriod time.Duration    `json:"start_period,omitempty"`
+}
+
+// CheckOf returns the Check in an instance's configuration, or the zero value.
+func CheckOf(config map[string]string) Check {
+	var check Check
+	if json.Unmarshal([]byte(config[app.KeyCheck]), &check) != nil {
+		return Check{}
+	}
+	return check
+}
+
+// Text returns the value of app.KeyCheck.
+func (c Check) Text() string {
+	text, _ := json.Marshal(c) // can't fail for strings and numbers
+	return string(text)
+}
+
+// Probe runs the health check of an instance that can't check itself, such as one with a system image. The instance must have its addresses.
+func (c Checker) Probe(ctx context.Context, i *inventory.Instance) launcher.Status {
+	check := CheckOf(i.Config)
+	if len(check.Probes) == 0 {
+		return launcher.Unchecked
+	}
+	if check.Timeout > 0 {
+		var stop context.CancelFunc
+		ctx, stop = renderer.WithCheckTimeout(ctx, check.Timeout)
+		defer stop()
+	}
+
+	for _, p := range check.Probes {
+		var ofIncus *incus.Error
+		switch err := healthOf(p).Probe(ctx, c.Look, targetOf(i)); {
+		case err == nil:
+		case errors.Is(err, renderer.ErrUnreachable), errors.As(err, &ofIncus) && !errors.Is(err, incus.ErrCommandNotFound):
+			return launcher.Unknown
+		case c.Clock.Now().Sub(i.LastStart) < max(check.StartPeriod, StartTime):
+			return launcher.Starting
+		default:
+			return launcher.Unhealthy
+		}
+	}
+	return launcher.Healthy
+}
+
+func healthOf(p launcher.Probe) renderer.Health {
+	switch {
+	case p.Get != nil:
+		return renderer.Health{HTTP: &renderer.HTTPProbe{Port: p.Get.Port, Path: p.Get.Target, Host: p.Get.Host, Status: p.Get.Status, Loopback: p.Get.Loopback}}
+	case p.Listens != 0:
+		return renderer.Health{TCP: &renderer.TCPProbe{Port: p.Listens}}
+	}
+	return renderer.Health{Exec: &renderer.ExecProbe{Command: p.Command}}
+}

@@ -1,0 +1,177 @@
+// Package redundancy judges an App between two applies: whether it has all its replicas, and whether its cluster would survive the next fault.
+// The plan, `homelabops status` and the monitor all use this verdict, so they agree.
+//
+// A Checker asks the instances, and Judge turns the answers into problems without I/O.
+package redundancy
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// Kind is the kind of a Problem. The monitor stores these texts.
+type Kind string
+
+// The kinds of problems.
+const (
+	Outage   Kind = "outage"   // the cluster as a whole fails its health check
+	Failing  Kind = "member"   // a member doesn't work
+	Behind   Kind = "behind"   // a member is catching up, which is a problem only if it lasts
+	AtRisk   Kind = "risk"     // see renderer.Inspection.Risks
+	Missing  Kind = "missing"  // a replica has no instance
+	Outdated Kind = "outdated" // a replica has missed an update
+	Crowded  Kind = "crowded"  // one node has most members
+)
+
+// Problem is one way in which an App has lost its redundancy.
+type Problem struct {
+	Kind     Kind
+	Subject  string // identifies the problem over time
+	Instance string // empty if it is about no single instance
+	Node     string // only for Crowded
+	// Text and Advice are sentences without the final period. They have no output of programs, so that the monitor can send them out.
+	Text, Advice string
+	Cause        error // the error of the failed check; may be nil
+}
+
+// Brief returns the problem without its cause.
+func (p Problem) Brief() string {
+	if p.Advice == "" {
+		return p.Text
+	}
+	return p.Text + ". " + p.Advice
+}
+
+// causeLimit is the length to which a cause is cut, in characters.
+const causeLimit = 400
+
+// String returns the problem with its cause, in one line.
+func (p Problem) String() string {
+	if p.Cause != nil {
+		cause := strings.Join(strings.Fields(strings.ReplaceAll(mask.Plain(p.Cause.Error()), "\n", "; ")), " ")
+		p.Text += fmt.Sprintf(": %.*s", causeLimit, strings.TrimSuffix(cause, "."))
+	}
+	return p.Brief()
+}
+
+// Judge returns the problems of an App, which must have its nodes. found is the zero value if the App's instances form no cluster.
+func Judge(a inventory.App, found Findings) []Problem {
+	if a.Halted() || a.Unfinished() {
+		return nil
+	}
+
+	layout := a.Layout()
+	problems := slices.Concat(missing(a, layout), outdated(a, layout))
+	if found.Class.Peers() {
+		problems = append(problems, crowded(a, layout)...)
+	}
+	return append(problems, ofCluster(a, found)...)
+}
+
+const runApply = "Run `terraform apply`"
+
+func missing(a inventory.App, layout app.Layout) (problems []Problem) {
+	nodes := slices.Collect(maps.Keys(a.Nodes))
+	for _, name := range a.Hidden {
+		if known, _ := a.Find(name); known == "" && app.MayBeInstance(a.Name, name, nodes) {
+			return nil // an offline node may have them
+		}
+	}
+
+	for _, key := range layout.Replicas {
+		if a.Replicas[key] != nil {
+			continue
+		}
+		text := fmt.Sprintf("replica %s of %s has no instance", key, a.Name)
+		problems = append(problems, Problem{Kind: Missing, Subject: fmt.Sprintf("instance for %s of %s", key, a.Name), Text: text, Advice: runApply})
+	}
+	return problems
+}
+
+func outdated(a inventory.App, layout app.Layout) (problems []Problem) {
+	for _, key := range a.Keys() {
+		r := a.Replicas[key]
+		if r.Active == nil || r.Offline != "" {
+			continue
+		}
+
+		i := r.Active
+		wasRemoved := layout.Revision > 0 && !slices.Contains(layout.Replicas, key)
+		if wasRemoved || slices.Contains(layout.Outdated, key) {
+			text := i.Name + " has missed an update while its node was offline"
+			if i.Tags.Version != "" {
+				text += ", and runs version " + mask.Plain(i.Tags.Version)
+			}
+			problems = append(problems, Problem{Kind: Outdated, Subject: "update of " + i.Name, Instance: i.Name, Text: text, Advice: runApply})
+		}
+	}
+	return problems
+}
+
+// crowded leaves out an App that the user has confined to one node, or has pinned to several.
+func crowded(a inventory.App, layout app.Layout) []Problem {
+	counts := map[string]int{}
+	for node := range a.Nodes {
+		if layout.Group == "" || slices.Contains(a.Groups[node], layout.Group) {
+			counts[node] = 0
+		}
+	}
+	if layout.Pinned || len(counts) < 2 {
+		return nil
+	}
+
+	for _, r := range a.Replicas {
+		if r.Active != nil {
+			counts[r.Active.Node]++
+		}
+	}
+	replicas := max(len(layout.Replicas), len(a.Replicas))
+	node := inventory.Crowded(counts, replicas)
+	if node == "" {
+		return nil
+	}
+
+	advice := "When no node is drained, `terraform apply` spreads them"
+	if len(counts) < 3 {
+		advice = "Add a node, and run `terraform apply`"
+	}
+	text := fmt.Sprintf("%s can't tolerate the loss of node %s, which has %d of its %d members", a.Name, node, counts[node], replicas)
+	return []Problem{{Kind: Crowded, Subject: "placement of " + a.Name, Node: node, Text: text, Advice: advice}}
+}
+
+func ofCluster(a inventory.App, found Findings) (problems []Problem) {
+	if found.Outage != nil {
+		text := fmt.Sprintf("the cluster %s is not healthy", a.Name)
+		advice := "See " + app.Manual + "guides/operate-site.md#if-a-cluster-is-down"
+		return []Problem{{Kind: Outage, Subject: "cluster " + a.Name, Text: text, Advice: advice, Cause: found.Outage}}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(found.Members)) {
+		m := found.Members[name]
+		p := Problem{Kind: Failing, Subject: "member " + name, Instance: name, Text: name + " does not replicate", Cause: m.Cause}
+		switch {
+		case m.Condition == renderer.Healthy, m.IsStarting:
+			continue
+		case m.Condition == renderer.CatchingUp:
+			p.Kind = Behind
+			p.Text = name + " is still catching up"
+		case m.Condition == renderer.Broken:
+			p.Advice = "If this lasts, `terraform apply` rebuilds it"
+		default:
+			p.Advice = "Check its log, and the network between the nodes. To rebuild it, delete the instance and apply. Its volumes are kept"
+		}
+		problems = append(problems, p)
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(found.Risks)) {
+		problems = append(problems, Problem{Kind: AtRisk, Subject: key + " of " + a.Name, Text: found.Risks[key]})
+	}
+	return problems
+}
