@@ -18,7 +18,7 @@ type Inspector interface {
 type Inspection struct {
 	// Outage is the reason why the cluster as a whole fails its health check, such as a missing leader; nil if it passes.
 	Outage error
-	// Members has the running members, by instance name.
+	// Members has at least the running members, by instance name.
 	Members map[string]Member
 	// Risks has a sentence for each danger to a cluster that still works, such as a disk that fills. The keys identify them over time.
 	Risks map[string]string

@@ -174,6 +174,7 @@ var tables = []table{
 	{path: "internal/rollout/preflight/folders_test.go", rules: []string{"folders.go hiddenFolders"}},
 	{path: "internal/rollout/preflight/volumes_test.go", rules: []string{"volumes.go dataProblems dataElsewhere isOnlyElsewhere"}},
 	{path: "internal/provider/workload/replacement_test.go", rules: []string{"replacement.go predecessorOf replacementBlocker"}},
+	{path: "internal/server/redundancy/evidence_test.go", rules: []string{"evidence.go"}},
 	{path: "internal/server/plan/upgrade_test.go", rules: []string{"upgrade.go checkUpgrade upgradeRefusal"}},
 	{
 		path:  "internal/app/version/verdict_test.go",

@@ -73,12 +73,9 @@ func (t Task) strandsFlows() bool {
 }
 
 func (t Task) rebuildWarning() app.Warning {
-	data := "Its volumes are deleted, because the other members have all of its data."
+	data := "Its own data is deleted, because the other members have all of it."
 	if t.Fault.KeepsVolumes {
 		data = "Its volumes are kept, because it may have the only copy of some writes."
-	}
-	if len(t.Current.Mounts) == 0 {
-		data = "It has no volume, so it is deleted with its data."
 	}
 	return app.Warningf("Member will be rebuilt", "%s is replaced by %s, which copies the data from the other members. %s", t.Current.Name, t.Instance, data)
 }

@@ -2,7 +2,6 @@ package redundancy
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -92,7 +91,12 @@ func (c Checker) Inspect(ctx context.Context, a inventory.App, before Findings) 
 	if access.failed.Load() {
 		return Findings{Class: kind.Type().Class, IsUnknown: true}
 	}
-	return weigh(a, kind.Type().Class, seen, before, c.Clock.Now())
+
+	e := evidence{app: a, class: kind.Type().Class, seen: seen, before: before, now: c.Clock.Now()}
+	if seeder, ok := kind.(renderer.Seeder); ok {
+		e.dataPath = seeder.Source(cluster.App).Path
+	}
+	return e.weigh()
 }
 
 // Confirm is Inspect for a plan, which has no earlier findings. It watches a member that seems broken until that is certain, or no longer true.
@@ -141,7 +145,7 @@ func clusterOf(kind renderer.Renderer, a inventory.App) (c renderer.Cluster) {
 	c.App, _ = renderer.ParseBinding(kind.Type(), config[app.KeyBinding]) // an App without upstreams has none
 	c.App.Name = a.Name
 	c.App.Config = config
-	c.App.Replicas = max(len(a.Layout().Replicas), len(a.Replicas))
+	c.App.Replicas = replicasOf(a)
 
 	for _, key := range a.Keys() {
 		if i := a.Replicas[key].Active; i != nil && !i.Unreachable() {
@@ -154,56 +158,4 @@ func clusterOf(kind renderer.Renderer, a inventory.App) (c renderer.Cluster) {
 
 func targetOf(i *inventory.Instance) renderer.Target {
 	return renderer.Target{Instance: i.Name, Addresses: i.Addresses(), Process: renderer.ProcessOf(i.Config)}
-}
-
-var errCrashes = errors.New("it keeps crashing")
-
-// weigh corrects an inspection with what the App type can't know: how long each instance has run, and what the previous inspection has found.
-// Only a member that is Broken afterwards is rebuilt.
-func weigh(a inventory.App, class app.Class, seen renderer.Inspection, before Findings, now time.Time) Findings {
-	found := Findings{Class: class, Outage: seen.Outage, Members: map[string]Member{}, Risks: seen.Risks, Warnings: seen.Warnings}
-	isStarting := func(i *inventory.Instance) bool {
-		return i.Running() && !i.Crashing && now.Sub(i.LastStart) < StartTime
-	}
-	switch {
-	case seen.Outage != nil && slices.ContainsFunc(a.Instances(), isStarting):
-		return Findings{Class: class, IsUnknown: true}
-	case seen.Outage != nil:
-		return found
-	case len(seen.Members) == 0:
-		return Findings{}
-	}
-
-	healthy := 0
-	for _, m := range seen.Members {
-		if m.Condition == renderer.Healthy {
-			healthy++
-		}
-	}
-	// etcd and Galera accept a new member only if all others are healthy.
-	acceptsNew := class != app.QuorumMember || healthy+1 >= max(len(a.Layout().Replicas), len(a.Replicas))
-
-	for _, r := range a.Replicas {
-		if r.Active == nil {
-			continue
-		}
-		i := r.Active
-		m, isInspected := seen.Members[i.Name]
-		if i.Crashing && m.Condition != renderer.Healthy {
-			m = renderer.Member{Condition: renderer.Broken, Cause: errCrashes}
-		} else if !isInspected {
-			continue
-		}
-
-		earlier := before.Members[i.Name].Progress
-		switch {
-		case m.Condition != renderer.Broken:
-		case earlier > 0 && m.Progress > earlier:
-			m.Condition = renderer.CatchingUp
-		case !acceptsNew:
-			m.Condition = renderer.Failing
-		}
-		found.Members[i.Name] = Member{Member: m, IsStarting: m.Condition != renderer.Healthy && isStarting(i)}
-	}
-	return found
 }

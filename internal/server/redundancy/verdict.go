@@ -12,6 +12,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
@@ -103,16 +104,38 @@ func outdated(a inventory.App, layout app.Layout) (problems []Problem) {
 		}
 
 		i := r.Active
+		p := Problem{Kind: Outdated, Subject: "update of " + i.Name, Instance: i.Name, Advice: runApply}
 		wasRemoved := layout.Revision > 0 && !slices.Contains(layout.Replicas, key)
-		if wasRemoved || slices.Contains(layout.Outdated, key) {
-			text := i.Name + " has missed an update while its node was offline"
+		switch upstream := replacedUpstream(a.Project, i); {
+		case wasRemoved, slices.Contains(layout.Outdated, key):
+			p.Text = i.Name + " has missed an update while its node was offline"
 			if i.Tags.Version != "" {
-				text += ", and runs version " + mask.Plain(i.Tags.Version)
+				p.Text += ", and runs version " + mask.Plain(i.Tags.Version)
 			}
-			problems = append(problems, Problem{Kind: Outdated, Subject: "update of " + i.Name, Instance: i.Name, Text: text, Advice: runApply})
+		case upstream != "":
+			p.Text = fmt.Sprintf("%s has missed an update of %s, and still has its old addresses", i.Name, upstream)
+		default:
+			continue
 		}
+		problems = append(problems, p)
 	}
 	return problems
+}
+
+// replacedUpstream returns an App of which an instance uses a replica that has been replaced since; empty for none.
+func replacedUpstream(project inventory.Project, i *inventory.Instance) string {
+	upstreams, _ := inventory.UpstreamsOf(i.Config) // a plan reports a tag that can't be read
+	for _, name := range slices.Sorted(maps.Keys(upstreams)) {
+		u := upstreams[name]
+		for _, used := range u.Replicas {
+			exists := slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool { return raw.Name == used.Instance })
+			hasSuccessor := slices.ContainsFunc(project.OfApp(u.App), func(raw incus.Instance) bool { return raw.Config[app.KeyReplica] == used.Replica })
+			if !exists && hasSuccessor {
+				return u.App
+			}
+		}
+	}
+	return ""
 }
 
 // crowded leaves out an App that the user has confined to one node, or has pinned to several.
@@ -132,7 +155,7 @@ func crowded(a inventory.App, layout app.Layout) []Problem {
 			counts[r.Active.Node]++
 		}
 	}
-	replicas := max(len(layout.Replicas), len(a.Replicas))
+	replicas := replicasOf(a)
 	node := inventory.Crowded(counts, replicas)
 	if node == "" {
 		return nil

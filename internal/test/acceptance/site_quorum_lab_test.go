@@ -174,8 +174,13 @@ func (s *quorumScene) getsABrokenMemberRebuilt() {
 		o.hears(damaged, broken)
 		o.types("homelabops status")
 		out := o.types("terraform apply")
-		says(s.t, out, "rebuilds the broken member "+broken, "Its volumes are kept")
-		o.types(strings.Join(strings.Fields(partOf(s.t, out, "`(incus\\s+storage[^`]*)`")), " "))
+		says(s.t, out, "rebuilds the broken member "+broken)
+		if s.kind == "galera" { // the advice deletes the volume that was kept
+			o.types(strings.Join(strings.Fields(partOf(s.t, out, "`(incus\\s+storage[^`]*)`")), " "))
+		}
+		if volumes := s.list("storage", "volume", "list", s.Pool(), "db-", "type=custom", "--columns", "n"); strings.Count(volumes, "-data-") != 3 {
+			s.t.Errorf("want three volumes with data, got %s", volumes)
+		}
 	})
 	o.isWell()
 }

@@ -196,7 +196,7 @@ func newOperatedSite(t *testing.T, images ...string) operatedSite {
 	s := newSite(t, append(images, "postgres/trixie", "haproxy/trixie")...)
 	o := newOperator(s.scene, s.run)
 	s.example += o.monitor
-	s.choose("1.0.0", "postgres/trixie")
+	s.choose("1.0.0", sitePostgres)
 	hasNoWarning(t, s.run.applies(s.example))
 
 	o.isWell()
@@ -229,7 +229,7 @@ func (s operatedSite) losesTheLinkWithTheAddress() {
 		s.t.Logf("the address has moved after %.1f s. Requests work after %.1f s, and writes after %.1f s", moved, requests, s.secondsUntil("/", stopped))
 
 		s.operator.hears(stopped, "hl-site-link-"+holder+" is stopped")
-		s.operator.types("homelabops status")
+		says(s.t, s.operator.types("homelabops status"), "primary", s.operator.instanceOn("pg-db", holder)+" does not replicate")
 		if out := s.operator.types("terraform apply"); strings.Contains(out, "rebuilds the broken member") {
 			s.t.Error("the apply has rebuilt a member that was only cut off")
 		}
@@ -258,7 +258,7 @@ func (s operatedSite) getsANodeBackTooLate() {
 	s.waitUntilOffline(node)
 	s.secondsUntil("/", time.Now())
 
-	s.choose("1.0.1", "postgres/trixie")
+	s.choose("1.0.1", sitePostgres)
 	says(s.t, o.types("terraform apply"), "Replica skipped", "incus cluster remove --force")
 	o.within(7*time.Minute, "the slot of "+standby+" is gone", func() bool { return s.sql("select count(*) from pg_replication_slots") == "1" })
 	for range 14 {
@@ -270,8 +270,9 @@ func (s operatedSite) getsANodeBackTooLate() {
 		s.endFault(node)
 		o.hears(back, web+" has missed an update")
 		o.hears(back, standby+" does not replicate")
-		says(s.t, o.types("homelabops status"), "not replicating", standby+" does not replicate", web+" has missed an update")
-		says(s.t, o.follows("Rebuild a broken member", 0, node), "rebuilds the broken member "+standby, "Its volumes are deleted")
+		says(s.t, o.types("homelabops status"), "not replicating", standby+" does not replicate", web+" has missed an update",
+			o.instanceOn("edge", node)+" has missed an update of web")
+		says(s.t, o.follows("Rebuild a broken member", 0, node), "rebuilds the broken member "+standby, "Its own data is deleted")
 	})
 	o.isWell()
 	says(s.t, s.sql("show max_slot_wal_keep_size"), "5GB")
@@ -401,10 +402,10 @@ func (s operatedSite) updatesEachPart() {
 		return func() { s.example = strings.Replace(s.example, old, image, 1) }
 	}
 
-	update("the web App", func() { s.choose("1.0.1", "postgres/trixie") })
+	update("the web App", func() { s.choose("1.0.1", sitePostgres) })
 	update("the edge", func() {
 		s.edge = renamed("haproxy/trixie", "3.0.11")
-		s.choose("1.0.1", "postgres/trixie")
+		s.choose("1.0.1", sitePostgres)
 	})
 	update("PostgreSQL", func() { s.choose("1.0.1", renamed("postgres/trixie", "17.99")) })
 	update("etcd", replaced("quay.io/coreos/etcd:v3.5.16", "quay.io/coreos/etcd:v3.5.17"))

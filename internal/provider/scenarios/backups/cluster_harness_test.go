@@ -72,6 +72,24 @@ func (replicated) Audit(ctx context.Context, machine renderer.Machine, instance 
 	return nil
 }
 
+// conditionFile has the condition of a member. A member that joins doesn't copy it.
+const conditionFile = "/data/condition"
+
+func (r replicated) Inspect(_ context.Context, c renderer.Cluster) renderer.Inspection {
+	conditions := map[string]renderer.Member{
+		"":            {Condition: renderer.Healthy},
+		"cloning":     {Condition: renderer.CatchingUp},
+		"diverged":    {Condition: renderer.Broken},
+		"left behind": {Condition: renderer.Broken, Expendable: true},
+	}
+	members := map[string]renderer.Member{}
+	for _, peer := range c.Running() {
+		text, _ := (*r.world).Incus.Append(peer.Instance, conditionFile, "")
+		members[peer.Instance] = conditions[text]
+	}
+	return renderer.Inspection{Members: members}
+}
+
 func (r replicated) latestRows(c renderer.Cluster) (latest string) {
 	for _, peer := range c.Running() {
 		if rows, _ := (*r.world).Incus.Append(peer.Instance, Rows, ""); len(rows) > len(latest) {
@@ -84,6 +102,7 @@ func (r replicated) latestRows(c renderer.Cluster) (latest string) {
 // database is an App of type replicated on three nodes, with its backup.
 type database struct {
 	*TestResource
+	types   *renderer.Registry
 	offsite *Offsite
 	config  Values
 
@@ -110,7 +129,7 @@ func newDatabaseOn(t *testing.T, repository *backuptest.Repository, server []inc
 		w.Incus.AddImage("db/"+version, version)
 	}
 
-	d := &database{TestResource: w.App()}
+	d := &database{TestResource: w.App(), types: types}
 	d.leadsOn("m2")
 	d.config = BackedUp(Values{
 		"name": "db", "type": "replicated", "image": "db/17.5", "replicas": 3, "volumes": Values{"data": Values{"path": "/data"}},

@@ -26,6 +26,20 @@ func TestReplicasOfAnAppLeaveADrainedNodeAndReturn(t *testing.T) {
 	}
 }
 
+func TestReplicaThatSharesANodeForLackOfOthersMovesToANewOne(t *testing.T) {
+	t.Parallel()
+	r, config := NewWorld(t, HomeCluster...).App(), Counted(4, Values{})
+	r.MustApply(config)
+	r.HasNodes("m1 m1 m2 m3")
+	r.MustBeSettled(config)
+
+	r.Incus.JoinMember("m4")
+	r.MustNot("refresh", r.Refresh())
+	r.MustApply(config)
+	r.HasNodes("m1 m2 m3 m4")
+	r.MustBeSettled(config)
+}
+
 func TestReplicaOfAnAppStartsElsewhereIfItsDrainedNodeIsAway(t *testing.T) {
 	t.Parallel()
 	r, config := NewWorld(t, HomeCluster...).App(), Counted(3, Values{})

@@ -29,14 +29,17 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 
 	members := map[string]renderer.Member{}
 	for _, i := range v.instances {
-		if i.Running {
-			members[i.Instance] = v.inspect(i)
-		}
+		m := v.inspect(i)
+		m.Expendable = true // each acknowledged write is on a majority of the members, and so on one of the quorum
+		members[i.Instance] = m
 	}
 	return renderer.Inspection{Members: members}
 }
 
 func (v view) inspect(i *instance) renderer.Member {
+	if errors.Is(i.err, errOtherCluster) { // it may have data that the App's cluster lacks
+		return renderer.Member{Condition: renderer.Failing, Cause: fmt.Errorf("etcd %w", i.err)}
+	}
 	m := v.find(i.Instance)
 	if m == nil {
 		return renderer.Member{Condition: renderer.Broken, Cause: errors.New("it is not in the cluster's list of members")}

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -45,6 +46,8 @@ type view struct {
 	instances []*instance
 }
 
+var errOtherCluster = errors.New("belongs to the etcd cluster")
+
 // newView derives the cluster ID and the leader from the instances' responses. Call pair to fill in the members.
 func newView(instances []*instance) view {
 	v := view{instances: instances}
@@ -64,7 +67,7 @@ func newView(instances []*instance) view {
 		switch {
 		case i.answer == nil:
 		case i.answer.cluster != v.cluster:
-			i.err = fmt.Errorf("belongs to the etcd cluster %x, but the App's cluster is %x", i.answer.cluster, v.cluster)
+			i.err = fmt.Errorf("%w %x, but the App's cluster is %x", errOtherCluster, i.answer.cluster, v.cluster)
 			i.answer = nil
 		case i.answer.leader != 0:
 			follow[i.answer.leader]++

@@ -41,6 +41,30 @@ func TestOnlyTheMemberWithTheLatestDataBootstraps(t *testing.T) {
 	}
 }
 
+func TestLastPrimaryComponentResumesWithoutTheOthers(t *testing.T) {
+	const absent = "c does not answer"
+	for _, row := range []struct{ a, b, c, want string }{
+		{"9 2 t/v/2", "10 2 t/v/2", absent, "bootstrap"},
+		{"11 2 t/v/2", "10 2 t/v/2", absent, "a has the latest data"},
+		{"9 2 t/v/3", "10 2 t/v/3", absent, absent},       // c was in it, and may have more
+		{"9 2 t/w/2", "10 2 t/v/2", absent, absent},       // b went on with c
+		{"9 2 t/unknown/0", "10 2 t/v/2", absent, absent}, // a has left cleanly, or c is the other member
+		{"9 2 t/unknown/0", "10 2 t/unknown/0", absent, absent},
+		{"9 2 t/unknown/0", "10 2 t/only-b/1", absent, "bootstrap"}, // b was the last to leave
+		{"11 2 t/unknown/0", "10 2 t/only-b/1", absent, absent},     // the data contradicts the view
+		{"10 2 t/only-a/1", "10 2 t/only-b/1", absent, absent},
+		{"9 2 t", "10 2 t/only-b/1", absent, absent}, // a would decide by the earlier rule
+		{"9 2 t/v/2", "10 2 t/v/2", "c is starting or receiving data", "c is starting"},
+		{"10 2 t/w/3", "10 2 t/only-b/1", "waiting a,b,c c u 10 2 t/w/3", "bootstrap"}, // all choose the same, whoever they hear
+	} {
+		decide := exec.CommandContext(t.Context(), "bash", "-c", script, "member", "decide", "b", "a,b,c", "u")
+		decide.Stdin = strings.NewReader(fmt.Sprintf("waiting a,b,c a u %s\nwaiting a,b,c b u %s\n%s\n", row.a, row.b, row.c))
+		if got, err := decide.CombinedOutput(); err != nil || !strings.HasPrefix(string(got), row.want) {
+			t.Errorf("%+v: got %q (%v)", row, got, err)
+		}
+	}
+}
+
 // fake contains the active instances 0, 1 and 2, and the candidate 3.
 type fake struct {
 	renderer.Machine

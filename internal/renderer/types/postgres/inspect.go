@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -18,21 +17,15 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 	if !managed(c.App) {
 		return renderer.Inspection{}
 	}
+	p := patroniOf(c.App, c.Look, renderer.Target{})
+	p.via = &remembering{p.via, map[string]reply{}}
+
+	v, primary, err := r.findPrimary(ctx, c, p)
+	if err != nil {
+		return renderer.Inspection{Outage: err}
+	}
+
 	found := renderer.Inspection{Members: map[string]renderer.Member{}}
-
-	v, p, err := askAny(ctx, c.App, c.Look, targets(c.Peers, ""))
-	if err != nil {
-		found.Outage = err
-		return found
-	}
-	p.via = &remembering{p.via, map[string]answer{}}
-
-	primary, err := r.checkPrimary(ctx, c, v, p)
-	if err != nil {
-		found.Outage = err
-		return found
-	}
-
 	for _, peer := range c.Running() {
 		if peer.Instance == primary.Name {
 			found.Members[peer.Instance] = renderer.Member{Condition: renderer.Healthy, Role: "primary"}
@@ -44,19 +37,29 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 	return found
 }
 
-// checkPrimary returns the leader, or an error unless it is a running instance of the App that accepts writes.
-func (r Renderer) checkPrimary(ctx context.Context, c renderer.Cluster, v view, p patroni) (member, error) {
-	leader, err := v.leader()
-	if err != nil {
-		return leader, err
-	}
+// findPrimary returns the server that leads the cluster and accepts writes, and the cluster as that server sees it. The other servers can't be
+// trusted for that: Patroni 4.0.7 keeps showing its last view of the cluster after it has lost etcd.
+func (r Renderer) findPrimary(ctx context.Context, c renderer.Cluster, p patroni) (view, member, error) {
+	var causes []string
+	for _, peer := range c.Running() {
+		own := p.forTarget(peer.Target)
+		now, err := own.status(ctx)
+		if err == nil && !now.writer() {
+			err = fmt.Errorf("%s has the role %q and the state %q", peer.Instance, now.Role, now.State)
+		}
+		if err != nil {
+			causes = append(causes, err.Error())
+			continue
+		}
 
-	running := c.Running()
-	at := slices.IndexFunc(running, func(peer renderer.Peer) bool { return peer.Instance == leader.Name })
-	if at < 0 {
-		return leader, fmt.Errorf("the leader %s is not among the App's running instances", leader.Name)
+		v, err := r.checkServer(ctx, own, anyLag)
+		if err == nil {
+			leader, _ := v.leader() // checkServer has found one
+			return v, leader, nil
+		}
+		causes = append(causes, err.Error())
 	}
-	return leader, r.checkMember(ctx, v, p.forTarget(running[at].Target), anyLag)
+	return view{}, member{}, fmt.Errorf("no server is a working primary (%s)", strings.Join(causes, "; "))
 }
 
 func (r Renderer) inspectStandby(ctx context.Context, v view, p patroni, leader member) renderer.Member {
@@ -96,18 +99,20 @@ func (r Renderer) inspectStandby(ctx context.Context, v view, p patroni, leader 
 // remembering is a transport that sends each request only once. The checks of the members overlap, and each connection costs the server a process.
 type remembering struct {
 	transport
-	answers map[string]answer
+	replies map[string]reply
+}
+
+type reply struct {
+	answer
+	err error
 }
 
 func (r *remembering) send(ctx context.Context, t renderer.Target, q request) (answer, error) {
 	key := t.Instance + q.path
-	if known, has := r.answers[key]; has {
-		return known, nil
+	known, has := r.replies[key]
+	if !has {
+		known.answer, known.err = r.transport.send(ctx, t, q)
+		r.replies[key] = known
 	}
-
-	got, err := r.transport.send(ctx, t, q)
-	if err == nil {
-		r.answers[key] = got
-	}
-	return got, err
+	return known.answer, known.err
 }

@@ -77,7 +77,7 @@ func (r Renderer) checkSteady(ctx context.Context, c renderer.Cluster, step rend
 		return err
 	}
 	if isRebuild := step == renderer.StepRepair && c.Self.Instance != ""; isRebuild { // other standbys may be broken too, and wait for their turn
-		_, err := r.checkPrimary(ctx, c, v, p)
+		_, _, err := r.findPrimary(ctx, c, p)
 		return err
 	}
 	if err := compareMembers(v, c.Peers); err != nil {
