@@ -22,8 +22,10 @@ type Layout struct {
 	Replicas []string `json:"replicas"`
 	// Outdated has the replicas that the last apply would have changed, but had to skip.
 	Outdated []string `json:"outdated,omitempty"`
-	Group    string   `json:"group,omitempty"`  // the cluster group in which the replicas run; empty for all nodes
-	Pinned   bool     `json:"pinned,omitempty"` // the configuration names the node of each replica
+	// IsCluster is set if the replicas are members of a cluster that replicates data; see Class.Peers.
+	IsCluster bool   `json:"cluster,omitempty"`
+	Group     string `json:"group,omitempty"`  // the cluster group in which the replicas run; empty for all nodes
+	Pinned    bool   `json:"pinned,omitempty"` // the configuration names the node of each replica
 }
 
 // LayoutOf returns the Layout in an instance's configuration, or the zero value.

@@ -27,6 +27,7 @@ func (r *run) layoutTag() string {
 	}
 
 	layout := app.Layout{Revision: before.Revision, Group: r.want.Group, Pinned: r.want.Replicas.PerNode || r.want.Node != ""}
+	layout.IsCluster = r.plan.Class.Peers()
 	for _, replica := range r.want.ReplicaList() {
 		layout.Replicas = append(layout.Replicas, replica.Key)
 	}

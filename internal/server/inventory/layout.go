@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -26,9 +27,13 @@ func (a App) Layout() app.Layout {
 	return latest
 }
 
+// earlierClusterTypes are the App types whose replicas formed a cluster in the releases without app.KeyLayout.
+var earlierClusterTypes = []string{"etcd", "galera", "postgres", "k8s-control-plane"}
+
 func layoutIn(arguments string) (l app.Layout) {
 	var packed struct {
 		Value struct {
+			Type     string   `json:"type"`
 			Replicas string   `json:"replicas"`
 			Nodes    []string `json:"nodes"`
 			Group    string   `json:"cluster_group"`
@@ -42,6 +47,7 @@ func layoutIn(arguments string) (l app.Layout) {
 
 	written := packed.Value
 	l = app.Layout{Replicas: written.Nodes, Group: written.Group, Pinned: len(written.Nodes) > 0 || written.Mode == "standalone"}
+	l.IsCluster = slices.Contains(earlierClusterTypes, written.Type)
 	count, _ := strconv.Atoi(written.Replicas) // 0 for "per-node"
 	for n := range count {
 		l.Replicas = append(l.Replicas, strconv.Itoa(n))

@@ -162,11 +162,15 @@ func (p *Plan) classify(want Request, exclusive []string) {
 	case p.Has(Replace):
 		before := cmp.Or(want.Prior.Config, &DesiredState{App: renderer.App{AppSpec: renderer.AppSpec{Image: want.App.Image}}}).App
 		p.From = p.from(cmp.Or(p.From, before.Version))
-		if before.Image == want.App.Image && p.keepsOwnVersion(want.Expected) {
+		repairsOnly := p.To == "" && p.repairsCluster(want.Expected)
+		if repairsOnly || (before.Image == want.App.Image && p.keepsOwnVersion(want.Expected)) {
 			p.To = p.From
 		}
 		p.Change, _ = version.Classify(p.Versions, p.From, p.To)
 		p.Strategy, p.Reason = strategyOf(p.Class, p.Versions, p.From, p.To)
+		if repairsOnly { // the image stays, so its version needn't be known
+			p.Strategy, p.Reason = strategyOfClass(p.Class)
+		}
 		p.Caution = version.CheckStep(p.Versions, p.From, p.To).WithImages(p.Versions, before.Image, want.App.Image).Caution
 		if why := p.twoChanges(want); why != "" && p.Strategy != Refused && p.Strategy != MajorUpgrade { // a major upgrade is exempt: it may need new settings
 			p.Strategy, p.Reason = Refused, why
@@ -187,6 +191,12 @@ func (p *Plan) classify(want Request, exclusive []string) {
 			p.Strategy, p.Downtime = Recreate, p.policy.longestWait()
 		}
 	}
+}
+
+// repairsCluster reports whether the plan replaces members only to move or to rebuild them.
+func (p *Plan) repairsCluster(e Expected) bool {
+	isEdited := func(t Task) bool { return t.Action == Replace && t.edits > 0 }
+	return p.Class.Peers() && p.RestorePoint == "" && !p.ChangesDigest(e) && !slices.ContainsFunc(p.Tasks, isEdited)
 }
 
 // namesOneRelease reports whether an image has a digest, or a whole version in its tag.

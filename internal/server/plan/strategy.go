@@ -79,6 +79,11 @@ func strategyOf(class app.Class, policy *version.Policy, from, to string) (Strat
 		}
 		return Refused, fmt.Sprintf("this App type can only be updated between known versions, and %s. %s", why, instead)
 	}
+	return strategyOfClass(class)
+}
+
+// strategyOfClass is strategyOf without the rules for versions.
+func strategyOfClass(class app.Class) (Strategy, string) {
 	switch class {
 	case app.Stateless, app.LeaseGuarded:
 		return BlueGreen, ""

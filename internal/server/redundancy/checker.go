@@ -38,8 +38,6 @@ type Checker struct {
 
 // Findings is what a Checker has found in the cluster of an App.
 type Findings struct {
-	// Class is zero unless the App's type can inspect its cluster.
-	Class app.Class
 	// IsUnknown is set if the checks say nothing, because they didn't reach an instance, or because the cluster has only just started.
 	IsUnknown bool
 
@@ -84,12 +82,12 @@ func (c Checker) Inspect(ctx context.Context, a inventory.App, before Findings) 
 	cluster.Look = notingLook{c.Look, access}
 	cluster.Machine = notingMachine{c.Machine, access}
 	if len(cluster.Running()) == 0 { // a stopped instance is reported as such
-		return Findings{Class: kind.Type().Class, IsUnknown: true}
+		return Findings{IsUnknown: true}
 	}
 
 	seen := kind.(renderer.Inspector).Inspect(ctx, cluster)
-	if access.failed.Load() {
-		return Findings{Class: kind.Type().Class, IsUnknown: true}
+	if access.failed.Load() || ctx.Err() != nil {
+		return Findings{IsUnknown: true}
 	}
 
 	e := evidence{app: a, class: kind.Type().Class, seen: seen, before: before, now: c.Clock.Now()}
@@ -105,7 +103,7 @@ func (c Checker) Confirm(ctx context.Context, a inventory.App) Findings {
 	suspects := found.broken()
 	for end := c.Clock.Now().Add(confirmTime); len(suspects) > 0 && c.Clock.Now().Before(end); {
 		if c.Clock.Sleep(ctx, confirmPause) != nil {
-			return Findings{Class: found.Class, IsUnknown: true}
+			return Findings{IsUnknown: true}
 		}
 		found = c.Inspect(ctx, a, found)
 		suspects = slices.DeleteFunc(suspects, func(name string) bool { return !slices.Contains(found.broken(), name) })

@@ -25,14 +25,14 @@ type evidence struct {
 func (e evidence) weigh() Findings {
 	switch {
 	case e.seen.Outage != nil && slices.ContainsFunc(e.app.Instances(), e.isStarting):
-		return Findings{Class: e.class, IsUnknown: true}
+		return Findings{IsUnknown: true}
 	case e.seen.Outage != nil:
-		return Findings{Class: e.class, Outage: e.seen.Outage}
+		return Findings{Outage: e.seen.Outage}
 	case len(e.seen.Members) == 0:
 		return Findings{}
 	}
 
-	found := Findings{Class: e.class, Members: map[string]Member{}, Risks: e.seen.Risks, Warnings: e.seen.Warnings}
+	found := Findings{Members: map[string]Member{}, Risks: e.seen.Risks, Warnings: e.seen.Warnings}
 	for _, r := range e.app.Replicas {
 		if i := r.Active; i != nil && (i.Running() || i.Crashing) { // an apply only has to start a stopped one
 			m := e.weighMember(i)

@@ -17,7 +17,7 @@ var noon = time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)
 func deployed(nodes ...string) inventory.App {
 	a := inventory.App{Name: "db", Replicas: map[string]*inventory.Replica{}, Groups: map[string][]string{"m1": {"one"}}}
 	a.Nodes = map[string]app.NodeStatus{"m1": app.NodeOnline, "m2": app.NodeOnline, "m3": app.NodeOnline}
-	layout := app.Layout{Revision: 1}
+	layout := app.Layout{Revision: 1, IsCluster: true}
 	for n := range nodes {
 		layout.Replicas = append(layout.Replicas, fmt.Sprint(n))
 	}
@@ -164,6 +164,7 @@ func TestJudgeFindsWhatTheInstancesAloneTell(t *testing.T) {
 		"five on three":      {[]string{"m1", "m1", "m2", "m2", "m3"}, func(*inventory.App) {}, "[]"},
 		"a single server":    {[]string{"m1", "m1", "m1"}, func(a *inventory.App) { a.Nodes = nil }, "[]"},
 		"a group of one":     {[]string{"m1", "m1", "m1"}, func(a *inventory.App) { relayout(*a, "0", func(l *app.Layout) { l.Group = "one" }) }, "[]"},
+		"no cluster":         {[]string{"m1", "m1", "m2"}, func(a *inventory.App) { relayout(*a, "0", func(l *app.Layout) { l.IsCluster = false }) }, "[]"},
 		"pinned":             {[]string{"m1", "m1", "m1"}, func(a *inventory.App) { relayout(*a, "0", func(l *app.Layout) { l.Pinned = true }) }, "[]"},
 		"node removed":       {[]string{"m1", "m2", "m3"}, func(a *inventory.App) { delete(a.Replicas, "0") }, "[missing]"},
 		"missed an update":   {[]string{"m1", "m2", "m3"}, func(a *inventory.App) { relayout(*a, "1", func(l *app.Layout) { l.Outdated = []string{"0"} }) }, "[outdated]"},
@@ -181,7 +182,7 @@ func TestJudgeFindsWhatTheInstancesAloneTell(t *testing.T) {
 		row.change(&a)
 
 		kinds := []Kind{}
-		for _, p := range Judge(a, Findings{Class: app.QuorumMember}) {
+		for _, p := range Judge(a, Findings{}) {
 			kinds = append(kinds, p.Kind)
 		}
 		if got := fmt.Sprint(kinds); got != row.want {

@@ -36,7 +36,6 @@ type Problem struct {
 	Kind     Kind
 	Subject  string // identifies the problem over time
 	Instance string // empty if it is about no single instance
-	Node     string // only for Crowded
 	// Text and Advice are sentences without the final period. They have no output of programs, so that the monitor can send them out.
 	Text, Advice string
 	Cause        error // the error of the failed check; may be nil
@@ -69,11 +68,7 @@ func Judge(a inventory.App, found Findings) []Problem {
 	}
 
 	layout := a.Layout()
-	problems := slices.Concat(missing(a, layout), outdated(a, layout))
-	if found.Class.Peers() {
-		problems = append(problems, crowded(a, layout)...)
-	}
-	return append(problems, ofCluster(a, found)...)
+	return slices.Concat(missing(a, layout), outdated(a, layout), crowded(a, layout), ofCluster(a, found))
 }
 
 const runApply = "Run `terraform apply`"
@@ -146,7 +141,7 @@ func crowded(a inventory.App, layout app.Layout) []Problem {
 			counts[node] = 0
 		}
 	}
-	if layout.Pinned || len(counts) < 2 {
+	if !layout.IsCluster || layout.Pinned || len(counts) < 2 {
 		return nil
 	}
 
@@ -166,7 +161,7 @@ func crowded(a inventory.App, layout app.Layout) []Problem {
 		advice = "Add a node, and run `terraform apply`"
 	}
 	text := fmt.Sprintf("%s can't tolerate the loss of node %s, which has %d of its %d members", a.Name, node, counts[node], replicas)
-	return []Problem{{Kind: Crowded, Subject: "placement of " + a.Name, Node: node, Text: text, Advice: advice}}
+	return []Problem{{Kind: Crowded, Subject: "placement of " + a.Name, Text: text, Advice: advice}}
 }
 
 func ofCluster(a inventory.App, found Findings) (problems []Problem) {

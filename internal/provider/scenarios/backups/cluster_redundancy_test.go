@@ -22,6 +22,8 @@ func newWatchedDatabase(t *testing.T) watchedDatabase {
 	t.Helper()
 	d := watchedDatabase{database: newDatabase(t, backuptest.NewRepository())}
 	delete(d.config, "backup")
+	d.Incus.AddImage("db/stable", "17.5") // a repair must not need the argument version
+	d.config["image"] = "db/stable"
 	time.Sleep(time.Until(d.Clock.Now())) // the server has the time of the bubble
 	d.MustApply(d.config)
 	d.write("a")
@@ -126,7 +128,7 @@ func TestReplicaThatHasMissedAnUpdateIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newWatchedDatabase(t)
 		d.Incus.OfflineMember("m3")
-		d.config = With(d.config, "environment", Values{"A": "b"})
+		d.config = With(With(d.config, "environment", Values{"A": "b"}), "version", "17.5")
 		d.repair()
 		d.hears("node m3 is offline")
 

@@ -1,0 +1,85 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
+)
+
+// earlierDatabases has the Apps whose generated files have changed since bb7b1b59. Its arguments are those that all of them get, and an address.
+const earlierDatabases = `
+resource "homelabops_app" "dcs" {
+  name     = "dcs"
+  type     = "etcd"
+  image    = "quay.io/coreos/etcd:v3.5.16"
+  replicas = 3
+  network  = homelabops_network.apps.name
+}
+
+resource "homelabops_app" "pg" {
+  name       = "pg"
+  type       = "postgres"
+  image      = "` + sitePostgres + `"
+  replicas   = 3
+  network    = homelabops_network.apps.name
+  upstreams  = { dcs = { app = homelabops_app.dcs.id } }
+  volumes    = { data = { path = "/var/lib/postgresql/data", size = "2GiB" } }
+  secrets_wo = { superuser = "super-6f1d", replication = "replication-6f1d" }
+  rollout    = { min_healthy_time = "1s", settle_time = "1s", drain_timeout = "1s" }
+  %[1]s
+}
+
+resource "homelabops_app" "edge" {
+  name      = "edge"
+  type      = "haproxy"
+  image     = "haproxy/3.0.11"
+  replicas  = 2
+  network   = homelabops_network.apps.name
+  upstreams = { db = { app = homelabops_app.db.id } }
+  params    = { frontends = [{ name = "db", port = 3306, mode = "tcp", upstream = "db", check = { type = "galera" } }] }
+  devices   = { eth1 = { type = "nic", nictype = "macvlan", parent = "eth0", name = "eth1" } }
+  endpoint  = { listen_address = %[2]q, ports = [{ listen = 3306 }], vrrp = { router_id = 61, prefix_length = 24, interface = "eth1" } }
+  %[1]s
+}
+`
+
+func TestOfficialUpgradeWithReplicatedDatabases(t *testing.T) {
+	t.Parallel()
+	s := storeScene{newOrdinaryScene(t, "postgres/trixie", "haproxy/trixie"), replicatedStores["galera"], "galera"}
+	built, err := terraform.Earlier(t.Context(), "../../..", "bb7b1b59")
+	s.do(err)
+	earlier, now := &cli{t: t, w: built.In(s.w.Dir)}, &cli{t: t, w: s.w}
+	config := func(more string) string {
+		return s.block() + `resource "homelabops_network" "apps" { name = "hl-apps" }` + "\n" + s.app("db", 3, more) +
+			fmt.Sprintf(earlierDatabases, more, s.LANAddress(0))
+	}
+	earlier.apply(config(""))
+	s.put("db", "before")
+	o := newOperator(s.scene, now)
+
+	t.Log("no instance is replaced, and the plan and status name what the instances lack")
+	instances := s.list("list", "^(db|pg|dcs|edge)-", "--columns", "n")
+	says(t, o.types("terraform apply"), "WAL has no limit", "Galera waits for all members", "Floating address ignores backends")
+	says(t, o.types("homelabops status"), "sync standby", "synced", "follower", "max_slot_wal_keep_size")
+	if after := s.list("list", "^(db|pg|dcs|edge)-", "--columns", "n"); after != instances {
+		t.Errorf("the instances were %s, and are %s", instances, after)
+	}
+
+	t.Log("the arguments tell that a replica is missing")
+	o.types("incus delete --force dcs-2-g0")
+	says(t, o.types("homelabops status"), "replica 2 of dcs has no instance")
+	o.types("terraform apply")
+
+	t.Log("the advice ends the warnings")
+	now.write(config(`environment = { ANY = "variable" }`))
+	o.types("terraform apply")
+	hasNoWarning(t, now.applies(config(`environment = { ANY = "variable" }`)))
+	s.has("db", 3, "before")
+	if status := o.types("homelabops status"); strings.Contains(status, "PROBLEM") || strings.Contains(status, "unknown") {
+		t.Errorf("status says:\n%s", status)
+	}
+}
