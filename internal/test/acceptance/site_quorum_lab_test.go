@@ -162,15 +162,15 @@ func (s *quorumScene) losesANodeInAnUpdate() {
 func (s *quorumScene) getsABrokenMemberRebuilt() {
 	o := s.operator
 	broken := o.instanceOn("db", "m2")
-	damage := `for file in /var/lib/etcd/*/member/wal/*.wal; do dd if=/dev/urandom of=$file bs=1k count=8 conv=notrunc; done`
-	if s.kind == "galera" {
-		damage = `pkill -KILL mariadbd; dd if=/dev/urandom of=/var/lib/mysql/galera/ibdata1 bs=16k count=64 conv=notrunc`
-	}
+	file := map[string]string{
+		"etcd":   "/var/lib/etcd/" + broken + "/member/wal/0000000000000000-0000000000000000.wal",
+		"galera": "/var/lib/mysql/galera/ibdata1",
+	}[s.kind]
 
 	s.writesDuring("the rebuild of "+broken, "m1", func() {
 		damaged := time.Now()
-		s.Exec(s.t, s.project, broken, "sh", "-c", damage)
-		_, _ = o.tries("incus restart --force " + broken) // etcd exits at once
+		o.types("incus pause " + broken + " && head -c 1M /dev/urandom | incus file push - " + broken + file)
+		_, _ = o.tries("incus stop --force " + broken + " && incus start " + broken) // etcd exits at once
 		o.hears(damaged, broken)
 		o.types("homelabops status")
 		out := o.types("terraform apply")
