@@ -1,6 +1,7 @@
 package incus
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -15,6 +16,11 @@ func (c *Client) Cached(now func() time.Time) *Client {
 	copied.now = now
 	return &copied
 }
+
+// Uncached returns a context whose reads replace the answers in the cache. It is for a caller that waits for an answer to change.
+func Uncached(ctx context.Context) context.Context { return context.WithValue(ctx, uncachedKey{}, true) }
+
+type uncachedKey struct{}
 
 // cache is the memory of all plans of a process.
 type cache struct {

@@ -99,6 +99,9 @@ func sharedRead[T any](ctx context.Context, c *Client, k call, read func(context
 	}
 	if c.now != nil {
 		defer c.link.cache.use(c.now)()
+		if ctx.Value(uncachedKey{}) != nil {
+			c.link.cache.memory.forget(func(path string) bool { return path == k.path })
+		}
 		ask = c.link.cache.memory.before(k.path, key, ask)
 	}
 	if !c.aside {

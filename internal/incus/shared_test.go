@@ -61,6 +61,7 @@ func TestCacheReusesListUntilChange(t *testing.T) {
 			{func() { time.Sleep(2 * time.Second) }, 2},
 			{func() { must(t, client.CreateProject(t.Context(), incus.Project{Name: "other"})) }, 3},
 			{func() { _, _ = client.DeleteInstance(t.Context(), "web") }, 4},
+			{func() { _, _ = reader.GetInstances(incus.Uncached(t.Context()), incus.InstancesFilter{}) }, 5},
 		} {
 			one.before()
 			_, err := reader.GetInstances(t.Context(), incus.InstancesFilter{})

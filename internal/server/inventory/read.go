@@ -102,6 +102,7 @@ func (r Reader) settled(ctx context.Context, name string) (App, fleet.Fleet, err
 			return a, nodes, err
 		}
 		r.Known = Project{}
+		ctx = incus.Uncached(ctx)
 		if err := r.Clock.Sleep(ctx, retry.BusyPause); err != nil {
 			return a, nodes, err
 		}
