@@ -29,6 +29,9 @@ resource "homelabops_app" "pg" {
   upstreams  = { dcs = { app = homelabops_app.dcs.id } }
   volumes    = { data = { path = "/var/lib/postgresql/data", size = "2GiB" } }
   secrets_wo = { superuser = "super-6f1d", replication = "replication-6f1d" }
+
+  secrets_wo_version = 1
+
   rollout    = { min_healthy_time = "1s", settle_time = "1s", drain_timeout = "1s" }
   %[1]s
 }
