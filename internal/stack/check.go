@@ -39,7 +39,7 @@ func check(ctx context.Context, e *rollout.Engine, files fileReader, known facts
 		return found, err
 	}
 
-	ofSocket, err := socketNotices(ctx, e, known.resolved)
+	ofSocket, err := known.checkSecretLabels(ctx, e)
 	if err != nil {
 		return found, err
 	}

@@ -1,19 +1,22 @@
 package stack
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // Each apply writes the listing of a service. An outdated one is a change of its own only if the project has a socket that reads it.
 
-func listingDigest(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
+// listingOf returns the value of listing.Key for a service.
+func (b blueprint) listingOf(s compose.Service, image compose.Image) string {
+	return s.ListingWith(image).Reveal(renderer.App{Variables: b.Secrets}.Reveal).Text()
+}
 
 // socketsIn returns the agents of the project's sockets.
 func socketsIn(project inventory.Project) (agents []incus.Instance) {
@@ -27,7 +30,7 @@ func listingsOf(seen inventory.App) (digests []string) {
 	}
 	for _, replica := range seen.Replicas {
 		if i := replica.Active; i != nil && !i.Unreachable() {
-			digests = append(digests, listingDigest(i.Config[listing.Key]))
+			digests = append(digests, listing.Digest(i.Config[listing.Key]))
 		}
 	}
 	return sortedOnce(digests)
@@ -38,6 +41,6 @@ func (s ServiceChange) hasOutdatedListing() bool {
 	if s.before == nil {
 		return false
 	}
-	wanted := listingDigest(s.service.ListingWith(s.before.Facts).Text())
+	wanted := listing.Digest(s.service.ListingWith(s.before.Facts).Text())
 	return slices.ContainsFunc(s.before.Listings, func(digest string) bool { return digest != wanted })
 }

@@ -128,7 +128,7 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 	record.Arguments = f.resolved.Packed
 
 	want.Arguments = record.text()
-	want.Listing = s.service.ListingWith(image).Text()
+	want.Listing = f.resolved.listingOf(*s.service, image)
 	want.RestorePoint = s.Want.RestorePoint
 	want.Ended = now.Ended
 	want.Prior = f.priorOf(s, now)
@@ -220,7 +220,7 @@ func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) servic
 	kept.Summary.Order = order
 	kept.Config = storeConfig(want.DesiredState)
 	want.Arguments = kept.text()
-	want.Listing = s.service.ListingWith(now.Facts).Text()
+	want.Listing = f.resolved.listingOf(*s.service, now.Facts)
 	want.App = f.resolved.withSecretsForOld(want.App)
 
 	q := f.prepareVolumes(want, nil)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -125,6 +126,9 @@ func (w *Work) ReplacementBlocker() string {
 		getsImage := s.before != nil && !s.Removed() && !s.keepsImage()
 		if getsImage && len(w.facts.deployed.volumes) > 0 {
 			return "roll back the new image of service " + s.Name
+		}
+		if s.before != nil && !s.Removed() && len(s.before.Listings) > 0 && s.service.Listing().Hidden {
+			return "keep service " + s.Name + " hidden from Docker's socket, as long as the stack lacks " + listing.ShareLine
 		}
 	}
 	return ""

@@ -5,8 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"slices"
-	"strings"
+	"maps"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
@@ -16,9 +15,6 @@ const Key = app.TagPrefix + "listing"
 
 // LabelFile stands for the labels in a label_file, which a stack doesn't read.
 const LabelFile = "label_file"
-
-// HiddenTitle is the title of the warning about a service that no answer has.
-const HiddenTitle = "Docker's socket hides a service"
 
 // Listing describes a service as Docker would. Each client of the socket can read it. Its JSON names are part of app.Format.
 type Listing struct {
@@ -33,6 +29,31 @@ type Listing struct {
 	Secret []string `json:"secret,omitempty"`
 	// Hidden keeps the service out of all answers, because a route could lose its login without one of those labels.
 	Hidden bool `json:"hidden,omitempty"`
+	// Unrevealed is the Digest that the listing had before Reveal. It is empty unless a label has a value from secrets_wo.
+	Unrevealed string `json:"unrevealed,omitempty"`
+}
+
+// Reveal returns the listing with the values of secrets_wo in its labels, in place of their placeholders.
+func (l Listing) Reveal(reveal func(texts ...string) []string) Listing {
+	labels := map[string]string{}
+	for name, value := range l.Labels {
+		texts := reveal(name, value)
+		labels[texts[0]] = texts[1]
+	}
+	if !maps.Equal(labels, l.Labels) {
+		l.Unrevealed = Digest(l.Text())
+		l.Labels = labels
+	}
+	return l
+}
+
+// Digest identifies a value of Key. It doesn't depend on the values of secrets_wo, so the state may have it.
+func Digest(text string) string {
+	var l Listing
+	if json.Unmarshal([]byte(text), &l) == nil && l.Unrevealed != "" {
+		return l.Unrevealed
+	}
+	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text)))
 }
 
 // Text returns the value of Key.
@@ -45,23 +66,6 @@ func (l Listing) Text() string {
 func Of(config map[string]string) (l Listing, has bool) {
 	err := json.Unmarshal([]byte(config[Key]), &l)
 	return l, err == nil
-}
-
-// Warnings says what the clients of a socket miss of a service, and what to do about it.
-func (l Listing) Warnings(service string) app.Warnings {
-	const advice = "If the value is no secret, move its variable to the stack's `variables`. See " + app.Manual + "guides/docker-socket.md#labels-with-secrets"
-	names := strings.Join(l.Secret, ", ")
-	switch {
-	case slices.Contains(l.Secret, LabelFile):
-		return app.Warnings{app.Warningf(HiddenTitle, "%s has label_file, which is not read, so it has no route. Move its lines to labels.", service)}
-	case l.Hidden:
-		return app.Warnings{app.Warningf(HiddenTitle, "%s has a secret in the label %s, so its routes and middlewares are missing. "+
-			"Give passwords to Traefik in a usersfile. %s", service, names, advice)}
-	case len(l.Secret) > 0:
-		return app.Warnings{app.Warningf("Docker's socket leaves out a widget", "%s has a secret in the label %s. "+
-			"Write {{HOMEPAGE_VAR_NAME}} there, and give that variable to Homepage. %s", service, names, advice)}
-	}
-	return nil
 }
 
 // Paths in the agent's instance.

@@ -92,7 +92,7 @@ func configure(ctx context.Context, folder string, m machine) (configuration, er
 	}
 
 	checkPorts(c.resources)
-	c.nameSecretLabels()
+	c.shareSecretLabels()
 	c.nameReaders(uses)
 	return c, ctx.Err()
 }

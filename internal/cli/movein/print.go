@@ -80,7 +80,8 @@ func (r *resource) String() string {
 
 // paragraphs has the order of the arguments.
 var paragraphs = [][]string{
-	{"name", "files", "env_files", "variables"}, {"contents"}, {"adopt_folders", "volumes"}, {"docker_socket", "host_network", "overrides"},
+	{"name", "files", "env_files", "variables"}, {"contents"}, {"adopt_folders", "volumes"},
+	{"docker_socket", "share_secret_labels", "host_network", "overrides"},
 }
 
 func (r *resource) block() string {
@@ -114,6 +115,9 @@ func (r *resource) arguments() object {
 	}
 	if in.DockerSocket != "" {
 		all["docker_socket"] = reference("homelabops_docker_socket.home.id")
+	}
+	if in.SharesSecretLabels {
+		all["share_secret_labels"] = true
 	}
 	if in.HostNetwork.Parent != "" {
 		all["host_network"] = object{"parent": in.HostNetwork.Parent}

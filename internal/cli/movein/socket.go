@@ -2,8 +2,10 @@ package movein
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
@@ -37,15 +39,23 @@ func (c *configuration) hasSocket() bool {
 	return slices.ContainsFunc(c.resources, func(r *resource) bool { return r.input.DockerSocket != "" })
 }
 
-// nameSecretLabels says which labels the socket would leave out.
-func (c *configuration) nameSecretLabels() {
+// shareSecretLabels lets the socket list the labels with secrets, as Docker does, and says who can read them.
+func (c *configuration) shareSecretLabels() {
 	if !c.hasSocket() {
 		return
 	}
 	for _, r := range c.resources {
 		for _, s := range r.services() {
-			for _, w := range s.Listing().Warnings("service " + s.Name) {
-				r.todof("%s", w)
+			l := s.Listing()
+			if slices.Contains(l.Secret, listing.LabelFile) {
+				r.todof("%s", l.WhyHidden("service "+s.Name))
+			}
+
+			labels := slices.DeleteFunc(slices.Clone(l.Secret), func(name string) bool { return name == listing.LabelFile })
+			if len(labels) > 0 {
+				r.input.SharesSecretLabels = true
+				r.notef("Service %s has a secret in the label %s. With share_secret_labels, each service that mounts Docker's socket "+
+					"can read it, as in Docker.", s.Name, strings.Join(labels, ", "))
 			}
 		}
 	}

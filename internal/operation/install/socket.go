@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
@@ -50,8 +52,26 @@ func (d DockerSocket) read(ctx context.Context) (inventory.Project, []site, erro
 
 // Check returns inventory.ErrRefused if the server can't run the agents.
 func (d DockerSocket) Check(ctx context.Context) error {
-	_, sites, err := d.read(ctx)
-	return cmp.Or(err, checkSites(ctx, d.Engine, sites))
+	project, sites, err := d.read(ctx)
+	return cmp.Or(err, checkSites(ctx, d.Engine, sites), d.checkHidden(project))
+}
+
+// checkHidden refuses a new socket that would hide a service. One that has an agent or a client is not new, and must remain repairable.
+func (d DockerSocket) checkHidden(project inventory.Project) error {
+	file := "unix:" + listing.ServerFile(d.Engine.Incus.Project()+"/"+d.Name)
+	for _, raw := range project.Instances {
+		for _, device := range raw.Devices {
+			if device["listen"] == file || device["connect"] == file {
+				return nil
+			}
+		}
+	}
+
+	hidden := listing.HiddenAmong(project.Where(isLasting))
+	if len(hidden) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: apply the following before you add the socket.\n\n%s", inventory.ErrRefused, strings.Join(hidden, "\n\n"))
 }
 
 // Read returns the state of each agent by its instance, and which services the agents hide.
@@ -66,25 +86,20 @@ func (d DockerSocket) Read(ctx context.Context) (states map[string]string, warni
 	for _, s := range sites {
 		states[s.settings.Instance] = s.state(trusted)
 	}
-	return states, hiddenServices(project), err
+	for _, why := range listing.HiddenAmong(project.Where(isLasting)) {
+		warnings.Add(listing.HiddenWarning(why))
+	}
+	return states, warnings, err
 }
 
-// hiddenServices warns of the services whose labels have secrets.
-func hiddenServices(project inventory.Project) (warnings app.Warnings) {
-	for _, raw := range project.Instances {
-		if l, _ := listing.Of(raw.Config); l.Hidden && !temporary.IsInstance(raw.Name) {
-			warnings.Add(l.Warnings("service " + raw.Config[app.KeyService] + " of stack " + app.OwnerOf(raw.Config))...)
-		}
-	}
-	return warnings
-}
+func isLasting(raw incus.Instance) bool { return !temporary.IsInstance(raw.Name) }
 
 // UnlistedStacks warns of the stacks that only an earlier release has applied. Their next plan sees the socket.
 func (d DockerSocket) UnlistedStacks(ctx context.Context) app.Warnings {
 	project, _ := inventory.ReadProject(ctx, d.Engine.Incus, inventory.NoStates) // Check reports an error
 	names := map[string]bool{}
 	for _, raw := range project.Instances {
-		if _, has := listing.Of(raw.Config); !has && raw.Config[app.KeyService] != "" && !temporary.IsInstance(raw.Name) {
+		if _, has := listing.Of(raw.Config); !has && raw.Config[app.KeyService] != "" && isLasting(raw) {
 			names[app.OwnerOf(raw.Config)] = true
 		}
 	}

@@ -71,6 +71,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 	d.readNetwork()
 	d.readHostNetwork(ctx)
 	d.readDockerSocket(project)
+	d.Input.SharesSecretLabels = m.SharesLabels.ValueBool()
 	for name, value := range m.Overrides.Elements() {
 		var one overrideModel
 		if object, _ := value.(types.Object); d.Given("overrides", object) && d.Fields(ctx, path.Root("overrides").AtMapKey(name), object, &one) {
@@ -173,7 +174,7 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 // known reports whether Terraform knows all that the plan of a stack depends on. That excludes the values of secrets.
 func (m *model) known(ctx context.Context) bool {
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
-		m.Volumes, m.Backup, m.Contents, m.EnvFiles, m.AdoptFolders, m.SharedStorage, m.DockerSocket,
+		m.Volumes, m.Backup, m.Contents, m.EnvFiles, m.AdoptFolders, m.SharedStorage, m.DockerSocket, m.SharesLabels,
 		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.MinAge,
 		m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
 		m.Node, m.Subnet, m.HostNetwork, m.Uplink, m.ListenAddress, m.OnFailure,

@@ -44,6 +44,7 @@ type model struct {
 	Overrides      types.Map      `tfsdk:"overrides"`
 	Volumes        types.Map      `tfsdk:"volumes"`
 	DockerSocket   types.String   `tfsdk:"docker_socket"`
+	SharesLabels   types.Bool     `tfsdk:"share_secret_labels"`
 	SharedStorage  types.Object   `tfsdk:"shared_storage"`
 	Rollout        types.Object   `tfsdk:"rollout"`
 	RenamedFrom    types.String   `tfsdk:"renamed_from"`
@@ -163,6 +164,11 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				Optional: true, Validators: workload.NotEmpty,
 				MarkdownDescription: "`id` of a `homelabops_docker_socket`. Services that mount Docker's socket can then " +
 					"[read about all workloads of the project](../guides/docker-socket.md).",
+			},
+			"share_secret_labels": schema.BoolAttribute{
+				Optional: true,
+				MarkdownDescription: "Lets each client of a `homelabops_docker_socket` read the [labels that have a secret]" +
+					"(../guides/docker-socket.md#labels-with-secrets), as in Docker. Plans, the state and logs still don't show them.",
 			},
 			"rollout":      rollout,
 			"renamed_from": workload.RenamedFromAttribute(),

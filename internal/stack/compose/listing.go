@@ -10,8 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 )
 
-// widgetPrefix begins the labels with which Homepage shows figures of a service. They often have a key, and no route depends on them.
-const widgetPrefix = "homepage.widget"
+// dashboardPrefixes begin the labels of dashboards and monitors. They often have a key, and no route depends on them. Homepage's widget comes
+// first, so that a service keeps its entry without it.
+var dashboardPrefixes = []string{"homepage.widget", "homepage.", "glance.", "kuma.", "diun.", "wud."}
 
 // secretLabel matches the labels whose value is a secret, whatever its variable is called.
 var secretLabel = regexp.MustCompile(`(?i)\.customrequestheaders\.|(auth\.users|key|token|secret|password)$`)
@@ -25,7 +26,8 @@ func (c *converter) readListing() {
 	private := c.privateLabels()
 	for name, value := range l.Labels {
 		label, isPrivate := private[name+"="+value]
-		if isPrivate && (secretLabel.MatchString(name) || slices.ContainsFunc(label.variables, c.mayBeSecret)) {
+		isSecret := isPrivate && (secretLabel.MatchString(name) || slices.ContainsFunc(label.variables, c.mayBeSecret))
+		if isSecret && !c.SharesSecretLabels {
 			l.Secret = append(l.Secret, label.shown)
 		}
 	}
@@ -37,14 +39,15 @@ func (c *converter) readListing() {
 	c.listing = withoutSecrets(l)
 }
 
-// withoutSecrets never leaves out a label alone, because it may be the login of a route.
+// withoutSecrets leaves out all labels for a dashboard that would lack one. Any other secret label may be the login of a route, so it hides
+// the whole service.
 func withoutSecrets(l listing.Listing) listing.Listing {
-	isWidget := func(name string) bool { return strings.HasPrefix(name, widgetPrefix) }
-	if slices.ContainsFunc(l.Secret, func(name string) bool { return !isWidget(name) }) {
-		return listing.Listing{Secret: l.Secret, Hidden: true}
-	}
-	if len(l.Secret) > 0 {
-		maps.DeleteFunc(l.Labels, func(name, _ string) bool { return isWidget(name) })
+	for _, secret := range l.Secret {
+		at := slices.IndexFunc(dashboardPrefixes, func(prefix string) bool { return strings.HasPrefix(secret, prefix) })
+		if at < 0 {
+			return listing.Listing{Secret: l.Secret, Hidden: true}
+		}
+		maps.DeleteFunc(l.Labels, func(name, _ string) bool { return strings.HasPrefix(name, dashboardPrefixes[at]) })
 	}
 	return l
 }

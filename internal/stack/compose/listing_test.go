@@ -17,6 +17,7 @@ func TestASecretInALabelHidesItsServiceOrItsWidget(t *testing.T) {
 		`label_file: a.labels`:                                                   hiddenBy("label_file"),
 		`labels: {rule: a, homepage.widget.key: "${KEY}", homepage.widget.a: b}`: `"labels":{"rule":"a"},`,
 		`labels: {homepage.widget.key: "${KEY}", users: "${KEY}"}`:               `"hidden":true`,
+		`labels: {rule: a, kuma.db.password: "${KEY}", kuma.db.name: b}`:         `"labels":{"rule":"a"},`,
 		`labels: {homepage.widget.type: a}`:                                      `"labels":{"homepage.widget.type":"a"}`,
 	}) {
 		all := web(keys, "environment: [KEY]")
@@ -28,6 +29,11 @@ func TestASecretInALabelHidesItsServiceOrItsWidget(t *testing.T) {
 		tellsTooMuch := l.Hidden && len(l.Labels) > 0
 		if got := l.Text(); !strings.Contains(got, want) || strings.Contains(got, "hunter2") || tellsTooMuch {
 			t.Errorf("%s: got %s, want %s", keys, got, want)
+		}
+
+		in.SharesSecretLabels = true
+		if shared := serviceOf(t, in, "web").Listing(); (len(shared.Secret) > 0) != strings.HasPrefix(keys, "label_file") {
+			t.Errorf("%s: with shared labels, got %s", keys, shared.Text())
 		}
 	}
 }

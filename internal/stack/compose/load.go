@@ -19,6 +19,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -350,10 +351,18 @@ func (r *reader) checkUsed(services []Service) error {
 	if err != nil {
 		return err
 	}
+	labelAdvice := ""
+	for _, s := range services {
+		text = append(text, s.listing.Text()...)
+		if len(s.listing.Secret) > 0 {
+			labelAdvice = ". If only a label has it, add " + listing.ShareLine + " to the stack"
+		}
+	}
+
 	for _, name := range slices.Sorted(slices.Values(r.Secrets)) {
 		if !strings.Contains(string(text), renderer.SecretPlaceholder(name)) {
 			return &Error{Text: fmt.Sprintf("no service uses the secret %[1]s. "+
-				"Write ${%[1]s} in a Compose file or an env file, or remove it from secrets_wo", name)}
+				"Write ${%[1]s} in a Compose file or an env file, or remove it from secrets_wo%s", name, labelAdvice)}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Variables)) {

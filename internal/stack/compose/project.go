@@ -54,6 +54,8 @@ type Input struct {
 	Project     string // of Incus
 	// DockerSocket is the ID of the homelabops_docker_socket for the mounts of Docker's socket; empty to refuse them.
 	DockerSocket string
+	// SharesSecretLabels lets the clients of the project's sockets read the labels that have secrets.
+	SharesSecretLabels bool
 	// Lenient leaves out the settings in Project.Recent, as b3915cf7 did. AsBefore implies it.
 	Lenient bool
 	// WithoutRestarts leaves out the settings in Project.Restarts, as 22a7f2de did. Lenient implies it.

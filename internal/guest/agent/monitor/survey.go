@@ -100,6 +100,7 @@ func Survey(ctx context.Context, server *incus.Client, checker redundancy.Checke
 			o.Problems = append(o.Problems, name+": "+strings.TrimSuffix(w.Text, "."))
 		}
 	}
+	o.Problems = append(o.Problems, p.hiddenServices()...)
 	return o, ctx.Err()
 }
 

@@ -155,14 +155,13 @@ func TestOnlyAMountGetsTheSocketAndNoAnswerHasASecret(t *testing.T) {
     volumes: ["planted:/planted-target"]
     configs: [planted]
     labels: {rule: a, homepage.widget.key: "${KEY}"}
-  guarded: {SERVICE, restart: always, labels: {rule: planted-route, users: "${DB_PASSWORD}"}}
   door: {SERVICE, restart: always, volumes: ["/var/run/docker.sock:/var/run/docker.sock:ro"]}
 volumes: {planted: }
 configs: {planted: {content: planted-file}}`)
 	config := With(With(s.Config, "secrets_wo", Values{"KEY": "planted-secret"}), "secrets_wo_version", 1)
 	Says(t, s.Plan(config).Diagnostics, "Invalid Compose project", "docker_socket = homelabops_docker_socket.home.id")
 	Says(t, s.Plan(With(config, "docker_socket", "other/home")).Diagnostics, "Invalid Docker socket", `is in project "other"`)
-	s.AppliesWith(With(config, "docker_socket", "default/home"), listing.HiddenTitle, "service guarded has a secret in the label users")
+	s.AppliesWith(With(config, "docker_socket", "default/home"), "Docker's socket leaves out labels", listing.ShareLine)
 
 	for name, want := range map[string]bool{"shop-door": true, "shop-web": false} {
 		if i, _ := s.Incus.Instance(name); (i.Devices["docker.sock"] != nil) != want {
@@ -174,7 +173,7 @@ configs: {planted: {content: planted-file}}`)
 	until := s.Clock.Now().Truncate(time.Second).Add(time.Second).Unix()
 	for path, want := range map[string]string{
 		"/version": "ApiVersion", "/info": `"Containers":2`, "/networks": "shop_default", "/networks/shop_default": "shop-web-1",
-		"/containers/json?all=1": "shop-web-1", "/containers/shop-web-1/json": `"healthy"`, "/containers/shop-guarded-1/json": "No such container",
+		"/containers/json?all=1": "shop-web-1", "/containers/shop-web-1/json": `"healthy"`,
 		"/containers/shop-web-1/stats?stream=0": "memory_stats", "/images/registry.example.net/full:1/json": "full@sha256:",
 		"/events?until=" + strconv.FormatInt(until, 10): `"start"`,
 	} {
@@ -182,4 +181,62 @@ configs: {planted: {content: planted-file}}`)
 			t.Errorf("%s answers %s", path, text)
 		}
 	}
+}
+
+const guarded = `services:
+  door: {SERVICE, restart: always, container_name: door, labels: {rule: "${KEY} ${DB_PASSWORD}"}}
+  web: {SERVICE, restart: always, environment: [KEY]}`
+
+func TestSecretLabelsAreSharedOrRefused(t *testing.T) {
+	t.Parallel()
+	s := NewShop(t)
+	s.Write(".env", "DB_PASSWORD=planted-1")
+	s.Compose(guarded)
+	withKey := func(version int) Values {
+		return With(With(s.Config, "secrets_wo", Values{"KEY": "planted-key-" + strconv.Itoa(version)}), "secrets_wo_version", version)
+	}
+	shared := func(version int) Values { return With(withKey(version), "share_secret_labels", true) }
+	hasNoSecret := func(said string) {
+		t.Helper()
+		if text := said + s.State.String() + string(s.Private); strings.Contains(text, "planted") {
+			t.Errorf("a secret is in: %s", text)
+		}
+	}
+
+	// Neither a socket nor a stack begins to hide a service.
+	s.MustApply(withKey(1))
+	s.NewOffsite(backuptest.NewRepository())
+	Says(t, s.DockerSocket().Plan(Values{"name": "home"}).Diagnostics, "Change refused", "service door of stack shop", listing.ShareLine)
+	Says(t, s.Plan(With(withKey(1), "docker_socket", "default/home")).Diagnostics, "Change refused", "label rule", listing.ShareLine)
+	wasStopped := s.NotesStops()
+	hasNoSecret(Texts(s.Apply(shared(1))))
+	socket, _ := addSocket(s.World)
+	socket.lists("/door=planted-key-1 planted-1 /shop-web-1=")
+	s.MustBeSettled(shared(1))
+	Says(t, s.Plan(withKey(1)).Diagnostics, "Change refused", "service door has a secret in the label rule", listing.ShareLine)
+
+	// Both kinds of secrets can be rotated.
+	s.Write(".env", "DB_PASSWORD=planted-2")
+	hasNoSecret(Texts(s.Apply(shared(1))))
+	socket.lists("/door=planted-key-1 planted-2 /shop-web-1=")
+	hasNoSecret(Texts(s.Apply(shared(2))))
+	socket.lists("/door=planted-key-2 planted-2 /shop-web-1=")
+	if wasStopped("shop-door") {
+		t.Error("a label has restarted its service")
+	}
+
+	// A service that an earlier release has hidden can be updated, but each plan warns of it.
+	s.Edit("shop-door", func(i *incus.Instance) {
+		i.Config[listing.Key] = listing.Listing{Secret: []string{"rule"}, Hidden: true}.Text()
+	})
+	s.Refresh()
+	s.AppliesWith(With(withKey(2), "variables", Values{"TAG": "1.1.0"}), listing.HiddenTitle, "paths may be open", listing.ShareLine)
+	socket.lists("/shop-web-1=")
+	if said := Texts(socket.Refresh()); !strings.Contains(said, "paths may be open: service door of stack shop") {
+		t.Errorf("the refresh of the socket said: %s", said)
+	}
+	Says(t, s.Replace(With(withKey(2), "variables", Values{"TAG": "1.1.0"})), "Change refused", listing.ShareLine)
+	renamed := With(With(With(withKey(2), "variables", Values{"TAG": "1.1.0"}), "name", "store"), "renamed_from", "shop")
+	Says(t, s.Replace(renamed), "Change refused", listing.ShareLine)
+	s.Has("docker-socket-home", "shop-door", "shop-web")
 }
