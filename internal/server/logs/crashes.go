@@ -3,8 +3,10 @@ package logs
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
@@ -26,7 +28,10 @@ type Crashes struct {
 // FindCrashes returns nil unless an instance keeps crashing. It sends requests only if the instance was restarted lately.
 func FindCrashes(ctx context.Context, server Incus, i *inventory.Instance, now time.Time) (*Crashes, error) {
 	v := In(i.Devices)
-	if v == (Volume{}) || i.Restarted == nil || (i.Running() && now.Sub(i.Restarted.Last) > 2*window) {
+	if v == (Volume{}) {
+		return findOnConsole(ctx, server, i, now)
+	}
+	if i.Restarted == nil || (i.Running() && now.Sub(i.Restarted.Last) > 2*window) {
 		return nil, nil
 	}
 	runs, err := Restarts(ctx, server, i)
@@ -47,6 +52,21 @@ func FindCrashes(ctx context.Context, server Incus, i *inventory.Instance, now t
 		c.Output = found[ended].Content
 	}
 	return c, err
+}
+
+// findOnConsole is FindCrashes for a member of a cluster that has no log, and would otherwise count as starting for ever. The launcher says on
+// the console that it delays a start, which it does only after several quick restarts.
+func findOnConsole(ctx context.Context, server Incus, i *inventory.Instance, now time.Time) (*Crashes, error) {
+	isMember := app.LayoutOf(i.Config).IsCluster
+	if !isMember || !i.Running() || now.Sub(i.LastStart) > grace {
+		return nil, nil
+	}
+
+	output, err := server.GetInstanceConsole(ctx, i.Name)
+	if !strings.HasPrefix(output, launcher.PauseNotice) {
+		return nil, err
+	}
+	return &Crashes{Restarts: restarts, First: i.LastStart.Add(-grace), Last: i.LastStart}, nil
 }
 
 // Restarts returns the runs of an instance since an apply has last started it, as far as its log still has them.
