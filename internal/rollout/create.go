@@ -202,7 +202,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.pending, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
 	c.Tags[app.KeyPages] = rep.next.Pages.Text()
-	c.Tags[listing.Key] = r.want.Listing
+	c.Tags[listing.Key] = listing.WithClosed(r.want.Listing, r.want.ClosesRoutes)
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
 	c.Tags[app.KeyReturn] = r.undoPoint
 	c.Tags[app.KeyAvoids] = r.avoidsTag(rep)

@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -199,20 +198,6 @@ func (r *run) noteArguments(ctx context.Context) error {
 			return nil
 		}
 		return r.instances.Tag(ctx, rep.Instance, rep.want.Spec.InPlace.Description, tags)
-	}
-	return nil
-}
-
-// noteListing updates the listing of the instances that stay.
-func (r *run) noteListing(ctx context.Context) error {
-	for _, rep := range r.replicas {
-		stays := rep.Current != nil && !rep.Creates() && rep.Action != plan.Remove && rep.Action != plan.Skip
-		if !stays || r.want.Listing == "" || rep.Current.Config[listing.Key] == r.want.Listing {
-			continue
-		}
-		if err := r.instances.Tag(ctx, rep.Instance, rep.want.Spec.InPlace.Description, map[string]string{listing.Key: r.want.Listing}); err != nil {
-			return err
-		}
 	}
 	return nil
 }

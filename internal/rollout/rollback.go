@@ -54,6 +54,7 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 		ends.Go(func() { b.end(b.prefix(ctx)) })
 	}
 	ends.Wait()
+	reopenRoutes(ctx, all)
 	_ = g.runs[0].prune(ctx, false) // it only warns
 	return report(ctx, failure, all)
 }

@@ -23,7 +23,7 @@ type strategy struct {
 // byReplica is for changes in place, for a rolling update, and for an App whose replicas each protect their own data. They never stop all at once.
 var byReplica = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
-	Start:   []stage[*run]{{resizeAll, inTurn}, {(*run).forward, alongUpstreams}, {awaitRolledPages, together}},
+	Start:   []stage[*run]{{resizeAll, inTurn}, {closeRoutes, once}, {(*run).forward, alongUpstreams}, {awaitRolledPages, together}},
 	Commit:  []stage[*run]{{(*run).checkUnsettled, inTurn}, {(*run).commit, regardless}, {prune, once}},
 	Back:    []stage[*rollback]{{removeNew, backward}, {resumeOld, inTurn}},
 }
@@ -34,7 +34,7 @@ var recreate = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
 	Stop: []stage[*run]{
 		{createAll, inTurn}, {resizeAll, inTurn}, {chooseDisks, inTurn}, {clearPoint, once}, {enableEarlySnapshots, once},
-		{closePorts, together}, {ifStopping(stopAll), againstUpstreams}, {suspendAll, together}, {adoptFiles, inTurn},
+		{closeRoutes, once}, {closePorts, together}, {ifStopping(stopAll), againstUpstreams}, {suspendAll, together}, {adoptFiles, inTurn},
 	},
 	Save: []stage[*run]{{takePoint, once}},
 	Start: []stage[*run]{
@@ -53,7 +53,8 @@ var recreate = strategy{
 var withoutData = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
 	Stop: []stage[*run]{
-		{createAll, inTurn}, {resizeAll, inTurn}, {closePorts, together}, {ifStopping(stopAll), againstUpstreams}, {suspendAll, together},
+		{createAll, inTurn}, {resizeAll, inTurn},
+		{closeRoutes, once}, {closePorts, together}, {ifStopping(stopAll), againstUpstreams}, {suspendAll, together},
 	},
 	Start: []stage[*run]{
 		{renameAll, together}, {startAll, alongUpstreams}, {promoteAll, together},

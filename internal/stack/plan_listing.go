@@ -8,6 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
@@ -43,4 +44,37 @@ func (s ServiceChange) hasOutdatedListing() bool {
 	}
 	wanted := listing.Digest(s.service.ListingWith(s.before.Facts).Text())
 	return slices.ContainsFunc(s.before.Listings, func(digest string) bool { return digest != wanted })
+}
+
+// closeRoutes sets ClosesRoutes in the requests of the services that stay, which are in the order of Change.staying. It returns the warning for that.
+func (f facts) closeRoutes(wants []plan.Request) app.Warnings {
+	services := f.change.staying()
+	var updates []listing.Update
+	for n, s := range services {
+		u := listing.Update{Replaces: s.Plan.Has(plan.Replace)}
+		u.After, _ = listing.Parse(wants[n].Listing)
+		u.KeepsAddress = slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool { return t.Steps.Has(plan.SuspendOld) })
+		if now := f.services[s.Name].now; now != nil && len(now.Listings) > 0 { // the project has a socket
+			for _, i := range now.Seen.Instances() {
+				if l, isKnown := listing.Of(i.Config); isKnown && !l.Hidden {
+					u.Before = append(u.Before, l)
+				}
+			}
+		}
+		updates = append(updates, u)
+	}
+
+	var closed []string
+	for n, u := range updates {
+		wants[n].ClosesRoutes = len(u.Before) > 0 && u.Closes(updates)
+		if wants[n].ClosesRoutes {
+			closed = append(closed, services[n].Name)
+		}
+	}
+	if len(closed) == 0 {
+		return nil
+	}
+	return app.Warnings{app.Warningf("Routes are closed during the update", "labels change together with an instance. So that no version is "+
+		"served under the labels of another, proxies that read Docker's socket answer 502 for %s until the update has ended. "+
+		"To let clients wait instead, change the labels in an apply of their own.", inventory.Joined(closed))}
 }

@@ -54,6 +54,7 @@ func (f facts) requests() requests {
 		maps.Copy(copied, q.copied)
 		warnings.Add(q.warnings...)
 	}
+	warnings.Add(f.closeRoutes(d.Services)...)
 	for _, s := range slices.Backward(f.change.leaving(f.deployed.now)) {
 		d.Services = slices.Insert(d.Services, firstUser(d.Services, s.Seen.Name), f.removalOf(s)) // a rollback starts them in this order
 	}

@@ -50,6 +50,7 @@ var tables = []table{
 
 	// What Docker's socket tells about a service.
 	{path: "internal/stack/compose/listing_test.go", rules: []string{"listing.go readListing withoutSecrets"}},
+	{path: "internal/app/listing/closed_test.go", rules: []string{"closed.go routingLabels changesRoutes Closes"}},
 	{path: "internal/guest/agent/dockerapi/picture_test.go", rules: []string{"picture.go rank choose keep", "container.go isWorkload isHidden"}},
 
 	// Which folders `homelabops init` takes along.

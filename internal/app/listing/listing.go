@@ -29,6 +29,8 @@ type Listing struct {
 	Secret []string `json:"secret,omitempty"`
 	// Hidden keeps the service out of all answers, because a route could lose its login without one of those labels.
 	Hidden bool `json:"hidden,omitempty"`
+	// Closed lists the service with its labels, but at an address that no proxy can reach; see closed.go.
+	Closed bool `json:"closed,omitempty"`
 	// Unrevealed is the Digest that the listing had before Reveal. It is empty unless a label has a value from secrets_wo.
 	Unrevealed string `json:"unrevealed,omitempty"`
 }
@@ -49,8 +51,10 @@ func (l Listing) Reveal(reveal func(texts ...string) []string) Listing {
 
 // Digest identifies a value of Key. It doesn't depend on the values of secrets_wo, so the state may have it.
 func Digest(text string) string {
-	var l Listing
-	if json.Unmarshal([]byte(text), &l) == nil && l.Unrevealed != "" {
+	switch l, _ := Parse(text); {
+	case l.Closed:
+		return "closed"
+	case l.Unrevealed != "":
 		return l.Unrevealed
 	}
 	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text)))
@@ -63,8 +67,11 @@ func (l Listing) Text() string {
 }
 
 // Of reads the tag of an instance. It reports false for an App, and for a service that only an earlier release has applied.
-func Of(config map[string]string) (l Listing, has bool) {
-	err := json.Unmarshal([]byte(config[Key]), &l)
+func Of(config map[string]string) (l Listing, has bool) { return Parse(config[Key]) }
+
+// Parse reads a value of Key.
+func Parse(text string) (l Listing, isValid bool) {
+	err := json.Unmarshal([]byte(text), &l)
 	return l, err == nil
 }
 

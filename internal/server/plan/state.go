@@ -56,6 +56,8 @@ type DesiredState struct {
 	Arguments string
 	// Listing is the value of listing.Key; empty unless the App is a service.
 	Listing string
+	// ClosesRoutes keeps the proxies that read Docker's socket from the service until the rollout has ended; see listing.Update.
+	ClosesRoutes bool
 }
 
 // ReplicaList returns the desired replicas in rollout order.

@@ -10,10 +10,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 )
 
-// dashboardPrefixes begin the labels of dashboards and monitors. They often have a key, and no route depends on them. Homepage's widget comes
-// first, so that a service keeps its entry without it.
-var dashboardPrefixes = []string{"homepage.widget", "homepage.", "glance.", "kuma.", "diun.", "wud."}
-
 // secretLabel matches the labels whose value is a secret, whatever its variable is called.
 var secretLabel = regexp.MustCompile(`(?i)\.customrequestheaders\.|(auth\.users|key|token|secret|password)$`)
 
@@ -43,11 +39,11 @@ func (c *converter) readListing() {
 // the whole service.
 func withoutSecrets(l listing.Listing) listing.Listing {
 	for _, secret := range l.Secret {
-		at := slices.IndexFunc(dashboardPrefixes, func(prefix string) bool { return strings.HasPrefix(secret, prefix) })
+		at := slices.IndexFunc(listing.DashboardPrefixes, func(prefix string) bool { return strings.HasPrefix(secret, prefix) })
 		if at < 0 {
 			return listing.Listing{Secret: l.Secret, Hidden: true}
 		}
-		maps.DeleteFunc(l.Labels, func(name, _ string) bool { return strings.HasPrefix(name, dashboardPrefixes[at]) })
+		maps.DeleteFunc(l.Labels, func(name, _ string) bool { return strings.HasPrefix(name, listing.DashboardPrefixes[at]) })
 	}
 	return l
 }

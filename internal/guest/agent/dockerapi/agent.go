@@ -50,6 +50,12 @@ func New(settings backup.Settings, server *incus.Client, clock retry.Clock, logg
 
 // Command runs a command of listing.Program.
 func (a *Agent) Command(ctx context.Context, words []string) error {
+	if len(words) > 0 && words[0] == listing.CheckClosed {
+		return a.CheckClosed(ctx, words[1:], func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", listing.Address)
+		})
+	}
+
 	switch strings.Join(words, " ") {
 	case "ready": // its health check
 		conn, err := net.Dial("unix", listing.Address)

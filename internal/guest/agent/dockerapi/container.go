@@ -44,6 +44,21 @@ type entry struct {
 	joins    string              // the ID of the container whose network it shares
 }
 
+// closedAddress stands in for the address of a closed service; see listing.Update. Linux refuses to connect to it, so a proxy answers 502 at once.
+var closedAddress = netip.AddrFrom4([4]byte{255, 255, 255, 255})
+
+// closed returns the entry with its labels, but without a way to its instance.
+func (e entry) closed() entry {
+	e.address = closedAddress
+	if e.joins != "" { // a proxy would take the address of that container
+		e.joins = ""
+		e.networks = map[string][]string{"closed": nil}
+	}
+	return e
+}
+
+func (e entry) isClosed() bool { return e.address == closedAddress }
+
 func digestOf(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 
 func idOf(project, name, replica string) string {

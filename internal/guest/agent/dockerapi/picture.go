@@ -81,10 +81,25 @@ func (p *picture) keep(before *picture, now time.Time, causeFor func(entry) caus
 		// An apply doesn't wait until the instance that it has started has checked itself.
 		awaitsCheck := p.entries[id].health == container.Starting && p.entries[id].started.Before(e.locked)
 		if why == inUpdate || why == outOfSight || awaitsCheck {
+			if p.entries[id].isClosed() {
+				e = e.closed()
+			}
 			p.entries[id] = e
 			p.isUnsettled = true
 		}
 	}
+}
+
+// presumed stands in for the picture before the first one. An update may have stopped a service whose middlewares other routes need, so each
+// entry counts as one that has served. It is closed, because its address may belong to another version by now.
+func (p *picture) presumed() *picture {
+	before := &picture{entries: map[string]entry{}}
+	for id, e := range p.entries {
+		e.state = container.StateRunning
+		e.health = ""
+		before.entries[id] = e.closed()
+	}
+	return before
 }
 
 // sorted returns the newest entry first, as Docker does.

@@ -134,6 +134,27 @@ func TestTheLastServerOfARouteStaysWhileItMayReturn(t *testing.T) {
 	}
 }
 
+func TestAKeptEntryIsClosedIfItsInstanceIsOrTheAgentHasJustStarted(t *testing.T) {
+	t.Parallel()
+	up := entry{id: "a", app: "web", state: container.StateRunning, joins: "vpn"}
+	down := entry{id: "a", app: "web", state: container.StateExited, health: container.Unhealthy}
+	for name, c := range map[string]struct {
+		before *picture
+		now    entry
+		closed bool
+	}{
+		"an ordinary update": {pictureOf(up), down, false},
+		"a closed instance":  {pictureOf(up), down.closed(), true},
+		"a new agent":        {pictureOf(down).presumed(), down, true},
+	} {
+		p := pictureOf(c.now)
+		p.keep(c.before, time.Time{}, func(entry) cause { return inUpdate })
+		if got := p.entries["a"]; !got.serves() || got.isClosed() != c.closed || (got.joins == "") != c.closed {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
 func TestEventsOfAChange(t *testing.T) {
 	t.Parallel()
 	up := entry{id: "a", state: container.StateRunning, labels: map[string]string{"rule": "a"}}

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -84,6 +85,9 @@ func (s survey) draw(ctx context.Context, all []incus.Instance) *picture {
 			e.health = ""
 			p.isUnsettled = true
 		}
+		if l, _ := listing.Of(i.Config); l.Closed {
+			e = e.closed()
+		}
 		p.entries[id] = e
 	}
 
@@ -91,7 +95,11 @@ func (s survey) draw(ctx context.Context, all []incus.Instance) *picture {
 	for _, raw := range all {
 		unseen[raw.Name] = raw.Status == incus.StatusError
 	}
-	p.keep(s.before, s.clock.Now(), func(e entry) cause {
+	before := s.before
+	if before.entries == nil {
+		before = p.presumed()
+	}
+	p.keep(before, s.clock.Now(), func(e entry) cause {
 		switch {
 		case hidden[e.id]: // it must go at once
 		case unseen[e.instance]:

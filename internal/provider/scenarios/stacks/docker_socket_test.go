@@ -1,15 +1,18 @@
 package stacks_test
 
 import (
+	"context"
 	"encoding/json"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -50,6 +53,17 @@ func addSocket(w *World) (*socketClient, string) {
 	c.url = "http://" + listener.Addr().String()
 	go func() { _ = c.agent.Serve(w.T.Context(), listener) }()
 	w.Must(c.agent.Survey(w.T.Context()))
+
+	exec := w.Incus.OnExec
+	w.Incus.OnExec = func(ctx context.Context, command incustest.Command) (incus.ExecResult, error) {
+		if len(command.Command) < 2 || command.Command[1] != listing.CheckClosed {
+			return exec(ctx, command)
+		}
+		_ = c.agent.Survey(ctx) // the check fails without it
+		return incus.ExecResult{}, c.agent.CheckClosed(ctx, command.Command[2:], func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", listener.Addr().String())
+		})
+	}
 	return c, Texts(planned.Diagnostics)
 }
 
@@ -65,7 +79,7 @@ func (c *socketClient) get(path string) string {
 	return string(text)
 }
 
-// lists surveys, and fails unless exactly these containers run. Each has its name and its label "rule".
+// lists surveys, and fails unless exactly these containers run. Each has its name, its label "rule", and whether it is closed.
 func (c *socketClient) lists(want string) {
 	c.T.Helper()
 	_ = c.agent.Survey(c.T.Context()) // Incus may be offline
@@ -76,7 +90,11 @@ func (c *socketClient) lists(want string) {
 
 	var got []string
 	for _, one := range all {
-		got = append(got, one.Names[0]+"="+one.Labels["rule"])
+		text := one.Names[0] + "=" + one.Labels["rule"]
+		if endpoint := one.NetworkSettings.Networks["shop_default"]; endpoint != nil && endpoint.IPAddress.String() == "255.255.255.255" {
+			text += "(closed)"
+		}
+		got = append(got, text)
 	}
 	if slices.Sort(got); strings.Join(got, " ") != want {
 		c.T.Errorf("the socket lists %q, want %q", got, want)
@@ -115,16 +133,22 @@ func TestARouteFollowsItsLabelsAndOutlivesUpdatesAndOutages(t *testing.T) {
 		t.Error("a label has restarted its service")
 	}
 
-	// A rollback keeps the container listed, and brings back its labels.
-	onStart := s.Incus.OnStart
+	// An update and a rollback keep the container listed. If its labels change too, no proxy reaches it until they have ended.
+	onStart, whileStarting := s.Incus.OnStart, "/door= /shop-web-1=b"
 	s.Incus.OnStart = func(i incus.Instance) error {
 		if i.Config[app.KeyService] == "web" { // door may start while the new web runs, with its new label
-			socket.lists("/door= /shop-web-1=b")
+			socket.lists(whileStarting)
 		}
 		return onStart(i)
 	}
+	Says(t, s.Apply(s.Vars(Values{"RULE": "b", "TAG": "2.0.0-bad"})), "Rolled back", BadVersion)
+	whileStarting += "(closed)"
 	Says(t, s.Apply(s.Vars(Values{"RULE": "c", "TAG": "2.0.0-bad"})), "Rolled back", BadVersion)
+	socket.lists("/door= /shop-web-1=b")
+	s.AppliesWith(s.Vars(Values{"RULE": "c", "TAG": "1.1.0"}), "Routes are closed during the update", "502 for web until")
 	s.Incus.OnStart = onStart
+	socket.lists("/door= /shop-web-1=c")
+	s.MustApply(s.Vars(Values{"RULE": "b", "TAG": "1.1.0"}))
 	socket.lists("/door= /shop-web-1=b")
 
 	s.SetStatus("shop-web", incus.StatusError) // its node doesn't answer
@@ -239,4 +263,45 @@ func TestSecretLabelsAreSharedOrRefused(t *testing.T) {
 	renamed := With(With(With(withKey(2), "variables", Values{"TAG": "1.1.0"}), "name", "store"), "renamed_from", "shop")
 	Says(t, s.Replace(renamed), "Change refused", listing.ShareLine)
 	s.Has("docker-socket-home", "shop-door", "shop-web")
+}
+
+func TestAKilledUpdateServesNoVersionUnderTheLabelsOfAnother(t *testing.T) {
+	t.Parallel()
+	for write, isKilled := 1, true; isKilled; write++ {
+		synctest.Test(t, func(t *testing.T) { isKilled = killUpdateOfLabels(t, write) })
+	}
+}
+
+func killUpdateOfLabels(t *testing.T, write int) (isKilled bool) {
+	t.Helper()
+	s := NewShop(t)
+	s.Compose(`services: {web: {SERVICE, restart: always, labels: {rule: "${TAG:-1.0.0}"}, volumes: ["media:/media"]}}
+volumes: {media: }`)
+	s.NewOffsite(backuptest.NewRepository())
+	s.DockerSocket().MustApply(Values{"name": "home"})
+	s.MustApply(s.Config)
+	exec := s.Incus.OnExec
+	s.Incus.OnExec = func(ctx context.Context, command incustest.Command) (incus.ExecResult, error) {
+		if slices.Contains(command.Command, listing.CheckClosed) {
+			return incus.ExecResult{}, nil
+		}
+		return exec(ctx, command)
+	}
+
+	isKilled = s.KilledAt(write, s.Tag("1.1.0"))
+	for _, raw := range s.Incus.Instances() {
+		l, isListed := listing.Of(raw.Config)
+		isServing := raw.Running() && raw.Config[app.KeyPhase] == string(app.Active)
+		if isListed && !l.Closed && !isServing {
+			t.Errorf("after write %d, %s is open", write, raw.Name)
+		}
+	}
+
+	version := []string{"1.0.0", "1.1.0"}[write%2]
+	s.Refresh()
+	s.MustApply(s.Tag(version))
+	if l, _ := listing.Of(s.ConfigOf("shop-web")); l.Closed || l.Labels["rule"] != version {
+		t.Errorf("after write %d and another apply, the listing is %+v", write, l)
+	}
+	return isKilled
 }
