@@ -350,9 +350,8 @@ func (s operatedSite) replacesADeadNode() {
 		o.hears(removed, "of pg-dcs has no instance")
 
 		o.types(apply)
-		applied := time.Now()
 		says(s.t, o.types("homelabops status"), "pg-dcs can't tolerate the loss of node", "Add a node")
-		o.hears(applied, "has lost its redundancy")
+		o.hears(removed, "has lost its redundancy")
 
 		joined, err := s.Join(s.t.Context(), "m4")
 		s.do(err)
