@@ -23,3 +23,12 @@ func (c *Client) GetInstanceStartErrors(ctx context.Context, name string) ([]str
 	}
 	return messages, nil
 }
+
+// GetInstanceLog returns a file from the log folder of an instance. Concurrent callers share the request, see sharedRead.
+func (c *Client) GetInstanceLog(ctx context.Context, name, file string) (string, error) {
+	got, err := c.do(ctx, call{method: http.MethodGet, path: apiPath("instances", name, "logs", file), stream: true, limit: maxConsole, shared: true})
+	if err != nil {
+		return "", err
+	}
+	return string(got.raw), nil
+}

@@ -23,6 +23,7 @@ type Environment struct {
 	CertificateFingerprint  string          `json:"certificate_fingerprint"`
 	Driver                  string          `json:"driver"`         // such as "lxc | qemu"
 	DriverVersion           string          `json:"driver_version"` // one version for each driver
+	Firewall                string          `json:"firewall"`       // "nftables" or "xtables"
 	OSName                  string          `json:"os_name"`        // NAME in /etc/os-release
 	OSVersion               string          `json:"os_version"`     // VERSION_ID there
 	Server                  string          `json:"server"`

@@ -20,6 +20,7 @@ import (
 // applyPhases are the phases of an apply. Each one does nothing if the request doesn't need it.
 var applyPhases = []phase{
 	// The application runs.
+	{run: restoreRules},                     // of the server's firewall, after a flush
 	{run: abandonCopies, of: clusterStacks}, // on offline and evacuated nodes
 	{run: retireCopies, of: clusterStacks},  // deletes an abandoned copy whose node answers
 	{run: sweep},                            // ends what a killed apply has left temporary
@@ -210,6 +211,11 @@ func (o *operation) take(ctx context.Context, phases []phase) error {
 		}
 	}
 	return o.Err
+}
+
+func restoreRules(ctx context.Context, o *operation) error {
+	o.Warnings.Add(o.engine.RestoreRules(ctx, o.owner())...)
+	return nil
 }
 
 // lock takes the one lock of a stack, or those of an App. A stack and an App may have the same name, and an App without anything temporary

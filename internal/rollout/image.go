@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
@@ -104,7 +105,7 @@ func checkImage(ctx context.Context, r *run) (err error) {
 		return r.unchanged(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
 	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id, WithoutLog: r.WithoutLogs}
-	request.HasClients = r.want.HasClients()
+	request.HasClients = r.want.HasClients() || r.want.App.Config[app.KeyMonitor] != "" // it reports the firewall; see package nftables
 	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, request)
 	if errors.Is(err, inventory.ErrRefused) {
 		return r.unchanged(ErrUnfitImage, "use its image", err)

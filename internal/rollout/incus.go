@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -26,6 +27,7 @@ type Incus interface {
 	volume.Incus
 	health.Instances
 	network.Incus
+	nftables.Incus
 	traffic.Incus
 	publish.Incus
 	traffic.Networks

@@ -55,9 +55,9 @@ func main() {
 func run(arguments []string) error {
 	s, known := launcher.Parse(os.Getenv(launcher.Variable))
 	switch {
-	case len(arguments) == 2 && strings.HasPrefix(path.Base(os.Args[0]), launcher.NATCleaner):
+	case len(arguments) == 3 && strings.HasPrefix(path.Base(os.Args[0]), launcher.NATCleaner):
 		go func() { noteWaitError(serveWaits(arguments[1])) }()
-		return cleanNAT(arguments[0])
+		return cleanNAT(arguments[0], arguments[2])
 	case len(arguments) > 1 && os.Getpid() == 1 && (arguments[0] == asInit || arguments[0] == asDaemonInit):
 		return runAsInit(arguments[1:], arguments[0] == asDaemonInit)
 	case len(arguments) > 0 && arguments[0] == launcher.Logs:

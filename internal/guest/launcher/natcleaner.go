@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"net"
 	"net/netip"
@@ -16,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/nat"
 )
 
@@ -26,8 +28,8 @@ const (
 	settlePause = 50 * time.Millisecond
 	// drainPause is shorter than the second after which a client repeats the first packet of a connection.
 	drainPause = 500 * time.Millisecond
-	// noLimit makes poll wait for an event.
-	noLimit = -time.Millisecond
+	// restLimit is the longest wait without a change.
+	restLimit = time.Hour
 )
 
 type natCleaner struct {
@@ -37,10 +39,12 @@ type natCleaner struct {
 	view       nat.View
 	cleanedFor []nat.Rule
 	isDraining bool
+
+	chains chainReport
 }
 
 // cleanNAT returns when a process has ended. It must not linger, or LXC can't delete its cgroup.
-func cleanNAT(process string) error {
+func cleanNAT(process, logFolder string) error {
 	runtime.GOMAXPROCS(1)
 	_ = os.Remove(os.Args[0]) // a power cut would leave it
 
@@ -51,16 +55,17 @@ func cleanNAT(process string) error {
 	if err != nil {
 		return err
 	}
+	c.chains.folder = logFolder
 
 	for began := time.Now(); ; {
-		err := c.clean()
+		err := cmp.Or(c.clean(), c.chains.update())
 		isInterrupted := errors.Is(err, unix.EINTR)
 		if err != nil && !isInterrupted {
 			return err
 		}
 		debug.FreeOSMemory()
 
-		limit := noLimit
+		limit := restLimit
 		mayLackAddress := len(c.cleanedFor) == 0 && time.Since(began) < time.Minute // the rule of an endpoint outlasts a restart
 		if isInterrupted || c.isDraining || mayLackAddress {
 			limit = drainPause
@@ -89,9 +94,9 @@ func newNATCleaner(process string) (*natCleaner, error) {
 	return &natCleaner{container: container, changes: changes}, err
 }
 
-// wait returns when the container has ended, when a rule for a port has changed, or after a limit.
+// wait returns when the container has ended, when a rule for a port or a bridge has changed, or after a limit.
 func (c *natCleaner) wait(limit time.Duration) (hasEnded bool) {
-	for {
+	for end := time.Now().Add(limit); ; {
 		events := []unix.PollFd{{Fd: int32(c.container), Events: unix.POLLIN}, {Fd: int32(c.changes), Events: unix.POLLIN}}
 		_, _ = unix.Poll(events, int(limit.Milliseconds())) // a signal only costs another round
 		if events[0].Revents != 0 {
@@ -99,13 +104,13 @@ func (c *natCleaner) wait(limit time.Duration) (hasEnded bool) {
 		}
 
 		time.Sleep(settlePause)
-		if c.readChanges() || limit != noLimit {
+		if c.readChanges() || limit != restLimit || time.Now().After(end) {
 			return false
 		}
 	}
 }
 
-// readChanges empties the socket, and reports whether any change may be about a port.
+// readChanges empties the socket, and reports whether any change may be about a port or a bridge.
 func (c *natCleaner) readChanges() (matter bool) {
 	buffer := make([]byte, 8<<10)
 	for {
@@ -115,7 +120,7 @@ func (c *natCleaner) readChanges() (matter bool) {
 			matter = true
 		case err != nil:
 			return matter
-		case bytes.Contains(buffer[:size], []byte(portChain)):
+		case bytes.Contains(buffer[:size], []byte(launcher.PortChain)), bytes.Contains(buffer[:size], []byte(launcher.BridgeChain)):
 			matter = true
 		}
 	}

@@ -10,15 +10,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/nat"
 )
 
 // This file reads the rules that Incus 6.0 and 7.0 make for proxy devices and for forwards, such as:
 //
 //	ip daddr 192.168.1.10 udp dport 53 dnat ip to 172.16.0.2:53
-
-// portChain is in the names of their chains.
-const portChain = "prert."
 
 // netfilterHeader is the size of what comes before the fields of a message.
 const netfilterHeader = 4
@@ -27,7 +25,7 @@ func readPortRules() (all []nat.Rule, err error) {
 	request := slices.Concat([]byte{unix.NFPROTO_INET, 0, 0, 0}, text(unix.NFTA_RULE_TABLE, "incus"))
 	err = dumpEach(unix.NETLINK_NETFILTER, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETRULE, request, func(entry []byte) {
 		fields := entry[netfilterHeader:]
-		if !bytes.Contains(findField(fields, unix.NFTA_RULE_CHAIN), []byte(portChain)) {
+		if !bytes.Contains(findField(fields, unix.NFTA_RULE_CHAIN), []byte(launcher.PortChain)) {
 			return
 		}
 		if r := parsePortRule(findField(fields, unix.NFTA_RULE_EXPRESSIONS)); r.Target.IsValid() {

@@ -35,6 +35,7 @@ func (n Network) locked(ctx context.Context, doing string, do func(context.Conte
 	defer release()
 
 	n.Engine = engine
+	_ = engine.RestoreRules(ctx, n.owner()) // the next plan warns again
 	f, err := n.read(ctx)
 	if err != nil {
 		return n.failed(doing, err, nothingChanged)

@@ -27,7 +27,8 @@ type Network struct {
 // Found is a network as the server has it.
 type Found struct {
 	network.ForApps
-	Drifted bool // an apply would repair it
+	Drifted  bool // an apply would repair it
+	Warnings app.Warnings
 }
 
 // serverState holds the objects of a network that were read from the server.
@@ -94,6 +95,8 @@ func (n Network) Read(ctx context.Context) (*Found, error) {
 
 	set := n.links(f)
 	found.Drifted = !set.Match() && !mayWait(set)
+	lost, warnings := n.Engine.LostRules(ctx, f.project, n.owner())
+	found.Warnings = warnings
 	if len(f.nodes.Offline()) > 0 { // nothing else can be repaired
 		return found, nil
 	}
@@ -103,7 +106,7 @@ func (n Network) Read(ctx context.Context) (*Found, error) {
 		return nil, err
 	}
 	changes, err := found.Changes(ctx, n.Engine.Incus, f.nodes, *f.bridge)
-	found.Drifted = found.Drifted || len(changes) > 0 || !fits(ledger, *f.bridge)
+	found.Drifted = found.Drifted || len(lost) > 0 || len(changes) > 0 || !fits(ledger, *f.bridge)
 	return found, err
 }
 

@@ -37,12 +37,22 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 	}
 	if all := o.known.Services.Sorted(); len(all) > 0 {
 		diags.Append(o.RefreshProtection(ctx, m.Name.ValueString(), &m.Protection, m.Rollout, all[0].Seen.Project)...)
+		diags.Append(o.noteLostRules(ctx, m, all[0].Seen.Project)...)
 	}
 	for _, s := range o.known.Services {
 		o.Connection.Reader.NoteTroubles(ctx, s.Seen)
 	}
 	diags.Append(o.refreshTags(ctx)...)
 	return m, append(diags, remember(ctx, o.private, o.known)...)
+}
+
+// noteLostRules makes the next plan restore the stack's rules in the server's firewall. Incus changes no bridge while a node is offline.
+func (o *opened) noteLostRules(ctx context.Context, m *model, project inventory.Project) diag.Diagnostics {
+	lost, warnings := o.Connection.Reader.LostRules(ctx, project, m.Name.ValueString())
+	if len(lost) > 0 && len(o.known.Cluster.Offline()) == 0 {
+		m.NetworkStatus = types.StringValue(replica.Drifted)
+	}
+	return outcome.Warnings(noun, m.Name.ValueString(), warnings)
 }
 
 // observe updates the computed attributes of m and the memory from the server.

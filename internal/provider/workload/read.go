@@ -55,6 +55,13 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 	c.ID = types.StringValue(o.Connection.Project + "/" + name)
 	o.Connection.Reader.NoteTroubles(ctx, now)
 	diags.Append(outcome.Warnings(o.Noun, name, o.Connection.Engine.NoteFaults(ctx, now))...)
+	lost, warnings := o.Connection.Reader.LostRules(ctx, now.Project, name)
+	for _, l := range lost {
+		if _, i := now.Find(l.Instance); i != nil {
+			i.LacksRules = true
+		}
+	}
+	diags.Append(outcome.Warnings(o.Noun, name, warnings)...)
 	o.observed(ctx, state, d, o.seen, now)
 	diags.Append(o.refreshTag(ctx, o.private, o.private, c, d, now)...)
 	diags.Append(o.RefreshProtection(ctx, name, &c.Protection, c.Rollout, now.Project)...)

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lxc"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 )
 
 // cleanNAT runs the launcher on the server, as launcher.NATCleaner. The container can change that file, so only a private copy with the right
@@ -26,7 +27,8 @@ const cleanNAT = `PATH=` + renderer.ServerPath + `;
 			"$copy" 2>/dev/null && break;
 			rm "$copy";
 		done;
-		head -c SIZE <&3 >"$copy" && echo "DIGEST *$copy" | sha256sum -c >/dev/null && chmod 500 "$copy" && env -i PATH=$PATH "$copy" ` + cleanerArguments + `;
+		head -c SIZE <&3 >"$copy" && echo "DIGEST *$copy" | sha256sum -c >/dev/null && chmod 500 "$copy" && env -i PATH=$PATH "$copy" ` +
+	cleanerArguments + " " + nftables.LogFolder + `;
 		rm -f "$copy";
 	};
 	[ -f "$file" ] && [ ! -h "$file" ] || exit 0;

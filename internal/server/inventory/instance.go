@@ -81,6 +81,8 @@ type Instance struct {
 	Crashing bool
 	// Sick reports whether a refresh has found that it is unhealthy.
 	Sick bool
+	// LacksRules reports whether a refresh has found that the server's firewall has lost the rules of its ports.
+	LacksRules bool
 	// Fault is nil unless a refresh has found that it is a broken member of a cluster; see package redundancy.
 	Fault *Fault
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 )
 
 // Bridges reach each other through the server, so a stack's bridge has an ACL. It admits the bridge's own subnet, which includes the server,
@@ -233,7 +234,11 @@ func (f firewall) update(ctx context.Context, edit func(*incus.NetworkACL)) erro
 		if err = f.server.UpdateNetworkACL(ctx, *acl, etag); err == nil {
 			return nil
 		}
-		if try == 3 || !errors.Is(err, incus.ErrPrecondition) {
+		mayRetry := errors.Is(err, incus.ErrPrecondition)
+		if nftables.IsMissingTable(err) { // the firewall was flushed during the apply
+			mayRetry = nftables.ReloadBridge(ctx, f.server, f.Network) == nil
+		}
+		if try == 3 || !mayRetry {
 			return fmt.Errorf("could not change ACL %s: %w", f.Name, err)
 		}
 	}

@@ -140,7 +140,7 @@ func FindDrift(a inventory.App, rendered map[string]Rendered) {
 			if i == replica.Active && i.Config[app.KeyReturn] != "" { // an apply must finish the return
 				i.Drift = append(i.Drift, app.KeyReturn)
 			}
-			if slices.Contains(wrongPorts, i) {
+			if slices.Contains(wrongPorts, i) || i.LacksRules {
 				i.Drift = append(i.Drift, "ports")
 			}
 			for _, tag := range i.Invalid {

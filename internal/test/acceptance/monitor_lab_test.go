@@ -30,7 +30,12 @@ type inbox struct {
 
 func (s *stage) inbox() *inbox {
 	s.t.Helper()
-	listener, err := new(net.ListenConfig).Listen(s.t.Context(), "tcp", s.gateway()+":0")
+	return s.inboxAt(s.gateway())
+}
+
+func (s *stage) inboxAt(address string) *inbox {
+	s.t.Helper()
+	listener, err := new(net.ListenConfig).Listen(s.t.Context(), "tcp", address+":0")
 	if err != nil {
 		s.t.Fatal(err)
 	}

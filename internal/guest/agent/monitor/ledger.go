@@ -61,6 +61,7 @@ const (
 	full        kind = "full"
 	unsaved     kind = "backup"
 	silent      kind = "silent"
+	flushed     kind = "firewall"
 )
 
 // Outbox holds the reports that one receiver has not got yet.

@@ -64,6 +64,7 @@ func Survey(ctx context.Context, server *incus.Client, checker redundancy.Checke
 	p.nodes = m.lookAtNodes(ctx, p, s)
 	m.lookAtPools(ctx, m.readGauges(ctx, p, s), s)
 	m.lookAtBackups(p, s)
+	m.lookAtFirewall(ctx, p, s)
 
 	o := Overview{Instances: []Row{}, Problems: []string{}}
 	if len(apps) == 0 {

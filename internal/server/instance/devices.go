@@ -1,0 +1,36 @@
+package instance
+
+import (
+	"context"
+	"maps"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// AddAgain removes some devices of a running instance and adds them again, so that Incus sets them up anew.
+func (c *Client) AddAgain(ctx context.Context, name string, devices []string) error {
+	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	defer stop()
+
+	removed := map[string]map[string]string{}
+	err := c.edit(ctx, name, func(raw *incus.Instance, put *incus.InstancePut) (bool, error) {
+		put.Devices = maps.Clone(raw.Devices)
+		for _, device := range devices {
+			if settings, exists := raw.Devices[device]; exists {
+				removed[device] = settings
+				delete(put.Devices, device)
+			}
+		}
+		return len(removed) > 0, nil
+	})
+	if err != nil {
+		return err
+	}
+
+	return c.edit(ctx, name, func(raw *incus.Instance, put *incus.InstancePut) (bool, error) {
+		put.Devices = maps.Clone(raw.Devices)
+		maps.Copy(put.Devices, removed)
+		return len(removed) > 0, nil
+	})
+}

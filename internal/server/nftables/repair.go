@@ -1,0 +1,101 @@
+package nftables
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
+)
+
+const firewallKey = "ipv4.firewall"
+
+// Title is that of the warnings about losses.
+const Title = "Firewall rules are lost"
+
+const advice = "See " + app.Manual + "guides/install.md#keep-the-rules-of-incus"
+
+// nextFirewallValue returns a value of firewallKey that differs from the present one, but means the same.
+func nextFirewallValue(bridge incus.Network) string {
+	if bridge.Config[firewallKey] == "" {
+		return "true"
+	}
+	return ""
+}
+
+// Patcher is the part of the client that ReloadBridge needs.
+type Patcher interface {
+	PatchNetwork(ctx context.Context, name string, config map[string]string) error
+}
+
+// ReloadBridge makes Incus write the NAT, the ACL and the forwards of a bridge again, on all nodes. Incus does that after any change.
+func ReloadBridge(ctx context.Context, server Patcher, bridge incus.Network) error {
+	if err := server.PatchNetwork(ctx, bridge.Name, map[string]string{firewallKey: nextFirewallValue(bridge)}); err != nil {
+		return fmt.Errorf("could not restore the firewall rules of %s: %w", bridge.Name, err)
+	}
+	return nil
+}
+
+// IsMissingTable reports whether Incus has failed to change its rules because they were flushed.
+func IsMissingTable(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "nftables") && strings.Contains(err.Error(), "No such file or directory")
+}
+
+// Repair brings the rules back, and restarts nothing.
+func (all Losses) Repair(ctx context.Context, server Patcher, instances *instance.Client) error {
+	var errs []error
+	reloaded := map[string]bool{}
+	for _, l := range all { // isolation first
+		if l.Bridge != nil && !reloaded[l.Bridge.Name] {
+			reloaded[l.Bridge.Name] = true
+			errs = append(errs, ReloadBridge(ctx, server, *l.Bridge))
+		}
+	}
+
+	devices := map[string][]string{}
+	for _, l := range all {
+		if l.Bridge == nil {
+			devices[l.Instance] = append(devices[l.Instance], l.Device)
+		}
+	}
+	for name, lost := range devices {
+		if err := instances.AddAgain(ctx, name, lost); err != nil {
+			errs = append(errs, fmt.Errorf("could not restore the ports of %s: %w", name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Describe says what some losses mean and how to repair them, in sentences without the last period.
+func (all Losses) Describe() string {
+	var nodes, owners, commands []string
+	for _, l := range all {
+		nodes = append(nodes, l.Node)
+		if l.Owner != "" {
+			owners = append(owners, strings.Replace(l.Owner, app.NetworkOwner(""), "network ", 1))
+		} else {
+			commands = append(commands, fmt.Sprintf("`incus network set %s %s=%s`", l.Bridge.Name, firewallKey, nextFirewallValue(*l.Bridge)))
+		}
+	}
+
+	place := "the server"
+	if names := listOf(nodes); names != "" {
+		place = "node " + names
+	}
+	text := "the firewall of " + place + " has lost rules of Incus, probably by a reload of nftables. Isolation, NAT and published ports don't work without them"
+	if len(owners) > 0 {
+		text += ". `terraform apply` restores those of " + listOf(owners)
+	}
+	if len(commands) > 0 {
+		text += ". For your own bridges, run " + listOf(commands)
+	}
+	return text + ". " + advice
+}
+
+func listOf(texts []string) string {
+	return strings.Join(slices.Compact(slices.Sorted(slices.Values(texts))), ", ")
+}
