@@ -18,11 +18,18 @@ func (s *Server) IsDebianBuild() bool {
 }
 
 // TrustsImages reports whether the server is known to give the variables of an image to a helper that runs as root. The fix of
-// GHSA-hw96-p258-g4jg has no extension, but is younger than debianExtension. A later release of 7.0 may have it without that.
+// GHSA-hw96-p258-g4jg has no extension, but is younger than debianExtension. A later release of 7.0 may have it without that, and so has
+// Zabbly's 7.0.2. So the extension tells only about the 7.0.2 of a system whose own package has got both: Debian since release 13.
 func (s *Server) TrustsImages() bool {
 	var patch int
 	_, _ = fmt.Sscanf(s.Environment.ServerVersion, "7.0.%d", &patch) // it stays 0
-	return !s.HasExtension(debianExtension) && patch <= 2
+	hasOwnPackage := strings.HasPrefix(s.Environment.OSName, "Debian") && s.Environment.OSVersion != "12"
+	return !s.HasExtension(debianExtension) && (patch < 2 || (patch == 2 && hasOwnPackage))
+}
+
+// WhyTrustsImages says what TrustsImages is based on.
+func (s *Server) WhyTrustsImages() string {
+	return fmt.Sprintf("`incus info` shows version %s without the API extension %s", s.Environment.ServerVersion, debianExtension)
 }
 
 // Recommended returns the tested release to which the server can be upgraded.

@@ -40,7 +40,8 @@ func (s *search) unsafeServer() []inventory.Problem {
 	if !s.image.Container || !s.server.HasExtension("instance_oci") || !s.server.TrustsImages() {
 		return nil
 	}
-	return []inventory.Problem{{Notice: "Incus lacks a security fix", Kind: app.Once, Err: fmt.Errorf("with this build of Incus %s, a container image "+
-		"can run code as root of the server. Install a build with the fix, and until then use only images that you trust. "+
-		"See %sguides/install.md#security-fixes", s.server.Environment.ServerVersion, app.Manual)}}
+	err := fmt.Errorf("%s, so it seems to lack the fix of GHSA-hw96-p258-g4jg. Without that, a container image can run code as root of the server. "+
+		"Unless the changelog of your package names the fix, install a build that has it, and until then use only images that you trust. "+
+		"See %sguides/install.md#security-fixes", s.server.WhyTrustsImages(), app.Manual)
+	return []inventory.Problem{{Notice: "Incus lacks a security fix", Kind: app.Once, Err: err}}
 }
