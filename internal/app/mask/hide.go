@@ -23,6 +23,10 @@ func hide(text string, spellings map[string]spelling) string {
 	cuts := places(text, ellipsis)
 	lines := joinLines(text)
 	for value, s := range spellings {
+		if s.isCommon {
+			spans = append(spans, assigned(text, value, s.name)...)
+			continue
+		}
 		spans = append(spans, whole(text, value, s)...)
 		spans = append(spans, cutOff(text, cuts, value, s.name)...)
 		spans = append(spans, lines.wrapped(value, s.name)...)
@@ -47,6 +51,16 @@ func whole(text, value string, s spelling) (all []span) {
 	for _, from := range places(text, value) {
 		if to := from + len(value); s.inWords || (!inWord(from-1) && !inWord(to)) {
 			all = append(all, span{from, to, s.name})
+		}
+	}
+	return all
+}
+
+// assigned finds a word where a program prints it as a value, such as PASSWORD=word, "word" or user:word@host.
+func assigned(text, word, name string) (all []span) {
+	for _, s := range whole(text, word, spelling{name: name}) {
+		if s.from > 0 && strings.ContainsRune(`=:"'`, rune(text[s.from-1])) {
+			all = append(all, s)
 		}
 	}
 	return all

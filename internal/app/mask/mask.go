@@ -86,7 +86,7 @@ func (m *Mask) add(name, value string) {
 }
 
 var (
-	secretName = regexp.MustCompile(`(?i)pass|pwd|(^|_)pw($|_)|secret|token|key|salt|credential|auth`)
+	secretName = regexp.MustCompile(`(?i)pass|pwd|(^|_)pw($|_)|secret|token|key|salt|credential|auth|licen[cs]e`)
 	noSecret   = regexp.MustCompile(`(?i)^(true|false|none|(en|dis)abled)$`)
 	likePath   = regexp.MustCompile(`^\.?/[\w./-]*$`)
 	pathName   = regexp.MustCompile(`(?i)(file|path|dir)$`)

@@ -124,3 +124,13 @@ func TestOnlyAnInstanceWithKnownSecretsIsQuoted(t *testing.T) {
 	quotes("db", "output")
 	quotes("web", mask.Withheld)
 }
+
+func TestACommonWordIsHiddenOnlyAsAValue(t *testing.T) {
+	t.Parallel()
+	m := new(mask.Mask)
+	m.Secret("PW", "secret")
+	got := m.Message(`no service uses the secret PW of secrets_wo: PW=secret db://me:secret@db "secret"`)
+	if want := `no service uses the secret PW of secrets_wo: PW=${PW} db://me:${PW}@db "${PW}"`; got != want {
+		t.Errorf("got %s", got)
+	}
+}

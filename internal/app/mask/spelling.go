@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -13,7 +14,11 @@ import (
 type spelling struct {
 	name    string
 	inWords bool // it also counts as a part of a word
+	// isCommon is set for a word of the provider's own sentences. Hiding it there would make them unreadable, and reveal the secret.
+	isCommon bool
 }
+
+var commonWords = strings.Fields("secret secrets password token key user root admin default example test database service stack server backup")
 
 // spellingsOf returns the ways in which programs print a value, without a name.
 func spellingsOf(value string) map[string]spelling {
@@ -26,7 +31,7 @@ func spellingsOf(value string) map[string]spelling {
 
 	all := map[string]spelling{}
 	for _, text := range escaped {
-		all[text] = spelling{inWords: len(text) >= minLoose}
+		all[text] = spelling{inWords: len(text) >= minLoose, isCommon: slices.Contains(commonWords, text)}
 	}
 	if len(value) >= minValue {
 		for _, text := range encodingsOf(value) {

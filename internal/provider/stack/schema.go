@@ -140,7 +140,9 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"adopt_folders": texts("Folders of the server. Each writable mount at or below one " +
 				"[becomes a volume](../guides/move-from-docker.md), which gets a copy of the folder once."),
 			"variables": schema.MapAttribute{
-				Optional: true, ElementType: types.StringType, MarkdownDescription: "Values for `${NAME}` in the files. They override `.env`.",
+				Optional: true, ElementType: types.StringType,
+				MarkdownDescription: "Values for `${NAME}` in the files. They override `.env`. Errors may show them, even if they are `sensitive`, " +
+					"so put secrets into `secrets_wo`.",
 			},
 			"secrets_wo": schema.MapAttribute{
 				Optional: true, WriteOnly: true, ElementType: types.StringType,
