@@ -17,6 +17,13 @@ func Pace(due, now time.Time) (wait time.Duration, next time.Time) {
 	return max(ahead-restartBurst, 0), now.Add(ahead + restartPause)
 }
 
+// WasDelayed reports whether Pace has delayed the start at some time. next is its result of that name, which the launcher keeps as the time
+// of modification of its own file.
+func WasDelayed(next, start time.Time) bool {
+	ahead := next.Sub(start) - restartPause
+	return ahead > restartBurst && ahead < restartBurst+2*restartPause // anything later is from another clock
+}
+
 // PauseNotice begins the line that the launcher prints before it waits. The duration follows.
 const PauseNotice = "launcher: the program was restarted several times, and starts again in "
 

@@ -3,11 +3,11 @@ package logs
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -29,7 +29,7 @@ type Crashes struct {
 func FindCrashes(ctx context.Context, server Incus, i *inventory.Instance, now time.Time) (*Crashes, error) {
 	v := In(i.Devices)
 	if v == (Volume{}) {
-		return findOnConsole(ctx, server, i, now)
+		return findByPace(ctx, server, i, now)
 	}
 	if i.Restarted == nil || (i.Running() && now.Sub(i.Restarted.Last) > 2*window) {
 		return nil, nil
@@ -54,16 +54,21 @@ func FindCrashes(ctx context.Context, server Incus, i *inventory.Instance, now t
 	return c, err
 }
 
-// findOnConsole is FindCrashes for a member of a cluster that has no log, and would otherwise count as starting for ever. The launcher says on
-// the console that it delays a start, which it does only after several quick restarts.
-func findOnConsole(ctx context.Context, server Incus, i *inventory.Instance, now time.Time) (*Crashes, error) {
+// findByPace is FindCrashes for a member of a cluster that has no log, and would otherwise count as starting for ever. It reads the time
+// that the launcher keeps to delay the starts of a program that keeps exiting.
+func findByPace(ctx context.Context, server Incus, i *inventory.Instance, now time.Time) (*Crashes, error) {
 	isMember := app.LayoutOf(i.Config).IsCluster
-	if !isMember || !i.Running() || now.Sub(i.LastStart) > grace {
+	if !isMember || !i.Watched || now.Sub(i.LastStart) > grace {
 		return nil, nil
 	}
 
-	output, err := server.GetInstanceConsole(ctx, i.Name)
-	if !strings.HasPrefix(output, launcher.PauseNotice) {
+	files, err := server.OpenTree(ctx, incus.FileTree{Instance: i.Name})
+	if err != nil {
+		return nil, err
+	}
+	defer files.Close()
+	info, err := files.Stat(launcher.Path)
+	if err != nil || !launcher.WasDelayed(info.ModTime(), i.LastStart) {
 		return nil, err
 	}
 	return &Crashes{Restarts: restarts, First: i.LastStart.Add(-grace), Last: i.LastStart}, nil

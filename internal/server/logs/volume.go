@@ -26,7 +26,7 @@ type Incus interface {
 	DeleteStoragePoolVolume(ctx context.Context, pool, name string) error
 	ListFiles(ctx context.Context, t incus.FileTree, folder string) ([]string, error)
 	FindFiles(ctx context.Context, t incus.FileTree, paths []string) (map[string]*incus.FoundFile, error)
-	GetInstanceConsole(ctx context.Context, name string) (string, error)
+	OpenTree(ctx context.Context, t incus.FileTree) (incus.Tree, error)
 }
 
 // Volume is the log of a replica. The zero value is no log.

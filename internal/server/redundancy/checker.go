@@ -99,13 +99,13 @@ func (c Checker) Inspect(ctx context.Context, a inventory.App, before Findings) 
 
 // Confirm is Inspect for a plan, which has no earlier findings. It watches a member that seems broken until that is certain, or no longer true.
 func (c Checker) Confirm(ctx context.Context, a inventory.App) Findings {
-	found := c.Inspect(ctx, a, Findings{})
+	found := c.inspectBetweenCrashes(ctx, a, Findings{})
 	suspects := found.broken()
 	for end := c.Clock.Now().Add(confirmTime); len(suspects) > 0 && c.Clock.Now().Before(end); {
 		if c.Clock.Sleep(ctx, confirmPause) != nil {
 			return Findings{IsUnknown: true}
 		}
-		found = c.Inspect(ctx, a, found)
+		found = c.inspectBetweenCrashes(ctx, a, found)
 		suspects = slices.DeleteFunc(suspects, func(name string) bool { return !slices.Contains(found.broken(), name) })
 	}
 
@@ -115,6 +115,16 @@ func (c Checker) Confirm(ctx context.Context, a inventory.App) Findings {
 			m.Condition = renderer.CatchingUp
 			found.Members[name] = m
 		}
+	}
+	return found
+}
+
+// inspectBetweenCrashes tries again if the result is unknown and a member keeps crashing, because no check reaches it between two runs.
+func (c Checker) inspectBetweenCrashes(ctx context.Context, a inventory.App, before Findings) Findings {
+	found := c.Inspect(ctx, a, before)
+	hasCrashes := slices.ContainsFunc(a.Instances(), func(i *inventory.Instance) bool { return i.Crashing })
+	if found.IsUnknown && hasCrashes && c.Clock.Sleep(ctx, confirmPause) == nil {
+		return c.Inspect(ctx, a, before)
 	}
 	return found
 }
