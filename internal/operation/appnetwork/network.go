@@ -22,6 +22,9 @@ import (
 type Network struct {
 	Engine *rollout.Engine
 	Want   network.ForApps
+	// IsNew is set if the resource is not in the state. It then takes over a network of its name, which a killed apply or a replacement has
+	// left, but which may also belong to another state.
+	IsNew bool
 }
 
 // Found is a network as the server has it.
@@ -134,6 +137,11 @@ func (n Network) Check(ctx context.Context) (app.Warnings, error) {
 	}
 
 	var warnings app.Warnings
+	if n.IsNew {
+		warnings.Addf("Name in use", "it exists already. Unless this plan replaces it, the apply takes it over. If another state manages it, "+
+			"both would change and destroy it: remove this resource, and write network = %q in the Apps.", n.Want.Name)
+	}
+
 	set := n.links(f)
 	replaces := f.bridge.Plain != n.Want.Plain || (set.HasOtherBuild() && !mayWait(set))
 	if replaces && len(set.Sites) > 1 && len(f.users()) > 0 {
@@ -143,6 +151,11 @@ func (n Network) Check(ctx context.Context) (app.Warnings, error) {
 }
 
 func (n Network) check(ctx context.Context, f serverState) error {
+	if n.IsNew && f.bridge != nil && f.bridge.Plain != n.Want.Plain && len(f.users()) > 0 {
+		return inventory.Refusal("it exists with encrypted = %t, and these use it: %s. Another state may manage it, so a creation doesn't change that. "+
+			"If it is yours, keep or import the resource, and change encrypted in an update", !f.bridge.Plain, inventory.Joined(f.users())).Err
+	}
+
 	isNew := f.bridge == nil || n.changesSubnet(f)
 	if err := f.checkNodes(); err != nil && (isNew || f.bridge.Plain != n.Want.Plain) {
 		return err

@@ -57,13 +57,14 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		resp.Diagnostics.Append(r.warnOfUsers(ctx, &prior)...)
 		return
 	}
-	resp.Diagnostics.Append(r.check(ctx, &next, workload.SuccessionIn(ctx, resp.Private).Former)...)
+	resp.Diagnostics.Append(r.check(ctx, &next, req.State.Raw.IsNull(), workload.SuccessionIn(ctx, resp.Private).Former)...)
 }
 
-func (r *Resource) check(ctx context.Context, next *model, former string) (diags diag.Diagnostics) {
+func (r *Resource) check(ctx context.Context, next *model, isNew bool, former string) (diags diag.Diagnostics) {
 	name := next.Name.ValueString()
 	network := r.on(r.Connection.Reader, next)
 	network.Want.Former = former
+	network.IsNew = isNew
 
 	warnings, err := network.Check(ctx)
 	switch {

@@ -65,7 +65,9 @@ func (r *Resource) apply(ctx context.Context, verb string, planned tfsdk.Plan, s
 		return diags
 	}
 
-	subnet, err := r.on(r.Connection.Engine, &next).Apply(bounded)
+	network := r.on(r.Connection.Engine, &next)
+	network.IsNew = verb == "create"
+	subnet, err := network.Apply(bounded)
 	if err != nil {
 		return append(diags, r.Report(ctx, next.Name.ValueString(), nil, err)...)
 	}
