@@ -23,3 +23,32 @@ func TestOnlyServiceAsksItsBridgeOnASharedNetwork(t *testing.T) {
 	in.AsBefore = true
 	equal(t, "name server as before", load(t, in).Services[0].App.Config["oci.dns.nameservers"], "192.0.2.53")
 }
+
+func TestThePlanConnectsAServiceInHostModeAndItsProxy(t *testing.T) {
+	const routed = "network_mode: host, labels: [traefik.http.services.a.loadbalancer.server.port=8123]"
+	for services, want := range (files{
+		"web: {image: a, " + routed + "}":                         `contents = ["services: {web: {ports: ['8123:8123']}}"]`,
+		"web: {image: a, " + routed + ", ports: [8123:8123]}":     "",
+		"web: {image: a, " + routed + "}, door: {image: traefik}": "",
+		"web: {image: a, network_mode: host}":                     "",
+		"web: {image: 'traefik:v3', network_mode: host}":          "networks: [default, wiki_default]",
+		"web: {image: a, labels: [traefik.enable=true]}":          "",
+	}) {
+		in := input(t, files{"compose.yaml": "services: {" + services + "}"})
+		in.HostNetwork.Parent = "eth0"
+		project, err := Load(t.Context(), in)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		got := ""
+		for _, note := range project.Notes {
+			if note.Title == noRoute {
+				got += note.Text
+			}
+		}
+		if !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%s: got %q", services, got)
+		}
+	}
+}

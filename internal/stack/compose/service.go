@@ -63,7 +63,8 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	}
 	for _, read := range []func(){
 		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.checkGPU,
-		c.readNetwork, c.readPorts, c.readLAN, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readListing, c.readOptions, c.readRestart,
+		c.readNetwork, c.readPorts, c.readLAN, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readListing,
+		c.noteHostRoutes, c.readOptions, c.readRestart,
 		c.readPage, c.checkDockerHost, c.check,
 	} {
 		read()
