@@ -83,6 +83,9 @@ const (
 	Address = "@docker"
 )
 
+// AgentDevice is the device with which the agent listens on ServerFile.
+const AgentDevice = "socket"
+
 // ServerFile returns the file of each node through which services reach the socket with an ID. Only root can open it.
 func ServerFile(id string) string {
 	return fmt.Sprintf("/run/homelabops-docker-%.8x.sock", sha256.Sum256([]byte(id)))

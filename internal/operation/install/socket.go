@@ -158,8 +158,8 @@ func (d DockerSocket) prepare(ctx context.Context, s site) (plan.Request, error)
 	a.Description = "agent of Docker socket " + d.Name
 	a.Config = map[string]string{inventory.StartPriorityKey: "1000", inventory.StopPriorityKey: "-1000"}
 	a.Devices = map[string]map[string]string{
-		"eth0":   {"type": "none"},
-		"socket": {"type": "proxy", "bind": "host", "listen": "unix:" + file, "connect": "unix:" + listing.Address, "mode": "0600"},
+		"eth0":              {"type": "none"},
+		listing.AgentDevice: {"type": "proxy", "bind": "host", "listen": "unix:" + file, "connect": "unix:" + listing.Address, "mode": "0600"},
 	}
 	return s.request(a, listing.Program, app.KeyDockerSocket, secrets)
 }

@@ -38,6 +38,7 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 	if all := o.known.Services.Sorted(); len(all) > 0 {
 		diags.Append(o.RefreshProtection(ctx, m.Name.ValueString(), &m.Protection, m.Rollout, all[0].Seen.Project)...)
 		diags.Append(o.noteLostRules(ctx, m, all[0].Seen.Project)...)
+		diags.Append(outcome.Warnings(noun, m.Name.ValueString(), stack.MissingSockets(all[0].Seen.Project, m.Name.ValueString()))...)
 	}
 	for _, s := range o.known.Services {
 		o.Connection.Reader.NoteTroubles(ctx, s.Seen)

@@ -35,10 +35,12 @@ type Agent struct {
 	clock    retry.Clock
 	log      *log.Logger
 
-	picture atomic.Pointer[picture]
-	events  journal
-	samples sampler
-	leases  map[string]leased // by instance; only for Survey
+	picture    atomic.Pointer[picture]
+	events     journal
+	samples    sampler
+	leases     map[string]leased // by instance; only for Survey
+	runs       map[string]runs   // the same
+	pageCaches pageCaches
 }
 
 // New returns an agent that has not surveyed yet.

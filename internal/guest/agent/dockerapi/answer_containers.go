@@ -38,7 +38,7 @@ func (p *picture) listContainers(r *http.Request) ([]container.Summary, error) {
 	all := []container.Summary{}
 	for _, e := range p.sorted() {
 		isFull := limit > 0 && len(all) == limit
-		if (withStopped || e.isUp()) && !isFull && containerTests.pass(e, wanted) {
+		if (withStopped || e.isUp() || e.state == container.StateRestarting) && !isFull && containerTests.pass(e, wanted) {
 			all = append(all, e.summary())
 		}
 	}
@@ -81,6 +81,8 @@ func (e entry) statusText() string {
 		return "Created"
 	case e.state == container.StateExited:
 		return "Exited"
+	case e.state == container.StateRestarting:
+		return "Restarting"
 	case e.state == container.StatePaused:
 		return up + " (Paused)"
 	case e.health == container.Starting:
@@ -133,7 +135,8 @@ func (p *picture) inspectContainer(r *http.Request) (container.InspectResponse, 
 	}
 
 	state := &container.State{
-		Status: e.state, Running: e.isUp(), Paused: e.state == container.StatePaused, StartedAt: timeText(e.started), FinishedAt: timeText(time.Time{}),
+		Status: e.state, Running: e.isUp(), Paused: e.state == container.StatePaused, Restarting: e.state == container.StateRestarting,
+		StartedAt: timeText(e.started), FinishedAt: timeText(time.Time{}),
 	}
 	if e.health != "" {
 		state.Health = &container.Health{Status: e.health, Log: []*container.HealthcheckResult{}}

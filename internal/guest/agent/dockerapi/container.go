@@ -27,6 +27,7 @@ type entry struct {
 	name     string
 	hostname string
 	instance string
+	node     string
 	app      string
 	owner    string // under whose name an apply has its lock
 
@@ -82,7 +83,8 @@ func describe(project string, raw incus.Instance, tags app.Tags) entry {
 	l, _ := listing.Of(raw.Config)
 	ofImage := cmp.Or(app.UnpackImageConfig(raw.Config[app.KeyImageConfig]), &app.ImageConfig{})
 	e := entry{
-		id: idOf(project, tags.App, tags.Replica), instance: raw.Name, app: tags.App, owner: cmp.Or(app.OwnerOf(raw.Config), tags.App),
+		id: idOf(project, tags.App, tags.Replica), instance: raw.Name, node: raw.Location,
+		app: tags.App, owner: cmp.Or(app.OwnerOf(raw.Config), tags.App),
 		name: nameOf(raw, tags, l), hostname: cmp.Or(l.Hostname, raw.Name),
 		image: cmp.Or(l.Image, imageOfApp(raw, tags)), imageID: "sha256:" + tags.Image, digest: tags.Digest, architecture: raw.Architecture,
 		created: raw.CreatedAt, started: raw.LastUsedAt, state: stateOf(raw),

@@ -1,6 +1,7 @@
 package dockerapi
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -191,6 +192,44 @@ func TestEventsOfAChange(t *testing.T) {
 	} {
 		if got := fmt.Sprint(actionsBetween(c.before, c.now)); got != c.want {
 			t.Errorf("from %+v to %+v: got %s, want %s", c.before, c.now, got, c.want)
+		}
+	}
+}
+
+func TestAnInstanceThatKeepsCrashingIsRestarting(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		starts []int64
+		now    int64
+		want   bool
+	}{
+		{[]int64{100, 110, 120}, 129, true},
+		{[]int64{100, 110, 120}, 140, false},
+		{[]int64{100, 102, 102}, 103, false},
+		{[]int64{100, 110, 120, 200}, 201, false},
+	} {
+		var r runs
+		for _, at := range c.starts {
+			r = r.with(time.Unix(at, 0))
+		}
+		if got := r.isRestarting(time.Unix(c.now, 0)); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
+func TestTheAddressIsThatOfEth0(t *testing.T) {
+	t.Parallel()
+	var state incus.InstanceState
+	err := json.Unmarshal([]byte(`{"network": {
+		"enp5s0": {"hwaddr": "02:aa:00:00:00:01", "addresses": [{"address": "192.0.2.1", "scope": "global"}]},
+		"tun0": {"addresses": [{"address": "10.8.0.2", "scope": "global"}]}}}`), &state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for mac, want := range map[string]string{"02:AA:00:00:00:01": "192.0.2.1", "": "invalid IP"} {
+		if got := addressIn(&state, mac).String(); got != want {
+			t.Errorf("%q: got %s", mac, got)
 		}
 	}
 }

@@ -71,6 +71,9 @@ func (a *Agent) sample(ctx context.Context, e entry) (container.StatsResponse, e
 		}
 
 		one := e.stats(state, a.clock.Now())
+		if inactive := a.inactiveFileOf(ctx, e); inactive < one.MemoryStats.Usage { // it may be some seconds older
+			one.MemoryStats.Stats["inactive_file"] = inactive
+		}
 		a.samples.add(one)
 		return one, nil
 	})

@@ -1,10 +1,12 @@
 package dockerapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -33,6 +35,7 @@ type survey struct {
 	before *picture
 	locked map[string]bool // by owner
 	found  map[string]leased
+	seen   map[string]runs
 }
 
 // leased is the address that DHCP has given an instance.
@@ -53,13 +56,14 @@ func (a *Agent) Survey(ctx context.Context) error {
 		return errors.New("Incus doesn't show the agent itself as running") //nolint:staticcheck // a name
 	}
 
-	s := survey{Agent: a, before: a.picture.Load(), locked: map[string]bool{}, found: map[string]leased{}}
+	s := survey{Agent: a, before: a.picture.Load(), locked: map[string]bool{}, found: map[string]leased{}, seen: map[string]runs{}}
 	next := s.draw(ctx, all)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 
 	a.leases = s.found
+	a.runs = s.seen
 	a.picture.Store(next)
 	a.events.tell(s.before, next, a.clock.Now())
 	return nil
@@ -75,6 +79,11 @@ func (s survey) draw(ctx context.Context, all []incus.Instance) *picture {
 		}
 
 		e := describe(s.settings.Project, i.Instance, i.tags)
+		s.seen[i.Name] = s.runs[i.Name].with(e.started)
+		if e.isUp() && s.seen[i.Name].isRestarting(s.clock.Now()) {
+			e.state = container.StateRestarting
+			p.isUnsettled = true
+		}
 		if e.isUp() {
 			e.address = s.addressOf(ctx, i.Instance)
 			e.health = s.healthOf(ctx, i.Instance, e)
@@ -135,7 +144,7 @@ func (s survey) addressOf(ctx context.Context, raw incus.Instance) netip.Addr {
 	isAwaited := !l.address.IsValid() && now.Sub(l.started) < addressLimit
 	if isAwaited || now.Sub(l.asked) > leasePause {
 		if state, err := s.incus.GetInstanceState(ctx, raw.Name); err == nil {
-			l.address = addressIn(state, raw.Config["volatile.eth0.hwaddr"])
+			l.address = addressIn(state, cmp.Or(raw.ExpandedDevices["eth0"]["hwaddr"], raw.Config["volatile.eth0.hwaddr"]))
 			l.asked = now
 		}
 	}
@@ -143,12 +152,13 @@ func (s survey) addressOf(ctx context.Context, raw incus.Instance) netip.Addr {
 	return l.address
 }
 
-// addressIn looks for the card by its MAC address, because a virtual machine gives it another name.
+// addressIn looks for the card by its MAC address, because a virtual machine gives it another name. A tunnel has no MAC address.
 func addressIn(state *incus.InstanceState, mac string) netip.Addr {
 	for name, card := range state.Network {
 		for _, one := range card.Addresses {
 			address, _ := netip.ParseAddr(one.Address)
-			if (name == "eth0" || card.Hwaddr == mac) && address.Is4() && one.Scope == "global" {
+			isEth0 := name == "eth0" || (mac != "" && strings.EqualFold(card.Hwaddr, mac))
+			if isEth0 && address.Is4() && one.Scope == "global" {
 				return address
 			}
 		}

@@ -133,6 +133,7 @@ func (m *Monitor) look(ctx context.Context) sight {
 	m.lookAtBackups(p, s)
 	m.lookAtNetworks(ctx, p, s)
 	m.lookAtFirewall(ctx, p, s)
+	m.lookAtSockets(ctx, p, s)
 	m.visitPages(ctx, p)
 	m.runChecks(ctx, p, checksLimit)
 	for owner := range p.apps {

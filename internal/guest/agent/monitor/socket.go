@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -21,4 +22,20 @@ func (p project) hiddenServices() (problems []string) {
 		problems = append(problems, strings.TrimSuffix(listing.HiddenWarning(why).Text, "."))
 	}
 	return problems
+}
+
+// lookAtSockets notices a service whose Docker socket doesn't exist, and one whose routes an update has left closed.
+func (m *Monitor) lookAtSockets(ctx context.Context, p project, s sight) {
+	for _, raw := range p.Where(func(raw incus.Instance) bool { return raw.Running() && !temporary.IsInstance(raw.Name) }) {
+		owner := app.OwnerOf(raw.Config)
+		name, scopes := raw.Config[app.KeyApp], []string{ofOwner(owner), allNodes}
+		if listing.LacksSocket(raw, p.Instances) { // the grace outlasts the replacement of the socket
+			s.troubles["socket of "+name] = Trouble{Kind: dead, Text: listing.MissingText(raw), Scopes: scopes, grace: silentGrace}
+		}
+
+		if l, _ := listing.Of(raw.Config); l.Closed && !m.isLocked(ctx, owner) {
+			text := "an interrupted update has left the routes of " + name + " closed. Run `terraform apply`"
+			s.troubles["routes of "+name] = Trouble{Kind: interrupted, Text: text, Scopes: scopes, grace: lockGrace}
+		}
+	}
 }

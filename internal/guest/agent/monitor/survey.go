@@ -65,6 +65,7 @@ func Survey(ctx context.Context, server *incus.Client, checker redundancy.Checke
 	m.lookAtPools(ctx, m.readGauges(ctx, p, s), s)
 	m.lookAtBackups(p, s)
 	m.lookAtFirewall(ctx, p, s)
+	m.lookAtSockets(ctx, p, s)
 
 	o := Overview{Instances: []Row{}, Problems: []string{}}
 	if len(apps) == 0 {

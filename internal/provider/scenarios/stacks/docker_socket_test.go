@@ -205,6 +205,12 @@ configs: {planted: {content: planted-file}}`)
 			t.Errorf("%s answers %s", path, text)
 		}
 	}
+
+	before := Texts(s.Refresh())
+	s.MustNot("destroy", socket.Destroy())
+	if after := Texts(s.Refresh()); strings.Contains(before, listing.MissingTitle) || !strings.Contains(after, "so service door finds no containers") {
+		t.Errorf("with its socket, the refresh said %q, and without it %q", before, after)
+	}
 }
 
 const guarded = `services:
