@@ -32,11 +32,14 @@ func TestOnHostRestartOfNftablesIsNoticedAndRepaired(t *testing.T) {
 	s := newStageOn(t, host.Lab)
 	t.Cleanup(func() { host.Shell(t, "systemctl stop nftables; ufw reload; systemctl restart incus") })
 	flushScene{s, func(command string) string { return host.Shell(t, command) }, "systemctl restart nftables", s.inboxAt("10.83.0.1")}.outlivesFlushes()
+
+	t.Log("with the guide's change, a reload keeps the rules")
+	host.Shell(t, "cp /etc/nftables.conf /root; "+fromPage(t, "templates/guides/install.md", "Keep the rules of Incus", "shell"))
+	host.Shell(t, "systemctl reload nftables && nft list table inet incus && mv /root/nftables.conf /etc")
 }
 
 func (s flushScene) outlivesFlushes() {
 	t, run := s.t, s.cli()
-	user := s.shellIn(run)
 	run.file("shop/compose.yaml", `services:
   web: {image: "example/service:${TAG}", restart: always, environment: {STANDIN_PORTS: 8080 9090}, ports: ["39301:8080"]}`)
 	run.file("blog/compose.yaml", `services: {web: {image: "example/service:1", restart: always}}`)
@@ -52,6 +55,7 @@ func (s flushScene) outlivesFlushes() {
 	}
 	run.apply(config(1))
 	run.settled()
+	user := s.shellIn(run)
 
 	chains := func() string {
 		return s.shell(`nft list chains | grep -oE 'chain [a-z]+\.(hl-|` + s.project + `_)\S+' | sort`)
