@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -43,7 +44,7 @@ func (s *stage) askSocket(shell func(string) string, path string, answer any) {
 }
 
 func TestOfficialDockerSocketWithHostModeAndCrashes(t *testing.T) {
-	changeServer(t, "ip link add lan0 up type dummy", "ip link delete lan0")
+	changeServer(t, "ip link add lan0 up type veth peer lan1 && ip link set lan1 up", "ip link delete lan0")
 	s := privateStage(t)
 	run := s.cli()
 	run.file("door/compose.yaml", hostModeDoor)
@@ -56,10 +57,11 @@ func TestOfficialDockerSocketWithHostModeAndCrashes(t *testing.T) {
 	// The printed lines make the routes work.
 	adviceFor := func(config string) string {
 		run.write(s.provider() + socketResource + config)
-		return partOf(t, run.planned(), `(?m)^ +(contents = .*)$`)
+		return regexp.MustCompile(`contents = .*`).FindString(run.planned())
 	}
 	house := stack("house", lan("web", 10), adviceFor(stack("house", lan("web", 10))))
 	ofDoor := adviceFor(stack("door", withSocket, lan("traefik", 11)))
+	ofDoor = strings.Replace(ofDoor, "443:443", "39443:443", 1) // the lab's registry has that port
 	others := house + stack("wiki")
 	run.apply(s.provider() + socketResource + others + stack("door", withSocket, ofDoor))
 	run.settled()

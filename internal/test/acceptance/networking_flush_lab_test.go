@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 )
 
 // flushScene is a server whose firewall gets flushed.
@@ -49,7 +50,9 @@ func (s flushScene) outlivesFlushes() {
   name    = "wiki"
   type    = "generic-stateless"
   image   = "example/service:1"
-  ports   = [{ listen = 39302, target = 8080 }]
+  ports   = ["39302:8080"]
+
+  replicas = 1
   rollout = { min_healthy_time = "1s", settle_time = "1s", allow_downtime = true }
 }`
 	}
@@ -103,4 +106,21 @@ func (s flushScene) outlivesFlushes() {
 	s.shell(s.reload)
 	run.destroy()
 	restoreOwnBridge("network unset " + s.Network() + " ipv4.firewall")
+}
+
+// No instance of bb7b1b59 lists the rules, so only the error of Incus tells of a flush.
+func TestOfficialUpgradeAndDestroyAfterAFlush(t *testing.T) {
+	s := newStageOn(t, lab.Attach(t))
+	built, err := terraform.Earlier(t.Context(), "../../..", "bb7b1b59")
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := s.cli()
+	run.file("shop/compose.yaml", `services: {web: {image: "example/service:1", restart: always, ports: ["39301:8080"]}}`)
+	(&cli{t: t, w: built.In(run.w.Dir)}).apply(s.provider() + stack("shop"))
+
+	changeServer(t, "nft flush ruleset", "true")
+	run.destroy()
+	s.onServer("network", "set", s.Network(), "ipv4.firewall=true")
+	s.onServer("network", "unset", s.Network(), "ipv4.firewall")
 }
