@@ -48,6 +48,9 @@ var tables = []table{
 	// The storage of a volume, and whether its data is elsewhere.
 	{path: "internal/stack/plan_storage_test.go", rules: []string{"plan_storage.go", "request_shared.go sharedFoldersIn storageChanges"}},
 
+	// Which rules of the firewall count as lost.
+	{path: "internal/server/nftables/nftables_test.go", rules: []string{"nftables.go lostPorts lostBridges ownerOf"}},
+
 	// What Docker's socket tells about a service.
 	{path: "internal/stack/compose/listing_test.go", rules: []string{"listing.go readListing withoutSecrets"}},
 	{path: "internal/app/listing/closed_test.go", rules: []string{"closed.go routingLabels changesRoutes Closes"}},

@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 )
 
 // A hub is a bridge without instances, and an ACL of the same name. The bridges that have the same shared networks use one hub: they also have
@@ -165,8 +166,25 @@ func (h hubState) writeRules(ctx context.Context, server Incus, all []segment) (
 	case !h.hasRules(all):
 		err = server.UpdateNetworkACL(ctx, h.acl(all), "")
 	}
+	if nftables.IsMissingTable(err) && h.reloadMembers(ctx, server, all) == nil {
+		err = server.UpdateNetworkACL(ctx, h.acl(all), "")
+	}
 	if err != nil {
 		return fmt.Errorf("could not change ACL %s: %w", h.name(), err)
+	}
+	return nil
+}
+
+// reloadMembers restores the rules of the bridges that have the hub's ACL. After a flush, Incus can't change the ACL while one lacks them.
+func (h hubState) reloadMembers(ctx context.Context, server Incus, all []segment) error {
+	for _, s := range all {
+		bridge, err := server.GetNetwork(ctx, s.Name)
+		if err == nil && slices.Contains(strings.Split(bridge.Config["security.acls"], ","), h.name()) {
+			err = nftables.ReloadBridge(ctx, server, *bridge)
+		}
+		if err != nil && !errors.Is(err, incus.ErrNotFound) {
+			return err
+		}
 	}
 	return nil
 }

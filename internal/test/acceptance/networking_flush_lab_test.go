@@ -116,10 +116,15 @@ func TestOfficialUpgradeAndDestroyAfterAFlush(t *testing.T) {
 		t.Fatal(err)
 	}
 	run := s.cli()
-	run.file("shop/compose.yaml", `services: {web: {image: "example/service:1", restart: always, ports: ["39301:8080"]}}`)
-	(&cli{t: t, w: built.In(run.w.Dir)}).apply(s.provider() + stack("shop"))
+	for name, port := range map[string]int{"shop": 39301, "blog": 39302, "wiki": 39303} {
+		run.file(name+"/compose.yaml", fmt.Sprintf(`services: {%s: {image: "example/service:1", restart: always, ports: ["%d:8080"], networks: [edge]}}
+networks: {edge: {external: true}}`, name, port))
+	}
+	(&cli{t: t, w: built.In(run.w.Dir)}).apply(s.provider() + stack("shop") + stack("blog") + stack("wiki"))
 
 	changeServer(t, "nft flush ruleset", "true")
+	run.apply(s.provider() + stack("shop") + stack("blog"))
+	mustShell(t, "nft flush ruleset")
 	run.destroy()
 	s.onServer("network", "set", s.Network(), "ipv4.firewall=true")
 	s.onServer("network", "unset", s.Network(), "ipv4.firewall")
