@@ -42,7 +42,7 @@ func ReloadBridge(ctx context.Context, server Patcher, bridge incus.Network) err
 
 // IsMissingTable reports whether Incus has failed to change its rules because they were flushed.
 func IsMissingTable(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "nftables") && strings.Contains(err.Error(), "No such file or directory")
+	return err != nil && strings.Contains(err.Error(), "flush chain inet incus") && strings.Contains(err.Error(), "No such file or directory")
 }
 
 // Repair brings the rules back, and restarts nothing.
