@@ -93,7 +93,7 @@ func (r *run) askSockets(ctx context.Context, replicas []string) error {
 	return nil
 }
 
-// reopenRoutes undoes closeRoutes. The old labels must not lead to a new version, so the routes stay closed if the rollback has left one.
+// reopenRoutes undoes closeRoutes. The old labels must not route to a new version, so the routes stay closed if the rollback has left one.
 func reopenRoutes(ctx context.Context, all []*rollback) {
 	isIncomplete := slices.ContainsFunc(all, func(b *rollback) bool {
 		return slices.ContainsFunc(b.undos, func(u *undo) bool { return u.err != nil })

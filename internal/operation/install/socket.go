@@ -56,7 +56,7 @@ func (d DockerSocket) Check(ctx context.Context) error {
 	return cmp.Or(err, checkSites(ctx, d.Engine, sites), d.checkHidden(project))
 }
 
-// checkHidden refuses a new socket that would hide a service. One that has an agent or a client is not new, and must remain repairable.
+// checkHidden refuses a new socket that would hide a service. A socket that has an agent or a client is not new, and must remain repairable.
 func (d DockerSocket) checkHidden(project inventory.Project) error {
 	file := "unix:" + listing.ServerFile(d.Engine.Incus.Project()+"/"+d.Name)
 	for _, raw := range project.Instances {

@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// AddAgain removes some devices of a running instance and adds them again, so that Incus sets them up anew.
+// AddAgain removes some devices of a running instance and adds them again, so that Incus writes their rules again.
 func (c *Client) AddAgain(ctx context.Context, name string, devices []string) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
 	defer stop()

@@ -138,7 +138,8 @@ func (o *operator) isWell() (reports []string) {
 
 	o.box.lock.Lock()
 	defer o.box.lock.Unlock()
-	reports, o.box.lines, o.box.arrived = o.box.lines, nil, nil
+	reports = o.box.lines
+	o.box.lines, o.box.arrived = nil, nil
 	o.t.Logf("reports:\n%s", strings.Join(reports, "\n"))
 	return reports
 }

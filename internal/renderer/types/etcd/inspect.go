@@ -75,7 +75,8 @@ func (r Renderer) connectAsMember(ctx context.Context, c renderer.Cluster) (*ses
 	if a.Params.Bool("client_tls") {
 		var err error
 		for _, peer := range c.Running() {
-			if s.tls, err = memberTLS(ctx, c.Machine, peer.Instance); err == nil {
+			s.tls, err = memberTLS(ctx, c.Machine, peer.Instance)
+			if err == nil {
 				break
 			}
 		}

@@ -221,7 +221,7 @@ condition() {
 	esac
 }
 
-# vote sets the weight of a running MariaDB. One that starts later gets it from its configuration.
+# vote sets the weight of a running MariaDB. A MariaDB that starts later gets it from its configuration.
 vote() {
 	if pgrep -x mariadbd >/dev/null; then
 		mariadb "${client[@]}" -e "set global wsrep_provider_options = 'pc.weight=$1'" || return
