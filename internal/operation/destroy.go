@@ -49,8 +49,6 @@ func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings app.Wa
 	e = new(*e)
 	e.HasHeir = q.Successor != nil && q.Successor.GetsData
 
-	_ = e.RestoreRules(ctx, q.Owner) // Incus can't change a bridge's ACL without them
-
 	isStack := q.Network != nil
 	if !isStack && !q.HasTemporaries {
 		return destroyApps(ctx, e, q)

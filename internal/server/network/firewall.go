@@ -231,14 +231,10 @@ func (f firewall) update(ctx context.Context, edit func(*incus.NetworkACL)) erro
 		if acl == nil {
 			return err
 		}
-		if err = f.server.UpdateNetworkACL(ctx, *acl, etag); err == nil {
+		if err = nftables.UpdateACL(ctx, f.server, *acl, etag); err == nil {
 			return nil
 		}
-		mayRetry := errors.Is(err, incus.ErrPrecondition)
-		if nftables.IsMissingTable(err) { // the firewall was flushed during the apply
-			mayRetry = nftables.ReloadBridge(ctx, f.server, f.Network) == nil
-		}
-		if try == 3 || !mayRetry {
+		if try == 3 || !errors.Is(err, incus.ErrPrecondition) {
 			return fmt.Errorf("could not change ACL %s: %w", f.Name, err)
 		}
 	}

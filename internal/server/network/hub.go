@@ -164,27 +164,10 @@ func (h hubState) writeRules(ctx context.Context, server Incus, all []segment) (
 	case h.rules == nil:
 		err = server.CreateNetworkACL(ctx, h.acl(all))
 	case !h.hasRules(all):
-		err = server.UpdateNetworkACL(ctx, h.acl(all), "")
-	}
-	if nftables.IsMissingTable(err) && h.reloadMembers(ctx, server, all) == nil {
-		err = server.UpdateNetworkACL(ctx, h.acl(all), "")
+		err = nftables.UpdateACL(ctx, server, h.acl(all), "")
 	}
 	if err != nil {
 		return fmt.Errorf("could not change ACL %s: %w", h.name(), err)
-	}
-	return nil
-}
-
-// reloadMembers restores the rules of the bridges that have the hub's ACL. After a flush, Incus can't change the ACL while one lacks them.
-func (h hubState) reloadMembers(ctx context.Context, server Incus, all []segment) error {
-	for _, s := range all {
-		bridge, err := server.GetNetwork(ctx, s.Name)
-		if err == nil && slices.Contains(strings.Split(bridge.Config["security.acls"], ","), h.name()) {
-			err = nftables.ReloadBridge(ctx, server, *bridge)
-		}
-		if err != nil && !errors.Is(err, incus.ErrNotFound) {
-			return err
-		}
 	}
 	return nil
 }

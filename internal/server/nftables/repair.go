@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -27,32 +28,54 @@ func nextFirewallValue(bridge incus.Network) string {
 	return ""
 }
 
-// Patcher is the part of the client that ReloadBridge needs.
-type Patcher interface {
+// Networks is the part of the client that a repair needs.
+type Networks interface {
+	GetNetwork(ctx context.Context, name string) (*incus.Network, error)
+	UpdateNetworkACL(ctx context.Context, acl incus.NetworkACL, etag string) error
 	PatchNetwork(ctx context.Context, name string, config map[string]string) error
 }
 
-// ReloadBridge makes Incus write the NAT, the ACL and the forwards of a bridge again, on all nodes. Incus does that after any change.
-func ReloadBridge(ctx context.Context, server Patcher, bridge incus.Network) error {
+// reloadBridge makes Incus write the NAT, the ACL and the forwards of a bridge again, on all nodes. Incus does that after any change.
+func reloadBridge(ctx context.Context, server Networks, bridge incus.Network) error {
 	if err := server.PatchNetwork(ctx, bridge.Name, map[string]string{firewallKey: nextFirewallValue(bridge)}); err != nil {
 		return fmt.Errorf("could not restore the firewall rules of %s: %w", bridge.Name, err)
 	}
 	return nil
 }
 
-// IsMissingTable reports whether Incus has failed to change its rules because they were flushed.
-func IsMissingTable(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "flush chain inet incus") && strings.Contains(err.Error(), "No such file or directory")
+// missingChain matches the error with which Incus fails to change the ACL of a bridge whose rules were flushed.
+var missingChain = regexp.MustCompile(`No such file or directory\s+flush chain inet incus acl\.(\S+)`)
+
+// UpdateACL writes an ACL, and first restores the rules of each bridge that makes that fail. That covers a flush during an apply, on a node
+// where nothing lists the chains, and in other stacks with the same ACL.
+func UpdateACL(ctx context.Context, server Networks, acl incus.NetworkACL, etag string) error {
+	reloaded := map[string]bool{}
+	for {
+		err := server.UpdateNetworkACL(ctx, acl, etag)
+		match := missingChain.FindStringSubmatch(fmt.Sprint(err))
+		if match == nil || reloaded[match[1]] {
+			return err
+		}
+		reloaded[match[1]] = true
+
+		bridge, err := server.GetNetwork(ctx, match[1])
+		if err != nil {
+			return err
+		}
+		if err := reloadBridge(ctx, server, *bridge); err != nil {
+			return err
+		}
+	}
 }
 
 // Repair brings the rules back, and restarts nothing.
-func (all Losses) Repair(ctx context.Context, server Patcher, instances *instance.Client) error {
+func (all Losses) Repair(ctx context.Context, server Networks, instances *instance.Client) error {
 	var errs []error
 	reloaded := map[string]bool{}
 	for _, l := range all { // isolation first
 		if l.Bridge != nil && !reloaded[l.Bridge.Name] {
 			reloaded[l.Bridge.Name] = true
-			errs = append(errs, ReloadBridge(ctx, server, *l.Bridge))
+			errs = append(errs, reloadBridge(ctx, server, *l.Bridge))
 		}
 	}
 
