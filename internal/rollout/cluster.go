@@ -12,11 +12,20 @@ import (
 // This file has the steps and the order for Apps whose instances form a cluster. Package members changes the membership itself.
 
 // checkCluster returns an error if the replica's planned change is currently unsafe for the cluster.
-func (r *run) checkCluster(ctx context.Context, rep *replica) error {
+func (r *run) checkCluster(ctx context.Context, rep *replica) (err error) {
 	if err := r.members.ToleratesNew(ctx, rep.Task); err != nil {
 		return refusedError{err}
 	}
-	return nil
+	rep.hasOwnWrites, err = r.members.MayHaveOwnWrites(ctx, rep.Task)
+	return err
+}
+
+// rebuildsTag returns the value of app.KeyRebuilds for the new instance of a replica.
+func (rep *replica) rebuildsTag() string {
+	if rep.hasOwnWrites || (rep.Fault != nil && rep.Fault.KeepsVolumes) {
+		return rep.Current.Name
+	}
+	return ""
 }
 
 func (r *run) join(ctx context.Context, rep *replica) error {

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,6 +82,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		rep.stage, rep.next.Started = started, true
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
 		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.group.pending}
+		tags[app.KeyRebuilds] = cmp.Or(c.Config[app.KeyRebuilds], rep.rebuildsTag())
 		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
 	}
 	binding, inPlace := rep.want.Spec.InPlace.Binding, rep.want.Spec.InPlace.Files
@@ -206,9 +208,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
 	c.Tags[app.KeyReturn] = r.undoPoint
 	c.Tags[app.KeyAvoids] = r.avoidsTag(rep)
-	if rep.Fault != nil && rep.Fault.KeepsVolumes {
-		c.Tags[app.KeyRebuilds] = rep.Current.Name
-	}
+	c.Tags[app.KeyRebuilds] = rep.rebuildsTag()
 	if rep.Current == nil && r.want.App.IsService() {
 		c.Tags[app.KeyFirstImage] = r.want.App.Image
 	}

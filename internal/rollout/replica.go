@@ -33,15 +33,16 @@ const (
 // replica is the state of one replica during a run.
 type replica struct {
 	plan.Task
-	planned plan.Task // the task with the original instances, for messages
-	want    plan.Rendered
-	node    string // node of the new instance
-	spot    plan.Spot
-	next    health.Subject // the new instance
-	volumes *volume.Set
-	log     logs.Volume   // of the new instance
-	point   restore.Point // with the data of the old instance
-	found   restore.Point // with the data that a first instance has found; see app.KeyFound
+	planned      plan.Task // the task with the original instances, for messages
+	want         plan.Rendered
+	node         string // node of the new instance
+	spot         plan.Spot
+	next         health.Subject // the new instance
+	volumes      *volume.Set
+	hasOwnWrites bool          // the old member may have the only copy of some writes
+	log          logs.Volume   // of the new instance
+	point        restore.Point // with the data of the old instance
+	found        restore.Point // with the data that a first instance has found; see app.KeyFound
 
 	stage        progress
 	todo         []plan.Step // remaining steps of Forward and Commit

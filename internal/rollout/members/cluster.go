@@ -127,6 +127,22 @@ func (m *Cluster) ToleratesNew(ctx context.Context, t plan.Task) error {
 	return m.Tolerates(ctx, t.Replica.Key, name, change)
 }
 
+// MayHaveOwnWrites reports whether the running instance that a task replaces may have the only copy of some writes, as a former primary that
+// is cut off does. It looks again, because the plan may be old. The members of a quorum commit nothing on their own.
+func (m *Cluster) MayHaveOwnWrites(ctx context.Context, t plan.Task) (bool, error) {
+	inspector, isInspector := m.Type.(renderer.Inspector)
+	if !isInspector || m.Plan.Class == app.QuorumMember || t.Current == nil || !t.Current.Running() || len(t.Current.Mounts) == 0 {
+		return false, nil
+	}
+	c, err := m.Read(ctx, t.Replica.Key, t.Current.Name)
+	if err != nil {
+		return false, err
+	}
+
+	member, isMember := inspector.Inspect(ctx, c).Members[t.Current.Name]
+	return isMember && member.Condition != renderer.Healthy && !member.Expendable, nil
+}
+
 // Join waits until a started instance has an address, and makes it a member.
 func (m *Cluster) Join(ctx context.Context, key string, s *health.Subject, deadline time.Time) error {
 	if err := m.Checker.AwaitAddress(ctx, s, deadline); err != nil {

@@ -156,7 +156,7 @@ func crowded(a inventory.App, layout app.Layout) []Problem {
 		return nil
 	}
 
-	advice := "When no node is drained, `terraform apply` spreads them"
+	advice := "When no node is drained, `terraform apply` spreads them, unless a folder or device of the node ties them to it"
 	if len(counts) < 3 {
 		advice = "Add a node, and run `terraform apply`"
 	}
@@ -183,7 +183,7 @@ func ofCluster(a inventory.App, found Findings) (problems []Problem) {
 		case m.Condition == renderer.Broken:
 			p.Advice = "If this lasts, `terraform apply` rebuilds it"
 		default:
-			p.Advice = "Check its log, and the network between the nodes. To rebuild it, delete the instance and apply. Its volumes are kept"
+			p.Advice = "Check its log, and the network between the nodes. Then see " + app.Manual + "guides/operate-site.md#if-the-apply-doesnt-rebuild-it"
 		}
 		problems = append(problems, p)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -17,9 +18,11 @@ var conditions = map[int]renderer.Condition{1: renderer.Failing, 3: renderer.Cat
 func (Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Inspection {
 	members := map[string]renderer.Member{}
 	var causes []error
+	var views []view
 	for _, p := range c.Running() {
-		_, err := viewOf(ctx, c.Machine, p)
+		v, err := viewOf(ctx, c.Machine, p)
 		if err == nil {
+			views = append(views, v)
 			members[p.Instance] = renderer.Member{Condition: renderer.Healthy, Role: "synced"}
 			continue
 		}
@@ -32,6 +35,9 @@ func (Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Inspec
 
 	if len(causes) == len(members) {
 		return renderer.Inspection{Outage: fmt.Errorf("no member is synced: %w", errors.Join(causes...))}
+	}
+	if slices.ContainsFunc(views, func(v view) bool { return v.size < len(views) }) {
+		return renderer.Inspection{Outage: errors.New("its synced members don't all see each other, so they may form separate clusters")}
 	}
 	return renderer.Inspection{Members: members}
 }
