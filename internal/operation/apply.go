@@ -39,6 +39,7 @@ var applyPhases = []phase{
 	{run: rollOut}, // with the three lists below
 
 	// It runs again, in the new version or the old one.
+	{run: restoreIsolation, of: stacks, afterFailure: true}, // after a flush during the apply
 	{run: endMove, of: clusterStacks, afterFailure: true},
 	{run: finishStack, of: stacks, afterFailure: true},
 	{run: markShared, of: clusterStacks, afterFailure: true},
@@ -215,6 +216,11 @@ func (o *operation) take(ctx context.Context, phases []phase) error {
 
 func restoreRules(ctx context.Context, o *operation) error {
 	o.Warnings.Add(o.engine.RestoreRules(ctx, o.owner())...)
+	return nil
+}
+
+func restoreIsolation(ctx context.Context, o *operation) error {
+	o.Warnings.Add(o.engine.RestoreIsolation(ctx, o.owner())...)
 	return nil
 }
 

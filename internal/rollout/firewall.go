@@ -35,8 +35,21 @@ func (e *Engine) LostRules(ctx context.Context, project inventory.Project, owner
 // RestoreRules brings back the firewall rules of an owner. A failure is only a warning, because Incus changes no bridge while a node is
 // offline, and the apply may be needed to recover from that.
 func (e *Engine) RestoreRules(ctx context.Context, owner string) app.Warnings {
-	project, _ := inventory.ReadProject(ctx, e.Incus, inventory.NoStates) // the caller's next step reports an error
+	return e.restore(ctx, e.readLosses(ctx, owner))
+}
+
+// RestoreIsolation is RestoreRules for the bridges alone. It ends an apply, after which the list of the chains may still lack the new ports.
+func (e *Engine) RestoreIsolation(ctx context.Context, owner string) app.Warnings {
+	return e.restore(ctx, e.readLosses(ctx, owner).OfBridges())
+}
+
+func (e *Engine) readLosses(ctx context.Context, owner string) nftables.Losses {
+	project, _ := inventory.ReadProject(ctx, e.Incus, inventory.NoStates) // the caller's other steps report an error
 	lost, _ := e.LostRules(ctx, project, owner)
+	return lost
+}
+
+func (e *Engine) restore(ctx context.Context, lost nftables.Losses) app.Warnings {
 	if len(lost) == 0 {
 		return nil
 	}

@@ -24,6 +24,7 @@ type group struct {
 	expiry  time.Time // see checkExpiry; zero for never
 
 	hasOpenRequest bool // a page has not answered in time, so no further one is asked
+	hasNewLabels   bool // see noteListing
 
 	upgrade       *writerUpgrade // the major upgrade that is under way; nil for none
 	undoneUpgrade bool           // the rollout has rolled back an interrupted one

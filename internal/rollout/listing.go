@@ -116,21 +116,33 @@ func reopenRoutes(ctx context.Context, all []*rollback) {
 	}
 }
 
-// noteListing gives each instance that stays its listing. That also opens closed routes.
+// noteListing gives each instance that stays its listing. That also opens closed routes, so all Apps of the group first get their new labels.
 func (r *run) noteListing(ctx context.Context) error {
+	if g := r.group; r.want.ClosesRoutes && !g.hasNewLabels {
+		for _, one := range g.runs {
+			if err := one.storeListing(ctx, listing.WithClosed(one.want.Listing, one.want.ClosesRoutes)); err != nil {
+				return err
+			}
+		}
+		g.hasNewLabels = true
+	}
+	return r.storeListing(ctx, r.want.Listing)
+}
+
+func (r *run) storeListing(ctx context.Context, text string) error {
 	for _, rep := range r.replicas {
 		i := rep.Current
 		if rep.Creates() {
 			i = rep.next.Seen
 		}
-		if i == nil || r.want.Listing == "" || rep.Action == plan.Remove || rep.Action == plan.Skip {
+		if i == nil || text == "" || rep.Action == plan.Remove || rep.Action == plan.Skip {
 			continue
 		}
-		if !r.want.ClosesRoutes && i.Config[listing.Key] == r.want.Listing {
+		if !r.want.ClosesRoutes && i.Config[listing.Key] == text {
 			continue
 		}
 
-		if err := r.writeListing(ctx, rep.Instance, rep.want.Spec.InPlace.Description, r.want.Listing); err != nil {
+		if err := r.writeListing(ctx, rep.Instance, rep.want.Spec.InPlace.Description, text); err != nil {
 			return err
 		}
 	}

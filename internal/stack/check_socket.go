@@ -48,8 +48,8 @@ func (s *Service) isHidden() bool {
 // MissingSockets warns of the services of a stack whose Docker socket doesn't exist.
 func MissingSockets(project inventory.Project, stack string) (warnings app.Warnings) {
 	for _, raw := range project.OfOwner(stack) {
-		if listing.LacksSocket(raw, project.Instances) {
-			warnings.Add(app.Warningf(listing.MissingTitle, "%s.", listing.MissingText(raw)))
+		if project.LacksSocket(raw) {
+			warnings.Add(app.Warningf(listing.MissingTitle, "%s.", listing.MissingText(raw.Config)))
 		}
 	}
 	return warnings

@@ -66,8 +66,8 @@ func (f facts) closeRoutes(wants []plan.Request) app.Warnings {
 
 	var closed []string
 	for n, u := range updates {
-		wants[n].ClosesRoutes = len(u.Before) > 0 && u.Closes(updates)
-		if wants[n].ClosesRoutes {
+		wants[n].ClosesRoutes = !u.After.Hidden && u.Closes(slices.Delete(slices.Clone(updates), n, n+1))
+		if wants[n].ClosesRoutes && len(u.Before) > 0 { // a new service has no clients yet
 			closed = append(closed, services[n].Name)
 		}
 	}
@@ -76,5 +76,5 @@ func (f facts) closeRoutes(wants []plan.Request) app.Warnings {
 	}
 	return app.Warnings{app.Warningf("Routes are closed during the update", "labels change together with an instance. So that no version is "+
 		"served under the labels of another, proxies that read Docker's socket answer 502 for %s until the update has ended. "+
-		"To let clients wait instead, change the labels in an apply of their own.", inventory.Joined(closed))}
+		"To let clients wait instead, apply the labels separately: add a login before the version that needs it.", inventory.Joined(closed))}
 }

@@ -55,14 +55,14 @@ func (u Update) changesRoutes() bool {
 	})
 }
 
-// Closes reports whether a service must be closed during an apply. all has the updates of its whole stack.
-func (u Update) Closes(all []Update) bool {
+// Closes reports whether a service must be closed during an apply. others has the updates of the other services of its stack.
+func (u Update) Closes(others []Update) bool {
+	isNew := len(u.Before) == 0
 	switch {
-	case !u.Replaces: // its labels change at the end, but it may forward requests to a new version
-		return u.changesRoutes() && slices.ContainsFunc(all, func(other Update) bool { return other.Replaces })
+	case !u.Replaces && !isNew: // its labels change at the end, but it may forward requests to a new version
+		return u.changesRoutes() && slices.ContainsFunc(others, func(other Update) bool { return other.Replaces })
 	case u.KeepsAddress && u.changesRoutes():
 		return true
 	}
-	// Its routes may use a middleware that changes only at the end.
-	return slices.ContainsFunc(all, func(other Update) bool { return !other.Replaces && other.changesRoutes() })
+	return slices.ContainsFunc(others, Update.changesRoutes) // its routes may use a middleware that changes later than its own start
 }

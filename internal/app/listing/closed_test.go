@@ -27,15 +27,16 @@ func TestWhichServicesAnUpdateCloses(t *testing.T) {
 		"a new label in front of a new version":    {relabelled, replaced, true},
 		"a new version behind a new label":         {replaced, relabelled, true},
 		"a new version":                            {replaced, unchanged, false},
-		"a new version beside one with new labels": {replaced, replacedAndRelabelled, false},
+		"a new version beside one with new labels": {replaced, replacedAndRelabelled, true},
 		"a label of a dashboard":                   {update("homepage.name", true, true), unchanged, false},
 		"a label that describes the build":         {update("org.opencontainers.image.version", true, true), unchanged, false},
 		"a new version at an address of its own":   {update(login, true, false), unchanged, false},
 		"only labels":                              {relabelled, relabelled, false},
 		"a service that doesn't change":            {unchanged, replacedAndRelabelled, false},
+		"a new service behind a new label":         {Update{After: relabelled.After}, relabelled, true},
 		"a new service":                            {Update{After: relabelled.After}, replaced, false},
 	} {
-		if got := c.service.Closes([]Update{c.service, c.neighbour}); got != c.want {
+		if got := c.service.Closes([]Update{c.neighbour}); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

@@ -2,6 +2,7 @@ package mask
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -56,10 +57,13 @@ func whole(text, value string, s spelling) (all []span) {
 	return all
 }
 
-// assigned finds a word where a program prints it as a value, such as PASSWORD=word, "word" or user:word@host.
+// beforeValue matches the end of a text after which a program prints a value, such as PASSWORD=, password:, --password or a quote.
+var beforeValue = regexp.MustCompile(`(?i)([=:"']|(\s-+\w+|pass\w*['"]?:?|[\w"]\s?=)\s+)$`)
+
+// assigned finds a word where it is a value.
 func assigned(text, word, name string) (all []span) {
 	for _, s := range whole(text, word, spelling{name: name}) {
-		if s.from > 0 && strings.ContainsRune(`=:"'`, rune(text[s.from-1])) {
+		if beforeValue.MatchString(text[max(s.from-40, 0):s.from]) {
 			all = append(all, s)
 		}
 	}

@@ -129,8 +129,8 @@ func TestACommonWordIsHiddenOnlyAsAValue(t *testing.T) {
 	t.Parallel()
 	m := new(mask.Mask)
 	m.Secret("PW", "secret")
-	got := m.Message(`no service uses the secret PW of secrets_wo: PW=secret db://me:secret@db "secret"`)
-	if want := `no service uses the secret PW of secrets_wo: PW=${PW} db://me:${PW}@db "${PW}"`; got != want {
+	got := m.Message(`no service uses the secret PW of secrets_wo: PW=secret db://me:secret@db "secret" password: secret -p secret`)
+	if want := `no service uses the secret PW of secrets_wo: PW=${PW} db://me:${PW}@db "${PW}" password: ${PW} -p ${PW}`; got != want {
 		t.Errorf("got %s", got)
 	}
 }

@@ -18,7 +18,7 @@ type spelling struct {
 	isCommon bool
 }
 
-var commonWords = strings.Fields("secret secrets password token key user root admin default example test database service stack server backup")
+var commonWords = strings.Fields("secret secrets password token key default database service stack server backup")
 
 // spellingsOf returns the ways in which programs print a value, without a name.
 func spellingsOf(value string) map[string]spelling {

@@ -36,13 +36,16 @@ func (r *chainReport) update() error {
 
 	file := path.Join(r.folder, launcher.ChainsFile)
 	if os.WriteFile(file+".new", []byte(text), 0o600) != nil || os.Rename(file+".new", file) != nil {
-		_ = os.Remove(file) // the disk may be full. An outdated list would be worse than none, and the NAT must still be cleaned
+		r.remove() // the disk may be full, but the NAT must still be cleaned
 		return nil
 	}
 	r.text = text
 	r.written = time.Now()
 	return nil
 }
+
+// remove deletes the file, because an outdated list is worse than none.
+func (r *chainReport) remove() { _ = os.Remove(path.Join(r.folder, launcher.ChainsFile)) }
 
 func readChains() (names []string, err error) {
 	request := []byte{unix.NFPROTO_INET, 0, 0, 0}

@@ -56,6 +56,7 @@ func cleanNAT(process, logFolder string) error {
 		return err
 	}
 	c.chains.folder = logFolder
+	defer c.chains.remove()
 
 	for began := time.Now(); ; {
 		err := cmp.Or(c.clean(), c.chains.update())

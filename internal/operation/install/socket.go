@@ -67,7 +67,7 @@ func (d DockerSocket) checkHidden(project inventory.Project) error {
 		}
 	}
 
-	hidden := listing.HiddenAmong(project.Where(isLasting))
+	hidden := inventory.HiddenServices(project.Where(isLasting))
 	if len(hidden) == 0 {
 		return nil
 	}
@@ -86,7 +86,7 @@ func (d DockerSocket) Read(ctx context.Context) (states map[string]string, warni
 	for _, s := range sites {
 		states[s.settings.Instance] = s.state(trusted)
 	}
-	for _, why := range listing.HiddenAmong(project.Where(isLasting)) {
+	for _, why := range inventory.HiddenServices(project.Where(isLasting)) {
 		warnings.Add(listing.HiddenWarning(why))
 	}
 	return states, warnings, err

@@ -48,11 +48,16 @@ func (all Losses) Of(owner string) Losses {
 	return slices.DeleteFunc(slices.Clone(all), func(l Loss) bool { return l.Owner != owner })
 }
 
-// Find returns the rules that the running instances lack. It knows nothing of a node on which no instance lists the chains.
+// OfBridges leaves out the ports.
+func (all Losses) OfBridges() Losses {
+	return slices.DeleteFunc(slices.Clone(all), func(l Loss) bool { return l.Bridge == nil })
+}
+
+// Find returns the rules that the instances and their bridges lack. It knows nothing of a node on which no instance lists the chains.
 func Find(ctx context.Context, server Incus, instances []incus.Instance) (all Losses, err error) {
 	byNode := map[string][]incus.Instance{}
 	for _, raw := range instances {
-		if raw.Running() && raw.Config[app.KeyApp] != "" {
+		if raw.Config[app.KeyApp] != "" {
 			byNode[raw.Location] = append(byNode[raw.Location], raw)
 		}
 	}
@@ -75,10 +80,13 @@ func Find(ctx context.Context, server Incus, instances []incus.Instance) (all Lo
 	return all, nil
 }
 
-// readChains asks the instance that has started last, so that the list is never older than the rules of another instance.
+// maxAsked limits the requests for one node.
+const maxAsked = 3
+
+// readChains first asks the instance that has started last, whose list is the least likely to be outdated.
 func readChains(ctx context.Context, server Incus, instances []incus.Instance) (chains []string, isKnown bool, err error) {
 	reporters := slices.DeleteFunc(slices.Clone(instances), func(raw incus.Instance) bool {
-		return !strings.Contains(raw.Config[renderer.SignalKey], LogFolder)
+		return !raw.Running() || !strings.Contains(raw.Config[renderer.SignalKey], LogFolder)
 	})
 	if len(reporters) == 0 {
 		return nil, false, nil
@@ -88,12 +96,14 @@ func readChains(ctx context.Context, server Incus, instances []incus.Instance) (
 		return nil, false, err
 	}
 
-	latest := slices.MaxFunc(reporters, func(a, b incus.Instance) int { return a.LastUsedAt.Compare(b.LastUsedAt) })
-	text, err := server.GetInstanceLog(ctx, latest.Name, launcher.ChainsFile)
-	if errors.Is(err, incus.ErrNotFound) { // it has only just started
-		return nil, false, nil
+	slices.SortFunc(reporters, func(a, b incus.Instance) int { return b.LastUsedAt.Compare(a.LastUsedAt) })
+	for _, raw := range reporters[:min(len(reporters), maxAsked)] {
+		text, err := server.GetInstanceLog(ctx, raw.Name, launcher.ChainsFile)
+		if !errors.Is(err, incus.ErrNotFound) { // it may have only just started
+			return strings.Fields(text), err == nil, err
+		}
 	}
-	return strings.Fields(text), err == nil, err
+	return nil, false, nil
 }
 
 func nodeOf(raw incus.Instance) string {
@@ -113,7 +123,7 @@ func lostPorts(project string, instances []incus.Instance, chains []string) (all
 		owner := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyLinkOf], raw.Config[app.KeyApp])
 		for _, name := range slices.Sorted(maps.Keys(raw.Devices)) {
 			usesNAT := raw.Devices[name]["type"] == "proxy" && app.IsTrue(raw.Devices[name]["nat"])
-			if usesNAT && !slices.Contains(chains, prefix+raw.Name+"."+name) {
+			if usesNAT && raw.Running() && !slices.Contains(chains, prefix+raw.Name+"."+name) {
 				all = append(all, Loss{Node: nodeOf(raw), Owner: owner, Instance: raw.Name, Device: name})
 			}
 		}

@@ -48,13 +48,13 @@ func TestWhichRulesANodeHasLost(t *testing.T) {
 		}
 		return raw
 	}
-	stopped := instance("off", "m1", "hl-site", true)
+	stopped := instance("off", "m2", "hl-shop", true)
 	stopped.Status = incus.StatusStopped
 	instances := []incus.Instance{
 		instance("web", "m1", "hl-shop", true), instance("db", "m1", "incusbr0", false), instance("a", "m1", "bare", false),
 		instance("b", "m1", "ovn", false), instance("edge", "m2", "hl-site", true), instance("c", "m3", "hl-shop", false), stopped,
 	}
-	const ofM1, ofM2 = "fwd.hl-shop fwd.incusbr0 prert.home_web.port", "fwd.hl-site prert.home_edge.port"
+	const ofM1, ofM2 = "fwd.hl-shop fwd.incusbr0 prert.home_web.port", "fwd.hl-shop fwd.hl-site prert.home_edge.port"
 
 	for name, c := range map[string]struct {
 		chains server
@@ -63,7 +63,7 @@ func TestWhichRulesANodeHasLost(t *testing.T) {
 		"none":               {server{"web": ofM1, "edge": ofM2}, ""},
 		"no list yet":        {server{}, ""},
 		"a flush":            {server{"web": "", "edge": ofM2}, "m1:web:web m1:shop:hl-shop m1::incusbr0"},
-		"on the other node":  {server{"web": ofM1, "edge": ""}, "m2:edge:edge m2:network.hl-site:hl-site"},
+		"on the other node":  {server{"web": ofM1, "edge": ""}, "m2:edge:edge m2:shop:hl-shop m2:network.hl-site:hl-site"},
 		"a restart of Incus": {server{"web": "fwd.hl-shop fwd.incusbr0", "edge": ofM2}, "m1:web:web"},
 	} {
 		lost, err := nftables.Find(t.Context(), c.chains, instances)

@@ -72,8 +72,8 @@ func UpdateACL(ctx context.Context, server Networks, acl incus.NetworkACL, etag 
 func (all Losses) Repair(ctx context.Context, server Networks, instances *instance.Client) error {
 	var errs []error
 	reloaded := map[string]bool{}
-	for _, l := range all { // isolation first
-		if l.Bridge != nil && !reloaded[l.Bridge.Name] {
+	for _, l := range all.OfBridges() { // isolation first
+		if !reloaded[l.Bridge.Name] {
 			reloaded[l.Bridge.Name] = true
 			errs = append(errs, reloadBridge(ctx, server, *l.Bridge))
 		}

@@ -95,7 +95,7 @@ func TestOfficialDockerSocketWithHostModeAndCrashes(t *testing.T) {
 
 func TestOnHostDockerSocketTellsTheUsedMemory(t *testing.T) {
 	host := lab.AttachHost(t)
-	s := newStageOn(t, host.Lab)
+	s := newStageOn(t, host.OnPool(lab.HostLVM).Lab) // ZFS has a cache of its own
 	run := s.cli()
 	run.file("wiki/compose.yaml", fmt.Sprintf(routedService, "wiki", ""))
 	run.apply(s.provider() + socketResource + stack("wiki"))

@@ -99,8 +99,8 @@ func (s flushScene) outlivesFlushes() {
 	}()
 	run.apply(config(2))
 	<-updating
-	run.apply("")
 	isIsolated("closed")
+	run.apply("")
 
 	t.Log("nor does it fail a destroy")
 	s.shell(s.reload)

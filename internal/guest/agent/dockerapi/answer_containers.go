@@ -38,7 +38,7 @@ func (p *picture) listContainers(r *http.Request) ([]container.Summary, error) {
 	all := []container.Summary{}
 	for _, e := range p.sorted() {
 		isFull := limit > 0 && len(all) == limit
-		if (withStopped || e.isUp() || e.state == container.StateRestarting) && !isFull && containerTests.pass(e, wanted) {
+		if (withStopped || e.isUp()) && !isFull && containerTests.pass(e, wanted) {
 			all = append(all, e.summary())
 		}
 	}

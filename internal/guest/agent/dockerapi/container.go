@@ -182,7 +182,7 @@ func portsOf(raw incus.Instance, l listing.Listing, ofImage *app.ImageConfig) ne
 
 // isUp reports what Docker calls Running.
 func (e entry) isUp() bool {
-	return e.state == container.StateRunning || e.state == container.StatePaused
+	return e.state == container.StateRunning || e.state == container.StatePaused || e.state == container.StateRestarting
 }
 
 // serves reports whether a proxy sends it requests.

@@ -142,7 +142,7 @@ func actionsBetween(before, now entry) (all []events.Action) {
 		all = append(all, events.ActionStart)
 	case goesOn && before.state != now.state && now.state == container.StatePaused:
 		all = append(all, events.ActionPause)
-	case goesOn && before.state != now.state:
+	case goesOn && before.state != now.state && before.state == container.StatePaused:
 		all = append(all, events.ActionUnPause)
 	}
 

@@ -3,7 +3,8 @@ package dockerapi
 import "time"
 
 // After a few quick crashes, the launcher delays each start by up to ten seconds; see launcher.Pace. Incus shows the instance as running
-// meanwhile, but Docker calls such a container restarting.
+// meanwhile, but Docker calls such a container restarting. It stays up for proxies, because its next run may work, and other routes may
+// need its middlewares.
 
 const (
 	// shortRun is longer than that delay together with a crash.

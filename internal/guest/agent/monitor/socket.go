@@ -8,6 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
@@ -18,7 +19,7 @@ func (p project) hiddenServices() (problems []string) {
 	}
 
 	lasting := p.Where(func(raw incus.Instance) bool { return !temporary.IsInstance(raw.Name) })
-	for _, why := range listing.HiddenAmong(lasting) {
+	for _, why := range inventory.HiddenServices(lasting) {
 		problems = append(problems, strings.TrimSuffix(listing.HiddenWarning(why).Text, "."))
 	}
 	return problems
@@ -29,8 +30,8 @@ func (m *Monitor) lookAtSockets(ctx context.Context, p project, s sight) {
 	for _, raw := range p.Where(func(raw incus.Instance) bool { return raw.Running() && !temporary.IsInstance(raw.Name) }) {
 		owner := app.OwnerOf(raw.Config)
 		name, scopes := raw.Config[app.KeyApp], []string{ofOwner(owner), allNodes}
-		if listing.LacksSocket(raw, p.Instances) { // the grace outlasts the replacement of the socket
-			s.troubles["socket of "+name] = Trouble{Kind: dead, Text: listing.MissingText(raw), Scopes: scopes, grace: silentGrace}
+		if p.LacksSocket(raw) { // the grace outlasts the replacement of the socket
+			s.troubles["socket of "+name] = Trouble{Kind: dead, Text: listing.MissingText(raw.Config), Scopes: scopes, grace: silentGrace}
 		}
 
 		if l, _ := listing.Of(raw.Config); l.Closed && !m.isLocked(ctx, owner) {

@@ -6,10 +6,9 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// This file has the messages about labels with secrets.
+// This file has the messages about labels with secrets, and about a missing socket.
 
 // HiddenTitle is the title of the warning about a service that no answer has.
 const HiddenTitle = "Docker's socket hides a service"
@@ -48,13 +47,11 @@ func HiddenWarning(why string) app.Warning {
 	return app.Warningf(HiddenTitle, "paths may be open: %s", why)
 }
 
-// HiddenAmong returns WhyHidden for each hidden service that has one of the instances.
-func HiddenAmong(instances []incus.Instance) (all []string) {
-	for _, raw := range instances {
-		if l, _ := Of(raw.Config); l.Hidden {
-			all = append(all, l.WhyHidden("service "+raw.Config[app.KeyService]+" of stack "+app.OwnerOf(raw.Config)))
-		}
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
+// MissingTitle is the title of the warning with MissingText.
+const MissingTitle = "Docker's socket is missing"
+
+// MissingText says what it means that the service with some configuration lacks its socket, without a period.
+func MissingText(config map[string]string) string {
+	return "the docker_socket of stack " + app.OwnerOf(config) + " doesn't exist, so service " + config[app.KeyService] +
+		" finds no containers. A proxy loses its routes at its next restart. Apply a homelabops_docker_socket of that name, or correct the argument"
 }
