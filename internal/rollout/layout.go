@@ -43,10 +43,11 @@ func (r *run) layoutTag() string {
 	return layout.Text()
 }
 
-// checkTag returns the value of app.KeyCheck for an instance with a configuration. It is empty if the instance checks itself, if its cluster is
-// inspected as a whole, or if the check may contain a secret.
+// checkTag returns the value of app.KeyCheck for an instance with a configuration. It is empty for agents and links, if the instance checks
+// itself, if its cluster is inspected as a whole, or if the check may contain a secret.
 func (r *run) checkTag(ctx context.Context, rep *replica, config map[string]string) string {
-	if instance.IsWatched(config) || r.plan.Class.Rolls() || r.want.App.IsService() {
+	isOurs := app.IsAgent(config) || config[app.KeyLinkOf] != ""
+	if isOurs || instance.IsWatched(config) || r.plan.Class.Rolls() || r.want.App.IsService() {
 		return ""
 	}
 	w := health.WatchOf(ctx, r.kind, rep.next.App, config, r.want.Watch.Timing, r.want.Health.Timeout)

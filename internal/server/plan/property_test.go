@@ -377,7 +377,7 @@ func (d *fakeApp) executeTask(m plan.Task, w plan.Request, act func(func()) bool
 				Spec: "cold " + w.App.Image, InPlace: "hot " + w.App.Description, Version: w.App.Version,
 			}}
 			if green.Node == "" && d.nodes != nil {
-				green.Node = d.nodes[(m.Generation+len(m.Replica.Key))%len(d.nodes)]
+				green.Node = d.place(m)
 			}
 			if !act(func() { d.instances[green.Name] = green }) {
 				return false, true
@@ -433,4 +433,17 @@ func (d *fakeApp) String() string {
 		text += fmt.Sprintf("%s (%s %s, running: %t, on %q) ", name, i.Tags.Phase, i.Tags.Version, i.Running(), i.Node)
 	}
 	return text
+}
+
+// place chooses the node of a new instance. Like the engine, it takes the emptiest one if the replica has to leave its node.
+func (d *fakeApp) place(m plan.Task) string {
+	if !m.Leaves {
+		return d.nodes[(m.Generation+len(m.Replica.Key))%len(d.nodes)]
+	}
+
+	counts := map[string]int{}
+	for _, i := range d.instances {
+		counts[i.Node]++
+	}
+	return slices.MinFunc(d.nodes, func(a, b string) int { return counts[a] - counts[b] })
 }

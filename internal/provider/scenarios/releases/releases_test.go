@@ -1,7 +1,6 @@
 package releases_test
 
 import (
-	"bytes"
 	"encoding/json"
 	"maps"
 	"path/filepath"
@@ -22,6 +21,10 @@ func deployedBy(release string) string {
 	return filepath.Join("testdata", "releases", release, "deployed.json")
 }
 
+// readingCommand matches the commands with which a refresh checks a cluster: the version of Patroni, the status of Galera, and the script
+// that connects to a port.
+var readingCommand = regexp.MustCompile(`"command":\["(patroni","--version"|[/a-z-]+/galera/member","status"|sh","-c","export LC_ALL=C\\nhas\(\))`)
+
 func TestEarlierReleasesPlanNoChange(t *testing.T) {
 	t.Parallel()
 	for _, release := range recording.Releases {
@@ -38,9 +41,7 @@ func TestEarlierReleasesPlanNoChange(t *testing.T) {
 				}
 				r.MustPlanNothing(name, config)
 			}
-			isWrite := func(r incustest.Request) bool { // a plan asks a cluster for the version of its Patroni
-				return r.Mutating() && !bytes.Contains(r.Body, []byte(`"command":["patroni","--version"]`))
-			}
+			isWrite := func(r incustest.Request) bool { return r.Mutating() && !readingCommand.Match(r.Body) }
 			if n := w.Incus.Count(isWrite); n > 0 {
 				t.Errorf("refresh and plan have sent %d writes", n)
 			}

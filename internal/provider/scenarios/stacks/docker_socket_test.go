@@ -142,10 +142,10 @@ func TestARouteFollowsItsLabelsAndOutlivesUpdatesAndOutages(t *testing.T) {
 		return onStart(i)
 	}
 	Says(t, s.Apply(s.Vars(Values{"RULE": "b", "TAG": "2.0.0-bad"})), "Rolled back", BadVersion)
-	whileStarting += "(closed)"
+	whileStarting = "/door=(closed) /shop-web-1=b(closed)"
 	Says(t, s.Apply(s.Vars(Values{"RULE": "c", "TAG": "2.0.0-bad"})), "Rolled back", BadVersion)
 	socket.lists("/door= /shop-web-1=b")
-	s.AppliesWith(s.Vars(Values{"RULE": "c", "TAG": "1.1.0"}), "Routes are closed during the update", "502 for web until")
+	s.AppliesWith(s.Vars(Values{"RULE": "c", "TAG": "1.1.0"}), "Routes are closed during the update", "502 for door, web until")
 	s.Incus.OnStart = onStart
 	socket.lists("/door= /shop-web-1=c")
 	s.MustApply(s.Vars(Values{"RULE": "b", "TAG": "1.1.0"}))
