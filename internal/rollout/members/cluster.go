@@ -128,10 +128,10 @@ func (m *Cluster) ToleratesNew(ctx context.Context, t plan.Task) error {
 }
 
 // MayHaveOwnWrites reports whether the running instance that a task replaces may have the only copy of some writes, as a former primary that
-// is cut off does. It looks again, because the plan may be old. The members of a quorum commit nothing on their own.
+// is cut off does. It looks again, because the plan may be old.
 func (m *Cluster) MayHaveOwnWrites(ctx context.Context, t plan.Task) (bool, error) {
 	inspector, isInspector := m.Type.(renderer.Inspector)
-	if !isInspector || m.Plan.Class == app.QuorumMember || t.Current == nil || !t.Current.Running() || len(t.Current.Mounts) == 0 {
+	if !isInspector || t.Current == nil || !t.Current.Running() || len(t.Current.Mounts) == 0 {
 		return false, nil
 	}
 	c, err := m.Read(ctx, t.Replica.Key, t.Current.Name)

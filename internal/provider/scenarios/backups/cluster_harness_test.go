@@ -79,6 +79,7 @@ func (r replicated) Inspect(_ context.Context, c renderer.Cluster) renderer.Insp
 	conditions := map[string]renderer.Member{
 		"":            {Condition: renderer.Healthy},
 		"cloning":     {Condition: renderer.CatchingUp},
+		"cut off":     {Condition: renderer.Failing},
 		"diverged":    {Condition: renderer.Broken},
 		"left behind": {Condition: renderer.Broken, Expendable: true},
 	}

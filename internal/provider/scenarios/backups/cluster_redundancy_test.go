@@ -106,6 +106,22 @@ func TestRebuildKeepsTheOnlyCopyOfAWriteWhenKilled(t *testing.T) {
 	})
 }
 
+func TestUpdateKeepsTheVolumeOfAMemberThatIsCutOff(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, backuptest.NewRepository())
+	d.MustApply(d.config)
+	d.write("a")
+	d.Appends("db-0-g0", Rows, "b")
+	d.Appends("db-1-g0", Rows, "cd")
+	d.Appends("db-2-g0", Rows, "cd")
+	d.Appends("db-0-g0", conditionFile, "cut off")
+
+	Warns(t, d.Apply(With(d.config, "environment", Values{"A": "1"})), "Volume of a broken member kept", "db-0-g0 may have had the only copy")
+	if d.volumesWith("ab") != 1 || d.volumesWith("acd") != 3 {
+		t.Error("want the volume of db-0-g0 beside those of the new members")
+	}
+}
+
 func TestMembersAreSpreadWhenANodeIsAvailable(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
