@@ -138,7 +138,7 @@ func actionsBetween(before, now entry) (all []events.Action) {
 	switch {
 	case now.id == "":
 		return append(all, events.ActionDestroy)
-	case now.isUp() && (!goesOn || !routesAlike):
+	case now.isUp() && (!goesOn || !routesAlike), before.state == container.StateRestarting && now.state == container.StateRunning:
 		all = append(all, events.ActionStart)
 	case goesOn && before.state != now.state && now.state == container.StatePaused:
 		all = append(all, events.ActionPause)

@@ -183,6 +183,7 @@ func TestEventsOfAChange(t *testing.T) {
 		{down, entry{}, "[destroy]"},
 		{up, paused, "[pause]"},
 		{paused, up, "[unpause]"},
+		{with(func(e *entry) { e.state = container.StateRestarting }), up, "[start]"},
 		{up, with(func(e *entry) { e.started = time.Unix(1, 0) }), "[die stop start]"},
 		{up, with(func(e *entry) { e.labels["rule"] = "b" }), "[start]"},
 		{up, with(func(e *entry) { e.address = netip.MustParseAddr("192.0.2.1") }), "[start]"},
@@ -203,10 +204,10 @@ func TestAnInstanceThatKeepsCrashingIsRestarting(t *testing.T) {
 		now    int64
 		want   bool
 	}{
-		{[]int64{100, 110, 120}, 129, true},
-		{[]int64{100, 110, 120}, 140, false},
-		{[]int64{100, 102, 102}, 103, false},
-		{[]int64{100, 110, 120, 200}, 201, false},
+		{[]int64{99, 100, 110, 120}, 129, true},
+		{[]int64{99, 100, 110, 120}, 132, false},
+		{[]int64{99, 100, 102, 102}, 103, false},
+		{[]int64{99, 100, 110, 120, 200}, 201, false},
 	} {
 		var r runs
 		for _, at := range c.starts {

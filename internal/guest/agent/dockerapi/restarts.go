@@ -3,14 +3,16 @@ package dockerapi
 import "time"
 
 // After a few quick crashes, the launcher delays each start by up to ten seconds; see launcher.Pace. Incus shows the instance as running
-// meanwhile, but Docker calls such a container restarting. It stays up for proxies, because its next run may work, and other routes may
-// need its middlewares.
+// meanwhile, but Docker calls such a container restarting. Traefik ignores it then, with its middlewares, so the state must not
+// outlast the delay by much.
 
 const (
 	// shortRun is longer than that delay together with a crash.
 	shortRun = 15 * time.Second
-	// crashLoop is the number of short runs in a row from which an instance counts as restarting. One may be a restart by hand.
-	crashLoop = 2
+	// delayedStart is that delay together with the start of the instance.
+	delayedStart = 11 * time.Second
+	// crashLoop is the number of short runs in a row after which the launcher delays a start.
+	crashLoop = 3
 )
 
 // runs is what the surveys have seen of the starts of an instance.
@@ -29,7 +31,7 @@ func (r runs) with(started time.Time) runs {
 	return runs{started: started}
 }
 
-// isRestarting reports whether the instance keeps crashing, and has not yet run longer than before.
+// isRestarting reports whether the instance keeps crashing, and its program may not have started yet.
 func (r runs) isRestarting(now time.Time) bool {
-	return r.short >= crashLoop && now.Sub(r.started) < shortRun
+	return r.short >= crashLoop && now.Sub(r.started) < delayedStart
 }
