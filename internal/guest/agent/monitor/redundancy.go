@@ -18,7 +18,8 @@ import (
 
 const (
 	// checkInterval is the time between two checks that have passed. They cost the server much more than a look at the instances.
-	checkInterval = 90 * time.Second
+	// Together with memberGrace, it keeps a report within five minutes.
+	checkInterval = 150 * time.Second
 	// recheckInterval takes its place after a check has failed.
 	recheckInterval = 20 * time.Second
 	// probeRetries is how often the check of a single instance must fail in a row.
@@ -130,6 +131,11 @@ func (m *Monitor) readAddresses(ctx context.Context, a inventory.App) bool {
 		if !i.Running() || !needsAddress {
 			continue
 		}
+		if fixed := inventory.FixedAddress(i.Devices); fixed.IsValid() { // the state of an instance costs the server more than its check
+			i.IPv4 = fixed.String()
+			continue
+		}
+
 		full, err := reader.Instance(ctx, a.Name, i.Name)
 		if err != nil || full == nil {
 			return false
