@@ -18,7 +18,9 @@ func (c *Client) Cached(now func() time.Time) *Client {
 }
 
 // Uncached returns a context whose reads replace the answers in the cache. It is for a caller that waits for an answer to change.
-func Uncached(ctx context.Context) context.Context { return context.WithValue(ctx, uncachedKey{}, true) }
+func Uncached(ctx context.Context) context.Context {
+	return context.WithValue(ctx, uncachedKey{}, true)
+}
 
 type uncachedKey struct{}
 

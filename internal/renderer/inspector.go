@@ -38,7 +38,7 @@ type Member struct {
 	Expendable bool
 }
 
-// Condition tells whether a member works, and whether a new instance would help if it doesn't.
+// Condition reports whether a member works, and whether a new instance would help if it doesn't.
 type Condition int
 
 // The conditions of a member.

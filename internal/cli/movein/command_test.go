@@ -147,8 +147,8 @@ var homes = map[string]struct {
 		},
 		[]string{
 			`resource "homelabops_docker_socket" "home"`, "docker_socket = homelabops_docker_socket.home.id }", "Service traefik has DOCKER_HOST",
-			"REFUSED: service aio creates containers", "REFUSED: service ci creates containers", "Service web has a secret in the label", "share_secret_labels = true",
-			"!hunter2",
+			"REFUSED: service aio creates containers", "REFUSED: service ci creates containers", "Service web has a secret in the label",
+			"share_secret_labels = true", "!hunter2",
 			`gpu = { mode = "0666", type = "gpu" }`, `"nvidia.runtime" = "true"`, "Projects: 5. Stacks: 3. Marked REFUSED: 2.",
 		},
 	},

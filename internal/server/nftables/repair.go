@@ -109,7 +109,8 @@ func (all Losses) Describe() string {
 	if names := listOf(nodes); names != "" {
 		place = "node " + names
 	}
-	text := "the firewall of " + place + " has lost rules of Incus, probably by a reload of nftables. Isolation, NAT and published ports don't work without them"
+	text := "the firewall of " + place + " has lost rules of Incus, probably by a reload of nftables. " +
+		"Isolation, NAT and published ports don't work without them"
 	if len(owners) > 0 {
 		text += ". `terraform apply` restores those of " + listOf(owners)
 	}

@@ -159,16 +159,20 @@ func TestJudgeFindsWhatTheInstancesAloneTell(t *testing.T) {
 		change func(a *inventory.App)
 		want   string
 	}{
-		"spread":             {[]string{"m1", "m2", "m3"}, func(*inventory.App) {}, "[]"},
-		"crowded":            {[]string{"m1", "m1", "m2"}, func(*inventory.App) {}, "[crowded]"},
-		"five on three":      {[]string{"m1", "m1", "m2", "m2", "m3"}, func(*inventory.App) {}, "[]"},
-		"a single server":    {[]string{"m1", "m1", "m1"}, func(a *inventory.App) { a.Nodes = nil }, "[]"},
-		"a group of one":     {[]string{"m1", "m1", "m1"}, func(a *inventory.App) { relayout(*a, "0", func(l *app.Layout) { l.Group = "one" }) }, "[]"},
-		"no cluster":         {[]string{"m1", "m1", "m2"}, func(a *inventory.App) { relayout(*a, "0", func(l *app.Layout) { l.IsCluster = false }) }, "[]"},
-		"pinned":             {[]string{"m1", "m1", "m1"}, func(a *inventory.App) { relayout(*a, "0", func(l *app.Layout) { l.Pinned = true }) }, "[]"},
-		"node removed":       {[]string{"m1", "m2", "m3"}, func(a *inventory.App) { delete(a.Replicas, "0") }, "[missing]"},
-		"missed an update":   {[]string{"m1", "m2", "m3"}, func(a *inventory.App) { relayout(*a, "1", func(l *app.Layout) { l.Outdated = []string{"0"} }) }, "[outdated]"},
-		"missed its removal": {[]string{"m1", "m2", "m3"}, func(a *inventory.App) { relayout(*a, "1", func(l *app.Layout) { l.Replicas = l.Replicas[:2] }) }, "[outdated]"},
+		"spread":          {[]string{"m1", "m2", "m3"}, func(*inventory.App) {}, "[]"},
+		"crowded":         {[]string{"m1", "m1", "m2"}, func(*inventory.App) {}, "[crowded]"},
+		"five on three":   {[]string{"m1", "m1", "m2", "m2", "m3"}, func(*inventory.App) {}, "[]"},
+		"a single server": {[]string{"m1", "m1", "m1"}, func(a *inventory.App) { a.Nodes = nil }, "[]"},
+		"a group of one":  {[]string{"m1", "m1", "m1"}, func(a *inventory.App) { relayout(*a, "0", func(l *app.Layout) { l.Group = "one" }) }, "[]"},
+		"no cluster":      {[]string{"m1", "m1", "m2"}, func(a *inventory.App) { relayout(*a, "0", func(l *app.Layout) { l.IsCluster = false }) }, "[]"},
+		"pinned":          {[]string{"m1", "m1", "m1"}, func(a *inventory.App) { relayout(*a, "0", func(l *app.Layout) { l.Pinned = true }) }, "[]"},
+		"node removed":    {[]string{"m1", "m2", "m3"}, func(a *inventory.App) { delete(a.Replicas, "0") }, "[missing]"},
+		"missed an update": {[]string{"m1", "m2", "m3"}, func(a *inventory.App) {
+			relayout(*a, "1", func(l *app.Layout) { l.Outdated = []string{"0"} })
+		}, "[outdated]"},
+		"missed its removal": {[]string{"m1", "m2", "m3"}, func(a *inventory.App) {
+			relayout(*a, "1", func(l *app.Layout) { l.Replicas = l.Replicas[:2] })
+		}, "[outdated]"},
 		"node offline": {[]string{"m1", "m2", "m3"}, func(a *inventory.App) {
 			delete(a.Replicas, "2")
 			a.Hidden = []string{"db-2-g0"}

@@ -65,7 +65,8 @@ func (c Checker) Probe(ctx context.Context, i *inventory.Instance) launcher.Stat
 func healthOf(p launcher.Probe) renderer.Health {
 	switch {
 	case p.Get != nil:
-		return renderer.Health{HTTP: &renderer.HTTPProbe{Port: p.Get.Port, Path: p.Get.Target, Host: p.Get.Host, Status: p.Get.Status, Loopback: p.Get.Loopback}}
+		get := renderer.HTTPProbe{Port: p.Get.Port, Path: p.Get.Target, Host: p.Get.Host, Status: p.Get.Status, Loopback: p.Get.Loopback}
+		return renderer.Health{HTTP: &get}
 	case p.Listens != 0:
 		return renderer.Health{TCP: &renderer.TCPProbe{Port: p.Listens}}
 	}

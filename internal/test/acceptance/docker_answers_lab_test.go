@@ -99,7 +99,7 @@ func TestOnHostDockerSocketTellsTheUsedMemory(t *testing.T) {
 	run := s.cli()
 	run.file("wiki/compose.yaml", fmt.Sprintf(routedService, "wiki", ""))
 	run.apply(s.provider() + socketResource + stack("wiki"))
-	s.inside("wiki-web", "head -c 64M /dev/urandom >/file; sync")
+	s.inside("wiki-web", "dd if=/dev/urandom of=/file bs=1M count=64 conv=fsync")
 
 	var stats container.StatsResponse
 	s.askSocket(func(command string) string { return host.Shell(t, command) }, "/containers/wiki-web-1/stats?stream=0&one-shot=1", &stats)

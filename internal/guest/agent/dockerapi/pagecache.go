@@ -30,7 +30,10 @@ func (a *Agent) inactiveFileOf(ctx context.Context, e entry) uint64 {
 	}
 
 	if now := a.clock.Now(); now.Sub(c.nodes[e.node].read).Abs() >= pageCachePause {
-		inactive, _ := a.incus.UseTarget(e.node).GetInactiveFileBytes(ctx) // the other figures are still of use
+		inactive, err := a.incus.UseTarget(e.node).GetInactiveFileBytes(ctx)
+		if err != nil { // the other figures are still of use
+			a.log.Print("could not read the page cache of the instances: ", err)
+		}
 		c.nodes[e.node] = pageCache{now, inactive}
 	}
 	return c.nodes[e.node].inactive[e.instance]
