@@ -15,7 +15,7 @@ var inactiveFile = regexp.MustCompile(`(?m)^incus_memory_Inactive_file_bytes\{(?
 // GetInactiveFileBytes returns the page cache that each instance of one node has not used lately. The state of an instance counts it as used
 // memory. Incus computes all metrics of the project for this, and keeps them for 8 seconds.
 func (c *Client) GetInactiveFileBytes(ctx context.Context) (map[string]uint64, error) {
-	got, err := c.do(ctx, call{method: http.MethodGet, path: apiPath("metrics"), target: true, stream: true, limit: maxMetrics})
+	got, err := c.do(ctx, call{method: http.MethodGet, path: apiPath("metrics"), target: true, stream: true, text: true, limit: maxMetrics})
 	if err != nil {
 		return nil, err
 	}

@@ -31,6 +31,7 @@ type call struct {
 	longPoll  bool   // waits for an operation; doesn't count towards MaxConcurrency
 	noTimeout bool   // may take hours, so only the caller's context limits it
 	stream    bool   // the response is the content of a file
+	text      bool   // that content is plain text, as the metrics are
 	limit     int64  // maximum size of the response if stream is set
 	head      bool   // only the first limit bytes of a successful response are read, whatever its type
 	shared    bool   // concurrent callers share one request, see sharedRead
@@ -236,7 +237,7 @@ func (c *Client) exchange(req *http.Request, k call, location string) (*answer, 
 		return nil, &Error{Kind: ErrInvalid, Method: k.method, Path: withoutSecrets(location), Status: resp.StatusCode, Message: fmt.Sprintf("the response is larger than %d bytes", limit)}
 	}
 	got := &answer{code: resp.StatusCode, header: resp.Header, raw: content}
-	if k.stream && isStream(resp) {
+	if k.stream && (isStream(resp) || (k.text && resp.StatusCode == http.StatusOK)) {
 		return got, nil
 	}
 	isJSON := strings.HasPrefix(resp.Header.Get("Content-Type"), "application/json")
