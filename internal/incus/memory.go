@@ -94,6 +94,10 @@ func (m *memory) before(path, key string, ask question) question {
 		}
 
 		return r.asking.do(ctx, key, func(ctx context.Context) (any, error) {
+			if value := r.value.Load(); value != nil {
+				return *value, nil // another caller's request has ended since the check above
+			}
+
 			value, err := ask(ctx)
 			if err == nil {
 				r.value.Store(&value)
