@@ -103,6 +103,7 @@ func (w twins) measureClients(pair int) {
 	}
 	for _, way := range slices.Sorted(maps.Keys(ways)) {
 		compareFailures("new image: failed requests "+way, here[way], there[way])
+		beside("new image: median wait of waiting clients "+way, " s", 0, here[way].MedianWait().Seconds(), there[way].MedianWait().Seconds())
 		beside("new image: longest wait "+way, " s", 0, here[way].Slowest.Seconds(), there[way].Slowest.Seconds())
 	}
 	compareFailures("new image: failed requests "+otherSite, here[otherSite], there[otherSite])
@@ -118,7 +119,9 @@ func (w twins) measureClients(pair int) {
 	for _, way := range slices.Sorted(maps.Keys(ways)) {
 		record("a release that exits at once: failed requests "+way, "", mostFailures, float64(here[way].Failed)).section = withDefaults
 	}
-	record("a release that exits at once: longest wait at the port", " s", 0, here["at the port"].Slowest.Seconds()).section = withDefaults
+	atPort := here["at the port"]
+	record("a release that exits at once: median wait of waiting clients at the port", " s", 0, atPort.MedianWait().Seconds()).section = withDefaults
+	record("a release that exits at once: longest wait at the port", " s", 0, atPort.Slowest.Seconds()).section = withDefaults
 }
 
 // mostFailures is the goal for failed requests.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"os"
+	"slices"
 	"sort"
 	"strings"
 	"sync"
@@ -32,11 +33,23 @@ type Result struct {
 	Sent    int
 	Failed  int
 	Slowest time.Duration
+	Waits   []time.Duration // of the successful requests that took at least firstRetry
 	// LastFailure is when the latest failed request has ended.
 	LastFailure time.Time
 	Bodies      map[string]int       // number of successful responses by body
 	First       map[string]time.Time // time of the first successful response by body
 	Errors      map[string]int       // number of failures by error
+}
+
+// firstRetry is when Linux repeats an attempt to connect, and so the shortest wait of a client that gets no answer.
+const firstRetry = time.Second
+
+// MedianWait returns the median of Waits, or 0 if no client has waited.
+func (r Result) MedianWait() time.Duration {
+	if len(r.Waits) == 0 {
+		return 0
+	}
+	return slices.Sorted(slices.Values(r.Waits))[len(r.Waits)/2]
 }
 
 // pause is the time between two requests of a worker. It leaves enough CPU time for the system under test.
@@ -128,6 +141,9 @@ func (l *Load) count(body string, err error, took time.Duration) {
 		l.result.LastFailure = time.Now()
 		l.result.Errors[err.Error()]++
 		return
+	}
+	if took >= firstRetry {
+		l.result.Waits = append(l.result.Waits, took)
 	}
 	if l.result.Bodies[body]++; l.result.Bodies[body] == 1 {
 		l.result.First[body] = time.Now()
