@@ -18,8 +18,9 @@ type HostAddress struct {
 	Interface string
 }
 
-// GetHostAddresses returns the global addresses of the server, or of the cluster member selected with UseTarget. It lacks those of the
-// interfaces that Incus doesn't show: all whose names begin with "veth", and most others if the client is restricted.
+// GetHostAddresses returns the global addresses of the server, or of the cluster member selected with UseTarget. Incus hides some
+// interfaces: all whose names begin with "veth", those of IncusOS, and most others if the client is restricted. Of their addresses, the result has
+// those on which the API listens, without the size of their subnets.
 // To save a slow request for each, it takes the interfaces whose names begin with bridgePrefix for managed bridges.
 func (c *Client) GetHostAddresses(ctx context.Context, bridgePrefix string, except ...string) ([]HostAddress, error) {
 	names, err := c.names(ctx, call{path: apiPath("networks"), target: true})

@@ -41,6 +41,9 @@ type StorageDriver struct {
 	Remote  bool   `json:"Remote"` // volumes are available on all cluster members
 }
 
+// IsIncusOS reports whether the server runs IncusOS, which has no shell.
+func (s *Server) IsIncusOS() bool { return s.Environment.OSName == "IncusOS" }
+
 // LXCVersion returns the release of LXC, or "" if the server doesn't report it.
 func (s *Server) LXCVersion() string {
 	drivers, versions := strings.Split(s.Environment.Driver, " | "), strings.Split(s.Environment.DriverVersion, " | ")

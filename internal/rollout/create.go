@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -209,6 +210,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	c.Tags[app.KeyReturn] = r.undoPoint
 	c.Tags[app.KeyAvoids] = r.avoidsTag(rep)
 	c.Tags[app.KeyRebuilds] = rep.rebuildsTag()
+	c.Tags[launcher.ClosedKey] = r.closedPortsTag(rep)
 	if rep.Current == nil && r.want.App.IsService() {
 		c.Tags[app.KeyFirstImage] = r.want.App.Image
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/work"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
@@ -22,6 +23,8 @@ type group struct {
 	runs    []*run
 	pruning restore.Pruning
 	expiry  time.Time // see checkExpiry; zero for never
+
+	meter *work.Meter // nil if the user has fixed all deadlines
 
 	hasOpenRequest bool // a page has not answered in time, so no further one is asked
 	hasNewLabels   bool // see noteListing

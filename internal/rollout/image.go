@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -38,18 +39,24 @@ const parallelDownloads = 4
 func getImages(first *run, ctx context.Context) error {
 	runs := first.group.runs
 	failures := make([]error, len(runs))
+	var portsTaken error
+	beforePull := sync.OnceValue(func() error {
+		portsTaken = first.group.tryPortsInToolbox(ctx)
+		return portsTaken
+	})
+
 	var downloads errgroup.Group
 	downloads.SetLimit(parallelDownloads)
 	for n, r := range runs {
 		if r.needsImage() {
 			downloads.Go(func() error {
-				failures[n] = getImage(r.prefix(ctx), r)
+				failures[n] = getImage(r.prefix(ctx), r, beforePull)
 				return nil
 			})
 		}
 	}
 	_ = downloads.Wait()
-	if err := cmp.Or(failures...); err != nil {
+	if err := cmp.Or(portsTaken, cmp.Or(failures...)); err != nil {
 		return err
 	}
 	_, err := take(ctx, runs, stage[*run]{useImage, inTurn})
@@ -78,8 +85,9 @@ func useImage(r *run, ctx context.Context) error {
 }
 
 // getImage gets the image for new instances.
-func getImage(ctx context.Context, r *run) error {
+func getImage(ctx context.Context, r *run, beforePull func() error) error {
 	images := r.images(r.site.Architectures)
+	images.BeforePull = beforePull
 	found, warnings, err := images.Get(ctx, imageRequest(r))
 	if failed := (*image.Error)(nil); errors.As(err, &failed) {
 		f := r.unchanged(ErrImage, failed.Doing, failed.Cause)

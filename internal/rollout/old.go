@@ -18,6 +18,9 @@ import (
 func (r *run) routeAway(ctx context.Context, rep *replica) error {
 	r.makeClientsWait(ctx, rep.Current)
 	other := r.another(rep)
+	if other == nil {
+		r.closedAt = r.Clock.Now()
+	}
 	if other != nil {
 		if err := r.router.Redirect(ctx, rep.Current, other); err != nil {
 			return err
@@ -64,6 +67,11 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 	}
 	if err := r.instances.StopAndTell(ctx, rep.Current.Name, r.want.App.VM, rep.onExit); err != nil {
 		return err
+	}
+	if !rep.Steps.Has(plan.SuspendOld) { // that step removes them in its own request
+		if err := r.router.CloseRelays(ctx, rep.Current); err != nil {
+			return err
+		}
 	}
 	if rep.Current.WasSuspended() {
 		return r.instances.EndSuspension(ctx, rep.Current.Name) // a user has started the suspended instance: keep its current data

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // A new instance is asked for its pages before its promotion, and while it settles. This file asks the other services of its stack, such as a web
@@ -133,6 +135,14 @@ func (r *run) adviceOnPage(broken health.PageError) string {
 	if broken.IsClosed {
 		return fmt.Sprintf("If the new version doesn't need port %d, remove that port from the configuration, or %s.", broken.Port, withoutCheck)
 	}
-	return `If the software needs more time, set rollout = { healthy_deadline = "30m" }. ` +
-		"If you migrate by hand after the update, or the new version has no such page, " + withoutCheck + "."
+	return r.adviceOnDeadline() + " If you migrate by hand after the update, or the new version has no such page, " + withoutCheck + "."
+}
+
+// adviceOnDeadline suggests a deadline that is longer than the time which the update has had.
+func (r *run) adviceOnDeadline() string {
+	longer := max(verdict.WritingLimit, 2*r.want.Rollout.HealthyDeadline)
+	if !r.closedAt.IsZero() && r.Clock.Now().Sub(r.closedAt) >= longer {
+		longer *= 4
+	}
+	return fmt.Sprintf("If the software needs more time, set rollout = { healthy_deadline = %q }.", retry.Text(longer))
 }

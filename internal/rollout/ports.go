@@ -2,9 +2,13 @@ package rollout
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -18,6 +22,44 @@ func (s *scope) newPublisher(seen inventory.App, ports []app.Published, staying 
 func (s *scope) tryPorts(ctx context.Context) error {
 	if err := s.router.TryPorts(ctx); err != nil {
 		return s.unchanged(nil, "publish the ports", err)
+	}
+	return nil
+}
+
+// tryPortsInToolbox is tryPorts for the new services of a stack, which have no instance to try them with. A toolbox takes some seconds, so it is
+// worth it only before a download. Otherwise, or if the toolbox fails, the check happens when the ports open.
+func (g *group) tryPortsInToolbox(ctx context.Context) error {
+	byNode := map[string][]newcomer{}
+	for _, n := range g.newcomers() {
+		if a := n.run.want.App; a.IsService() && len(a.Ports) > 0 && n.rep.Current == nil {
+			byNode[n.rep.node] = append(byNode[n.rep.node], n)
+		}
+	}
+
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		first := byNode[node][0]
+		var refusal error
+		at := hostOn(first.run.site, first.run.want.App, first.rep.want.Spec, node)
+		err := toolbox.Use(ctx, first.run.instances, at, func(tools *toolbox.Toolbox) error {
+			for _, n := range byNode[node] {
+				_, devices := n.run.site.Expand(n.rep.want.Spec)
+				subject := publish.Subject{App: n.run.name, Node: node, Service: true, Devices: devices}
+				err := n.run.router.TryPortsIn(ctx, tools.Name(), subject, n.run.seen.Project)
+				if errors.Is(err, inventory.ErrRefused) {
+					refusal = n.run.unchanged(nil, "publish the ports", err)
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if refusal != nil {
+			return refusal
+		}
+		if err != nil {
+			first.run.log(ctx, "could not try the ports before the download", map[string]any{"error": err.Error()})
+		}
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -14,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has the stages of the strategies recreate and withoutData that act on instances and traffic.
+// This file has the stages of the strategies recreate and withoutData that act on instances. See also ports_closed.go.
 
 // createAll creates the new instances while the old ones still serve.
 func createAll(r *run, ctx context.Context) error {
@@ -33,20 +32,6 @@ func createAll(r *run, ctx context.Context) error {
 		return err
 	}
 	return r.each(ctx, createParallel, plan.Create, func(ctx context.Context, rep *replica) error { return r.takeBefore(ctx, rep, plan.StartInstance) })
-}
-
-func closePorts(r *run, ctx context.Context) error {
-	if r.want.StaysOpen {
-		return nil
-	}
-	r.makeClientsWait(ctx, r.instancesThatReturn(func(rep *replica) *inventory.Instance { return rep.Current })...)
-
-	r.closed = true
-	r.keepsPorts = r.mayKeepPorts()
-	if r.keepsPorts {
-		return failedTo("close its ports", r.router.KeepPorts(ctx))
-	}
-	return failedTo("close its ports", r.router.ClosePorts(ctx))
 }
 
 // stopAll stops all instances of an App, also those that stay. Its upstreams and the snapshots go on as soon as the program of a single instance
@@ -93,6 +78,9 @@ func (r *run) stopInstances(ctx context.Context) error {
 }
 
 func suspendAll(r *run, ctx context.Context) error {
+	if err := closeKeptPorts(r, ctx); err != nil {
+		return err
+	}
 	return r.each(ctx, 1, plan.Replace, through(r, plan.SuspendOld))
 }
 
@@ -218,40 +206,12 @@ func ifStopping[App member](do func(App, context.Context) error) func(App, conte
 	}
 }
 
-// openPorts switches the traffic of an App to its instances.
-func openPorts(r *run, ctx context.Context) error {
-	err := uninterrupted(ctx, func(ctx context.Context) error {
-		if err := r.each(ctx, 1, plan.Replace, through(r, plan.SwitchTraffic)); err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.serving() != nil }) {
-			return nil
-		}
-		r.router.Announce(ctx)
-		if err := r.switchToFirst(ctx); err != nil {
-			return failedTo("switch the endpoint to an instance", err)
-		}
-		return failedTo("open its ports", r.router.OpenPorts(ctx))
-	})
-	r.closed = err != nil
-	return err
-}
-
 // settleAll monitors the new instances.
 func settleAll(r *run, ctx context.Context) error {
 	if err := r.each(ctx, len(r.replicas), plan.Replace, r.takeForward); err != nil {
 		return err
 	}
 	return r.each(ctx, len(r.replicas), plan.Create, r.takeForward)
-}
-
-// closePortsAgain also closes the ports of the instances that stay. rollback.end opens them.
-func closePortsAgain(b *rollback, ctx context.Context) error {
-	if b.group.promised || b.keepsPorts {
-		b.makeClientsWait(ctx, b.instancesThatReturn(func(rep *replica) *inventory.Instance { return cmp.Or(rep.next.Seen, rep.Current) })...)
-		_ = b.router.ClosePorts(ctx) // their instances stop anyway
-	}
-	return nil
 }
 
 // stopAgain stops the instances that stay. restorePoint would stop one after the other, and reports what fails here.

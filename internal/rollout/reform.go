@@ -158,7 +158,10 @@ func (s *scope) stopTogether(ctx context.Context, instances []*inventory.Instanc
 			if err := s.instances.SetBoot(ctx, i.Name, inventory.NoBoot); err != nil {
 				return err
 			}
-			return s.instances.Stop(ctx, i.Name, i.VM)
+			if err := s.instances.Stop(ctx, i.Name, i.VM); err != nil {
+				return err
+			}
+			return s.router.CloseRelays(ctx, i)
 		})
 	}
 	return stops.Wait()

@@ -20,6 +20,12 @@ import (
 // explain turns the error of Forward into a Failure, with what the instance that failed shows. The rollback deletes that instance.
 func (r *run) explain(ctx context.Context, cause error) *Failure {
 	f := r.failure(cause)
+	if errors.Is(cause, ErrGate) {
+		f.Now = r.group.closedPortsTexts()
+	}
+	if errors.Is(cause, health.ErrTimeout) {
+		f.Advice = "Fix the cause and apply again, or undo your change. " + r.adviceOnDeadline()
+	}
 	at := slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.next.Name == f.Instance })
 	service := r.want.App.IsService() // it has a container image, also if this run has not looked at it
 	if at >= 0 && r.replicas[at].staysInPlace() && !service {
@@ -43,7 +49,7 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 		f.Checks = rep.next.History.String()
 	}
 	if errors.Is(cause, ErrGate) {
-		f.Now = r.router.ClosedPort(ctx, f.Instance, r.want.App.Health.Port())
+		f.Now = append(f.Now, r.router.ClosedPort(ctx, f.Instance, r.want.App.Health.Port())...)
 	}
 	if errors.Is(cause, ErrGate) && rep.next.Seen != nil {
 		ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)

@@ -5,12 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/gate"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // resume starts an old instance, and waits until it passes the previous or the new health check: either may be the wrong one. That may take longer
@@ -24,7 +28,7 @@ func (r *run) resume(ctx context.Context, old *inventory.Instance) (*inventory.I
 	case !reflect.DeepEqual(was, s.App):
 		s.Previous = &was
 	}
-	return r.startAgain(ctx, s, old, 0, r.want.Rollout.RollbackLimit())
+	return r.startWithPorts(ctx, s, old, 0, r.want.Rollout.RollbackLimit())
 }
 
 // restart starts an instance that stays, and waits until it passes the gate of App a. One check is enough if the rollout has only paused it.
@@ -35,7 +39,11 @@ func (r *run) restart(ctx context.Context, a renderer.App, rep *replica) (*inven
 	}
 	rep.restarted = r.subject(a, rep.Current)
 	rep.restarted.NeedsAddress = true
-	now, _, err := r.startAgain(ctx, rep.restarted, rep.Current, minHealthy, r.want.Rollout.HealthyDeadline)
+	start := r.startWithPorts
+	if r.closed { // the update opens the ports after all its gates
+		start = r.startAgain
+	}
+	now, _, err := start(ctx, rep.restarted, rep.Current, minHealthy, r.want.Rollout.HealthyDeadline)
 	return now, err
 }
 
@@ -61,6 +69,41 @@ func (r *run) resumeStopped(ctx context.Context, should func(*replica) bool) err
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// startWithPorts is startAgain for an instance that may have clients. Its ports open as soon as it listens, because it or its neighbours may
+// need them to become healthy. Until then, its clients go on waiting.
+func (r *run) startWithPorts(ctx context.Context, s *health.Subject, i *inventory.Instance,
+	minHealthy, limit time.Duration,
+) (*inventory.Instance, time.Time, error) {
+	if len(app.PortsOf(i.Config)) == 0 || r.members != nil {
+		return r.startAgain(ctx, s, i, minHealthy, limit)
+	}
+
+	isOpen := false
+	open := func() {
+		if !isOpen {
+			isOpen = true
+			r.reopenPorts(ctx, i)
+		}
+	}
+	s.OnPass = open
+	s.OnFail = func() {
+		if !isOpen && r.listensOnTargets(ctx, i) {
+			open()
+		}
+	}
+	return r.startAgain(ctx, s, i, minHealthy, limit)
+}
+
+// listensOnTargets reports whether an instance listens behind one of its published ports.
+func (r *run) listensOnTargets(ctx context.Context, i *inventory.Instance) bool {
+	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+	defer stop()
+	open, _ := sockets.Open(ctx, r.Incus, i.Name) // without the right to read them, the ports open after the gate
+	return slices.ContainsFunc(app.PortsOf(i.Config), func(p app.Published) bool {
+		return slices.Contains(open.TCP, p.Target) || slices.Contains(open.UDP, p.Target)
+	})
 }
 
 // startAgain starts an existing instance and waits until it passes the checks of s. It returns the instance and the time it became healthy.

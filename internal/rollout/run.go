@@ -45,6 +45,7 @@ type run struct {
 	begun      bool                 // instances may have been created or deleted
 	leftovers  []*undo              // of interrupted applies
 	closed     bool                 // its ports may be closed
+	closedAt   time.Time            // when they were closed; zero if they never were
 	undoPoint  string               // see app.KeyReturn
 	keepsPorts bool                 // see mayKeepPorts
 }

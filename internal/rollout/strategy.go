@@ -34,7 +34,8 @@ var recreate = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
 	Stop: []stage[*run]{
 		{createAll, inTurn}, {resizeAll, inTurn}, {chooseDisks, inTurn}, {clearPoint, once}, {enableEarlySnapshots, once},
-		{closeRoutes, once}, {closePorts, together}, {ifStopping(stopAll), againstUpstreams}, {suspendAll, together}, {adoptFiles, inTurn},
+		{admitNewPorts, once}, {sampleUsualWork, once}, {closeRoutes, once}, {closePorts, together},
+		{ifStopping(stopAll), againstUpstreams}, {suspendAll, together}, {adoptFiles, inTurn},
 	},
 	Save: []stage[*run]{{takePoint, once}},
 	Start: []stage[*run]{
@@ -45,7 +46,7 @@ var recreate = strategy{
 	Commit: []stage[*run]{{recordCommit, once}, {closeJournal, once}, {(*run).commit, regardless}, {prune, once}},
 	Back: []stage[*rollback]{
 		{keepIfWritten, once}, {revokeKeeping, once}, {closePortsAgain, inTurn}, {removeNew, backward}, {stopAgain, againstUpstreams},
-		{restorePoint, once}, {resumeOwned, once}, {resumeOld, alongUpstreams}, {deletePoint, once},
+		{restorePoint, once}, {resumeOwned, once}, {reopenRunning, together}, {resumeOld, alongUpstreams}, {deletePoint, once},
 	},
 }
 
@@ -53,7 +54,7 @@ var recreate = strategy{
 var withoutData = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
 	Stop: []stage[*run]{
-		{createAll, inTurn}, {resizeAll, inTurn},
+		{createAll, inTurn}, {resizeAll, inTurn}, {admitNewPorts, once}, {sampleUsualWork, once},
 		{closeRoutes, once}, {closePorts, together}, {ifStopping(stopAll), againstUpstreams}, {suspendAll, together},
 	},
 	Start: []stage[*run]{

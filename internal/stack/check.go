@@ -34,7 +34,7 @@ func check(ctx context.Context, e *rollout.Engine, files fileReader, known facts
 	ofAdoptions, unadoptable := checkAdoptions(ctx, e, known.change, known.deployed, d.Pools)
 	found.warnings.Add(slices.Concat(ofAdoptions, wanted.storage.warnings)...)
 	err = cmp.Or(known.checkEnv(), unadoptable, wanted.storage.refusal, nodes.checkImportNodes(), nodes.checkOfflineNodes(ctx, known.nodes),
-		checkVolumeNames(known.resolved, known.deployed.volumes, d.Services))
+		checkVolumeNames(known.resolved, known.deployed.volumes, d.Services), known.change.checkFixedAddresses())
 	if err != nil {
 		return found, err
 	}

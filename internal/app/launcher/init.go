@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -47,4 +48,20 @@ func runsInit(line string, find Lookup, seen map[string]bool) bool {
 		}
 	}
 	return false
+}
+
+// dropsBoundingSet matches the options with which setpriv and capsh take capabilities from a process for good.
+var dropsBoundingSet = regexp.MustCompile(`--bounding-set|capsh\b.*--drop`)
+
+// DropsCapabilities reports whether a command, or a script among its words, takes capabilities from its own process. LXC 6.0 gives each later
+// `exec` only those that process 1 has left, so such a command must not be process 1.
+func DropsCapabilities(command []string, find Lookup) bool {
+	line := strings.Join(command, " ")
+	for n, word := range strings.Fields(line) {
+		_, head := find(word, n == 0)
+		if strings.HasPrefix(head, "#!") && dropsBoundingSet.MatchString(head) {
+			return true
+		}
+	}
+	return dropsBoundingSet.MatchString(line)
 }

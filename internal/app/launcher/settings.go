@@ -4,6 +4,7 @@ package launcher
 
 import (
 	"encoding/json"
+	"net/netip"
 	"strings"
 )
 
@@ -50,6 +51,10 @@ type Settings struct {
 	Bridge string `json:"bridge,omitempty"`
 	// Server has the server's own addresses, which it reaches only over the bridge. It is set with Network.LAN.
 	Server []string `json:"server,omitempty"`
+	// DockerDNS gives the service Docker's name server 127.0.0.11 in /etc/resolv.conf. Releases up to bb7b1b59 gave it the address of its bridge.
+	DockerDNS bool `json:"docker_dns,omitempty"`
+	// FormerDNS has the addresses of such bridges. The service may have stored one, so they go on answering.
+	FormerDNS []netip.Addr `json:"former_dns,omitempty"`
 	// AwaitsAddress is set if Incus starts the instance before DHCP has answered.
 	AwaitsAddress bool `json:"awaits_address,omitempty"`
 	// AwaitsDevices is set if the instance has devices with AwaitedKey.
@@ -69,6 +74,8 @@ type Settings struct {
 	TakesTurns bool `json:"takes_turns,omitempty"`
 	// HeedsFence tells that the launcher of the instance knows FenceVariable.
 	HeedsFence bool `json:"heeds_fence,omitempty"`
+	// HoldsRelays tells that the NATCleaner of the instance also makes the clients of a relay wait, and knows ClosedKey.
+	HoldsRelays bool `json:"holds_relays,omitempty"`
 	Options
 }
 

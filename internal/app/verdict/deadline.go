@@ -9,7 +9,7 @@ import (
 const (
 	// IdleLimit is how long a stack must be quiet, and its error unchanged, for an early end.
 	IdleLimit = time.Minute
-	// WritingLimit is how long an instance may fail while its stack writes.
+	// WritingLimit is how long an instance may fail while its stack makes progress.
 	WritingLimit = 30 * time.Minute
 	// afterWriting is the time for a start that follows a migration.
 	afterWriting = time.Minute
@@ -17,9 +17,9 @@ const (
 
 // Work sums up the counters of a whole stack. The zero value stands for counters that can't be read.
 type Work struct {
-	IsQuiet    bool      // no instance has done much within IdleLimit
+	IsQuiet    bool      // no instance has done much more than before the update, within IdleLimit
 	ReachesOut bool      // it may wait for a database outside of it
-	Wrote      time.Time // when it last had written megabytes within a minute; zero for never
+	Advanced   time.Time // when it last wrote megabytes more than before the update, or logged a further step; zero for never
 }
 
 // Timing is the reason for a deadline.
@@ -41,7 +41,7 @@ func deadlineOf(e Evidence, faults []Finding) (time.Time, Timing) {
 		return e.Wait.Now, Idle
 	}
 
-	extended := e.Work.Wrote.Add(afterWriting + e.Wait.MinHealthy)
+	extended := e.Work.Advanced.Add(afterWriting + e.Wait.MinHealthy)
 	if last := e.Wait.Began.Add(WritingLimit); extended.After(last) {
 		extended = last
 	}
@@ -60,5 +60,6 @@ func isIdle(e Evidence, faults []Finding) bool {
 	if e.IsUnhealthy || len(faults) == 0 || slices.ContainsFunc(faults, mayPass) {
 		return false
 	}
-	return e.Work.IsQuiet && !e.Work.ReachesOut && e.Wait.Now.Sub(e.Wait.Changed) >= IdleLimit
+	isUnchanged := e.Wait.Now.Sub(e.Wait.Changed) >= IdleLimit && e.Wait.Now.Sub(e.Work.Advanced) >= IdleLimit
+	return e.Work.IsQuiet && !e.Work.ReachesOut && isUnchanged
 }

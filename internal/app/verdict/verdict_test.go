@@ -139,7 +139,7 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 func TestTheDeadlineFollowsTheWork(t *testing.T) {
 	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	wrote := func(after time.Duration) func(*Evidence) {
-		return func(e *Evidence) { e.Work = Work{Wrote: began.Add(after)} }
+		return func(e *Evidence) { e.Work = Work{Advanced: began.Add(after)} }
 	}
 	written := func(edit func(*Evidence)) func(*Evidence) {
 		return func(e *Evidence) {

@@ -56,8 +56,7 @@ func run(arguments []string) error {
 	s, known := launcher.Parse(os.Getenv(launcher.Variable))
 	switch {
 	case len(arguments) == 3 && strings.HasPrefix(path.Base(os.Args[0]), launcher.NATCleaner):
-		go func() { noteWaitError(serveWaits(arguments[1])) }()
-		return cleanNAT(arguments[0], arguments[2])
+		return runOnServer(arguments[0], arguments[1], arguments[2])
 	case len(arguments) > 1 && os.Getpid() == 1 && (arguments[0] == asInit || arguments[0] == asDaemonInit):
 		return runAsInit(arguments[1:], arguments[0] == asDaemonInit)
 	case len(arguments) > 0 && arguments[0] == launcher.Logs:
@@ -139,6 +138,7 @@ func start(s launcher.Settings) error {
 		}
 	}
 	_ = os.WriteFile(prepared, nil, 0o644)
+	s.Init = s.Init || (os.Getpid() == 1 && launcher.DropsCapabilities(s.Command, lookupIn(s.Dir)))
 	switch staysParent := s.OnFailure || s.Init; {
 	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)): // the image's init becomes process 1
 	case s.OnFailure:

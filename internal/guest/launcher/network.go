@@ -69,11 +69,7 @@ func writeNames(s launcher.Settings) error {
 	}
 	note("write /etc/hosts", err)
 	note("write /etc/hostname", cover("/etc/hostname", name+"\n"))
-	resolver, _ := os.ReadFile("/etc/resolv.conf")
-	if server := nameServer(string(resolver)); server.IsValid() && !own.IsLoopback() { // otherwise Incus has yet to complete its own file
-		note("write /etc/resolv.conf", cover("/etc/resolv.conf", withOnly(s.Bridge, string(resolver))))
-		note("answer at "+dockerDNS.String(), forwardDNS(own, server))
-	}
+	writeResolver(s, own)
 	return nil
 }
 

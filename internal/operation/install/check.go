@@ -89,10 +89,14 @@ func (b Backup) checkFolder(ctx context.Context, s site) error {
 	if missing, _ := b.Engine.Instances().MissingHostPath(ctx, at.Node, at.Config, devices); missing == "" {
 		return nil
 	}
+
+	advice := "Mount its disk, and apply again. For a new repository, first run on the server:\n  " + shellquote.Join("mkdir", "-p", folder)
+	if server, err := b.Engine.Incus.GetServer(ctx); err == nil && server.IsIncusOS() {
+		advice = "IncusOS has no shell with which to create a folder. Use a repository on another machine, such as a rest-server, SFTP or S3."
+	}
 	return &rollout.Failure{
 		Kind: inventory.ErrRefused, App: b.Settings.Name, Doing: "open its repository", Cause: fmt.Errorf("the server has no folder %s", folder),
-		Now:    []string{"Nothing was changed."},
-		Advice: "Mount its disk, and apply again. For a new repository, first run on the server:\n  " + shellquote.Join("mkdir", "-p", folder),
+		Now: []string{"Nothing was changed."}, Advice: advice,
 	}
 }
 

@@ -95,6 +95,9 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 	}
 	s.completeMode(spec, &l)
 	s.addWatcher(spec, &l)
+	l.HoldsRelays = s.HasClients
+	l.DockerDNS = s.usesDockerDNS(spec)
+	l.FormerDNS = s.formerDNS
 	l.AwaitsDevices = slices.ContainsFunc(slices.Collect(maps.Values(spec.Devices)), isPlugged)
 	l.Daemon = l.Init && c.Init && !s.App.IsService()
 	if c.User == "" { // otherwise the launcher looks them up

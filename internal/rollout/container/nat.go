@@ -43,6 +43,13 @@ func ServesWaits(config map[string]string) bool {
 	return strings.Contains(config[renderer.SignalKey], cleanerArguments)
 }
 
+// MayKeepRelays reports whether an instance may stop with its relays, so that their connections can finish. The launchers up to bb7b1b59 make
+// clients wait only at a port without a relay.
+func MayKeepRelays(config map[string]string) bool {
+	settings, _ := launcher.Parse(config[launcher.Key])
+	return settings.HoldsRelays || !ServesWaits(config)
+}
+
 // natLines returns the lines of raw.lxc for an instance that clients reach through the server's NAT, or through a proxy.
 func (s *Setup) natLines() []string {
 	if !s.HasClients {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"path"
 	"slices"
 	"strings"
@@ -56,6 +57,7 @@ type Setup struct {
 
 	lanIsBridge bool
 	server      []string // see launcher.Settings
+	formerDNS   []netip.Addr
 }
 
 // Prepare reads the image and the networks, and leaves nothing on the server. It returns nil if the plan creates no instance of a container
@@ -73,6 +75,12 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, q In
 	s.networks, err = readNetworks(ctx, server, devicesOf(q.Site, s.specs...))
 	if err != nil {
 		return nil, err
+	}
+	if s.usesDockerDNS(s.specs[0]) {
+		s.formerDNS, err = readFormerDNS(ctx, server, q.Plan.Tasks)
+		if err != nil {
+			return nil, err
+		}
 	}
 	s.lanIsBridge = lanIsBridge(ctx, server, s.specs[0])
 	if s.specs[0].Container.Options.Network.LAN != nil && !s.lanIsBridge {

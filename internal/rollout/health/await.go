@@ -22,8 +22,13 @@ func (e GateError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e GateError) Unwrap() error { return e.Err }
 
+// deadlineError is ErrTimeout with a text of its own.
+type deadlineError struct{ error }
+
+func (deadlineError) Is(target error) bool { return target == ErrTimeout }
+
 // Await waits until an instance has been healthy for minHealthy, and returns the time at which it became healthy. It gives up at
-// the deadline, which ends a time of limit, unless the group writes data.
+// the deadline, which ends a time of limit, unless the group makes progress.
 func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.Duration, deadline time.Time) (time.Time, error) {
 	gate, began := Gate{MinHealthy: minHealthy, Deadline: deadline}, c.Reader.Clock.Now()
 	gate.OnWait = c.progress(ctx, s.Name, &gate)
@@ -48,6 +53,9 @@ func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.
 		if unhealthy == nil && s.OnPass != nil {
 			s.OnPass()
 		}
+		if unhealthy != nil && s.OnFail != nil {
+			s.OnFail()
+		}
 		if unhealthy != nil && !IsTerminal(unhealthy) && c.Reader.Clock.Now().Sub(began) >= retry.UnwatchedStart {
 			timer.judge(ctx, verdict.Evidence{IsUnhealthy: true})
 		}
@@ -68,7 +76,7 @@ func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.
 		}
 		err = fmt.Errorf("the instance was not ready within %s. Its health checks must pass continuously for %s, but %s",
 			timer.allowed(), retry.Text(minHealthy), seen)
-		err = GateError{s.explainAddress(WithLast(err, gate.Last()))}
+		err = GateError{s.explainAddress(WithLast(deadlineError{err}, gate.Last()))}
 	case IsTerminal(err):
 		err = GateError{s.explainAddress(err)}
 	default:

@@ -78,8 +78,8 @@ type Subject struct {
 	Visits Visits
 	// MayRestart means that the caller restarts the instance if AwaitPages fails, which therefore gives up early.
 	MayRestart bool
-	// OnPass is called by Await after each check that passes. It is optional.
-	OnPass func()
+	// Await calls OnPass or OnFail after each check. Both are optional.
+	OnPass, OnFail func()
 
 	answered     bool
 	process      process

@@ -45,7 +45,7 @@ func (t *timer) judge(ctx context.Context, e verdict.Evidence) {
 func (t *timer) log(ctx context.Context, timing verdict.Timing) {
 	switch timing {
 	case verdict.Writing:
-		t.checker.Log(ctx, fmt.Sprintf("%s gets more time while data is written, up to %s", t.instance, retry.Text(verdict.WritingLimit)), app.IsStep())
+		t.checker.Log(ctx, fmt.Sprintf("%s gets more time while data is written or steps are logged, up to %s", t.instance, retry.Text(verdict.WritingLimit)), app.IsStep())
 	case verdict.Idle:
 		t.checker.Log(ctx, fmt.Sprintf("%s has been idle with the same error for %s; stop waiting", t.instance, retry.Text(verdict.IdleLimit)), app.IsStep())
 	case verdict.AsSet:
@@ -55,7 +55,7 @@ func (t *timer) log(ctx context.Context, timing verdict.Timing) {
 // allowed describes the time that the instance has had.
 func (t *timer) allowed() string {
 	if t.timing == verdict.Writing {
-		return retry.Seconds(t.gate.Deadline.Sub(t.began)) + ", which includes more time for the data that was written"
+		return retry.Seconds(t.gate.Deadline.Sub(t.began)) + ", which includes more time for the data that was written or the steps that were logged"
 	}
 	return retry.Text(t.limit)
 }

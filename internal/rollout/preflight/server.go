@@ -30,7 +30,7 @@ func (c Subject) slowPoolNotices() []inventory.Problem {
 
 // moduleNotices warns if a container would load a module with which IncusOS breaks the published ports of all instances.
 func (c Subject) moduleNotices(config map[string]string) []inventory.Problem {
-	if c.Site.Server.Environment.OSName != "IncusOS" || !strings.Contains(config["linux.kernel_modules"], "br_netfilter") {
+	if !c.Site.Server.IsIncusOS() || !strings.Contains(config["linux.kernel_modules"], "br_netfilter") {
 		return nil
 	}
 	return []inventory.Problem{inventory.Notice("Module breaks published ports", "linux.kernel_modules loads br_netfilter on the server. "+

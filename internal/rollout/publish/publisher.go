@@ -15,6 +15,7 @@ import (
 // Instances changes the configuration of instances.
 type Instances interface {
 	Change(ctx context.Context, name string, change func(*incus.Instance) incus.InstancePut) error
+	Tag(ctx context.Context, name, description string, tags map[string]string) error
 	WhileSteady(ctx context.Context, name string, write func() error) error
 }
 
@@ -163,13 +164,13 @@ func (p *Publisher) Point(ctx context.Context, from, to *inventory.Instance) err
 
 // Release moves the ports from an instance to another on its node, if there is one.
 func (p *Publisher) Release(ctx context.Context, i *inventory.Instance) error {
-	return p.eachNode(ctx, func(n node) error { return p.leave(ctx, n, n.named(i.Name), false) })
+	return p.eachNode(ctx, func(n node) error { return p.leave(ctx, n, n.named(i.Name), noDevices) })
 }
 
-// Vacate is like Release, but closes the ports if no other instance can take them. It must come before a stop: Incus removes NAT only after
-// the instance is gone, and a client that connects in between keeps trying the instance's address until its successor has it.
+// Vacate is like Release, but closes the ports as Close does if no other instance can take them. It must come before a stop: Incus removes NAT
+// only after the instance is gone, and a client that connects in between keeps trying the instance's address until its successor has it.
 func (p *Publisher) Vacate(ctx context.Context, i *inventory.Instance) error {
-	return p.eachNode(ctx, func(n node) error { return p.leave(ctx, n, n.named(i.Name), true) })
+	return p.eachNode(ctx, func(n node) error { return p.leave(ctx, n, n.named(i.Name), closedBeforeStop) })
 }
 
 // Retract is for an instance that is being rolled back, and that never gets ports again. It is Vacate if the instance stops before the old
@@ -180,21 +181,22 @@ func (p *Publisher) Retract(ctx context.Context, i *inventory.Instance, stopsFir
 		if leaving != nil {
 			p.retracted[leaving.Tags] = true
 		}
-		return p.leave(ctx, n, leaving, stopsFirst)
+		if stopsFirst {
+			return p.leave(ctx, n, leaving, allDevices)
+		}
+		return p.leave(ctx, n, leaving, noDevices)
 	})
 }
 
-func (p *Publisher) leave(ctx context.Context, n node, leaving *inventory.Instance, mayClose bool) error {
+// leave moves the ports of an instance to another one. If there is none, it removes the devices that toClose returns.
+func (p *Publisher) leave(ctx context.Context, n node, leaving *inventory.Instance, toClose func(*inventory.Instance) devices) error {
 	if leaving == nil || !leaving.HasPorts() {
 		return nil
 	}
 	if next := p.choose(n, leaving); next != nil {
 		return p.lead(ctx, n, next, leaving)
 	}
-	if !mayClose {
-		return nil
-	}
-	return p.remove(ctx, leaving, leaving.PortDevices())
+	return p.remove(ctx, leaving, toClose(leaving))
 }
 
 // Open makes the ports of each node route to one running instance and the replicas that share them, and ends Close.
@@ -210,26 +212,6 @@ func (p *Publisher) Open(ctx context.Context) error {
 
 // KeepAll is for a rollback, after which the replicas that the apply was to remove serve again.
 func (p *Publisher) KeepAll() { p.stays = func(string) bool { return true } }
-
-// Close closes the ports on all nodes, and keeps them closed until Open.
-func (p *Publisher) Close(ctx context.Context) error {
-	return p.close(ctx, func(string, map[string]string) bool { return true })
-}
-
-// CloseAllButNAT is Close for an instance whose successor starts with its NAT devices. A relay would accept clients while nothing listens.
-func (p *Publisher) CloseAllButNAT(ctx context.Context) error { return p.close(ctx, isRelay) }
-
-func (p *Publisher) close(ctx context.Context, closes func(name string, device map[string]string) bool) error {
-	p.closed.Store(true)
-	return p.eachNode(ctx, func(n node) error {
-		for _, i := range n {
-			if err := p.remove(ctx, i, devices(i.PortDevices()).only(closes)); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
 
 // PassOn returns the NAT devices of an instance, for a successor that serves as soon as it listens.
 func (p *Publisher) PassOn(from *inventory.Instance, successor string) map[string]map[string]string {
@@ -251,6 +233,29 @@ func (p *Publisher) Try(ctx context.Context) error {
 		}
 		return nil
 	})
+}
+
+// TryIn is Try for an App without a running container. helper is another container on the node of future. TryIn leaves out the ports that
+// instances have, because the same apply may free them. It must not run beside another method.
+func (p *Publisher) TryIn(ctx context.Context, helper string, future Subject, project inventory.Project) error {
+	var taken []app.Published
+	for _, raw := range project.Instances {
+		taken = append(taken, devices(raw.ExpandedDevices).listeners()...)
+	}
+
+	var probed []app.Published
+	for _, port := range p.want {
+		bindings, err := p.server.bindings(ctx, future, port)
+		if err != nil {
+			return cannotPublish(port, err)
+		}
+		if !overlap(bindings, taken) {
+			probed = append(probed, slices.DeleteFunc(bindings, func(b app.Published) bool { return !canProbe(b, false) })...)
+		}
+	}
+
+	i := &inventory.Instance{Name: helper}
+	return whichPort(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, nil, nil)) })
 }
 
 // Served reports whether this apply may have made ports route to an instance.

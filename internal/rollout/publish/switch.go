@@ -28,6 +28,12 @@ func (p *Publisher) lead(ctx context.Context, n node, next, leaving *inventory.I
 		return err
 	}
 	for _, i := range n {
+		if i.Promoted() {
+			if err := p.ungate(ctx, i); err != nil {
+				return err
+			}
+		}
+
 		stale := devices(i.PortDevices())
 		if i == next {
 			stale = stale.without(want)
@@ -62,6 +68,9 @@ func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) 
 	bindings, err := p.bindings(ctx, next, app.PortsOf(next.Config))
 	if err == nil {
 		err = p.claim(ctx, n, next, bindings)
+	}
+	if err == nil {
+		err = p.ungate(ctx, next)
 	}
 	if err != nil {
 		return nil, err

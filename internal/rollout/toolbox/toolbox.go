@@ -97,6 +97,9 @@ func open(ctx context.Context, instances *instance.Client, at Host) (_ *Toolbox,
 	}, err
 }
 
+// Name returns the name of the instance.
+func (t *Toolbox) Name() string { return t.name }
+
 func (t *Toolbox) remove(ctx context.Context) error {
 	return retry.WhileTemporary(ctx, t.instances.Clock, func() error { return t.instances.Discard(ctx, t.name) })
 }

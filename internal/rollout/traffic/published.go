@@ -27,6 +27,11 @@ func (published) delete(context.Context) error { return nil }
 // TryPorts returns an error if a process of the server has a port that is new to the App. It changes nothing for clients.
 func (r *Router) TryPorts(ctx context.Context) error { return r.route.Ports.Try(ctx) }
 
+// TryPortsIn is TryPorts with the help of another container.
+func (r *Router) TryPortsIn(ctx context.Context, helper string, future publish.Subject, project inventory.Project) error {
+	return r.route.Ports.TryIn(ctx, helper, future, project)
+}
+
 // OpenPorts makes the published ports of each node route to one promoted instance. It ends ClosePorts.
 func (r *Router) OpenPorts(ctx context.Context) error {
 	detached, stop := retry.Detached(ctx, retry.CleanupLimit)
@@ -48,6 +53,21 @@ func (r *Router) ReopenPorts(ctx context.Context) error {
 
 // ClosePorts closes the published ports, and keeps them closed until OpenPorts.
 func (r *Router) ClosePorts(ctx context.Context) error { return r.route.Ports.Close(ctx) }
+
+// ClosePortsAtOnce is ClosePorts that also cuts the connections through relays.
+func (r *Router) ClosePortsAtOnce(ctx context.Context) error { return r.route.Ports.CloseAtOnce(ctx) }
+
+// CloseRelays completes ClosePorts or Vacate for an instance, after its connections have had their time to finish.
+func (r *Router) CloseRelays(ctx context.Context, i *inventory.Instance) error {
+	return r.route.Ports.CloseRelays(ctx, i.Name)
+}
+
+// ReopenPortsOf gives an old instance its published ports before it is healthy.
+func (r *Router) ReopenPortsOf(ctx context.Context, i *inventory.Instance) error {
+	detached, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+	return r.route.Ports.Reopen(detached, i)
+}
 
 // KeepPorts is ClosePorts for an instance whose successor gets PassOnPorts.
 func (r *Router) KeepPorts(ctx context.Context) error { return r.route.Ports.CloseAllButNAT(ctx) }

@@ -26,20 +26,39 @@ type Files interface {
 	ReadInstanceProcesses(ctx context.Context, instance string, files ...string) ([]byte, error)
 }
 
-// Meter watches the instances of one rollout. All their gates share it.
-type Meter struct {
-	files Files
-	clock retry.Clock
-	list  func(context.Context) ([]string, error)
-
-	turn    chan struct{} // guards the rest
-	samples []sample
-	signs   verdict.Work
+// Instance is a running instance of the rollout's group.
+type Instance struct {
+	Name    string
+	Replica string // identifies its App and its replica, which its successor shares
+	Started int64  // in Unix time
+	IsNew   bool   // the rollout has created it
 }
 
-// NewMeter returns a Meter for the running instances that list names.
-func NewMeter(files Files, clock retry.Clock, list func(context.Context) ([]string, error)) *Meter {
-	return &Meter{files: files, clock: clock, list: list, turn: make(chan struct{}, 1)}
+// Meter watches the instances of one rollout. All their gates share it.
+type Meter struct {
+	files  Files
+	clock  retry.Clock
+	list   func(context.Context) ([]Instance, error)
+	output func(ctx context.Context, instance string) string
+
+	turn     chan struct{} // guards the rest
+	before   []sample      // from before the update
+	samples  []sample
+	progress progress
+	signs    verdict.Work
+}
+
+// NewMeter returns a Meter for the instances that list returns. output returns the latest lines that an instance has logged.
+func NewMeter(files Files, clock retry.Clock, list func(context.Context) ([]Instance, error), output func(context.Context, string) string) *Meter {
+	return &Meter{files: files, clock: clock, list: list, output: output, turn: make(chan struct{}, 1), progress: progress{}}
+}
+
+// SampleBefore reads the counters of instances that still do their usual work. One call gives their averages since they started, and a second one
+// their present rates.
+func (m *Meter) SampleBefore(ctx context.Context, instances []Instance) {
+	m.turn <- struct{}{}
+	defer func() { <-m.turn }()
+	m.before = append(m.before, m.sample(ctx, instances, m.readProcesses))
 }
 
 // Signs reads the counters, unless it has just done so. It knows only what has happened since its first call.
@@ -50,44 +69,66 @@ func (m *Meter) Signs(ctx context.Context) verdict.Work {
 		return m.signs
 	}
 
-	m.samples = lastMinute(append(m.samples, m.sample(ctx)))
-	signs := signsOf(m.samples)
-	if signs.Wrote.IsZero() {
-		signs.Wrote = m.signs.Wrote
+	ctx, stop := context.WithTimeout(ctx, sampleLimit)
+	defer stop()
+	instances, err := m.list(ctx)
+	latest := m.sample(ctx, instances, m.read)
+	latest.isComplete = err == nil && len(latest.counters) == len(instances)
+	m.samples = lastMinute(append(m.samples, latest))
+
+	signs := signsOf(m.samples, baselinesOf(m.before))
+	if signs.Advanced.IsZero() {
+		signs.Advanced = m.signs.Advanced
+	}
+	for _, i := range instances {
+		if i.IsNew && m.progress.advances(i.Name, m.output(ctx, i.Name)) {
+			signs.Advanced = latest.at
+		}
 	}
 	m.signs = signs
 	return signs
 }
 
-func (m *Meter) sample(ctx context.Context) sample {
+type reader func(ctx context.Context, instance string) (counters, []sockets.Socket, error)
+
+// sample leaves out the instances that can't be read.
+func (m *Meter) sample(ctx context.Context, instances []Instance, read reader) sample {
 	ctx, stop := context.WithTimeout(ctx, sampleLimit)
 	defer stop()
-	names, err := m.list(ctx)
-	s := sample{at: m.clock.Now(), counters: map[string]counters{}}
+	s := sample{counters: map[Instance]counters{}}
 
 	var (
 		guard   sync.Mutex
 		reading sync.WaitGroup
 	)
-	for _, name := range names {
+	for _, i := range instances {
 		reading.Go(func() {
-			c, open, err := m.read(ctx, name)
+			c, open, err := read(ctx, i.Name)
 			guard.Lock()
 			defer guard.Unlock()
 			if err == nil {
-				s.counters[name] = c
+				s.counters[i] = c
 				s.sockets = append(s.sockets, open...)
 			}
 		})
 	}
 	reading.Wait()
 
-	s.isComplete = err == nil && len(s.counters) == len(names)
+	s.at = m.clock.Now()
 	return s
 }
 
-func (m *Meter) read(ctx context.Context, instance string) (counters, []sockets.Socket, error) {
+func (m *Meter) readProcesses(ctx context.Context, instance string) (counters, []sockets.Socket, error) {
 	processes, err := m.files.ReadInstanceProcesses(ctx, instance, "stat", "io")
+	if err != nil {
+		return counters{}, nil, err
+	}
+	c, err := parseProcesses(string(processes))
+	return c, nil, err
+}
+
+func (m *Meter) read(ctx context.Context, instance string) (counters, []sockets.Socket, error) {
+	c, _, err := m.readProcesses(ctx, instance)
 	if err != nil {
 		return counters{}, nil, err
 	}
@@ -96,9 +137,8 @@ func (m *Meter) read(ctx context.Context, instance string) (counters, []sockets.
 		return counters{}, nil, err
 	}
 
-	c, err := parseProcesses(string(processes))
 	c.refused = parseRefused(string(tables))
-	return c, sockets.Parse(tables), err
+	return c, sockets.Parse(tables), nil
 }
 
 var (

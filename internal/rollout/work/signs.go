@@ -1,4 +1,4 @@
-// Package work reads the counters of the instances of a stack, and reports whether they are quiet or write data.
+// Package work reads the counters of the instances of a stack, and reports whether they do more than before the update.
 package work
 
 import (
@@ -9,8 +9,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 )
 
-// What an instance must do in a minute to count as working. Under our requests, a broken Heimdall takes up to 2 s and writes 3 MB. While it
-// migrates, it takes 7 s and writes 6 MB.
+// What an instance must do in a minute to count as working, on top of twice its baseline. Under our requests, a broken Heimdall takes up to 2 s
+// and writes 3 MB. While it migrates, it takes 7 s and writes 6 MB.
 const (
 	busyCPU   = 4 * time.Second
 	busyBytes = 5_000_000
@@ -19,9 +19,9 @@ const (
 // sample holds the counters and the sockets of the instances at one moment.
 type sample struct {
 	at         time.Time
-	counters   map[string]counters // by instance
-	sockets    []sockets.Socket    // of all instances
-	isComplete bool                // no instance is missing
+	counters   map[Instance]counters
+	sockets    []sockets.Socket // of all instances
+	isComplete bool             // no instance is missing
 }
 
 // counters are the sums over the processes of an instance.
@@ -50,10 +50,9 @@ func lastMinute(samples []sample) []sample {
 }
 
 // signsOf judges the result of lastMinute.
-func signsOf(samples []sample) verdict.Work {
+func signsOf(samples []sample, baselines map[string]rates) verdict.Work {
 	last := samples[len(samples)-1]
 	span := last.at.Sub(samples[0].at)
-	minutes := max(span.Minutes(), 1)
 
 	w := verdict.Work{IsQuiet: span >= verdict.IdleLimit}
 	for _, s := range samples {
@@ -61,12 +60,14 @@ func signsOf(samples []sample) verdict.Work {
 		w.ReachesOut = w.ReachesOut || connectsOutside(s.sockets)
 	}
 
-	for _, c := range growth(samples) {
-		writes := float64(c.written) >= busyBytes*minutes
+	for i, c := range growth(samples) {
+		now := c.perMinute(max(span, time.Minute))
+		usual := baselines[i.Replica]
+		writes := now.written >= busyBytes+2*usual.written
 		if writes {
-			w.Wrote = last.at
+			w.Advanced = last.at
 		}
-		if writes || float64(c.read) >= busyBytes*minutes || c.cpu.Seconds() >= busyCPU.Seconds()*minutes {
+		if writes || now.read >= busyBytes+2*usual.read || now.cpu >= busyCPU.Seconds()+2*usual.cpu {
 			w.IsQuiet = false
 		}
 		w.ReachesOut = w.ReachesOut || c.refused > 0
@@ -74,15 +75,15 @@ func signsOf(samples []sample) verdict.Work {
 	return w
 }
 
-func growth(samples []sample) map[string]counters {
-	all := map[string]counters{}
-	previous := map[string]counters{}
+func growth(samples []sample) map[Instance]counters {
+	all := map[Instance]counters{}
+	previous := map[Instance]counters{}
 	for _, s := range samples {
-		for name, now := range s.counters {
-			if before, isKnown := previous[name]; isKnown {
-				all[name] = all[name].plus(before, now)
+		for i, now := range s.counters {
+			if before, isKnown := previous[i]; isKnown {
+				all[i] = all[i].plus(before, now)
 			}
-			previous[name] = now
+			previous[i] = now
 		}
 	}
 	return all

@@ -2,11 +2,14 @@ package work
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 )
+
+var web = Instance{Name: "web", Replica: "web/0"}
 
 func TestSignsOfWork(t *testing.T) {
 	socket := func(state sockets.State, local, remote uint16) sockets.Socket {
@@ -22,14 +25,15 @@ func TestSignsOfWork(t *testing.T) {
 	}
 	restarts := func(n int, s *sample) {
 		if n < 9 {
-			s.counters["web"] = counters{cpu: time.Hour, written: 1e9}
+			s.counters[web] = counters{cpu: time.Hour, written: 1e9}
 		}
 	}
-	burst := func(n int, s *sample) { s.counters["db"] = counters{written: int64(min(n, 5)) * 1e9} }
+	burst := func(n int, s *sample) { s.counters[Instance{Name: "db"}] = counters{written: int64(min(n, 5)) * 1e9} }
 	const quiet, busy, writes, outside = "quiet", "busy", "writes", "outside"
 
 	for name, c := range map[string]struct {
 		each    counters // what one service does in ten seconds
+		usual   rates
 		edit    func(int, *sample)
 		seconds int // 0 for two minutes
 		want    string
@@ -37,6 +41,8 @@ func TestSignsOfWork(t *testing.T) {
 		"a broken page under our requests": {each: counters{cpu: 300 * time.Millisecond, written: 500_000}, want: quiet},
 		"a small migration":                {each: counters{cpu: 1200 * time.Millisecond, written: 1_000_000}, want: writes},
 		"a copy without CPU":               {each: counters{written: 47_000_000}, want: writes},
+		"a recorder":                       {each: counters{cpu: 5 * time.Second, written: 5e7}, usual: rates{cpu: 25, written: 2.5e8}, want: quiet},
+		"a migration beside usual writes":  {each: counters{written: 5e6}, usual: rates{written: 6e6}, want: writes},
 		"a large migration":                {each: counters{written: 47_000_000}, seconds: 10, want: writes},
 		"a few writes in a short time":     {each: counters{written: 1_000_000}, seconds: 10, want: busy},
 		"a crash loop":                     {each: counters{cpu: 5 * time.Second}, want: busy},
@@ -57,7 +63,7 @@ func TestSignsOfWork(t *testing.T) {
 			sum     counters
 		)
 		for n := 0; n <= 12 && (c.seconds == 0 || n*10 <= c.seconds); n++ {
-			s := sample{at: time.Unix(int64(n)*10, 0), counters: map[string]counters{"web": sum}, isComplete: true}
+			s := sample{at: time.Unix(int64(n)*10, 0), counters: map[Instance]counters{web: sum}, isComplete: true}
 			if c.edit != nil {
 				c.edit(n, &s)
 			}
@@ -66,14 +72,14 @@ func TestSignsOfWork(t *testing.T) {
 		}
 
 		got := busy
-		switch w := signsOf(samples); {
-		case w.IsQuiet && !w.Wrote.IsZero():
+		switch w := signsOf(samples, map[string]rates{web.Replica: c.usual}); {
+		case w.IsQuiet && !w.Advanced.IsZero():
 			got = "quiet, and writes"
 		case w.ReachesOut:
 			got = outside
 		case w.IsQuiet:
 			got = quiet
-		case !w.Wrote.IsZero():
+		case !w.Advanced.IsZero():
 			got = writes
 		}
 		if got != c.want {
@@ -99,5 +105,50 @@ write_bytes: 8
 	}
 	if got := parseRefused("Ip: A B\nIp: 1 2\nTcp: ActiveOpens AttemptFails\nTcp: 9 3\n"); got != 3 {
 		t.Errorf("got %d refused connections", got)
+	}
+}
+
+func TestWhatAnInstanceUsuallyWrites(t *testing.T) {
+	const megabyte = 1_000_000
+	for name, c := range map[string]struct {
+		age                 time.Duration
+		total, inSixSeconds int64   // megabytes
+		want                float64 // megabytes a minute
+	}{
+		"steady writes":                {10 * time.Minute, 100, 1, 10},
+		"a new database":               {time.Minute, 100, 0, 0},
+		"a checkpoint":                 {1000 * time.Minute, 1000, 50, 4},
+		"writes twice a minute":        {1000 * time.Minute, 20_000, 0, 20},
+		"a camera that records by day": {1000 * time.Minute, 20_000, 6, 60},
+	} {
+		at := time.Unix(0, 0).Add(c.age)
+		before := []sample{
+			{at: at, counters: map[Instance]counters{web: {written: c.total * megabyte}}},
+			{at: at.Add(6 * time.Second), counters: map[Instance]counters{web: {written: (c.total + c.inSixSeconds) * megabyte}}},
+		}
+		if got := baselinesOf(before)[web.Replica].written / megabyte; got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestWhichOutputShowsProgress(t *testing.T) {
+	for line, want := range map[string]bool{
+		"Migrating: step N of 33":        true,
+		"[N/33] add_index_to_users":      true,
+		"applied N/33.":                  true,
+		"copying rows... N.5%":           true,
+		"step 3 of 33, N seconds":        false,
+		"database not ready, retry N/33": false,
+		"Waiting for db (N of 60)":       false,
+		"GET /N/33 HTTP/1.1":             false,
+		"N/04/2027 started":              false,
+		"heartbeat N":                    false,
+	} {
+		p := progress{}
+		output := func(n string) string { return "start\n" + strings.ReplaceAll(line, "N", n) + "\r\n" }
+		if p.advances("web", output("1")) || p.advances("web", output("2")) != want || p.advances("web", output("2")) {
+			t.Errorf("%q: want progress only at its second number: %t", line, want)
+		}
 	}
 }

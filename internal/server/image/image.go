@@ -44,6 +44,8 @@ type Finder struct {
 	// Needed returns the images that must stay although no instance uses them. It is optional.
 	Needed func(context.Context) (map[string]bool, error)
 	Log    func(ctx context.Context, message string, fields map[string]any)
+	// BeforePull is called before each download, which its error prevents. It is optional.
+	BeforePull func() error
 }
 
 // Need says which image is needed, and for what.
@@ -207,6 +209,12 @@ func (s *search) download(ctx context.Context) (string, error) {
 
 // pull repeats a download, because Incus 7.0.2 gives up at the first error of a registry.
 func (f Finder) pull(ctx context.Context, source incus.ImageSource, instanceType string) (string, error) {
+	if f.BeforePull != nil {
+		if err := f.BeforePull(); err != nil {
+			return "", err
+		}
+	}
+
 	for _, pause := range registry.Pauses {
 		fingerprint, err := f.Incus.EnsureImage(ctx, source, instanceType)
 		if !errors.Is(err, incus.ErrImageBusy) {

@@ -16,7 +16,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// ubuntuRelease matches the version label that images inherit from Ubuntu's.
+// ubuntuRelease matches the version label that images inherit from Ubuntu's. Only its form tells it from an application's own: the other labels of
+// Ubuntu change between its releases, and an image may overwrite any of them.
 var ubuntuRelease = regexp.MustCompile(`^\d\d\.(04|10)$`)
 
 // Version returns the version of the software in an image, or "" if the image doesn't say. An App type that knows its images decides.
@@ -27,7 +28,7 @@ func Version(kind renderer.Renderer, repository string, config *app.ImageConfig)
 	}
 
 	label := config.Labels["org.opencontainers.image.version"]
-	if config.Labels["org.opencontainers.image.ref.name"] == "ubuntu" && ubuntuRelease.MatchString(label) {
+	if ubuntuRelease.MatchString(label) {
 		label = ""
 	}
 	text := cmp.Or(officialVersion(repository, config), label)

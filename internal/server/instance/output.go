@@ -69,6 +69,13 @@ func (c *Client) OutputAtExit(ctx context.Context, instance string) string {
 	return Excerpt(ctx, instance, ended)
 }
 
+// LoggedOutput returns the end of a running container's log; "" if it can't be read. Unlike LastOutput, it leaves the console as it is. It masks no
+// secrets, so the result is not for messages.
+func (c *Client) LoggedOutput(ctx context.Context, instance string) string {
+	output, _ := c.loggedOutput(ctx, instance, 0)
+	return output
+}
+
 // loggedOutput returns the end of the log of a running container's last program, after skipping some runs; "" if it has none. Each read empties
 // the console of a running container, also one that fails. With a long output, some reads fail with "message too long" (Incus 7.0.2).
 func (c *Client) loggedOutput(ctx context.Context, instance string, skipped int) (string, error) {

@@ -33,10 +33,11 @@ func (c *Client) Suspend(ctx context.Context, name string, noStart bool, volumes
 }
 
 func suspend(raw *incus.Instance, put *incus.InstancePut, noStart bool, volumes Volumes) error {
+	devices := inventory.WithoutRelays(raw.Devices) // after a rollback, a relay would accept clients while nothing listens yet
 	s, _, _ := inventory.SuspensionOf(raw)
 	if !inventory.IsSuspended(raw) { // otherwise an interrupted apply has already saved the settings
 		before := inventory.Given(raw)
-		s = inventory.Suspension{Devices: raw.Devices, LastUsed: raw.LastUsedAt, Config: inventory.HardwareAddresses(before)}
+		s = inventory.Suspension{Devices: devices, LastUsed: raw.LastUsedAt, Config: inventory.HardwareAddresses(before)}
 		s.Config[inventory.BootKey], s.Config[inventory.CloudInitKey] = before[inventory.BootKey], before[inventory.CloudInitKey]
 	}
 	s.Untouched, s.Point = volumes.Untouched, volumes.Point
@@ -45,7 +46,7 @@ func suspend(raw *incus.Instance, put *incus.InstancePut, noStart bool, volumes 
 		return err
 	}
 
-	put.Devices, _ = app.WithoutAddresses(raw.Devices)
+	put.Devices, _ = app.WithoutAddresses(devices)
 	for _, device := range volumes.Detach {
 		delete(put.Devices, device)
 	}

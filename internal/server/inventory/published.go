@@ -22,6 +22,15 @@ func (i *Instance) PortDevices() map[string]map[string]string {
 	return all
 }
 
+// WithoutRelays returns the devices of an instance, except those that publish ports without NAT.
+func WithoutRelays(devices map[string]map[string]string) map[string]map[string]string {
+	rest := maps.Clone(devices)
+	maps.DeleteFunc(rest, func(name string, device map[string]string) bool {
+		return IsPortDevice(name, device) && !app.IsTrue(device["nat"])
+	})
+	return rest
+}
+
 // HasPorts reports whether ports of its node route to an instance while it runs.
 func (i *Instance) HasPorts() bool { return len(i.PortDevices()) > 0 }
 

@@ -240,6 +240,15 @@ func (f firewall) update(ctx context.Context, edit func(*incus.NetworkACL)) erro
 	}
 }
 
+// AdmitPorts writes the rules for the published ports of some services, whose new instances must exist.
+func AdmitPorts(ctx context.Context, server Incus, project string, services []string) error {
+	list, err := inventory.ReadProject(ctx, server, inventory.NoStates)
+	if err != nil {
+		return err
+	}
+	return Admit(ctx, server, list, project, "", "", nil, services)
+}
+
 // Admit lets an App on a network reach those of its upstreams that are behind a firewall. former are its earlier upstreams. Their rules are
 // removed, unless an instance of the App still has them.
 func Admit(ctx context.Context, server Incus, seen inventory.Project, project, name, network string, upstreams, former []string) error {

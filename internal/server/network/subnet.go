@@ -64,7 +64,34 @@ func (n Network) readUses(ctx context.Context, server Incus, known roster) (all 
 			all = append(all, use{gatewayOf(other.Network), by})
 		}
 	}
-	return all, err
+	if err != nil || n.Uplink != "" {
+		return all, err
+	}
+
+	info, err := server.GetServer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return all.withHidden(info.Environment.Addresses), nil
+}
+
+// withHidden adds those addresses of the API whose interfaces Incus doesn't list, as on IncusOS. The size of their subnets is unknown.
+func (all uses) withHidden(listening []string) uses {
+	for _, text := range listening {
+		at, _ := netip.ParseAddrPort(text)
+		address := at.Addr()
+		if !address.Is4() || !address.IsGlobalUnicast() {
+			continue
+		}
+
+		// The list may have the gateway of a bridge that another apply has just created or deleted.
+		bytes := address.As4()
+		mayBeGateway := bytes[2] != 0 && bytes[3] == 1
+		if single := netip.PrefixFrom(address, address.BitLen()); !mayBeGateway && all.conflict(single) == nil {
+			all = append(all, use{single, "the server's address " + address.String()})
+		}
+	}
+	return all
 }
 
 func (all uses) conflict(subnet netip.Prefix) error {

@@ -71,6 +71,9 @@ func (p *Previous) Config() map[string]string {
 // runs reports whether an instance already runs this spec and so needs no replacement. A device change is ignored if the instance already has
 // the desired device, for example from a profile. Changes of boot.* keys are ignored too, because Incus reads them only when it needs them.
 func (r Rendered) runs(i *inventory.Instance) bool {
+	if r.joinsCluster(i) {
+		return true
+	}
 	was := r.Previous
 	if i.Tags.Spec == r.Cold || was == nil || i.Tags.Spec != was.Cold {
 		return i.Tags.Spec == r.Cold
@@ -96,6 +99,11 @@ func (r Rendered) runs(i *inventory.Instance) bool {
 		}
 	}
 	return true
+}
+
+// joinsCluster reports whether an instance only lacks what a service needs on a cluster.
+func (r Rendered) joinsCluster(i *inventory.Instance) bool {
+	return r.beforeCluster != "" && i.Tags.Spec == r.beforeCluster
 }
 
 // loaded reports whether an instance already has the desired files, because it runs the previous configuration and no file has changed.

@@ -25,7 +25,8 @@ type Rendered struct {
 	kind     renderer.Renderer
 	app      renderer.App // with the overrides of the replica
 
-	spellings []string // see DesiredState.Spellings
+	beforeCluster string   // see coldBeforeCluster
+	spellings     []string // see DesiredState.Spellings
 }
 
 // Render renders all replicas. The hashes don't depend on an instance's name, node or generation.
@@ -66,13 +67,24 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 		}
 		// The hash leaves out the version, which may be unknown until the image has been read.
 		cold := spec.ColdHash(s.App.Image, "")
+		beforeCluster := coldBeforeCluster(s.App, spec)
 		spec.Reveal(a)
 		all[replica.Key] = Rendered{
 			Replica: replica, Spec: spec, Cold: cold, InPlace: spec.InPlaceHash(),
-			identity: IdentityConfig(r, app.Identity{}), kind: r, app: a, spellings: s.Spellings,
+			identity: IdentityConfig(r, app.Identity{}), kind: r, app: a, spellings: s.Spellings, beforeCluster: beforeCluster,
 		}
 	}
 	return all, nil
+}
+
+// coldBeforeCluster returns the hash that a service had before its server became a cluster. That adds only a key which Incus can set in place.
+// It is empty for any other App.
+func coldBeforeCluster(a renderer.App, spec renderer.Spec) string {
+	if !a.IsService() || spec.Config["cluster.evacuate"] == "" {
+		return ""
+	}
+	spec.Config = inventory.Patched(spec.Config, map[string]string{"cluster.evacuate": ""})
+	return spec.ColdHash(a.Image, "")
 }
 
 // SourceOf returns how an agent backs up an App whose instances form a cluster; nil for any other App. Its Volume is empty if no volume has the data.

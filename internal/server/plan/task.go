@@ -191,7 +191,9 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 	because := func(action Action, reason string) {
 		t.Action, t.Reasons = action, append(t.Reasons, reason)
 	}
-	if now.Tags.Spec != want.Cold {
+	if want.joinsCluster(now) {
+		because(Update, "gets the settings for a cluster")
+	} else if now.Tags.Spec != want.Cold {
 		because(Update, "boot settings changed, or devices that the instance already has")
 	}
 	if now.Tags.InPlace != want.InPlace {

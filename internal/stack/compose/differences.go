@@ -25,7 +25,7 @@ func (d Difference) Common() bool { return d.affects == nil }
 var Differences = []Difference{
 	{"terminal", "The output is a terminal, so a program may print colours.", nil},
 	{"capabilities", "Without cap_drop, root has all capabilities, but only inside its container.", nil},
-	{"identity", "There are further variables, and /etc/resolv.conf names the bridge.", nil},
+	{"identity", "There are further variables.", nil},
 	{"run", "With read_only, a /run that is empty in the image is a tmpfs.", nil},
 	{"update", "An update that can touch data also restarts the other services with data, except PostgreSQL.", nil},
 	{"file capabilities", "Programs lose the capabilities that the image has given them with setcap.", nil},
@@ -82,13 +82,6 @@ var Differences = []Difference{
 	{
 		"internal", "ports are also published from an internal network.",
 		func(s Service, _ types.ServiceConfig) bool { return s.Segment.Internal && len(s.App.Ports) > 0 },
-	},
-	{
-		"hairpin", "Services with the same networks reach its published ports only if the server has net.bridge.bridge-nf-call-iptables = 1. " +
-			"Otherwise give it its public name as an alias.",
-		func(s Service, _ types.ServiceConfig) bool {
-			return s.Segment.neighbours && slices.ContainsFunc(s.App.Ports, func(p app.Published) bool { return !p.Address.IsLoopback() })
-		},
 	},
 	{
 		"replica ports", "On each node, a published port reaches only one replica. To use all replicas, put a proxy in front.",

@@ -20,7 +20,6 @@ type Segment struct {
 	Plain    bool                // all its networks have encrypted: "false"
 	Address  netip.Addr          // if it is fixed
 
-	neighbours bool // a service on its bridge may call its published ports
 }
 
 // segmentKey is the entry of Service.Keys for a service that needs more than the one open bridge of a stack.
@@ -191,7 +190,6 @@ func (r *reader) place(services []Service) {
 					r.ignoreIn(s.Name, "ipv4_address "+config.Ipv4Address, "an instance has one address, which must be free in the subnet of its bridge")
 				}
 			}
-			at.neighbours = slices.ContainsFunc(b.services, func(other *Service) bool { return other != s && !other.Database })
 			switch {
 			case r.Overlay && special:
 				r.ignoreIn(s.Name, "networks", "an overlay is one network with a way out, which no other stack can join")

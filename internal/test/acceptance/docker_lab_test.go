@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/kballard/go-shellquote"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -40,12 +41,13 @@ type side struct {
 	up      func(serverFolder string) error
 	restart func() error
 	seen    func(service string) (string, error)
+	exec    func(user, script string) (string, error)
 	network func(do func() error) error
 }
 
 func compareWithDocker(t *testing.T, topic string) {
 	t.Parallel()
-	l, engine := lab.Attach(t), docker.Start(t, "library/probe", "library/capable")
+	l, engine := lab.Attach(t), docker.Start(t, "library/probe", "library/capable", "library/dropping")
 	holdImage(t, l, "library/probe:latest", topic)
 	totals := map[string]int{}
 	for _, s := range scenarios(t, topic) {
@@ -122,6 +124,9 @@ func inDocker(t *testing.T, engine *docker.Docker, s scenario) side {
 		shell:   func(script string) error { _, err := engine.Run(context.Background(), "sh", "-ec", script); return err },
 		up:      func(string) error { return run("up", "--detach", "--pull", "never", fmt.Sprint("--wait=", s.Fails)) },
 		restart: func() error { return run("restart", "a") },
+		exec: func(user, script string) (string, error) {
+			return engine.Run(t.Context(), "docker", "exec", "-u", user, "shop-a-1", "sh", "-c", script)
+		},
 		seen: func(service string) (string, error) {
 			return engine.Run(t.Context(), "docker", "exec", "shop-"+service+"-1", "/bin/cat", "/dev/shm/seen")
 		},
@@ -147,6 +152,10 @@ func (s scenario) asStack(on *stage) (seen, said string) {
 			return err
 		},
 		restart: func() error { _, err := command("restart", "shop-a", "--timeout", "30"); return err },
+		exec: func(user, script string) (string, error) {
+			run.installCommand()
+			return on.shellIn(run).types(0, shellquote.Join("homelabops", "exec", "-T", "-u", user, "shop", "a", "sh", "-c", script)), nil
+		},
 		seen: func(service string) (string, error) {
 			if s.Then == "restart" { // downloads from a container that is ending keep Incus from starting it again
 				if _, err := command("exec", "shop-"+service, "--", "/bin/cat", "/dev/shm/seen"); err != nil {
@@ -224,6 +233,10 @@ func (s scenario) look(on side) (all string) {
 		for line := range strings.Lines(seen) {
 			all += name + ": " + strings.TrimRight(line, " \n") + "\n"
 		}
+	}
+	for _, user := range slices.Sorted(maps.Keys(s.Exec)) {
+		output, err := on.exec(user, s.Exec[user])
+		all += fmt.Sprintf("exec as %s: %s (%v)\n", user, strings.TrimSpace(output), err)
 	}
 	for _, address := range s.Connect {
 		all += fmt.Sprintf("%s answers: %t\n", address, on.network(func() error { return knock(address) }) == nil)

@@ -19,13 +19,14 @@ type scenario struct {
 	Files map[string]string // beside the Compose file
 	// Before and After are shell commands for the server, which run in the folder of the project. /SERVER stands for a folder of the server.
 	Before, After string
-	Stack         string   // further arguments of the stack
-	Then          string   // "restart" restarts service a, and then creates /SERVER/restarted. Anything else is the .env of an update.
-	Connect       []string // addresses of the server, such as "tcp 127.0.0.1:80"
-	Rollout       string   // further arguments in the stack's rollout
-	Says          string   // what the plan or the apply must say
-	Fails         bool     // neither `up --wait` nor the apply may succeed
-	Differs       string   // the name of its entry in compose.Differences
+	Stack         string            // further arguments of the stack
+	Then          string            // "restart" restarts service a, and then creates /SERVER/restarted. Anything else is the .env of an update.
+	Exec          map[string]string // shell commands that run in service a afterwards, by their user
+	Connect       []string          // addresses of the server, such as "tcp 127.0.0.1:80"
+	Rollout       string            // further arguments in the stack's rollout
+	Says          string            // what the plan or the apply must say
+	Fails         bool              // neither `up --wait` nor the apply may succeed
+	Differs       string            // the name of its entry in compose.Differences
 	// Expect takes the place of Docker, if the lab's Docker can't run the file.
 	Expect string
 	Config []string // Incus keys of service a that count as seen

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
-// changingApplication has one page on two ports. Its later releases first run a command, and another one for each request.
-const changingApplication = `volumes: {data: }
+// changingApplication has one page on two ports. Its later releases first run a command, and another one for each request. Its
+// neighbour always commits small writes.
+const changingApplication = `volumes: {data: , recordings: }
 configs:
   page:
     content: |
@@ -28,6 +30,13 @@ services:
     healthcheck: {test: [CMD, pidof, httpd], interval: 5s, start_period: 1m}
     configs: [{source: page, target: /www/cgi-bin/index.cgi, mode: 0755}]
     volumes: [data:/cache]
+  recorder:
+    image: example/service:1
+    restart: always
+    init: true
+    entrypoint: [sh, -c, "while :; do head -c 100 /dev/zero | dd of=/cache/journal conv=notrunc,fsync 2>/dev/null; sleep 0.03; done"]
+    healthcheck: {test: [CMD, "true"], interval: 5s}
+    volumes: [recordings:/cache]
 `
 
 const applicationWithDefaults = `
@@ -44,15 +53,17 @@ func TestOfficialDeadlineFollowsTheWork(t *testing.T) {
 	const (
 		fails    = `printf 'Status: 500 Oops\r\n'`
 		migrates = "for n in $$(seq 420); do head -c 1000000 /dev/zero >/cache/table; sleep 1; done; echo done >>/cache/log"
+		counts   = "for n in $$(seq 33); do echo step $$n of 33; sleep 11; done; echo done >>/cache/log"
 	)
 
 	var rows sync.WaitGroup
 	for name, c := range map[string]struct{ onRequest, atStart, cause string }{
-		"an idle error":              {fails, ":", "without a sign of work"},
-		"seven minutes before ports": {":", migrates, ""},
-		"seven minutes with errors":  {"[ -e /cache/log ] || " + fails, "(" + migrates + ") & :", ""},
-		"a slow first answer":        {"[ -e /cache/log ] || { sleep 70; echo done >>/cache/log; }", ":", ""},
-		"a database that is offline": {"[ -e /cache/log ] || { nc 127.0.0.1 5432; " + fails + "; }", "(sleep 100; echo done >>/cache/log) & :", ""},
+		"an idle error":                 {fails, ":", "without a sign of work"},
+		"seven minutes before ports":    {":", migrates, ""},
+		"seven minutes with errors":     {"[ -e /cache/log ] || " + fails, "(" + migrates + ") & :", ""},
+		"six minutes with logged steps": {":", counts, ""},
+		"a slow first answer":           {"[ -e /cache/log ] || { sleep 70; echo done >>/cache/log; }", ":", ""},
+		"a database that is offline":    {"[ -e /cache/log ] || { nc 127.0.0.1 5432; " + fails + "; }", "(sleep 100; echo done >>/cache/log) & :", ""},
 	} {
 		rows.Go(func() {
 			t.Run(name, func(t *testing.T) {
@@ -64,7 +75,9 @@ func TestOfficialDeadlineFollowsTheWork(t *testing.T) {
 
 				update := s.provider() + fmt.Sprintf(applicationWithDefaults, 2)
 				if c.cause != "" {
+					began := time.Now()
 					run.rollsBack(update, c.cause)
+					t.Logf("the apply took %s", time.Since(began).Round(time.Second))
 					return
 				}
 				run.apply(update)

@@ -3,7 +3,6 @@ package nat
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,9 +16,9 @@ import (
 // The server's own attempts at the address of an instance are left alone, because health checks make them.
 const (
 	sets = `
-add table FAMILY homelabops_wait
-add set FAMILY homelabops_wait v4 { type ipv4_addr . inet_service; flags timeout; }
-add set FAMILY homelabops_wait v6 { type ipv6_addr . inet_service; flags timeout; }
+add table TABLE
+add set TABLE v4 { type ipv4_addr . inet_service; flags timeout; }
+add set TABLE v6 { type ipv6_addr . inet_service; flags timeout; }
 `
 	routedRules = `
 table inet homelabops_wait {
@@ -49,22 +48,28 @@ add chain bridge homelabops_wait forward { type filter hook forward priority -10
 flush table bridge homelabops_wait
 add rule bridge homelabops_wait forward tcp flags & rst == rst tcp sequence 0 ip saddr . tcp sport @v4 drop
 `
+	holdRules = `
+add chain inet homelabops_hold input { type filter hook input priority -10; }
+flush table inet homelabops_hold
+add rule inet homelabops_hold input tcp flags & (syn | ack) == syn ip daddr . tcp dport @v4 drop
+add rule inet homelabops_hold input tcp flags & (syn | ack) == syn ip6 daddr . tcp dport @v6 drop
+`
 )
-
-var waitLine = regexp.MustCompile(`(?m)^ +` + regexp.QuoteMeta(launcher.WaitKey) + `: ['"]?([^\s'"]+)['"]?\n`)
-
-// WaitIn returns the value of launcher.WaitKey in the backup.yaml of an instance; empty for none. Its snapshots follow it in that file.
-func WaitIn(file []byte) string {
-	own, _, _ := strings.Cut(string(file), "\nsnapshots:")
-	if found := waitLine.FindStringSubmatch(own); found != nil {
-		return found[1]
-	}
-	return ""
-}
 
 // WaitScripts returns the inputs of nft that carry out a wait. Each works without the other. server has the addresses of the server.
 func WaitScripts(w launcher.Wait, server []netip.Addr) []string {
-	var elements string
+	return []string{script("inet homelabops_wait", routedRules, w, server), script("bridge homelabops_wait", bridgedRules, w, server)}
+}
+
+// HoldScript returns the input of nft that leaves new connections to the relay of an instance unanswered, for the time of a wait. The relay
+// stays while its program stops, so that open connections can finish. It would accept new clients only to drop them.
+func HoldScript(w launcher.Wait, server []netip.Addr) string {
+	return script("inet homelabops_hold", holdRules, w, server)
+}
+
+// script puts the ports of a wait into the sets of a table.
+func script(table, rules string, w launcher.Wait, server []netip.Addr) string {
+	text := strings.ReplaceAll(sets, "TABLE", table) + rules
 	for _, port := range withAddresses(w.Ports, server) {
 		set := "v4"
 		if port.Addr().Is6() {
@@ -72,14 +77,10 @@ func WaitScripts(w launcher.Wait, server []netip.Addr) []string {
 		}
 
 		// To add an element that exists doesn't renew it before Linux 6.12.
-		element := fmt.Sprintf("element FAMILY homelabops_wait %s { %s . %d", set, port.Addr(), port.Port())
-		elements += fmt.Sprintf("add %[1]s }\ndelete %[1]s }\nadd %[1]s timeout %[2]dms }\n", element, w.For.Milliseconds())
+		element := fmt.Sprintf("element %s %s { %s . %d", table, set, port.Addr(), port.Port())
+		text += fmt.Sprintf("add %[1]s }\ndelete %[1]s }\nadd %[1]s timeout %[2]dms }\n", element, w.For.Milliseconds())
 	}
-
-	return []string{
-		strings.ReplaceAll(sets+routedRules+elements, "FAMILY", "inet"),
-		strings.ReplaceAll(sets+bridgedRules+elements, "FAMILY", "bridge"),
-	}
+	return text
 }
 
 func withAddresses(ports []netip.AddrPort, server []netip.Addr) (all []netip.AddrPort) {

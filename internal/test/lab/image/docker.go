@@ -57,6 +57,16 @@ func probes() []Recipe {
 	capable.Official.Repository, capable.Official.Tag = "library/capable", "latest"
 	capable.Official.Capable = []string{"/usr/bin/busybox"}
 
+	// Like Redis 8, its entry point gives up all capabilities, with the setpriv of util-linux.
+	dropping := probe("dropping", Config{})
+	dropping.Official.Repository, dropping.Official.Tag = "library/dropping", "latest"
+	dropping.Packages = append(dropping.Packages, "util-linux")
+	dropping.Official.Config.Entrypoint = []string{"entrypoint"}
+	dropping.Official.Programs["/usr/local/bin/entrypoint"] = `#!/bin/sh
+SETPRIV="/usr/bin/setpriv --nnp --inh-caps=-all"
+exec $SETPRIV --reuid 1000 --regid 1000 --clear-groups --bounding-set=-all probe
+`
+
 	home := probe("home", Config{})
 	home.Official.Repository, home.Official.Tag = "library/home", "latest"
 	home.Packages = append(home.Packages, "avahi-daemon", "libnss-mdns", "openvpn")
@@ -86,7 +96,7 @@ func probes() []Recipe {
 		}},
 	}
 	return []Recipe{
-		capable, home, traefik, registry,
+		capable, dropping, home, traefik, registry,
 		probe("latest", Config{}),
 		probe("declared", Config{
 			User: "app", WorkingDir: "/srv", StopSignal: "SIGQUIT", Env: []string{"HOSTNAME=0.0.0.0", "HOME=/declared"},

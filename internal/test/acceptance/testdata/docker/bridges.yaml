@@ -14,7 +14,7 @@ services:
   a: {image: probe, ports: ["127.0.0.1:28201:8080"]}
 networks: {default: {internal: true}}
 ---
-x-scenario: {name: published port of a neighbour, differs: hairpin}
+x-scenario: {name: published port of a neighbour}
 services:
   a:
     image: probe

@@ -25,6 +25,15 @@ services:
   a: {image: probe, links: ["db:linked"], environment: {SEE: "for n in My_DB.1 alias db.example.net linked; do soon get $$n; done"}}
   db: {image: probe, container_name: My_DB.1, networks: {default: {aliases: [alias, db.example.net]}}}
 ---
+x-scenario: {name: name server in resolv.conf}
+x-a: &a {image: probe, environment: {SEE: "grep ^nameserver /etc/resolv.conf; soon get db; getent hosts db >/dev/null && echo resolves"}}
+services:
+  a: *a
+  b: {<<: *a, user: "1000", read_only: true}
+  c: {<<: *a, network_mode: "service:lender"}
+  lender: {image: probe, environment: {FIRST: "httpd() { :; }"}}
+  db: {image: probe}
+---
 x-scenario: {name: name server of Docker}
 services:
   a: {image: probe, user: "1000", environment: {SEE: "soon get a; can 'nslookup -type=a a. 127.0.0.11 | grep $$(own)'"}}

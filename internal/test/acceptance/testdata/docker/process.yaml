@@ -134,7 +134,13 @@ services:
 ---
 x-scenario: {name: further variables, differs: identity}
 services:
-  a: {image: probe, environment: {SEE: "env | cut -d= -f1 | sort; grep -c 127.0.0.11 /etc/resolv.conf"}}
+  a: {image: probe, environment: {SEE: "env | cut -d= -f1 | sort"}}
+---
+x-scenario:
+  name: exec after setpriv
+  exec: {"0": "id -u; cat /owned/seed", "1001": "id -u"}
+services:
+  a: {image: dropping, environment: {SEE: "id -u; status 'CapBnd|NoNewPrivs'"}}
 ---
 x-scenario: {name: default capabilities, differs: capabilities}
 services:
