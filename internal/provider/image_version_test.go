@@ -105,7 +105,7 @@ func TestVersionLabelIsOnlyAHint(t *testing.T) {
 	w := newContainerWorld(t, currentIncus)
 	const label = "org.opencontainers.image.version"
 	w.Incus.AddContainerImage(WorkRegistry, "web:stable", app.ImageConfig{Labels: map[string]string{label: "2.4.1"}})
-	inherited := map[string]string{label: "24.04", "org.opencontainers.image.ref.name": "ubuntu"}
+	inherited := map[string]string{label: "24.04"}
 	w.Incus.AddContainerImage(WorkRegistry, "web:ubuntu", app.ImageConfig{Labels: inherited})
 	Warns(t, w.App().Plan(containerApp(Values{"image": "work:web:stable", "version": "3.0"})).Diagnostics, "Version found in the image", "2.4.1")
 	r := w.App()

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -39,11 +39,21 @@ const parallelDownloads = 4
 func getImages(first *run, ctx context.Context) error {
 	runs := first.group.runs
 	failures := make([]error, len(runs))
-	var portsTaken error
-	beforePull := sync.OnceValue(func() error {
-		portsTaken = first.group.tryPortsInToolbox(ctx)
+
+	// The first download tries the ports, and the others wait for the result.
+	var (
+		portsTaken error
+		isTrying   atomic.Bool
+	)
+	tried := make(chan struct{})
+	beforePull := func() error {
+		if !isTrying.Swap(true) {
+			portsTaken = first.group.tryPortsInToolbox(ctx)
+			close(tried)
+		}
+		<-tried
 		return portsTaken
-	})
+	}
 
 	var downloads errgroup.Group
 	downloads.SetLimit(parallelDownloads)

@@ -164,8 +164,20 @@ func TestPortsCloseBeforeAnInstanceStops(t *testing.T) {
 		stops := 0
 		s.Server.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
 			stops++
-			s.leadsTo("at the stop of version "+i.Config[app.KeyVersion], 80, "")
+			relay := map[string]string{"1.0.0": "web"}[i.Config[app.KeyVersion]] // the old version may finish its requests
+			for address, want := range map[string]string{incustest.HostAddress: "", "127.0.0.1": relay} {
+				if got := s.Server.PortLeadsTo("", "tcp", address, 80); got != want {
+					t.Errorf("at the stop of version %s, %s routes to %q, want %q", i.Config[app.KeyVersion], address, got, want)
+				}
+			}
 			return nil
+		}
+		start := s.Server.OnStart
+		s.Server.OnStart = func(i incus.Instance) error {
+			if (&inventory.Instance{Devices: i.Devices}).HasPorts() {
+				t.Errorf("version %s starts with %v", i.Config[app.KeyVersion], i.Devices)
+			}
+			return start(i)
 		}
 		s.Fails(s.Upgrade("1.2.0")).As(rollout.ErrRolledBack, "connection refused")
 		s.leadsTo("after the rollback", 80, "web")

@@ -24,7 +24,7 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 		f.Now = r.group.closedPortsTexts()
 	}
 	if errors.Is(cause, health.ErrTimeout) {
-		f.Advice = "Fix the cause and apply again, or undo your change. " + r.adviceOnDeadline()
+		f.Now = append(f.Now, r.adviceOnDeadline())
 	}
 	at := slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.next.Name == f.Instance })
 	service := r.want.App.IsService() // it has a container image, also if this run has not looked at it

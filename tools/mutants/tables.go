@@ -267,7 +267,7 @@ var tables = []table{
 	{path: "internal/server/volume/name_test.go", rules: []string{"name.go NamesOf"}},
 	{path: "internal/server/network/allocate_test.go", rules: []string{"allocate.go keepsVacant claims"}},
 	{path: "internal/guest/launcher/nat/nat_test.go", rules: []string{"nat.go leadsTo Judge isAstray covers"}},
-	{path: "internal/guest/launcher/nat/wait_test.go", rules: []string{"wait.go"}},
+	{path: "internal/guest/launcher/nat/wait_test.go", rules: []string{"wait.go", "instance.go", "closed.go destinationOf"}},
 	{path: "internal/server/network/surplus_test.go", rules: []string{"surplus.go"}},
 	{path: "internal/stack/deploy/stack_test.go", rules: []string{"stack.go layoutAfter"}},
 	{

@@ -32,4 +32,15 @@ func TestInitIsFoundBehindScripts(t *testing.T) {
 			t.Errorf("%s: got %t", command, got)
 		}
 	}
+
+	files["/sbin/redis.sh"] = "#!/bin/sh\nexec $SETPRIV --reuid redis --bounding-set=$CAPS \"$0\" \"$@\"\n"
+	files["/sbin/setpriv"] = "\x7fELF --bounding-set"
+	for command, want := range map[string]bool{
+		"redis.sh|redis-server": true, "sh|/sbin/redis.sh": true, "sh|-c|setpriv --bounding-set=-all job": true, "capsh|--drop=all|--|job": true,
+		"setpriv|--reuid=1|job": false, "/plain.sh|job": false,
+	} {
+		if got := DropsCapabilities(strings.Split(command, "|"), find); got != want {
+			t.Errorf("%s drops capabilities: %t", command, got)
+		}
+	}
 }

@@ -217,3 +217,18 @@ func TestVersionOfOldestReplicaCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestServiceKeepsItsInstanceIfItsServerBecomesACluster(t *testing.T) {
+	kind := fakeType{class: app.ExclusiveHolder}
+	request := func(config map[string]string) Request {
+		want := dbOf(kind, "db:1.0.0", "")
+		want.App.Owner = "shop"
+		want.App.Config = config
+		return want
+	}
+	standalone := request(map[string]string{app.KeyStack: "shop"})
+	clustered := request(map[string]string{app.KeyStack: "shop", "cluster.evacuate": "stop"})
+	if p := planFrom(t, kind, nil, clustered, standalone, standalone, standalone); p.Has(Replace) || !p.Has(Update) {
+		t.Errorf("want an update in place, got %+v", p.Tasks)
+	}
+}

@@ -48,7 +48,7 @@ type needyHome struct {
 }
 
 func newNeedyHome(t *testing.T) needyHome {
-	s := newStage(t)
+	s := newStageOn(t, lab.AttachAlone(t)) // it flushes the firewall
 	h := needyHome{s, s.cli(), lab.NewNeighbour(t)}
 	for name, services := range needyStacks {
 		h.run.file(name+"/compose.yaml", "volumes: {data: }\nservices:\n  web:\n"+services)

@@ -33,6 +33,7 @@ func tagLine(key string) *regexp.Regexp {
 func ParseInstance(file []byte) (i Instance, isComplete bool) {
 	own, _, isComplete := strings.Cut(string(file), "\npool:")
 	own, _, _ = strings.Cut(own, "\nsnapshots:")
+	own += "\n"
 
 	value := func(line *regexp.Regexp) string {
 		if found := line.FindStringSubmatch(own); found != nil {

@@ -1,17 +1,21 @@
 package stacks_test
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
 )
 
@@ -85,12 +89,66 @@ func TestSubnetOfAStack(t *testing.T) {
 	blog.MustApply(blog.Config)
 	Says(t, blog.Apply(With(blog.Config, "subnet", "172.30.5.0/24")), "Change refused", "because 172.30.5.0/24 was in use")
 
+	s.Compose("services: {web: {SERVICE}, new: {SERVICE" + fixed + ipam)
+	Says(t, s.Plan(s.Config).Diagnostics, "Change refused", `service "new" can't get the ipv4_address 172.30.5.9, because shop-web keeps`)
+	s.Compose("services: {web: {SERVICE" + fixed + ipam)
+
 	moved := With(s.Config, "subnet", "172.30.6.0/24")
 	Mentions(t, s.Plan(moved).Diagnostics, "ipv4_address 172.30.5.9 of web")
 	s.MustApply(moved)
 	s.MustBeSettled(moved)
 	if got := s.BridgeOf("shop-web").Config["ipv4.address"]; got != "172.30.6.1/24" {
 		t.Errorf("the bridge has %s", got)
+	}
+}
+
+// An instance that may have clients must not count as gated, or they would reach an unchecked version through it.
+func TestWhoReachesTheClosedPortsOfAnUpdate(t *testing.T) {
+	t.Parallel()
+	s := NewShop(t)
+	s.Compose(strings.Replace(ShopFile, "  cron:", `  proxy: {image: registry.example.net/web:1.0.0, restart: always, ports: ["8001:80"], depends_on: [web]}
+  tunnel: {image: registry.example.net/web:1.0.0, restart: always, depends_on: [web]}
+  cron:`, 1))
+	s.MustApply(s.Config)
+
+	names := map[string]string{}
+	for _, name := range s.Incus.Names() {
+		i, _ := s.Incus.Instance(name)
+		names[i.Devices["eth0"]["ipv4.address"]] = strings.TrimPrefix(name, "shop-")
+	}
+	var seen sync.Map
+	s.Incus.Meanwhile(0, incustest.Any, func(context.Context) bool {
+		for _, name := range s.Incus.Names() {
+			i, _ := s.Incus.Instance(name)
+			closed, isClosed := launcher.ParseClosedPorts(i.Config[launcher.ClosedKey])
+			if !isClosed {
+				continue
+			}
+			var gated []string
+			for _, address := range closed.Gated {
+				gated = append(gated, names[address.String()])
+			}
+			slices.Sort(gated)
+			seen.Store(names[closed.Address.String()], strings.Join(gated, " "))
+			if (&inventory.Instance{Devices: i.Devices}).HasPorts() {
+				t.Errorf("%s has clients, and keeps %v gated", name, gated)
+			}
+		}
+		return true
+	})
+
+	s.MustApply(s.Tag("1.1.0"))
+	for service, want := range map[string]string{"web": "cron web", "proxy": "cron"} { // db and tunnel keep running
+		if got, _ := seen.Load(service); got != want {
+			t.Errorf("%s names %q as gated, want %q", service, got, want)
+		}
+	}
+
+	Says(t, s.Apply(s.Tag("2.0.0-bad")), "Rolled back", "were closed from", "8001/tcp", "healthy_deadline")
+	for _, name := range s.Incus.Names() {
+		if i, _ := s.Incus.Instance(name); i.Config[launcher.ClosedKey] != "" {
+			t.Errorf("%s still has the tag", name)
+		}
 	}
 }
 

@@ -23,6 +23,7 @@ func TestTheDeadlineOfAStackFollowsItsWork(t *testing.T) {
 		fails, writes  time.Duration // how long the new version does so
 		hasNoCounters  bool
 		cause          string // empty if the update passes
+		advised        string // the deadline that the error suggests; empty for 30m
 	}{
 		"an idle error":               {fails: time.Hour, cause: "the same error for 1m, without a sign of work"},
 		"the same in front":           {file: frontOfShop, fails: time.Hour, cause: "without a sign of work"},
@@ -30,7 +31,7 @@ func TestTheDeadlineOfAStackFollowsItsWork(t *testing.T) {
 		"no counters":                 {hasNoCounters: true, fails: 4 * time.Minute},
 		"the advice for the deadline": {deadline: "30m", fails: 20 * time.Minute},
 		"a long migration":            {fails: 7 * time.Minute, writes: 7 * time.Minute},
-		"writes for ever":             {fails: time.Hour, writes: time.Hour, cause: "within 30m, which includes more time"},
+		"writes for ever":             {fails: time.Hour, writes: time.Hour, cause: "within 30m, which includes more time", advised: "2h"},
 		"the user's deadline":         {deadline: "5m", fails: 7 * time.Minute, writes: 7 * time.Minute, cause: asSet},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -57,7 +58,7 @@ func TestTheDeadlineOfAStackFollowsItsWork(t *testing.T) {
 					s.MustNot("update", said)
 					return
 				}
-				Says(t, said, "Rolled back", c.cause, `rollout = { healthy_deadline = "30m" }`)
+				Says(t, said, "Rolled back", c.cause, `rollout = { healthy_deadline = "`+cmp.Or(c.advised, "30m")+`" }`)
 				s.Holds("1.0.0")
 			})
 		})
