@@ -55,6 +55,9 @@ func closePorts(r *run, ctx context.Context) error {
 	if r.keepsPorts {
 		return failedTo("close its ports", r.router.KeepPorts(ctx))
 	}
+	if r.want.KeepsRunning && len(r.want.App.Volumes) > 0 { // its volumes may get their snapshots before closeKeptPorts
+		return failedTo("close its ports", r.router.ClosePortsAtOnce(ctx))
+	}
 	return failedTo("close its ports", r.router.ClosePorts(ctx))
 }
 
@@ -184,7 +187,7 @@ func (r *run) reopenPorts(ctx context.Context, i *inventory.Instance) {
 }
 
 // closedPortsTexts says for the error of a health gate which ports the new version may have missed.
-func (g *group) closedPortsTexts() []string {
+func (g *group) closedPortsTexts(ctx context.Context) []string {
 	var (
 		ports []string
 		since time.Time
@@ -198,13 +201,27 @@ func (g *group) closedPortsTexts() []string {
 		}
 		since = cmp.Or(since, r.closedAt)
 	}
-	if len(ports) == 0 {
+
+	var facts []string
+	if len(ports) > 0 {
+		facts = append(facts, fmt.Sprintf("The published ports (%s) were closed to clients from %s on.",
+			strings.Join(ports, ", "), since.UTC().Format("15:04:05 MST")))
+	}
+	if others := g.othersWithClosedPorts(ctx); len(others) > 0 {
+		facts = append(facts, "Another update keeps the ports of "+inventory.Joined(others)+" closed.")
+	}
+	if len(facts) == 0 {
 		return nil
 	}
+	return []string{strings.Join(facts, " ") + " If the new version needs such a port, see " + app.Manual + "guides/rollout-rules.md#closed-ports"}
+}
 
-	text := fmt.Sprintf("The published ports (%s) were closed from %s on", strings.Join(ports, ", "), since.UTC().Format("15:04:05 MST"))
-	if g.runs[0].want.App.IsService() {
-		text += ", except to the services that the update started"
+func (g *group) othersWithClosedPorts(ctx context.Context) (names []string) {
+	project, _ := inventory.ReadProject(ctx, g.runs[0].Incus, inventory.NoStates) // the error is useful without them
+	for _, raw := range project.Instances {
+		if raw.Config[launcher.ClosedKey] != "" && !g.has(raw.Config[app.KeyApp]) {
+			names = append(names, raw.Name)
+		}
 	}
-	return []string{text + ". If the new version needs one of them, see " + app.Manual + "guides/rollout-rules.md#closed-ports"}
+	return names
 }

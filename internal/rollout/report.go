@@ -21,7 +21,7 @@ import (
 func (r *run) explain(ctx context.Context, cause error) *Failure {
 	f := r.failure(cause)
 	if errors.Is(cause, ErrGate) {
-		f.Now = r.group.closedPortsTexts()
+		f.Now = r.group.closedPortsTexts(ctx)
 	}
 	if errors.Is(cause, health.ErrTimeout) {
 		f.Now = append(f.Now, r.adviceOnDeadline())

@@ -67,7 +67,7 @@ func followInstance(folder string, ended <-chan struct{}) error {
 		}
 
 		var renewal <-chan time.Time
-		if rules.closed != "" {
+		if rules.hasClosedRules {
 			renewal = time.After(time.Until(rules.renewed.Add(renewalInterval)))
 		}
 		select {
@@ -101,12 +101,13 @@ func watchFolder(folder string) (<-chan os.Signal, error) {
 
 // serverRules records which rules the server has for one instance.
 type serverRules struct {
-	id      string
-	wait    string         // the latest one that was begun
-	hold    *launcher.Wait // see nat.HoldScript; nil for none
-	closed  string         // the ClosedPorts in force; empty for none
-	hasNAT  bool
-	renewed time.Time
+	id             string
+	wait           string         // the latest one that was begun
+	hold           *launcher.Wait // see nat.HoldScript; nil for none
+	closed         string         // the ClosedPorts in force; empty for none
+	hasNAT         bool
+	hasClosedRules bool // also after a deletion that has failed
+	renewed        time.Time
 }
 
 func (r *serverRules) update(i nat.Instance) {
@@ -164,9 +165,12 @@ func (r *serverRules) writeClosed() {
 	r.renewed = time.Now()
 	closed, isValid := launcher.ParseClosedPorts(r.closed)
 	if !isValid {
-		noteRuleError(runNft(nat.EndClosedScript(r.id)))
+		err := runNft(nat.EndClosedScript(r.id))
+		r.hasClosedRules = err != nil
+		noteRuleError(err)
 		return
 	}
+	r.hasClosedRules = true
 	noteRuleError(runNft(nat.ClosedScript(r.id, closed, r.renewed)))
 
 	var stale []trackedFlow

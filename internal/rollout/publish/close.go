@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -24,7 +25,7 @@ func (p *Publisher) CloseAllButNAT(ctx context.Context) error {
 	return p.removeFromEach(ctx, func(i *inventory.Instance) devices { return closedBeforeStop(i).only(isRelay) })
 }
 
-// CloseAtOnce is Close with the relays. It is for a rollback, which discards what the open connections would write.
+// CloseAtOnce is Close with the relays. It is for open connections whose writes a rollback would discard.
 func (p *Publisher) CloseAtOnce(ctx context.Context) error {
 	p.closed.Store(true)
 	return p.removeFromEach(ctx, allDevices)
@@ -68,6 +69,18 @@ func (p *Publisher) Reopen(ctx context.Context, i *inventory.Instance) error {
 	return p.Point(ctx, nil, i)
 }
 
+// ungateDelay is how long the server needs to stop treating an instance as gated. It sends no answer.
+const ungateDelay = 350 * time.Millisecond
+
+// awaitUngating comes between ungate and the opening of a port.
+func (p *Publisher) awaitUngating(ctx context.Context) error {
+	clock := p.env.Reader.Clock
+	if wait := p.ungated.Add(ungateDelay).Sub(clock.Now()); wait > 0 {
+		return clock.Sleep(ctx, wait)
+	}
+	return nil
+}
+
 // ungate removes launcher.ClosedKey from an instance. It must come before the instance gets clients, which could otherwise reach the closed ports
 // of other instances through it.
 func (p *Publisher) ungate(ctx context.Context, i *inventory.Instance) error {
@@ -81,5 +94,6 @@ func (p *Publisher) ungate(ctx context.Context, i *inventory.Instance) error {
 		return fmt.Errorf("could not change the ports of %s: %w", i.Name, err)
 	}
 	i.Config = inventory.Patched(i.Config, removal)
+	p.ungated = p.env.Reader.Clock.Now()
 	return nil
 }

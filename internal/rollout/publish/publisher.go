@@ -40,6 +40,7 @@ type Publisher struct {
 	server    *server
 	own       map[string][]app.Published // the ports that are known to be free for the App, by node
 	opened    map[string]time.Time       // when an instance last got NAT devices, by node
+	ungated   time.Time                  // see ungate
 	retracted map[app.Tags]bool
 	untried   []opening // see Verify
 

@@ -61,6 +61,9 @@ func (p *Publisher) lead(ctx context.Context, n node, next, leaving *inventory.I
 
 // open gives an instance the devices for its ports, and returns them. From other instances it takes only the relays that are in the way.
 func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) (devices, error) {
+	if err := p.ungate(ctx, next); err != nil { // first, so that its delay passes during the checks
+		return nil, err
+	}
 	full, err := p.read(ctx, next)
 	if err != nil {
 		return nil, err
@@ -68,9 +71,6 @@ func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) 
 	bindings, err := p.bindings(ctx, next, app.PortsOf(next.Config))
 	if err == nil {
 		err = p.claim(ctx, n, next, bindings)
-	}
-	if err == nil {
-		err = p.ungate(ctx, next)
 	}
 	if err != nil {
 		return nil, err
@@ -239,6 +239,9 @@ func (p *Publisher) probe(ctx context.Context, i *inventory.Instance, probes dev
 func (p *Publisher) add(ctx context.Context, i *inventory.Instance, add devices) error {
 	if len(add) == 0 {
 		return nil
+	}
+	if err := p.awaitUngating(ctx); err != nil {
+		return err
 	}
 	p.env.Log(ctx, "open ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(add))})
 	p.served.Store(i.Name, true) // set first, because the request can take effect even if it returns an error

@@ -2,15 +2,15 @@ package work
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 )
 
 var (
 	// stepCount matches "step 30 of 33", "[30/33]" and "91%".
 	stepCount = regexp.MustCompile(`(?:^|[\s\[(])(\d{1,12})(?:(?: of | ?/ ?)(\d{1,12})(?:$|[\s\]):,]|\.+(?:\s|$))|(?:\.\d+)? ?%)`)
+	colours   = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
 	// repetition matches the lines of a program that counts its attempts.
-	repetition = regexp.MustCompile(`(?i)retr(y|ies)|attempt|\btr(y|ies|ying)\b|wait|error|fail|refused`)
+	repetition = regexp.MustCompile(`(?i)retr(y|ies)|attempt|\btr(y|ies|ying)\b|wait|\berror\b|failed to|refused`)
 )
 
 // latestLines is how much of an output may have the latest count.
@@ -27,9 +27,10 @@ type countKey struct {
 // advances reports whether an instance has logged a further step since the last call. A migration may write little, but often counts its steps.
 // Other new output doesn't count, because a broken version keeps logging too.
 func (p progress) advances(instance, output string) bool {
-	lines := slices.Collect(strings.Lines(output))
+	lines := strings.FieldsFunc(output, func(r rune) bool { return r == '\n' || r == '\r' }) // a progress bar redraws its line
 	highest := progress{}
 	for _, line := range lines[max(len(lines)-latestLines, 0):] {
+		line = colours.ReplaceAllString(line, "")
 		match := stepCount.FindStringSubmatch(line)
 		if match == nil || repetition.MatchString(line) {
 			continue

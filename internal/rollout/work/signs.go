@@ -63,6 +63,10 @@ func signsOf(samples []sample, baselines map[string]rates) verdict.Work {
 	for i, c := range growth(samples) {
 		now := c.perMinute(max(span, time.Minute))
 		usual := baselines[i.Replica]
+		if i.IsNew { // the old instance needed that for its clients, and a migration may need no more
+			usual.cpu = 0
+			usual.read = 0
+		}
 		writes := now.written >= busyBytes+2*usual.written
 		if writes {
 			w.Advanced = last.at

@@ -136,6 +136,8 @@ func TestWhichOutputShowsProgress(t *testing.T) {
 	for line, want := range map[string]bool{
 		"Migrating: step N of 33":        true,
 		"[N/33] add_index_to_users":      true,
+		"\x1b[32mN/33\x1b[0m (0 errors)": true,
+		"0%\rN%":                         true,
 		"applied N/33.":                  true,
 		"copying rows... N.5%":           true,
 		"step 3 of 33, N seconds":        false,

@@ -95,7 +95,7 @@ func TestOfficialUpdatesReachTheirClosedPorts(t *testing.T) {
 		if got := strings.Count(out, "Error: Rolled back"); got != 4 || strings.Contains(out, "Rollback failed") {
 			t.Errorf("want 4 rollbacks, got %d:\n%s", got, out)
 		}
-		says(t, out, "The published ports (39791/tcp) were closed from")
+		says(t, out, "The published ports (39791/tcp) were closed to clients from")
 		t.Log(out[strings.LastIndex(out, "Error: Rolled back"):])
 	})
 

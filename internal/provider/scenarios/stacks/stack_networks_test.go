@@ -144,7 +144,7 @@ func TestWhoReachesTheClosedPortsOfAnUpdate(t *testing.T) {
 		}
 	}
 
-	Says(t, s.Apply(s.Tag("2.0.0-bad")), "Rolled back", "were closed from", "8001/tcp", "healthy_deadline")
+	Says(t, s.Apply(s.Tag("2.0.0-bad")), "Rolled back", "were closed to clients from", "8001/tcp", "healthy_deadline")
 	for _, name := range s.Incus.Names() {
 		if i, _ := s.Incus.Instance(name); i.Config[launcher.ClosedKey] != "" {
 			t.Errorf("%s still has the tag", name)
