@@ -22,6 +22,7 @@ const (
 	KeyDownloaded = TagPrefix + "downloaded" // "true" if the server downloaded the image for the App
 	KeyDigest     = TagPrefix + "digest"     // for a container image: its digest in the registry, if known
 	KeyVersion    = TagPrefix + "version"
+	KeyRejected   = TagPrefix + "rejected"    // the digest of the build that a return to a restore point has left for this one
 	KeyOwnVersion = TagPrefix + "own-version" // "true" if the build of a followed tag has told KeyVersion, so that no argument changes it
 	KeySpec       = TagPrefix + "spec"
 	KeyInPlace    = TagPrefix + "in-place"

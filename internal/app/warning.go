@@ -38,9 +38,18 @@ const (
 	WillBeDown = " will be down for "
 	// ClientsWait is a sentence of that paragraph.
 	ClientsWait = "Clients wait."
-	HeldTitle   = "Update held back"
-	WaitsTitle  = "Update waits"
-	CrashTitle  = "Keeps crashing"
+	// UnlessReplaced begins it. With -replace, Terraform shows the warnings of the update that it doesn't make.
+	UnlessReplaced = "unless Terraform replaces it, "
+	// ForRestorePoint is in that paragraph if the update takes one.
+	ForRestorePoint = " for a restore point"
+
+	GoneTitle        = "Volume is gone"
+	UnprotectedTitle = "Protection is reduced"
+	ExposedTitle     = "More is exposed"
+	DeletedFileTitle = "Files are deleted"
+	HeldTitle        = "Update held back"
+	WaitsTitle       = "Update waits"
+	CrashTitle       = "Keeps crashing"
 )
 
 // Warningf returns a warning of the kind Always.
@@ -73,4 +82,13 @@ func (all *Warnings) Add(more ...Warning) {
 // Addf is Add for a Warningf.
 func (all *Warnings) Addf(title, format string, args ...any) {
 	all.Add(Warningf(title, format, args...))
+}
+
+// GoneVolumes returns the warning about volumes that were deleted outside Terraform; none for no names.
+func GoneVolumes(names []string) Warnings {
+	if len(names) == 0 {
+		return nil
+	}
+	return Warnings{Warningf(GoneTitle, "the server no longer has volume %s. Its data is lost, and a new instance STARTS EMPTY, "+
+		"unless you restore a backup with backup.restore.", strings.Join(names, ", "))}
 }

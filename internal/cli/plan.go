@@ -126,10 +126,11 @@ func (r runner) output(ctx context.Context, arguments ...string) (output []byte,
 
 // savedPlan is the result of `terraform plan`.
 type savedPlan struct {
-	file   string
-	code   int
-	events terraform.Events
-	short  brief.Plan // after a failure, it has only messages
+	arguments []string
+	file      string
+	code      int
+	events    terraform.Events
+	short     brief.Plan // after a failure, it has only messages
 }
 
 func (s savedPlan) hasFailed() bool { return s.code != 0 && s.code != 2 } // 2 is for -detailed-exitcode
@@ -140,6 +141,7 @@ func (s savedPlan) lacksVariable() bool {
 
 func (r runner) plan(arguments []string) (s savedPlan, err error) {
 	ctx := r.cmd.Context()
+	s.arguments = arguments
 	s.file = cmp.Or(chosenFile(arguments), filepath.Join(r.work, "plan"))
 	output, code, err := r.output(ctx, slices.Concat([]string{"plan", "-json", "-input=false", "-out=" + s.file}, arguments)...)
 	if err != nil {

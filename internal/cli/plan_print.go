@@ -6,12 +6,14 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/kballard/go-shellquote"
 	"github.com/mitchellh/go-wordwrap"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/brief"
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 )
 
 // maxNameWidth keeps a long address from moving all lines to the right.
@@ -40,24 +42,17 @@ func printPlan(cmd *cobra.Command, saved savedPlan) {
 		fmt.Fprintln(out)
 	}
 	if totals := saved.short.Totals(); totals != "" {
-		fmt.Fprintf(out, "%s. The whole plan: homelabops plan --full\n", totals)
+		if workspace := terraform.Workspace(); workspace != "default" {
+			totals += fmt.Sprintf(", in the workspace %q", workspace)
+		}
+		fmt.Fprintf(out, "%s. The whole plan: %s\n", totals, wholePlanCommand(saved.arguments))
 		return
 	}
 	fmt.Fprintln(out, "No changes.")
 }
 
 func printResource(out io.Writer, r brief.Resource, width int) {
-	var paragraphs []string
-	if r.Summary != "" {
-		paragraphs = append(paragraphs, mask.Plain(r.Summary))
-	}
-	for _, why := range r.Held {
-		paragraphs = append(paragraphs, "held: "+why)
-	}
-	paragraphs = append(paragraphs, r.Notes...)
-	if len(r.Differences) > 0 {
-		paragraphs = append(paragraphs, differencesLine(r.Differences))
-	}
+	paragraphs := r.Paragraphs()
 	for _, w := range r.Warnings {
 		paragraphs = append(paragraphs, paint(out, yellow, w.Title+":")+" "+strings.ReplaceAll(w.Text, "\n\n", "\n"))
 	}
@@ -71,13 +66,25 @@ func printResource(out io.Writer, r brief.Resource, width int) {
 	fmt.Fprintln(out, name+strings.ReplaceAll(text, "\n", "\n"+indent))
 }
 
-// differencesLine says how to read the notes if they don't fit. The provider leaves them out of later plans.
-func differencesLine(notes []string) string {
-	const longest = 100
-	if text := oneLine(strings.Join(notes, " ")); len(text) <= longest {
-		return "Differs from Docker: " + text
+// wholePlanCommand returns the command that shows the same plan in full. It leaves out the values of -var, which may be secrets.
+func wholePlanCommand(arguments []string) string {
+	words := []string{"homelabops", "plan", "--full"}
+	for n := 0; n < len(arguments); n++ {
+		name, value, hasValue := strings.Cut(arguments[n], "=")
+		if !isFlag(name, "var") && !isFlag(name, "out") {
+			words = append(words, shellquote.Join(arguments[n]))
+			continue
+		}
+
+		if !hasValue && n+1 < len(arguments) {
+			n++
+			value = arguments[n]
+		}
+		if variable, _, _ := strings.Cut(value, "="); isFlag(name, "var") {
+			words = append(words, "-var="+variable+"=…")
+		}
 	}
-	return "Differs from Docker. To read how: HOMELABOPS_REPEAT_NOTES=1 homelabops plan --full"
+	return strings.Join(words, " ")
 }
 
 // printMessage prints an error to the stream of errors, as Terraform does.

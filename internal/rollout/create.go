@@ -207,6 +207,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	c.Tags[app.KeyPages] = rep.next.Pages.Text()
 	c.Tags[listing.Key] = listing.WithClosed(r.want.Listing, r.want.ClosesRoutes)
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
+	c.Tags[app.KeyRejected] = r.rejectedTag(rep)
 	c.Tags[app.KeyReturn] = r.undoPoint
 	c.Tags[app.KeyAvoids] = r.avoidsTag(rep)
 	c.Tags[app.KeyRebuilds] = rep.rebuildsTag()

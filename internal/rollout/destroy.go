@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
@@ -39,6 +40,31 @@ func (e *Engine) Destroy(ctx context.Context, name string, prior inventory.App) 
 	err = adviseRetry(ctx, err)
 	release(err == nil)
 	return result, err
+}
+
+// DoomedVolumes returns the names of the volumes whose data Destroy would delete.
+func (e *Engine) DoomedVolumes(ctx context.Context, name string) ([]string, error) {
+	reader := e.reader()
+	reader.States = inventory.NoStates
+	seen, err := reader.List(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return e.newVolumes(seen, func(string, string, ...any) {}).Doomed(ctx)
+}
+
+// GoneVolumes returns the names of the volumes that some former instances have mounted, and that the server no longer has.
+func (e *Engine) GoneVolumes(ctx context.Context, former []*inventory.Instance) (names []string) {
+	for _, i := range former {
+		for device, mounted := range i.Mounts {
+			_, _, err := e.Incus.UseTarget(i.PlaceOf(device).Node).GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
+			if errors.Is(err, incus.ErrNotFound) {
+				names = append(names, mounted.Volume)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) (Result, error) {

@@ -119,6 +119,22 @@ func (e *Engine) NoteBuilds(ctx context.Context, w Workload, complete bool) erro
 	return err
 }
 
+// rejectedTag returns app.KeyRejected for the new instance of a replica. Terraform's state has the rejection too, but loses it with the server.
+func (r *run) rejectedTag(rep *replica) string {
+	last := r.want.LastRan[rep.Replica.Key]
+	if rep.Current != nil {
+		last = plan.BuildOf(rep.Current, "")
+	}
+
+	switch {
+	case last.Is(r.image.Fingerprint, r.image.Digest):
+		return last.Rejected
+	case r.plan.RestorePoint != "" && r.want.FollowTag:
+		return last.Digest
+	}
+	return ""
+}
+
 // next returns the history that follows on another one. See NoteBuilds for complete.
 func (w Workload) next(before plan.History, complete bool) plan.History {
 	now := before

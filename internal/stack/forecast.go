@@ -48,6 +48,7 @@ type forecaster struct {
 
 func (c *forecaster) forecast(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
 	c.warnOfConflicts(ctx)
+	c.warnings.Add(app.GoneVolumes(c.facts.goneVolumes())...)
 	c.warnings.Add(c.facts.placementNotice()...)
 	c.warnings.Add(c.facts.storageNotice()...)
 	c.warnings.Add(c.facts.shareSafeNotices()...)
@@ -140,27 +141,65 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 
 	names := strings.Join(stopped, ", ")
 	subject := fmt.Sprintf("A part of stack %q", c.facts.resolved.Input.Name)
+	purpose := ""
+	if c.facts.takesPoint() {
+		purpose = app.ForRestorePoint
+	}
+
 	var text string
 	switch {
 	case kind == plan.StackReplace:
 		text = fmt.Sprintf("the update stops only %s, which can't touch data of this stack, and takes no restore point.", names)
 	case kind == plan.StackRecreate && len(running) > 0:
-		text = fmt.Sprintf("the update stops %s for a restore point. It leaves %s running", cmp.Or(names, "no service"), strings.Join(running, ", "))
+		text = fmt.Sprintf("the update stops %s%s. It leaves %s running", cmp.Or(names, "no service"), purpose, strings.Join(running, ", "))
 		if len(closed) > 0 {
 			text += ", but closes the published ports of " + strings.Join(closed, ", ")
 		}
 		text += "."
 	default:
 		subject = fmt.Sprintf("Stack %q", c.facts.resolved.Input.Name)
-		text = fmt.Sprintf("the update stops all services (%s) for a restore point.", names)
+		text = fmt.Sprintf("the update stops all services (%s)%s.", names, purpose)
 	}
 
 	text += " " + estimate.String()
 	if limits := c.facts.rollbackLimits(caches); kind != plan.StackReplace && limits != "" {
 		text += "\n\n" + limits
 	}
-	c.warnings.Add(app.Warning{Title: subject + app.WillBeDown + estimate.About(), Text: text, Kind: app.Downtime})
+	c.warnings.Add(app.Warning{Title: subject + app.WillBeDown + estimate.About(), Text: app.UnlessReplaced + text, Kind: app.Downtime})
 	return nil
+}
+
+// goneVolumes returns the volumes that were deleted with their instances, and that the change creates again.
+func (f facts) goneVolumes() []string {
+	if f.change.RestoresBackup {
+		return nil
+	}
+	return slices.DeleteFunc(f.change.lostVolumes(f.deployed), func(name string) bool {
+		_, exists := f.deployed.stored(name)
+		return exists || !slices.Contains(f.mountedVolumes(), name)
+	})
+}
+
+// takesPoint reports whether the change leaves a restore point. That consists of snapshots of volumes, so it needs one that exists.
+func (f facts) takesPoint() bool {
+	exists := func(name string) bool {
+		_, found := f.deployed.stored(name)
+		return found
+	}
+	return f.change.Strategy.Kind == plan.StackRecreate && slices.ContainsFunc(f.mountedVolumes(), exists)
+}
+
+// mountedVolumes returns the names of the volumes that the services have after the change.
+func (f facts) mountedVolumes() (names []string) {
+	for _, s := range f.resolved.Project.Services {
+		want, _ := f.resolved.desired(s, f.images[s.Name])
+		for _, replica := range want.ReplicaList() {
+			for _, v := range want.App.Volumes {
+				names = append(names, want.VolumeName(replica.Key, v))
+			}
+		}
+	}
+	return names
 }
 
 // rollbackLimits says how the update differs from one whose rollback loses nothing. caches are the services that have no volume.

@@ -35,6 +35,7 @@ type Arguments struct {
 	Listen         string // the address of the ports on an overlay
 	Node           string
 	Drained        []string // drain_nodes of the provider
+	Replaced       bool     // see plan.Prior
 	StoragePool    string
 	RestorePoint   string
 	FollowTags     bool

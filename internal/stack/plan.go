@@ -116,7 +116,7 @@ func (c Change) runningBuild(s ServiceChange) plan.Expected {
 // decide returns a service with the plan for what it wants.
 func (c Change) decide(s ServiceChange) ServiceChange {
 	s.Want.RestorePoint = c.RestorePoint
-	s.Want.Prior = plan.Prior{New: s.seen().First() == nil, App: s.seen(), RestorePoint: c.RestorePoint}
+	s.Want.Prior = plan.Prior{New: s.seen().First() == nil, Replaced: c.Replaced, App: s.seen(), RestorePoint: c.RestorePoint}
 	if c.applied() {
 		s.Want.Prior.RestorePoint = c.prior.RestorePoint
 	}

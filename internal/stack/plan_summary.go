@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
@@ -87,6 +88,9 @@ func (c Change) downtime() string {
 			return plan.WithDowntime
 		}
 	}
+	if slices.ContainsFunc(c.Services, ServiceChange.Removed) {
+		return "a removed service is down for good"
+	}
 	return "no downtime"
 }
 
@@ -140,8 +144,10 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 		policy = version.PostgreSQL
 	}
 	if tag := s.movedTag; tag != nil {
-		d.from, d.to = tag.Present.String(), tag.Latest.String()
-		d.change, _ = version.Classify(policy, tag.Present.Version, tag.Latest.Version)
+		from, to := tag.Present, tag.Latest
+		from.Version, to.Version = follow.ShownVersions(s.Want.App.Image, from.Version, to.Version, s.Want.App.Version)
+		d.from, d.to = from.String(), to.String()
+		d.change, _ = version.Classify(policy, from.Version, to.Version)
 		d.reasons = []string{"the tag has moved"}
 		return d
 	}

@@ -103,6 +103,8 @@ func (c Change) copiedAfter(name string, copied, local map[string]string) (now m
 		maps.Copy(now, copied)
 	case !c.isWritten(name):
 		removed = gone
+		warnings.Addf(app.DeletedFileTitle, "volume %s loses %s, which its folder no longer has. "+
+			"If that is only missing in this copy of the configuration, bring it here first.", name, strings.Join(gone, ", "))
 	default:
 		warnings.Addf("Deleted files are kept", "volume %s keeps %s, because a service can write to it. "+
 			"Delete them in the instance, or mount the folder with :ro.", name, inventory.Joined(gone))

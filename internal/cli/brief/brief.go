@@ -1,5 +1,5 @@
-// Package brief makes the short form of a saved plan. Of the values in that plan, it takes only the names of this provider's resources and
-// their summaries, so it shows no secret.
+// Package brief makes the short form of a saved plan. The provider says what a change does, in its attributes and warnings, and this package
+// only arranges that. Of the other values in the plan, it takes only names and ports, so it shows no secret.
 package brief
 
 import (
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 )
 
@@ -32,6 +33,8 @@ type Resource struct {
 	Warnings []Message `json:"warnings"`
 	// Differences has the notes on differences from Docker.
 	Differences []string `json:"differences"`
+
+	isRisky bool // it takes protection away, or exposes something
 }
 
 // Action says what Terraform does with a resource.
@@ -97,6 +100,41 @@ func newResource(address string, action Action, summary string) Resource {
 	}
 }
 
+// Paragraphs returns what the short plan prints about a resource, apart from its warnings.
+func (r Resource) Paragraphs() (all []string) {
+	if r.Summary != "" {
+		all = append(all, mask.Plain(r.Summary))
+	}
+	for _, why := range r.Held {
+		all = append(all, "held: "+why)
+	}
+	all = append(all, r.Notes...)
+
+	var differences []string
+	for _, note := range r.Differences {
+		if ignored, is := strings.CutPrefix(note, withoutEffect); is {
+			all = append(all, "Ignored in the Compose file: "+oneLine(ignored))
+		} else {
+			differences = append(differences, note)
+		}
+	}
+	if len(differences) > 0 {
+		all = append(all, differencesLine(differences))
+	}
+	return all
+}
+
+// differencesLine says how to read the notes if they don't fit. The provider leaves them out of later plans.
+func differencesLine(notes []string) string {
+	const longest = 100
+	if text := oneLine(strings.Join(notes, " ")); len(text) <= longest {
+		return "Differs from Docker: " + text
+	}
+	return "Differs from Docker. To read how: HOMELABOPS_REPEAT_NOTES=1 homelabops plan --full"
+}
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
 func (r Resource) isQuiet() bool {
 	return r.Action == None && len(r.Held)+len(r.Notes)+len(r.Warnings)+len(r.Differences) == 0
 }
@@ -105,10 +143,12 @@ func (r Resource) rank() int {
 	switch {
 	case r.Deletes:
 		return 0
-	case r.Action != None:
+	case r.isRisky:
 		return 1
+	case r.Action != None:
+		return 2
 	}
-	return 2
+	return 3
 }
 
 func (p Plan) avoidNamesakes() {

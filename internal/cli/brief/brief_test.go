@@ -36,7 +36,7 @@ func TestEachChangeGetsALineWithoutItsValues(t *testing.T) {
 		shop         = `{"name": "shop", "services": {"db": {}, "web": {}}, "rollout_plan": {"summary": "#1: create db, web"}}`
 		withoutDB    = `{"name": "shop", "services": {"web": {}}, "rollout_plan": {"summary": "#2: remove db"}}`
 		password     = `{"name": "` + secret + `", "result": "` + secret + `"}`
-		withCache    = `{"volumes": {"cache": {"retain": false}, "data": {"retain": true}}}`
+		withCache    = `{"name": "web", "ports": ["80:80"], "on_destroy": "deletes the DATA of volume web-cache"}`
 	)
 	for _, c := range []struct {
 		change, want string
@@ -47,11 +47,13 @@ func TestEachChangeGetsALineWithoutItsValues(t *testing.T) {
 		{planned(stack, "update", shop, `{"name": "shop"}`, `"after_unknown": {"services": true, "rollout_plan": true}`),
 			"shop: update; known after apply: rollout_plan, services", false},
 		{planned(stack, "update", shop, shop), "shop: update", false}, // the summary is that of the previous apply
-		{planned(stack, "delete", shop, "null"), stack + ": DESTROY", true},
-		{planned(stack, "delete create", shop, shop, `"replace_paths": [["name"]]`), stack + ": REPLACE, because of name", true},
+		{planned(stack, "delete", shop, "null"), stack + `: DESTROY stack "shop"`, true},
+		{planned(stack, "delete create", shop, shop, `"replace_paths": [["name"]]`), stack + `: REPLACE stack "shop", because of name`, true},
 		{planned(stack, "no-op", shop, shop, `"importing": {"id": "`+secret+`"}`), "shop: import", false},
 		{planned(stack, "create", "null", password, `"after_sensitive": {"name": true}`), stack + ": create", false},
-		{planned("homelabops_app.a", "create delete", withCache, "{}"), "homelabops_app.a: REPLACE; deletes the DATA of volume cache", true},
+		{planned("homelabops_app.a", "create delete", withCache, `{"ports": ["81:80"]}`), `homelabops_app.a: REPLACE app "web"; down until it is ` +
+			"created again, without a restore point or a rollback; deletes the DATA of volume web-cache; publishes 81:80; closes 80:80", true},
+		{planned(stack, "delete", `{"on_destroy": null}`, "null"), stack + ": DESTROY; may delete DATA. Plan with a refresh to see which", true},
 		{planned(other, "create", "null", password), other + ": create", false},
 		{planned(other, "update", "{}", password), other + ": update; changed: name, result", false},
 		{planned(other, "delete", password, "null"), other + ": DESTROY", true},
@@ -81,7 +83,7 @@ func TestDeletionsComeFirstAndNoWarningIsLost(t *testing.T) {
 
 	p := Of(saved, []terraform.Diagnostic{
 		warning("held", `Update held back (stack "held")`, "a major version."),
-		warning("wiki", `Stack "wiki" will be down for about 13s`, "the update stops all.\n\nRestore points will be deleted: wiki-g0."),
+		warning("wiki", `Stack "wiki" will be down for about 13s`, "the update stops all for a restore point.\n\nRestore points will be deleted: wiki-g0."),
 		warning("wiki", `Differences from Docker (stack "wiki")`, "a port."),
 		warning("wiki", `Compose keys without effect (stack "wiki")`, "logging."),
 		warning("back", `Data will be restored (stack "back")`, "it returns."),

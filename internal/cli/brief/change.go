@@ -2,6 +2,7 @@ package brief
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -35,7 +36,7 @@ func describe(planned terraform.ResourceChange) Resource {
 	if text := c.summary(r.Action); text != "" {
 		parts = append(parts, text)
 	}
-	r.Summary = strings.Join(parts, "; ")
+	r.Summary = strings.Join(append(parts, c.portChanges()...), "; ")
 	return r
 }
 
@@ -76,7 +77,7 @@ func (c change) summary(action Action) string {
 	case Destroy:
 		return c.destruction()
 	case Replace:
-		return "REPLACE" + c.whyReplaced() + c.doomedVolumes()
+		return c.replacement()
 	case Forget:
 		return "remove from the state, and leave as it is"
 	case Create:
@@ -92,7 +93,15 @@ func (c change) destruction() string {
 	if c.Deposed != "" {
 		return "DESTROY the old object of an earlier replacement"
 	}
-	return "DESTROY" + c.doomedVolumes()
+	return "DESTROY" + c.subject() + c.effectsOfDestroy()
+}
+
+func (c change) replacement() string {
+	text := "REPLACE" + c.subject() + c.whyReplaced()
+	if effects := c.effectsOfDestroy(); effects != "" {
+		text += "; down until it is created again, without a restore point or a rollback" + effects
+	}
+	return text
 }
 
 // ownSummary returns rollout_plan.summary, if that is about this change.
@@ -102,11 +111,7 @@ func (c change) ownSummary() string {
 		return ""
 	}
 
-	text := c.after.Summary()
-	if c.Type == "homelabops_stack" { // its strategy always takes one
-		return strings.Replace(text, "recreate, "+plan.WithDowntime, plan.WithDowntime+", with a restore point", 1)
-	}
-	return text
+	return c.after.Summary()
 }
 
 // edits names the attributes that change.
@@ -148,23 +153,49 @@ func (c change) whyReplaced() string {
 	return ""
 }
 
-// doomedVolumes names the volumes that a destroy deletes.
-func (c change) doomedVolumes() string {
-	var names []string
-	volumes := c.before.Child("volumes")
-	for _, name := range slices.Sorted(maps.Keys(volumes)) {
-		if retains, isSet := volumes.Child(name)["retain"].(bool); isSet && !retains {
-			names = append(names, name)
-		}
+// effectsOfDestroy returns what the provider has recorded in on_destroy.
+func (c change) effectsOfDestroy() string {
+	text := c.before.Text("on_destroy")
+	switch _, hasAttribute := c.before["on_destroy"]; {
+	case !c.IsOurs() || !hasAttribute:
+		return ""
+	case text == "" || c.isSecret("on_destroy"):
+		return "; may delete DATA. Plan with a refresh to see which"
+	}
+	return "; " + text
+}
+
+// subject names a resource as the server knows it, because its address may be the same in each workspace.
+func (c change) subject() string {
+	if name := c.before.Text("name"); c.IsOurs() && name != "" && !c.isSecret("name") {
+		return fmt.Sprintf(" %s %q", strings.TrimPrefix(c.Type, "homelabops_"), name)
+	}
+	return ""
+}
+
+// portChanges names the ports of the server that a change opens and closes.
+func (c change) portChanges() (parts []string) {
+	attribute := "endpoints"
+	if _, isKnown := c.after[attribute].([]any); !isKnown || terraform.IsMarked(c.Change.Unknown, attribute) {
+		attribute = "ports"
+	}
+	if !c.IsOurs() || c.after == nil || terraform.IsMarked(c.Change.Unknown, attribute) {
+		return nil
 	}
 
-	switch {
-	case !c.IsOurs() || len(names) == 0:
-		return ""
-	case c.isSecret("volumes"):
-		return "; deletes the DATA of its volumes with retain = false"
+	before, after := c.before.Texts(attribute), c.after.Texts(attribute)
+	add := func(verb string, ports, others []string) {
+		ports = slices.DeleteFunc(slices.Clone(ports), func(port string) bool { return slices.Contains(others, port) })
+		if len(ports) > 0 && c.isSecret(attribute) {
+			ports = []string{"a port"}
+		}
+		if len(ports) > 0 {
+			parts = append(parts, verb+" "+strings.Join(ports, ", "))
+		}
 	}
-	return "; deletes the DATA of volume " + strings.Join(names, ", ")
+	add("publishes", after, before)
+	add("closes", before, after)
+	return parts
 }
 
 // losesPart reports whether an update removes a service, a replica or a volume.

@@ -22,7 +22,7 @@ var (
 var ofLoss = []string{
 	"Data will be restored", "Root disk will be replaced", "The renamed resource starts without data", "The new resource starts without data",
 	"Old copy is deleted", "Node is given up", "Changes to a file are lost", "Data is not copied to the folder", "Data is not copied to the volume",
-	"Volume will start empty", "Interrupted update",
+	"Volume will start empty", "Interrupted update", app.GoneTitle, app.DeletedFileTitle,
 }
 
 // MessageOf returns a diagnostic without the words that only repeat its place.
@@ -50,25 +50,37 @@ func (r *Resource) addWarning(m Message) {
 	hasParagraph := func(title string) bool { return strings.Contains(m.Text, "\n\n"+title+": ") }
 	r.Deletes = r.Deletes || m.IsLoss() || slices.ContainsFunc(ofLoss, hasParagraph)
 
+	r.isRisky = r.isRisky || m.Title == app.UnprotectedTitle || m.Title == app.ExposedTitle
+
 	switch {
+	case m.IsDowntime() && r.Action == Replace: // it describes the update that Terraform has planned first
 	case m.IsDowntime():
 		_, r.Downtime, _ = strings.Cut(m.Title, app.WillBeDown)
-		r.Summary = withDowntime(r.Summary, r.Downtime, strings.Contains(m.Text, app.ClientsWait))
+		r.Summary = withDowntime(r.Summary, r.Downtime, m.Text)
 		r.Notes = append(r.Notes, strings.Split(m.Text, "\n\n")[1:]...)
 	case m.IsHold():
 		r.Held = append(r.Held, m.Items()...)
 	case m.Title == compose.Differs:
 		r.Differences = append(r.Differences, m.Items()...)
 	case m.Title == compose.Ignored:
-		r.Differences = append(r.Differences, "without effect: "+strings.Join(m.Items(), " "))
+		r.Differences = append(r.Differences, withoutEffect+strings.Join(m.Items(), " "))
 	default:
 		r.Warnings = append(r.Warnings, m)
 	}
 }
 
-func withDowntime(summary, duration string, clientsWait bool) string {
-	if clientsWait {
+// withoutEffect begins the entry of Resource.Differences that names the ignored keys of a Compose file.
+const withoutEffect = "without effect: "
+
+// withDowntime completes a summary from the warning about its downtime.
+func withDowntime(summary, duration, warning string) string {
+	description, _, _ := strings.Cut(warning, "\n\n")
+	if strings.Contains(description, app.ClientsWait) {
 		duration += " while clients wait"
+	}
+	if strings.Contains(description, app.ForRestorePoint) {
+		duration += ", with a restore point"
+		summary = strings.Replace(summary, "recreate, "+plan.WithDowntime, plan.WithDowntime, 1)
 	}
 	if strings.Contains(summary, plan.WithDowntime) {
 		return strings.Replace(summary, plan.WithDowntime, "down for "+duration, 1)

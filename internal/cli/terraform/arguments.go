@@ -103,3 +103,9 @@ func MayRunRemotely() bool {
 	_ = json.Unmarshal(text, &initialized) // without a backend, there is no such file
 	return initialized.Backend.Type == "cloud" || initialized.Backend.Type == "remote"
 }
+
+// Workspace returns the name of the selected workspace.
+func Workspace() string {
+	selected, _ := os.ReadFile(filepath.Join(cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform"), "environment")) // it is missing for the default one
+	return cmp.Or(os.Getenv("TF_WORKSPACE"), strings.TrimSpace(string(selected)), "default")
+}

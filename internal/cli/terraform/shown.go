@@ -85,6 +85,17 @@ func (o Object) Text(name string) string {
 	return text
 }
 
+// Texts returns the strings in an attribute that is a list.
+func (o Object) Texts(name string) (all []string) {
+	list, _ := o[name].([]any)
+	for _, element := range list {
+		if text, isText := element.(string); isText {
+			all = append(all, text)
+		}
+	}
+	return all
+}
+
 // Child returns an attribute that is an object or a map.
 func (o Object) Child(name string) Object { return AsObject(o[name]) }
 

@@ -21,7 +21,7 @@ const (
 	defaultSettleTime      = 5 * time.Second
 	defaultDrainTimeout    = 30 * time.Second
 	defaultClientWait      = 30 * time.Second
-	defaultKeepSnapshots   = 1
+	DefaultKeepSnapshots   = 1
 	defaultKeepOldFor      = 7 * 24 * time.Hour
 )
 
@@ -104,7 +104,7 @@ func DrainTimeoutAttribute() schema.Attribute {
 
 // Rollout reads the argument "rollout".
 func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
-	policy := plan.Policy{MinHealthyTime: defaultMinHealthyTime, HealthyDeadline: defaultHealthyDeadline, SettleTime: defaultSettleTime, DrainTimeout: defaultDrainTimeout, KeepSnapshots: defaultKeepSnapshots, KeepOldFor: defaultKeepOldFor}
+	policy := plan.Policy{MinHealthyTime: defaultMinHealthyTime, HealthyDeadline: defaultHealthyDeadline, SettleTime: defaultSettleTime, DrainTimeout: defaultDrainTimeout, KeepSnapshots: DefaultKeepSnapshots, KeepOldFor: defaultKeepOldFor}
 	policy.FollowsWork = true
 	policy.ClientWait = defaultClientWait
 	at := path.Root("rollout")

@@ -42,6 +42,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		return // a deletion
 	}
 	resp.Diagnostics.Append(r.compareSecrets(ctx, req)...)
+	resp.Diagnostics.Append(r.WarnOfRisks(req)...)
 	var next model
 	if resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...); resp.Diagnostics.HasError() || next.Status.ValueString() == install.Running {
 		return // the agent runs, and no argument changes: otherwise the status would be unknown

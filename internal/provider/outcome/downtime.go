@@ -30,7 +30,7 @@ func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) app.Warnin
 	} else if p.TakesPoint() {
 		reason += ". This time excludes snapshots of volumes, which in some pools take longer with more data"
 	}
-	text := fmt.Sprintf("the update causes downtime%s.%s", reason, expected)
+	text := app.UnlessReplaced + fmt.Sprintf("the update causes downtime%s.%s", reason, expected)
 	if len(p.Owned) > 0 {
 		text += fmt.Sprintf("\n\nUpstream App %s also stops, for the restore point.", inventory.Joined(p.Owned))
 	}

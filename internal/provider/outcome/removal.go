@@ -34,6 +34,17 @@ func (r refusalAt) Path() path.Path { return path.Root(r.argument) }
 // if that plan fails.
 const removal = "To delete this resource instead, remove it from the configuration and apply. To destroy all resources, run `terraform destroy -refresh=false`: without this option, the command fails with the same error."
 
+// WithRemoval adds those instructions to other errors.
+func WithRemoval(diags diag.Diagnostics) (all diag.Diagnostics) {
+	for _, d := range diags {
+		if at, hasPath := d.(diag.DiagnosticWithPath); hasPath && d.Severity() == diag.SeverityError {
+			d = diag.NewAttributeErrorDiagnostic(at.Path(), d.Summary(), d.Detail()+"\n\n"+removal)
+		}
+		all = append(all, d)
+	}
+	return all
+}
+
 // ExplainRemoval extends each Refusal with instructions for destroying the resource.
 func ExplainRemoval(diags diag.Diagnostics) diag.Diagnostics {
 	var all diag.Diagnostics

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"time"
 
@@ -67,6 +69,9 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	var d *stack.Draft
 	if config.known(ctx) && !replaced {
 		d, diags = load(ctx, arguments, known)
+		if state != nil && slices.ContainsFunc(arguments.Input.Files, isMissing) {
+			diags = outcome.WithRemoval(diags)
+		}
 		if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 			return
 		}
@@ -138,12 +143,18 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 // planOf returns the change of a stack. edited is stack.Prior.Edited.
 func (r *Resource) planOf(d *stack.Draft, state *model, known stack.Memory, edited bool) stack.Change {
 	d.Drained = r.Connection.Drained
+	d.Replaced = r.WasReplaced(d.Input.Name)
 	d.Follow.OnlyTroubles = r.Connection.ChecksHealth
 	prior := state.prior()
 	if prior != nil {
 		prior.Edited = edited
 	}
 	return d.Plan(prior, known)
+}
+
+func isMissing(file string) bool {
+	_, err := os.Stat(file)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // differs reports whether an argument is known to change.
@@ -162,6 +173,9 @@ func (r *Resource) claim(c stack.Change, known stack.Memory) {
 func (r *Resource) review(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
 	warnings := slices.Concat(c.Warnings, c.Notices())
 	found, diags := r.look(ctx, c, next, state)
+	if state == nil && diags.HasError() { // with -replace, Terraform would show these beside those of the update, under the same titles
+		warnings = nil
+	}
 	warnings.Add(found...)
 
 	if c.Unattended { // an error would also block other resources, and a destroy

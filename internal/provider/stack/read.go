@@ -25,6 +25,11 @@ import (
 // Refresh implements workload.Workload. It reads no files, so a refresh works without them.
 func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics) {
 	m := o.state
+	var former []*inventory.Instance
+	for _, s := range o.known.Services {
+		former = append(former, s.Seen.Instances()...)
+	}
+
 	reader := *o.Connection.Reader
 	reader.States = inventory.OwnStates // a list with all states is no quicker for a whole home, and much slower for one stack
 	if diags = o.observe(ctx, &reader, m); diags.HasError() {
@@ -32,7 +37,7 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 	}
 	if o.known.Services.Empty() {
 		if exists, err := m.network(o.Connection.Project).Exists(ctx, o.Connection.Client); err == nil && !exists {
-			return nil, diags
+			return nil, append(diags, outcome.Warnings(noun, m.Name.ValueString(), app.GoneVolumes(reader.GoneVolumes(ctx, former)))...)
 		}
 	}
 	if all := o.known.Services.Sorted(); len(all) > 0 {
@@ -150,6 +155,7 @@ func (o *opened) refreshTags(ctx context.Context) diag.Diagnostics {
 		if err := tags[s.Image].Refresh(ctx, source, i.Tags.Digest, i.Tags.Image); err != nil {
 			warnings = append(warnings, o.TagNotChecked(s.Image, source, err))
 		}
+		tags[s.Image].Recall(i, o.state.FollowRetry.ValueString())
 		tags[s.Image].Track(ctx, source, policy, now, i)
 	}
 	maps.DeleteFunc(tags, func(image string, _ *follow.Record) bool { return !asked[image] })

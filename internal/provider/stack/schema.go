@@ -187,6 +187,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"backup":         argument.BackupAttribute(),
 			"backup_drill":   argument.DrillAttribute(),
 			"sandbox":        argument.SandboxAttribute(),
+			"on_destroy":     workload.OnDestroyAttribute(),
 			"subnet":         subnet,
 			"host_network":   hostNetworkAttribute(),
 			"uplink":         uplink,

@@ -86,6 +86,7 @@ func (o *opened) Goal(ctx context.Context, written tfsdk.Config) (operation.Goal
 	o.draft = d
 	o.hideSecrets(ctx, o.before, d)
 	d.Want.Prior.New = o.state == nil
+	d.Want.Prior.Replaced = o.WasReplaced(d.Want.App.Name)
 	var prior Protection
 	if o.state != nil {
 		if diags.Append(o.adopt(ctx)...); diags.HasError() {

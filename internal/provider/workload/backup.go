@@ -21,11 +21,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// Protection has the attributes about backups and sandboxes, for all three resources.
+// Protection has the attributes about backups, sandboxes and a destroy, for all three resources.
 type Protection struct {
 	Backup  types.Object `tfsdk:"backup"`
 	Drill   types.String `tfsdk:"backup_drill"`
 	Sandbox types.String `tfsdk:"sandbox"`
+	// OnDestroy is set by Lifecycle.
+	OnDestroy types.String `tfsdk:"on_destroy"`
 }
 
 func (p Protection) policy() recovery.Policy {

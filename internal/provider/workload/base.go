@@ -133,8 +133,8 @@ func (r *Base) Judge(name string, problems []inventory.Problem) (warnings app.Wa
 		case slices.Contains(r.Connection.Names.Wanted("network"), p.Network): // likewise
 		case p.Holder != "" && r.Connection.Names.IsReplacedBy(p.Holder, name): // its destroy comes first
 		case p.Holder != "" && r.Connection.Claims.Heard(p.Holder):
-			warnings = append(warnings, app.Warningf("Address is still in use", "%s If the same apply removes the address from "+
-				"App %q, ignore this warning. If that apply fails because the address is not free yet, apply again.", text, p.Holder))
+			warnings = append(warnings, app.Warningf("Address is still in use", "%s The apply fails unless it first removes the address from "+
+				"App %q. If it only does so too late, apply again.", text, p.Holder))
 		case p.Notice != "":
 			warnings = append(warnings, found)
 		case p.Missing:

@@ -70,6 +70,7 @@ func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outc
 		diags.Append(outcome.Warnings(r.Noun, d.Want.App.Name, app.Warnings{r.TagNotChecked(d.Want.App.Image, source, err)})...)
 	}
 	d.tags.OnlyTroubles = r.Connection.ChecksHealth
+	record.Recall(now.First(), d.tags.Retry)
 	record.Track(ctx, source, d.tags, r.Connection.Reader.Clock.Now(), now.First())
 	c.ImageDigest, c.ImageVersion = outcome.Text(record.Present.Digest), outcome.Text(record.Present.Version)
 	return append(diags, rememberTag(ctx, to, record)...)

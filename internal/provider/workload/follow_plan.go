@@ -120,7 +120,8 @@ func (p *Planning) tryUpdate(tag follow.Tag) string {
 func (p *Planning) shown() plan.Plan {
 	shown := *p.Plan
 	if u := p.tag.update; u != nil {
-		shown.From, shown.To = cmp.Or(u.From, shown.From), cmp.Or(u.To, shown.To)
+		from, to := follow.ShownVersions(p.Draft.Want.App.Image, u.From, u.To, "")
+		shown.From, shown.To = cmp.Or(from, shown.From), cmp.Or(to, shown.To)
 		shown.Change, _ = version.Classify(shown.Versions, shown.From, shown.To)
 	}
 	return shown

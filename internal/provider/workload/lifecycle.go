@@ -135,6 +135,9 @@ func (r *Lifecycle) apply(
 	diags = slices.Concat(diags, more, r.Report(ctx, header.Name.ValueString(), report.Warnings, report.Err))
 	if saved != nil {
 		diags.Append(state.Set(ctx, saved)...)
+		if !attributesOf(state.Raw)[onDestroy].IsKnown() {
+			diags.Append(r.describeDestroy(ctx, header.Name.ValueString(), state)...)
+		}
 		diags.Append(identity.Set(ctx, id, r.Connection.Project, header.Name)...)
 	}
 	return diags
@@ -169,6 +172,7 @@ func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *re
 	resp.Diagnostics.Append(diags...)
 	if saved != nil {
 		resp.Diagnostics.Append(resp.State.Set(ctx, saved)...)
+		resp.Diagnostics.Append(r.describeDestroy(ctx, header.Name.ValueString(), &resp.State)...)
 		if isHalted(req.State.Raw) {
 			resp.State = withArguments(ctx, resp.State, attributesOf(req.State.Raw))
 		}

@@ -70,7 +70,7 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 	want.Others.Versions, want.Others.Uses = p.Connection.Claims.PlannedVersions(), p.Connection.Claims.PlannedUpstreams()
 	want.Others.Placed = p.Connection.Claims.PlannedPlacements()
 	want.Others.Networks = p.Connection.Names.Wanted("network")
-	want.Prior.Replaced = p.Connection.Names.WasReplaced(p.onServer(name))
+	want.Prior.Replaced = p.WasReplaced(name)
 	if !p.Draft.Known("endpoint") {
 		want.Endpoint = nil
 	}

@@ -84,6 +84,9 @@ func (r *Base) notMoved(name string) diag.Diagnostic {
 // WasCreated reports whether this apply has created a resource of this kind with a name.
 func (r *Base) WasCreated(name string) bool { return r.Connection.Names.WasCreated(r.onServer(name)) }
 
+// WasReplaced reports whether this apply has destroyed the predecessor of a resource of this kind.
+func (r *Base) WasReplaced(name string) bool { return r.Connection.Names.WasReplaced(r.onServer(name)) }
+
 // NoteCreated records a creation for WasCreated. It does nothing after a failure, which leaves the state null.
 func (r *Base) NoteCreated(state tfsdk.State) {
 	if name := textOf(state.Raw, "name"); name != "" {

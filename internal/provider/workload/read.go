@@ -31,6 +31,7 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 		diags.AddWarning("Invalid tag", fmt.Sprintf("%s %q: %s\n\nUntil then, the %s can be destroyed, but an apply that updates it fails.",
 			o.Noun, name, outcome.Cause(err), o.noun))
 	}
+	diags.Append(o.warnOfGoneVolumes(ctx, now)...)
 	if now.Empty() && len(now.Hidden) == 0 {
 		if o.takeover.Moved {
 			diags.AddError("No such instance", fmt.Sprintf("Project %q on the server at %s has no instance %q. This resource was moved from an "+
@@ -71,6 +72,21 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 		diags.Append(o.takeover.Remember(ctx, o.private)...)
 	}
 	return state, diags
+}
+
+// warnOfGoneVolumes is about the replicas that have lost their instance since the last apply. A member of a cluster gets its data from the others.
+func (o *opened) warnOfGoneVolumes(ctx context.Context, now inventory.App) diag.Diagnostics {
+	if class, _ := o.before.Class(); len(now.Hidden) > 0 || (class.Rolls() && !now.Empty()) {
+		return nil
+	}
+
+	var former []*inventory.Instance
+	for key, r := range o.seen.Replicas {
+		if r.Active != nil && now.Replicas[key] == nil {
+			former = append(former, r.Active)
+		}
+	}
+	return outcome.Warnings(o.Noun, now.Name, app.GoneVolumes(o.Connection.Reader.GoneVolumes(ctx, former)))
 }
 
 // recall returns the result of the last refresh from private state. If it is missing, recall derives it from the attributes.

@@ -79,6 +79,10 @@ func (r *Lifecycle) Plan(ctx context.Context, req resource.ModifyPlanRequest, re
 		return
 	}
 	r.planRunning(ctx, req, resp, plan)
+	if !resp.Diagnostics.HasError() {
+		planOnDestroy(req, resp)
+		resp.Diagnostics.Append(r.WarnOfRisks(req)...)
+	}
 }
 
 // planRenaming checks a new name, and sets Succession.Renames.

@@ -181,6 +181,10 @@ func (r *Lifecycle) planHalt(ctx context.Context, req resource.ModifyPlanRequest
 	if stopped := whenStopped(resp.Plan, replica.Stopped); !isHalted(req.State.Raw) || !stopped.Equal(whenStopped(resp.Plan, nil)) { // something runs
 		resp.Plan.Raw = stopped
 		resp.Diagnostics.Append(summarizeStop(ctx, &resp.Plan)...)
+		if prior["rollout_plan"].IsNull() { // an imported workload has no summary to say so
+			resp.Diagnostics.AddWarning(fmt.Sprintf("%s %q%sas long as running = false", r.Noun, name, app.WillBeDown),
+				fmt.Sprintf("%s %q: this apply stops all its instances.", r.Noun, name))
+		}
 	}
 	if len(waiting) > 0 {
 		resp.Diagnostics.AddWarning("Changes wait for the next start",

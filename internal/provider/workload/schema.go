@@ -104,6 +104,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 		"backup":            argument.BackupAttribute(),
 		"backup_drill":      argument.DrillAttribute(),
 		"sandbox":           argument.SandboxAttribute(),
+		onDestroy:           OnDestroyAttribute(),
 		"on_failure":        OnFailureAttribute(),
 		renamedFrom:         RenamedFromAttribute(),
 		"restore_point":     restorePointAttribute(),

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -96,6 +97,13 @@ func (r *Record) Known(digest string) Build {
 func (r *Record) Reject(digest, retry string) {
 	r.Rejected = &Rejection{r.Known(digest), retry}
 	r.Pending = r.Pending[max(0, r.indexOf(r.Rejected.Build)):] // an earlier one may have failed too
+}
+
+// Recall takes the rejection from an instance, if the Record has never seen the tag. That is so after a restore or an import.
+func (r *Record) Recall(i *inventory.Instance, retry string) {
+	if i != nil && i.Config[app.KeyRejected] != "" && r.Checked.IsZero() && r.Rejected == nil {
+		r.Reject(i.Config[app.KeyRejected], retry)
+	}
 }
 
 // Retry forgets the rejection if the argument follow_tag_retry has a new value.

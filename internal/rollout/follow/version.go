@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
@@ -31,6 +32,19 @@ func (r *Record) Awaits(written string) bool {
 func (b Build) hasVersion(text string) bool {
 	rest, begins := strings.CutPrefix(strings.TrimPrefix(b.Version, "v"), strings.TrimPrefix(text, "v"))
 	return begins && strings.IndexAny(rest, "0123456789") != 0
+}
+
+// ShownVersions returns the versions that a plan shows for two builds of an image. The labels of the builds count only if they fit the tag,
+// because the instances get no other version. Otherwise both have the configured one.
+func ShownVersions(name, from, to, configured string) (shownFrom, shownTo string) {
+	ref, _ := version.ParseImage(name)
+	shown := func(told string) string {
+		if told == "" || image.FitsTag(ref, told) {
+			return told
+		}
+		return configured
+	}
+	return shown(from), shown(to)
 }
 
 // VersionNotices names the changes of version that only the images tell, and the followed images whose major versions can't be held back.

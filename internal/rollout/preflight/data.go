@@ -86,7 +86,11 @@ func OverwriteNotices(ctx context.Context, c Subject) (all []inventory.Problem) 
 			if lost {
 				kept = "Its version is lost, because no restore point of this update stays"
 			}
-			found, _ := c.Volumes.Incus.UseTarget("").FindFiles(ctx, tree, []string{inside}) // the restore point has it anyway
+			found, err := c.Volumes.Incus.UseTarget("").FindFiles(ctx, tree, []string{inside})
+			if err != nil && lost { // otherwise the restore point has it
+				all = append(all, inventory.Notice(volume.FileReplaced, "this update replaces %s in volume %s, which may have been changed there: %s. %s",
+					f.Path, tree.Volume, err, kept))
+			}
 			if now := found[inside]; now != nil && (now.Other || (now.Content != f.Content && !c.wrote(t, f.Path, now.Content, !lost))) {
 				all = append(all, inventory.Problem{Notice: volume.FileReplaced, Err: fmt.Errorf("%s in volume %s has been changed there, "+
 					"and this update replaces it. %s", f.Path, tree.Volume, kept)})

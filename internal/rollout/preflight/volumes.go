@@ -23,8 +23,9 @@ func (c Subject) volumeProblems(ctx context.Context) ([]inventory.Problem, error
 		all = append(all, inventory.Problem{Err: err})
 	}
 	all = append(all, c.folderNotices()...)
-	if len(c.Want.App.Volumes) == 0 {
-		return all, nil
+	unmounted, err := c.unmountedNotices(ctx)
+	if len(c.Want.App.Volumes) == 0 || err != nil {
+		return append(all, unmounted...), err
 	}
 	all = append(all, c.poolProblems()...)
 	var notices []inventory.Problem
@@ -61,8 +62,7 @@ func (c Subject) volumeProblems(ctx context.Context) ([]inventory.Problem, error
 		all = append(all, found...)
 	}
 
-	unmounted, err := c.unmountedNotices(ctx)
-	return slices.Concat(all, notices, c.removalNotices(), unmounted, c.slowPoolNotices()), err
+	return slices.Concat(all, notices, c.removalNotices(), unmounted, c.slowPoolNotices()), nil
 }
 
 // fitProblems returns problems with the names and sizes of a replica's volumes, and with the space for their copies.

@@ -20,7 +20,8 @@ type Build struct {
 	Digest      string `json:"digest,omitempty"`
 	Version     string `json:"version,omitempty"`
 	Downloaded  bool   `json:"downloaded,omitempty"`
-	Pages       string `json:"pages,omitempty"` // see app.KeyPages
+	Pages       string `json:"pages,omitempty"`    // see app.KeyPages
+	Rejected    string `json:"rejected,omitempty"` // see app.KeyRejected
 	// Mounts has the source of each writable volume, such as "shop-db" or "shop-db/sub", by its path.
 	Mounts map[string]string `json:"mounts,omitempty"`
 	// Shared has its volumes in shared storage.
@@ -35,7 +36,7 @@ func BuildOf(i *inventory.Instance, image string) Build {
 	b := Build{
 		Service: i.Config[app.KeyService], Image: image, Fingerprint: i.Tags.Image, Digest: i.Tags.Digest, Version: i.Tags.Version,
 		Downloaded: i.Config[app.KeyDownloaded] != "", Pages: i.Config[app.KeyPages], Mounts: map[string]string{},
-		Shared: settings.Shared,
+		Shared: settings.Shared, Rejected: i.Config[app.KeyRejected],
 	}
 	for name := range i.Mounts {
 		if device := app.AsWritten(i.OwnDevices[name]); device["path"] != "" && !app.IsTrue(device["readonly"]) {

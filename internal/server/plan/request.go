@@ -65,7 +65,7 @@ func TriesAfter(retried bool) int {
 type Prior struct {
 	// New is set if the App is not in the state.
 	New bool
-	// Replaced is set in a plan that Terraform repeats during an apply, after it has destroyed the predecessor of a new App.
+	// Replaced is set during an apply that has destroyed the predecessor of a new App, also in the plan that Terraform then repeats.
 	Replaced bool
 	// Config is the configuration of the previous apply; nil if it is unknown or no longer valid. A failed reload rolls back to it.
 	Config *DesiredState

@@ -36,7 +36,8 @@ func (s *Store) PlanPruning(ctx context.Context, changes []PlannedApp) (Pruning,
 	gone := surplus(slices.Concat(expectedPoint(changes, present), owedPoint(changes, all), all), changes[0].Want.Rollout.KeepSnapshots, after)
 
 	for n, snapshots := range gone[len(gone)-len(all):] {
-		isSurplus := len(snapshots) > 0 && result.mayDelete(all[n], true)
+		// Terraform shows no warning about the creation in a replacement, so that leaves the restore points to the next update.
+		isSurplus := len(snapshots) > 0 && result.mayDelete(all[n], true) && !changes[0].Want.Prior.Replaced
 		if isSurplus || changes[0].reuses(all[n].Name) {
 			result.Named = append(result.Named, all[n])
 		} else {
@@ -76,7 +77,7 @@ func (p Pruning) Notices() []inventory.Problem {
 		names = append(names, one.Name+" ("+one.Describe()+")")
 	}
 	return []inventory.Problem{inventory.Notice("Restore points will be deleted",
-		"this apply deletes %s. Export what you need first%s", strings.Join(names, "; "), more).As(app.Routine)}
+		"a successful update deletes %s. Export what you need first%s", strings.Join(names, "; "), more).As(app.Routine)}
 }
 
 // reuses reports whether the update of a single replica needs the name of a restore point. A destroyed App of the same name may have taken it.

@@ -159,11 +159,27 @@ func (s *Store) Orphans(ctx context.Context) ([]string, error) {
 	}
 	var names []string
 	for _, v := range all {
-		if v.Config[app.KeyRetain] == "false" && len(v.UsedBy) == 0 {
+		if v.isDoomed() && len(v.UsedBy) == 0 {
 			names = append(names, v.Name)
 		}
 	}
 	return names, nil
+}
+
+// isDoomed reports whether a destroy deletes a volume with data. It goes by the tag, because the volume may no longer be in the configuration.
+func (v Stored) isDoomed() bool { return v.Config[app.KeyRetain] == "false" }
+
+// Doomed returns the sorted names of the volumes whose data DeleteAll would delete.
+func (s *Store) Doomed(ctx context.Context) (names []string, err error) {
+	all, err := s.List(ctx)
+	data, _ := split(all)
+	for _, v := range data {
+		if v.isDoomed() {
+			names = append(names, v.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err
 }
 
 // DeleteAll deletes the volumes of a deleted App, apart from data that the user wants to keep. It warns of that data unless it has a heir.
@@ -174,7 +190,7 @@ func (s *Store) DeleteAll(ctx context.Context, hasHeir bool) error {
 	}
 	data, rest := split(all)
 	for _, v := range data {
-		if v.Config[app.KeyRetain] == "false" {
+		if v.isDoomed() {
 			rest = append(rest, v)
 			continue
 		}

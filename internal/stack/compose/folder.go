@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"archive/zip"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -81,7 +82,7 @@ func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
 			return fmt.Errorf("%s exceeds the limit of %d files", c.shown(folder), MaxFiles)
 		case entry.IsDir() && (private.MatchString(entry.Name()) || app.IsNightFolder(local)):
 			return fs.SkipDir
-		case private.MatchString(entry.Name()), app.IsNightLog(local):
+		case private.MatchString(entry.Name()), app.IsNightLog(local), entry.Type().IsRegular() && isSavedPlan(local):
 			return nil
 		}
 		return c.readEntry(folder, name, v)
@@ -95,6 +96,16 @@ func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
 		v.Modes = nil
 	}
 	return err
+}
+
+// isSavedPlan reports whether a file is from `terraform plan -out`. It appears between the plan and the apply, and has secrets.
+func isSavedPlan(file string) bool {
+	archive, err := zip.OpenReader(file)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = archive.Close() }()
+	return slices.ContainsFunc(archive.File, func(f *zip.File) bool { return f.Name == "tfplan" })
 }
 
 func (c *converter) readEntry(folder, name string, v *renderer.CommonVolume) error {

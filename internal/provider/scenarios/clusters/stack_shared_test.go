@@ -279,3 +279,19 @@ func TestPlanOfSharedStorage(t *testing.T) {
 	s.Write("compose.yaml", strings.Replace(uploadFile, "    deploy", "    tmpfs: [/data/tmp]\n    deploy", 1))
 	Says(t, s.Plan(With(s.Config, "shared_storage", Values{"nfs": "nas:/a"})).Diagnostics, "Change refused", "would hide the mount at /data/tmp")
 }
+
+func TestRenamedStackRefusesAFolderWithOtherFiles(t *testing.T) {
+	t.Parallel()
+	s, nas := newUploads(t, HomeCluster...)
+	s.MustApply(s.Config)
+	nas.add(sharedShop+"/uploads/own", true)
+	s.MustNot("destroy", s.Destroy())
+
+	const folder = "/mnt/shared/default/store/uploads"
+	renamed := With(With(s.Config, "name", "store"), "renamed_from", "shop")
+	nas.put(folder, map[string]bool{"/foreign": true})
+	Says(t, s.Apply(renamed), "Change refused", folder+" has files, but has lost the mark")
+
+	nas.put(folder, nas.below(sharedShop+"/uploads"))
+	s.MustApply(renamed)
+}

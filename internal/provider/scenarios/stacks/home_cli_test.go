@@ -1,6 +1,7 @@
 package stacks_test
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -25,7 +26,7 @@ type step struct {
 	*managed
 	life.Resource
 	destroys, changes bool // both for a replacement
-	successor         Change
+	update, successor Change
 }
 
 func (h *memoryHome) LoseState() { h.managed = nil }
@@ -38,10 +39,12 @@ func (h *memoryHome) Apply(c life.Command) (run life.Run) {
 	}
 	h.Configure(Values{"lock_timeout": "2m", "drain_nodes": drained})
 	before := h.saveState()
+	run.Short = map[string]string{}
 	var steps []step
 	for _, one := range c.Covered() {
 		s, diagnostics := h.planStep(one, c)
 		steps = append(steps, s)
+		run.Short[one.Name] = s.short(diagnostics)
 		run.Planned = append(run.Planned, messagesOf(one.Name, diagnostics)...)
 	}
 	for _, m := range h.managed {
@@ -50,7 +53,9 @@ func (h *memoryHome) Apply(c life.Command) (run life.Run) {
 			run.Planned = append(run.Planned, messagesOf(m.name, m.Refresh())...)
 			steps = append(steps, step{managed: m, destroys: !m.State.IsNull()})
 			if !m.State.IsNull() { // Terraform plans nothing for a resource that is gone
-				run.Planned = append(run.Planned, messagesOf(m.name, m.PlanRemoval().Diagnostics)...)
+				removal := m.PlanRemoval()
+				run.Planned = append(run.Planned, messagesOf(m.name, removal.Diagnostics)...)
+				run.Short[m.name] = m.Short(tftypes.NewValue(m.Ty(), nil), removal.Diagnostics, "delete")
 			}
 		}
 	}
@@ -66,7 +71,12 @@ func (h *memoryHome) Apply(c life.Command) (run life.Run) {
 		h.Incus.FailNth(0, needsSpace, http.StatusInternalServerError, "No space left on device")
 	}
 	defer h.Incus.Revive()
+	h.wentDown.Clear()
 	run.Applied = h.applySteps(steps)
+	h.wentDown.Range(func(name, _ any) bool {
+		run.WentDown = append(run.WentDown, fmt.Sprint(name))
+		return true
+	})
 	run.Killed = h.Incus.Killed()
 	return run
 }
@@ -109,6 +119,7 @@ func (h *memoryHome) planStep(of life.Resource, c life.Command) (s step, diagnos
 		}
 		s.destroys = planned.Replace || c.Replace == of.Name
 		s.changes = !planned.Empty(s.TestResource)
+		s.update = planned
 	}
 	if !exists || s.destroys {
 		s.changes = true
@@ -118,6 +129,20 @@ func (h *memoryHome) planStep(of life.Resource, c life.Command) (s step, diagnos
 		}
 	}
 	return s, diagnostics
+}
+
+func (s step) short(diagnostics []*tfprotov6.Diagnostic) string {
+	switch {
+	case HasError(diagnostics):
+		return ""
+	case s.destroys:
+		return s.Short(s.successor.Planned, diagnostics, "delete", "create")
+	case s.State.IsNull():
+		return s.Short(s.successor.Planned, diagnostics, "create")
+	case s.changes:
+		return s.Short(s.update.Planned, diagnostics, "update")
+	}
+	return s.Short(s.State, diagnostics, "no-op")
 }
 
 func (h *memoryHome) applySteps(steps []step) (messages []life.Message) {

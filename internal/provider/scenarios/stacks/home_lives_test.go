@@ -92,7 +92,8 @@ type memoryHome struct {
 	round        func()
 	full         atomic.Bool
 	ear          *Listener
-	crashing     string // an instance
+	crashing     string   // an instance
+	wentDown     sync.Map // see life.Run
 
 	mu       sync.Mutex
 	builds   []life.Build
@@ -129,7 +130,8 @@ func (h *memoryHome) Lose() {
 	h.ear = &Listener{World: h.World}
 	h.Incus.OnStart = h.start
 	h.Incus.OnExec = h.Agents.Chain(h.exec)
-	h.Incus.OnStop = func(incus.Instance, incus.InstanceStatePut) error {
+	h.Incus.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
+		h.noteStop(i)
 		h.round()
 		return nil
 	}
@@ -138,6 +140,16 @@ func (h *memoryHome) Lose() {
 		h.push(b)
 	}
 	h.World.Serve(provider.Options{Version: "test", Transport: h.Incus.Transport(), Registries: h.Incus.Registry(), Clock: h.ProviderClock()})
+}
+
+func (h *memoryHome) noteStop(stopping incus.Instance) {
+	serves := func(i incus.Instance) bool {
+		return i.Running() && i.Config[app.KeyPhase] == string(app.Active) && i.Config[app.KeyApp] == stopping.Config[app.KeyApp]
+	}
+	isOther := func(i incus.Instance) bool { return i.Name != stopping.Name && serves(i) }
+	if stopping.Config[app.KeyPhase] == string(app.Active) && !slices.ContainsFunc(h.Incus.Instances(), isOther) {
+		h.wentDown.Store(stopping.Config[app.KeyApp], true)
+	}
 }
 
 func (h *memoryHome) Reboot() { h.Must(h.Incus.Reboot()) }

@@ -179,11 +179,13 @@ func (l *life) erase(r route) {
 // loseServer recovers the home on an empty server.
 func (l *life) loseServer() bool {
 	l.t.Log("the server is lost")
+	gone := l.mountedVolumes(l.look())
 	l.server.Lose()
 	l.clients.forgive(func(string) bool { return true })
 	away := l.away
 	l.memory = newMemory()
 	l.away = away
+	l.gone = gone
 	for _, w := range l.home.workloads {
 		if b := l.newestBackup(w); b != nil && slices.ContainsFunc(w.services, keepsData) {
 			w.restore = "latest"

@@ -30,6 +30,7 @@ func (l *life) judge(c Command, run Run, before sight) {
 	l.failsOnlyForAReason(run)
 	l.noVersionIsForced(after)
 	l.judgePoints(run, before, after)
+	l.planSaysWhatHappens(c, run, before, after)
 	l.adoptedFolderStays(c, before, after)
 	l.sharesAreNamed(run)
 	l.databaseKeepsRunning(c, run, before, after)

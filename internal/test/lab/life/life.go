@@ -37,6 +37,7 @@ type memory struct {
 	unused      map[string]bool      // no client has reached its volumes
 	excused     map[string]bool      // the user knows that its backups fail
 	heard       map[string][]Message // since the last apply that has succeeded
+	gone        map[string][]string  // the volumes that were lost with the former server, until a plan has named them
 	recovering  map[string]*saved
 	reported    map[string]bool // the headlines of the monitor that have not ended
 	sicknesses  int
@@ -56,7 +57,7 @@ func newMemory() memory {
 	}
 }
 
-// Live draws a home and its events, and fails the test if the server breaks a rule of judge.go, backups.go, troubles.go or nodes.go.
+// Live draws a home and its events, and fails the test if the server breaks a rule of judge.go, effects.go, backups.go, troubles.go or nodes.go.
 func Live(t *testing.T, server Server, settings Settings, dice *rand.Rand) {
 	t.Helper()
 	l := &life{

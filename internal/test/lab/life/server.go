@@ -168,6 +168,10 @@ type Run struct {
 	Planned, Applied []Message
 	Killed           bool
 	Log              string // all else that the user can read
+
+	// A server may leave these out.
+	Short    map[string]string // what `homelabops plan` prints, by resource
+	WentDown []string          // the Apps and services whose last serving instance the apply has stopped
 }
 
 // Message is an error or a warning.
