@@ -23,7 +23,7 @@ volumes: {db: }
 
 	c := s.AppliesExactly(With(s.Config, "variables", Values{"DB": "1.1.0", "TAG": "1.1.0"}))
 	c.Expect(t, "rollout_plan.strategy", "rolling")
-	Omits(t, c.Diagnostics, "this apply deletes")
+	Omits(t, c.Diagnostics, "a successful update deletes")
 	c.Expect(t, "restore_points", before)
 }
 
@@ -43,7 +43,7 @@ func TestAPlanShowsRestorePointsAsRemovedOnlyIfItDeletesOne(t *testing.T) {
 
 	for _, config := range []Values{keeps(2, "1.0.0", "c"), keeps(0, "1.0.0", "c")} {
 		c := s.AppliesExactly(config)
-		Mentions(t, c.Diagnostics, "this apply deletes")
+		Mentions(t, c.Diagnostics, "a successful update deletes")
 		c.Expect(t, "restore_points", "?")
 	}
 }

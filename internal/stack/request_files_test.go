@@ -38,7 +38,7 @@ func TestWhichCopiedFileIsDeletedFromAVolume(t *testing.T) {
 		if after := fmt.Sprint(recorded); deleted != c.deleted || after != c.after {
 			t.Errorf("%s: it deletes %q, and records %s", c.what, deleted, after)
 		}
-		if warns := len(warnings) > 0; warns != (c.written && len(c.copied) > len(c.local)) {
+		if warns := len(warnings) > 0; warns != (c.deleted != "" || (c.written && len(c.copied) > len(c.local))) {
 			t.Errorf("%s: it warns %v", c.what, warnings)
 		}
 		if tagged := len(recorded) > 0; tagged != (c.copied != nil) {

@@ -89,7 +89,7 @@ func (f facts) startOf(folder string, remounts []remount) dataloss.Start {
 			isLater := last.Mark == "" || dataloss.ParseMark(former.Mark).Vouches(dataloss.ParseMark(last.Mark))
 			if isLater && m.from.shared && app.Within(m.from.source(), former.Path) {
 				last.Mark = former.Mark
-				s.WasMarked = s.WasMarked || (m.from.source() == former.Path && m.to.source() == folder) // a whole copy has the mark
+				s.CopyIsMarked = m.from.source() == former.Path && m.to.source() == folder
 			}
 		}
 	}

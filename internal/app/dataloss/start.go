@@ -8,6 +8,8 @@ type Start struct {
 	WasLeft   bool // the stack has moved on from this folder
 	GetsCopy  bool // the user was told to bring the data of another mount
 
+	CopyIsMarked bool // that data is a whole folder with a mark, so its copy has one too
+
 	MayBeEmpty bool   // start_empty
 	Restores   bool   // a backup fills it, and the cluster may be a new one
 	Accepts    string // accept_data
@@ -27,6 +29,7 @@ func JudgeStart(s Start, found Found) Verdict {
 	isForeign := found.Mark.ID != "" && found.Mark.ID != s.Mark.ID
 	isAccepted := s.Accepts == found.Mark.String()
 	hasLostMark := s.WasMarked && !isOwn
+	isNoCopy := s.CopyIsMarked && !isOwn
 	mayStartOver := s.MayBeEmpty || s.Restores
 
 	switch {
@@ -41,9 +44,9 @@ func JudgeStart(s Start, found Found) Verdict {
 		return Safe
 	case isOutdated:
 		return RefuseOutdated
-	case hasLostMark && !mayStartOver:
+	case (hasLostMark || isNoCopy) && !mayStartOver:
 		return RefuseUnmarked
-	case hasLostMark, !s.WasUsed && !s.GetsCopy:
+	case hasLostMark, isNoCopy, !s.WasUsed && !s.GetsCopy:
 		return WarnExisting
 	}
 	return Safe

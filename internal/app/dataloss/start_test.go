@@ -13,6 +13,7 @@ func TestWhoseDataAVolumeMayStartOn(t *testing.T) {
 	unmarked := Start{Mark: Mark{ID: "own"}, WasUsed: true} // as 5d182c05 has left it
 	marked := Start{Mark: current, WasUsed: true, WasMarked: true}
 	moved := Start{Mark: current, GetsCopy: true}
+	whole := Start{Mark: current, GetsCopy: true, CopyIsMarked: true}
 	with := func(s Start, edit func(*Start)) Start {
 		edit(&s)
 		return s
@@ -58,7 +59,10 @@ func TestWhoseDataAVolumeMayStartOn(t *testing.T) {
 		"a backup from before a move":         {marked, files(earlier), RefuseOutdated},
 		"a restore overwrites nothing":        {with(marked, restores), files(earlier), RefuseOutdated},
 		"a copy with its mark":                {moved, files(current), Safe},
-		"a copy without hidden files":         {moved, files(Mark{}), Safe},
+		"other files instead of a copy":       {whole, files(Mark{}), RefuseUnmarked},
+		"other files, with start_empty":       {with(whole, startsEmpty), files(Mark{}), WarnExisting},
+		"a whole copy":                        {whole, files(current), Safe},
+		"a copy of a part of a folder":        {moved, files(Mark{}), Safe},
 		"a folder that it has left":           {moved, files(earlier), RefuseOutdated},
 		"an empty folder that it has left":    {moved, empty(earlier), Safe},
 		"it has left an unmarked folder":      {with(moved, func(s *Start) { s.WasLeft = true }), files(Mark{}), RefuseOutdated},

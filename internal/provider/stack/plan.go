@@ -173,7 +173,7 @@ func (r *Resource) claim(c stack.Change, known stack.Memory) {
 func (r *Resource) review(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
 	warnings := slices.Concat(c.Warnings, c.Notices())
 	found, diags := r.look(ctx, c, next, state)
-	if state == nil && diags.HasError() { // with -replace, Terraform would show these beside those of the update, under the same titles
+	if state == nil && c.Replaced && diags.HasError() { // with -replace, Terraform would show these beside those of the update, under the same titles
 		warnings = nil
 	}
 	warnings.Add(found...)

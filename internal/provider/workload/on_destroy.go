@@ -15,6 +15,11 @@ import (
 // For a replacement, Terraform asks the provider to plan no destroy. So the state has the effects of a destroy, and the plan shows them from there.
 const onDestroy = "on_destroy"
 
+const (
+	deletesInstances = "deletes its instances, with all files outside volumes"
+	deletesNoVolume  = deletesInstances + "; deletes no volume"
+)
+
 // OnDestroyAttribute returns the schema of the attribute on_destroy.
 func OnDestroyAttribute() schema.Attribute {
 	return schema.StringAttribute{
@@ -25,31 +30,32 @@ func OnDestroyAttribute() schema.Attribute {
 
 // describeDestroy sets on_destroy in a state. It keeps a known value if the volumes can't be read.
 func (r *Lifecycle) describeDestroy(ctx context.Context, name string, state *tfsdk.State) diag.Diagnostics {
+	former := textOf(state.Raw, onDestroy)
+	if former == deletesNoVolume && attributesOf(state.Raw)["volumes"].IsNull() {
+		return nil // only an apply with volumes can change that, so a refresh saves the requests
+	}
+
 	text, err := r.effectsOfDestroy(ctx, name)
-	if former := attributesOf(state.Raw)[onDestroy]; err != nil && former.IsKnown() && !former.IsNull() {
+	if err != nil && former != "" {
 		return nil
 	}
 	return state.SetAttribute(ctx, path.Root(onDestroy), text)
 }
 
 func (r *Lifecycle) effectsOfDestroy(ctx context.Context, name string) (string, error) {
-	const (
-		instances = "deletes its instances, with all files outside volumes"
-		noData    = "; deletes no volume"
-	)
 	if r.noun == "stack" { // its volumes have no argument retain
-		return instances + noData, nil
+		return deletesNoVolume, nil
 	}
 
 	doomed, err := r.Connection.Reader.DoomedVolumes(ctx, name)
 	if err != nil {
-		return instances + "; deletes the DATA of any volume that has had retain = false", err
+		return deletesInstances + "; deletes the DATA of any volume that has had retain = false", err
 	}
 
 	if len(doomed) == 0 {
-		return instances + noData, nil
+		return deletesNoVolume, nil
 	}
-	return instances + "; deletes the DATA of volume " + strings.Join(doomed, ", "), nil
+	return deletesInstances + "; deletes the DATA of volume " + strings.Join(doomed, ", "), nil
 }
 
 // planOnDestroy keeps the attribute out of the plan of an update that changes no volume and no replica.

@@ -24,6 +24,7 @@ func keepImported(req resource.ModifyPlanRequest, resp *resource.ModifyPlanRespo
 	}
 
 	planned, written := attributesOf(resp.Plan.Raw), attributesOf(req.Config.Raw)
+	planned[onDestroy] = prior[onDestroy]
 	for name, a := range req.Plan.Schema.GetAttributes() {
 		if a.IsOptional() && written[name].IsNull() && prior[name].IsNull() {
 			planned[name] = prior[name]

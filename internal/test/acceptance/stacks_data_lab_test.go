@@ -81,7 +81,7 @@ volumes: {`)
 	k.hasSnapshots("shop-g0")
 
 	k.run.file("shop/config/app.db", "")
-	says(t, k.run.applies(k.config("")), "this apply deletes shop-g0")
+	says(t, k.run.applies(k.config("")), "a successful update deletes shop-g0")
 	k.prints("shop-web", "cat /config/app.db; echo later >>/accounts.db", "months")
 	k.run.settled()
 

@@ -403,11 +403,12 @@ func (r *TestResource) MustStayAsItIs(name string) {
 	r.MustPlanNothing(name, config)
 }
 
-// fillsNewAttribute matches the first value of the computed attribute that no release has stored.
+// fillsNewAttribute matches the first value of a computed attribute that an earlier release didn't store.
 func fillsNewAttribute(before tftypes.Value) func(tftypes.ValueDiff) bool {
-	const name = "restore_point_details"
 	return func(d tftypes.ValueDiff) bool {
-		return tftypes.AttributeName(name).Equal(d.Path.NextStep()) && Fields(before)[name].IsNull()
+		name, _ := d.Path.NextStep().(tftypes.AttributeName)
+		isNew := name == "restore_point_details" || name == "on_destroy"
+		return isNew && Fields(before)[string(name)].IsNull()
 	}
 }
 

@@ -177,6 +177,11 @@ func TestRenamedVolumeOfAnAppIsRefusedAndItsChangedFileIsNamed(t *testing.T) {
 	r.AppliesWithout(Keeper(Allowed, files, Values{"image": "web/1.1.0"}), "has been changed")
 	w.Appends("web", "/data/settings", " and theirs")
 	r.AppliesWith(Keeper(Allowed, files), "Changed file is replaced", "/data/settings", "stays in the restore point")
+
+	w.Incus.FailNth(1, incustest.To("GET", "/1.0/storage-pools/*/volumes/custom/*/sftp"), 500, "no SFTP")
+	unprotected := Keeper(Allowed, files, Values{"image": "web/1.1.0", "rollout": Values{"keep_snapshots": 0, "allow_downtime": true}})
+	Warns(t, r.Plan(unprotected).Diagnostics, "Changed file is replaced", "may have been changed there", "Its version is lost")
+
 	Says(t, r.Apply(Keeper(Allowed, Values{"volumes": Values{"new": Values{"path": "/data"}}})), "Change refused", `call the volume "data" again`)
 	r.MustApply(Keeper(Allowed, Values{"volumes": Values{"new": Values{"path": "/data"}, "data": Values{"path": "/old"}}}))
 	w.Sees("web", "/old/settings", "ours")
