@@ -49,7 +49,9 @@ func TestAComposeProfileInProfilesGetsTheNameOfTheVariable(t *testing.T) {
 	s := NewShop(t)
 	s.Write("compose.yaml", WithKeys(ShopFile, "cron", "profiles: [gpu]"))
 	for _, profiles := range [][]any{{"gpu"}, {"default", "gpu"}} {
-		Warns(t, s.Plan(With(s.Config, "profiles", profiles)).Diagnostics, "Compose profile is not active", `COMPOSE_PROFILES = "gpu"`)
+		diags := s.Plan(With(s.Config, "profiles", profiles)).Diagnostics
+		Warns(t, diags, "Compose profile is not active", `COMPOSE_PROFILES = "gpu"`)
+		Omits(t, diags, "Incus request failed")
 	}
 }
 

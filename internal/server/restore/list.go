@@ -77,6 +77,9 @@ func (s *Store) read(ctx context.Context, owner string, present []Volume) ([]Poi
 	found, list := collection{owner, map[string]*Point{}}, s.newListing()
 	var volumes []Volume
 	for _, v := range present {
+		if v.Pool == "" { // the profile with its pool doesn't exist yet
+			continue
+		}
 		if !slices.ContainsFunc(volumes, func(other Volume) bool { return other.Name == v.Name && other.place() == v.place() }) {
 			volumes = append(volumes, v)
 		}
