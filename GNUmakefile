@@ -39,6 +39,11 @@ compose-check: ## run `homelabops init` in DIR: print a configuration for its Co
 install: ## build the provider and install it for terraform init and tofu init (MIRROR=~/.terraform.d/plugins), and as the command homelabops (BINDIR=~/.local/bin)
 	@tools/install
 
+.PHONY: install-runner
+install-runner: ## build the provider for remote runs, and put it into the folder CONFIGURATION (PLATFORM=linux_amd64, RUNNER_CLI=terraform)
+	$(if $(CONFIGURATION),,$(error Set CONFIGURATION to the folder of your Terraform configuration))
+	@platform='$(or $(PLATFORM),linux_amd64)'; GOOS=$${platform%_*} GOARCH=$${platform#*_} tools/install
+
 .PHONY: test
 test: ## run the tests in memory, and the main flows on a real Incus if this machine can run one
 	@$(suite) $@

@@ -13,7 +13,7 @@ import (
 // go test passes if a pattern matches nothing, so a renamed test would leave its suite without a word.
 func TestEachRealTestIsInASuiteAndTheGateIsShort(t *testing.T) {
 	all := realTests(t)
-	inASuite := regexp.MustCompile(`^Test(Smoke|Lab|Official|Torture|OnHost|Public|Main$)`)
+	inASuite := regexp.MustCompile(`^Test(Smoke|Lab|Official|CurrentTerraform|Torture|OnHost|Public|Main$)`)
 	for _, name := range all {
 		if !inASuite.MatchString(name) {
 			t.Errorf("no suite runs %s: its name has to match %s", name, inASuite)
@@ -28,7 +28,7 @@ func TestEachRealTestIsInASuiteAndTheGateIsShort(t *testing.T) {
 	if len(lines) > 60 {
 		t.Errorf("the gate has %d real tests, and may have 60", len(lines))
 	}
-	valid := regexp.MustCompile(`^((test|check) +7 +\w+ +\S+|check +6 +\w+)$`)
+	valid := regexp.MustCompile(`^((test|check|current) +7 +\w+ +\S+|check +6 +\w+)$`)
 	for _, line := range lines {
 		if !valid.MatchString(line) || !slices.Contains(all, strings.Fields(line)[2]) {
 			t.Errorf("this line of the gate runs no test: %s", line)

@@ -39,7 +39,7 @@ func apply(cmd *cobra.Command, written []string) error {
 	written, isFull := cutFlag(written, fullFlag)
 	arguments, err := terraform.WithImplied("apply", written)
 	split, splits := terraform.SplitApply(arguments)
-	if isFull || err != nil || !splits || terraform.MayRunRemotely() {
+	if isFull || err != nil || !splits || runsRemotely(cmd) {
 		return r.passOn("apply", written)
 	}
 

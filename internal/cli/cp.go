@@ -16,10 +16,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/files"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
 // operand is an argument of cp.
@@ -137,17 +135,12 @@ func (c copying) source(ctx context.Context, on server) (files.Source, error) {
 	if err != nil {
 		return files.Source{}, err
 	}
-	raw := r.app.Project.Where(func(raw incus.Instance) bool { return raw.Name == r.Name })[0]
-	name := app.BackupOf(raw.Config).To
-	if name == "" {
-		return files.Source{}, fmt.Errorf("%s has no argument `backup`", r.owner())
-	}
-	agents, err := backup.AgentsIn(r.app.Project, &restore.Store{Instances: on.Engine.Instances()}, name)
+	all, err := on.backupsOf(ctx, r)
 	if err != nil {
 		return files.Source{}, err
 	}
 
-	found, err := files.FindBackup(ctx, agents, r.owner(), c.backup)
+	found, err := all.Open(ctx, strings.TrimPrefix(c.backup, app.BackupPoint("")))
 	if err != nil {
 		return files.Source{}, err
 	}

@@ -63,7 +63,7 @@ func showPlan(cmd *cobra.Command, written []string) error {
 	others, asJSON := cutFlag(written, jsonFlagName)
 	arguments, err := terraform.WithImplied("plan", others)
 	onlyRefreshes := slices.ContainsFunc(arguments, func(word string) bool { return strings.Contains(word, "-refresh-only") })
-	hasNoShortForm := err != nil || onlyRefreshes || terraform.MayRunRemotely()
+	hasNoShortForm := err != nil || onlyRefreshes || runsRemotely(cmd)
 	if hasNoShortForm && asJSON && !isFull {
 		return errors.New("a remote run and -refresh-only have no short form. Leave out --json")
 	}
@@ -92,6 +92,10 @@ func showPlan(cmd *cobra.Command, written []string) error {
 		return err
 	}
 	return exitCode(saved.code)
+}
+
+func runsRemotely(cmd *cobra.Command) bool {
+	return terraform.RunsRemotely(cmd.Context(), terraform.Find("."), ".")
 }
 
 // runner runs Terraform in the working folder.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/movein"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/task"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 )
 
@@ -40,10 +41,17 @@ func execute(ctx context.Context, root *cobra.Command) int {
 	err := root.ExecuteContext(ctx)
 	code, isSilent := errors.AsType[exitCode](err)
 	written, _ := errors.AsType[*fs.PathError](err)
+	failed, _ := errors.AsType[*task.Error](err)
 
 	switch {
 	case err == nil, isSilent:
 		return int(code)
+	case failed != nil: // it says what runs now, which matters most after an interruption
+		root.PrintErrln(paint(root.ErrOrStderr(), red, "Error:"), failed.Error())
+		if ctx.Err() != nil {
+			return 130
+		}
+		return 1
 	case ctx.Err() != nil:
 		root.PrintErrln("Interrupted.")
 		return 130
@@ -73,7 +81,11 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 	})
 
 	s := &settings{options: options}
-	for _, cmd := range []*cobra.Command{statusCommand(s), logsCommand(s), execCommand(s), cpCommand(s), dfCommand(s), outdatedCommand(s)} {
+	onServer := []*cobra.Command{
+		statusCommand(s), logsCommand(s), execCommand(s), cpCommand(s), dfCommand(s), outdatedCommand(s),
+		restartCommand(s), backupCommand(s), historyCommand(s), switchoverCommand(s),
+	}
+	for _, cmd := range onServer {
 		cmd.Flags().StringVar(&s.remote, "remote", "", "remote of the Incus CLI")
 		cmd.Flags().StringVar(&s.project, "project", "", "project of Incus")
 		root.AddCommand(cmd)

@@ -55,6 +55,17 @@ func TestAComposeProfileInProfilesGetsTheNameOfTheVariable(t *testing.T) {
 	}
 }
 
+func TestARefusedReturnNamesTheComposeFileAndOffersNoDestroy(t *testing.T) {
+	t.Parallel()
+	s := NewShop(t)
+	s.MustApply(s.Config)
+	s.MustApply(s.Tag("1.1.0"))
+
+	refused := s.Plan(With(s.Tag("1.1.0"), "restore_point", "shop-g0")).Diagnostics
+	Says(t, refused, "Change refused", "In the Compose file, give the service", "homelabops history shop shop-g0")
+	Omits(t, refused, "destroy")
+}
+
 func TestAnEditWithoutEffectIsNamedAlthoughNothingChanges(t *testing.T) {
 	t.Parallel()
 	s := RunningShop(t)

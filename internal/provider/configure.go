@@ -51,7 +51,7 @@ func (p *Provider) Configure(ctx context.Context, req provider.ConfigureRequest,
 	if resp.Diagnostics.HasError() {
 		return
 	}
-	resp.ResourceData, resp.DataSourceData = c, c
+	resp.ResourceData, resp.DataSourceData, resp.ActionData = c, c, c
 }
 
 // connect creates the client and the engine that all resources share. It sends no requests.
@@ -88,7 +88,7 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 	reader := *engine
 	reader.Incus, reader.States = client.Cached(p.options.Clock.Now), inventory.AllStates
 	return &connection.Connection{
-		Client: client, Engine: engine, Reader: &reader, Project: client.Project(), Remotes: remotes,
+		Client: client, Engine: engine, Reader: &reader, Types: p.types, Project: client.Project(), Remotes: remotes,
 		ManagerGroup: cmp.Or(s.managerGroup, fleet.DefaultManagerGroup), Drained: s.drained, Claims: &connection.Claims{},
 		ChecksHealth: domain.IsTrue(os.Getenv(environmentPrefix + "CHECK_HEALTH")), RepeatsNotes: domain.IsTrue(os.Getenv(environmentPrefix + "REPEAT_NOTES")),
 	}, diags

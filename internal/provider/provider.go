@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/hashicorp/terraform-plugin-framework/action"
 	"github.com/hashicorp/terraform-plugin-framework/datasource"
 	"github.com/hashicorp/terraform-plugin-framework/function"
 	"github.com/hashicorp/terraform-plugin-framework/provider"
@@ -21,6 +22,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/said"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/server"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/stack"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/task"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/agent"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/alloy"
@@ -61,6 +63,7 @@ type Options struct {
 }
 
 var (
+	_ provider.ProviderWithActions        = (*Provider)(nil)
 	_ provider.ProviderWithFunctions      = (*Provider)(nil)
 	_ provider.ProviderWithValidateConfig = (*Provider)(nil)
 )
@@ -127,6 +130,9 @@ func (p *Provider) DataSources(context.Context) []func() datasource.DataSource {
 		nodes.NewDataSource, server.NewDataSource, stack.NewHealthSource, backup.NewDataSource,
 	}
 }
+
+// Actions implements provider.ProviderWithActions.
+func (p *Provider) Actions(context.Context) []func() action.Action { return task.Actions() }
 
 // Functions implements provider.ProviderWithFunctions.
 func (p *Provider) Functions(context.Context) []func() function.Function {

@@ -25,15 +25,22 @@ const address = "registry.terraform.io/homelabops/homelabops"
 // the provider after 2 s.
 const exitDelay = 1500 * time.Millisecond
 
-// NewServer returns the provider as a server for Terraform's plugin protocol.
-func NewServer(options Options) (tfprotov6.ProviderServer, error) {
+// Server is a server for Terraform's plugin protocol. The library keeps the calls for actions in a separate interface, so the wrappers around
+// a ProviderServer don't pass them on.
+type Server struct {
+	tfprotov6.ProviderServer
+	tfprotov6.ActionServer
+}
+
+// NewServer returns the provider as a Server.
+func NewServer(options Options) (Server, error) {
 	served, err := New(options)
 	if err != nil {
-		return nil, err
+		return Server{}, err
 	}
-	framework := withSpelling(providerserver.NewProtocol6(served)(), options.Configuration)
-	masked := door{sizeLimits{unknownObjects{absoluteLinks{mockable{framework}}}}}
-	return numbersAsText{unfoldedWarnings{masked, options.said}}, nil
+	framework := providerserver.NewProtocol6(served)()
+	masked := door{sizeLimits{unknownObjects{absoluteLinks{mockable{withSpelling(framework, options.Configuration)}}}}}
+	return Server{numbersAsText{unfoldedWarnings{masked, options.said}}, framework.(tfprotov6.ActionServer)}, nil
 }
 
 // Serve serves the provider to the CLI that started this process, or to a debugger. Interrupted changes can continue or roll back during
@@ -47,7 +54,7 @@ func Serve(options Options, debugger bool) error {
 	if err != nil {
 		return fmt.Errorf("could not serve the provider: %w", err)
 	}
-	server := &delayedExit{ProviderServer: served}
+	server := &delayedExit{Server: served}
 	tuneGC(&server.applies)
 	if !debugger {
 		outliveCLI(&server.running)
@@ -76,7 +83,7 @@ func disableFrameworkLog() {
 // delayedExit wraps a provider to count the changes that are running or were cancelled. A nonzero count at exit means that the CLI may
 // not have saved its state yet.
 type delayedExit struct {
-	tfprotov6.ProviderServer
+	Server
 	changes atomic.Int64
 	running atomic.Int64
 	applies atomic.Bool // a change has begun
@@ -93,6 +100,27 @@ func (l *delayedExit) ApplyResourceChange(ctx context.Context, request *tfprotov
 		l.changes.Add(-1)
 	}
 	return response, err
+}
+
+// InvokeAction implements tfprotov6.ActionServer. An action runs while its events are read. It counts as running, so that a restart still starts
+// its instance again if the CLI dies.
+func (l *delayedExit) InvokeAction(ctx context.Context, request *tfprotov6.InvokeActionRequest) (*tfprotov6.InvokeActionServerStream, error) {
+	stream, err := l.Server.InvokeAction(ctx, request)
+	if err != nil {
+		return stream, err
+	}
+
+	events := stream.Events
+	stream.Events = func(yield func(tfprotov6.InvokeActionEvent) bool) {
+		l.running.Add(1)
+		defer l.running.Add(-1)
+
+		isHeard := true
+		for event := range events {
+			isHeard = isHeard && yield(event)
+		}
+	}
+	return stream, nil
 }
 
 // delay returns how long to keep running after the CLI has closed the connection.

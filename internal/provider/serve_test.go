@@ -28,7 +28,7 @@ func TestProviderWaitsForTheCLIAfterAnInterruptedChange(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		inner := applying{begun: make(chan struct{}), end: make(chan struct{})}
-		l := &delayedExit{ProviderServer: inner}
+		l := &delayedExit{Server: Server{ProviderServer: inner}}
 		if got := l.delay(); got != 0 {
 			t.Errorf("without a change: the delay is %s, want 0, because each command of the CLI waits for it", got)
 		}

@@ -1,62 +1,17 @@
 package provider
 
 import (
-	"cmp"
 	"fmt"
 	"os"
-	"strings"
-	"sync"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 )
 
 // StepsVariable names a file that exists, to which the provider appends a line for each step of an apply.
 const StepsVariable = environmentPrefix + "STEPS_FILE"
 
-const (
-	// progressPause is the silence after which a user sees a line of progress.
-	progressPause = 20 * time.Second
-	maxStepLength = 240
-)
-
-// stepFilter chooses the lines of the log that are steps. Its zero value is ready.
-type stepFilter struct {
-	guard sync.Mutex
-	last  map[string]toldStep // by prefix
-}
-
-type toldStep struct {
-	words string
-	at    time.Time
-}
-
-// lineFor returns the step for a masked line of the log; empty for none.
-func (f *stepFilter) lineFor(now time.Time, prefix, message string, fields map[string]any) string {
-	words, isStep := fields[app.LogStep].(string)
-	if !isStep || prefix == "" { // a plan has no prefix
-		return ""
-	}
-	words, _, _ = strings.Cut(cmp.Or(words, message), "\n")
-
-	f.guard.Lock()
-	defer f.guard.Unlock()
-	last := f.last[prefix]
-	isTooSoon := fields[app.LogProgress] != nil && now.Sub(last.at) < progressPause
-	if isTooSoon || words == last.words {
-		return ""
-	}
-	if f.last == nil {
-		f.last = map[string]toldStep{}
-	}
-	f.last[prefix] = toldStep{words, now}
-
-	subject := sentence.Shorten(strings.TrimSuffix(prefix, ": "), maxStepLength/4) // it may list all services
-	return subject + ": " + sentence.Shorten(words, maxStepLength)
-}
-
-var steps stepFilter
+var steps connection.StepFilter
 
 // tellStep appends to the file of StepsVariable. No apply fails because it can't tell a step.
 func tellStep(prefix, message string, fields map[string]any) {
@@ -64,7 +19,7 @@ func tellStep(prefix, message string, fields map[string]any) {
 	if name == "" {
 		return
 	}
-	line := steps.lineFor(time.Now(), prefix, message, fields)
+	line := steps.LineFor(time.Now(), prefix, message, fields)
 	if line == "" {
 		return
 	}

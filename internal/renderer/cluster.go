@@ -61,6 +61,7 @@ const (
 	StepReplace ClusterStep = "replace" // a new instance takes over from an old one
 	StepRepair  ClusterStep = "repair"  // a replica gets a new instance because its old one is gone, dead or Broken
 	StepRemove  ClusterStep = "remove"  // scale down by one replica
+	StepRestart ClusterStep = "restart" // an instance stops, and returns with its data
 )
 
 // Cluster is the input for the methods of Clustered.
@@ -88,6 +89,14 @@ type Peer struct {
 	Active     bool // whether the instance has been promoted
 	Running    bool
 	Node       string
+}
+
+// Place returns the name of the instance and, in a cluster, of its node.
+func (p Peer) Place() string {
+	if p.Node == "" {
+		return p.Instance
+	}
+	return p.Instance + " on " + p.Node
 }
 
 // Running returns the running peers that have an address.

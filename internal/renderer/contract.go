@@ -80,6 +80,12 @@ type Yielder interface {
 	Yield(ctx context.Context, machine Machine, a App, instance string) error
 }
 
+// SecretReader is a Renderer that needs secrets to check or to switch over a deployed App. A restart has no configuration to take them from.
+type SecretReader interface {
+	// ReadSecrets returns those secrets from the files of an instance, by their keys in secrets_wo.
+	ReadSecrets(ctx context.Context, machine Machine, a App, instance string) (map[string]string, error)
+}
+
 // Injector is a Renderer whose software needs the instance's identity in additional environment variables, such as
 // AGENT_NODE_NAME. These variables are not part of the spec or of any hash, and users can't set them.
 type Injector interface {

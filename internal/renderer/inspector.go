@@ -31,6 +31,7 @@ type Member struct {
 	Condition Condition
 	Cause     error  // why it is not Healthy
 	Role      string // in the words of its software, such as "primary"; empty if unknown
+	Leads     bool   // it is the primary or the leader
 	Lag       *int64 // bytes that a standby has yet to replay; nil for other members
 	// Progress grows while the member catches up. A Broken member whose Progress has grown since the last inspection is only slow.
 	Progress int64

@@ -65,7 +65,7 @@ func (e *Engine) termOf(name string) int64 {
 // lock locks an App against other runs, in this process or elsewhere, unless the engine has that lock. If the lock is lost, the returned engine
 // refuses writes and the returned context is cancelled. The caller must call release, passing true if the App no longer exists.
 func (e *Engine) lock(ctx context.Context, name string) (locked *Engine, whileLocked context.Context, release func(deleted bool), err error) {
-	ctx = withLogPrefix(ctx, name)
+	ctx = WithLogPrefix(ctx, name)
 	if e.hasLock(name) {
 		return e, ctx, func(deleted bool) { e.held[name].deleted = deleted }, nil
 	}
@@ -128,7 +128,7 @@ func (e *Engine) lockAll(ctx context.Context, names []string) (locked *Engine, w
 		}
 		releases = append(releases, one)
 	}
-	return locked, withLogPrefix(whileLocked, strings.Join(names, ", ")), release, nil
+	return locked, WithLogPrefix(whileLocked, strings.Join(names, ", ")), release, nil
 }
 
 func notLocked(name string, err error) *Failure {
@@ -171,13 +171,18 @@ func (r *run) lost(failure *Failure, cause error) error {
 	return failure
 }
 
+// LockApp locks one App. See LockGroup for the results.
+func (e *Engine) LockApp(ctx context.Context, name string) (*Engine, context.Context, func(), error) {
+	return e.lockAll(ctx, []string{name})
+}
+
 // LockOwner locks what a group of Apps has in common: a network, volumes, and all that is temporary. See LockGroup for the results.
 func (e *Engine) LockOwner(ctx context.Context, name string) (*Engine, context.Context, func(), error) {
 	locked, ctx, release, err := e.lock(ctx, lease.OfOwner(name))
 	if f := (*Failure)(nil); errors.As(err, &f) {
 		f.App = name
 	}
-	return locked, withLogPrefix(ctx, name), func() { release(true) }, adviseRetry(ctx, err)
+	return locked, WithLogPrefix(ctx, name), func() { release(true) }, adviseRetry(ctx, err)
 }
 
 // LockStack is LockOwner for a stack. That lock also covers its services, because each release takes it before it touches one of them.

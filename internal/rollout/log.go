@@ -22,7 +22,8 @@ func LogPrefix(ctx context.Context) string {
 	return prefix
 }
 
-func withLogPrefix(ctx context.Context, subject string) context.Context {
+// WithLogPrefix makes subject the prefix of the messages that are logged with the returned context.
+func WithLogPrefix(ctx context.Context, subject string) context.Context {
 	return context.WithValue(ctx, logPrefixKey{}, subject+": ")
 }
 
@@ -31,7 +32,7 @@ func (r *run) withReplica(ctx context.Context, rep *replica) context.Context {
 	if len(r.replicas) == 1 {
 		return ctx
 	}
-	return withLogPrefix(ctx, fmt.Sprintf("%s, replica %d of %d", r.want.App.Name, slices.Index(r.replicas, rep)+1, len(r.replicas)))
+	return WithLogPrefix(ctx, fmt.Sprintf("%s, replica %d of %d", r.want.App.Name, slices.Index(r.replicas, rep)+1, len(r.replicas)))
 }
 
 func (e *Engine) log(ctx context.Context, message string, fields map[string]any) {

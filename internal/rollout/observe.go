@@ -13,7 +13,7 @@ import (
 func (e *Engine) observe(ctx context.Context, wants []plan.Request, results []Result) (*group, error) {
 	g := newGroup(wants)
 	for n, want := range wants {
-		ctx := withLogPrefix(ctx, want.App.Name)
+		ctx := WithLogPrefix(ctx, want.App.Name)
 		r, err := e.observeApp(ctx, want, &results[n])
 		if err != nil {
 			return &group{}, err

@@ -43,7 +43,7 @@ func (e *Engine) LockGroup(ctx context.Context, wants []plan.Request) (*Engine, 
 			f.Advice = "Refer to the upstream by its id, so that Terraform changes it first."
 		}
 	}
-	return locked, withLogPrefix(whileLocked, strings.Join(names, ", ")), release, adviseRetry(ctx, err)
+	return locked, WithLogPrefix(whileLocked, strings.Join(names, ", ")), release, adviseRetry(ctx, err)
 }
 
 // resumeUpstreams starts the stopped upstreams that an App owns. An interrupted apply may have stopped them.

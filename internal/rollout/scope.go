@@ -53,7 +53,7 @@ func (s *scope) noteDowntime(key string, downtime time.Duration) {
 }
 
 // prefix makes the App the subject of the log lines.
-func (s *scope) prefix(ctx context.Context) context.Context { return withLogPrefix(ctx, s.name) }
+func (s *scope) prefix(ctx context.Context) context.Context { return WithLogPrefix(ctx, s.name) }
 
 // unchanged returns the error for an apply that fails before changing any instance. The endpoint may already have been repaired.
 func (s *scope) unchanged(kind error, doing string, cause error) *Failure {

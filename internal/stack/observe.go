@@ -5,10 +5,12 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -36,6 +38,15 @@ func (s *Service) Config() (plan.DesiredState, bool) {
 		return plan.DesiredState{}, false
 	}
 	return s.record.Config.load(), true
+}
+
+// CheckableConfig is Config for a caller that runs the health check. It leaves out a check whose command needs a secret, which is not stored.
+func (s *Service) CheckableConfig() (plan.DesiredState, bool) {
+	want, stored := s.Config()
+	if h := want.App.Health; h != nil && h.Exec != nil && renderer.HasPlaceholder(strings.Join(h.Exec.Command, " ")) {
+		want.App.Health, want.App.IgnoresImageCheck = nil, true
+	}
+	return want, stored
 }
 
 // Services holds the services of a stack, by the name of their App. That name stays if "db_1" is renamed to "db-1".

@@ -11,7 +11,6 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,45 +25,20 @@ import (
 type Backup struct {
 	backup.Snapshot
 	manifest backup.Manifest
-	agent    backup.Agent
-}
-
-// FindBackup returns the backup with an ID. "latest" is the newest complete one that this server has made.
-func FindBackup(ctx context.Context, agents backup.Agents, owner, id string) (Backup, error) {
-	agent, err := agents.On("")
-	if err != nil {
-		return Backup{}, err
-	}
-	all, err := agents.List(ctx)
-	if err != nil {
-		return Backup{}, err
-	}
-
-	var others []string
-	for _, s := range slices.DeleteFunc(all, func(s backup.Snapshot) bool { return s.Owner != owner }) {
-		isLatest := id == "latest" && s.Complete && s.Origin == agent.Settings.Origin()
-		if isLatest || strings.HasPrefix(id, s.ID) {
-			manifest, err := agents.Manifest(ctx, s)
-			s.Time = manifest.Time // of its data, as all messages have it
-			return Backup{s, manifest, agent}, err
-		}
-		others = append(others, fmt.Sprintf("%s (%s)", s.ID, backup.When(s.Time)))
-	}
-	if len(others) == 0 {
-		return Backup{}, fmt.Errorf("%s has no backup yet", owner)
-	}
-	return Backup{}, fmt.Errorf("%s has no backup %q. Choose an ID, such as %s", owner, id, strings.Join(others[:min(len(others), 5)], ", "))
+	among    Backups
 }
 
 // Source returns what the backup has of a path of an instance.
 func (b Backup) Source(ctx context.Context, i *inventory.Instance, name string) Source {
 	return Source{name, func(visit func(entry) error) error {
-		inside, found := b.pathOf(i, locateIn(i, name))
-		if !found {
-			return fmt.Errorf("%s of %s is in no volume and no folder of backup %s", name, i.Name, b.ID)
+		inside, err := b.locate(i, name)
+		if err != nil {
+			return err
 		}
-		inside = path.Join(backup.SourceFolder, b.Owner, inside)
 		top, err := b.describe(ctx, inside)
+		if errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%s does not exist in backup %s. %s", name, b.ID, b.among.adviceOn(ctx, inside))
+		}
 		if err != nil {
 			return fmt.Errorf("could not read %s in backup %s: %w", name, b.ID, err)
 		}
@@ -80,6 +54,15 @@ func (b Backup) Source(ctx context.Context, i *inventory.Instance, name string) 
 		}
 		return b.dump(ctx, b.ID+":"+inside, "/", func(archive io.Reader) error { return walkArchive(archive, visit) })
 	}}
+}
+
+// locate returns the path in the repository for a path of an instance.
+func (b Backup) locate(i *inventory.Instance, name string) (string, error) {
+	inside, found := b.pathOf(i, locateIn(i, name))
+	if !found {
+		return "", fmt.Errorf("%s of %s is in no volume and no folder of backup %s", name, i.Name, b.ID)
+	}
+	return path.Join(backup.SourceFolder, b.Owner, inside), nil
 }
 
 func (b Backup) pathOf(i *inventory.Instance, at location) (string, bool) {
@@ -99,33 +82,47 @@ func (b Backup) pathOf(i *inventory.Instance, at location) (string, bool) {
 	return "", false
 }
 
-func (b Backup) describe(ctx context.Context, name string) (entry, error) {
-	var found *entry
-	err := b.restic(ctx, []string{"ls", "--no-lock", "--json", b.ID, name}, func(list io.Reader) error {
-		for lines := bufio.NewScanner(list); found == nil && lines.Scan(); {
-			var node struct {
-				Owner
-				Path  string
-				Size  int64
-				Mode  fs.FileMode
-				Mtime time.Time
-			}
-			if json.Unmarshal(lines.Bytes(), &node) == nil && node.Path == name {
-				found = &entry{name: ".", mode: node.Mode, modified: node.Mtime, size: node.Size, owner: &node.Owner}
+// node is a line of `restic ls`.
+type node struct {
+	Owner
+	Path  string
+	Size  int64
+	Mode  fs.FileMode
+	Mtime time.Time
+}
+
+// list returns the node of a path, and for a folder also those directly in it. It returns none if the backup lacks the path.
+func (b Backup) list(ctx context.Context, name string) (nodes []node, err error) {
+	err = b.restic(ctx, []string{"ls", "--no-lock", "--json", b.ID, name}, func(list io.Reader) error {
+		lines := bufio.NewScanner(list)
+		for lines.Buffer(nil, maxListLine); lines.Scan(); {
+			var n node
+			if json.Unmarshal(lines.Bytes(), &n) == nil && (n.Path == name || path.Dir(n.Path) == name) {
+				nodes = append(nodes, n)
 			}
 		}
 		return nil
 	})
+	return nodes, err
+}
 
-	switch {
-	case err != nil:
+// maxListLine leaves room for the first line of `restic ls`, which has all tags and exclusions of the backup.
+const maxListLine = 1 << 20
+
+func (b Backup) describe(ctx context.Context, name string) (entry, error) {
+	nodes, err := b.list(ctx, name)
+	if err != nil {
 		return entry{}, err
-	case found == nil:
+	}
+	if len(nodes) == 0 {
 		return entry{}, fs.ErrNotExist
-	case !found.mode.IsDir() && !found.mode.IsRegular():
+	}
+
+	n := nodes[0]
+	if !n.Mode.IsDir() && !n.Mode.IsRegular() {
 		return entry{}, errors.New("it is neither a file nor a folder")
 	}
-	return *found, nil
+	return entry{name: ".", mode: n.Mode, modified: n.Mtime, size: n.Size, owner: &n.Owner}, nil
 }
 
 func (b Backup) dump(ctx context.Context, snapshot, name string, read func(io.Reader) error) error {
@@ -142,7 +139,7 @@ func (b Backup) restic(ctx context.Context, arguments []string, read func(io.Rea
 	var running sync.WaitGroup
 	running.Go(func() {
 		post := incus.ExecPost{Command: append([]string{backup.Program, "restic"}, arguments...), Cwd: "/", Output: input}
-		ended, err := b.agent.Points.Instances.Exec(ctx, b.agent.Name, post)
+		ended, err := b.among.agent.Points.Instances.Exec(ctx, b.among.agent.Name, post)
 		if err == nil && ended.ExitCode != 0 {
 			err = fmt.Errorf("restic has ended with status %d: %s", ended.ExitCode, ended.Stderr)
 		}

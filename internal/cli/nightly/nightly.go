@@ -43,11 +43,7 @@ func (j Job) Run(ctx context.Context) (good bool, err error) {
 	} else {
 		defer func() { _ = log.Close() }()
 		n.log = log
-
-		before := n.survey(ctx)
-		n.update(ctx)
-		n.noteUpdates(ctx, before)
-		n.noteOutages(before, n.review(ctx))
+		n.apply(ctx)
 	}
 
 	good = len(n.problems) == 0
@@ -64,6 +60,19 @@ func (j Job) Run(ctx context.Context) (good bool, err error) {
 		fmt.Fprintln(n.log, toldPrefix+hold)
 	}
 	return good, nil
+}
+
+func (n *night) apply(ctx context.Context) {
+	if terraform.RunsRemotely(ctx, n.Program, n.Folder) {
+		n.note("Nothing was applied, because the workspace runs remotely, where the nightly job can't follow its runs. " +
+			"Set its execution mode to local, or schedule the runs in that service.")
+		return
+	}
+
+	before := n.survey(ctx)
+	n.update(ctx)
+	n.noteUpdates(ctx, before)
+	n.noteOutages(before, n.review(ctx))
 }
 
 func (n *night) note(problems ...string) {

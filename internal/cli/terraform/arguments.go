@@ -2,7 +2,6 @@ package terraform
 
 import (
 	"cmp"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,14 +94,6 @@ func WithImplied(command string, arguments []string) ([]string, error) {
 
 // NoneImplied are the variables for a command that has got the result of WithImplied.
 var NoneImplied = []string{"TF_CLI_ARGS=", "TF_CLI_ARGS_plan=", "TF_CLI_ARGS_apply=", "TF_CLI_ARGS_show="}
-
-// MayRunRemotely reports whether `terraform init` has set the working folder up for HCP Terraform, or for a service like it.
-func MayRunRemotely() bool {
-	var initialized struct{ Backend struct{ Type string } }
-	text, _ := os.ReadFile(filepath.Join(cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform"), "terraform.tfstate"))
-	_ = json.Unmarshal(text, &initialized) // without a backend, there is no such file
-	return initialized.Backend.Type == "cloud" || initialized.Backend.Type == "remote"
-}
 
 // Workspace returns the name of the selected workspace.
 func Workspace() string {

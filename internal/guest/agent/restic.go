@@ -57,6 +57,10 @@ func (c container) Restic(ctx context.Context, call backups.Call) ([]byte, error
 		cmd.Env = append(cmd.Env, "RESTIC_PROGRESS_FPS=0.1") // it overrides --quiet, and stays below idleRate
 		cmd.Stdout = os.Stdout
 	}
+	if call.Arguments[0] == "backup" && os.Getenv(backup.ProgressVariable) != "" {
+		cmd.Env = append(cmd.Env, "RESTIC_PROGRESS_FPS=0.1")
+		cmd.Stdout = io.MultiWriter(&output, os.Stdout)
+	}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}

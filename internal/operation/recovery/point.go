@@ -7,6 +7,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
@@ -45,7 +46,8 @@ func (j *Job) checkReturn(f *found) error {
 		then, _ := f.App(want.App.Name)
 		goesByVersion := j.source != nil && then.Version != "" && want.App.Version != "" // see checkVersions
 		if then.Image != "" && len(want.ReplicaList()) > 0 && !want.HasImage(then.Image) && !goesByVersion {
-			return refuse("%s has the data of %s, but %s has the image %q. Change that image too", f, then.Image, want.App.Name, want.App.Image)
+			return refuse("%s has the data of %s, but %s has the image %q. Change that image too. `homelabops history %s %s` lists all edits",
+				f, then.Image, want.App.Name, want.App.Image, rollout.OwnerOf(j.Wants), want.RestorePoint)
 		}
 	}
 	for _, w := range j.wanted() {

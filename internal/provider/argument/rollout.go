@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
 	"github.com/hashicorp/terraform-plugin-framework-validators/int64validator"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -152,4 +154,21 @@ func (r *Reader) rolloutFields(ctx context.Context, at path.Path, object types.O
 
 	ok := r.Fields(ctx, at, types.ObjectValueMust(kinds, values), &block)
 	return block, ok
+}
+
+// PackedClientWait returns rollout.client_wait from the result of Pack.
+func PackedClientWait(packed string) time.Duration {
+	var (
+		rollout map[string]tftypes.Value
+		text    string
+	)
+	all, _ := Unpack(packed, tftypes.DynamicPseudoType) // it is empty if the arguments were too large to store
+	if written, has := all["rollout"]; has && written.As(&rollout) == nil && rollout["client_wait"].Type() != nil {
+		_ = rollout["client_wait"].As(&text) // it stays empty for null
+	}
+
+	if wait, err := time.ParseDuration(text); err == nil {
+		return wait
+	}
+	return defaultClientWait
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -22,6 +23,7 @@ type Connection struct {
 	Engine *rollout.Engine
 	// Reader is the read-only engine for refreshes and plans. It caches responses for a short time, see incus.Client.Cached.
 	Reader  *rollout.Engine
+	Types   *renderer.Registry
 	Project string
 	Remotes map[string]plan.ImageRemote
 	// ManagerGroup is the cluster group whose only node is the manager node.

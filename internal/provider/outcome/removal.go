@@ -7,9 +7,12 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/path"
 )
 
+// RefusalTitle is the title of a Refusal.
+const RefusalTitle = "Change refused"
+
 // Refusal returns the error for a change that the provider refuses, for example because it would delete data.
 func Refusal(format string, args ...any) diag.Diagnostic {
-	return refusal{diag.NewErrorDiagnostic("Change refused", fmt.Sprintf(format, args...))}
+	return refusal{diag.NewErrorDiagnostic(RefusalTitle, fmt.Sprintf(format, args...))}
 }
 
 // RefusalAt is a Refusal that points to an argument.

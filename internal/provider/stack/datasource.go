@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 
 	"github.com/hashicorp/terraform-plugin-framework/datasource"
@@ -17,7 +16,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/source"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
@@ -82,15 +80,12 @@ func readHealth(ctx context.Context, c *connection.Connection, config tfsdk.Conf
 }
 
 func healthOf(ctx context.Context, e *rollout.Engine, s *stack.Service) serviceHealth {
-	want, stored := s.Config()
+	want, stored := s.CheckableConfig()
 	switch status := statusOf(s); {
 	case !stored || s.Seen.First() == nil:
 		return serviceHealth{Status: replica.Missing}
 	case status == completed, status == replica.Stopped, status == replica.Missing:
 		return serviceHealth{status == completed, status}
-	}
-	if h := want.App.Health; h != nil && h.Exec != nil && renderer.HasPlaceholder(strings.Join(h.Exec.Command, " ")) {
-		want.App.Health, want.App.IgnoresImageCheck = nil, true
 	}
 	switch checked, err := e.CheckNow(ctx, stack.Kind, want, s.Seen); {
 	case errors.Is(err, health.ErrRestarting):

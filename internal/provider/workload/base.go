@@ -141,6 +141,8 @@ func (r *Base) Judge(name string, problems []inventory.Problem) (warnings app.Wa
 			missing = append(missing, sentence.Of(p.Err))
 		case errors.Is(p.Err, inventory.ErrExists):
 			errs.AddAttributeError(path.Root("name"), "Name in use", fmt.Sprintf("%s %q: %s", r.Noun, name, text))
+		case p.OfReturn:
+			errs.AddError(outcome.RefusalTitle, fmt.Sprintf("%s %q: %s", r.Noun, name, text))
 		default:
 			errs.Append(outcome.Refusal("%s %q: %s", r.Noun, name, text))
 		}

@@ -253,17 +253,9 @@ func (m *Cluster) Order(ctx context.Context) ([]string, error) {
 	if len(keys) < 2 {
 		return keys, nil
 	}
-	c, err := m.Read(ctx, keys[0], "")
+	sorted, err := m.LeaderLast(ctx, keys)
 	if err != nil {
 		return nil, err
-	}
-	sorted, err := m.Type.Order(ctx, c, keys)
-	if err != nil {
-		return nil, err
-	}
-	if !slices.Equal(slices.Sorted(slices.Values(sorted)), slices.Sorted(slices.Values(keys))) {
-		return nil, fmt.Errorf("the App type %s can't sort replicas %v: it returned %v. This is a bug in the provider, please report it",
-			m.Want.App.Type, keys, sorted)
 	}
 	return slices.Concat(begun, slices.DeleteFunc(sorted, func(key string) bool { return slices.Contains(begun, key) })), nil
 }

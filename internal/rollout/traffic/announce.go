@@ -12,6 +12,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -176,9 +177,17 @@ func (a *announcer) Pause(ctx context.Context, project inventory.Project, all []
 		if len(running) == 0 {
 			continue
 		}
-		a.Warn(NoReplicas, "App %q keeps running without its upstream %s. Set running = false there too, unless it works without it.", other, users[other])
+		if !a.isProxy(running[0]) { // a proxy goes on serving its other sites
+			a.Warn(NoReplicas, "App %q keeps running without its upstream %s. Set running = false there too, unless it works without it.", other, users[other])
+		}
 		if err := a.announceTo(ctx, running, nil, all); err != nil {
 			a.Warn(NotAnnounced, "could not %s. Apply App %q again to retry.", err, other)
 		}
 	}
+}
+
+func (a *announcer) isProxy(u user) bool {
+	kind, _ := a.Upstreams.Types.Get(u.tags.Type) // a later provider may have more types
+	_, isProxy := kind.(renderer.Proxy)
+	return isProxy
 }

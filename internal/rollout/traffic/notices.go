@@ -13,10 +13,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// DowntimeNotices returns a downtime warning if other Apps depend on the named App.
-func (u *Upstreams) DowntimeNotices(ctx context.Context, name string) ([]inventory.Problem, error) {
+// DowntimeNotices returns a downtime warning if other Apps depend on an App. The plan of a stack already names its own services that stop.
+func (u *Upstreams) DowntimeNotices(ctx context.Context, a renderer.App) ([]inventory.Problem, error) {
 	d, err := u.dependencies(ctx)
-	users := slices.Collect(maps.Keys(d.users(name)))
+	isOfSameStack := func(other string) bool {
+		return a.IsService() && slices.ContainsFunc(d.instances[other], func(i user) bool { return i.config[app.KeyStack] == a.Owner })
+	}
+	users := slices.DeleteFunc(slices.Collect(maps.Keys(d.users(a.Name))), isOfSameStack)
 	if err != nil || len(users) == 0 {
 		return nil, err
 	}

@@ -166,6 +166,22 @@ func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
 	return output.Bytes(), nil
 }
 
+// NotItsOwner begins the error of `backup now` for an owner whose data is on another node. Agents of all releases use this text.
+const NotItsOwner = "this agent doesn't back up"
+
+// BackUpNow makes the agent that is responsible for an owner back it up. Only the agents know which one that is, so it asks one after the other.
+func (all Agents) BackUpNow(ctx context.Context, owner string) error {
+	for _, a := range all {
+		if !a.Running() || a.Name != a.Settings.Instance {
+			continue
+		}
+		if _, err := a.Run(ctx, "now", owner); err == nil || !strings.HasPrefix(err.Error(), NotItsOwner) {
+			return err
+		}
+	}
+	return fmt.Errorf("%w on the node with the data. Check that the node is online, and apply the homelabops_backup", ErrNoAgent)
+}
+
 // List returns some backups of the repository, or all, newest first.
 func (all Agents) List(ctx context.Context, ids ...string) (snapshots []Snapshot, err error) {
 	err = all.ask(ctx, &snapshots, append([]string{"list"}, ids...)...)

@@ -4,13 +4,17 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/dustin/go-humanize"
 )
 
-// ProgressVariable makes a command of Program add the JSON lines of `restic restore` to its output. An earlier agent ignores it.
+// ProgressVariable makes a command of Program add the progress of `restic restore` and `restic backup` to its output. An earlier agent ignores it.
 const ProgressVariable = "HOMELABOPS_RESTORE_PROGRESS"
+
+// backupProgress matches a line such as "[0:10] 120 files, 1.250 GiB, 0 errors". A backup doesn't count its files first, so there is no total.
+var backupProgress = regexp.MustCompile(`^\[[\d:]+\] ([1-9]\d* files,? [\d.]+ \w*B)`)
 
 // progressFilter takes those lines out of an output.
 type progressFilter struct {
@@ -36,7 +40,9 @@ func (f *progressFilter) take(line []byte) {
 		Total    uint64 `json:"total_bytes"`
 		Restored uint64 `json:"bytes_restored"`
 	}
-	switch {
+	switch read := backupProgress.FindSubmatch(line); {
+	case read != nil:
+		f.tell("read " + string(read[1]))
 	case json.Unmarshal(line, &report) != nil || report.Type == "":
 		f.kept = append(f.kept, line...)
 	case report.Total > 0:

@@ -167,7 +167,7 @@ func When(at time.Time) string {
 
 // Advice tells the user how to back up now.
 func (a Agent) Advice() string {
-	return fmt.Sprintf("To back up now, run `incus exec --project %s %s -- backup now`.", a.Settings.Project, a.Name)
+	return fmt.Sprintf("To back up now, run `homelabops backup --project %s`.", a.Settings.Project)
 }
 
 // Warnings says what is wrong with the backups of an owner.

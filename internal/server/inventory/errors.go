@@ -36,6 +36,8 @@ type Problem struct {
 	OfImage bool // see app.Warning
 	// OfServer is set for a problem that is the same for each App of a group, so that a plan says it once.
 	OfServer bool
+	// OfReturn is set if a return to a restore point is refused. That user wants data back, so the message doesn't explain how to destroy.
+	OfReturn bool
 	// Missing reports whether the cause is a missing object that the same apply may create.
 	Missing bool
 	// Holder is set for an address conflict: it names the App that has the address now. The same apply may free the address.

@@ -36,10 +36,10 @@ func (c Check) Text() string {
 }
 
 // Probe runs the health check of an instance that can't check itself, such as one with a system image. The instance must have its addresses.
-func (c Checker) Probe(ctx context.Context, i *inventory.Instance) launcher.Status {
+func (c Checker) Probe(ctx context.Context, i *inventory.Instance) launcher.Health {
 	check := CheckOf(i.Config)
 	if len(check.Probes) == 0 {
-		return launcher.Unchecked
+		return launcher.Health{Status: launcher.Unchecked}
 	}
 	if check.Timeout > 0 {
 		var stop context.CancelFunc
@@ -52,14 +52,14 @@ func (c Checker) Probe(ctx context.Context, i *inventory.Instance) launcher.Stat
 		switch err := healthOf(p).Probe(ctx, c.Look, targetOf(i)); {
 		case err == nil:
 		case errors.Is(err, renderer.ErrUnreachable), errors.As(err, &ofIncus) && !errors.Is(err, incus.ErrCommandNotFound):
-			return launcher.Unknown
+			return launcher.Health{Status: launcher.Unknown}
 		case c.Clock.Now().Sub(i.LastStart) < max(check.StartPeriod, StartTime):
-			return launcher.Starting
+			return launcher.Health{Status: launcher.Starting}
 		default:
-			return launcher.Unhealthy
+			return launcher.Health{Status: launcher.Unhealthy, Output: err.Error()}
 		}
 	}
-	return launcher.Healthy
+	return launcher.Health{Status: launcher.Healthy}
 }
 
 func healthOf(p launcher.Probe) renderer.Health {

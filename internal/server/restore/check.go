@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
@@ -103,7 +104,7 @@ func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Prob
 		return nil // the apply downloads it first
 	}
 	if p == nil {
-		return []inventory.Problem{inventory.Refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(facts.points))}
+		return []inventory.Problem{wrongChoice("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(facts.points))}
 	}
 	if found := s.versionProblems(c, *p, facts.upstreams); len(found) > 0 {
 		return found
@@ -140,6 +141,24 @@ func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Prob
 		inventory.Joined(whose), p.When(), p.Name, nextName(c, facts.points), stay)}
 }
 
+// wrongChoice returns a refusal that the user answers with another restore point or image.
+func wrongChoice(format string, args ...any) inventory.Problem {
+	p := inventory.Refusal(format, args...)
+	p.OfReturn = true
+	return p
+}
+
+// imageAdvice says where the user puts an earlier image back. image is empty if the restore point doesn't name it.
+func imageAdvice(a renderer.App, image string) string {
+	switch {
+	case a.IsService():
+		return fmt.Sprintf("In the Compose file, give the service %s the image %s", a.Config[app.KeyService], cmp.Or(image, "of that version"))
+	case image == "":
+		return "Set image to that version"
+	}
+	return fmt.Sprintf("Set image = %q", image)
+}
+
 func poolsOf(volumes []Volume) []string {
 	var names []string
 	for _, v := range volumes {
@@ -171,12 +190,8 @@ func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App
 	var all []inventory.Problem
 	if same, known := p.hasImage(c.Want.DesiredState); known && !same {
 		then, _ := p.App(c.Want.App.Name)
-		advice := fmt.Sprintf("Set image = %q", then.Image)
-		if then.Image == "" {
-			advice = "Set image to that version"
-		}
-		all = append(all, inventory.Refusal("restore point %s has the data of %s, but image is %q. %s",
-			p.Name, cmp.Or(then.Image, "version "+then.Version), c.Want.App.Image, advice))
+		all = append(all, wrongChoice("restore point %s has the data of %s, but image is %q. %s. `homelabops history %s %[1]s` lists all edits",
+			p.Name, cmp.Or(then.Image, "version "+then.Version), c.Want.App.Image, imageAdvice(c.Want.App, then.Image), p.Owner))
 	}
 	for _, a := range upstreams {
 		then, _ := p.App(a.Name)

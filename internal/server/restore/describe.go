@@ -32,8 +32,11 @@ func (p Point) Describe() string {
 	return fmt.Sprintf("%s, %s: %s", p.When(), p.Why(), strings.Join(versions, ", "))
 }
 
+// Release returns the version of the App, or else the end of the name of its image.
+func (a App) Release() string { return releaseOf(a.Version, a.Image) }
+
 func (a App) describe() string {
-	then := releaseOf(a.Version, a.Image)
+	then := a.Release()
 	next := ""
 	if a.Next != nil {
 		next = releaseOf(a.Next.Version, a.Next.Image)
@@ -45,7 +48,7 @@ func (a App) describe() string {
 	switch {
 	case a.Next == nil:
 		return then
-	case next == releaseOf(a.Version, a.Image):
+	case next == a.Release():
 		return then + " (then another build)"
 	}
 	return then + " (then " + next + ")"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 )
 
@@ -68,7 +69,9 @@ var misfits = []struct {
 		imagesNamed(`gitlab-runner|act_runner|(forgejo|gitea)/runner|woodpecker-agent|drone-runner-docker|github-runner|pterodactyl/wings`),
 		Misfit{"creates containers", "run it on a virtual machine with Docker", false},
 	},
-	{imagesNamed(`sablier|ofelia|docker-crontab`), Misfit{"starts containers, or commands in them", "run its jobs as services of their stacks", false}},
+	{imagesNamed(`sablier|ofelia|docker-crontab`), Misfit{
+		"starts containers, or commands in them", "run its jobs as services of their stacks (" + app.Manual + "guides/stack-commands.md#run-a-scheduled-job)", false,
+	}},
 	{
 		imagesNamed(`nginx-proxy|docker-gen|acme-companion|letsencrypt-nginx-proxy-companion`),
 		Misfit{"reads the variables of containers", "use a proxy that reads labels, such as Traefik, or one with a file of routes", false},

@@ -98,7 +98,7 @@ func (r *reader) ignoreIn(owner, key, hint string) {
 // checkProjectKeys refuses or notes the top-level keys that the provider doesn't honour.
 func (r *reader) checkProjectKeys() error {
 	if len(object(r.model["jobs"])) > 0 {
-		r.ignoreIn("the project", "jobs", "they never run")
+		r.ignoreIn("the project", "jobs", "they never run. See "+app.Manual+"guides/stack-commands.md#run-a-scheduled-job")
 	}
 	used := map[string]bool{}
 	for _, config := range r.project.Services {

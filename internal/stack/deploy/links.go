@@ -110,9 +110,12 @@ func servingAddresses(services []incus.Instance) map[netip.Addr]bool {
 	return serving
 }
 
+// Load reads the links as they are, for a caller that only needs Switch.
+func (l *Links) Load(ctx context.Context) error { return l.read(ctx, nil, false) }
+
 // Match reports whether all links run, are of this provider, and know the present instances. It only reads.
 func (l *Links) Match(ctx context.Context) (bool, error) {
-	if err := l.read(ctx, nil, false); err != nil {
+	if err := l.Load(ctx); err != nil {
 		return false, err
 	}
 	return l.set.Match(), nil

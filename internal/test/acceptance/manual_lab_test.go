@@ -15,7 +15,6 @@ const (
 	backupPage   = "templates/guides/backup.md"
 
 	tfApply    = "terraform apply"
-	listPoints = "terraform state show homelabops_stack.dashboard"
 	brokenPage = "its page / on port 80 answers 500"
 )
 
@@ -91,7 +90,7 @@ func playNights(r *learner) {
 	r.types(0, "cat logs/*.log")
 	r.writes("second")
 	r.sees("2.7.5", "first", "second")
-	r.sets(fmt.Sprintf("restore_point = %q", r.finds(`"(dashboard-g\d+)"`, r.types(0, listPoints))))
+	r.sets(fmt.Sprintf("restore_point = %q", r.finds(`dashboard-g\d+`, r.types(0, "homelabops history dashboard"))))
 	r.types(0, tfApply)
 	outputHas(r.t, night(1), "Update held back")
 	r.sees("2.7.4", "first")
@@ -142,17 +141,18 @@ func TestOfficialManualOnBackups(t *testing.T) {
 	r.hurries("39703")
 	r.types(0, tfApply)
 	r.writes("first")
-	r.types(0, "incus exec backup-offsite -- backup now")
-	id := r.finds(`(?m)^([0-9a-f]{8}) `, r.types(0, "incus exec backup-offsite -- backup restic snapshots --compact"))
-	r.types(0, "incus exec backup-offsite -- backup restic ls --host dashboard latest")
 	r.cli.installCommand()
+	r.types(0, "homelabops restart dashboard heimdall")
+	r.types(0, "homelabops backup dashboard")
+	r.types(0, "homelabops history dashboard/heimdall:/config")
+	entry := r.finds(`(?m)^backup\.\w+`, r.types(0, "homelabops history dashboard"))
+	inPlace := r.finds("`(restore_point = .*?)`", r.types(0, "homelabops history dashboard "+entry))
 	for line := range strings.Lines(fromPage(t, backupPage, "Get one file back", "shell")) {
 		r.types(0, strings.TrimSpace(line))
 	}
 	outputHas(t, r.read("rows"), "first")
 
 	r.writes("second")
-	inPlace := fmt.Sprintf("restore_point = %q", "backup."+id)
 	r.sets(inPlace)
 	r.types(0, tfApply)
 	r.sees("2.7.4", "first")

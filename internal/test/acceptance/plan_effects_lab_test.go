@@ -25,12 +25,13 @@ func TestOfficialShortPlanNamesWhatIsLost(t *testing.T) {
 	run := s.cli()
 	configure := func(tag int, volumes string) {
 		run.write(s.provider() + stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag)) + `resource "homelabops_app" "cache" {
-		  name    = "cache"
-		  type    = "generic-stateful"
-		  image   = "example/service:1"
-		  health  = { tcp = { port = 8080 } }
-		  rollout = { allow_downtime = true, min_healthy_time = "1s" }
-		  volumes = ` + volumes + "\n}\n")
+		  name     = "cache"
+		  type     = "generic-stateless"
+		  image    = "example/service:1"
+		  replicas = 1
+		  health   = { tcp = { port = 8080 } }
+		  rollout  = { allow_downtime = true, min_healthy_time = "1s" }
+		  volumes  = ` + volumes + "\n}\n")
 	}
 	const scratch = `{ tmp = { path = "/scratch", retain = false } }`
 	run.file("shop/compose.yaml", effectsFile)

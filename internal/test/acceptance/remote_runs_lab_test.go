@@ -4,12 +4,16 @@ package acceptance_test
 
 import (
 	"archive/zip"
+	"encoding/pem"
 	"fmt"
 	"io/fs"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -90,4 +94,105 @@ func unzipped(t *testing.T, name string) string {
 		all = append(all, content...)
 	}
 	return string(all)
+}
+
+// TestOfficialRunInFreshFolders imitates a remote run. The plan and the apply each get a copy of the upload, in another folder and with an empty
+// home, and reach Incus only over HTTPS.
+func TestOfficialRunInFreshFolders(t *testing.T) {
+	t.Parallel()
+	s := privateStage(t)
+	run := s.cli()
+	run.write(required + stack("shop"))
+	run.file("shop/conf/motd", "hello")
+	run.file("shop/compose.yaml", `services: {web: {image: "example/service:1", restart: always, volumes: [./conf:/conf:ro]}}`)
+
+	built, err := builtProvider()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, version := range []string{"0.0.1", "0.0.2"} {
+		release := t.TempDir() + "/terraform-provider-homelabops_v" + version
+		mustShell(t, fmt.Sprintf("ln -s %s/terraform-provider-homelabops %s; CONFIGURATION=%s RUNNER_CLI=%s ../../../tools/install %[2]s",
+			built.Dir, release, run.w.Dir, filepath.Base(run.w.CLI)))
+	}
+	if copies := strings.Fields(mustShell(t, "find "+run.w.Dir+"/terraform.d -type f")); len(copies) != 1 {
+		t.Errorf("want one copy of the provider in the upload, got %q", copies)
+	}
+
+	kept := t.TempDir() // what the service keeps between the phases
+	phase := func(script string) string {
+		t.Helper()
+		command := exec.CommandContext(t.Context(), "bash", "-ec", fmt.Sprintf(
+			"cp -R %[1]s/. %[2]s/. .; $TERRAFORM init -input=false >/dev/null; %[3]s; cp .terraform.lock.hcl %[2]s; [ ! -e terraform.tfstate ] || cp terraform.tfstate %[2]s",
+			run.w.Dir, kept, script))
+		command.Dir = t.TempDir()
+		command.Env = append(s.overHTTPS(), "HOME="+t.TempDir(), "PATH=/usr/bin:/bin", "TERRAFORM="+run.w.CLI, "TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1")
+		command.Env = append(command.Env, "SSL_CERT_FILE="+os.Getenv("SSL_CERT_FILE")) // for the lab's registry
+		out, err := command.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, out)
+		}
+		return string(out)
+	}
+
+	for _, text := range []string{"hello", "goodbye"} {
+		run.file("shop/conf/motd", text)
+		phase("$TERRAFORM plan -out=" + kept + "/saved")
+		says(t, phase("$TERRAFORM apply saved"), "Apply complete")
+		s.prints("shop-web", "cat /conf/motd", text)
+	}
+	phase("$TERRAFORM plan -detailed-exitcode")
+}
+
+// TestOfficialCommandTellsRemoteFromLocalWorkspaces gives the real CLI a stand-in for the few requests with which it reads a workspace.
+func TestOfficialCommandTellsRemoteFromLocalWorkspaces(t *testing.T) {
+	s := newStage(t)
+	var (
+		mode atomic.Value
+		runs atomic.Int64
+	)
+	service := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("TFP-API-Version", "2.6")
+		switch path := r.URL.Path; {
+		case path == "/.well-known/terraform.json":
+			fmt.Fprint(w, `{"tfe.v2": "/api/v2/"}`)
+		case strings.HasSuffix(path, "/ping"):
+		case strings.HasSuffix(path, "/entitlement-set"):
+			fmt.Fprint(w, `{"data": {"id": "org-1", "type": "entitlement-sets", "attributes": {"operations": true}}}`)
+		case strings.HasSuffix(path, "/workspaces/home"), strings.Contains(path, "/workspaces/ws-1/actions/"):
+			fmt.Fprintf(w, `{"data": {"id": "ws-1", "type": "workspaces", "attributes": {"name": "home", "execution-mode": %q,
+				"terraform-version": "latest", "permissions": {"can-queue-run": true, "can-update": true}}}}`, mode.Load())
+		default:
+			if r.Method == http.MethodPost {
+				runs.Add(1)
+			}
+			http.NotFound(w, r)
+		}
+	}))
+	defer service.Close()
+
+	run := s.cli()
+	run.file("authority.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: service.Certificate().Raw})))
+	run.write(fmt.Sprintf(`resource "terraform_data" "note" {}
+	terraform {
+	  cloud {
+	    hostname     = %q
+	    organization = "home"
+	    token        = "none"
+	    workspaces { name = "home" }
+	  }
+	}`, service.Listener.Addr()))
+	run.w.Env = append(run.w.Env, "SSL_CERT_FILE="+run.w.Dir+"/authority.pem")
+
+	mode.Store("local")
+	u := s.shellIn(run)
+	u.types(0, "homelabops plan", "1 to create")
+
+	mode.Store("remote")
+	u.types(1, "homelabops nightly", "the workspace runs remotely")
+	u.isRefused("homelabops plan --json", "no short form")
+	if runs.Load() > 0 {
+		t.Error("a remote run was started")
+	}
 }

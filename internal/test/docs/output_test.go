@@ -8,8 +8,8 @@ import (
 
 const transcripts = "internal/test/docs/testdata/*.txt"
 
-// varying matches what differs between two runs: digests, IDs, dates, durations and addresses.
-var varying = regexp.MustCompile(`\b[0-9a-f]{8,}\b|\d+(\.\d+)?m?s\b|\d+(\.\d+){3}|\d{4}-\d\d-\d\d|\d\d:\d\d(:\d\d)?|-\d{6}\b`)
+// varying matches what differs between two runs: digests, IDs, dates, durations, sizes and addresses.
+var varying = regexp.MustCompile(`\b[0-9a-f]{8,}\b|\d+(\.\d+)?m?s\b|\d+(\.\d+){3}|\d{4}-\d\d-\d\d|\d\d:\d\d(:\d\d)?|-\d{6}\b|[\d.]+ (Ki|Mi)?B\b`)
 
 // comparableText removes the differences between runs, and the line breaks that Terraform chooses.
 func comparableText(text string) string {

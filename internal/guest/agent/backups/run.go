@@ -96,7 +96,7 @@ func (p *Process) run(ctx context.Context, only []string, next time.Time) error 
 	subjects := p.subjectsOf(self, project)
 	for _, name := range only {
 		if subjects[name].owner == "" {
-			return fmt.Errorf("this agent doesn't back up %q. It has: %s", name, cmp.Or(inventory.Joined(slices.Sorted(maps.Keys(subjects))), "nothing"))
+			return fmt.Errorf("%s %q. It has: %s", backup.NotItsOwner, name, cmp.Or(inventory.Joined(slices.Sorted(maps.Keys(subjects))), "nothing"))
 		}
 	}
 	maps.DeleteFunc(subjects, func(name string, _ subject) bool { return len(only) > 0 && !slices.Contains(only, name) })

@@ -106,7 +106,7 @@ func (m *Monitor) check(ctx context.Context, a inventory.App, last checked) chec
 	}
 
 	for _, i := range slices.DeleteFunc(a.Instances(), func(i *inventory.Instance) bool { return !needsProbe(i) }) {
-		status := m.Checker.Probe(ctx, i)
+		status := m.Checker.Probe(ctx, i).Status
 		hasPassed = hasPassed && status.IsReady()
 		if status == launcher.Unhealthy {
 			next.failures[i.Name] = last.failures[i.Name] + 1

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/addresses"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
@@ -37,8 +39,9 @@ type Row struct {
 	Version    string    `json:"version"`
 	Digest     string    `json:"digest"`
 	Health     string    `json:"health"`
-	Role       string    `json:"role,omitempty"`      // in its cluster
-	Lag        *int64    `json:"lag_bytes,omitempty"` // of a standby
+	Check      string    `json:"check_output,omitempty"` // of the last health check of an unhealthy instance
+	Role       string    `json:"role,omitempty"`         // in its cluster
+	Lag        *int64    `json:"lag_bytes,omitempty"`    // of a standby
 	Ports      []string  `json:"ports"`
 	BackedUp   bool      `json:"has_backup"`
 	LastBackup time.Time `json:"last_backup,omitzero"`
@@ -81,9 +84,19 @@ func Survey(ctx context.Context, server *incus.Client, checker redundancy.Checke
 			row.Health = m.statusOf(ctx, p, i)
 			member := m.checks[i.Tags.App].cluster.Members[i.Name]
 			row.Role, row.Lag = member.Role, member.Lag
-			if crashes[i.Name] {
+			switch {
+			case crashes[i.Name] && row.Health == string(launcher.Healthy): // only time can tell whether it is cured
+				since := retry.Text(m.Clock.Now().Sub(i.LastStart).Round(time.Second))
+				s.troubles[subjectOf(i)] = Trouble{Text: i.Name + " is healthy again, but its last crash was only " + since + " ago"}
+			case crashes[i.Name]:
 				row.Health = string(crashing)
 				s.troubles[subjectOf(i)] = Trouble{Text: i.Name + " keeps crashing"}
+			case row.Health == string(launcher.Unhealthy):
+				row.Check = m.checkOutput(ctx, p, i)
+				if t, isReported := s.troubles[subjectOf(i)]; isReported && row.Check != "" {
+					t.full = t.Text + ". Its health check says: " + strings.TrimSuffix(row.Check, ".")
+					s.troubles[subjectOf(i)] = t
+				}
 			}
 			o.Instances = append(o.Instances, row)
 		}
@@ -104,6 +117,18 @@ func Survey(ctx context.Context, server *incus.Client, checker redundancy.Checke
 	}
 	o.Problems = append(o.Problems, p.hiddenServices()...)
 	return o, ctx.Err()
+}
+
+// checkOutputLimit is the length to which the output of a health check is cut, in bytes.
+const checkOutputLimit = 400
+
+// checkOutput returns why the last health check of an instance has failed. The monitor never sends that out, because it may quote a secret.
+func (m *Monitor) checkOutput(ctx context.Context, p project, i *inventory.Instance) string {
+	output := m.instances().Health(ctx, p.raw(i.Name)).Output
+	if needsProbe(i) {
+		output = m.Checker.Probe(ctx, i).Output
+	}
+	return mask.Shorten(strings.TrimSpace(mask.Plain(output)), checkOutputLimit)
 }
 
 // only leaves out the workloads that have none of some Apps.

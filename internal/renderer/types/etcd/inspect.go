@@ -54,7 +54,7 @@ func (v view) inspect(i *instance) renderer.Member {
 	case m.learner:
 		found = renderer.Member{Condition: renderer.CatchingUp, Role: "learner"}
 	case m.id == v.leader:
-		found.Role = "leader"
+		found.Role, found.Leads = "leader", true
 	}
 	return found
 }

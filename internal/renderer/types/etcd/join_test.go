@@ -262,3 +262,13 @@ func TestMemberListWithoutLeaderIsNotTrusted(t *testing.T) {
 		s.expectError(s.leave(green), "no leader, so it can't confirm")
 	})
 }
+
+func TestRestartNeedsTheQuorumOfTheOthers(t *testing.T) {
+	withCluster(t, 3, func(t *testing.T, s *stage) {
+		s.must(s.preflight(renderer.StepRestart, s.peers[1]))
+
+		s.stopEtcd(s.peers[2])
+		s.expectError(s.preflight(renderer.StepRestart, s.peers[1]), "without dcs-1-g0, only 1 voters are healthy, but the quorum is 2")
+		s.must(s.preflight(renderer.StepRestart, s.peers[2]))
+	})
+}

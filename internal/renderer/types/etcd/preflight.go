@@ -16,6 +16,7 @@ var stepWords = map[renderer.ClusterStep]string{
 	renderer.StepAdd:     "add a member to",
 	renderer.StepReplace: "replace a member of",
 	renderer.StepRepair:  "repair a member of",
+	renderer.StepRestart: "restart a member of",
 	renderer.StepRemove:  "remove a member from",
 }
 

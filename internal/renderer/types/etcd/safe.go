@@ -18,6 +18,9 @@ func (v view) safe(a renderer.App, step renderer.ClusterStep, self renderer.Peer
 	if err := v.checkQuorum(); err != nil {
 		return err
 	}
+	if step == renderer.StepRestart {
+		return v.toleratesPause(self)
+	}
 	if step == renderer.StepRemove {
 		if err := v.checkMembers(a, self, nil); err != nil {
 			return err
@@ -40,6 +43,18 @@ func (v view) safe(a renderer.App, step renderer.ClusterStep, self renderer.Peer
 		}
 	}
 	return v.toleratesNewVoter(dead)
+}
+
+// toleratesPause returns an error if the cluster would lack its quorum while a member is down. Unlike a removal, that doesn't lower the quorum.
+func (v view) toleratesPause(self renderer.Peer) error {
+	left := v.healthy()
+	if m := v.find(self.Instance); m != nil && !m.learner && v.unhealthy(*m) == "" {
+		left--
+	}
+	if needed := quorum(len(v.voters())); left < needed {
+		return fmt.Errorf("without %s, only %d voters are healthy, but the quorum is %d: %s", self.Instance, left, needed, v.summary())
+	}
+	return nil
 }
 
 // checkQuorum returns an error if the cluster has no leader or no quorum, or has raised an alarm.

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net"
 	"path"
@@ -177,6 +178,27 @@ func secretConfig(a renderer.App) object {
 		config["restapi"] = object{"authentication": login(restUser, "restapi")}
 	}
 	return config
+}
+
+// ReadSecrets implements renderer.SecretReader. It is the reverse of secretConfig.
+func (Renderer) ReadSecrets(ctx context.Context, machine renderer.Machine, a renderer.App, instance string) (map[string]string, error) {
+	if !managed(a) {
+		return nil, nil
+	}
+	text, _, err := machine.ReadFile(ctx, instance, secretsPath)
+	if err != nil {
+		return nil, fmt.Errorf("could not read %s in %s: %w", secretsPath, instance, err)
+	}
+
+	type login struct{ Password string }
+	var config struct {
+		PostgreSQL struct{ Authentication struct{ Replication login } }
+		RestAPI    struct{ Authentication login }
+	}
+	if yaml.Unmarshal([]byte(text), &config) != nil { // the error may quote a password
+		return nil, fmt.Errorf("%s in %s is not valid YAML", secretsPath, instance)
+	}
+	return map[string]string{"replication": config.PostgreSQL.Authentication.Replication.Password, "restapi": config.RestAPI.Authentication.Password}, nil
 }
 
 // startConfig contains the instance's name and address.

@@ -28,7 +28,7 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 	found := renderer.Inspection{Members: map[string]renderer.Member{}}
 	for _, peer := range c.Running() {
 		if peer.Instance == primary.Name {
-			found.Members[peer.Instance] = renderer.Member{Condition: renderer.Healthy, Role: "primary"}
+			found.Members[peer.Instance] = renderer.Member{Condition: renderer.Healthy, Role: "primary", Leads: true}
 		} else {
 			found.Members[peer.Instance] = r.inspectStandby(ctx, v, p.forTarget(peer.Target), primary)
 		}

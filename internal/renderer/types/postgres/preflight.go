@@ -49,6 +49,8 @@ func stepWords(c renderer.Cluster, step renderer.ClusterStep) string {
 		return "adding a replica"
 	case renderer.StepRemove:
 		return "removing " + c.Self.Instance
+	case renderer.StepRestart:
+		return "restarting " + c.Self.Instance
 	case renderer.StepRepair:
 		return fmt.Sprintf("repairing replica %q", c.Self.Replica)
 	}

@@ -1,4 +1,4 @@
-package provider
+package connection
 
 import (
 	"strings"
@@ -9,7 +9,7 @@ import (
 )
 
 func TestWhichLinesOfTheLogAreSteps(t *testing.T) {
-	var filter stepFilter
+	var filter StepFilter
 	for _, c := range []struct {
 		second          int
 		prefix, message string
@@ -26,7 +26,7 @@ func TestWhichLinesOfTheLogAreSteps(t *testing.T) {
 		{26, "web: ", "still not", app.IsProgress(), ""},
 		{27, "web: ", strings.Repeat("lengthy ", 40), app.IsStep(), "web: " + strings.Repeat("lengthy ", 30) + "…"},
 	} {
-		if got := filter.lineFor(time.Unix(int64(c.second), 0), c.prefix, c.message, c.fields); got != c.want {
+		if got := filter.LineFor(time.Unix(int64(c.second), 0), c.prefix, c.message, c.fields); got != c.want {
 			t.Errorf("%s after %ds: got %q", c.message, c.second, got)
 		}
 	}

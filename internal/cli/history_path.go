@@ -1,0 +1,112 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/kballard/go-shellquote"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/files"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+)
+
+// pathHistory lists a file, or the content of a folder, in all backups.
+type pathHistory struct {
+	Path    string        `json:"path"`    // as cp takes it
+	Backups []string      `json:"backups"` // the IDs of those that have the path, newest first
+	Files   []fileVersion `json:"files"`
+}
+
+// fileVersion is a file or a folder that is the same in some backups.
+type fileVersion struct {
+	Path     string    `json:"path"` // as cp takes it
+	IsFolder bool      `json:"is_folder"`
+	Size     int64     `json:"size_bytes"`
+	Modified time.Time `json:"modified"`
+	Backups  []string  `json:"backups"` // newest first
+}
+
+func (s server) historyOfPath(ctx context.Context, at operand, index string) (pathHistory, error) {
+	r, err := s.findOne(ctx, at.words, index)
+	if err != nil {
+		return pathHistory{}, err
+	}
+	all, err := s.backupsOf(ctx, r)
+	if err != nil {
+		return pathHistory{}, err
+	}
+	name := path.Clean(at.path)
+	listings, err := all.ListPath(ctx, r.Instance, name)
+	if err != nil {
+		return pathHistory{}, err
+	}
+	if len(listings) == 0 {
+		return pathHistory{}, fmt.Errorf("no backup of %s has %s. List the folder above it", r.owner(), name)
+	}
+
+	prefix := strings.Join(at.words, "/") + ":"
+	h := pathHistory{Path: prefix + name}
+	versions := map[string][]fileVersion{}
+	for _, l := range listings {
+		h.Backups = append(h.Backups, l.ID)
+		for _, f := range l.Files {
+			one := fileVersion{Path: prefix + f.Path, IsFolder: f.IsFolder, Size: f.Size, Modified: f.Modified.UTC()}
+			versions[f.Path] = withVersion(versions[f.Path], one, l.ID)
+		}
+	}
+	h.Files = []fileVersion{}
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		h.Files = append(h.Files, versions[name]...)
+	}
+	return h, nil
+}
+
+// withVersion records that a backup has a version of a file. A folder has only one version, because its time says little about its content.
+func withVersion(known []fileVersion, found fileVersion, id string) []fileVersion {
+	at := slices.IndexFunc(known, func(v fileVersion) bool {
+		return v.IsFolder == found.IsFolder && (v.IsFolder || (v.Size == found.Size && v.Modified.Equal(found.Modified)))
+	})
+	if at < 0 {
+		at, known = len(known), append(known, found)
+	}
+	known[at].Backups = append(known[at].Backups, id)
+	return known
+}
+
+// backupsOf returns an error unless the owner of a replica has backups.
+func (s server) backupsOf(ctx context.Context, r replica) (files.Backups, error) {
+	agents, err := s.agentsOf(r)
+	if err != nil {
+		return files.Backups{}, err
+	}
+	if agents == nil {
+		return files.Backups{}, fmt.Errorf("%s has no argument `backup`", r.owner())
+	}
+	return files.ListBackups(ctx, agents, r.owner())
+}
+
+func (h pathHistory) print(out io.Writer) error {
+	rows := [][]string{{"PATH", "SIZE", "MODIFIED", "NEWEST BACKUP", "IN BACKUPS"}}
+	for _, f := range h.Files {
+		size := humanize.IBytes(uint64(f.Size))
+		if f.IsFolder {
+			size = "folder"
+		}
+		count := fmt.Sprintf("%d of %d", len(f.Backups), len(h.Backups))
+		rows = append(rows, []string{shellquote.Join(f.Path), size, backup.When(f.Modified), f.Backups[0], count})
+	}
+
+	example := fileVersion{Path: h.Path, Backups: h.Backups}
+	if at := slices.IndexFunc(h.Files, func(f fileVersion) bool { return f.Backups[0] != h.Backups[0] }); at >= 0 {
+		example = h.Files[at] // it was deleted or changed, so it is the most likely one to be missed
+	}
+	download := shellquote.Join("homelabops", "cp", "--backup", example.Backups[0], example.Path, ".")
+	return printTable(out, rows, []string{"To download one: " + download})
+}

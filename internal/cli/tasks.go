@@ -1,0 +1,116 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/spf13/cobra"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/task"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// This file has the commands that Terraform also has as actions.
+
+// runner returns a task.Runner that prints its steps to the standard error, so that the standard output has only the result.
+func (s server) runner(cmd *cobra.Command) task.Runner {
+	return task.NewRunner(s.Connection, func(line string) { cmd.PrintErrln(line) })
+}
+
+func restartCommand(s *settings) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "restart NAME [SERVICE...]",
+		Short: "Restart a stack, a service or an App, and wait until it is healthy",
+		Long: `Restart a stack, some of its services, an App or an instance, and wait until it
+is healthy. It stops as in an update, with pre_stop and the grace period.
+
+Replicas restart one at a time. The primary of a database comes last, after a
+switchover. Unless you name them, services that have ended stay stopped.`,
+		Example:           "  homelabops restart shop web\n  homelabops restart pg-db",
+		Args:              takes(1, math.MaxInt),
+		ValidArgsFunction: s.complete(math.MaxInt),
+	}
+	asJSON := jsonFlag(cmd)
+
+	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
+		result, err := on.runner(cmd).Restart(ctx, words[0], words[1:])
+		for _, w := range result.Warnings {
+			cmd.PrintErrln(paint(cmd.ErrOrStderr(), yellow, w.Title+":"), oneLine(w.Text))
+		}
+
+		if *asJSON {
+			restarted := map[string][]string{"restarted": append([]string{}, result.Instances...)}
+			return errors.Join(err, printJSON(cmd.OutOrStdout(), restarted))
+		}
+		if err == nil {
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), task.RestartText(result))
+		}
+		return err
+	})
+	return cmd
+}
+
+func backupCommand(s *settings) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "backup [NAME]",
+		Short: "Make a backup now, and print its ID",
+		Long: `Back up a stack, an App or an instance to each of its repositories now. Without
+a name, back up all that have the argument backup.`,
+		Example:           "  homelabops backup shop\n  homelabops backup --json",
+		Args:              takes(0, 1),
+		ValidArgsFunction: s.complete(1),
+	}
+	asJSON := jsonFlag(cmd)
+
+	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
+		made, err := on.runner(cmd).BackUp(ctx, cmp.Or(words...))
+		if *asJSON {
+			return errors.Join(err, printJSON(cmd.OutOrStdout(), append([]task.Backup{}, made...)))
+		}
+
+		for _, b := range made {
+			fmt.Fprintln(cmd.OutOrStdout(), b)
+		}
+		return err
+	})
+	return cmd
+}
+
+// member is an instance in the output of switchover.
+type member struct {
+	Instance string `json:"instance"`
+	Node     string `json:"node"`
+}
+
+func memberOf(p renderer.Peer) member { return member{p.Instance, p.Node} }
+
+func switchoverCommand(s *settings) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "switchover NAME",
+		Short: "Move the primary of a database to another member",
+		Long: `Move the primary of a postgres App, or the leader of an etcd App, to a member
+that has caught up. No committed write is lost, but clients have to reconnect.`,
+		Example:           "  homelabops switchover pg-db\n  homelabops switchover pg-db --to node2",
+		Args:              takes(1, 1),
+		ValidArgsFunction: s.complete(1),
+	}
+	to := cmd.Flags().String("to", "", "`NODE` or instance of the new primary (default: any standby that is ready)")
+	asJSON := jsonFlag(cmd)
+
+	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
+		result, err := on.runner(cmd).Switchover(ctx, words[0], *to)
+		if err != nil {
+			return err
+		}
+
+		if *asJSON {
+			return printJSON(cmd.OutOrStdout(), map[string]member{"from": memberOf(result.From), "to": memberOf(result.To)})
+		}
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), task.SwitchoverText(result))
+		return err
+	})
+	return cmd
+}

@@ -1,0 +1,272 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// Restarted is the result of Restart.
+type Restarted struct {
+	Instances []string // that are healthy again, in the order of their restarts
+	Warnings  app.Warnings
+}
+
+// Restart restarts the instances of an App one at a time, and waits until each is healthy. The leader of a cluster comes last, after it has
+// handed its role over. want must have the deployed configuration, but needs no secrets. Errors are of type *Failure.
+func (e *Engine) Restart(ctx context.Context, want plan.Request) (result Restarted, err error) {
+	const doing = "restart it"
+	err = e.withDeployed(ctx, want, doing, func(ctx context.Context, r *run) error {
+		defer func() { result.Warnings = r.warnings }()
+
+		order, err := r.restartOrder(ctx)
+		if err != nil {
+			return unchanged(nil, r.name, doing, err)
+		}
+		for _, name := range r.seen.Unreachable() {
+			r.warn("Not restarted", "the node of %s is offline.", name)
+		}
+
+		for _, rep := range order {
+			if err := r.restartReplica(ctx, rep); err != nil {
+				return r.restartFailure(ctx, rep, err, result.Instances)
+			}
+			result.Instances = append(result.Instances, rep.Instance)
+		}
+		return nil
+	})
+	return result, err
+}
+
+// withDeployed locks an App, and calls do with a run whose plan changes nothing. doing is the task, for the text of an error.
+func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing string, do func(context.Context, *run) error) error {
+	name := want.App.Name
+	locked, ctx, release, err := e.lock(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer release(false)
+
+	seen, err := locked.Observe(ctx, name, inventory.App{})
+	if err == nil {
+		err = checkAtRest(seen)
+	}
+	if err != nil {
+		return unchanged(nil, name, doing, err)
+	}
+
+	r, err := locked.newIdleRun(ctx, want, seen)
+	if err != nil {
+		return unchanged(nil, name, doing, err)
+	}
+	defer r.router.Close()
+	return do(ctx, r)
+}
+
+// checkAtRest returns an error if only an apply may start the instances of an App.
+func checkAtRest(seen inventory.App) error {
+	switch {
+	case seen.First() == nil && len(seen.Hidden) > 0:
+		return seen.HiddenError()
+	case seen.Halted():
+		return errors.New("running = false has stopped it. Remove that line, and apply")
+	case seen.WasInterrupted(), seen.Unfinished():
+		return errors.New("an apply was interrupted. Apply again first")
+	}
+	return nil
+}
+
+func (e *Engine) newIdleRun(ctx context.Context, want plan.Request, seen inventory.App) (*run, error) {
+	kind, err := e.Types.Get(want.App.Type)
+	if err != nil {
+		return nil, err
+	}
+
+	p := plan.Unchanged(seen)
+	p.Class, _ = plan.ClassOf(kind, want.App)
+	want.Prior = plan.Prior{App: seen, Generations: map[string]int{}}
+	for _, t := range p.Tasks {
+		want.Prior.Generations[t.Replica.Key] = t.Generation
+	}
+
+	if reader, has := kind.(renderer.SecretReader); has {
+		want.App.Secrets, err = reader.ReadSecrets(ctx, e.Instances(), want.App, seen.First().Name)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	r, err := e.newRun(ctx, want, kind, p, seen)
+	if err != nil {
+		return nil, err
+	}
+	r.addReplicas(nil)
+	return r, nil
+}
+
+// hasPeers reports whether the App is a cluster with more than one member.
+func (r *run) hasPeers() bool {
+	return r.members != nil && len(r.seen.Instances())+len(r.seen.Hidden) > 1
+}
+
+// restartOrder puts the stopped replicas first, so that they can serve while the others restart.
+func (r *run) restartOrder(ctx context.Context) ([]*replica, error) {
+	var stopped, running []string
+	for _, rep := range r.replicas {
+		if rep.Current.Running() {
+			running = append(running, rep.Replica.Key)
+		} else {
+			stopped = append(stopped, rep.Replica.Key)
+		}
+	}
+
+	_, canInspect := r.kind.(renderer.Inspector)
+	switch offline := r.seen.Unreachable(); {
+	case r.members != nil && !canInspect:
+		return nil, errors.New("a Kubernetes node has to be drained first. For each node, run `kubectl drain`, `incus restart` and `kubectl uncordon`")
+	case !r.hasPeers():
+	case len(offline) > 0:
+		return nil, fmt.Errorf("%w: the cluster already lacks %s. Bring its node back first", inventory.ErrOffline, inventory.Joined(offline))
+	case len(stopped) > 0: // only an apply knows how to start a cluster that has lost its quorum
+		return nil, fmt.Errorf("its member %s is stopped. Apply first", r.replica(stopped[0]).Instance)
+	default:
+		var err error
+		if running, err = r.members.LeaderLast(ctx, running); err != nil {
+			return nil, err
+		}
+	}
+
+	var order []*replica
+	for _, key := range slices.Concat(stopped, running) {
+		order = append(order, r.replica(key))
+	}
+	return order, nil
+}
+
+// restartReplica always returns the instance to service, because the next plan would otherwise have to repair its ports and endpoints.
+func (r *run) restartReplica(ctx context.Context, rep *replica) error {
+	if err := context.Cause(ctx); err != nil {
+		return retry.ExplainCancel(err)
+	}
+	if r.hasPeers() {
+		if err := r.releaseFromCluster(ctx, rep); err != nil {
+			return err
+		}
+	}
+
+	err := r.stopForRestart(ctx, rep)
+	if err == nil {
+		r.log(ctx, "start "+rep.Instance+" and check its health", app.IsStep())
+		var now *inventory.Instance
+		now, err = r.restart(ctx, r.want.AppOf(rep.Replica.Key), rep)
+		rep.Current = cmp.Or(now, rep.Current)
+	}
+
+	wasCancelled := ctx.Err() != nil
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+	if wasCancelled && rep.requested.stop {
+		err = errors.Join(err, r.instances.Start(ctx, rep.Instance))
+	}
+	return errors.Join(err, r.returnToService(ctx, rep))
+}
+
+// releaseFromCluster waits until the cluster can do without a member, and moves the leader's role away from it.
+func (r *run) releaseFromCluster(ctx context.Context, rep *replica) error {
+	if err := r.members.Tolerates(ctx, rep.Replica.Key, rep.Instance, renderer.StepRestart); err != nil {
+		return err
+	}
+
+	leader, _, err := r.members.Leader(ctx)
+	if err != nil || leader.Instance != rep.Instance {
+		return err
+	}
+	r.log(ctx, "switch over from "+rep.Instance, app.IsStep())
+	return r.members.HandOver(ctx, rep.Replica.Key, rep.Instance)
+}
+
+func (r *run) stopForRestart(ctx context.Context, rep *replica) error {
+	if !rep.Current.Running() {
+		return nil
+	}
+
+	if r.another(rep) == nil { // its clients have nowhere else to go
+		r.makeClientsWait(ctx, rep.Current)
+	} else {
+		r.log(ctx, "drain "+rep.Instance, app.IsStep())
+		if err := r.routeAway(ctx, rep); err != nil {
+			return retry.ExplainCancel(err)
+		}
+	}
+
+	r.log(ctx, "stop "+rep.Instance, app.IsStep())
+	rep.requested.stop = true
+	return r.stopOld(ctx, rep)
+}
+
+// returnToService undoes stopForRestart for the endpoint, the published ports and the Apps that use this one.
+func (r *run) returnToService(ctx context.Context, rep *replica) error {
+	r.router.Reset(rep.Instance)
+	now, err := r.reader().Instance(ctx, r.name, rep.Instance)
+	if err != nil || now == nil || !now.Running() {
+		return err
+	}
+
+	if len(now.Addresses()) == 0 { // a cancelled restart has not waited for one
+		s := r.subject(r.want.App, now)
+		if err := r.checker.AwaitAddress(ctx, s, r.Clock.Now().Add(retry.ReloadLimit)); err != nil {
+			return err
+		}
+		now = s.Seen
+	}
+
+	if r.want.App.Floating != nil { // the drain has lowered its priority
+		back := renderer.Handover{App: r.want.App, Generation: now.Tags.Generation, Green: renderer.Target{Instance: now.Name}, Machine: r.instances}
+		if err := r.kind.Promote(ctx, back); err != nil {
+			return err
+		}
+	}
+
+	err = errors.Join(r.router.Point(ctx, now), r.router.OpenPorts(ctx), r.router.Confirm(ctx))
+	r.router.Announce(ctx)
+	return err
+}
+
+// restartFailure describes the failed restart of a replica. done has the instances that were restarted before it.
+func (r *run) restartFailure(ctx context.Context, rep *replica, cause error, done []string) *Failure {
+	f := &Failure{Kind: cause, App: r.name, Instance: rep.Instance, Doing: "restart " + rep.Instance, Cause: cause}
+	if len(done) > 0 {
+		f.Now = append(f.Now, "Restarted: "+inventory.Joined(done)+".")
+	}
+	if rep.restarted == nil && !rep.requested.stop {
+		f.Now = append(f.Now, rep.Instance+" was not stopped.")
+		return f
+	}
+
+	wasCancelled := ctx.Err() != nil
+	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
+	defer stop()
+	switch now, err := r.reader().Instance(ctx, r.name, rep.Instance); {
+	case err != nil || now == nil:
+	case !now.Running():
+		f.Now = append(f.Now, rep.Instance+" is stopped.")
+	case wasCancelled:
+		f.Now = append(f.Now, rep.Instance+" was started again, but its health was not checked.")
+	default:
+		f.Now = append(f.Now, rep.Instance+" runs, but is not healthy.")
+	}
+
+	if !wasCancelled {
+		f.Output = r.outputOf(ctx, rep.Instance, cause)
+		f.Advice = "Fix the cause, and restart it again. " + r.logAdvice(rep.Instance)
+	}
+	return f
+}
