@@ -26,16 +26,21 @@ import (
 func TestBadInputGetsOneLine(t *testing.T) {
 	empty := incustest.New().Transport()
 	for line, want := range map[string]string{
-		"stauts":                 "Did you mean this? status",
-		"status shop":            `project default has no stack, App or instance "shop". It has: none`,
-		"logs":                   "usage: homelabops logs NAME",
-		"logs -t shop":           "See `homelabops logs --help`",
-		"logs --tail few shop":   "--tail takes a number",
-		"exec shop":              "usage: homelabops exec",
-		"exec shop web --":       "usage: homelabops exec",
-		"cp a ./b:c":             "write one side as STACK/SERVICE:PATH",
-		"cp shop:/a -":           "For a stream",
-		"cp --backup latest a b": "with --backup, write the source as",
+		"stauts":                  "Did you mean this? status",
+		"run shop web":            "Did you mean this? exec",
+		"restart":                 "usage: homelabops restart NAME",
+		"restart shop":            `project default has no stack, App or instance "shop". It has: none`,
+		"backup":                  "nothing in project default has the argument `backup`",
+		"history shop:/a shop-g0": "usage: homelabops history",
+		"status shop":             `project default has no stack, App or instance "shop". It has: none`,
+		"logs":                    "usage: homelabops logs NAME",
+		"logs -t shop":            "See `homelabops logs --help`",
+		"logs --tail few shop":    "--tail takes a number",
+		"exec shop":               "usage: homelabops exec",
+		"exec shop web --":        "usage: homelabops exec",
+		"cp a ./b:c":              "write one side as STACK/SERVICE:PATH",
+		"cp shop:/a -":            "For a stream",
+		"cp --backup latest a b":  "with --backup, write the source as",
 	} {
 		var out strings.Builder
 		root := rootCommand(provider.Options{Transport: empty, Configuration: t.TempDir()})

@@ -28,6 +28,7 @@ type execFlags struct {
 func execCommand(s *settings) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "exec [flags] NAME [SERVICE] [--] COMMAND [ARGUMENT...]",
+		SuggestFor:        []string{"run"},
 		Short:             "Run a command as the service's user, with its folder and variables",
 		Example:           "  homelabops exec shop web sh\n  homelabops exec -T shop db pg_dumpall -U postgres >dump.sql",
 		ValidArgsFunction: s.complete(2),

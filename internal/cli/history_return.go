@@ -36,6 +36,9 @@ func (s server) wayBack(ctx context.Context, name, chosen string) (wayBack, erro
 	}
 
 	w := wayBack{entry: e, Owner: p.owner(), Images: map[string]string{}}
+	if p.replicas[0].Tags.Restored == e.Name { // the argument acts only when it changes, and no old image may start before that
+		w.addStep("Remove restore_point from the resource, and run `homelabops apply`. That line has acted once, and has to be absent for one apply.")
+	}
 	for _, r := range p.replicas.firstOfEach() {
 		if at := slices.IndexFunc(then, func(a restore.App) bool { return a.Name == r.Tags.App }); at >= 0 {
 			w.putBack(r, then[at], s.Remotes)
@@ -47,9 +50,6 @@ func (s server) wayBack(ctx context.Context, name, chosen string) (wayBack, erro
 		}
 	}
 
-	if p.replicas[0].Tags.Restored == e.Name { // the argument acts only when it changes
-		w.addStep("Remove restore_point from the resource, and run `homelabops apply`. That line has acted once, and has to be absent for one apply.")
-	}
 	w.addStep("In the resource with name = %q, set `restore_point = %q`.", p.owner(), e.Name)
 	w.addStep("Run `homelabops apply`.")
 	return w, nil

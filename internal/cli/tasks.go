@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/task"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -36,9 +37,10 @@ switchover. Unless you name them, services that have ended stay stopped.`,
 	asJSON := jsonFlag(cmd)
 
 	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
-		result, err := on.runner(cmd).Restart(ctx, words[0], words[1:])
+		secrets := &mask.Mask{} // an error quotes the output of the service, and may end up in the log of a CI job
+		result, err := on.runner(cmd).Restart(secrets.In(ctx), words[0], words[1:])
 		for _, w := range result.Warnings {
-			cmd.PrintErrln(paint(cmd.ErrOrStderr(), yellow, w.Title+":"), oneLine(w.Text))
+			cmd.PrintErrln(paint(cmd.ErrOrStderr(), yellow, w.Title+":"), oneLine(secrets.Message(w.Text)))
 		}
 
 		if *asJSON {

@@ -64,6 +64,7 @@ func TestARefusedReturnNamesTheComposeFileAndOffersNoDestroy(t *testing.T) {
 	refused := s.Plan(With(s.Tag("1.1.0"), "restore_point", "shop-g0")).Diagnostics
 	Says(t, refused, "Change refused", "In the Compose file, give the service", "homelabops history shop shop-g0")
 	Omits(t, refused, "destroy")
+	Omits(t, s.Plan(With(s.Config, "restore_point", "shop-g0")).Diagnostics, "Other Apps are affected")
 }
 
 func TestAnEditWithoutEffectIsNamedAlthoughNothingChanges(t *testing.T) {

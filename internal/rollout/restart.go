@@ -32,7 +32,7 @@ func (e *Engine) Restart(ctx context.Context, want plan.Request) (result Restart
 			return unchanged(nil, r.name, doing, err)
 		}
 		for _, name := range r.seen.Unreachable() {
-			r.warn("Not restarted", "the node of %s is offline.", name)
+			r.add(NotRestarted(name))
 		}
 
 		for _, rep := range order {
@@ -44,6 +44,11 @@ func (e *Engine) Restart(ctx context.Context, want plan.Request) (result Restart
 		return nil
 	})
 	return result, err
+}
+
+// NotRestarted returns the warning about an instance on an offline node.
+func NotRestarted(instance string) app.Warning {
+	return app.Warningf("Not restarted", "the node of %s is offline.", instance)
 }
 
 // withDeployed locks an App, and calls do with a run whose plan changes nothing. doing is the task, for the text of an error.
@@ -117,7 +122,7 @@ func (r *run) hasPeers() bool {
 	return r.members != nil && len(r.seen.Instances())+len(r.seen.Hidden) > 1
 }
 
-// restartOrder puts the stopped replicas first, so that they can serve while the others restart.
+// restartOrder puts the stopped and the unhealthy replicas first, because they have to serve while the others restart.
 func (r *run) restartOrder(ctx context.Context) ([]*replica, error) {
 	var stopped, running []string
 	for _, rep := range r.replicas {
@@ -133,6 +138,7 @@ func (r *run) restartOrder(ctx context.Context) ([]*replica, error) {
 	case r.members != nil && !canInspect:
 		return nil, errors.New("a Kubernetes node has to be drained first. For each node, run `kubectl drain`, `incus restart` and `kubectl uncordon`")
 	case !r.hasPeers():
+		running = r.unhealthyFirst(ctx, running)
 	case len(offline) > 0:
 		return nil, fmt.Errorf("%w: the cluster already lacks %s. Bring its node back first", inventory.ErrOffline, inventory.Joined(offline))
 	case len(stopped) > 0: // only an apply knows how to start a cluster that has lost its quorum
@@ -149,6 +155,23 @@ func (r *run) restartOrder(ctx context.Context) ([]*replica, error) {
 		order = append(order, r.replica(key))
 	}
 	return order, nil
+}
+
+func (r *run) unhealthyFirst(ctx context.Context, keys []string) []string {
+	if len(keys) < 2 {
+		return keys
+	}
+
+	var unhealthy, healthy []string
+	for _, key := range keys {
+		s := r.subject(r.want.AppOf(key), r.replica(key).Current)
+		if r.checker.Check(ctx, s) != nil {
+			unhealthy = append(unhealthy, key)
+		} else {
+			healthy = append(healthy, key)
+		}
+	}
+	return append(unhealthy, healthy...)
 }
 
 // restartReplica always returns the instance to service, because the next plan would otherwise have to repair its ports and endpoints.
@@ -235,7 +258,8 @@ func (r *run) returnToService(ctx context.Context, rep *replica) error {
 		}
 	}
 
-	err = errors.Join(r.router.Point(ctx, now), r.router.OpenPorts(ctx), r.router.Confirm(ctx))
+	// An endpoint that has moved to another replica stays there, because this one may not be healthy.
+	err = errors.Join(r.router.Redirect(ctx, rep.planned.Current, now), r.router.OpenPorts(ctx), r.router.Confirm(ctx))
 	r.router.Announce(ctx)
 	return err
 }

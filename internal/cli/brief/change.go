@@ -91,7 +91,7 @@ func (c change) summary(action Action) string {
 
 func (c change) destruction() string {
 	if c.Deposed != "" {
-		return "DESTROY the old object of an earlier replacement"
+		return "DESTROY the old object of an earlier replacement" + c.effectsOfDestroy()
 	}
 	return "DESTROY" + c.subject() + c.effectsOfDestroy()
 }
@@ -179,8 +179,12 @@ func (c change) portChanges() (parts []string) {
 	if _, isKnown := c.after[attribute].([]any); !isKnown || terraform.IsMarked(c.Change.Unknown, attribute) {
 		attribute = "ports"
 	}
-	if !c.IsOurs() || c.after == nil || terraform.IsMarked(c.Change.Unknown, attribute) {
+	if !c.IsOurs() || c.after == nil {
 		return nil
+	}
+	isStackWithUnknownPorts := c.Type == "homelabops_stack" && terraform.IsMarked(c.Change.Unknown, "endpoints")
+	if isStackWithUnknownPorts || terraform.IsMarked(c.Change.Unknown, attribute) {
+		return []string{"its published ports are known only after apply"}
 	}
 
 	before, after := c.before.Texts(attribute), c.after.Texts(attribute)

@@ -66,7 +66,19 @@ func (r *Resource) addWarning(m Message) {
 		r.Differences = append(r.Differences, withoutEffect+strings.Join(m.Items(), " "))
 	default:
 		r.Warnings = append(r.Warnings, m)
+		slices.SortStableFunc(r.Warnings, func(a, b Message) int { return b.urgency() - a.urgency() })
 	}
+}
+
+// urgency sorts a loss of data first, and then a loss of protection, so that long routine warnings don't bury them.
+func (m Message) urgency() int {
+	switch {
+	case m.IsLoss():
+		return 2
+	case m.Title == app.UnprotectedTitle, m.Title == app.ExposedTitle:
+		return 1
+	}
+	return 0
 }
 
 // withoutEffect begins the entry of Resource.Differences that names the ignored keys of a Compose file.

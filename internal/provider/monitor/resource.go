@@ -38,6 +38,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	if req.Plan.Raw.IsNull() {
 		return // a deletion
 	}
+	resp.Diagnostics.Append(r.WarnOfRisks(req)...)
 	var next model
 	resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...)
 	status := next.Status.ValueString() // the framework makes it unknown if an argument changes

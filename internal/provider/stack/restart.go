@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
@@ -21,14 +22,25 @@ func Restart(ctx context.Context, c *connection.Connection, name string, service
 	r.Connection = c
 	r.hideSecrets(ctx, nil, nil)
 
+	var unchecked app.Warnings
 	choose := func(ctx context.Context, e *rollout.Engine) ([]plan.Request, error) {
 		all, err := stack.Observe(ctx, e, name, nil)
 		if err != nil {
 			return nil, err
 		}
-		return restartRequests(all, services)
+		wants, err := restartRequests(all, services)
+		for _, want := range wants {
+			if stored, _ := all[want.App.Name].Config(); stored.App.Health != nil && want.App.Health == nil {
+				unchecked.Addf("Health check skipped", "the check of %s needs a secret, so the restart only saw that it keeps running. "+
+					"`homelabops status %s` shows the result of its own check.", want.App.Name, name)
+			}
+		}
+		return wants, err
 	}
-	return operation.RestartServices(ctx, c.Engine, network.Network{Project: c.Project, Owner: name}, choose)
+
+	result, err := operation.RestartServices(ctx, c.Engine, network.Network{Project: c.Project, Owner: name}, choose)
+	result.Warnings.Add(unchecked...)
+	return result, err
 }
 
 func restartRequests(all stack.Services, chosen []string) (wants []plan.Request, err error) {

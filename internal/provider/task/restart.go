@@ -29,6 +29,11 @@ func (r Runner) Restart(ctx context.Context, name string, services []string) (ro
 
 	if t.isStack() {
 		result, err := stack.Restart(ctx, r.Connection, name, services)
+		if len(services) == 0 {
+			for _, instance := range t.offline {
+				result.Warnings.Add(rollout.NotRestarted(instance))
+			}
+		}
 		return result, r.explain(ctx, t, err)
 	}
 
@@ -50,7 +55,7 @@ func (t target) checkServices(chosen []string) error {
 
 	for _, service := range chosen {
 		if !slices.Contains(all, service) {
-			return fmt.Errorf("%s has no service %q. It has: %s", t.name, service, listOf(all))
+			return fmt.Errorf("%s has no service %q. It has: %s", t.name, service, choices(all, t.offline))
 		}
 	}
 	return nil

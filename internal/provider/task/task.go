@@ -44,6 +44,7 @@ func NewRunner(c *connection.Connection, tell func(line string)) Runner {
 type target struct {
 	name      string
 	instances []incus.Instance
+	offline   []string // the instances on offline nodes that may be its services. Incus shows only their names.
 }
 
 func (t target) isStack() bool { return t.instances[0].Config[app.KeyStack] != "" }
@@ -61,7 +62,7 @@ func targetsIn(project inventory.Project) map[string]target {
 	for _, raw := range project.Instances {
 		name := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp])
 		if name != "" && !temporary.IsInstance(raw.Name) && raw.Config[app.KeyLinkOf] == "" {
-			all[name] = target{name, append(all[name].instances, raw)}
+			all[name] = target{name: name, instances: append(all[name].instances, raw)}
 		}
 	}
 	return all
@@ -69,20 +70,26 @@ func targetsIn(project inventory.Project) map[string]target {
 
 // find returns the workload with a name. Its error lists the names that exist.
 func (r Runner) find(project inventory.Project, name string) (target, error) {
-	all := targetsIn(project)
-	if t, exists := all[name]; exists {
-		return t, nil
-	}
-
-	text := fmt.Sprintf("project %s has no stack, App or instance %q. It has: %s", r.Project, name, listOf(slices.Collect(maps.Keys(all))))
 	var offline []string
 	for _, raw := range project.Where(func(raw incus.Instance) bool { return raw.Unreachable() }) {
 		offline = append(offline, raw.Name)
 	}
-	if len(offline) > 0 {
-		text += ". On offline nodes: " + listOf(offline)
+
+	all := targetsIn(project)
+	t, exists := all[name]
+	if !exists {
+		return t, fmt.Errorf("project %s has no stack, App or instance %q. It has: %s", r.Project, name, choices(slices.Collect(maps.Keys(all)), offline))
 	}
-	return target{}, errors.New(text)
+	t.offline = slices.DeleteFunc(offline, func(instance string) bool { return !strings.HasPrefix(instance, name+"-") })
+	return t, nil
+}
+
+// choices lists the names that exist, and the instances whose owners are unknown because their nodes are offline.
+func choices(names, offline []string) string {
+	if len(offline) == 0 {
+		return listOf(names)
+	}
+	return listOf(names) + ". On offline nodes: " + listOf(offline)
 }
 
 func (r Runner) read(ctx context.Context, name string) (target, error) {
@@ -120,5 +127,5 @@ func (r Runner) explain(ctx context.Context, t target, err error) error {
 	case ctx.Err() != nil:
 		f.Cause, f.Advice = errors.New("it was cancelled"), ""
 	}
-	return &Error{outcome.Failure(ctx, r.Connection, t.noun(), err).Detail(), err}
+	return &Error{mask.Of(ctx).Message(outcome.Failure(ctx, r.Connection, t.noun(), err).Detail()), err}
 }

@@ -22,8 +22,8 @@ func (r *Resource) Deployed(ctx context.Context, c *connection.Connection, form 
 
 	m := r.kind.NewModel()
 	if !argument.Restore(ctx, &state, seen.Arguments()) || state.Get(ctx, m).HasError() {
-		return plan.Request{}, fmt.Errorf("the arguments of %s are not stored on its instances, because they are too large or from a later provider",
-			seen.Name)
+		return plan.Request{}, fmt.Errorf("the arguments of %s are not stored on its instances, because they are too large or from a later provider. "+
+			"To restart it, run `incus restart` for one instance after the other", seen.Name)
 	}
 
 	r.Connection = c

@@ -208,6 +208,10 @@ func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp
 		return
 	}
 
+	if resp.Diagnostics.Append(r.checkOnDestroy(bounded, removal.Owner, &resp.State)...); resp.Diagnostics.HasError() {
+		return
+	}
+
 	r.Connection.Names.NoteReplaced(r.onServer(cmp.Or(succession.Name, removal.Owner)))
 	warnings, err := operation.Destroy(bounded, r.Connection.Engine, removal)
 	resp.Diagnostics.Append(r.Report(ctx, header.Name.ValueString(), warnings, err)...)

@@ -2,6 +2,8 @@ package workload
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
@@ -18,6 +20,7 @@ const onDestroy = "on_destroy"
 const (
 	deletesInstances = "deletes its instances, with all files outside volumes"
 	deletesNoVolume  = deletesInstances + "; deletes no volume"
+	deletesVolumes   = deletesInstances + "; deletes the DATA of volume "
 )
 
 // OnDestroyAttribute returns the schema of the attribute on_destroy.
@@ -32,7 +35,7 @@ func OnDestroyAttribute() schema.Attribute {
 func (r *Lifecycle) describeDestroy(ctx context.Context, name string, state *tfsdk.State) diag.Diagnostics {
 	former := textOf(state.Raw, onDestroy)
 	if former == deletesNoVolume && attributesOf(state.Raw)["volumes"].IsNull() {
-		return nil // only an apply with volumes can change that, so a refresh saves the requests
+		return nil // only an apply with volumes can change that, and checkOnDestroy notices one that was killed
 	}
 
 	text, err := r.effectsOfDestroy(ctx, name)
@@ -55,7 +58,28 @@ func (r *Lifecycle) effectsOfDestroy(ctx context.Context, name string) (string, 
 	if len(doomed) == 0 {
 		return deletesNoVolume, nil
 	}
-	return deletesInstances + "; deletes the DATA of volume " + strings.Join(doomed, ", "), nil
+	return deletesVolumes + strings.Join(doomed, ", "), nil
+}
+
+// checkOnDestroy refuses to delete data that the plan has not named, as after a killed apply or with an old saved plan. It then corrects the
+// state, so that the next plan names the data.
+func (r *Lifecycle) checkOnDestroy(ctx context.Context, name string, state *tfsdk.State) diag.Diagnostics {
+	planned := textOf(state.Raw, onDestroy)
+	list, namesVolumes := strings.CutPrefix(planned, deletesVolumes)
+	if r.noun == "stack" || (!namesVolumes && planned != deletesNoVolume) { // any other plan has said that it may delete data
+		return nil
+	}
+
+	doomed, _ := r.Connection.Engine.DoomedVolumes(ctx, name) // the destroy reads them too, and reports the error
+	unnamed := slices.DeleteFunc(slices.Clone(doomed), func(volume string) bool { return slices.Contains(strings.Split(list, ", "), volume) })
+	if len(unnamed) == 0 {
+		return nil
+	}
+
+	diags := state.SetAttribute(ctx, path.Root(onDestroy), deletesVolumes+strings.Join(doomed, ", "))
+	diags.AddError("Plan is stale", fmt.Sprintf("%s %q: the destroy would delete the data of volume %s, which its plan has not named.\n\n"+
+		"Nothing was changed. Run the command again: its plan now names that volume.", r.Noun, name, strings.Join(unnamed, ", ")))
+	return diags
 }
 
 // planOnDestroy keeps the attribute out of the plan of an update that changes no volume and no replica.

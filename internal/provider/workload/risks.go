@@ -24,23 +24,34 @@ type risk struct {
 	title    string
 	argument string // its path, in which * stands for each key of a map
 	applies  func(before, after tftypes.Value) bool
+	exempt   func(before, after tftypes.Value) bool // gets the objects that have the argument; nil for no exemption
 	effect   string
 	isSecret bool
 }
 
 var risks = []risk{
 	{title: app.UnprotectedTitle, argument: "backup/to", applies: isRemoved, effect: "No further backups are made"},
-	{title: app.UnprotectedTitle, argument: "backup/also_to", applies: losesElement, effect: "The removed repository gets no further backups"},
+	{
+		title: app.UnprotectedTitle, argument: "backup/also_to", applies: losesElement, exempt: keepsRepositories,
+		effect: "The removed repository gets no further backups",
+	},
 	{title: app.UnprotectedTitle, argument: "backup/folders", applies: losesElement, effect: "Further backups lack the removed folder"},
-	{title: app.UnprotectedTitle, argument: "backup/exclude", applies: gainsElement, effect: "Further backups lack what is added"},
+	{title: app.UnprotectedTitle, argument: "backup/exclude", applies: gainsElement, exempt: isAdded, effect: "Further backups lack what is added"},
 	{title: app.UnprotectedTitle, argument: "backup/drill_every", applies: isRemoved, effect: "No restore is tried any more"},
-	{title: app.UnprotectedTitle, argument: "rollout/keep_snapshots", applies: falls(argument.DefaultKeepSnapshots), effect: "Fewer restore points are kept"},
+	{
+		title: app.UnprotectedTitle, argument: "rollout/keep_snapshots", applies: falls(argument.DefaultKeepSnapshots),
+		effect: "Updates keep only that many restore points, and DELETE the others",
+	},
 	{title: app.UnprotectedTitle, argument: "rollout/rehearse", applies: ceasesToBe(true), effect: "Updates are no longer tried on a copy first"},
 	{title: app.UnprotectedTitle, argument: "health", applies: isRemoved, effect: "Updates no longer have to pass this check"},
-	{title: app.UnprotectedTitle, argument: "volumes/*/retain", applies: becomes(false), effect: "A destroy or a replacement deletes the DATA of the volume"},
+	{title: app.UnprotectedTitle, argument: "overrides/*/health", applies: isRemoved, effect: "Updates no longer have to pass this check"},
+	{
+		title: app.UnprotectedTitle, argument: "volumes/*/retain", applies: becomes(false), exempt: isAdded,
+		effect: "A destroy or a replacement deletes the DATA of the volume",
+	},
 
-	{title: app.ExposedTitle, argument: "config/security.privileged", applies: becomes("true"), effect: privileged},
-	{title: app.ExposedTitle, argument: "overrides/*/config/security.privileged", applies: becomes("true"), effect: privileged},
+	{title: app.ExposedTitle, argument: "config/security.privileged", applies: isTurnedOn, effect: privileged},
+	{title: app.ExposedTitle, argument: "overrides/*/config/security.privileged", applies: isTurnedOn, effect: privileged},
 
 	// Of homelabops_backup.
 	{title: app.UnprotectedTitle, argument: "keep", applies: keepsFewer, effect: "The next backup DELETES the earlier ones that this no longer keeps"},
@@ -72,6 +83,10 @@ func (k risk) visit(at, rest []string, before, after tftypes.Value, warnings *ap
 		if after.IsFullyKnown() && k.applies(before, after) {
 			warnings.Addf(k.title, "%s changes from %s to %s. %s.", strings.Join(at, "."), k.show(before), k.show(after), k.effect)
 		}
+		return
+	}
+
+	if len(rest) == 1 && k.exempt != nil && k.exempt(before, after) {
 		return
 	}
 
@@ -126,8 +141,10 @@ func showValue(value tftypes.Value) string {
 }
 
 func elementsOf(list tftypes.Value) (all []tftypes.Value) {
-	_ = list.As(&all) // it stays empty for null
-	return all
+	if !list.IsNull() {
+		_ = list.As(&all) // it stays empty if the list is unknown
+	}
+	return slices.Clip(all)
 }
 
 func numberOf(value tftypes.Value, unset int64) int64 {
@@ -140,6 +157,27 @@ func numberOf(value tftypes.Value, unset int64) int64 {
 }
 
 func isRemoved(before, after tftypes.Value) bool { return !before.IsNull() && after.IsNull() }
+
+func isAdded(before, after tftypes.Value) bool { return isRemoved(after, before) }
+
+// isTurnedOn is for a setting of Incus, which has several words for true.
+func isTurnedOn(before, after tftypes.Value) bool {
+	isOn := func(value tftypes.Value) bool {
+		var text string
+		return !value.IsNull() && value.As(&text) == nil && app.IsTrue(text)
+	}
+	return !isOn(before) && isOn(after)
+}
+
+// keepsRepositories reports whether each repository that has left also_to has become that of the argument to.
+func keepsRepositories(before, after tftypes.Value) bool {
+	was, is := attributesOf(before), attributesOf(after)
+	if is["to"].IsNull() {
+		return false
+	}
+	now := append(elementsOf(is["also_to"]), is["to"])
+	return !slices.ContainsFunc(elementsOf(was["also_to"]), func(name tftypes.Value) bool { return !slices.ContainsFunc(now, name.Equal) })
+}
 
 func losesElement(before, after tftypes.Value) bool {
 	return slices.ContainsFunc(elementsOf(before), func(element tftypes.Value) bool { return !slices.ContainsFunc(elementsOf(after), element.Equal) })

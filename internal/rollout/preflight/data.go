@@ -82,7 +82,7 @@ func OverwriteNotices(ctx context.Context, c Subject) (all []inventory.Problem) 
 			if f.Volume == "" || tree.Volume == "" {
 				continue
 			}
-			kept, lost := "Its version stays in the restore point of this update", c.Want.Rollout.KeepSnapshots == 0 || t.MovesData(f.Volume)
+			kept, lost := "Unless Terraform replaces the resource, its version stays in the restore point of this update", c.Want.Rollout.KeepSnapshots == 0 || t.MovesData(f.Volume)
 			if lost {
 				kept = "Its version is lost, because no restore point of this update stays"
 			}

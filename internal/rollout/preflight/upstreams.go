@@ -18,7 +18,7 @@ func ConnectsByName(kind renderer.Renderer, a renderer.App, p plan.Plan) bool {
 // UpstreamNotices returns the plan's warnings about the App's upstreams, and about the Apps that use it.
 func UpstreamNotices(ctx context.Context, c Subject) (all []inventory.Problem, err error) {
 	if c.Plan.Downtime != "" {
-		all, err = c.Upstreams.DowntimeNotices(ctx, c.Want.App)
+		all, err = c.Upstreams.DowntimeNotices(ctx, c.Want.App, c.Seen.Project)
 	}
 	if err != nil || !ConnectsByName(c.Kind, c.Want.App, c.Plan) {
 		return all, err

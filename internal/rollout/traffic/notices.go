@@ -14,10 +14,10 @@ import (
 )
 
 // DowntimeNotices returns a downtime warning if other Apps depend on an App. The plan of a stack already names its own services that stop.
-func (u *Upstreams) DowntimeNotices(ctx context.Context, a renderer.App) ([]inventory.Problem, error) {
+func (u *Upstreams) DowntimeNotices(ctx context.Context, a renderer.App, project inventory.Project) ([]inventory.Problem, error) {
 	d, err := u.dependencies(ctx)
 	isOfSameStack := func(other string) bool {
-		return a.IsService() && slices.ContainsFunc(d.instances[other], func(i user) bool { return i.config[app.KeyStack] == a.Owner })
+		return a.IsService() && slices.ContainsFunc(project.OfApp(other), func(raw incus.Instance) bool { return raw.Config[app.KeyStack] == a.Owner })
 	}
 	users := slices.DeleteFunc(slices.Collect(maps.Keys(d.users(a.Name))), isOfSameStack)
 	if err != nil || len(users) == 0 {

@@ -183,7 +183,7 @@ func choices(all []Point) string {
 // versionProblems returns a problem for each App whose version can't use the data of a restore point.
 func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App) []inventory.Problem {
 	if then, _ := p.App(c.Want.App.Name); version.CheckStep(c.Plan.Versions, then.Version, c.Plan.From).Upgrade {
-		return []inventory.Problem{inventory.Refusal("restore point %s is from before the major upgrade to version %s, which has new volumes. "+
+		return []inventory.Problem{wrongChoice("restore point %s is from before the major upgrade to version %s, which has new volumes. "+
 			"Remove restore_point, and follow \"Return to the old version\" (%s)",
 			p.Name, c.Plan.From, app.Manual+"guides/postgres.md#return-to-the-old-version")}
 	}
@@ -205,7 +205,7 @@ func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App
 		}
 		now := cmp.Or(c.Want.Others.Versions[a.Name], i.Tags.Version)
 		if v := version.CheckStep(kind.Type().Versions, then.Version, now); !v.Allowed || v.Upgrade {
-			all = append(all, inventory.Refusal("restore point %[1]s has the data of version %[2]s of upstream App %[3]q, which version %[4]s can't open. "+
+			all = append(all, wrongChoice("restore point %[1]s has the data of version %[2]s of upstream App %[3]q, which version %[4]s can't open. "+
 				"To restore it by hand, run `incus storage volume copy POOL/VOLUME/%[1]s POOL/NAME` and `incus storage volume unset POOL NAME %[5]s`. "+
 				"Create an App of version %[2]s with existing = \"NAME\", and connect this App to it with the previous image. "+
 				"If this App has volumes, also set restore_point with restore = false", p.Name, then.Version, a.Name, now, app.KeyApp))

@@ -43,7 +43,7 @@ var refusals = map[string]string{
 var hints = map[string]string{
 	"build":       "the image is pulled",
 	"label_file":  "move its lines to labels",
-	"privileged":  `if the service needs it, set config = { "security.privileged" = "true" } in overrides`,
+	"privileged":  `if the service needs it, set config = { "security.privileged" = "true" } in overrides, which makes it root on the server`,
 	"pull_policy": "see follow_tags",
 	"runtime":     `for NVIDIA's, add a GPU to devices in overrides, and set config = { "nvidia.runtime" = "true" } there`,
 }

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
 	. "github.com/homelabops/terraform-provider-homelabops/internal/test/providertest"
@@ -83,7 +84,30 @@ func TestActionsRefuseWhatOnlyAnApplyMayDo(t *testing.T) {
 			t.Errorf("want a restart in the order of depends_on, without the stopped service:\n%s", progress)
 		}
 
-		s.KilledAtFirst("/snapshots$", With(s.Config, "variables", Values{"TAG": "1.1.0"}))
+		s.MustApply(s.Config)
+		s.MustNot("refresh", s.Refresh())
+		s.KilledAtFirst("/shop-web/state$", With(s.Config, "variables", Values{"TAG": "1.1.0"}))
 		refuses("restart", Values{"name": "shop"}, "an apply was interrupted")
 	})
+}
+
+func TestRestartKeepsTheEndpointAtAHealthyReplica(t *testing.T) {
+	t.Parallel()
+	r := NewWorld(t).App()
+	r.MustApply(Web())
+	r.Incus.OnExec = func(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
+		if c.Instance == "web-1-g0" {
+			return incus.ExecResult{ExitCode: 1}, nil
+		}
+		return incus.ExecResult{}, nil
+	}
+
+	progress, diagnostics := r.Invoke(t.Context(), "restart", Values{"name": "web"})
+	Says(t, diagnostics, "Restart failed", "web-1-g0 runs, but is not healthy")
+	if strings.Contains(progress, "web-0-g0") {
+		t.Errorf("the only healthy replica was restarted:\n%s", progress)
+	}
+	if endpoint, _ := r.Incus.Forward(incustest.DefaultNetwork, "10.99.1.1"); endpoint.Ports[0].TargetAddress != r.Incus.Address("web-0-g0") {
+		t.Error("the endpoint has left the healthy replica")
+	}
 }

@@ -44,6 +44,28 @@ func TestShortPlanNamesTheVolumesThatADestroyDeletes(t *testing.T) {
 	shortSays(t, r.Short(r.State, nil, "delete", "create"), "REPLACE", "down until", "deletes no volume")
 }
 
+func TestDestroyRefusesAVolumeThatItsPlanHasNotNamed(t *testing.T) {
+	t.Parallel()
+	r := NewWorld(t).App()
+	r.MustApply(Keeper(Allowed))
+	saved := r.PlanDestroy()
+	r.TagVolume("web-0-data", app.KeyRetain, "false")
+
+	Says(t, r.CarryOut(saved), "Plan is stale", "web-0-data", "Nothing was changed")
+	r.Has("web")
+	r.Expect("on_destroy", "deletes its instances, with all files outside volumes; deletes the DATA of volume web-0-data")
+	r.MustNot("destroy", r.Destroy())
+}
+
+func TestMoreProtectionIsNoWarning(t *testing.T) {
+	t.Parallel()
+	r := NewWorld(t).App()
+	r.MustApply(Keeper(Allowed))
+	scratch := Values{"volumes": Values{"data": Values{"path": "/data"}, "tmp": Values{"path": "/scratch", "retain": false}}}
+	Omits(t, r.Plan(Keeper(Allowed, scratch, Values{"backup": Values{"to": "default/offsite", "exclude": []any{"tmp"}}})).Diagnostics, app.UnprotectedTitle)
+	Warns(t, r.Plan(Keeper(Allowed, Values{"config": Values{"security.privileged": "yes"}})).Diagnostics, app.ExposedTitle)
+}
+
 func TestShortPlanNamesAVolumeThatWasDeletedByHand(t *testing.T) {
 	t.Parallel()
 	s := NewShop(t)
