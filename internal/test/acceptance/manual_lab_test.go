@@ -32,6 +32,7 @@ func TestOfficialReadme(t *testing.T) {
 	outputHas(t, r.types(0, "homelabops plan"), "2.7.4 → 2.7.5 (patch)", "1 to update")
 	r.types(0, tfApply)
 	answers(t, nil, "http://localhost:8080/release", "2.7.5")
+	r.types(0, "homelabops history dashboard")
 
 	const impatient = `rollout = { healthy_deadline = "30s" }`
 	r.sets(impatient)
