@@ -226,18 +226,25 @@ func closeJournal(r *run, ctx context.Context) error {
 // proxy on a shared network or a dependent App reaches a service as soon as it listens, also one that the update has only restarted.
 func keepIfWritten(b *rollback, ctx context.Context) error {
 	g := b.group
-	if !g.started.Load() || b.want.Rollout.DiscardsFailedData {
+	failed := restore.FailedRun{
+		HasRun: g.started.Load(), UserDiscards: b.want.Rollout.DiscardsFailedData, Inherited: g.Creates, Served: true, Joint: true,
+	}
+	if restore.DecideFailedData(failed) != restore.SaveFailedData {
 		return nil
 	}
+
 	var failing []restore.Failing
 	for _, n := range g.newcomers() {
 		next, err := n.startedInstance(ctx)
-		switch {
-		case err != nil:
+		if err != nil {
 			return b.notBegun(err)
-		case next == nil:
+		}
+		if next == nil {
 			continue
-		case hasCopies(next, n.rep.planned.Current):
+		}
+
+		failed.OnOtherNode = hasCopies(next, n.rep.planned.Current)
+		if restore.DecideFailedData(failed) != restore.SaveFailedData {
 			return nil
 		}
 		failing = append(failing, restore.Failing{Change: restoreChange(n.run), Instance: next, Volumes: n.rep.volumes})

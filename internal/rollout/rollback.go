@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -163,15 +164,19 @@ func (b *rollback) begin(ctx context.Context) {
 
 // keepsDataOf reports whether the rollback first keeps what a replica's new instance has written.
 func (r *run) keepsDataOf(rep *replica) bool {
-	switch {
-	case r.plan.Joint:
-		return r.group.kept != ""
-	case r.want.Rollout.DiscardsFailedData || !rep.mayHaveRun():
-		return false
-	case rep.Current == nil: // see restoreFound
-		return len(rep.found.Volumes) > 0 && !r.router.Served(rep.next.Name)
+	if r.plan.Joint {
+		return r.group.kept != "" // keepIfWritten has decided for the whole group
 	}
-	return rep.requested.stop && len(rep.Current.Mounts) > 0
+
+	hasEarlierData := len(rep.found.Volumes) > 0
+	if rep.Current != nil {
+		hasEarlierData = rep.requested.stop && len(rep.Current.Mounts) > 0
+	}
+	failed := restore.FailedRun{
+		HasRun: hasEarlierData && rep.mayHaveRun(), UserDiscards: r.want.Rollout.DiscardsFailedData,
+		Inherited: rep.Current == nil, Served: r.router.Served(rep.next.Name),
+	}
+	return restore.DecideFailedData(failed) == restore.SaveFailedData
 }
 
 // retry calls take for each replica that is not stuck, and records its error. It retries temporary errors for up to

@@ -129,13 +129,16 @@ func (u *undo) discardsData() bool {
 
 // keepsData reports whether the data that the rollback discards becomes a restore point first.
 func (u *undo) keepsData() bool {
-	if u.new == nil || !u.discardsData() || hasCopies(u.new, u.old) {
+	if u.new == nil || !u.discardsData() {
 		return false
 	}
-	if u.run != nil && u.run.want.Rollout.DiscardsFailedData {
-		return false
+
+	failed := restore.FailedRun{
+		HasRun:       u.leftover || u.written,
+		UserDiscards: u.run != nil && u.run.want.Rollout.DiscardsFailedData,
+		OnOtherNode:  hasCopies(u.new, u.old),
 	}
-	return u.leftover || u.written
+	return restore.DecideFailedData(failed) == restore.SaveFailedData
 }
 
 // hasCopies reports whether the new instance of a service has its volumes on another node than the old one. Its stack keeps those as a whole.
@@ -166,10 +169,13 @@ func (u *undo) keepData(ctx context.Context) error {
 // restoreFound restores the data that a new replica has inherited, unless the replica has received traffic in this apply. It comes before
 // the deletion of the instance, whose tags tell the next apply the snapshot's name if this one is interrupted.
 func (u *undo) restoreFound(ctx context.Context) error {
-	switch {
-	case u.rep == nil || u.rep.found.Name == "":
+	if u.rep == nil || u.rep.found.Name == "" {
 		return u.points().ReturnFound(ctx, &u.found, u.new, nil)
-	case !u.router.Served(u.leaving().Name):
+	}
+
+	failed := restore.FailedRun{Inherited: true, Served: u.router.Served(u.leaving().Name)}
+	switch {
+	case restore.DecideFailedData(failed) != restore.LeaveFailedData:
 		return u.points().ReturnFound(ctx, &u.found, u.new, u.set)
 	case len(u.found.Volumes) > 0, u.leftover:
 		u.warn(restore.DataKeptTitle, "replica %q received traffic before the rollback and may have changed data that was already in its volumes. "+

@@ -86,6 +86,7 @@ var tables = []table{
 	},
 	{path: "internal/rollout/recreate_disks_test.go", rules: []string{"recreate_disks.go"}},
 	{path: "internal/server/restore/ending_test.go", rules: []string{"ending.go"}},
+	{path: "internal/server/restore/failed_data_test.go", rules: []string{"failed_data.go"}},
 	{
 		path:  "internal/server/restore/journal_test.go",
 		rules: []string{"journal.go prepareRestore"},

@@ -48,10 +48,11 @@ type preparationSteps struct {
 func (j Journal) beforeRestore(keep Keeping, lastStart time.Time) preparationSteps {
 	ran := lastStart.After(j.LastStart) || (j.InUse && !j.Restoring)
 	served := j.Served != nil && !j.Restoring
+	saves := DecideFailedData(FailedRun{HasRun: true, UserDiscards: keep == KeepNothing, Joint: true}) == SaveFailedData
 	return preparationSteps{
-		keepInterrupted: ran && keep == KeepAll,
-		keepServed:      served && keep != KeepNothing,
-		deleteServed:    served && keep == KeepNothing,
+		keepInterrupted: ran && saves && keep != KeepNoted, // the apply that has written the journal has recorded its decision in Served
+		keepServed:      served && saves,
+		deleteServed:    served && !saves,
 		noteRestoring:   ran || !j.Restoring,
 	}
 }
