@@ -11,7 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
-// Sentinel errors of a run. Packages inventory and lease define more. The provider uses their texts as titles of diagnostics.
+// Sentinel errors of a run. Packages inventory and lease define more. provider/outcome has the title of the diagnostic for each.
 var (
 	// ErrStale means that the App changed after the plan was created. The run has changed nothing.
 	ErrStale = errors.New("plan is stale")

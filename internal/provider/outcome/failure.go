@@ -20,12 +20,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
-// titled lists the errors whose message becomes the title of the diagnostic. The first match wins.
-var titled = []error{
-	app.ErrNewerFormat, rollout.ErrRehearsal, recovery.ErrDrill, recovery.ErrRestore,
-	rollout.ErrRollbackFailed, rollout.ErrRolledBack, health.ErrExited, rollout.ErrGate, rollout.ErrSettle, lease.ErrHeld, inventory.ErrExists,
-	rollout.ErrStale, rollout.ErrImage, rollout.ErrUpstream, inventory.ErrRefused, inventory.ErrOffline,
-	inventory.ErrInvalidTag, rollout.ErrToken,
+// titles has the title of the diagnostic for each kind of error. The first match wins.
+var titles = []struct {
+	kind  error
+	title string
+}{
+	{app.ErrNewerFormat, "Provider is too old"},
+	{rollout.ErrRehearsal, "Rehearsal failed"},
+	{recovery.ErrDrill, "Drill failed"},
+	{recovery.ErrRestore, "Restore failed"},
+	{rollout.ErrRollbackFailed, "Rollback failed"},
+	{rollout.ErrRolledBack, "Rolled back"},
+	{health.ErrExited, "Main process exited"},
+	{rollout.ErrGate, "Health check timed out"},
+	{rollout.ErrSettle, "Unhealthy after promotion"},
+	{lease.ErrHeld, "App is locked"},
+	{inventory.ErrExists, "Name in use"},
+	{rollout.ErrStale, "Plan is stale"},
+	{rollout.ErrImage, "Image not available"},
+	{rollout.ErrUpstream, "Upstream not healthy"},
+	{inventory.ErrRefused, "Change refused"},
+	{inventory.ErrOffline, "Node is offline"},
+	{inventory.ErrInvalidTag, "Invalid tag"},
+	{rollout.ErrToken, "Token expires too soon"},
 }
 
 const keepAdvice = "Fix the cause and apply again. To keep the new instances for debugging, set on_failure = \"keep\"."
@@ -44,9 +61,9 @@ var advices = map[error]string{
 func Failure(ctx context.Context, c *connection.Connection, noun string, err error) diag.Diagnostic {
 	title := "Apply failed"
 	var kind error
-	for _, sentinel := range titled {
-		if errors.Is(err, sentinel) {
-			title, kind = strings.ToUpper(sentinel.Error()[:1])+sentinel.Error()[1:], sentinel
+	for _, one := range titles {
+		if errors.Is(err, one.kind) {
+			title, kind = one.title, one.kind
 			break
 		}
 	}

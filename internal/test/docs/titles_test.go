@@ -27,7 +27,7 @@ func TestEachTitleInTheManualExists(t *testing.T) {
 	}
 }
 
-// productStrings returns the string literals outside tests. It capitalizes them, as the provider does if an error becomes a title.
+// productStrings returns the string literals outside tests.
 func productStrings(t *testing.T) map[string]bool {
 	t.Helper()
 	all := map[string]bool{}
@@ -45,7 +45,7 @@ func productStrings(t *testing.T) map[string]bool {
 				continue
 			}
 			if text, _ := strconv.Unquote(literal.Value); text != "" {
-				all[strings.ToUpper(text[:1])+text[1:]] = true
+				all[text] = true
 			}
 		}
 	}
