@@ -12,7 +12,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -20,107 +19,6 @@ import (
 
 // 4a513180 copied a writable file into each instance that mounts it. Such a stack stays as it is until it next stops. Each file then moves to
 // its volume.
-
-// reading says which keys of the files count.
-type reading int
-
-const (
-	asWritten       reading = iota
-	withoutRestarts         // as 22a7f2de, which has ignored compose.Project.Restarts
-	withoutRecent           // as the releases that have ignored compose.Project.Recent
-	withoutOptions          // as 4a513180, which has also ignored the keys that need the launcher
-)
-
-// earlierReadings has the files as earlier releases have read them. Each is nil unless the stack may still run that way.
-type earlierReadings struct {
-	withoutRestarts  *compose.Project
-	withoutRecent    *compose.Project
-	filesInInstances *compose.Project
-}
-
-func (d *Draft) ignoresRecent(known Services) bool {
-	return len(d.Project.Recent) > 0 && !known.any(func(s *Service) bool { return s.Strict })
-}
-
-func (d *Draft) ignoresRestarts(known Services) bool {
-	return len(d.Project.Restarts) > 0 && !known.any(func(s *Service) bool { return s.Restarts })
-}
-
-func ignoresOptions(known Services) bool {
-	return !known.any(func(s *Service) bool { return s.Options })
-}
-
-// readAsBefore leaves out a reading that fails. The present one then takes its place.
-func (d *Draft) readAsBefore(ctx context.Context, known Services) (earlier earlierReadings) {
-	if len(known) == 0 {
-		return earlier
-	}
-
-	input := d.Input
-	input.WithoutRestarts = true
-	if d.ignoresRestarts(known) {
-		earlier.withoutRestarts, _ = compose.Load(ctx, input)
-	}
-	input.Lenient = true
-	if d.ignoresRecent(known) {
-		earlier.withoutRecent, _ = compose.Load(ctx, input)
-	}
-	if ignoresOptions(known) && d.keepsFilesInInstances(known) {
-		input.AsBefore = true
-		earlier.filesInInstances, _ = compose.Load(ctx, input)
-	}
-	return earlier
-}
-
-// planAsBefore returns the change of a stack that keeps running as an earlier release has read its files. It reports false if there is none.
-func (d *Draft) planAsBefore(prior *Prior, known Memory) (Change, bool) {
-	if prior == nil {
-		return Change{}, false
-	}
-
-	project := cmp.Or(d.earlier.filesInInstances, d.earlier.withoutRecent, d.earlier.withoutRestarts, d.Project)
-	read := withoutRecent
-	if project == d.earlier.withoutRestarts {
-		read = withoutRestarts
-	}
-	var waiting []string
-	if ignoresOptions(known.Services) {
-		project, waiting = project.WithoutOptions()
-		read = withoutOptions
-	}
-	if project == d.Project || (read == withoutOptions && d.Input.Subnet.IsValid()) {
-		return Change{}, false
-	}
-
-	c := d.planProject(project, read, prior, known)
-	if c.GetsInstances() {
-		return Change{}, false
-	}
-
-	if d.ignoresRecent(known.Services) {
-		waiting = append(waiting, d.Project.Recent...)
-	}
-	if d.ignoresRestarts(known.Services) {
-		waiting = append(waiting, d.Project.Restarts...)
-	}
-	c.Warnings.Add(d.waitingNotices(waiting, read)...)
-	return c, true
-}
-
-func (d *Draft) waitingNotices(keys []string, read reading) (all app.Warnings) {
-	const title = "Compose keys not yet in effect"
-	if len(keys) > 0 {
-		all.Addf(title, "an earlier provider has created the instances, and has ignored %s. "+
-			"These keys take effect with the next update that replaces a service. To start one, add any variable to a service.", strings.Join(keys, ", "))
-	}
-
-	changesBridge := func(s compose.Service) bool { return s.Segment.Index > 0 || s.Segment.Gateway.IsValid() }
-	if read == withoutOptions && slices.ContainsFunc(d.Project.Services, changesBridge) {
-		all.Addf(title, "that update moves the services to new bridges. If the server has a firewall, allow the bridges %s* now. "+
-			"A subnet with fixed addresses must be free by then.", network.Prefix)
-	}
-	return all
-}
 
 // keepsFilesInInstances reports whether the stack may run without the volumes of its writable files.
 func (d *Draft) keepsFilesInInstances(known Services) bool {
@@ -132,7 +30,7 @@ func (d *Draft) keepsFilesInInstances(known Services) bool {
 // modeNotices names the files that lose their readers when a stack of 4a513180 is first replaced.
 func (c Change) modeNotices() (all app.Warnings) {
 	for _, s := range c.Services {
-		if s.before == nil || s.before.Options || c.reading == withoutOptions {
+		if s.before == nil || s.before.level() > compose.FirstLevel || c.level == compose.FirstLevel {
 			continue
 		}
 		var paths []string

@@ -13,7 +13,7 @@ type Draft struct {
 	Arguments
 	Project *compose.Project
 
-	earlier earlierReadings
+	earlier earlierReading
 }
 
 // Load reads the files of a stack. known has its present services, which an earlier release may have created.
@@ -30,7 +30,7 @@ func Load(ctx context.Context, a Arguments, known Services) (*Draft, error) {
 	}
 
 	d := &Draft{Arguments: a, Project: project}
-	d.earlier = d.readAsBefore(ctx, known)
+	d.earlier = d.readAtStoredLevel(ctx, known)
 	return d, d.checkOverlay()
 }
 

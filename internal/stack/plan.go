@@ -14,20 +14,20 @@ import (
 
 // Plan returns the change from what the last refresh has found. prior is nil for a new stack. It does no I/O, and changes none of its inputs.
 func (d *Draft) Plan(prior *Prior, known Memory) Change {
-	if c, staysAsBefore := d.planAsBefore(prior, known); staysAsBefore {
+	if c, keepsLevel := d.planAtStoredLevel(prior, known); keepsLevel {
 		return c
 	}
-	return d.planProject(d.Project, asWritten, prior, known)
+	return d.planProject(d.Project, compose.Latest, prior, known)
 }
 
 // planner makes a Change. Nothing else writes to one.
 type planner struct{ Change }
 
-// planProject plans one reading of the files.
-func (d *Draft) planProject(project *compose.Project, read reading, prior *Prior, known Memory) Change {
+// planProject plans the files as they were read at a level.
+func (d *Draft) planProject(project *compose.Project, level compose.Level, prior *Prior, known Memory) Change {
 	p := planner{Change{prior: prior, known: known}}
 	p.blueprint = blueprint{
-		Arguments: d.Arguments, Project: project, reading: read,
+		Arguments: d.Arguments, Project: project, level: level,
 		formerServices: known.Services, cluster: known.Cluster,
 		keys: knownVolumes(d.Input.Name, known.Services), sharedKeys: knownFolders(d.Input.Name, known.Services),
 	}

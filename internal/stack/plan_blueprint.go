@@ -19,7 +19,7 @@ import (
 type blueprint struct {
 	Arguments
 	Project *compose.Project
-	reading reading
+	level   compose.Level
 
 	formerServices Services // as the last refresh has found them
 	keys           volumeKeys

@@ -93,8 +93,8 @@ func TestHowThePlanDescribesAnEdit(t *testing.T) {
 
 func TestSettingsThatAnEarlierReleaseIgnoredWaitForAReplacement(t *testing.T) {
 	file := strings.Replace(shop, "{MODE: a}", `{MODE: a}, mac_address: "02:00:00:00:00:01", tmpfs: ["/a:ro"], labels: [a=b]`, 1)
-	earlier := draftOf(t, file, func(a *Arguments) { a.Input.Lenient = true })
-	known := foundAfter(earlier.planProject(earlier.Project, withoutRecent, nil, Memory{}))
+	earlier := draftOf(t, file, func(a *Arguments) { a.Input.Level = compose.OptionsLevel })
+	known := foundAfter(earlier.planProject(earlier.Project, compose.OptionsLevel, nil, Memory{}))
 	prior := &Prior{Applied: true, Digest: earlier.Project.Digest}
 	same := draftAfter(t, known, file).Plan(prior, known)
 	if len(same.Descriptions()) > 0 || same.Project.Digest != prior.Digest || !strings.Contains(fmt.Sprint(same.Warnings), "mac_address of web") {

@@ -6,12 +6,13 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // exposureNotices names the existing services that more clients can reach after the change. The attribute endpoints has the published ports.
 func (c Change) exposureNotices() (all app.Warnings) {
 	for _, s := range c.staying() {
-		if s.before == nil || s.before.record == nil || !s.before.Strict {
+		if s.before == nil || s.before.record == nil || s.before.level() < compose.SwarmLevel {
 			continue
 		}
 		add := func(format string, args ...any) {

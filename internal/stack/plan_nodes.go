@@ -61,8 +61,8 @@ func (b blueprint) usesFixedAddresses() bool {
 		return true
 	}
 
-	isOnOverlay := b.Network.Uplink != ""        // OVN has addresses of its own
-	staysAsBefore := b.reading == withoutOptions // other addresses would replace its instances, only because the provider is newer
+	isOnOverlay := b.Network.Uplink != ""          // OVN has addresses of its own
+	staysAsBefore := b.level == compose.FirstLevel // other addresses would replace its instances, only because the provider is newer
 	return !isOnOverlay && !staysAsBefore && !b.hasOfflineNode()
 }
 

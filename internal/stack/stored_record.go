@@ -38,12 +38,11 @@ type summary struct {
 	SharedNamed map[string]string `json:"shared_named,omitempty"`
 	// OwnsShare is set if it writes to a share, and no second instance may.
 	OwnsShare bool `json:"owns_share,omitempty"`
-	// Options is set once the stack honours the keys that need the launcher.
-	Options bool `json:"options,omitempty"`
-	// Strict is set once the stack honours compose.Project.Recent.
-	Strict bool `json:"strict,omitempty"`
-	// Restarts is set once the stack honours compose.Project.Restarts.
-	Restarts bool `json:"restarts,omitempty"`
+	// Level is the level at which the files were read. Releases up to bb7b1b59 store only the three flags; see the methods level and setLevel.
+	Level    compose.Level `json:"level,omitempty"`
+	Options  bool          `json:"options,omitempty"`
+	Strict   bool          `json:"strict,omitempty"`
+	Restarts bool          `json:"restarts,omitempty"`
 	// Bridge is the network of its instances.
 	Bridge network.Bridge `json:"bridge,omitzero"`
 	// These repeat what the record has, because no apply can read that while its node is offline. See network.Access and openPorts.
@@ -105,9 +104,7 @@ func (b blueprint) newRecord(s compose.Service, order int, facts compose.Image, 
 			r.Summary.SharedNamed[named] = v.Folder
 		}
 	}
-	r.Summary.Options = b.reading != withoutOptions
-	r.Summary.Strict = b.reading < withoutRecent
-	r.Summary.Restarts = b.reading == asWritten
+	r.Summary.setLevel(b.level)
 	r.Env = b.Project.Env.Sets
 	r.Private = map[string][]string{}
 

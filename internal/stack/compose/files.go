@@ -21,7 +21,7 @@ import (
 // readFile completes f from a local file. Of its permissions, only what Git keeps counts, so that each clone plans the same.
 func (c *converter) readFile(local string, f renderer.File) (renderer.File, error) {
 	content, err := c.read(local, MaxTotalSize)
-	if info, _ := os.Stat(local); err == nil && info != nil && (info.Mode()&0o100 != 0 || (!c.AsBefore && isScript(runtime.GOOS, content))) {
+	if info, _ := os.Stat(local); err == nil && info != nil && (info.Mode()&0o100 != 0 || (c.reaches(OptionsLevel) && isScript(runtime.GOOS, content))) {
 		f.Mode = cmp.Or(f.Mode, 0o755)
 	}
 	f.Content, f.Secret = string(content), true // app.KeyContent stands for the files in hashes

@@ -92,7 +92,7 @@ func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
 	if !v.Modes["/"].Private() && !slices.ContainsFunc(v.Files, counts) {
 		delete(v.Modes, "/")
 	}
-	if c.AsBefore {
+	if !c.reaches(OptionsLevel) {
 		v.Modes = nil
 	}
 	return err
@@ -110,7 +110,7 @@ func isSavedPlan(file string) bool {
 
 func (c *converter) readEntry(folder, name string, v *renderer.CommonVolume) error {
 	local, f := filepath.Join(folder, name), renderer.File{Path: path.Join("/", name), Secret: true}
-	if target, err := os.Readlink(local); err == nil && name != "." && !c.AsBefore && !c.bringsIn(folder, name, target) {
+	if target, err := os.Readlink(local); err == nil && name != "." && c.reaches(OptionsLevel) && !c.bringsIn(folder, name, target) {
 		f.Content = renderer.LinkTo(filepath.ToSlash(target))
 		v.Files, v.Modes[f.Path] = append(v.Files, f), renderer.Mode{FileMode: fs.ModeSymlink | fs.ModePerm}
 		return nil

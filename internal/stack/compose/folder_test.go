@@ -55,7 +55,7 @@ func TestOnlyModesThatMatterChangeThePlan(t *testing.T) {
 		equal(t, "chmod", os.Chmod(filepath.Join(in.Root, "app/data/file"), mode), nil)
 		equal(t, mode.String(), load(t, in).Digest != first, changes)
 		before := in
-		before.AsBefore = true
+		before.Level = FirstLevel
 		equal(t, "as before", load(t, before).Digest, first)
 	}
 }

@@ -38,7 +38,7 @@ func (c *converter) addHostPath(m mount, source string) {
 	case !ofKernel(source):
 		device["shift"] = "true" // without it, root in the container couldn't write
 	}
-	if how := options.Propagation; how != "" && !strings.HasSuffix(how, "private") && !c.AsBefore {
+	if how := options.Propagation; how != "" && !strings.HasSuffix(how, "private") && c.reaches(OptionsLevel) {
 		// With rslave, Incus 7.0.2 would mount recursively, and LXC would fail.
 		device["propagation"] = "slave"
 		if strings.HasSuffix(how, "shared") {
@@ -77,7 +77,7 @@ func ofKernel(source string) bool {
 // withTilde undoes what compose-go 2.16 does in included and extended files: it puts the home folder of this machine in place of ~.
 func (r *reader) withTilde(source string) string {
 	home, err := os.UserHomeDir()
-	if err != nil || r.AsBefore {
+	if err != nil || !r.reaches(OptionsLevel) {
 		return source
 	}
 	result := source

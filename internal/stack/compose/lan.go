@@ -144,7 +144,7 @@ func (c *converter) readMAC() {
 		written = cmp.Or(written, c.config.MacAddress)
 		delete(c.Keys, "mac_address")
 	}
-	if mac := c.parseMAC(written); mac != "" && c.honoursRecent(c.config.Name, "mac_address") {
+	if mac := c.parseMAC(written); mac != "" && c.honours(SwarmLevel, c.config.Name, "mac_address") {
 		c.NIC["hwaddr"] = mac
 		c.Keys["mac_address"] = digest(mac, c.Keys["mac_address"])
 	}

@@ -39,8 +39,7 @@ type reader struct {
 	adoptable []string          // those that would without Input.Copied
 	exposed   []Database
 	env       Env
-	recent    []string
-	restarts  []string
+	settings  []Setting
 	absent    map[string]error
 	withheld  map[string][]substitution // the results of each text that has a private variable
 	guesses   guesser
@@ -98,26 +97,10 @@ func (r *reader) load(ctx context.Context) (*Project, error) {
 	r.noteOverrideFile()
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
 	return &Project{
-		Services: services, Digest: digestOf(services), Notes: notes, Folders: r.relative, Env: r.env, Recent: r.recent, Absent: r.absent,
-		Overlays: r.overlays(), Inactive: r.inactiveProfiles(), Restarts: r.restarts, InDocker: r.inDocker,
+		Services: services, Digest: digestOf(services), Notes: notes, Folders: r.relative, Env: r.env, Settings: r.settings, Absent: r.absent,
+		Overlays: r.overlays(), Inactive: r.inactiveProfiles(), InDocker: r.inDocker,
 		NestsPWD: len(r.seen) > len(r.Files) && (r.mentions("$PWD") || r.mentions("${PWD")),
 	}, nil
-}
-
-// honoursRecent adds a setting to Project.Recent, and reports whether it takes effect.
-func (r *reader) honoursRecent(service, setting string) bool {
-	if text := setting + " of " + service; !slices.Contains(r.recent, text) {
-		r.recent = append(r.recent, text)
-	}
-	return !r.Lenient && !r.AsBefore
-}
-
-// honoursRestart is honoursRecent for Project.Restarts.
-func (r *reader) honoursRestart(service, setting string) bool {
-	if text := setting + " of " + service; !slices.Contains(r.restarts, text) {
-		r.restarts = append(r.restarts, text)
-	}
-	return !r.WithoutRestarts && !r.Lenient && !r.AsBefore
 }
 
 func digestOf(services []Service) string {

@@ -129,10 +129,11 @@ func TestSettingsThatWereIgnoredChangeNothingUntilTheyAreHonoured(t *testing.T) 
 	all["raw.env"], all[".env"] = "BARE\n", "BARE=1"
 	in := input(t, all)
 	now := load(t, in)
-	equal(t, "recent", now.Recent, []string{"the variable BARE of web", "mac_address of web", "the read-only tmpfs of web"})
+	equal(t, "recent", now.Settings,
+		[]Setting{{"the variable BARE of web", SwarmLevel}, {"mac_address of web", SwarmLevel}, {"the read-only tmpfs of web", SwarmLevel}})
 	web := now.Services[0]
 	equal(t, "honoured", fmt.Sprint(web.NIC, web.App.Container.Options.Locked, web.App.Environment), "map[hwaddr:02:42:ac:11:00:02] [/a] map[BARE:1]")
-	in.Lenient = true
+	in.Level = OptionsLevel
 	web = load(t, in).Services[0]
 	equal(t, "ignored", fmt.Sprint(web.NIC, web.App.Container.Options.Locked, web.App.Environment), "map[] [] map[]")
 	equal(t, "keys", web.Keys["mac_address"]+web.Keys["labels"], "")

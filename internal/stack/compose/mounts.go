@@ -229,7 +229,7 @@ func (c *converter) addTmpfs(key string, t renderer.Tmpfs) {
 
 // lock makes a tmpfs read-only.
 func (c *converter) lock(t renderer.Tmpfs) {
-	if c.honoursRecent(c.config.Name, "the read-only tmpfs") {
+	if c.honours(SwarmLevel, c.config.Name, "the read-only tmpfs") {
 		c.App.Container.Options.Locked = append(c.App.Container.Options.Locked, withoutLink(t.Path))
 	}
 }

@@ -91,7 +91,7 @@ func (r *reader) containerNames(s Service, byName map[string]Service) (names []s
 	if s.App.Replicas == 1 && !s.Deploy.Global && config.ContainerName == "" { // the instances of several replicas have such names themselves
 		names = append(names, strings.ToLower(r.Name+"-"+s.Name+"-1"))
 	}
-	if r.isForSwarm() && !r.Lenient {
+	if r.isForSwarm() && r.reaches(SwarmLevel) {
 		names = append(names, strings.ToLower("tasks."+s.Name), strings.ToLower(r.Name+"_"+s.Name), strings.ToLower("tasks."+r.Name+"_"+s.Name))
 	}
 	for network := range config.Networks {
@@ -115,7 +115,7 @@ func (c *converter) readResolver() {
 			c.App.Container.Hosts = append(c.App.Container.Hosts, renderer.Host{Name: name, Address: address})
 		}
 	}
-	if len(c.project.Services) > 1 || (!c.AsBefore && slices.ContainsFunc(c.networksOf(config.Name), c.shared)) {
+	if len(c.project.Services) > 1 || (c.reaches(OptionsLevel) && slices.ContainsFunc(c.networksOf(config.Name), c.shared)) {
 		for key, values := range map[string][]string{"dns": config.DNS, "dns_search": config.DNSSearch} {
 			if len(values) > 0 {
 				c.ignore(key, "the service asks the stack's network, which knows the other services")

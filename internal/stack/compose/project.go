@@ -45,9 +45,7 @@ type Input struct {
 	// Copied has the folders that are volumes already. While Adopted covers one, it stays that volume, however the services mount it.
 	Copied []string
 	// Imported has the keys of the volumes that are filled from elsewhere; see KeyOf. Their folders are not read.
-	Imported []string
-	// AsBefore reads the files as 4a513180 did: each service has its own copy of a writable file, links are followed, and only Git's modes count.
-	AsBefore    bool
+	Imported    []string
 	Subnet      netip.Prefix // of the main bridge, from ParseSubnet; it overrides the files
 	Overlay     bool         // the stack has an overlay instead of bridges
 	HostNetwork HostNetwork
@@ -56,11 +54,10 @@ type Input struct {
 	DockerSocket string
 	// SharesSecretLabels lets the clients of the project's sockets read the labels that have secrets.
 	SharesSecretLabels bool
-	// Lenient leaves out the settings in Project.Recent, as b3915cf7 did. AsBefore implies it.
-	Lenient bool
-	// WithoutRestarts leaves out the settings in Project.Restarts, as 22a7f2de did. Lenient implies it.
-	WithoutRestarts bool
-	// PWDOfFile takes ${PWD} in an included or extended file for the folder of that file, as 27526c9d did.
+	// Level is the Level at which the files are read; 0 for Latest.
+	Level Level
+	// PWDOfFile takes ${PWD} in an included or extended file for the folder of that file, as 27526c9d did. It is no Level, because a stack
+	// keeps it for good: other paths would mean other data.
 	PWDOfFile bool
 }
 
@@ -97,10 +94,8 @@ type Project struct {
 	Inactive []string // the profiles of the services that don't run
 	Guesses  Guesses
 	NestsPWD bool // Input.PWDOfFile may make a difference
-	// Recent has the settings that earlier releases have ignored, such as "mac_address of web".
-	Recent []string
-	// Restarts is like Recent, for the settings that restart a service without the key restart.
-	Restarts []string
+	// Settings has the settings of the files that earlier releases have ignored.
+	Settings []Setting
 	// Absent has an error for each missing folder that must not be created, by the key of its volume. It counts if that is missing too.
 	Absent map[string]error
 }

@@ -17,7 +17,7 @@ func withDot(text string) string { return strings.ReplaceAll(text, pwdMark, ".")
 // shellVariables returns those that Compose would get from a shell.
 func (r *reader) shellVariables() types.Mapping {
 	switch {
-	case r.AsBefore:
+	case !r.reaches(OptionsLevel):
 		return nil
 	case r.PWDOfFile:
 		return types.Mapping{"PWD": "."}

@@ -55,7 +55,7 @@ func (c *converter) defaultPolicy() string {
 	switch {
 	case c.Heals:
 		return "always"
-	case c.Ends == "" && c.isForSwarm() && c.honoursRestart(c.config.Name, "Swarm's restart"):
+	case c.Ends == "" && c.isForSwarm() && c.honours(RestartsLevel, c.config.Name, "Swarm's restart"):
 		return "on-failure"
 	}
 	return "no"
@@ -84,5 +84,5 @@ func (c *converter) heals(never bool) bool {
 		c.ignore("the label autoheal", obstacle)
 		return false
 	}
-	return c.honoursRestart(name, "the label autoheal")
+	return c.honours(RestartsLevel, name, "the label autoheal")
 }

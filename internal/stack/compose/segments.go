@@ -172,7 +172,7 @@ func (r *reader) place(services []Service) {
 		for _, s := range b.services {
 			at := Segment{Index: index, Gateway: b.gateway, Networks: map[string][]string{}, Internal: r.internal(b.networks)}
 			at.Plain = r.isPlain(b.networks)
-			if at.Plain && r.honoursRecent(s.Name, "the network without encryption") {
+			if at.Plain && r.honours(SwarmLevel, s.Name, "the network without encryption") {
 				s.Keys["encrypted"] = digest(false)
 			}
 			special := len(bridges) > 1 || at.Internal || at.Gateway.IsValid()

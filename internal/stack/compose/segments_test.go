@@ -20,7 +20,7 @@ func TestOnlyServiceAsksItsBridgeOnASharedNetwork(t *testing.T) {
 	p := load(t, in)
 	equal(t, "name server", p.Services[0].App.Config["oci.dns.nameservers"], "")
 	equal(t, notes(p), strings.Contains(notes(p), "dns of proxy"), true)
-	in.AsBefore = true
+	in.Level = FirstLevel
 	equal(t, "name server as before", load(t, in).Services[0].App.Config["oci.dns.nameservers"], "192.0.2.53")
 }
 

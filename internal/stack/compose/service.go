@@ -53,6 +53,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 		Limits: map[string]string{}, Devices: map[string]map[string]string{}, HostPaths: map[string]renderer.HostPath{},
 	}}}
 	c.Sources = map[string]string{}
+	c.dropLaterKeys()
 	for key, value := range c.written {
 		if TreatmentOf(key) == Honoured && !slices.Contains(withoutDigest, key) {
 			c.Keys[key] = digest(value)

@@ -58,7 +58,7 @@ func (r *reader) isPlain(keys []string) bool {
 func (c *converter) readDeploy() {
 	name := c.config.Name
 	if c.App.Replicas > 1 {
-		c.Deploy.Pooled = c.honoursRecent(name, "the name for all replicas")
+		c.Deploy.Pooled = c.honours(SwarmLevel, name, "the name for all replicas")
 	}
 	d := c.config.Deploy
 	if d == nil {
@@ -72,7 +72,7 @@ func (c *converter) readDeploy() {
 		if c.App.Replicas > 1 || c.config.ContainerName != "" {
 			c.reject("deploy", "mode is global, so it can have neither replicas nor container_name")
 		}
-		c.Deploy.Global = c.honoursRecent(name, "deploy.mode")
+		c.Deploy.Global = c.honours(SwarmLevel, name, "deploy.mode")
 	default:
 		c.ignore("deploy.mode", "a job is a service that another one awaits with service_completed_successfully")
 	}
@@ -115,7 +115,7 @@ func (c *converter) readUpdateConfig(u types.UpdateConfig, written any) {
 	if u.FailureAction != "" && u.FailureAction != "rollback" {
 		c.ignore("deploy.update_config.failure_action", "a failure always rolls back")
 	}
-	c.Deploy.StartsFirst = c.honoursRecent(c.config.Name, "deploy.update_config")
+	c.Deploy.StartsFirst = c.honours(SwarmLevel, c.config.Name, "deploy.update_config")
 	c.Deploy.Pause = min(time.Duration(max(u.Delay, u.Monitor)), time.Hour)
 	c.Deploy.Parallelism = 1
 	if u.Parallelism != nil { // 0 means all
@@ -126,7 +126,7 @@ func (c *converter) readUpdateConfig(u types.UpdateConfig, written any) {
 // readTemplates follows readEnvironment.
 func (c *converter) readTemplates() {
 	if c.isForSwarm() && slices.ContainsFunc(slices.Collect(maps.Values(c.App.Environment)), app.HasTemplate) {
-		c.App.Container.Options.Templates = c.honoursRecent(c.config.Name, "the templates")
+		c.App.Container.Options.Templates = c.honours(SwarmLevel, c.config.Name, "the templates")
 	}
 }
 

@@ -154,7 +154,7 @@ func (r *reader) environment(config types.ServiceConfig) (map[string]string, err
 		r.overrideEnv(under(r.folder, file.Path), read)
 		maps.Copy(all, read)
 		for _, name := range r.bareNames(file) {
-			if text, set := lookUp(name); set && r.honoursRecent(config.Name, "the variable "+name) {
+			if text, set := lookUp(name); set && r.honours(SwarmLevel, config.Name, "the variable "+name) {
 				all[name] = text
 			}
 		}

@@ -34,9 +34,9 @@ func (r *reader) isData(name string) bool {
 
 // addMountedFile mounts a file beside the Compose file. name is its relative name.
 func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mode) {
-	if c.AsBefore || c.App.Replicas > 1 || !c.isData(name) {
+	if !c.reaches(OptionsLevel) || c.App.Replicas > 1 || !c.isData(name) {
 		f := renderer.File{Path: m.Target, ForUser: !m.ReadOnly, ReadOnly: m.ReadOnly}
-		if mode.Private() && !c.AsBefore {
+		if mode.Private() && c.reaches(OptionsLevel) {
 			f.Mode = int(mode.Perm())
 			f.ForUser = true
 			if c.config.User == "" { // as in a folder

@@ -1,0 +1,121 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// This file keeps a stack at the compose.Level of its instances, so that an upgrade of the provider replaces none of them. The stack moves to the
+// latest level with the first update that creates an instance anyway.
+
+// level returns the level at which the files were read for the service.
+func (s summary) level() compose.Level {
+	switch {
+	case s.Level != 0:
+		return s.Level
+	case s.Restarts:
+		return compose.RestartsLevel
+	case s.Strict:
+		return compose.SwarmLevel
+	case s.Options:
+		return compose.OptionsLevel
+	}
+	return compose.FirstLevel
+}
+
+// setLevel also sets the flags that earlier releases read instead of the level.
+func (s *summary) setLevel(level compose.Level) {
+	s.Level = level
+	s.Options = level >= compose.OptionsLevel
+	s.Strict = level >= compose.SwarmLevel
+	s.Restarts = level >= compose.RestartsLevel
+}
+
+// level returns the highest level of any service.
+func (all Services) level() compose.Level {
+	level := compose.FirstLevel
+	for _, s := range all {
+		level = max(level, s.level())
+	}
+	return level
+}
+
+// earlierReading is the project at the highest level that still gives a stack its present instances.
+type earlierReading struct {
+	project *compose.Project // nil if the files have no setting that the stack's level ignores
+	level   compose.Level
+}
+
+// readAtStoredLevel ignores a reading that fails. The stack then moves to the latest level.
+func (d *Draft) readAtStoredLevel(ctx context.Context, known Services) earlierReading {
+	if len(known) == 0 {
+		return earlierReading{}
+	}
+
+	var levels []compose.Level
+	if known.level() == compose.FirstLevel && d.keepsFilesInInstances(known) {
+		levels = append(levels, compose.FirstLevel)
+	}
+	if ignored := d.Project.Above(known.level()); len(ignored) > 0 {
+		levels = append(levels, ignored[0].Since-1)
+	}
+
+	for _, level := range levels {
+		input := d.Input
+		input.Level = level
+		if project, err := compose.Load(ctx, input); err == nil {
+			return earlierReading{project, level}
+		}
+	}
+	return earlierReading{}
+}
+
+// planAtStoredLevel returns the change of a stack that keeps its instances, and so its level. It reports false if the stack moves to the latest level.
+func (d *Draft) planAtStoredLevel(prior *Prior, known Memory) (Change, bool) {
+	if prior == nil {
+		return Change{}, false
+	}
+
+	project, level := cmp.Or(d.earlier.project, d.Project), d.earlier.level
+	var waiting []string
+	if known.Services.level() == compose.FirstLevel {
+		project, waiting = project.WithoutOptions()
+		level = compose.FirstLevel
+	}
+	needsOptions := level == compose.FirstLevel && d.Input.Subnet.IsValid()
+	if project == d.Project || needsOptions {
+		return Change{}, false
+	}
+
+	c := d.planProject(project, level, prior, known)
+	if c.GetsInstances() {
+		return Change{}, false
+	}
+
+	for _, setting := range d.Project.Above(known.Services.level()) {
+		waiting = append(waiting, setting.Text)
+	}
+	c.Warnings.Add(d.waitingNotices(waiting, level)...)
+	return c, true
+}
+
+func (d *Draft) waitingNotices(keys []string, level compose.Level) (all app.Warnings) {
+	const title = "Compose keys not yet in effect"
+	if len(keys) > 0 {
+		all.Addf(title, "an earlier provider has created the instances, and has ignored %s. "+
+			"These keys take effect with the next update that replaces a service. To start one, add any variable to a service.", strings.Join(keys, ", "))
+	}
+
+	changesBridge := func(s compose.Service) bool { return s.Segment.Index > 0 || s.Segment.Gateway.IsValid() }
+	if level == compose.FirstLevel && slices.ContainsFunc(d.Project.Services, changesBridge) {
+		all.Addf(title, "that update moves the services to new bridges. If the server has a firewall, allow the bridges %s* now. "+
+			"A subnet with fixed addresses must be free by then.", network.Prefix)
+	}
+	return all
+}
