@@ -78,11 +78,11 @@ func (b Backup) checkFolder(ctx context.Context, s site) error {
 	}
 	want, err := b.request(s, backup.Secrets{})
 	if err != nil {
-		return b.failure("start its agent", err)
+		return b.installer().failure("start its agent", err)
 	}
 	at, err := b.Engine.HostLike(ctx, []plan.Request{want})
 	if err != nil {
-		return b.failure("start its agent", err)
+		return b.installer().failure("start its agent", err)
 	}
 
 	devices := map[string]map[string]string{"root": at.Root(), "repository": {"type": "disk", "source": path.Clean(folder), "path": backup.LocalFolder}}

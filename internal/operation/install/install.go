@@ -2,16 +2,13 @@
 package install
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -65,38 +62,29 @@ func (b Backup) Read(ctx context.Context) (states map[string]string, warnings ap
 
 // Apply replaces each agent, one after the other, because the first one may create the repository. Errors contain a *rollout.Failure.
 func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warnings app.Warnings, err error) {
-	locked, ctx, release, err := b.Engine.LockOwner(ctx, "backup."+b.Settings.Name) // creates the project of the locks, which a certificate must find
+	locked, ctx, release, err := b.installer().lock(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer release()
-	b.Engine = locked
+	b.Engine = locked.engine
+
 	sites, err := b.checkedSites(ctx, isNew)
 	if err != nil {
-		return nil, nil, b.failure("start its agent", err)
+		return nil, nil, locked.failure("start its agent", err)
 	}
-	defer func() {
-		warnings = append(warnings, notDistrusted(distrustUnused(ctx, b.Engine, app.KeyAgent, sites...))...)
-	}()
-	for _, s := range sites {
-		instances = append(instances, s.settings.Instance)
+
+	prepare := func(s site) (plan.Request, error) {
 		if err := b.checkFolder(ctx, s); err != nil {
-			return nil, warnings, err
+			return plan.Request{}, err
 		}
 		want, err := b.prepare(ctx, s)
-		if err != nil {
-			return nil, warnings, b.failure("start its agent "+s.settings.Instance, err)
-		}
-		result, err := b.Engine.Apply(ctx, want)
-		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })...)
-		if f := (*rollout.Failure)(nil); errors.As(err, &f) && f.Output != "" {
-			f.Checks, f.Advice = "", "Check repository and secrets_wo, and apply again."
-		}
-		if err != nil {
-			return nil, warnings, err
-		}
+		return want, locked.failure("start its agent "+s.settings.Instance, err)
 	}
-	return instances, warnings, nil
+	explain := func(_ site, f *rollout.Failure) {
+		f.Checks, f.Advice = "", "Check repository and secrets_wo, and apply again."
+	}
+	return locked.replace(ctx, sites, prepare, explain)
 }
 
 // prepare ends a backup that is under way, and returns the request for a new agent.
@@ -121,25 +109,21 @@ func (b Backup) prepare(ctx context.Context, s site) (want plan.Request, err err
 // Destroy deletes the agents and their certificates. It ends a backup that is under way, and leaves the repository alone.
 func (b Backup) Destroy(ctx context.Context) error {
 	if err := checkOnline(ctx, b.Engine); err != nil {
-		return b.failure("delete its agent", err)
+		return b.installer().failure("delete its agent", err)
 	}
 	sites, err := b.sites(ctx)
-	for _, s := range sites {
+	if err != nil {
+		return b.installer().failure("delete its agent", err)
+	}
+
+	return b.installer().delete(ctx, sites, func(s site) error {
 		for _, a := range s.agents {
-			if err == nil {
-				err = b.retire(ctx, a)
-			}
-		}
-		if err == nil && len(s.agents) > 0 {
-			if _, err := b.Engine.Destroy(ctx, s.settings.Instance, inventory.App{}); err != nil {
+			if err := b.retire(ctx, a); err != nil {
 				return err
 			}
 		}
-	}
-	if err = cmp.Or(err, distrustUnused(ctx, b.Engine, app.KeyAgent, sites...)); err != nil {
-		return b.failure("delete its agent", err)
-	}
-	return nil
+		return nil
+	})
 }
 
 // retire stops an agent, and cleans up after its backups and restores.
@@ -154,6 +138,6 @@ func (b Backup) retire(ctx context.Context, a backup.Agent) error {
 	return errors.Join(a.Tidy(ctx), a.Points.Volumes.DiscardNamed(ctx, attached))
 }
 
-func (b Backup) failure(doing string, cause error) error {
-	return &rollout.Failure{Kind: cause, App: b.Settings.Name, Doing: doing, Cause: cause}
+func (b Backup) installer() installer {
+	return installer{engine: b.Engine, kind: "backup", name: b.Settings.Name, tag: app.KeyAgent}
 }

@@ -107,28 +107,22 @@ func (m Monitor) Read(ctx context.Context) (state string, warnings app.Warnings,
 
 // Apply replaces the monitor. Errors contain a *rollout.Failure.
 func (m Monitor) Apply(ctx context.Context) (warnings app.Warnings, err error) {
-	locked, ctx, release, err := m.Engine.LockOwner(ctx, "monitor."+m.Name) // creates the project of the locks, which a certificate must find
+	locked, ctx, release, err := m.installer().lock(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	m.Engine = locked
+	m.Engine = locked.engine
 
 	s, err := m.checkedSite(ctx)
 	if err != nil {
-		return nil, m.failure("start it", err)
+		return nil, locked.failure("start it", err)
 	}
-	defer func() {
-		warnings = append(warnings, notDistrusted(distrustUnused(ctx, m.Engine, app.KeyMonitor, s))...)
-	}()
-	want, err := m.prepare(ctx, s)
-	if err != nil {
-		return nil, m.failure("start it", err)
+	prepare := func(s site) (plan.Request, error) {
+		want, err := m.prepare(ctx, s)
+		return want, locked.failure("start it", err)
 	}
-
-	result, err := m.Engine.Apply(ctx, want)
-	warnings = slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })
-	if err != nil {
+	if _, warnings, err = locked.replace(ctx, []site{s}, prepare, nil); err != nil {
 		return warnings, err
 	}
 
@@ -184,20 +178,11 @@ func (m Monitor) prepare(ctx context.Context, s site) (plan.Request, error) {
 func (m Monitor) Destroy(ctx context.Context) error {
 	s, err := m.site(ctx)
 	if err != nil {
-		return m.failure("delete it", err)
+		return m.installer().failure("delete it", err)
 	}
-
-	if len(s.agents) > 0 {
-		if _, err := m.Engine.Destroy(ctx, m.Instance(), inventory.App{}); err != nil {
-			return err
-		}
-	}
-	if err := distrustUnused(ctx, m.Engine, app.KeyMonitor, s); err != nil {
-		return m.failure("delete its certificate", err)
-	}
-	return nil
+	return m.installer().delete(ctx, []site{s}, nil)
 }
 
-func (m Monitor) failure(doing string, cause error) error {
-	return &rollout.Failure{Kind: cause, App: m.Name, Doing: doing, Cause: cause}
+func (m Monitor) installer() installer {
+	return installer{engine: m.Engine, kind: "monitor", name: m.Name, tag: app.KeyMonitor}
 }

@@ -113,37 +113,26 @@ func (d DockerSocket) UnlistedStacks(ctx context.Context) app.Warnings {
 
 // Apply replaces each agent. Errors contain a *rollout.Failure.
 func (d DockerSocket) Apply(ctx context.Context) (instances []string, warnings app.Warnings, err error) {
-	locked, ctx, release, err := d.Engine.LockOwner(ctx, "docker-socket."+d.Name) // creates the project of the locks, which a certificate must find
+	locked, ctx, release, err := d.installer().lock(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer release()
-	d.Engine = locked
+	d.Engine = locked.engine
 
 	_, sites, err := d.read(ctx)
 	if err = cmp.Or(err, checkSites(ctx, d.Engine, sites)); err != nil {
-		return nil, nil, d.failure("start its agent", err)
+		return nil, nil, locked.failure("start its agent", err)
 	}
-	defer func() {
-		warnings = append(warnings, notDistrusted(distrustUnused(ctx, d.Engine, app.KeyDockerSocket, sites...))...)
-	}()
 
-	for _, s := range sites {
+	prepare := func(s site) (plan.Request, error) {
 		want, err := d.prepare(ctx, s)
-		if err != nil {
-			return nil, warnings, d.failure("start its agent "+s.settings.Instance, err)
-		}
-		result, err := d.Engine.Apply(ctx, want)
-		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })...)
-		if f := (*rollout.Failure)(nil); errors.As(err, &f) && f.Output != "" {
-			f.Advice = "Check that Incus answers at " + s.settings.Address + ", and apply again."
-		}
-		if err != nil {
-			return nil, warnings, err
-		}
-		instances = append(instances, s.settings.Instance)
+		return want, locked.failure("start its agent "+s.settings.Instance, err)
 	}
-	return instances, warnings, nil
+	explain := func(s site, f *rollout.Failure) {
+		f.Advice = "Check that Incus answers at " + s.settings.Address + ", and apply again."
+	}
+	return locked.replace(ctx, sites, prepare, explain)
 }
 
 // prepare returns the request for a new agent. That has no network, and starts before the stacks.
@@ -168,23 +157,11 @@ func (d DockerSocket) prepare(ctx context.Context, s site) (plan.Request, error)
 func (d DockerSocket) Destroy(ctx context.Context) error {
 	_, sites, err := d.read(ctx)
 	if err = errors.Join(err, checkOnline(ctx, d.Engine)); err != nil {
-		return d.failure("delete its agent", err)
+		return d.installer().failure("delete its agent", err)
 	}
-
-	for _, s := range sites {
-		if len(s.agents) == 0 {
-			continue
-		}
-		if _, err := d.Engine.Destroy(ctx, s.settings.Instance, inventory.App{}); err != nil {
-			return err
-		}
-	}
-	if err := distrustUnused(ctx, d.Engine, app.KeyDockerSocket, sites...); err != nil {
-		return d.failure("delete its certificate", err)
-	}
-	return nil
+	return d.installer().delete(ctx, sites, nil)
 }
 
-func (d DockerSocket) failure(doing string, cause error) error {
-	return &rollout.Failure{Kind: cause, App: d.Name, Doing: doing, Cause: cause}
+func (d DockerSocket) installer() installer {
+	return installer{engine: d.Engine, kind: "docker-socket", name: d.Name, tag: app.KeyDockerSocket}
 }

@@ -43,6 +43,12 @@ func TestBackupRefusesBadInput(t *testing.T) {
 	}
 }
 
+func TestFolderIsNoRepositoryForACluster(t *testing.T) {
+	t.Parallel()
+	o := NewWorld(t, HomeCluster...).NewOffsite(backuptest.NewRepository())
+	Says(t, o.Plan(With(o.Config, "repository", "/mnt/usb")).Diagnostics, "Change refused", "each node of a cluster would have its own folder /mnt/usb")
+}
+
 func TestPlanSaysWhatABackupLacks(t *testing.T) {
 	t.Parallel()
 	s := NewShop(t, incustest.WithPool(incustest.DefaultPool, "btrfs"))

@@ -125,6 +125,22 @@ func TestRenamedStackHasItsDataAndItsRestorePoints(t *testing.T) {
 	s.HasData("store-db", "1.0.0")
 }
 
+func TestDataIsNotRenamedUnderRunningInstances(t *testing.T) {
+	t.Parallel()
+	r := NewStackWorld(t).App()
+	config := Keeper(Values{"ports": []any{"8000:80"}})
+	r.MustApply(config)
+	r.Must(r.Incus.SetVolumeContent("default", "web-0-data", "rows"))
+	r.MustNot("destroy", r.Destroy())
+
+	successor := r.App()
+	saved := successor.Plan(renamedTo(Keeper(), "site", "web"))
+	r.MustApply(config) // between the plan and its apply
+	Says(t, successor.CarryOut(saved), "Change refused", `"web" still has instances`, "create_before_destroy")
+	r.Has("web")
+	r.HasData("web-0-data", "rows")
+}
+
 func TestRenamedAppHasItsData(t *testing.T) {
 	t.Parallel()
 	r := NewStackWorld(t).App()
