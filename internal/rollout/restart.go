@@ -114,6 +114,9 @@ func (e *Engine) newIdleRun(ctx context.Context, want plan.Request, seen invento
 		return nil, err
 	}
 	r.addReplicas(nil)
+	if r.members != nil { // unlike in an update, the member keeps its data, so it gets the time to write it out
+		r.instances.StopTimeout = cmp.Or(r.instances.StopTimeout, retry.CleanStopLimit)
+	}
 	return r, nil
 }
 
