@@ -67,7 +67,7 @@ func haltAgain(ctx context.Context, o *operation) error {
 	if !o.mayTidy() {
 		return nil
 	}
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 
 	for _, result := range slices.Backward(o.Results) {

@@ -98,7 +98,7 @@ func noteBuilds(ctx context.Context, o *operation) error {
 	if errors.Is(o.Err, lease.ErrLost) {
 		return nil
 	}
-	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
+	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
 
 	images := map[string]string{}

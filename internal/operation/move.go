@@ -88,7 +88,7 @@ func endMove(ctx context.Context, o *operation) error {
 	if !o.mayTidy() {
 		return nil
 	}
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 
 	warnings, err := o.Stack.Move.End(ctx, o.engine)

@@ -19,7 +19,7 @@ func noteOutcome(ctx context.Context, o *operation) error {
 	if ctx.Err() != nil { // a cancelled apply says nothing about its build
 		return nil
 	}
-	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
+	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
 
 	for n, result := range o.Results {

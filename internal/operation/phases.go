@@ -186,7 +186,7 @@ func markShared(ctx context.Context, o *operation) (err error) {
 	if !o.Committed {
 		return nil
 	}
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 
 	o.marked, err = o.deployment.MarkShared(ctx, o.engine, o.shared)
@@ -197,7 +197,7 @@ func markShared(ctx context.Context, o *operation) (err error) {
 }
 
 func endHaltedBackup(ctx context.Context, o *operation) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	for _, result := range o.Results {
 		if err := recovery.EndHalted(ctx, o.engine, result.App); err != nil {

@@ -102,7 +102,7 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 		e.images(nil).DeleteUnused(ctx, images)
 		return Result{App: inventory.App{Name: name, Replicas: map[string]*inventory.Replica{}}, Warnings: d.warnings}, nil
 	}
-	after, stop := retry.Detached(ctx, retry.ReadBackLimit)
+	after, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
 	left, look := e.Observe(after, name, prior)
 	if look != nil {

@@ -23,7 +23,7 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 		return restore.Outcome{}, f
 	}
 	defer release()
-	ctx, stop := retry.Detached(s.prefix(whileLocked), retry.CleanupLimit)
+	ctx, stop := retry.Detached(s.prefix(whileLocked), retry.CleanupTimeout)
 	defer stop()
 	points := locked.pointsOn(locked.newVolumes(seen, s.warn))
 	done, err := points.Resolve(ctx, s.name, keep)

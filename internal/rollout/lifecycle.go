@@ -14,7 +14,7 @@ import (
 // arrangeBoot writes the order in which the server starts and stops an App and the Apps that it is connected with. before is the App as it
 // was before the change. A failure is only a warning, because the Apps run.
 func (e *Engine) arrangeBoot(ctx context.Context, before inventory.App, warn func(title, format string, args ...any)) {
-	ctx, stop := retry.Detached(ctx, retry.FollowersLimit)
+	ctx, stop := retry.Detached(ctx, retry.FollowersTimeout)
 	defer stop()
 	var former []string
 	for _, i := range before.Instances() {

@@ -57,7 +57,7 @@ func (r *run) drainOld(ctx context.Context, rep *replica) error {
 
 // stopOld stops the old instance, but keeps it for a rollback.
 func (r *run) stopOld(ctx context.Context, rep *replica) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	rep.stopping(r.Clock.Now())
 	if !r.keepsPorts {
@@ -81,7 +81,7 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 
 // snapshotOld takes the restore point of the stopped old instance. It keeps the snapshots of an interrupted apply.
 func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	rep.point = restoreChange(r).Before(rep.Current, rep.volumes, nextImage(r))
 	switch {
@@ -111,7 +111,7 @@ func (r *run) copyOld(ctx context.Context, rep *replica) error { return rep.volu
 // suspendOld frees the old instance's volumes and addresses for the new instance. It also resets the health deadline, because the preceding
 // steps can be slow.
 func (r *run) suspendOld(ctx context.Context, rep *replica) error {
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	volumes := rep.point.Awaited(rep.Current)
 	volumes.Detach = rep.travellingVolumes()
@@ -131,14 +131,14 @@ func (r *run) stopNew(ctx context.Context, rep *replica) error {
 	if rep.next.Name == rep.Instance {
 		return nil
 	}
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	return r.instances.Stop(ctx, rep.next.Name, r.want.App.VM)
 }
 
 // renameNew transfers the old instance's name and MAC addresses, and thus its IP addresses, to the new instance. Both must be stopped.
 func (r *run) renameNew(ctx context.Context, rep *replica) error {
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit+r.instances.StopTimeout)
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout+r.instances.StopTimeout)
 	defer stop()
 	var addresses map[string]string
 	if rep.Steps.Has(plan.SuspendOld) {

@@ -94,7 +94,7 @@ func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) e
 	for _, a := range upstreams {
 		r := g.runs[slices.IndexFunc(g.runs, func(r *run) bool { return r.want.App.Restore[a.Name] })]
 		r.log(ctx, "start upstream App "+a.Name, app.IsStep())
-		change, limit := changeOf(r), r.want.Rollout.RollbackLimit()
+		change, limit := changeOf(r), r.want.Rollout.RollbackTimeout()
 		change.Want.Health.Interval = min(change.Want.Health.Interval, upstreamPause)
 		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.points().StartApp(ctx, a.Name) })
 		if err == nil {

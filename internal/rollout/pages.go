@@ -105,9 +105,9 @@ func (e *Engine) ForeseePages(ctx context.Context, apps ...Planned) map[string]p
 
 // foreseePagesOf doesn't wait for a slow page if an answer is recorded.
 func (e *Engine) foreseePagesOf(ctx context.Context, a Planned, i *inventory.Instance, partlyDown bool) page.Pages {
-	limit := retry.PagesLimit
+	limit := retry.PagesTimeout
 	if slices.ContainsFunc(recordedPages(i), func(p page.Page) bool { return p.Protocol != "" }) {
-		limit = retry.KnownPagesLimit
+		limit = retry.KnownPagesTimeout
 	}
 
 	return a.Want.FollowPorts(e.oldPages(ctx, a, i, e.pagesOf(a, i, recordedPages(i)), partlyDown, limit), i)
@@ -172,7 +172,7 @@ func (r *run) yardstickOf(ctx context.Context, rep *replica, partlyDown bool) pa
 		return r.inheritedPages(rep)
 	}
 
-	found := r.oldPages(ctx, r.planned(), old, r.pagesOf(r.planned(), old, recordedPages(old)).Afresh(), partlyDown, retry.ReadBackLimit)
+	found := r.oldPages(ctx, r.planned(), old, r.pagesOf(r.planned(), old, recordedPages(old)).Afresh(), partlyDown, retry.ReadBackTimeout)
 	for _, p := range found.Broken() {
 		if recordedPages(old).On(p.Port).Works() {
 			r.warn(health.NoPageTitle, "the %s of %s %s before the update, so it can't judge the new version. Look at it yourself.",

@@ -21,7 +21,7 @@ func (r *run) recordPages(ctx context.Context) {
 			continue
 		}
 
-		recording, stop := retry.Detached(ctx, retry.ReadBackLimit)
+		recording, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 		r.warnOfPages(recording, rep)
 		r.recordPagesOf(recording, rep)
 		stop()
@@ -59,7 +59,7 @@ func (r *run) finalPages(ctx context.Context, rep *replica) (all page.Pages) {
 		case r.group.hasOpenRequest:
 			all = append(all, p)
 		default:
-			all = append(all, r.survey(ctx, i, page.Pages{p}, retry.PagesLimit)...)
+			all = append(all, r.survey(ctx, i, page.Pages{p}, retry.PagesTimeout)...)
 			r.group.hasOpenRequest = all.On(p.Port).IsOpen()
 		}
 	}

@@ -78,7 +78,7 @@ func prune(r *run, ctx context.Context) error { return r.prune(ctx, true) }
 
 // prune deletes the restore points that the group no longer keeps, and their images.
 func (r *run) prune(ctx context.Context, succeeded bool) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	images, err := r.points().Prune(ctx, r.group.pruning, succeeded)
 	r.images(nil).DeleteUnused(ctx, images)

@@ -35,7 +35,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	if err := r.reread(ctx, rep); health.IsTerminal(err) {
 		return err
 	}
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	if err := r.router.Refresh(ctx, rep.next.Seen); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (r *run) resumeRestarts(ctx context.Context, rep *replica) error {
 		return nil
 	}
 
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.instances.ResumeRestarts(ctx, rep.next.Name) })
 	if err != nil {
@@ -128,7 +128,7 @@ func (r *run) promoteByType(ctx context.Context, rep *replica) error {
 
 // switchTraffic points the endpoint and all dependent Apps at the new instance.
 func (r *run) switchTraffic(ctx context.Context, rep *replica) error {
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	if rep.Current == nil {
 		r.router.Announce(ctx)

@@ -38,7 +38,7 @@ func formBeside(r *run, ctx context.Context) error {
 
 // commitReturn moves the clients to the new cluster.
 func commitReturn(r *run, ctx context.Context) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 
 	for _, rep := range r.replicas {
@@ -199,7 +199,7 @@ func (s *scope) keepOld(ctx context.Context, point string, old, next []*inventor
 
 // resolveReturn ends the return that an earlier apply has begun. It deletes a new cluster that was not committed, which no client has reached.
 func (s *scope) resolveReturn(ctx context.Context, seen inventory.App, switchClients clientSwitch) error {
-	ctx, stop := retry.Detached(s.prefix(ctx), retry.CleanupLimit)
+	ctx, stop := retry.Detached(s.prefix(ctx), retry.CleanupTimeout)
 	defer stop()
 
 	members := seen.Returning()

@@ -189,9 +189,9 @@ func (r *run) lastKnown() inventory.App {
 	return a
 }
 
-// readBack reads the App after the run, for Terraform's state. It retries errors for up to retry.ReadBackLimit.
+// readBack reads the App after the run, for Terraform's state. It retries errors for up to retry.ReadBackTimeout.
 func (r *run) readBack(ctx context.Context) (inventory.App, error) {
-	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
+	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
 	for {
 		a, err := r.Observe(ctx, r.want.App.Name, r.lastKnown())

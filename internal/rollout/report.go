@@ -52,7 +52,7 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 		f.Now = append(f.Now, r.router.ClosedPort(ctx, f.Instance, r.want.App.Health.Port())...)
 	}
 	if errors.Is(cause, ErrGate) && rep.next.Seen != nil {
-		ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+		ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 		defer stop()
 		f.Now = append(f.Now, rep.volumes.Unwritable(ctx, rep.next.Seen)...)
 	}
@@ -245,7 +245,7 @@ func (b *rollback) upstreamData(ctx context.Context, kind error) []string {
 	if !ran || kind == nil || !preflight.ConnectsByName(b.kind, b.want.App, b.plan) {
 		return nil
 	}
-	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
 	stores, unread := b.newUpstreams().WithData(ctx, b.want.App)
 	if unread != nil {

@@ -115,7 +115,7 @@ func (e *Engine) newIdleRun(ctx context.Context, want plan.Request, seen invento
 	}
 	r.addReplicas(nil)
 	if r.members != nil { // unlike in an update, the member keeps its data, so it gets the time to write it out
-		r.instances.StopTimeout = cmp.Or(r.instances.StopTimeout, retry.CleanStopLimit)
+		r.instances.StopTimeout = cmp.Or(r.instances.StopTimeout, retry.CleanStopTimeout)
 	}
 	return r, nil
 }
@@ -197,7 +197,7 @@ func (r *run) restartReplica(ctx context.Context, rep *replica) error {
 	}
 
 	wasCancelled := ctx.Err() != nil
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	if wasCancelled && rep.requested.stop {
 		err = errors.Join(err, r.instances.Start(ctx, rep.Instance))
@@ -248,7 +248,7 @@ func (r *run) returnToService(ctx context.Context, rep *replica) error {
 
 	if len(now.Addresses()) == 0 { // a cancelled restart has not waited for one
 		s := r.subject(r.want.App, now)
-		if err := r.checker.AwaitAddress(ctx, s, r.Clock.Now().Add(retry.ReloadLimit)); err != nil {
+		if err := r.checker.AwaitAddress(ctx, s, r.Clock.Now().Add(retry.ReloadTimeout)); err != nil {
 			return err
 		}
 		now = s.Seen
@@ -279,7 +279,7 @@ func (r *run) restartFailure(ctx context.Context, rep *replica, cause error, don
 	}
 
 	wasCancelled := ctx.Err() != nil
-	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
+	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
 	switch now, err := r.reader().Instance(ctx, r.name, rep.Instance); {
 	case err != nil || now == nil:

@@ -28,7 +28,7 @@ func (r *run) resume(ctx context.Context, old *inventory.Instance) (*inventory.I
 	case !reflect.DeepEqual(was, s.App):
 		s.Previous = &was
 	}
-	return r.startWithPorts(ctx, s, old, 0, r.want.Rollout.RollbackLimit())
+	return r.startWithPorts(ctx, s, old, 0, r.want.Rollout.RollbackTimeout())
 }
 
 // restart starts an instance that stays, and waits until it passes the gate of App a. One check is enough if the rollout has only paused it.
@@ -98,7 +98,7 @@ func (r *run) startWithPorts(ctx context.Context, s *health.Subject, i *inventor
 
 // listensOnTargets reports whether an instance listens behind one of its published ports.
 func (r *run) listensOnTargets(ctx context.Context, i *inventory.Instance) bool {
-	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
 	open, _ := sockets.Open(ctx, r.Incus, i.Name) // without the right to read them, the ports open after the gate
 	return slices.ContainsFunc(app.PortsOf(i.Config), func(p app.Published) bool {

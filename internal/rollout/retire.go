@@ -54,7 +54,7 @@ func (r *run) drainRemoved(ctx context.Context) error {
 		return nil
 	}
 	if r.plan.Has(plan.Create, plan.Replace) || len(r.group.runs) > 1 {
-		finishing, stop := retry.Detached(ctx, retry.CleanupLimit)
+		finishing, stop := retry.Detached(ctx, retry.CleanupTimeout)
 		defer stop()
 		ctx = finishing
 	}
@@ -100,7 +100,7 @@ func (r *run) withdrawOld(ctx context.Context, removed bool) error {
 
 // retire deletes the instances that are no longer needed, even if the run is cancelled.
 func (r *run) retire(ctx context.Context) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	for _, step := range []struct {
 		doing string
@@ -143,7 +143,7 @@ func (r *run) retire(ctx context.Context) error {
 
 // retireReplica deletes the old instances of one replica.
 func (r *run) retireReplica(ctx context.Context, rep *replica) error {
-	ctx, stop := retry.Detached(r.withReplica(ctx, rep), retry.CleanupLimit)
+	ctx, stop := retry.Detached(r.withReplica(ctx, rep), retry.CleanupTimeout)
 	defer stop()
 	if err := r.takeCommit(ctx, rep); err != nil {
 		f := r.failure(err)

@@ -21,7 +21,7 @@ import (
 // says what runs now, and what could not be undone.
 func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run, cause error) error {
 	goesBack, inPlace := failed.goesBack(ctx, cause)
-	ctx, stop := retry.Detached(failed.prefix(ctx), retry.CleanupLimit)
+	ctx, stop := retry.Detached(failed.prefix(ctx), retry.CleanupTimeout)
 	defer stop()
 	failure := failed.explain(ctx, cause)
 	if broken, is := errors.AsType[health.PageError](cause); is {
@@ -180,10 +180,10 @@ func (r *run) keepsDataOf(rep *replica) bool {
 }
 
 // retry calls take for each replica that is not stuck, and records its error. It retries temporary errors for up to
-// retry.RollbackRetryLimit, unless the replica's node is offline. A failed replica doesn't delay the others.
+// retry.RollbackRetryTimeout, unless the replica's node is offline. A failed replica doesn't delay the others.
 func (b *rollback) retry(ctx context.Context, take func(*undo, context.Context) error) {
 	waiting := slices.DeleteFunc(slices.Clone(b.undos), func(u *undo) bool { return u.err != nil })
-	for end := b.Clock.Now().Add(retry.RollbackRetryLimit); ; {
+	for end := b.Clock.Now().Add(retry.RollbackRetryTimeout); ; {
 		b.read(ctx)
 		waiting = slices.DeleteFunc(waiting, func(u *undo) bool {
 			if !slices.Contains(b.unseen, u) {

@@ -82,7 +82,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	r.checker = &health.Checker{
 		Reader: e.reader(), App: r.name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Traffic: r.router.Ports(),
 		Interval: want.Health.Interval, Timing: want.Watch.Timing, Log: e.log, Visitor: e.newVisitor(want, seen),
-		Instances: e.Incus, ReadFile: r.instances.ReadFile, AgentWait: min(retry.AgentLimit, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2),
+		Instances: e.Incus, ReadFile: r.instances.ReadFile, AgentWait: min(retry.AgentTimeout, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2),
 	}
 	if want.Endpoint != nil {
 		r.checker.Listen = want.Endpoint.ListenAddress

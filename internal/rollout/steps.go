@@ -75,7 +75,7 @@ func (r *run) takeCommit(ctx context.Context, rep *replica) error {
 		return err
 	}
 	for len(rep.todo) > 0 {
-		finishing, stop := retry.Detached(ctx, retry.CleanupLimit)
+		finishing, stop := retry.Detached(ctx, retry.CleanupTimeout)
 		err := r.takeNext(finishing, rep)
 		stop()
 		if err != nil {
@@ -162,7 +162,7 @@ func through(r *run, last plan.Step) func(context.Context, *replica) error {
 
 // uninterrupted calls do with a context that a cancellation of the apply doesn't end.
 func uninterrupted(ctx context.Context, do func(context.Context) error) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	return do(ctx)
 }

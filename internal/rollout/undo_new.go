@@ -119,7 +119,7 @@ func (u *undo) haltNew(ctx context.Context) error {
 	if u.new.Running() && (u.written || (u.served() && !u.oldWaits() && (u.run == nil || !u.run.createsApp()))) {
 		return u.instances.Stop(ctx, u.new.Name, u.new.VM)
 	}
-	return retry.WhileBusy(ctx, u.Clock, u.Clock.Now().Add(retry.DeleteLimit), func() error { return u.instances.Kill(ctx, u.new.Name) })
+	return retry.WhileBusy(ctx, u.Clock, u.Clock.Now().Add(retry.DeleteTimeout), func() error { return u.instances.Kill(ctx, u.new.Name) })
 }
 
 // discardsData reports whether the rollback returns volumes to a restore point.

@@ -61,7 +61,7 @@ func upgradeWriter(r *run, ctx context.Context) error {
 
 // commitUpgrade lets clients write to the new version, and plans the rest.
 func commitUpgrade(r *run, ctx context.Context) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	writer := r.group.upgrade.writer
 	r.group.upgrade = nil

@@ -164,7 +164,7 @@ func TestExistingDataIsRestoredIfEndpointWasNeverCreated(t *testing.T) {
 	makes := incustest.To(http.MethodPost, "/1.0/networks/*/forwards")
 	for name, fails := range map[string]func(s *sim){
 		"busy": func(s *sim) {
-			for n := range 100 { // more than the attempts within retry.ForwardLimit
+			for n := range 100 { // more than the attempts within retry.ForwardTimeout
 				s.Server.FailNth(n+1, makes, 503, "busy")
 			}
 		},

@@ -67,7 +67,7 @@ func (n Network) Apply(ctx context.Context) (subnet addresses.Subnet, err error)
 }
 
 func (n Network) undoCreation(ctx context.Context) error {
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	f, err := n.read(ctx)
 	if err != nil {

@@ -23,7 +23,7 @@ func (b Backup) awaitIdle(ctx context.Context, a backup.Agent) error {
 		return err
 	}
 	instances.Log(ctx, "interrupt the backup in "+a.Name, app.IsStep())
-	ctx, stop = retry.Detached(ctx, retry.OperationLimit)
+	ctx, stop = retry.Detached(ctx, retry.OperationTimeout)
 	defer stop()
 	a, err := b.stop(ctx, a)
 	if err != nil {

@@ -128,7 +128,7 @@ func (b Backup) Destroy(ctx context.Context) error {
 
 // retire stops an agent, and cleans up after its backups and restores.
 func (b Backup) retire(ctx context.Context, a backup.Agent) error {
-	ctx, stop := retry.Detached(ctx, retry.OperationLimit)
+	ctx, stop := retry.Detached(ctx, retry.OperationTimeout)
 	defer stop()
 	a, err := b.stop(ctx, a)
 	if err != nil {

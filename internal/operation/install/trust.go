@@ -65,7 +65,7 @@ func trustedBy(ctx context.Context, e *rollout.Engine) (fingerprints []string, e
 
 // distrustUnused removes the certificates of the sites that no instance has. key is the tag with the settings of such an instance.
 func distrustUnused(ctx context.Context, e *rollout.Engine, key string, sites ...site) error {
-	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
+	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {

@@ -190,7 +190,7 @@ func (j *Job) withFolder(ctx context.Context, source string, do func(backup.Agen
 	if err = agent.MountFolder(ctx, j.sources(), source, t.Mount, false); err == nil {
 		err = do(agent, t)
 	}
-	ctx, stop := retry.Detached(ctx, retry.OperationLimit)
+	ctx, stop := retry.Detached(ctx, retry.OperationTimeout)
 	defer stop()
 	return errors.Join(err, agent.UnmountFolders(ctx, t.Mount))
 }

@@ -172,7 +172,7 @@ func (j *Job) Finish(ctx context.Context) app.Warnings {
 	if j.To == "" {
 		return nil
 	}
-	ctx, stop := retry.Detached(ctx, retry.OperationLimit)
+	ctx, stop := retry.Detached(ctx, retry.OperationTimeout)
 	defer stop()
 	err := retry.WhileTemporary(ctx, j.Engine.Clock, func() error {
 		return errors.Join(j.tagVolumes(ctx, ""), DeleteDownloads(ctx, j.Engine, j.owner()))

@@ -118,7 +118,7 @@ func (t *trial) copyUpstreams(ctx context.Context, copies []volume.Stored) error
 			delete(post.Config, ofImage)
 			delete(post.Devices["eth0"], "ipv6.address")
 		}
-		creation, err := instances.Create(ctx, t.node, post, instances.Clock.Now().Add(retry.OperationLimit))
+		creation, err := instances.Create(ctx, t.node, post, instances.Clock.Now().Add(retry.OperationTimeout))
 		if err = errors.Join(err, instances.Await(context.WithoutCancel(ctx), post.Name, creation)); err == nil {
 			err = instances.Start(ctx, post.Name)
 		}

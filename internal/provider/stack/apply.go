@@ -121,7 +121,7 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 		adviseOnCheck(report.Err)
 	}
 
-	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
+	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
 	now := *o.next
 	if !report.Committed && o.state != nil {

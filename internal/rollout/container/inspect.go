@@ -70,7 +70,7 @@ func (s *Setup) reader() incus.InstancesPost {
 }
 
 func readImage(ctx context.Context, instances *instance.Client, post incus.InstancesPost) (found contents, err error) {
-	creation, err := instances.Create(ctx, "", post, instances.Clock.Now().Add(retry.OperationLimit))
+	creation, err := instances.Create(ctx, "", post, instances.Clock.Now().Add(retry.OperationTimeout))
 	if err == nil {
 		err = retry.WhileTemporary(ctx, instances.Clock, func() (err error) {
 			found, err = readContents(ctx, instances, post.Name)
@@ -80,7 +80,7 @@ func readImage(ctx context.Context, instances *instance.Client, post incus.Insta
 	if errors.Is(err, inventory.ErrExists) {
 		return found, err
 	}
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteLimit)
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteTimeout)
 	defer stop()
 	return found, errors.Join(err, instances.Await(ctx, post.Name, creation), instances.Discard(ctx, post.Name))
 }

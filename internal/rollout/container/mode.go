@@ -45,7 +45,7 @@ func (s *Setup) completeMode(spec renderer.Spec, l *launcher.Settings) {
 	}
 	if n.Joins != "" && s.Site.Boot.Restart(spec) != "false" {
 		l.StopSignal = s.signal(spec)
-		l.StopSeconds = int(cmp.Or(s.App.Lifecycle.StopTimeout, retry.StopLimit).Seconds())
+		l.StopSeconds = int(cmp.Or(s.App.Lifecycle.StopTimeout, retry.StopTimeout).Seconds())
 	}
 	switch own, image := s.App.Health, s.Image.Config; {
 	case n.Lends != launcher.LendsWhenHealthy:

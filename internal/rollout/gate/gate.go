@@ -88,7 +88,7 @@ func (g Gate) NotePass(s *health.Subject) {
 
 // TimeForGuess returns how long new instances may take to listen on a guessed port before the gate does without it; 0 if they must listen.
 func (g Gate) TimeForGuess(ctx context.Context, want plan.Request, seen inventory.App) time.Duration {
-	limit := min(retry.GuessLimit, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2)
+	limit := min(retry.GuessTimeout, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2)
 	if want.Start.Listens {
 		limit = 0
 	}

@@ -27,7 +27,7 @@ func (c *Checker) leased(ctx context.Context, s *Subject) error {
 	switch {
 	case s.silentBridge == "":
 		return nil
-	case c.Reader.Clock.Now().Sub(s.process.firstSeen) < retry.LeaseLimit:
+	case c.Reader.Clock.Now().Sub(s.process.firstSeen) < retry.LeaseTimeout:
 		return fmt.Errorf("it has %w yet", ErrNoAddress)
 	}
 	return Finally(fmt.Errorf("it has %w, and Incus has stopped asking for one", ErrNoAddress))

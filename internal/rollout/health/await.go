@@ -119,7 +119,7 @@ func (c *Checker) AwaitAddress(ctx context.Context, s *Subject, deadline time.Ti
 
 // AwaitReload waits until a reloaded instance is healthy, then monitors it for the settle time. A valid configuration can still be wrong.
 func (c *Checker) AwaitReload(ctx context.Context, s *Subject, settle time.Duration) error {
-	gate := Gate{Deadline: c.Reader.Clock.Now().Add(retry.ReloadLimit)}
+	gate := Gate{Deadline: c.Reader.Clock.Now().Add(retry.ReloadTimeout)}
 	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckPause), func(ctx context.Context) error { return c.Check(ctx, s) })
 	switch {
 	case err == nil:

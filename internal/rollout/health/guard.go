@@ -37,7 +37,7 @@ type guardedConn struct {
 
 // Write implements net.Conn.
 func (c guardedConn) Write(b []byte) (int, error) {
-	ctx, stop := context.WithTimeout(context.Background(), retry.LockCheckLimit)
+	ctx, stop := context.WithTimeout(context.Background(), retry.LockCheckTimeout)
 	defer stop()
 	if err := c.checkLock(ctx); err != nil {
 		return 0, err

@@ -49,7 +49,7 @@ func (w *pageWait) check(ctx context.Context) error {
 	}
 	w.timer.judge(ctx, evidence)
 	if hasFailed && s.MayRestart {
-		w.gate.Deadline = w.timer.began.Add(retry.ReconnectLimit)
+		w.gate.Deadline = w.timer.began.Add(retry.ReconnectTimeout)
 	}
 	return unhealthy
 }

@@ -88,7 +88,7 @@ const runTries = 3
 
 // run runs a command of a link. All of them can be repeated.
 func (l *Set) run(ctx context.Context, s *Site, command string, input []byte) (status link.Status, err error) {
-	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.OperationTimeout)
 	defer stop()
 	for try := 1; ; try++ {
 		post := incus.ExecPost{Command: []string{link.Program, command}, Cwd: "/", Stdin: bytes.NewReader(input)}

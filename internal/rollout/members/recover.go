@@ -44,7 +44,7 @@ func (m *Cluster) RecoveryNotices(ctx context.Context) []inventory.Problem {
 	if len(down) == 0 {
 		return nil
 	}
-	ctx, stop := context.WithTimeout(ctx, retry.RecoveryLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.RecoveryTimeout)
 	defer stop()
 	return []inventory.Problem{{Notice: title, Err: fmt.Errorf("%s.\n\n%s", strings.Join(down, ", "), recoverer.Recovery(ctx, m.of(m.Seen, "", "")))}}
 }

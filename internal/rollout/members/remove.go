@@ -13,7 +13,7 @@ import (
 // DeleteReplaced deletes the members that an earlier apply has replaced, and skips candidates. One of them may still be the leader. Other
 // changes must wait for this, because a cluster tolerates only one change at a time.
 func (m *Cluster) DeleteReplaced(ctx context.Context, leftovers []*inventory.Instance) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	for _, i := range leftovers {
 		if i.Tags.Phase == app.Candidate {
@@ -31,7 +31,7 @@ func (m *Cluster) DeleteReplaced(ctx context.Context, leftovers []*inventory.Ins
 
 // Remove deletes the active instance of a replica that is no longer configured, if the cluster tolerates that.
 func (m *Cluster) Remove(ctx context.Context, i *inventory.Instance) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	if err := m.Tolerates(ctx, i.Tags.Replica, i.Name, renderer.StepRemove); err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)

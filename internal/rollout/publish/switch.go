@@ -231,7 +231,7 @@ func (p *Publisher) probe(ctx context.Context, i *inventory.Instance, probes dev
 	}
 
 	p.env.Log(ctx, "check that no process of the server has the ports", nil)
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit) // a cancellation must not leave the probes behind
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout) // a cancellation must not leave the probes behind
 	defer stop()
 	return errors.Join(p.write(ctx, i, probes, nil), p.write(ctx, i, nil, probes))
 }

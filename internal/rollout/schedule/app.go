@@ -86,7 +86,7 @@ func (a *App) AwaitLoose(ctx context.Context, deadline time.Time) {
 // AwaitNeighbours gives the Apps that are starting a moment. A program may have exited because it could not reach one of them.
 func (a *App) AwaitNeighbours(ctx context.Context) {
 	_ = a.Clock.Sleep(ctx, retry.DowntimeCheckPause) // those that have waited for this App begin now
-	deadline := a.Clock.Now().Add(retry.NeighbourLimit)
+	deadline := a.Clock.Now().Add(retry.NeighbourTimeout)
 	for _, other := range a.others {
 		if other.begun.happened() {
 			a.waitFor(ctx, other.tried, deadline)
@@ -119,7 +119,7 @@ func (a *App) awaitUpstreams(ctx context.Context, group []*App) {
 			a.others = append(a.others, other.progress)
 		}
 	}
-	deadline := a.Clock.Now().Add(retry.NeighbourLimit)
+	deadline := a.Clock.Now().Add(retry.NeighbourTimeout)
 	for _, upstream := range a.loose {
 		a.waitFor(ctx, upstream.tried, deadline)
 	}

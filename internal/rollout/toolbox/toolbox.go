@@ -83,7 +83,7 @@ func open(ctx context.Context, instances *instance.Client, at Host) (_ *Toolbox,
 		post.Devices[t.nextDisk()] = at.volume
 	}
 
-	creation, err := instances.Create(ctx, at.Node, post, instances.Clock.Now().Add(retry.OperationLimit))
+	creation, err := instances.Create(ctx, at.Node, post, instances.Clock.Now().Add(retry.OperationTimeout))
 	if err == nil {
 		err = t.start(ctx)
 	}
@@ -91,7 +91,7 @@ func open(ctx context.Context, instances *instance.Client, at Host) (_ *Toolbox,
 		err = fmt.Errorf("could not start the temporary container %s: %w", t.name, err)
 	}
 	return t, func() error {
-		ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteLimit)
+		ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteTimeout)
 		defer stop()
 		return errors.Join(instances.Await(ctx, t.name, creation), t.remove(ctx))
 	}, err

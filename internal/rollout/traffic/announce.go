@@ -74,7 +74,7 @@ func (a *announcer) Close() {
 // Announce can be called at any time and concurrently. It does nothing if nothing has changed.
 func (a *announcer) Announce(ctx context.Context, in, out []*inventory.Instance) error {
 	a.Exclude(out...)
-	ctx, stop := retry.Detached(ctx, retry.FollowersLimit) // an interruption would leave some Apps with the old replicas
+	ctx, stop := retry.Detached(ctx, retry.FollowersTimeout) // an interruption would leave some Apps with the old replicas
 	defer stop()
 	d, err := a.Upstreams.dependencies(ctx)
 	if err != nil {
@@ -139,7 +139,7 @@ func (a *announcer) announceTo(ctx context.Context, instances []user, in, out []
 // instance can be healthy before it has an address. `missed` reports whether an address is still missing.
 func (a *announcer) configure(ctx context.Context, u user, in []*inventory.Instance) (now inventory.Upstreams, missed bool, err error) {
 	clock := a.Upstreams.Clock
-	gate := health.Gate{Deadline: clock.Now().Add(retry.ReloadLimit)}
+	gate := health.Gate{Deadline: clock.Now().Add(retry.ReloadTimeout)}
 	_ = health.Wait(ctx, clock, &gate, health.Every(retry.CheckPause), func(ctx context.Context) error {
 		now, err = a.Upstreams.Configure(ctx, u.tags.App, u.name, nil)
 		missed = slices.ContainsFunc(in, func(i *inventory.Instance) bool { return !now.Contain(i.Name) })

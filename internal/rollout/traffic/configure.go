@@ -237,7 +237,7 @@ func (c configured) change(ctx context.Context, from, to inventory.Upstreams) er
 	if !wasHealthy || len(NamesWithout(to)) > 0 {
 		return nil // skip the health check: it could fail even if the new addresses are correct
 	}
-	gate := health.Gate{Deadline: c.Clock.Now().Add(retry.ReloadLimit)}
+	gate := health.Gate{Deadline: c.Clock.Now().Add(retry.ReloadTimeout)}
 	if health.Wait(ctx, c.Clock, &gate, health.Every(retry.CheckPause), c.check) == nil {
 		return nil
 	}
@@ -252,7 +252,7 @@ func (c configured) change(ctx context.Context, from, to inventory.Upstreams) er
 }
 
 func (c configured) check(ctx context.Context) error {
-	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
 	return c.kind.Healthy(ctx, c.Look, c.app, c.target)
 }

@@ -51,7 +51,7 @@ func (r *Router) awaitIdle(ctx context.Context, clock retry.Clock, i *inventory.
 	began := clock.Now()
 	end := began.Add(timeout)
 	for {
-		limited, stop := context.WithTimeout(ctx, retry.ConnectionsLimit)
+		limited, stop := context.WithTimeout(ctx, retry.ConnectionsTimeout)
 		open, err := connections(limited, r.incus, i.Name, ports, onlyRemote)
 		stop()
 		now := clock.Now()
@@ -83,7 +83,7 @@ func (r *Router) portsOf(ctx context.Context, i *inventory.Instance) []int {
 		return ports
 	}
 
-	ctx, stop := context.WithTimeout(ctx, retry.ConnectionsLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.ConnectionsTimeout)
 	defer stop()
 	open, _ := sockets.Open(ctx, r.incus, i.Name) // counting the connections fails for the same reason
 	return append(ports, open.TCP...)
@@ -108,7 +108,7 @@ func (r *Router) awaitRequests(ctx context.Context, i *inventory.Instance) bool 
 	}
 
 	timeout := r.route.DrainTimeout
-	ctx, stop := context.WithTimeout(ctx, timeout+retry.ConnectionsLimit)
+	ctx, stop := context.WithTimeout(ctx, timeout+retry.ConnectionsTimeout)
 	defer stop()
 	command := []string{launcher.Path, launcher.Drain, strconv.Itoa(int(timeout.Seconds()))}
 	result, err := r.incus.ExecInstance(ctx, i.Name, incus.ExecPost{Command: command, Cwd: "/"})

@@ -157,7 +157,7 @@ func (s listeners) write(ctx context.Context, have, next inventory.Listener) err
 	case have.Exists():
 		return s.incus.PatchNetworkForward(ctx, have.Network, have.Address, next.AsForward())
 	}
-	return retry.WhileBusy(ctx, s.Clock, s.Clock.Now().Add(retry.ForwardLimit), func() error {
+	return retry.WhileBusy(ctx, s.Clock, s.Clock.Now().Add(retry.ForwardTimeout), func() error {
 		return s.incus.CreateNetworkForward(ctx, have.Network, next.AsForward())
 	})
 }
@@ -165,7 +165,7 @@ func (s listeners) write(ctx context.Context, have, next inventory.Listener) err
 // patchBalancer leaves out the backends whose instances are gone, of any App, because Incus refuses the whole change otherwise. It gives a
 // crashed instance time to restart first: only an apply of its App would add it again.
 func (s listeners) patchBalancer(ctx context.Context, have, next inventory.Listener) error {
-	for end := s.Clock.Now().Add(retry.RestartLimit); ; {
+	for end := s.Clock.Now().Add(retry.RestartTimeout); ; {
 		err := s.incus.PatchNetworkLoadBalancer(ctx, have.Network, next.AsLoadBalancer())
 		gone := incus.MissingBackend(err)
 		if gone == "" {

@@ -83,7 +83,7 @@ func (r *Router) ClosedPort(ctx context.Context, instance string, port int) []st
 	if port == 0 {
 		return nil
 	}
-	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
 	open, err := sockets.Open(ctx, r.incus, instance)
 	if err != nil || len(open.TCP) == 0 || slices.Contains(open.TCP, port) {

@@ -34,7 +34,7 @@ func (r *Router) TryPortsIn(ctx context.Context, helper string, future publish.S
 
 // OpenPorts makes the published ports of each node route to one promoted instance. It ends ClosePorts.
 func (r *Router) OpenPorts(ctx context.Context) error {
-	detached, stop := retry.Detached(ctx, retry.CleanupLimit)
+	detached, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	if err := r.route.Ports.Open(detached); err != nil {
 		return err
@@ -64,7 +64,7 @@ func (r *Router) CloseRelays(ctx context.Context, i *inventory.Instance) error {
 
 // ReopenPortsOf gives an old instance its published ports before it is healthy.
 func (r *Router) ReopenPortsOf(ctx context.Context, i *inventory.Instance) error {
-	detached, stop := retry.Detached(ctx, retry.CleanupLimit)
+	detached, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	return r.route.Ports.Reopen(detached, i)
 }

@@ -146,7 +146,7 @@ func (b *undo) finishStop(ctx context.Context, i *inventory.Instance) error {
 	if i.Config[app.KeyStopping] == "" {
 		return nil
 	}
-	err := retry.WhileBusy(ctx, b.Clock, b.Clock.Now().Add(retry.CleanStopLimit), func() error { return b.Instances.StopCleanly(ctx, i.Name) })
+	err := retry.WhileBusy(ctx, b.Clock, b.Clock.Now().Add(retry.CleanStopTimeout), func() error { return b.Instances.StopCleanly(ctx, i.Name) })
 	if err == nil {
 		return b.tagStopping(ctx, i, "")
 	}

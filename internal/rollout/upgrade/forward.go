@@ -120,7 +120,7 @@ func (u *Upgrade) stopStandbys(ctx context.Context) error {
 	if err := u.checkStillWriter(ctx); err != nil {
 		return err
 	}
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	u.stopping = true
 	u.rollout.Stopping()
@@ -145,7 +145,7 @@ func (u *Upgrade) stopWriter(ctx context.Context) error {
 	if err := u.checkStillWriter(ctx); err != nil {
 		return err
 	}
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	old := u.Writer.Task.Current
 	if err := u.app.tagStopping(ctx, old, "true"); err != nil {
@@ -159,7 +159,7 @@ func (u *Upgrade) stopWriter(ctx context.Context) error {
 // suspendCluster suspends the writer and checks that the standbys are still suspended. Otherwise the old and the new cluster could both
 // accept writes.
 func (u *Upgrade) suspendCluster(ctx context.Context) error {
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	for _, t := range u.standbys {
 		raw, _, err := u.app.Incus.GetInstance(ctx, t.Current.Name)

@@ -202,7 +202,7 @@ func (all Agents) ask(ctx context.Context, result any, arguments ...string) erro
 	if err != nil {
 		return err
 	}
-	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.OperationTimeout)
 	defer stop()
 	return a.query(ctx, result, arguments...)
 }

@@ -72,7 +72,7 @@ func (a Agent) mountShare(ctx context.Context, share launcher.Share, at string) 
 		err = a.mountPaths(ctx, at, map[string]string{"source": share.Path, "path": at, "propagation": "private", "required": "false"})
 	}
 
-	ctx, stop := retry.Detached(ctx, retry.DeleteLimit)
+	ctx, stop := retry.Detached(ctx, retry.DeleteTimeout)
 	defer stop()
 	return errors.Join(err, a.Points.Instances.Discard(ctx, lender))
 }
@@ -93,7 +93,7 @@ func (a Agent) startLender(ctx context.Context, name string, share launcher.Shar
 	}
 	post := temporary.Toolbox(name, a.Name, own.ExpandedConfig, own.ExpandedDevices)
 	post.Config[renderer.SignalKey] = strings.Join(lxc.LendLines(share), "\n")
-	if _, err := instances.Create(ctx, Agent{Instance: *own}.Node(), post, instances.Clock.Now().Add(retry.OperationLimit)); err != nil {
+	if _, err := instances.Create(ctx, Agent{Instance: *own}.Node(), post, instances.Clock.Now().Add(retry.OperationTimeout)); err != nil {
 		return fmt.Errorf("could not create the temporary container %s: %w", name, err)
 	}
 	if err := instances.PushFile(ctx, name, renderer.File{Path: launcher.Toolbox, Content: program, Mode: 0o755}); err != nil {

@@ -44,7 +44,7 @@ func (f Finder) DeleteUnused(ctx context.Context, images map[string]bool) {
 	if len(images) == 0 {
 		return
 	}
-	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
+	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
 	used, err := f.Incus.GetUsedImages(ctx)
 	unused := func(image string) bool { return !used[image] }

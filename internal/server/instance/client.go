@@ -67,7 +67,7 @@ func (c *Client) Tag(ctx context.Context, name, description string, tags map[str
 // afterCleanup repeats a write that Incus 7.0.2 refuses because it still cleans up: after a container whose process has ended by itself, which
 // shows as stopped meanwhile, or after its helper for files, without which it can't remove a disk from a running container.
 func (c *Client) afterCleanup(ctx context.Context, write func() error) error {
-	for end := c.Clock.Now().Add(retry.SwitchLimit); ; {
+	for end := c.Clock.Now().Add(retry.SwitchTimeout); ; {
 		err := write()
 		if !isCleaningUp(err) || !c.Clock.Now().Before(end) || c.Clock.Sleep(ctx, retry.BusyPause) != nil {
 			return err
@@ -96,7 +96,7 @@ func (c *Client) Demote(ctx context.Context, i *inventory.Instance, restarts boo
 
 // Update replaces the configuration of an instance.
 func (c *Client) Update(ctx context.Context, name string, put incus.InstancePut, etag string) error {
-	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.OperationTimeout)
 	defer stop()
 	op, err := c.Incus.UpdateInstance(ctx, name, put, etag)
 	if err != nil {
@@ -162,7 +162,7 @@ func (c *Client) hasConfiguration(ctx context.Context, name string, put incus.In
 // When Incus renames an instance, it changes the instance ID that cloud-init sees. Rename restores the ID if cloud-init may know it, and
 // if the project allows that.
 func (c *Client) Rename(ctx context.Context, from, to string, addresses map[string]string) (string, error) {
-	limited, stop := context.WithTimeout(ctx, retry.OperationLimit)
+	limited, stop := context.WithTimeout(ctx, retry.OperationTimeout)
 	defer stop()
 	before, _, err := c.Incus.GetInstance(limited, from)
 	if err == nil {

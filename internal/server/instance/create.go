@@ -95,13 +95,13 @@ func (c *Client) Await(ctx context.Context, name string, creation *Creation) err
 		return nil
 	}
 	if creation.unfinished != nil {
-		limited, stop := context.WithTimeout(ctx, retry.DeleteLimit)
+		limited, stop := context.WithTimeout(ctx, retry.DeleteTimeout)
 		defer stop()
 		if err := creation.unfinished.Wait(limited); limited.Err() != nil {
 			return fmt.Errorf("the server is still creating %s: %w", name, err)
 		}
 	}
-	for deadline := c.Clock.Now().Add(retry.LateAnswer); creation.lost && c.Clock.Now().Before(deadline); {
+	for deadline := c.Clock.Now().Add(retry.LateResponse); creation.lost && c.Clock.Now().Before(deadline); {
 		switch _, _, err := c.Incus.GetInstance(ctx, name); {
 		case err == nil:
 			return nil

@@ -28,7 +28,7 @@ func (c *Client) Delete(ctx context.Context, i *inventory.Instance) error {
 		return fmt.Errorf("instance %s is protected from deletion (security.protection.delete): unset that key first", i.Name)
 	}
 	whileBusy := func(do func() error) error {
-		return retry.WhileBusy(ctx, c.Clock, c.Clock.Now().Add(retry.DeleteLimit), do)
+		return retry.WhileBusy(ctx, c.Clock, c.Clock.Now().Add(retry.DeleteTimeout), do)
 	}
 	for stops, runs := 0, i.Running() || i.Frozen(); ; runs = true {
 		if runs {
@@ -46,7 +46,7 @@ func (c *Client) Delete(ctx context.Context, i *inventory.Instance) error {
 }
 
 func (c *Client) deleteStopped(ctx context.Context, name string) error {
-	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.OperationTimeout)
 	defer stop()
 	op, err := c.Incus.DeleteInstance(ctx, name)
 	if err == nil {
@@ -67,7 +67,7 @@ func (c *Client) deleteStopped(ctx context.Context, name string) error {
 // Discard force-stops and deletes an instance, retrying while Incus is still creating or starting it. Use it only for instances that
 // receive no traffic.
 func (c *Client) Discard(ctx context.Context, name string) error {
-	deadline := c.Clock.Now().Add(retry.DeleteLimit)
+	deadline := c.Clock.Now().Add(retry.DeleteTimeout)
 	for again := false; ; again = true {
 		err := retry.WhileBusy(ctx, c.Clock, deadline, func() error { return c.Kill(ctx, name) })
 		if err == nil {

@@ -10,7 +10,7 @@ import (
 
 // AddAgain removes some devices of a running instance and adds them again, so that Incus writes their rules again.
 func (c *Client) AddAgain(ctx context.Context, name string, devices []string) error {
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 
 	removed := map[string]map[string]string{}

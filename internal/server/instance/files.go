@@ -74,7 +74,7 @@ func (c *Client) RemoveAll(ctx context.Context, instance, file string) error {
 // EndFileServer ends the process that has served the files of a stopped instance. Incus 7.0 loses track of it at a rename, and the next start
 // then waits until it ends by itself. A snapshot is the only request that ends it and changes nothing else.
 func (c *Client) EndFileServer(ctx context.Context, instance string) error {
-	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.OperationTimeout)
 	defer stop()
 
 	const snapshot = "homelabops-files"

@@ -18,7 +18,7 @@ var ErrPauseTooLong = errors.New("the pause took too long")
 // server would go on anyway. It returns the length of the pause.
 func (c *Client) WhileFrozen(ctx context.Context, names []string, limit time.Duration, take func(context.Context) error) (time.Duration, error) {
 	began := c.Clock.Now()
-	lasting, stop := retry.Detached(ctx, retry.CleanupLimit)
+	lasting, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w (%s)", ErrPauseTooLong, limit))
 	defer cancel()

@@ -29,7 +29,7 @@ func (c *Client) Health(ctx context.Context, raw incus.Instance) launcher.Health
 		return launcher.Health{Status: launcher.Healthy}
 	}
 
-	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
 	var found launcher.Health
 	text, _, _ := c.ReadFile(ctx, raw.Name, launcher.HealthFile)
@@ -47,7 +47,7 @@ func (c *Client) Lack(ctx context.Context, raw incus.Instance) (string, error) {
 		return "", nil
 	}
 
-	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
 	text, _, err := c.ReadFile(ctx, raw.Name, launcher.Waiting)
 	if strings.HasPrefix(text, launcher.WaitsForDevice) || strings.HasPrefix(text, launcher.WaitsForShare) {

@@ -13,7 +13,7 @@ import (
 
 // runHooks runs the hooks of a running instance, until one fails. As with Compose, a restart by the server runs none.
 func (c *Client) runHooks(ctx context.Context, raw *incus.Instance, kind string) error {
-	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.OperationTimeout)
 	defer stop()
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	as := renderer.ProcessOf(raw.Config)

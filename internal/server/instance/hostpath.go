@@ -45,7 +45,7 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 		return "", ""
 	}
 	post.Devices["last"] = map[string]string{"type": "disk", "source": "/dev/null/none", "path": "/last"} // Incus checks disks in the order of their paths
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	err := c.create(ctx, node, post, &Creation{})
 	if err == nil {

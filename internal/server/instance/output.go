@@ -29,7 +29,7 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 			return text, err
 		}
 	}
-	ctx, stop := context.WithTimeout(ctx, retry.OutputLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.OutputTimeout)
 	defer stop()
 	output, err := read(ctx, instance)
 	mayCome := func() bool { // each automatic restart empties the console, and so does the log's hook for a moment after a stop
@@ -57,7 +57,7 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 func (c *Client) OutputAtExit(ctx context.Context, instance string) string {
 	console := c.LastOutput(ctx, instance, false) // first, because Incus may restart the container meanwhile
 
-	ctx, stop := context.WithTimeout(ctx, retry.OutputLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.OutputTimeout)
 	defer stop()
 	ended, err := c.loggedOutput(ctx, instance, 1)
 	if err != nil {

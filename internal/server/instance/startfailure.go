@@ -25,7 +25,7 @@ func (c *Client) explainStart(ctx context.Context, name string, err error) error
 // ExplainExit adds the cause to err if LXC could not set up a container. For a container image, Incus 7.0.2 reports that the start has
 // succeeded, and the container just stops.
 func (c *Client) ExplainExit(ctx context.Context, name string, err error) error {
-	ctx, stop := context.WithTimeout(ctx, retry.ConnectionsLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.ConnectionsTimeout)
 	defer stop()
 	logged, _ := c.Incus.GetInstanceStartErrors(ctx, name) // without the log, the error stays as it is
 	if !slices.ContainsFunc(logged, func(message string) bool { return strings.Contains(message, "Failed to spawn container") }) {

@@ -17,7 +17,7 @@ import (
 
 // setState starts, stops, freezes or unfreezes an instance, and waits until this is done.
 func (c *Client) setState(ctx context.Context, name, action string, timeout time.Duration, force bool) error {
-	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit+timeout)
+	ctx, stop := context.WithTimeout(ctx, retry.OperationTimeout+timeout)
 	defer stop()
 	op, err := c.Incus.UpdateInstanceState(ctx, name, incus.InstanceStatePut{Action: action, Timeout: int(timeout.Seconds()), Force: force})
 	if err != nil {
@@ -86,9 +86,9 @@ func (c *Client) isRunning(ctx context.Context, name string) bool {
 	return err == nil && now.Running()
 }
 
-// soon reports whether a condition becomes true within retry.StateLimit.
+// soon reports whether a condition becomes true within retry.StateTimeout.
 func (c *Client) soon(ctx context.Context, condition func() bool) bool {
-	for end := c.Clock.Now().Add(retry.StateLimit); !condition(); {
+	for end := c.Clock.Now().Add(retry.StateTimeout); !condition(); {
 		if c.Clock.Sleep(ctx, retry.BusyPause) != nil || !c.Clock.Now().Before(end) {
 			return false
 		}

@@ -31,7 +31,7 @@ func (c *Client) WhileSteady(ctx context.Context, name string, write func() erro
 	_, err = c.endRestarts(ctx, name)
 	isAlive := raw.Running() || c.isRunning(ctx, name)
 	if err == nil && isAlive {
-		err = c.Clock.Sleep(ctx, retry.RestartLimit) // Incus shows it as running before it starts the proxy devices
+		err = c.Clock.Sleep(ctx, retry.RestartTimeout) // Incus shows it as running before it starts the proxy devices
 	}
 	if err == nil {
 		err = write()
@@ -55,7 +55,7 @@ func (c *Client) mayRestart(raw *incus.Instance) bool {
 
 // letRun turns the restarts on again, and makes up for one that the instance has missed.
 func (c *Client) letRun(ctx context.Context, name string, wasAlive bool) error {
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	if _, err := c.resumeRestarts(ctx, name); err != nil {
 		return err

@@ -59,7 +59,7 @@ func (c *Client) StopCleanly(ctx context.Context, name string) error {
 	if raw == nil {
 		return err
 	}
-	if err := c.setState(ctx, name, "stop", max(retry.CleanStopLimit, c.stopLimit(raw, false)), false); err != nil && !c.isStopped(ctx, name) {
+	if err := c.setState(ctx, name, "stop", max(retry.CleanStopTimeout, c.stopLimit(raw, false)), false); err != nil && !c.isStopped(ctx, name) {
 		return err
 	}
 	return nil
@@ -84,9 +84,9 @@ func (c *Client) stopLimit(raw *incus.Instance, vm bool) time.Duration {
 		n, _ := strconv.ParseUint(text, 10, 16)
 		return time.Duration(n) * time.Second
 	}
-	standard := retry.StopLimit
+	standard := retry.StopTimeout
 	if vm {
-		standard = retry.VMStopLimit
+		standard = retry.VMStopTimeout
 	}
 	switch own := seconds(raw.Config[app.KeyStopTimeout]); {
 	case c.StopTimeout > 0:
@@ -145,7 +145,7 @@ func (c *Client) endRestarts(ctx context.Context, name string) (*incus.Instance,
 	raw, _, err := c.Incus.GetInstance(ctx, name)
 	if err == nil && app.IsTrue(raw.ExpandedConfig[renderer.RestartKey]) {
 		// Incus is busy while it cleans up after a crash.
-		err = retry.WhileBusy(ctx, c.Clock, c.Clock.Now().Add(retry.DeleteLimit), func() error {
+		err = retry.WhileBusy(ctx, c.Clock, c.Clock.Now().Add(retry.DeleteTimeout), func() error {
 			return c.Tag(ctx, name, raw.Description, inventory.PauseRestarts(raw.Config))
 		})
 		if err == nil {
@@ -168,7 +168,7 @@ func isUnchangeable(err error) bool {
 
 // awaitRestart waits for a restart that may have begun. Incus shows such an instance as stopped.
 func (c *Client) awaitRestart(ctx context.Context, name string) {
-	for end := c.Clock.Now().Add(retry.RestartLimit); c.isStopped(ctx, name) && c.Clock.Now().Before(end); {
+	for end := c.Clock.Now().Add(retry.RestartTimeout); c.isStopped(ctx, name) && c.Clock.Now().Before(end); {
 		if c.Clock.Sleep(ctx, retry.BusyPause) != nil {
 			return
 		}

@@ -16,7 +16,7 @@ const Unchecked = "Mounts not checked"
 func FindWithRetries(ctx context.Context, server Incus, clock retry.Clock, i *inventory.Instance, files []renderer.File) ([]Hidden, error) {
 	const tries = 3
 	for try := 1; ; try++ {
-		limited, stop := context.WithTimeout(ctx, retry.ReadBackLimit)
+		limited, stop := context.WithTimeout(ctx, retry.ReadBackTimeout)
 		hidden, err := Find(limited, server, i, files)
 		stop()
 		if err == nil || try == tries || clock.Sleep(ctx, retry.RetryPause) != nil {

@@ -157,9 +157,9 @@ func (p Policy) longestWait() string {
 	return text
 }
 
-// RollbackLimit returns how long an old instance may take to become healthy again. It can be longer than the limit for new instances.
-func (p Policy) RollbackLimit() time.Duration {
-	return max(p.HealthyDeadline, retry.RollbackHealthLimit)
+// RollbackTimeout returns how long an old instance may take to become healthy again. It can be longer than the limit for new instances.
+func (p Policy) RollbackTimeout() time.Duration {
+	return max(p.HealthyDeadline, retry.RollbackHealthTimeout)
 }
 
 // HealthChecks says how often instances are checked.

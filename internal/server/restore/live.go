@@ -119,7 +119,7 @@ func (s *Store) CloneMoment(ctx context.Context, m Moment, clone func(volume.Sto
 		return 0, err
 	}
 	pause, err := s.takeMoment(ctx, m)
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit) // the server would finish a copy anyway
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout) // the server would finish a copy anyway
 	defer stop()
 	if err == nil {
 		err = s.Clone(ctx, p, func(v Volume) incus.StorageVolume { return clone(m.Volumes[slices.IndexFunc(p.Volumes, v.is)]) })

@@ -80,7 +80,7 @@ func (s *Store) snapshotFrozen(ctx context.Context, p Point, running []string) e
 		return s.snapshot(ctx, p)
 	}
 
-	_, err := s.Instances.WhileFrozen(ctx, running, retry.CleanupLimit, func(ctx context.Context) error {
+	_, err := s.Instances.WhileFrozen(ctx, running, retry.CleanupTimeout, func(ctx context.Context) error {
 		if err := s.snapshot(ctx, p); err != nil {
 			return err
 		}

@@ -10,82 +10,82 @@ import (
 
 // Timeouts for whole steps. Individual requests and operations have shorter timeouts.
 const (
-	// CleanupLimit is the timeout for a rollback, or for the cleanup after a traffic switch. It is long because some storage drivers copy the
+	// CleanupTimeout is the timeout for a rollback, or for the cleanup after a traffic switch. It is long because some storage drivers copy the
 	// whole volume to take or restore a snapshot: a terabyte at 100 MB/s takes three hours.
-	CleanupLimit = 4 * time.Hour
-	// PauseLimit is how long downloads may hold up the default timeout of a creation. Incus 7.0 reports no progress for container images.
-	PauseLimit = 4 * time.Hour
+	CleanupTimeout = 4 * time.Hour
+	// DownloadTimeout is how long downloads may hold up the default timeout of a creation. Incus 7.0 reports no progress for container images.
+	DownloadTimeout = 4 * time.Hour
 	// CancelGrace is how long a cancelled destroy may take to finish the deletions in progress.
 	CancelGrace = 5 * time.Minute
-	// SwitchLimit is the timeout for steps that must not be interrupted, such as a promotion, a stop or a rename.
-	SwitchLimit = 2 * time.Minute
-	// ReadBackLimit is the timeout for reading an App after an apply.
-	ReadBackLimit = time.Minute
-	// FollowersLimit is the timeout for updating all Apps that depend on the changed App.
-	FollowersLimit = 10 * time.Minute
-	// RollbackRetryLimit is how long a rollback is retried if the server fails.
-	RollbackRetryLimit = 2 * time.Minute
-	// RollbackHealthLimit is the minimum time that a rollback gives an old instance to become healthy again.
-	RollbackHealthLimit = 2 * time.Minute
-	// ReloadLimit is how long an instance may take to be healthy after a reload. It is short, because the instance still gets requests.
-	ReloadLimit = 10 * time.Second
+	// SwitchTimeout is the timeout for steps that must not be interrupted, such as a promotion, a stop or a rename.
+	SwitchTimeout = 2 * time.Minute
+	// ReadBackTimeout is the timeout for reading an App after an apply.
+	ReadBackTimeout = time.Minute
+	// FollowersTimeout is the timeout for updating all Apps that depend on the changed App.
+	FollowersTimeout = 10 * time.Minute
+	// RollbackRetryTimeout is how long a rollback is retried if the server fails.
+	RollbackRetryTimeout = 2 * time.Minute
+	// RollbackHealthTimeout is the minimum time that a rollback gives an old instance to become healthy again.
+	RollbackHealthTimeout = 2 * time.Minute
+	// ReloadTimeout is how long an instance may take to be healthy after a reload. It is short, because the instance still gets requests.
+	ReloadTimeout = 10 * time.Second
 )
 
 // Limits of single operations.
 const (
-	// OperationLimit is the timeout for any instance operation except creation.
-	OperationLimit = 5 * time.Minute
-	// StopLimit is the default of stop_timeout: how long to wait for a clean stop before forcing it.
-	StopLimit = 10 * time.Second
-	// CleanStopLimit is the timeout for a stop that must not be forced. It gives a database time to flush its cache.
-	CleanStopLimit = 4 * time.Minute
-	// VMStopLimit is StopLimit for a virtual machine, which loses unwritten data in a forced stop.
-	VMStopLimit = time.Minute
-	// DeleteLimit is how long a deletion waits for a busy instance or volume.
-	DeleteLimit = time.Minute
-	// ForwardLimit is how long the creation of a network forward waits for a busy bridge.
-	ForwardLimit = 15 * time.Second
-	// LateAnswer is how long to wait for an instance or volume to appear if the response to the create request was lost.
-	LateAnswer = 10 * time.Second
-	// StateLimit is how long to keep polling an instance after a failed start or stop request. An earlier request may still be in progress.
-	StateLimit = 3 * time.Second
+	// OperationTimeout is the timeout for any instance operation except creation.
+	OperationTimeout = 5 * time.Minute
+	// StopTimeout is the default of stop_timeout: how long to wait for a clean stop before forcing it.
+	StopTimeout = 10 * time.Second
+	// CleanStopTimeout is the timeout for a stop that must not be forced. It gives a database time to flush its cache.
+	CleanStopTimeout = 4 * time.Minute
+	// VMStopTimeout is StopTimeout for a virtual machine, which loses unwritten data in a forced stop.
+	VMStopTimeout = time.Minute
+	// DeleteTimeout is how long a deletion waits for a busy instance or volume.
+	DeleteTimeout = time.Minute
+	// ForwardTimeout is how long the creation of a network forward waits for a busy bridge.
+	ForwardTimeout = 15 * time.Second
+	// LateResponse is how long to wait for an instance or volume to appear if the response to the create request was lost.
+	LateResponse = 10 * time.Second
+	// StateTimeout is how long to keep polling an instance after a failed start or stop request. An earlier request may still be in progress.
+	StateTimeout = 3 * time.Second
 	// RestartGrace is how long a health check tolerates a stopped instance, which may just be restarting.
 	RestartGrace = 2 * time.Second
 	// FirstBootGrace is RestartGrace for a new virtual machine. The agent of Incus reboots it once if its image has cloud-init.
 	FirstBootGrace = time.Minute
-	// RestartLimit is how long Incus may show an instance as stopped while it restarts the instance after a crash.
-	RestartLimit = 5 * time.Second
-	// LeaseLimit is how long a running container image may lack an address. Incus 7.0.2 asks for one for 30 s, and starts the container after 5.
-	LeaseLimit = 25 * time.Second
-	// NeighbourLimit is how long an App waits for another one of its group, which may in turn be waiting for it.
-	NeighbourLimit = 5 * time.Second
-	// GuessLimit is how long the first instance of an App may take to listen on a port that the provider has guessed.
-	GuessLimit = time.Minute
-	// AgentLimit is how long to wait for the agent of a virtual machine that may have none.
-	AgentLimit = 90 * time.Second
+	// RestartTimeout is how long Incus may show an instance as stopped while it restarts the instance after a crash.
+	RestartTimeout = 5 * time.Second
+	// LeaseTimeout is how long a running container image may lack an address. Incus 7.0.2 asks for one for 30 s, and starts the container after 5.
+	LeaseTimeout = 25 * time.Second
+	// NeighbourTimeout is how long an App waits for another one of its group, which may in turn be waiting for it.
+	NeighbourTimeout = 5 * time.Second
+	// GuessTimeout is how long the first instance of an App may take to listen on a port that the provider has guessed.
+	GuessTimeout = time.Minute
+	// AgentTimeout is how long to wait for the agent of a virtual machine that may have none.
+	AgentTimeout = 90 * time.Second
 	// SetupGrace is how long the software may take to start if cloud-init could not install all packages.
 	SetupGrace = 30 * time.Second
-	// CheckLimit is the timeout for one health check after upstream addresses change, and for reading a failed instance's output.
-	CheckLimit = 5 * time.Second
-	// OutputLimit is the time for reading the output of a failed instance. It has the cause, so a busy server gets longer than for a check.
-	OutputLimit = 30 * time.Second
-	// PagesLimit is how long a plan waits for all pages, and a finished rollout for each. A plan that has their recorded answers waits for KnownPagesLimit.
-	PagesLimit      = 3 * time.Second
-	KnownPagesLimit = time.Second
-	// ReconnectLimit is how long the page of a service that has kept running may be broken before that service is restarted.
-	ReconnectLimit = 10 * time.Second
+	// ShortCheckTimeout is the timeout for one health check after upstream addresses change, and for reading a failed instance's output.
+	ShortCheckTimeout = 5 * time.Second
+	// OutputTimeout is the time for reading the output of a failed instance. It has the cause, so a busy server gets longer than for a check.
+	OutputTimeout = 30 * time.Second
+	// PagesTimeout is how long a plan waits for all pages, and a finished rollout for each. A plan that has their recorded answers waits for KnownPagesTimeout.
+	PagesTimeout      = 3 * time.Second
+	KnownPagesTimeout = time.Second
+	// ReconnectTimeout is how long the page of a service that has kept running may be broken before that service is restarted.
+	ReconnectTimeout = 10 * time.Second
 	// BackendGrace is how long after its start an instance behind a proxy may still be the cause of that proxy's errors.
 	BackendGrace = 30 * time.Second
 	// UnwatchedStart is how long an instance may fail its own check before the counters of its group are read. Most need less.
 	UnwatchedStart = 30 * time.Second
-	// ConnectionsLimit is the timeout for counting an instance's connections, in case its node doesn't respond.
-	ConnectionsLimit = 10 * time.Second
-	// RecoveryLimit is how long a plan may spend inspecting the members of a cluster that is down.
-	RecoveryLimit = 20 * time.Second
+	// ConnectionsTimeout is the timeout for counting an instance's connections, in case its node doesn't respond.
+	ConnectionsTimeout = 10 * time.Second
+	// RecoveryTimeout is how long a plan may spend inspecting the members of a cluster that is down.
+	RecoveryTimeout = 20 * time.Second
 	// LateForward is the period after a traffic switch during which a busy server may still apply outdated network forwards.
 	LateForward = 500 * time.Millisecond
-	// LockCheckLimit is the timeout for checking that this apply still holds the lock.
-	LockCheckLimit = 30 * time.Second
+	// LockCheckTimeout is the timeout for checking that this apply still holds the lock.
+	LockCheckTimeout = 30 * time.Second
 )
 
 // Pauses between retries and between checks.

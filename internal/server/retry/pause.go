@@ -27,7 +27,7 @@ func WithPausableTimeout(ctx context.Context, limit time.Duration, cause error) 
 	}
 }
 
-// PauseTimeout stops the clock of WithPausableTimeout until resume is called, but at most for PauseLimit. It doesn't affect other timeouts.
+// PauseTimeout stops the clock of WithPausableTimeout until resume is called, but at most for DownloadTimeout. It doesn't affect other timeouts.
 func PauseTimeout(ctx context.Context) (resume func()) {
 	p, ok := ctx.Value(pausableKey{}).(*pausable)
 	if !ok {
@@ -38,7 +38,7 @@ func PauseTimeout(ctx context.Context) (resume func()) {
 	p.pauses++
 	if p.pauses == 1 {
 		p.since = time.Now()
-		p.timer.Reset(time.Until(p.end) + PauseLimit)
+		p.timer.Reset(time.Until(p.end) + DownloadTimeout)
 	}
 	return p.resume
 }
@@ -48,7 +48,7 @@ func (p *pausable) resume() {
 	defer p.mu.Unlock()
 	p.pauses--
 	if p.pauses == 0 {
-		p.end = p.end.Add(min(time.Since(p.since), PauseLimit))
+		p.end = p.end.Add(min(time.Since(p.since), DownloadTimeout))
 		p.timer.Reset(time.Until(p.end))
 	}
 }

@@ -11,7 +11,7 @@ import (
 func TestPausesDoNotCountTowardsATimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cause := errors.New("too long")
-		for pause, want := range map[time.Duration]time.Duration{time.Hour: time.Hour + time.Minute, 100 * time.Hour: PauseLimit + time.Minute} {
+		for pause, want := range map[time.Duration]time.Duration{time.Hour: time.Hour + time.Minute, 100 * time.Hour: DownloadTimeout + time.Minute} {
 			ctx, stop := WithPausableTimeout(t.Context(), time.Minute, cause)
 			began := time.Now()
 			time.Sleep(time.Second)

@@ -21,9 +21,9 @@ func Temporary(err error) bool {
 	return errors.As(err, &failed) && failed.Kind == nil && failed.Status >= http.StatusInternalServerError
 }
 
-// WhileTemporary calls do again after each temporary error, for up to RollbackRetryLimit.
+// WhileTemporary calls do again after each temporary error, for up to RollbackRetryTimeout.
 func WhileTemporary(ctx context.Context, clock Clock, do func() error) error {
-	end := clock.Now().Add(RollbackRetryLimit)
+	end := clock.Now().Add(RollbackRetryTimeout)
 	for {
 		err := do()
 		if err == nil || !Temporary(err) || !clock.Now().Before(end) || clock.Sleep(ctx, RetryPause) != nil {

@@ -22,7 +22,7 @@ type Sweeper struct {
 
 // Sweep ends all that is temporary of an owner. The caller must have the owner's lock.
 func (s Sweeper) Sweep(ctx context.Context, owner string) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	return retry.WhileTemporary(ctx, s.Points.Instances.Clock, func() error {
 		project, err := inventory.ReadProject(ctx, s.Points.Reader.Incus, inventory.NoStates)

@@ -295,7 +295,7 @@ func (s *Store) warnCopy(name string, at inventory.Place, err error) {
 
 // deleteCopy deletes a copy by name. If the answer to the copy request was lost, it waits for a while, because the copy may still appear.
 func (s *Set) deleteCopy(ctx context.Context, c *dataCopy, name string) error {
-	for deadline := s.store.Clock.Now().Add(retry.LateAnswer); ; {
+	for deadline := s.store.Clock.Now().Add(retry.LateResponse); ; {
 		have, _, err := s.store.at(c.to).GetStoragePoolVolume(ctx, c.Pool, name)
 		switch {
 		case errors.Is(err, incus.ErrNotFound) && name == c.under && c.lost && s.store.Clock.Now().Before(deadline):

@@ -58,7 +58,7 @@ func (s *Store) EditDevices(ctx context.Context, instance string, edit func(map[
 		})
 	}
 
-	deadline := s.Clock.Now().Add(retry.SwitchLimit)
+	deadline := s.Clock.Now().Add(retry.SwitchTimeout)
 	for try := 1; ; try++ {
 		err := retry.WhileBusy(ctx, s.Clock, deadline, readAndWrite)
 		if try == editTries || !errors.Is(err, incus.ErrPrecondition) {

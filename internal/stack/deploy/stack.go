@@ -116,7 +116,7 @@ func (s Stack) finishNetwork(ctx context.Context, e *rollout.Engine, l network.L
 
 // Finish adjusts the network and the volumes to the instances that an apply has left. results is empty if the rollout has not begun.
 func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.Result, outcome error) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	var errs []error
 	pools := slices.Clone(s.Pools)

@@ -127,7 +127,7 @@ func (c *conversion) oldPost() incus.InstancesPost {
 
 // in starts an instance, calls use, and deletes the instance. If the apply is killed, the next one sweeps it away.
 func (c *conversion) in(ctx context.Context, post incus.InstancesPost, use func(name string) error) error {
-	creation, err := c.instances.Create(ctx, c.node, post, c.instances.Clock.Now().Add(retry.OperationLimit))
+	creation, err := c.instances.Create(ctx, c.node, post, c.instances.Clock.Now().Add(retry.OperationTimeout))
 	if err == nil {
 		err = c.instances.Start(ctx, post.Name)
 	}
@@ -137,7 +137,7 @@ func (c *conversion) in(ctx context.Context, post incus.InstancesPost, use func(
 		err = use(post.Name)
 	}
 
-	ctx, stop := retry.Detached(ctx, retry.DeleteLimit)
+	ctx, stop := retry.Detached(ctx, retry.DeleteTimeout)
 	defer stop()
 	discard := func() error { return c.instances.Discard(ctx, post.Name) }
 	return errors.Join(err, c.instances.Await(ctx, post.Name, creation), retry.WhileTemporary(ctx, c.instances.Clock, discard))

@@ -90,7 +90,7 @@ func (m Move) Abandon(ctx context.Context, e *rollout.Engine) error {
 
 // Reclaim undoes Abandon. No instance may have taken the place of those.
 func (m Move) Reclaim(ctx context.Context, e *rollout.Engine) (err error) {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 
 	for _, a := range m.Abandons {

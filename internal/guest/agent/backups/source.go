@@ -158,7 +158,7 @@ func (t *taking) cloneSource(ctx context.Context) error {
 		}
 		return nil
 	}
-	_, err = t.cloneMoment(ctx, restore.Moment{Live: l, Purpose: self.Purpose(), Limit: retry.CleanupLimit, Confirm: confirm})
+	_, err = t.cloneMoment(ctx, restore.Moment{Live: l, Purpose: self.Purpose(), Limit: retry.CleanupTimeout, Confirm: confirm})
 	return err
 }
 
