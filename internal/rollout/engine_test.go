@@ -47,7 +47,7 @@ func TestPromotionWaitsForHealthGate(t *testing.T) {
 		var promoted time.Time
 		s.Server.Meanwhile(1, patchOf("web-g1"), func(context.Context) bool { promoted = time.Now(); return true })
 		s.Must(s.Upgrade("1.1.0"))
-		if got := promoted.Sub(s.Started["web-g1"]) - retry.FirstCheckPause; got != 20*time.Second {
+		if got := promoted.Sub(s.Started["web-g1"]) - retry.FirstCheckDelay; got != 20*time.Second {
 			t.Errorf("promoted %s after its first health check, want exactly 20s: 10s unhealthy and 10s of passed health checks", got)
 		}
 	})

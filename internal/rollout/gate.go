@@ -35,7 +35,7 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 	if rep.stage >= healthy {
 		return nil
 	}
-	if err := r.Clock.Sleep(ctx, retry.FirstCheckPause); err != nil {
+	if err := r.Clock.Sleep(ctx, retry.FirstCheckDelay); err != nil {
 		return retry.ExplainCancel(err)
 	}
 	s, policy := &rep.next, r.want.Rollout

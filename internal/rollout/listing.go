@@ -53,7 +53,7 @@ func closeRoutes(first *run, ctx context.Context) error {
 		if err == nil {
 			return failedTo("close the routes", first.Clock.Sleep(ctx, proxyPause))
 		}
-		if !first.Clock.Now().Before(end) || first.Clock.Sleep(ctx, retry.BusyPause) != nil {
+		if !first.Clock.Now().Before(end) || first.Clock.Sleep(ctx, retry.BusyDelay) != nil {
 			return failedTo("close the routes", fmt.Errorf("%w. Apply the homelabops_docker_socket first", err))
 		}
 	}

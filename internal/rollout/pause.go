@@ -40,7 +40,7 @@ func (e *Engine) readThawed(ctx context.Context, name string, prior inventory.Ap
 		if err != nil || !paused {
 			return a, err
 		}
-		if err := e.Clock.Sleep(ctx, retry.BusyPause); err != nil {
+		if err := e.Clock.Sleep(ctx, retry.BusyDelay); err != nil {
 			return a, fmt.Errorf("a backup or a rehearsal has frozen its instances for their snapshots: %w", err)
 		}
 		reader.Incus = e.Incus.UseTarget("").Cached(nil)

@@ -195,7 +195,7 @@ func (r *run) readBack(ctx context.Context) (inventory.App, error) {
 	defer stop()
 	for {
 		a, err := r.Observe(ctx, r.want.App.Name, r.lastKnown())
-		if err == nil || r.Clock.Sleep(ctx, retry.RetryPause) != nil {
+		if err == nil || r.Clock.Sleep(ctx, retry.RetryDelay) != nil {
 			return a, err
 		}
 	}

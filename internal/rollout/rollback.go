@@ -193,7 +193,7 @@ func (b *rollback) retry(ctx context.Context, take func(*undo, context.Context) 
 		})
 		b.unseen = slices.DeleteFunc(b.unseen, func(u *undo) bool { return !slices.Contains(waiting, u) })
 		waiting = b.withoutOffline(ctx, waiting)
-		if len(waiting) == 0 || !b.Clock.Now().Before(end) || b.Clock.Sleep(ctx, retry.RetryPause) != nil {
+		if len(waiting) == 0 || !b.Clock.Now().Before(end) || b.Clock.Sleep(ctx, retry.RetryDelay) != nil {
 			b.unseen = nil
 			return
 		}

@@ -38,13 +38,13 @@ func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.
 		interval := c.Interval
 		switch {
 		case !gate.Since().IsZero() && s.Urgent && !c.Checked(s): // only a request to Incus, and an exit prolongs the downtime
-			return min(interval, retry.CheckPause/2)
+			return min(interval, retry.CheckInterval/2)
 		case !gate.Since().IsZero():
 			return interval
 		case s.Urgent && waited < retry.DowntimeCheckFor:
-			return min(interval, retry.DowntimeCheckPause)
+			return min(interval, retry.DowntimeCheckInterval)
 		}
-		return min(interval, retry.CheckPause, max(retry.CheckPause/4, waited)) // short pauses at first, for software that starts quickly
+		return min(interval, retry.CheckInterval, max(retry.CheckInterval/4, waited)) // short pauses at first, for software that starts quickly
 	}, func(ctx context.Context) error {
 		unhealthy := c.Check(ctx, s)
 		if s.ended {
@@ -105,7 +105,7 @@ func (c *Checker) progress(ctx context.Context, instance string, gate *Gate) fun
 // AwaitAddress waits until a started instance has an address.
 func (c *Checker) AwaitAddress(ctx context.Context, s *Subject, deadline time.Time) error {
 	gate := Gate{Deadline: deadline}
-	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckPause), func(ctx context.Context) error { return c.HasAddress(ctx, s) })
+	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckInterval), func(ctx context.Context) error { return c.HasAddress(ctx, s) })
 	switch {
 	case err == nil:
 		return nil
@@ -120,7 +120,7 @@ func (c *Checker) AwaitAddress(ctx context.Context, s *Subject, deadline time.Ti
 // AwaitReload waits until a reloaded instance is healthy, then monitors it for the settle time. A valid configuration can still be wrong.
 func (c *Checker) AwaitReload(ctx context.Context, s *Subject, settle time.Duration) error {
 	gate := Gate{Deadline: c.Reader.Clock.Now().Add(retry.ReloadTimeout)}
-	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckPause), func(ctx context.Context) error { return c.Check(ctx, s) })
+	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckInterval), func(ctx context.Context) error { return c.Check(ctx, s) })
 	switch {
 	case err == nil:
 		return c.Stays(ctx, s, settle, c.Interval)

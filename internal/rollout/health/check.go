@@ -261,7 +261,7 @@ const allowedMisses = 2
 func (c *Checker) Confirm(ctx context.Context, s *Subject) error {
 	for {
 		err := c.Check(ctx, s)
-		if err == nil || IsTerminal(err) || s.misses == allowedMisses || c.Reader.Clock.Sleep(ctx, retry.CheckPause) != nil {
+		if err == nil || IsTerminal(err) || s.misses == allowedMisses || c.Reader.Clock.Sleep(ctx, retry.CheckInterval) != nil {
 			return err
 		}
 		s.misses++

@@ -113,7 +113,7 @@ func (c *Checker) AwaitPages(ctx context.Context, s *Subject) error {
 	defer w.endVisit()
 	w.gate.OnWait = c.progress(ctx, s.Name, &w.gate)
 	pause := func(waited time.Duration) time.Duration { // each request is a line in the log, which also has the cause
-		return min(max(retry.CheckPause, waited/5), retry.LongPagePause)
+		return min(max(retry.CheckInterval, waited/5), retry.MaxPageInterval)
 	}
 
 	err := Wait(ctx, c.Reader.Clock, &w.gate, pause, w.check)

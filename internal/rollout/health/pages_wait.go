@@ -82,7 +82,7 @@ func (w *pageWait) beginVisit(ctx context.Context) error {
 	if err := c.findAddress(ctx, s); err != nil {
 		return err
 	}
-	queuing, stop := context.WithTimeout(ctx, retry.LongPagePause) // its own check goes on meanwhile
+	queuing, stop := context.WithTimeout(ctx, retry.MaxPageInterval) // its own check goes on meanwhile
 	defer stop()
 	select {
 	case c.Visitor.Turn <- struct{}{}:
@@ -97,7 +97,7 @@ func (w *pageWait) beginVisit(ctx context.Context) error {
 // collect notes the answers. A request that takes long stays open for the next check.
 func (w *pageWait) collect(ctx context.Context) {
 	seen := &w.subject.Visits
-	answers, isOver := w.visit.Wait(ctx, retry.LongPagePause)
+	answers, isOver := w.visit.Wait(ctx, retry.MaxPageInterval)
 	if !answers.HaveSameAnswers(seen.Answers) {
 		seen.changed = w.checker.Reader.Clock.Now()
 	}

@@ -63,7 +63,7 @@ func (c *Checker) IsRestartable(ctx context.Context, s *Subject) bool {
 	const tries = 3 // the ports are closed meanwhile
 	for try := 1; ; try++ {
 		text, _, err := c.ReadFile(ctx, s.Name, launcher.Restartable)
-		if !retry.Temporary(err) || try == tries || c.Reader.Clock.Sleep(ctx, retry.BusyPause) != nil {
+		if !retry.Temporary(err) || try == tries || c.Reader.Clock.Sleep(ctx, retry.BusyDelay) != nil {
 			return text != ""
 		}
 	}

@@ -100,7 +100,7 @@ func (l *Set) run(ctx context.Context, s *Site, command string, input []byte) (s
 		default:
 			err = json.Unmarshal(result.Stdout, &status)
 		}
-		if err == nil || try == runTries || l.Engine.Clock.Sleep(ctx, retry.RetryPause) != nil {
+		if err == nil || try == runTries || l.Engine.Clock.Sleep(ctx, retry.RetryDelay) != nil {
 			return status, err
 		}
 	}

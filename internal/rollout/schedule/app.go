@@ -85,7 +85,7 @@ func (a *App) AwaitLoose(ctx context.Context, deadline time.Time) {
 
 // AwaitNeighbours gives the Apps that are starting a moment. A program may have exited because it could not reach one of them.
 func (a *App) AwaitNeighbours(ctx context.Context) {
-	_ = a.Clock.Sleep(ctx, retry.DowntimeCheckPause) // those that have waited for this App begin now
+	_ = a.Clock.Sleep(ctx, retry.DowntimeCheckInterval) // those that have waited for this App begin now
 	deadline := a.Clock.Now().Add(retry.NeighbourTimeout)
 	for _, other := range a.others {
 		if other.begun.happened() {
@@ -135,7 +135,7 @@ func (a *App) awaitUpstreams(ctx context.Context, group []*App) {
 // awaitListener waits for an upstream without a check, which passes its gate before it can serve.
 func (a *App) awaitListener(ctx context.Context, instance string, deadline time.Time) {
 	for a.Clock.Now().Before(deadline) {
-		if a.Listens(ctx, instance) || a.Clock.Sleep(ctx, retry.CheckPause/2) != nil {
+		if a.Listens(ctx, instance) || a.Clock.Sleep(ctx, retry.CheckInterval/2) != nil {
 			return
 		}
 	}

@@ -140,7 +140,7 @@ func (a *announcer) announceTo(ctx context.Context, instances []user, in, out []
 func (a *announcer) configure(ctx context.Context, u user, in []*inventory.Instance) (now inventory.Upstreams, missed bool, err error) {
 	clock := a.Upstreams.Clock
 	gate := health.Gate{Deadline: clock.Now().Add(retry.ReloadTimeout)}
-	_ = health.Wait(ctx, clock, &gate, health.Every(retry.CheckPause), func(ctx context.Context) error {
+	_ = health.Wait(ctx, clock, &gate, health.Every(retry.CheckInterval), func(ctx context.Context) error {
 		now, err = a.Upstreams.Configure(ctx, u.tags.App, u.name, nil)
 		missed = slices.ContainsFunc(in, func(i *inventory.Instance) bool { return !now.Contain(i.Name) })
 		switch {

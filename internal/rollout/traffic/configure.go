@@ -38,7 +38,7 @@ func (u *Upstreams) Configure(ctx context.Context, name, instance string, want *
 	for try := 1; ; try++ {
 		now, err := u.configure(ctx, instance, want, &changed)
 		again := errors.Is(err, incus.ErrPrecondition) || errors.Is(err, incus.ErrOutcomeUnknown) || errors.Is(err, incus.ErrBusy)
-		if !again || try == configureTries || ctx.Err() != nil || u.Clock.Sleep(ctx, retry.BusyPause) != nil {
+		if !again || try == configureTries || ctx.Err() != nil || u.Clock.Sleep(ctx, retry.BusyDelay) != nil {
 			return now, err
 		}
 	}
@@ -238,7 +238,7 @@ func (c configured) change(ctx context.Context, from, to inventory.Upstreams) er
 		return nil // skip the health check: it could fail even if the new addresses are correct
 	}
 	gate := health.Gate{Deadline: c.Clock.Now().Add(retry.ReloadTimeout)}
-	if health.Wait(ctx, c.Clock, &gate, health.Every(retry.CheckPause), c.check) == nil {
+	if health.Wait(ctx, c.Clock, &gate, health.Every(retry.CheckInterval), c.check) == nil {
 		return nil
 	}
 	err := fmt.Errorf("the instance became unhealthy with the new addresses; last error: %w", gate.Last())

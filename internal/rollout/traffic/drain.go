@@ -69,7 +69,7 @@ func (r *Router) awaitIdle(ctx context.Context, clock retry.Clock, i *inventory.
 			return nil
 		}
 		// Checks become less frequent over time.
-		pause := min(max(retry.DrainPause, now.Sub(began)/10), retry.LongDrainPause)
+		pause := min(max(retry.DrainInterval, now.Sub(began)/10), retry.MaxDrainInterval)
 		if err := clock.Sleep(ctx, min(pause, end.Sub(now))); err != nil {
 			return err
 		}

@@ -175,7 +175,7 @@ func (s listeners) patchBalancer(ctx context.Context, have, next inventory.Liste
 			return !draining(r) && slices.ContainsFunc(r.Targets, func(t inventory.Target) bool { return t.Address == gone })
 		}
 		if slices.ContainsFunc(next.Rules, serves) && s.Clock.Now().Before(end) {
-			if err := s.Clock.Sleep(ctx, retry.PollPause); err != nil {
+			if err := s.Clock.Sleep(ctx, retry.PollInterval); err != nil {
 				return err
 			}
 			continue

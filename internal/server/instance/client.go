@@ -69,7 +69,7 @@ func (c *Client) Tag(ctx context.Context, name, description string, tags map[str
 func (c *Client) afterCleanup(ctx context.Context, write func() error) error {
 	for end := c.Clock.Now().Add(retry.SwitchTimeout); ; {
 		err := write()
-		if !isCleaningUp(err) || !c.Clock.Now().Before(end) || c.Clock.Sleep(ctx, retry.BusyPause) != nil {
+		if !isCleaningUp(err) || !c.Clock.Now().Before(end) || c.Clock.Sleep(ctx, retry.BusyDelay) != nil {
 			return err
 		}
 	}

@@ -30,7 +30,7 @@ func (c *Client) Create(ctx context.Context, node string, post incus.InstancesPo
 	err := try()
 	// The rollout or destroy of another App has deleted the image as unused, or is still doing so.
 	for n := 0; n < 3 && c.Download != nil && c.lacksImage(ctx, post, err); n++ {
-		if err := errors.Join(c.Clock.Sleep(ctx, time.Duration(n)*retry.RetryPause), c.Download(ctx, post.Type)); err != nil {
+		if err := errors.Join(c.Clock.Sleep(ctx, time.Duration(n)*retry.RetryDelay), c.Download(ctx, post.Type)); err != nil {
 			return creation, err
 		}
 		err = try()
@@ -108,7 +108,7 @@ func (c *Client) Await(ctx context.Context, name string, creation *Creation) err
 		case !errors.Is(err, incus.ErrNotFound):
 			return fmt.Errorf("could not read %s: %w", name, err)
 		}
-		if err := c.Clock.Sleep(ctx, retry.PollPause); err != nil {
+		if err := c.Clock.Sleep(ctx, retry.PollInterval); err != nil {
 			return err
 		}
 	}

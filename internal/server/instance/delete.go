@@ -79,7 +79,7 @@ func (c *Client) Discard(ctx context.Context, name string) error {
 		if ctx.Err() != nil || !c.Clock.Now().Before(deadline) || !errors.Is(err, incus.ErrInvalid) || again && c.Undeletable(ctx, name, err) {
 			return err
 		}
-		if c.Clock.Sleep(ctx, retry.PollPause) != nil {
+		if c.Clock.Sleep(ctx, retry.PollInterval) != nil {
 			return err
 		}
 	}

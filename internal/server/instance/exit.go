@@ -15,12 +15,12 @@ func (c *Client) watchExit(ctx context.Context, name string, exited func()) (end
 	began := clock.Now()
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		for pause := retry.ExitPause; clock.Sleep(ctx, pause) == nil; {
+		for pause := retry.ExitDelay; clock.Sleep(ctx, pause) == nil; {
 			if runs, err := c.Incus.InstanceHasProcess(ctx, name); err == nil && !runs {
 				exited()
 				return
 			}
-			pause = min(clock.Now().Sub(began)/4, retry.BusyPause)
+			pause = min(clock.Now().Sub(began)/4, retry.BusyDelay)
 		}
 	})
 	return func() {

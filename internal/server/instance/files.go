@@ -88,7 +88,7 @@ func (c *Client) EndFileServer(ctx context.Context, instance string) error {
 
 	if err := await(c.Incus.CreateInstanceSnapshot(ctx, instance, snapshot)); err != nil { // the client may lack the right, or the pool the room
 		c.Log(ctx, "wait for the file server of "+instance, map[string]any{"error": err.Error()})
-		err = c.Clock.Sleep(ctx, retry.FileServerPause)
+		err = c.Clock.Sleep(ctx, retry.FileServerDelay)
 		_ = remove() // only the answer may be lost
 		return retry.ExplainCancel(err)
 	}
@@ -99,13 +99,13 @@ func (c *Client) EndFileServer(ctx context.Context, instance string) error {
 // withFileServer repeats do while the file server of an instance is exiting. In Incus 7.0, each request in that time can start another one
 // whose socket its predecessor deletes, so only a long pause helps.
 func (c *Client) withFileServer(ctx context.Context, do func() error) error {
-	pause := retry.BusyPause
+	pause := retry.BusyDelay
 	for try := 1; ; try++ {
 		err := do()
 		if !errors.Is(err, incus.ErrBusy) || try == pushTries || c.Clock.Sleep(ctx, pause) != nil {
 			return err
 		}
-		pause = retry.FileServerPause
+		pause = retry.FileServerDelay
 	}
 }
 

@@ -36,7 +36,7 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 		raw, _, err := c.Incus.GetInstance(ctx, instance)
 		return err == nil && (!raw.Running() || app.IsTrue(raw.ExpandedConfig[renderer.RestartKey]))
 	}
-	for try := 1; (err != nil || (output == "" && mayCome())) && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyPause) == nil; try++ {
+	for try := 1; (err != nil || (output == "" && mayCome())) && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyDelay) == nil; try++ {
 		output, err = read(ctx, instance)
 	}
 

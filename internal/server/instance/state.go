@@ -89,7 +89,7 @@ func (c *Client) isRunning(ctx context.Context, name string) bool {
 // soon reports whether a condition becomes true within retry.StateTimeout.
 func (c *Client) soon(ctx context.Context, condition func() bool) bool {
 	for end := c.Clock.Now().Add(retry.StateTimeout); !condition(); {
-		if c.Clock.Sleep(ctx, retry.BusyPause) != nil || !c.Clock.Now().Before(end) {
+		if c.Clock.Sleep(ctx, retry.BusyDelay) != nil || !c.Clock.Now().Before(end) {
 			return false
 		}
 	}

@@ -107,7 +107,7 @@ func (c *Client) shutDown(ctx context.Context, name string, limit time.Duration)
 			return nil
 		}
 		// Incus counts whole seconds, and takes 0 for a forced stop.
-		if left = end.Sub(c.Clock.Now()) - retry.PollPause; left < time.Second || c.Clock.Sleep(ctx, retry.PollPause) != nil {
+		if left = end.Sub(c.Clock.Now()) - retry.PollInterval; left < time.Second || c.Clock.Sleep(ctx, retry.PollInterval) != nil {
 			return err
 		}
 	}
@@ -169,7 +169,7 @@ func isUnchangeable(err error) bool {
 // awaitRestart waits for a restart that may have begun. Incus shows such an instance as stopped.
 func (c *Client) awaitRestart(ctx context.Context, name string) {
 	for end := c.Clock.Now().Add(retry.RestartTimeout); c.isStopped(ctx, name) && c.Clock.Now().Before(end); {
-		if c.Clock.Sleep(ctx, retry.BusyPause) != nil {
+		if c.Clock.Sleep(ctx, retry.BusyDelay) != nil {
 			return
 		}
 	}

@@ -103,7 +103,7 @@ func (r Reader) settled(ctx context.Context, name string) (App, fleet.Fleet, err
 		}
 		r.Known = Project{}
 		ctx = incus.Uncached(ctx)
-		if err := r.Clock.Sleep(ctx, retry.BusyPause); err != nil {
+		if err := r.Clock.Sleep(ctx, retry.BusyDelay); err != nil {
 			return a, nodes, err
 		}
 	}

@@ -55,12 +55,12 @@ func (l *Leases) Take(ctx context.Context, project, name, run string) (*Lease, e
 	}
 	end := clock.Now().Add(l.Wait)
 	for current, err := l.takeAfter(ctx, lease, first); err != nil; current, err = l.try(ctx, lease) {
-		pause := min(retry.RetryPause, end.Sub(clock.Now()))
+		pause := min(retry.RetryDelay, end.Sub(clock.Now()))
 		switch {
 		case errors.Is(err, errWatched):
-			pause = retry.RetryPause // keep watching the expired term, even beyond l.Wait
+			pause = retry.RetryDelay // keep watching the expired term, even beyond l.Wait
 		case errors.Is(err, ErrHeld) && current.Awaited:
-			pause = retry.BusyPause
+			pause = retry.BusyDelay
 		case !errors.Is(err, ErrHeld) || pause <= 0:
 			return nil, l.refused(lease.chain, current, err)
 		}

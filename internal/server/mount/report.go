@@ -19,7 +19,7 @@ func FindWithRetries(ctx context.Context, server Incus, clock retry.Clock, i *in
 		limited, stop := context.WithTimeout(ctx, retry.ReadBackTimeout)
 		hidden, err := Find(limited, server, i, files)
 		stop()
-		if err == nil || try == tries || clock.Sleep(ctx, retry.RetryPause) != nil {
+		if err == nil || try == tries || clock.Sleep(ctx, retry.RetryDelay) != nil {
 			return hidden, err
 		}
 	}

@@ -90,27 +90,27 @@ const (
 
 // Pauses between retries and between checks.
 const (
-	// RetryPause is the pause after a temporary error.
-	RetryPause = 2 * time.Second
-	// BusyPause is the pause after the server said that it is busy.
-	BusyPause = 500 * time.Millisecond
-	// FileServerPause is the pause before another attempt to write a file to an instance. Incus 6.0.4 runs a file server for each instance
+	// RetryDelay is the pause after a temporary error.
+	RetryDelay = 2 * time.Second
+	// BusyDelay is the pause after the server said that it is busy.
+	BusyDelay = 500 * time.Millisecond
+	// FileServerDelay is the pause before another attempt to write a file to an instance. Incus 6.0.4 runs a file server for each instance
 	// and stops it after 15 s without requests. While it shuts down, all requests fail.
-	FileServerPause = incus.FileServerExit
-	// PollPause is the pause between checks of background work on the server.
-	PollPause = time.Second
-	// ExitPause is the pause between a request to stop and the first look for the end of the last process.
-	ExitPause = 100 * time.Millisecond
-	// FirstCheckPause is the pause before the first health check. A container that has just started has no address yet.
-	FirstCheckPause = 75 * time.Millisecond
-	// CheckPause caps the health check interval until the first check passes.
-	CheckPause = 500 * time.Millisecond
-	// DowntimeCheckPause replaces CheckPause while a replica is down, until DowntimeCheckFor has passed.
-	DowntimeCheckPause = 100 * time.Millisecond
-	DowntimeCheckFor   = 10 * time.Second
-	// LongPagePause is the longest pause between two requests for a page that has failed.
-	LongPagePause = 5 * time.Second
-	// DrainPause and LongDrainPause are the shortest and the longest pause between checks of open connections.
-	DrainPause     = 500 * time.Millisecond
-	LongDrainPause = 5 * time.Second
+	FileServerDelay = incus.FileServerExit
+	// PollInterval is the pause between checks of background work on the server.
+	PollInterval = time.Second
+	// ExitDelay is the pause between a request to stop and the first look for the end of the last process.
+	ExitDelay = 100 * time.Millisecond
+	// FirstCheckDelay is the pause before the first health check. A container that has just started has no address yet.
+	FirstCheckDelay = 75 * time.Millisecond
+	// CheckInterval caps the health check interval until the first check passes.
+	CheckInterval = 500 * time.Millisecond
+	// DowntimeCheckInterval replaces CheckInterval while a replica is down, until DowntimeCheckFor has passed.
+	DowntimeCheckInterval = 100 * time.Millisecond
+	DowntimeCheckFor      = 10 * time.Second
+	// MaxPageInterval is the longest pause between two requests for a page that has failed.
+	MaxPageInterval = 5 * time.Second
+	// DrainInterval and MaxDrainInterval are the shortest and the longest pause between checks of open connections.
+	DrainInterval    = 500 * time.Millisecond
+	MaxDrainInterval = 5 * time.Second
 )

@@ -26,7 +26,7 @@ func WhileTemporary(ctx context.Context, clock Clock, do func() error) error {
 	end := clock.Now().Add(RollbackRetryTimeout)
 	for {
 		err := do()
-		if err == nil || !Temporary(err) || !clock.Now().Before(end) || clock.Sleep(ctx, RetryPause) != nil {
+		if err == nil || !Temporary(err) || !clock.Now().Before(end) || clock.Sleep(ctx, RetryDelay) != nil {
 			return err
 		}
 	}
@@ -39,7 +39,7 @@ func WhileBusy(ctx context.Context, clock Clock, deadline time.Time, do func() e
 		if err == nil || !errors.Is(err, incus.ErrBusy) || !clock.Now().Before(deadline) {
 			return err
 		}
-		if cancel := clock.Sleep(ctx, BusyPause); cancel != nil {
+		if cancel := clock.Sleep(ctx, BusyDelay); cancel != nil {
 			return fmt.Errorf("%w (last answer: %w)", cancel, err)
 		}
 	}

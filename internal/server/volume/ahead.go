@@ -39,7 +39,7 @@ func (s *Set) CopyAhead(ctx context.Context) error {
 	if !opened {
 		return nil
 	}
-	return s.store.Clock.Sleep(ctx, retry.FileServerPause) // ZFS and LVM can't rename a mounted volume
+	return s.store.Clock.Sleep(ctx, retry.FileServerDelay) // ZFS and LVM can't rename a mounted volume
 }
 
 func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
@@ -108,7 +108,7 @@ func (s *Set) refresh(ctx context.Context, c *dataCopy, source *incus.StorageVol
 	if err := s.forgetRecent(ctx, c); err != nil {
 		return err
 	}
-	if err := s.store.Clock.Sleep(ctx, retry.FileServerPause); err != nil {
+	if err := s.store.Clock.Sleep(ctx, retry.FileServerDelay); err != nil {
 		return err
 	}
 	return s.send(ctx, c, source, true)

@@ -299,7 +299,7 @@ func (s *Set) deleteCopy(ctx context.Context, c *dataCopy, name string) error {
 		have, _, err := s.store.at(c.to).GetStoragePoolVolume(ctx, c.Pool, name)
 		switch {
 		case errors.Is(err, incus.ErrNotFound) && name == c.under && c.lost && s.store.Clock.Now().Before(deadline):
-			if err := s.store.Clock.Sleep(ctx, retry.PollPause); err != nil {
+			if err := s.store.Clock.Sleep(ctx, retry.PollInterval); err != nil {
 				return err
 			}
 			continue

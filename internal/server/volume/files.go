@@ -35,7 +35,7 @@ func (s *Set) write(ctx context.Context, v Volume, files []incus.VolumeFile) err
 		return nil
 	}
 	err := s.here().WriteStoragePoolVolumeFiles(ctx, v.Pool, v.Name, files)
-	if errors.Is(err, incus.ErrBusy) && s.store.Clock.Sleep(ctx, retry.FileServerPause) == nil {
+	if errors.Is(err, incus.ErrBusy) && s.store.Clock.Sleep(ctx, retry.FileServerDelay) == nil {
 		err = s.here().WriteStoragePoolVolumeFiles(ctx, v.Pool, v.Name, files)
 	}
 	if err != nil {

@@ -164,7 +164,7 @@ func (s *Store) deleteCopy(ctx context.Context, at inventory.Place, copied *incu
 		if !s.Clock.Now().Before(deadline) {
 			return errors.New("the server is still copying a volume (see `incus operation list`)")
 		}
-		if err := s.Clock.Sleep(ctx, retry.PollPause); err != nil {
+		if err := s.Clock.Sleep(ctx, retry.PollInterval); err != nil {
 			return err
 		}
 	}

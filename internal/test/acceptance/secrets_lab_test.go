@@ -207,7 +207,7 @@ func (c *secretive) objects() []byte {
 func (c *secretive) instanceFiles(instance string, wants map[string][]string) {
 	c.t.Helper()
 	// Escape the canaries, so that watchProcesses doesn't find them in this command line. Uploading them with `incus file` would sometimes
-	// fail, see retry.FileServerPause.
+	// fail, see retry.FileServerDelay.
 	var patterns strings.Builder
 	for _, canary := range c.canaries {
 		for _, b := range []byte(canary + "\n") {

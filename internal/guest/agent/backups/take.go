@@ -74,7 +74,7 @@ func (t *taking) awaitLocksAndClone(ctx context.Context, owner string) error {
 	clock := retry.SystemClock{} // by which the locks expire
 	for end := clock.Now().Add(t.wait); ; {
 		err := t.lockAndClone(ctx, owner)
-		if !errors.Is(err, lease.ErrHeld) || clock.Now().After(end) || clock.Sleep(ctx, retry.RetryPause) != nil {
+		if !errors.Is(err, lease.ErrHeld) || clock.Now().After(end) || clock.Sleep(ctx, retry.RetryDelay) != nil {
 			return err
 		}
 	}
