@@ -11,14 +11,14 @@ import (
 // Remember returns a context for the plan or the apply of one resource. With it, a shared read (see sharedRead) is sent only if its last answer
 // may be outdated:
 //   - Settings, which are networks, ACLs, pools, projects and single profiles, are outdated by a write to them.
-//   - All else, such as instances and volumes, is outdated by any write, and by NoteWait.
+//   - All else, such as instances and volumes, is outdated by any write, and by RecordWait.
 //   - Forget outdates all but the list of pools, which no apply changes.
 func Remember(ctx context.Context) context.Context {
 	return context.WithValue(ctx, memoryKey{}, &memory{})
 }
 
-// NoteWait says that the caller has waited for something, so that instances may have changed by themselves.
-func NoteWait(ctx context.Context) { memoryOf(ctx).forget(isFleeting) }
+// RecordWait says that the caller has waited for something, so that instances may have changed by themselves.
+func RecordWait(ctx context.Context) { memoryOf(ctx).forget(isFleeting) }
 
 // Forget is for a caller that has got a lock, or that needs what other applies have written since.
 func Forget(ctx context.Context) {

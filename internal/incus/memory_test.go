@@ -25,7 +25,7 @@ func TestWhatAnApplyReadsAgain(t *testing.T) {
 	}{
 		{"its start", func() {}, fleeting + " network-acls shop storage-pools default"},
 		{"nothing", func() {}, ""},
-		{"a wait", func() { incus.NoteWait(ctx) }, fleeting},
+		{"a wait", func() { incus.RecordWait(ctx) }, fleeting},
 		{"a write to an instance that has failed", func() { _, _ = client.DeleteInstance(ctx, "web") }, fleeting},
 		{"a new volume", func() { must(t, client.CreateStoragePoolVolume(ctx, "default", incus.StorageVolume{Name: "data"})) }, fleeting},
 		{"a new ACL", func() { must(t, client.CreateNetworkACL(ctx, incus.NetworkACL{Name: "blog"})) }, fleeting + " network-acls"},

@@ -96,7 +96,7 @@ func destroyApps(ctx context.Context, e *rollout.Engine, q Removal) (warnings ap
 		return nil, err
 	}
 	if e.HasHeir && w.IsStack {
-		if err := deploy.NoteNames(ctx, e, w, q.Named); err != nil {
+		if err := deploy.RecordNames(ctx, e, w, q.Named); err != nil {
 			return nil, unchanged(q.Owner, "prepare its replacement", err)
 		}
 	}

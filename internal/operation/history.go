@@ -39,7 +39,7 @@ func noteTried(ctx context.Context, o *operation) error {
 		if len(w.Apps) == 0 {
 			return nil
 		}
-		return o.engine.NoteBuilds(ctx, w, false)
+		return o.engine.RecordBuilds(ctx, w, false)
 	})
 	return unchanged(o.owner(), "record which version has run on its data", err)
 }
@@ -111,7 +111,7 @@ func noteBuilds(ctx context.Context, o *operation) error {
 		}
 	}
 
-	err := retry.WhileTemporary(ctx, o.engine.Clock, func() error { return o.engine.NoteBuilds(ctx, w, o.Committed) })
+	err := retry.WhileTemporary(ctx, o.engine.Clock, func() error { return o.engine.RecordBuilds(ctx, w, o.Committed) })
 	if err != nil && o.Committed {
 		o.Warnings.Add(notNoted(err))
 	}
@@ -127,7 +127,7 @@ func (q Removal) workload(ctx context.Context, e *rollout.Engine) rollout.Worklo
 
 // noteDestroy also gives a history to the data of an earlier release, and of an apply that was killed.
 func noteDestroy(ctx context.Context, e *rollout.Engine, w rollout.Workload) app.Warnings {
-	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.NoteBuilds(ctx, w, false) }); err != nil {
+	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.RecordBuilds(ctx, w, false) }); err != nil {
 		return app.Warnings{notNoted(err)}
 	}
 	return nil

@@ -95,8 +95,8 @@ func (e *Engine) dataOf(ctx context.Context, w Workload) ([]volume.Stored, error
 	return e.Volumes(nil).WithData(ctx, pools, stack, names)
 }
 
-// NoteBuilds records what runs on the data of a workload. complete says that it has no other services than those that run.
-func (e *Engine) NoteBuilds(ctx context.Context, w Workload, complete bool) error {
+// RecordBuilds records what runs on the data of a workload. complete says that it has no other services than those that run.
+func (e *Engine) RecordBuilds(ctx context.Context, w Workload, complete bool) error {
 	hasMounts := slices.ContainsFunc(w.onData(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 })
 	if !hasMounts && !w.writesOutside(nil) {
 		return nil
@@ -135,7 +135,7 @@ func (r *run) rejectedTag(rep *replica) string {
 	return ""
 }
 
-// next returns the history that follows on another one. See NoteBuilds for complete.
+// next returns the history that follows on another one. See RecordBuilds for complete.
 func (w Workload) next(before plan.History, complete bool) plan.History {
 	now := before
 	if complete {

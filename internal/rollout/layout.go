@@ -96,8 +96,8 @@ var problemTitles = map[redundancy.Kind]string{
 	redundancy.AtRisk: "Cluster is at risk",
 }
 
-// NoteFaults marks each member that the next apply should rebuild, and returns the warnings about the App's cluster. It follows NoteTroubles.
-func (e *Engine) NoteFaults(ctx context.Context, seen inventory.App) (warnings app.Warnings) {
+// MarkFaults marks each member that the next apply should rebuild, and returns the warnings about the App's cluster. It follows MarkUnhealthy.
+func (e *Engine) MarkFaults(ctx context.Context, seen inventory.App) (warnings app.Warnings) {
 	found := e.Redundancy().Confirm(ctx, seen)
 	found.MarkFaults(seen)
 

@@ -33,8 +33,8 @@ func (r *run) deleteUnusedLogs(ctx context.Context, after inventory.App) {
 	}
 }
 
-// NoteTroubles marks each active instance that keeps crashing or is unhealthy, so that a refresh passes that on to the plan.
-func (e *Engine) NoteTroubles(ctx context.Context, seen inventory.App) {
+// MarkUnhealthy marks each active instance that keeps crashing or is unhealthy, so that a refresh passes that on to the plan.
+func (e *Engine) MarkUnhealthy(ctx context.Context, seen inventory.App) {
 	for _, r := range seen.Replicas {
 		i := r.Active
 		if i == nil {
@@ -87,7 +87,7 @@ func (e *Engine) logAdvice(instance string) string {
 const notHealthy = "Not healthy"
 
 // Unhealthy returns a warning if the health check of an App fails three times in a row. The members of a cluster are
-// not checked, because each refresh does that; see NoteFaults.
+// not checked, because each refresh does that; see MarkFaults.
 func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) app.Warnings {
 	const tries = 3
 	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() {

@@ -39,7 +39,7 @@ func createAll(r *run, ctx context.Context) error {
 func stopAll(r *run, ctx context.Context) error {
 	if len(r.replicas) == 1 && (len(r.turn.Upstreams) > 0 || r.group.early != nil) {
 		r.replicas[0].onExit = func() {
-			r.turn.NoteReady()
+			r.turn.RecordReady()
 			r.group.early.noteExit(ctx, r)
 		}
 	}
@@ -128,7 +128,7 @@ func (r *run) startNew(ctx context.Context) error {
 		starting <- struct{}{}
 		unproven.Add(1)
 		passed := sync.OnceFunc(func() { <-starting; unproven.Done() })
-		rep.next.OnPass = func() { r.gate().NotePass(&rep.next); passed() }
+		rep.next.OnPass = func() { r.gate().RecordPass(&rep.next); passed() }
 		context.AfterFunc(ctx, passed) // after a failure, when no further instance can start
 		rep.deadline, rep.next.Urgent = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline), true
 		gates.Go(func() error {
@@ -140,7 +140,7 @@ func (r *run) startNew(ctx context.Context) error {
 		})
 	}
 	if unproven.Wait(); ctx.Err() == nil {
-		r.turn.NoteReady()
+		r.turn.RecordReady()
 	}
 	return gates.Wait()
 }

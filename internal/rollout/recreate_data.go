@@ -257,7 +257,7 @@ func keepIfWritten(b *rollback, ctx context.Context) error {
 		return nil
 	}
 	g.kept = p.Name
-	return b.notBegun(retry.WhileTemporary(ctx, b.Clock, func() error { return b.points().NoteServed(ctx, b.name, p) }))
+	return b.notBegun(retry.WhileTemporary(ctx, b.Clock, func() error { return b.points().RecordServed(ctx, b.name, p) }))
 }
 
 // startedInstance returns the new instance if it may have run, also if the rollout has ended before its first check or between two of its starts.

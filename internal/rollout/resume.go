@@ -135,7 +135,7 @@ func (r *run) startAgain(ctx context.Context, s *health.Subject, i *inventory.In
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
 	}
-	r.gate().NotePass(s)
+	r.gate().RecordPass(s)
 	r.router.Reset(i.Name)
 	r.router.TryRefresh(ctx, s.Seen) // the replicas of its upstreams may have changed during the start
 	s.Seen.Mounts = i.Mounts         // only a read of the whole App tells which volumes are local to a node

@@ -86,5 +86,5 @@ func TestPlanFindsTheVolumeThatIsLeftOfAMajorUpgrade(t *testing.T) {
 func (s *sim) noteBuilds(a inventory.App) {
 	s.T.Helper()
 	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{a}, ImageOf: func(*inventory.Instance) string { return s.Desired.App.Image }}
-	must(s.T, s.NoteBuilds(s.Context(), w, true))
+	must(s.T, s.RecordBuilds(s.Context(), w, true))
 }

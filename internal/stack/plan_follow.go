@@ -119,8 +119,8 @@ func (c Change) joinsOtherStacks(s ServiceChange) bool {
 	return !s.Removed() && network.AnyIsShared(c.Input.Name, s.service.Segment.Networks)
 }
 
-// NoteApply records which builds the apply of a change has given up. It may add to the text of err, which is the outcome of that apply.
-func (m *Memory) NoteApply(ctx context.Context, c Change, committed bool, err error) {
+// RecordApply records which builds the apply of a change has given up. It may add to the text of err, which is the outcome of that apply.
+func (m *Memory) RecordApply(ctx context.Context, c Change, committed bool, err error) {
 	m.Tags = maps.Clone(m.Tags)
 	for image, record := range m.Tags {
 		m.Tags[image] = new(*record) // the change has the old one

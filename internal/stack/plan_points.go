@@ -7,8 +7,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
-// NoteRoom records which applies would keep all restore points. The end of an interrupted apply may take or delete any.
-func (m *Memory) NoteRoom(points []restore.Point, keep int) {
+// RecordSpace records which applies would keep all restore points. The end of an interrupted apply may take or delete any.
+func (m *Memory) RecordSpace(points []restore.Point, keep int) {
 	m.Room = restore.Room{}
 	if !m.Services.wasInterrupted() {
 		m.Room = restore.RoomBeside(points, keep)

@@ -49,7 +49,7 @@ func TestPlanningAndInspectingChangeNoneOfTheirInputs(t *testing.T) {
 	})
 
 	after := known
-	after.NoteApply(t.Context(), change, true, nil)
+	after.RecordApply(t.Context(), change, true, nil)
 
 	if after.Tags[known.Services["shop-clock"].Image].Rejected != nil {
 		t.Error("the apply has not forgotten the build that it was to try again")

@@ -71,8 +71,8 @@ func (t *Tracker) Pause(w Watch) time.Duration {
 	return min(max(shortest, t.lasted/10), w.Interval)
 }
 
-// Note adds the result of a check. elapsed is the time since the one before.
-func (t *Tracker) Note(w Watch, passed bool, elapsed time.Duration) {
+// Record adds the result of a check. elapsed is the time since the one before.
+func (t *Tracker) Record(w Watch, passed bool, elapsed time.Duration) {
 	if passed {
 		*t = Tracker{hasPassed: true}
 		return

@@ -33,7 +33,7 @@ func TestOnlyAServiceThatHasFallenSickIsRestarted(t *testing.T) {
 				tracker = Tracker{WasSick: Backoff{}.After(time.Now()).IsSick}
 				continue
 			}
-			tracker.Note(everyTen, result == '+', tracker.Pause(everyTen))
+			tracker.Record(everyTen, result == '+', tracker.Pause(everyTen))
 		}
 		if got, restarts := tracker.Status(), tracker.NeedsRestart(everyTen); got != c.want || restarts != c.restarts {
 			t.Errorf("%s: it is %s, restarts: %t", name, got, restarts)

@@ -12,8 +12,8 @@ import (
 // outlasts its instance, because many programs end if the name of a stopped database doesn't resolve. Hosts is not safe for concurrent use.
 type Hosts map[string]netip.Addr
 
-// Note records that an instance has a name and an address. Their earlier holders lose them.
-func (h Hosts) Note(name string, address netip.Addr) {
+// Record records that an instance has a name and an address. Their earlier holders lose them.
+func (h Hosts) Record(name string, address netip.Addr) {
 	maps.DeleteFunc(h, func(_ string, had netip.Addr) bool { return had == address })
 	h[strings.ToLower(name)] = address
 }
@@ -36,12 +36,12 @@ func (h Hosts) Datagrams(addresses []netip.Addr) (all [][]byte) {
 	return all
 }
 
-// NoteDatagram records the lines of a datagram whose addresses are among some.
-func (h Hosts) NoteDatagram(datagram []byte, addresses []netip.Addr) {
+// RecordDatagram records the lines of a datagram whose addresses are among some.
+func (h Hosts) RecordDatagram(datagram []byte, addresses []netip.Addr) {
 	for line := range strings.Lines(string(datagram)) {
 		name, text, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if address, err := netip.ParseAddr(text); err == nil && slices.Contains(addresses, address) {
-			h.Note(name, address)
+			h.Record(name, address)
 		}
 	}
 }

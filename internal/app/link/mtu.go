@@ -21,13 +21,13 @@ type Fit struct {
 // NewFit begins with the MTU for Ethernet.
 func NewFit() *Fit { return &Fit{MTU: mtus[0], lost: map[string]int{}} }
 
-// NoteWire records the MTU that the kernel has found on the way to a peer.
-func (f *Fit) NoteWire(mtu int) {
+// RecordWire records the MTU that the kernel has found on the way to a peer.
+func (f *Fit) RecordWire(mtu int) {
 	f.MTU = min(f.MTU, max(mtu-Overhead, slices.Min(mtus)))
 }
 
-// NoteProbe records whether a packet of the full size has passed. Some wires drop it without a word. isHeard is set if small packets pass.
-func (f *Fit) NoteProbe(node string, isHeard, passed bool) {
+// RecordProbe records whether a packet of the full size has passed. Some wires drop it without a word. isHeard is set if small packets pass.
+func (f *Fit) RecordProbe(node string, isHeard, passed bool) {
 	if passed || !isHeard {
 		f.lost[node] = 0
 		return

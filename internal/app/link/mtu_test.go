@@ -21,9 +21,9 @@ func TestATunnelFitsItsWire(t *testing.T) {
 	} {
 		f := NewFit()
 		for range 100 {
-			f.NoteWire(c.told)
-			f.NoteProbe("m2", c.isHeard, f.MTU+Overhead <= c.passes)
-			f.NoteProbe("m3", true, true)
+			f.RecordWire(c.told)
+			f.RecordProbe("m2", c.isHeard, f.MTU+Overhead <= c.passes)
+			f.RecordProbe("m3", true, true)
 		}
 		if f.MTU != c.want {
 			t.Errorf("%s: the MTU is %d, want %d", name, f.MTU, c.want)

@@ -20,15 +20,15 @@ type word struct {
 	until time.Time
 }
 
-// NoteArrival records that an address has appeared on the link's own node. Incus gives it out before the launcher starts.
-func (r Readiness) NoteArrival(address netip.Addr, now time.Time) {
+// RecordArrival records that an address has appeared on the link's own node. Incus gives it out before the launcher starts.
+func (r Readiness) RecordArrival(address netip.Addr, now time.Time) {
 	if !now.Before(r[address].until) {
 		r[address] = word{false, now.Add(firstWord)}
 	}
 }
 
-// Note records what a replica or the link of its node has said, and reports whether that is news.
-func (r Readiness) Note(address netip.Addr, ready bool, now time.Time) bool {
+// Record records what a replica or the link of its node has said, and reports whether that is news.
+func (r Readiness) Record(address netip.Addr, ready bool, now time.Time) bool {
 	was := r.Ready(address, now)
 	r[address] = word{ready, now.Add(launcher.BeaconLife)}
 	return ready != was

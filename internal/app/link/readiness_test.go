@@ -11,10 +11,10 @@ func TestANameResolvesToTheReadyReplicasOrElseToAll(t *testing.T) {
 	start := time.Now()
 	both := []netip.Addr{first, second}
 	sick := func(address netip.Addr) func(Readiness) {
-		return func(r Readiness) { r.Note(address, false, start) }
+		return func(r Readiness) { r.Record(address, false, start) }
 	}
-	well := func(r Readiness) { r.Note(first, true, start) }
-	arrives := func(r Readiness) { r.NoteArrival(first, start) }
+	well := func(r Readiness) { r.Record(first, true, start) }
+	arrives := func(r Readiness) { r.RecordArrival(first, start) }
 
 	for name, c := range map[string]struct {
 		events []func(Readiness)

@@ -24,9 +24,9 @@ type sighting struct {
 	time time.Time
 }
 
-// Note records that a node has an address, and reports whether its route changes. What the link has just seen itself counts more than a
+// Record records that a node has an address, and reports whether its route changes. What the link has just seen itself counts more than a
 // report, which may be of an instance that has stopped since.
-func (s Sightings) Note(address netip.Addr, node string, now time.Time) (moved bool) {
+func (s Sightings) Record(address netip.Addr, node string, now time.Time) (moved bool) {
 	last, known := s[address]
 	if node != Here && last.node == Here && s.Present(address, now) {
 		return false

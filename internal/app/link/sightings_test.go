@@ -22,7 +22,7 @@ func TestRouteFollowsAnAddressOnlyAfterItHasLeftTheOwnNode(t *testing.T) {
 	}{
 		{"m2", 0, true}, {"m2", Pulse, false}, {Here, 2 * Pulse, true}, {"m2", 3 * Pulse, false}, {"m3", 2*Pulse + Memory, true},
 	} {
-		if got := s.Note(first, step.node, start.Add(step.after)); got != step.moved {
+		if got := s.Record(first, step.node, start.Add(step.after)); got != step.moved {
 			t.Errorf("seen on %q after %s: moved is %t", step.node, step.after, got)
 		}
 	}
@@ -31,8 +31,8 @@ func TestRouteFollowsAnAddressOnlyAfterItHasLeftTheOwnNode(t *testing.T) {
 func TestNameLosesTheReplicasThatAreNotSeenUnlessNoneIs(t *testing.T) {
 	s := Sightings{}
 	both := []netip.Addr{first, second}
-	s.Note(first, "m2", start)
-	s.Note(second, Here, start.Add(Pulse))
+	s.Record(first, "m2", start)
+	s.Record(second, Here, start.Add(Pulse))
 	for after, want := range map[time.Duration][]netip.Addr{Pulse: both, Memory: {second}, 2 * Memory: both} {
 		if got := s.Answer(both, start.Add(after)); !slices.Equal(got, want) {
 			t.Errorf("after %s: %v, want %v", after, got, want)
@@ -45,8 +45,8 @@ func TestNameLosesTheReplicasThatAreNotSeenUnlessNoneIs(t *testing.T) {
 
 func TestAddressesOfAFormerPeerAreForgotten(t *testing.T) {
 	s := Sightings{}
-	s.Note(first, "m2", start)
-	s.Note(second, "m3", start)
+	s.Record(first, "m2", start)
+	s.Record(second, "m3", start)
 	dropped := s.Forget(Config{Peers: []Peer{{Node: "m3"}}, Addresses: []netip.Addr{first, second}})
 	if !slices.Equal(dropped, []netip.Addr{first}) || !s.Present(second, start) {
 		t.Errorf("it drops %v, and keeps %v", dropped, s)

@@ -148,7 +148,7 @@ func (w *watcher) checkForever() {
 		if result.passed && tracker.WasSick {
 			noteRecovery()
 		}
-		tracker.Note(watch, result.passed, wait+result.took)
+		tracker.Record(watch, result.passed, wait+result.took)
 	}
 }
 

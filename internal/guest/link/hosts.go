@@ -60,7 +60,7 @@ func (n *node) learnHosts() [][]byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for name, address := range found {
-		n.hosts.Note(name, address)
+		n.hosts.Record(name, address)
 	}
 	return n.hosts.Datagrams(present)
 }

@@ -55,9 +55,9 @@ func (n *node) sendProbes(socket *net.UDPConn, answered *sync.Map) {
 		peers := n.current().Peers
 		for _, peer := range peers {
 			_, passed := answered.LoadAndDelete(peer.Own)
-			fit.NoteProbe(peer.Node, n.hears(peer), passed)
+			fit.RecordProbe(peer.Node, n.hears(peer), passed)
 			if mtu, err := wireMTU(peer.Endpoint); err == nil {
-				fit.NoteWire(mtu)
+				fit.RecordWire(mtu)
 			}
 		}
 

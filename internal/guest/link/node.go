@@ -113,10 +113,10 @@ func (n *node) noteLocal(address netip.Addr) error {
 	}
 	now := time.Now()
 	if !n.seen.Present(address, now) {
-		n.ready.NoteArrival(address, now)
+		n.ready.RecordArrival(address, now)
 		n.tellPeers()
 	}
-	if !n.seen.Note(address, link.Here, now) || n.tunnel == nil {
+	if !n.seen.Record(address, link.Here, now) || n.tunnel == nil {
 		return nil
 	}
 	n.tellPeers()
@@ -127,7 +127,7 @@ func (n *node) noteLocal(address netip.Addr) error {
 func (n *node) noteBeacon(b launcher.Beacon) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if slices.Contains(n.config.Addresses, b.Address) && n.ready.Note(b.Address, b.Ready, time.Now()) {
+	if slices.Contains(n.config.Addresses, b.Address) && n.ready.Record(b.Address, b.Ready, time.Now()) {
 		n.tellPeers()
 	}
 }
@@ -152,14 +152,14 @@ func (n *node) noteReport(from netip.Addr, report link.Report) error {
 	}
 	peer := n.config.Peers[at]
 	now := time.Now()
-	n.seen.Note(from, peer.Node, now)
+	n.seen.Record(from, peer.Node, now)
 	var errs []error
 	for _, address := range report.Present {
 		if !slices.Contains(n.config.Addresses, address) {
 			continue
 		}
-		n.ready.Note(address, !slices.Contains(report.Unready, address), now)
-		if n.seen.Note(address, peer.Node, now) {
+		n.ready.Record(address, !slices.Contains(report.Unready, address), now)
+		if n.seen.Record(address, peer.Node, now) {
 			errs = append(errs, n.tunnel.route(address, peer))
 		}
 	}
@@ -171,7 +171,7 @@ func (n *node) noteHosts(from netip.Addr, datagram []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if slices.ContainsFunc(n.config.Peers, func(p link.Peer) bool { return p.Own == from }) {
-		n.hosts.NoteDatagram(datagram, n.config.Addresses)
+		n.hosts.RecordDatagram(datagram, n.config.Addresses)
 	}
 }
 

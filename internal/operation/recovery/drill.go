@@ -56,7 +56,7 @@ func (j *Job) Drill(ctx context.Context) (app.Warnings, error) {
 	if byUser := errors.Is(context.Cause(ctx), context.Canceled); !byUser && len(j.agents) > 0 {
 		ctx, stop := retry.Detached(ctx, retry.OperationTimeout) // the drill may have used up the timeout
 		defer stop()
-		err = cmp.Or(err, j.agents[0].NoteDrill(ctx, j.owner(), j.Engine.Clock.Now(), err == nil))
+		err = cmp.Or(err, j.agents[0].RecordDrill(ctx, j.owner(), j.Engine.Clock.Now(), err == nil))
 	}
 	if err == nil {
 		return j.warnings, nil

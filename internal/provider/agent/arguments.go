@@ -43,8 +43,8 @@ func (c *Reporting) ReadApp(r *argument.Reader) renderer.App {
 	return a
 }
 
-// NoteStates sets the status from that of each agent, and returns their names.
-func (c *Common) NoteStates(states map[string]string) types.List {
+// RecordStates sets the status from that of each agent, and returns their names.
+func (c *Common) RecordStates(states map[string]string) types.List {
 	names := slices.Sorted(maps.Keys(states))
 	c.Status = types.StringValue(install.Running)
 	for _, name := range names {

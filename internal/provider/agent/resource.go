@@ -79,7 +79,7 @@ func (r *Resource[M, P]) idOf(name string) types.String {
 // Create implements resource.Resource.
 func (r *Resource[M, P]) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
 	resp.Diagnostics.Append(r.apply(ctx, workload.Applied(req.Config, req.Plan), nil, &resp.State, resp.Identity)...)
-	r.NoteCreated(resp.State)
+	r.RecordCreated(resp.State)
 }
 
 // Update implements resource.Resource. If it fails, state keeps the old arguments.

@@ -47,36 +47,36 @@ func (n *Names) Wanted(kind string) (names []string) {
 	return names
 }
 
-// NoteCreated records that this apply has created a resource.
-func (n *Names) NoteCreated(name Name) {
+// RecordCreated records that this apply has created a resource.
+func (n *Names) RecordCreated(name Name) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.created = append(n.created, name)
 }
 
-// WasCreated reports whether NoteCreated was called.
+// WasCreated reports whether RecordCreated was called.
 func (n *Names) WasCreated(name Name) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Contains(n.created, name)
 }
 
-// NoteReplaced records that this apply destroys a resource for a successor with this name.
-func (n *Names) NoteReplaced(name Name) {
+// RecordReplaced records that this apply destroys a resource for a successor with this name.
+func (n *Names) RecordReplaced(name Name) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.replaced = append(n.replaced, name)
 }
 
-// WasReplaced reports whether NoteReplaced was called.
+// WasReplaced reports whether RecordReplaced was called.
 func (n *Names) WasReplaced(name Name) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Contains(n.replaced, name)
 }
 
-// NoteSuccessor records that an App is destroyed for the new name of its resource.
-func (n *Names) NoteSuccessor(app, name string) {
+// RecordSuccessor records that an App is destroyed for the new name of its resource.
+func (n *Names) RecordSuccessor(app, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.successors == nil {
@@ -85,7 +85,7 @@ func (n *Names) NoteSuccessor(app, name string) {
 	n.successors[app] = name
 }
 
-// IsReplacedBy reports whether NoteSuccessor was called.
+// IsReplacedBy reports whether RecordSuccessor was called.
 func (n *Names) IsReplacedBy(app, name string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

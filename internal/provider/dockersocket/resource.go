@@ -123,7 +123,7 @@ func (m *model) Apply(ctx context.Context, e *rollout.Engine, _ *model) (app.War
 // Refresh implements agent.Model.
 func (m *model) Refresh(ctx context.Context, e *rollout.Engine) (app.Warnings, error) {
 	states, warnings, err := m.on(e).Read(ctx)
-	m.Instances = m.NoteStates(states)
+	m.Instances = m.RecordStates(states)
 	return warnings, err
 }
 

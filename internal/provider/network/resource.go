@@ -48,7 +48,7 @@ func (r *Resource) on(e *rollout.Engine, m *model) appnetwork.Network {
 // Create implements resource.Resource.
 func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
 	resp.Diagnostics.Append(r.apply(ctx, "create", req.Plan, &resp.State, resp.Identity)...)
-	r.NoteCreated(resp.State)
+	r.RecordCreated(resp.State)
 }
 
 // Update implements resource.Resource. If it fails, state keeps the old arguments.

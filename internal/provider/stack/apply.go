@@ -115,7 +115,7 @@ func (m *model) request(w *stack.Work, state *model) operation.Goal {
 
 // Record implements workload.Workload.
 func (o *opened) Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics) {
-	o.known.NoteApply(ctx, o.change, report.Committed, report.Err)
+	o.known.RecordApply(ctx, o.change, report.Committed, report.Err)
 	o.change.NameService(report.Err)
 	if o.state == nil {
 		adviseOnCheck(report.Err)
@@ -134,7 +134,7 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 	switch {
 	case report.Committed:
 		o.next.complete(o.change, report.Work, o.state, now)
-		o.next.NoteDrill(report)
+		o.next.RecordDrill(report)
 	case o.state != nil:
 		o.next = &now
 	case !report.Remains() || o.known.Services.Empty():

@@ -62,7 +62,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	replaced := state != nil && (differs(config.Name, state.Name) || differs(config.Uplink, state.Uplink)) // Terraform then plans again, without a state
 	if replaced && r.Connection.Known() {
 		for name := range known.Services {
-			r.Connection.Names.NoteSuccessor(name, arguments.Input.Name)
+			r.Connection.Names.RecordSuccessor(name, arguments.Input.Name)
 		}
 	}
 	renames := workload.SuccessionIn(ctx, resp.Private).Renames // it was checked under its old name, and its node follows from the data

@@ -46,7 +46,7 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 		diags.Append(outcome.Warnings(noun, m.Name.ValueString(), stack.MissingSockets(all[0].Seen.Project, m.Name.ValueString()))...)
 	}
 	for _, s := range o.known.Services {
-		o.Connection.Reader.NoteTroubles(ctx, s.Seen)
+		o.Connection.Reader.MarkUnhealthy(ctx, s.Seen)
 	}
 	diags.Append(o.refreshTags(ctx)...)
 	return m, append(diags, remember(ctx, o.private, o.known)...)
@@ -94,7 +94,7 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 		}
 	}
 	o.known.Services = all
-	o.known.NoteRoom(points, m.policy(ctx).KeepSnapshots)
+	o.known.RecordSpace(points, m.policy(ctx).KeepSnapshots)
 	m.ID = types.StringValue(n.Project + "/" + name)
 	m.Network = types.StringValue(all.MainNetwork(n))
 	m.NetworkStatus = types.StringValue(ready)
@@ -151,7 +151,7 @@ func (o *opened) refreshTags(ctx context.Context) diag.Diagnostics {
 		}
 		asked[s.Image] = true
 		tags[s.Image] = cmp.Or(tags[s.Image], &follow.Record{})
-		tags[s.Image].NoteDevices(s.Seen)
+		tags[s.Image].RecordDevices(s.Seen)
 		if err := tags[s.Image].Refresh(ctx, source, i.Tags.Digest, i.Tags.Image); err != nil {
 			warnings = append(warnings, o.TagNotChecked(s.Image, source, err))
 		}

@@ -22,7 +22,7 @@ func (r *Resource) noteCreation(ctx context.Context, d *stack.Draft, private wor
 			r.Connection.Claims.See(s.App.Name)
 		}
 	}
-	return workload.NoteImages(ctx, private, apps...)
+	return workload.RecordImages(ctx, private, apps...)
 }
 
 // checkReplacement returns the errors of a creation whose stack still runs. It checks the update to the same configuration, because the creation

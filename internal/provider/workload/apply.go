@@ -123,7 +123,7 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 	switch {
 	case report.Committed:
 		o.next.SetReplicas(replica.Settled(o.next.Replicas(), result.App))
-		o.next.Shared().NoteDrill(report)
+		o.next.Shared().RecordDrill(report)
 		o.noteReturn(result)
 	case o.state == nil && report.Remains():
 		o.observed(ctx, o.next, d, result.App, result.App)

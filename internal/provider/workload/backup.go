@@ -73,8 +73,8 @@ func (p Protection) Removal(owner string, rolloutArgument types.Object) operatio
 	return operation.Removal{Owner: owner, HasTemporaries: !p.Sandbox.IsNull() || !p.Backup.IsNull() || rehearses(rolloutArgument)}
 }
 
-// NoteDrill corrects the planned attributes after a drill that has failed.
-func (p *Protection) NoteDrill(report operation.Report) {
+// RecordDrill corrects the planned attributes after a drill that has failed.
+func (p *Protection) RecordDrill(report operation.Report) {
 	if errors.Is(report.Err, recovery.ErrDrill) {
 		p.Drill = types.StringValue(recovery.Failed)
 	}

@@ -61,7 +61,7 @@ func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outc
 		return nil
 	}
 	record, diags := recallTag(ctx, from, d, d)
-	record.NoteDevices(now)
+	record.RecordDevices(now)
 	digest := c.ImageDigest.ValueString()
 	if i := record.Newest(now, d.Render(), d.hasData(&record)); i != nil && (i.Tags.Digest != "" || i.Tags.Image != c.ImageFingerprint.ValueString()) {
 		digest, c.ImageFingerprint = i.Tags.Digest, outcome.Text(i.Tags.Image)

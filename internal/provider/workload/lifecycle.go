@@ -80,7 +80,7 @@ func (r *Lifecycle) Create(ctx context.Context, req resource.CreateRequest, resp
 		return
 	}
 
-	r.NoteCreated(resp.State)
+	r.RecordCreated(resp.State)
 	if isHalted(req.Plan.Raw) {
 		for _, d := range r.halt(ctx, req.Plan, resp.State, resp.Private, resp.Identity) { // an error would taint it, and the next plan stops it anyway
 			resp.Diagnostics.AddWarning(d.Summary(), d.Detail())
@@ -212,7 +212,7 @@ func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp
 		return
 	}
 
-	r.Connection.Names.NoteReplaced(r.onServer(cmp.Or(succession.Name, removal.Owner)))
+	r.Connection.Names.RecordReplaced(r.onServer(cmp.Or(succession.Name, removal.Owner)))
 	warnings, err := operation.Destroy(bounded, r.Connection.Engine, removal)
 	resp.Diagnostics.Append(r.Report(ctx, header.Name.ValueString(), warnings, err)...)
 }

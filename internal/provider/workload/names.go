@@ -87,10 +87,10 @@ func (r *Base) WasCreated(name string) bool { return r.Connection.Names.WasCreat
 // WasReplaced reports whether this apply has destroyed the predecessor of a resource of this kind.
 func (r *Base) WasReplaced(name string) bool { return r.Connection.Names.WasReplaced(r.onServer(name)) }
 
-// NoteCreated records a creation for WasCreated. It does nothing after a failure, which leaves the state null.
-func (r *Base) NoteCreated(state tfsdk.State) {
+// RecordCreated records a creation for WasCreated. It does nothing after a failure, which leaves the state null.
+func (r *Base) RecordCreated(state tfsdk.State) {
 	if name := textOf(state.Raw, "name"); name != "" {
-		r.Connection.Names.NoteCreated(r.onServer(name))
+		r.Connection.Names.RecordCreated(r.onServer(name))
 	}
 }
 

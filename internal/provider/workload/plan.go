@@ -89,7 +89,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		return
 	case replaced:
 		if r.Connection.Known() {
-			r.Connection.Names.NoteSuccessor(p.Before.Want.App.Name, p.Draft.Want.App.Name)
+			r.Connection.Names.RecordSuccessor(p.Before.Want.App.Name, p.Draft.Want.App.Name)
 		}
 		// Plan a new workload. Terraform then calls ModifyPlan again, without a prior state.
 		p.State, p.Before = r.kind.NewModel(), nil
@@ -131,7 +131,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		return
 	}
 	if p.New() && p.Plan != nil {
-		resp.Diagnostics.Append(NoteImages(ctx, resp.Private, p.Draft.Want.App)...)
+		resp.Diagnostics.Append(RecordImages(ctx, resp.Private, p.Draft.Want.App)...)
 	}
 	if SuccessionIn(ctx, resp.Private).Renames { // it was checked under its old name
 		resp.Diagnostics.Append(p.checkRenaming()...)

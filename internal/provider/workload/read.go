@@ -54,8 +54,8 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 		c.Class = types.StringValue(class.String())
 	}
 	c.ID = types.StringValue(o.Connection.Project + "/" + name)
-	o.Connection.Reader.NoteTroubles(ctx, now)
-	diags.Append(outcome.Warnings(o.Noun, name, o.Connection.Engine.NoteFaults(ctx, now))...)
+	o.Connection.Reader.MarkUnhealthy(ctx, now)
+	diags.Append(outcome.Warnings(o.Noun, name, o.Connection.Engine.MarkFaults(ctx, now))...)
 	lost, warnings := o.Connection.Reader.LostRules(ctx, now.Project, name)
 	for _, l := range lost {
 		if _, i := now.Find(l.Instance); i != nil {

@@ -80,8 +80,8 @@ func (r *Base) noteSuccession(ctx context.Context, req resource.ModifyPlanReques
 	return hasSuccessor
 }
 
-// NoteImages tells the destroy of a replacement which images the planned Apps need.
-func NoteImages(ctx context.Context, private Private, apps ...renderer.App) diag.Diagnostics {
+// RecordImages tells the destroy of a replacement which images the planned Apps need.
+func RecordImages(ctx context.Context, private Private, apps ...renderer.App) diag.Diagnostics {
 	s := SuccessionIn(ctx, private)
 	s.Images = nil
 	for _, a := range apps {

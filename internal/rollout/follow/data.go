@@ -18,8 +18,8 @@ func (r *Record) HasData(a renderer.App) bool {
 	return len(a.Volumes) > 0 || WritesOutside(a) || r.DataDevice
 }
 
-// NoteDevices sets DataDevice. Only the server knows the devices of profiles, and a plan can't ask it.
-func (r *Record) NoteDevices(seen inventory.App) {
+// RecordDevices sets DataDevice. Only the server knows the devices of profiles, and a plan can't ask it.
+func (r *Record) RecordDevices(seen inventory.App) {
 	r.DataDevice = false
 	for _, i := range seen.Instances() {
 		r.DataDevice = r.DataDevice || app.HoldsData(i.Devices)

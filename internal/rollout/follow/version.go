@@ -103,7 +103,7 @@ func versionBehindName(ctx context.Context, e *rollout.Engine, a rollout.Planned
 
 func mayConvertData(e *rollout.Engine, a rollout.Planned) bool {
 	var record Record
-	record.NoteDevices(a.Seen)
+	record.RecordDevices(a.Seen)
 	if record.HasData(a.Want.App) || len(a.Want.Neighbours.Stores) > 0 {
 		return true
 	}

@@ -54,7 +54,7 @@ func (g Gate) Pass(ctx context.Context, s *health.Subject, l Limits) (p Passage,
 			return p, err
 		}
 		g.Instances.Log(ctx, s.Name+" has exited; start it again", app.IsStep())
-		g.Turn.NoteExit()
+		g.Turn.RecordExit()
 		if early {
 			l.Deadline = g.awaitLoose(ctx, l)
 		} else {
@@ -79,10 +79,10 @@ func (g Gate) awaitLoose(ctx context.Context, l Limits) time.Time {
 	return g.Instances.Clock.Now().Add(l.Limit)
 }
 
-// NotePass tells the Apps that wait for an instance if its check proves only that it runs.
-func (g Gate) NotePass(s *health.Subject) {
+// RecordPass tells the Apps that wait for an instance if its check proves only that it runs.
+func (g Gate) RecordPass(s *health.Subject) {
 	if !g.Checker.Checked(s) && s.Seen.Running() {
-		g.Turn.NoteUnchecked(s.Name)
+		g.Turn.RecordUnchecked(s.Name)
 	}
 }
 

@@ -51,25 +51,25 @@ type progress struct {
 	ready event // each of its instances has passed a check, or the App has left the stage
 
 	loose, others []*progress
-	unchecked     atomic.Pointer[string] // see NoteUnchecked
+	unchecked     atomic.Pointer[string] // see RecordUnchecked
 }
 
 func newProgress() *progress {
 	return &progress{begun: newEvent(), tried: newEvent(), ready: newEvent()}
 }
 
-// NoteReady lets the Apps go on that wait for this one.
-func (a *App) NoteReady() {
+// RecordReady lets the Apps go on that wait for this one.
+func (a *App) RecordReady() {
 	a.begun.happen()
 	a.tried.happen()
 	a.ready.happen()
 }
 
-// NoteExit records that the App's program has exited before it was healthy.
-func (a *App) NoteExit() { a.tried.happen() }
+// RecordExit records that the App's program has exited before it was healthy.
+func (a *App) RecordExit() { a.tried.happen() }
 
-// NoteUnchecked records an instance whose check has proved only that it runs.
-func (a *App) NoteUnchecked(instance string) { a.unchecked.Store(&instance) }
+// RecordUnchecked records an instance whose check has proved only that it runs.
+func (a *App) RecordUnchecked(instance string) { a.unchecked.Store(&instance) }
 
 // IsEarly reports whether a loose upstream is not ready yet.
 func (a *App) IsEarly() bool {

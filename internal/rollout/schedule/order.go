@@ -67,7 +67,7 @@ func (o Order) runConcurrently(ctx context.Context, apps []*App, indexes []int, 
 	}
 	for _, n := range indexes {
 		calls.Go(func() {
-			defer apps[n].NoteReady()
+			defer apps[n].RecordReady()
 			switch o {
 			case AlongUpstreams:
 				apps[n].awaitUpstreams(ctx, apps)

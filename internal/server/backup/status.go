@@ -75,8 +75,8 @@ func (a Agent) FailedCheck() error {
 // maxFailed limits the size of a Status. Earlier snapshots stay in the repository.
 const maxFailed = 100
 
-// NoteFailed adds an ID to Failed.
-func (s *Status) NoteFailed(id string) {
+// RecordFailure adds an ID to Failed.
+func (s *Status) RecordFailure(id string) {
 	s.Failed = append(s.Failed, id)
 	s.Failed = s.Failed[max(0, len(s.Failed)-maxFailed):]
 }
@@ -106,8 +106,8 @@ func (a Agent) SetStatus(ctx context.Context, owner string, s Status) error {
 	return a.note(ctx, statusPrefix+owner, s)
 }
 
-// NoteDrill records the outcome of a drill.
-func (a Agent) NoteDrill(ctx context.Context, owner string, at time.Time, passed bool) error {
+// RecordDrill records the outcome of a drill.
+func (a Agent) RecordDrill(ctx context.Context, owner string, at time.Time, passed bool) error {
 	s := Status{Good: at.UTC()}
 	if !passed {
 		s = Status{Began: at.UTC(), Error: "failed"} // the cause may quote a secret

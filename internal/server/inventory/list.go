@@ -22,7 +22,7 @@ func (r Reader) List(ctx context.Context, name string) (App, error) {
 // Instance reads one instance of an App, or returns nil if it is gone. If the direct request fails, it falls back to listing all instances,
 // which is slower but shows whether the instance was deleted or its node is offline.
 func (r Reader) Instance(ctx context.Context, owner, name string) (*Instance, error) {
-	incus.NoteWait(ctx) // a health check may have taken its time
+	incus.RecordWait(ctx) // a health check may have taken its time
 	if raw, err := r.Incus.GetInstanceFull(ctx, name); err == nil {
 		if tags, _, err := app.ParseTags(raw.Config); err == nil && tags.App == owner {
 			return r.WithTags(ctx, raw, tags)

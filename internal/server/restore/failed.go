@@ -77,8 +77,8 @@ func (s *Store) keep(ctx context.Context, p Point) error {
 	return nil
 }
 
-// NoteServed makes the rollback of the journal that concerns an App keep the present data as p.
-func (s *Store) NoteServed(ctx context.Context, name string, p Point) error {
+// RecordServed makes the rollback of the journal that concerns an App keep the present data as p.
+func (s *Store) RecordServed(ctx context.Context, name string, p Point) error {
 	a, err := s.readApp(ctx, name)
 	if err != nil || a.Journal == nil {
 		return err
@@ -91,7 +91,7 @@ func (s *Store) NoteServed(ctx context.Context, name string, p Point) error {
 	return s.write(ctx, a.Journal.Name, a.Journal.Description, j)
 }
 
-// keepServed takes the restore point that NoteServed has asked for.
+// keepServed takes the restore point that RecordServed has asked for.
 func (s *Store) keepServed(ctx context.Context, p Point, keep Keeping) error {
 	err := s.Keep(ctx, p)
 	if err == nil && keep == KeepAll {

@@ -103,7 +103,7 @@ type Keeping int
 
 // The values of Keeping.
 const (
-	KeepNoted   Keeping = iota // if NoteServed has asked for it; for the apply that has written the journal
+	KeepNoted   Keeping = iota // if RecordServed has asked for it; for the apply that has written the journal
 	KeepAll                    // also if any instance has run since the journal was written; for a later apply
 	KeepNothing                // never, because the user has said so
 )

@@ -37,6 +37,6 @@ type Rereading struct{ Clock }
 
 // Sleep implements Clock.
 func (r Rereading) Sleep(ctx context.Context, d time.Duration) error {
-	defer incus.NoteWait(ctx)
+	defer incus.RecordWait(ctx)
 	return r.Clock.Sleep(ctx, d)
 }

@@ -159,8 +159,8 @@ func (s Stack) layoutAfter(results []rollout.Result, outcome error) network.Layo
 	return slices.Concat(s.Layout, s.Former)
 }
 
-// NoteNames tags the volumes of a stack with the names that they have in its files, by which a renamed stack finds them.
-func NoteNames(ctx context.Context, e *rollout.Engine, w rollout.Workload, named map[string]string) error {
+// RecordNames tags the volumes of a stack with the names that they have in its files, by which a renamed stack finds them.
+func RecordNames(ctx context.Context, e *rollout.Engine, w rollout.Workload, named map[string]string) error {
 	past, err := e.ReadPast(ctx, w)
 	for inDocker, name := range named {
 		if at := slices.IndexFunc(past.Volumes, func(v volume.Stored) bool { return v.Name == name }); at >= 0 {

@@ -56,7 +56,7 @@ func (p *Process) upload(ctx context.Context, s subject, m backup.Manifest, stat
 		u.noteLoss(ctx, saved)
 		*status = u.status
 	case saved != "":
-		status.NoteFailed(saved)
+		status.RecordFailure(saved)
 		if !u.counts() {
 			status.Unmarked = append(status.Unmarked, saved)
 			p.markFailed(context.WithoutCancel(ctx), status)
