@@ -35,13 +35,13 @@ func Check(ctx context.Context, e *rollout.Engine, q Goal, apps []rollout.Planne
 			all = append(all, p)
 		}
 	}
-	all = slices.Concat(all, unprotected(apps), otherStores(apps), otherWriters(apps), follow.VersionNotices(ctx, e, apps))
+	all = slices.Concat(all, unprotected(apps), otherStores(apps), otherWriters(apps), follow.VersionWarnings(ctx, e, apps))
 	if rehearses {
-		all = append(all, inventory.Notice("Update is rehearsed", "the new version first starts in a sandbox, on a copy of the data. "+
+		all = append(all, inventory.Warning("Update is rehearsed", "the new version first starts in a sandbox, on a copy of the data. "+
 			"If it fails there, the old version is never stopped").As(app.Routine))
 	}
 	if want.Rollout.DiscardsFailedData {
-		all = append(all, inventory.Notice("A rollback keeps no copy", "with rollout.keep_failed_data = false, a rollback discards what clients "+
+		all = append(all, inventory.Warning("A rollback keeps no copy", "with rollout.keep_failed_data = false, a rollback discards what clients "+
 			"have written to the new version. This includes the rollback of an earlier, unfinished apply. Remove the argument to keep that data"))
 	}
 	if errors.Is(err, inventory.ErrRefused) {
@@ -71,10 +71,10 @@ func unprotected(apps []rollout.Planned) []inventory.Problem {
 	const title = "Data outside restore points"
 	names := inventory.Joined(slices.Compact(slices.Sorted(slices.Values(outside))))
 	if slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Plan.RestorePoint != "" }) {
-		return []inventory.Problem{inventory.Notice(title, "the restore point lacks %s. The earlier version starts on the present data there. "+
+		return []inventory.Problem{inventory.Warning(title, "the restore point lacks %s. The earlier version starts on the present data there. "+
 			"If it can't use that data, restore the data yourself first", names)}
 	}
-	return []inventory.Problem{inventory.Notice(title, "a rollback doesn't restore %s. What a failed version changes there stays. "+
+	return []inventory.Problem{inventory.Warning(title, "a rollback doesn't restore %s. What a failed version changes there stays. "+
 		"Back that data up before you apply, or move it into a local volume", names)}
 }
 
@@ -90,7 +90,7 @@ func otherStores(apps []rollout.Planned) []inventory.Problem {
 	}
 
 	names := inventory.Joined(slices.Compact(slices.Sorted(slices.Values(stores))))
-	return []inventory.Problem{inventory.Notice("Database outside restore points", "over a shared network, it reaches %s. Its restore points "+
+	return []inventory.Problem{inventory.Warning("Database outside restore points", "over a shared network, it reaches %s. Its restore points "+
 		"lack that data, so what another version changes there stays. If it uses that data, back the data up before you apply", names)}
 }
 
@@ -102,7 +102,7 @@ func otherWriters(apps []rollout.Planned) []inventory.Problem {
 	}
 
 	notice := func(format string) inventory.Problem {
-		return inventory.Notice("Data has other clients", format, writers)
+		return inventory.Warning("Data has other clients", format, writers)
 	}
 	mayRestore := func(a rollout.Planned) bool {
 		recreates := a.Plan.Strategy == plan.Recreate && a.Plan.Has(plan.Replace) && !a.Want.LeavesData()

@@ -89,7 +89,7 @@ func checkInheritance(ctx context.Context, e *rollout.Engine, q Goal) (all []inv
 		return []inventory.Problem{{Err: err}}, nil
 	}
 	for _, w := range warnings {
-		all = append(all, inventory.Notice(w.Title, "%s", strings.TrimSuffix(w.Text, ".")))
+		all = append(all, inventory.Warning(w.Title, "%s", strings.TrimSuffix(w.Text, ".")))
 	}
 	return all, err
 }

@@ -228,7 +228,7 @@ func TestScaleDownOfClusterHasNoVolumeProblem(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, p := range problems {
-			t.Errorf("unexpected problem %q: %v", p.Notice, p.Err)
+			t.Errorf("unexpected problem %q: %v", p.WarningTitle, p.Err)
 		}
 	})
 }

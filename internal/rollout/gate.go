@@ -27,7 +27,7 @@ func (r *run) gateNotices(ctx context.Context, found image.Image) []inventory.Pr
 	return health.Update{
 		Kind: r.kind, App: r.want.App, Image: found.Config, Pages: r.ForeseePages(ctx, r.planned())[r.name],
 		Replaces: r.plan.Has(plan.Replace), HasDowntime: r.plan.Downtime != "",
-	}.Notices()
+	}.Warnings()
 }
 
 // getHealthy waits until the new instance has passed its health gate.

@@ -119,7 +119,7 @@ func getImage(ctx context.Context, r *run, beforePull func() error) error {
 func checkImage(ctx context.Context, r *run) (err error) {
 	found := r.image
 	problems := preflight.CheckInstances(ctx, changeOf(r), found)
-	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.Notice == "" }); n >= 0 {
+	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.WarningTitle == "" }); n >= 0 {
 		return r.unchanged(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
 	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id, WithoutLog: r.WithoutLogs}

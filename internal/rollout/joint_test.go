@@ -193,7 +193,7 @@ func (w *wiki) plans(want plan.Request) string {
 	must(w.T, err)
 	var all []string
 	for _, p := range problems {
-		all = append(all, p.Notice+": "+p.Err.Error())
+		all = append(all, p.WarningTitle+": "+p.Err.Error())
 	}
 	return strings.Join(all, "\n")
 }

@@ -466,7 +466,7 @@ func TestRestrictedProjectGetsNoShutdownTimeoutButAWarning(t *testing.T) {
 		s.expectBootKeys("web-g0", "autorestart=true")
 		problems, err := s.Preflight(t.Context(), rollout.Planned{Want: s.Desired, Seen: result.App, Plan: result.Plan})
 		must(t, err)
-		if !slices.ContainsFunc(problems, func(p inventory.Problem) bool { return p.Notice == "Short stop timeout" }) {
+		if !slices.ContainsFunc(problems, func(p inventory.Problem) bool { return p.WarningTitle == "Short stop timeout" }) {
 			t.Errorf("the plan has the problems %v", problems)
 		}
 	})

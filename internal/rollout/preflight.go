@@ -37,7 +37,7 @@ func (e *Engine) Preflight(ctx context.Context, apps ...Planned) (all []inventor
 		}
 	}
 	err = planPruning(g.runs[0], ctx)
-	return slices.Concat(all, container.DockerEnvNotices(lacking), g.pruning.Notices()), err
+	return slices.Concat(all, container.DockerEnvWarnings(lacking), g.pruning.Warnings()), err
 }
 
 // foresee adds to the problems of a run those that an apply finds later, and what only a plan says.
@@ -51,20 +51,20 @@ func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
 		return nil, err
 	}
 	ofChecks := append(r.gateNotices(ctx, found), r.restartNotices(ctx, found)...)
-	ofInstances := append(preflight.CheckInstances(ctx, changeOf(r), found), preflight.OverwriteNotices(ctx, changeOf(r))...)
-	notices, err := preflight.UpstreamNotices(ctx, changeOf(r))
+	ofInstances := append(preflight.CheckInstances(ctx, changeOf(r), found), preflight.OverwriteWarnings(ctx, changeOf(r))...)
+	notices, err := preflight.UpstreamWarnings(ctx, changeOf(r))
 	if err != nil {
 		return nil, err
 	}
 	if r.members != nil {
-		notices = append(notices, r.members.RecoveryNotices(ctx)...)
+		notices = append(notices, r.members.RecoveryWarnings(ctx)...)
 	}
 	notices = slices.Concat(notices, preflight.Advice(changeOf(r)), preflight.ReachProblems(ctx, changeOf(r)))
 	ofReturn, err := r.returnProblems(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ofPoints, err := r.points().Notices(ctx, restoreChange(r))
+	ofPoints, err := r.points().Warnings(ctx, restoreChange(r))
 	return slices.Concat(problems, ofImage, ofChecks, ofInstances, notices, ofReturn, ofPoints, upgrade.Check(ctx, r.plan, r.members)), err
 }
 
@@ -126,7 +126,7 @@ func (r *run) preflight(ctx context.Context) error {
 	}
 	kind := inventory.ErrRefused
 	for _, p := range problems {
-		if p.Notice != "" {
+		if p.WarningTitle != "" {
 			continue
 		}
 		all = append(all, p.Err)

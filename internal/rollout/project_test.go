@@ -25,10 +25,10 @@ func (s *sim) findings(version string) string {
 	must(s.T, err)
 	var lines []string
 	for _, p := range problems {
-		if p.Notice == "" {
-			p.Notice = "refused"
+		if p.WarningTitle == "" {
+			p.WarningTitle = "refused"
 		}
-		lines = append(lines, fmt.Sprintf("%s: %s", p.Notice, p.Err))
+		lines = append(lines, fmt.Sprintf("%s: %s", p.WarningTitle, p.Err))
 	}
 	return strings.Join(lines, "\n")
 }

@@ -105,7 +105,7 @@ func TestPlanSaysThatStoppedInstanceIsStartedFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		problems, err := s.Problems(rollouttest.ToUpdate(s.To("1.1.0")), observed)
-		if err != nil || len(problems) != 1 || problems[0].Notice == "" || !strings.Contains(problems[0].Err.Error(), "web-g0 is stopped") {
+		if err != nil || len(problems) != 1 || problems[0].WarningTitle == "" || !strings.Contains(problems[0].Err.Error(), "web-g0 is stopped") {
 			t.Errorf("the plan has the problems %v (%v), want a notice that web-g0 is started first", problems, err)
 		}
 	})

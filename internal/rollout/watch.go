@@ -98,7 +98,7 @@ func (r *run) restartNotices(ctx context.Context, found image.Image) []inventory
 			continue
 		}
 		if why := r.foreseeNoRestart(ctx, t, found); why != "" {
-			return []inventory.Problem{inventory.Notice("Not restarted if unhealthy", "%s is not restarted, because %s", r.name, why)}
+			return []inventory.Problem{inventory.Warning("Not restarted if unhealthy", "%s is not restarted, because %s", r.name, why)}
 		}
 	}
 	return nil

@@ -13,8 +13,8 @@ import (
 
 // This file has the warnings and errors of a change.
 
-// Notices returns the warnings about a plan with changes.
-func (c Change) Notices() app.Warnings {
+// AllWarnings returns the warnings about a plan with changes.
+func (c Change) AllWarnings() app.Warnings {
 	all := slices.Concat(c.modeNotices(), c.copyNotices(), c.warningsOf(c.Project.Notes), c.profileNotices(), c.exposureNotices())
 	if !c.applied() && c.RestorePoint != "" && (c.prior == nil || c.RestorePoint != c.prior.RestorePoint) {
 		all = append(all, app.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
@@ -64,8 +64,8 @@ func (c Change) warningsOf(notes app.Warnings) (all app.Warnings) {
 	return all
 }
 
-// NoticesWithoutChange returns the notes that explain why an edit of the files plans no change.
-func (c Change) NoticesWithoutChange() app.Warnings {
+// WarningsWithoutChange returns the notes that explain why an edit of the files plans no change.
+func (c Change) WarningsWithoutChange() app.Warnings {
 	if !c.applied() { // an import doesn't know which notes the user has seen
 		return nil
 	}

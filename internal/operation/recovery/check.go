@@ -36,7 +36,7 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 		all = append(all, more...)
 	}
 	if j.Drills {
-		all = append(all, inventory.Notice("Drill is due", "at its end, this apply restores the latest backup into a sandbox, "+
+		all = append(all, inventory.Warning("Drill is due", "at its end, this apply restores the latest backup into a sandbox, "+
 			"and runs the health checks there"))
 	}
 	return slices.Concat(all, j.foresee(ctx), j.archiveNotices()), err
@@ -50,10 +50,10 @@ func (j *Job) foresee(ctx context.Context) []inventory.Problem {
 		return []inventory.Problem{{Err: err}}
 	}
 	if err != nil {
-		return []inventory.Problem{{Notice: "Update will fail", Err: err}}
+		return []inventory.Problem{{WarningTitle: "Update will fail", Err: err}}
 	}
 	if j.Restores() && !s.serves && len(j.Folders) > 0 {
-		all = append(all, inventory.Notice("Folders will be restored", "the apply can restore the files that are missing in %s, and overwrites none. "+
+		all = append(all, inventory.Warning("Folders will be restored", "the apply can restore the files that are missing in %s, and overwrites none. "+
 			"Mount their disks first", inventory.Joined(j.Folders)))
 	}
 	return append(all, s.withoutEffect(j.Before)...)
@@ -79,7 +79,7 @@ func (j *Job) foreseeRestore(ctx context.Context, s situation) ([]inventory.Prob
 		if len(f.Folders) > 0 {
 			folders = ". The folders of the server stay as they are"
 		}
-		return []inventory.Problem{inventory.Notice("Data will be restored", "the data returns to %s%s. The download comes before the downtime. "+
+		return []inventory.Problem{inventory.Warning("Data will be restored", "the data returns to %s%s. The download comes before the downtime. "+
 			"The present data first becomes a restore point, so that you can undo this%s", f, f.without(), folders+j.adoptedAfter(f))}, nil
 	}
 	f, err := j.decide(ctx, s)
@@ -218,10 +218,10 @@ func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 	}
 	switch {
 	case len(outside) > 0:
-		return []inventory.Problem{inventory.Notice(notCovered, "a backup has only backup.folders, and the volumes that the provider creates. It lacks %s",
+		return []inventory.Problem{inventory.Warning(notCovered, "a backup has only backup.folders, and the volumes that the provider creates. It lacks %s",
 			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", ")).As(app.Once)}
 	case len(j.wanted())+len(j.Wants[0].App.Owned())+len(j.Folders) == 0:
-		note := inventory.Notice(notCovered, "it has no volumes, so its backups have no data. Root disks are not backed up")
+		note := inventory.Warning(notCovered, "it has no volumes, so its backups have no data. Root disks are not backed up")
 		return []inventory.Problem{note.As(app.Once)}
 	}
 	return nil

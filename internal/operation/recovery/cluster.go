@@ -81,7 +81,7 @@ func (j *Job) archiveNotices() []inventory.Problem {
 	if !restores || j.archive() == "" {
 		return nil
 	}
-	return []inventory.Problem{inventory.Notice("Archive gets a second history", "the restored cluster reuses timeline numbers that the archive "+
+	return []inventory.Problem{inventory.Warning("Archive gets a second history", "the restored cluster reuses timeline numbers that the archive "+
 		"of %s may already have. Point that setting to an empty archive in the same apply", j.archive())}
 }
 

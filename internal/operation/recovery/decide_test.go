@@ -170,8 +170,8 @@ func TestEachNoticeOfARecoveryHasItsOwnTitle(t *testing.T) {
 	}
 	all, seen := slices.Concat(s.notices(opened(c, c[1]), inPlan), s.notices(opened(c, c[1]), inApply)), map[string]bool{}
 	for n, notice := range all {
-		expect(t, notice.Notice, "", notice.Err, want[n%len(want)])
-		seen[notice.Notice] = true
+		expect(t, notice.WarningTitle, "", notice.Err, want[n%len(want)])
+		seen[notice.WarningTitle] = true
 	}
 	if len(seen) != 2*len(want) {
 		t.Errorf("the titles are %v", seen)

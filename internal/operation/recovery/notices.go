@@ -32,14 +32,14 @@ func (s situation) notices(f *found, t titles) []inventory.Problem {
 	)
 	for _, w := range s.missing {
 		if !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.is(v.Identity) }) {
-			others = append(others, inventory.Notice(t.empty, "backup %s lacks volume %s, which starts empty", f.snapshot.ID, w.name))
+			others = append(others, inventory.Warning(t.empty, "backup %s lacks volume %s, which starts empty", f.snapshot.ID, w.name))
 		}
 	}
 	for _, v := range f.Volumes {
 		holder, _ := f.App(v.Holder())
 		comesBack := holder.Upstream == "" && !s.Excludes(v.Config[app.KeyVolume])
 		if comesBack && !v.Unused && !isWanted(s.configured, v) {
-			others = append(others, inventory.Notice(t.unmounted, "volume %s was in use at the time of backup %s, but the configuration no longer "+
+			others = append(others, inventory.Warning(t.unmounted, "volume %s was in use at the time of backup %s, but the configuration no longer "+
 				"has it. It comes back as a kept volume. Mount it, or delete it if you don't need its data", v.Name, f.snapshot.ID))
 		}
 	}
@@ -47,19 +47,19 @@ func (s situation) notices(f *found, t titles) []inventory.Problem {
 		if slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return v.Same(have.Identity()) }) {
 			replaced += fmt.Sprintf(". That replaces volume %s of its upstream, which is kept under another name", have.Name)
 		} else {
-			others = append(others, inventory.Notice(t.upstream, "backup %s lacks volume %s of its upstream, which stays as it is", f.snapshot.ID, have.Name))
+			others = append(others, inventory.Warning(t.upstream, "backup %s lacks volume %s of its upstream, which stays as it is", f.snapshot.ID, have.Name))
 		}
 	}
 	for _, folder := range f.Folders {
 		if !slices.Contains(s.Folders, folder.Path) {
-			others = append(others, inventory.Notice(t.folder, "backup %s has folder %s, which is not in backup.folders", f.snapshot.ID, folder.Path))
+			others = append(others, inventory.Warning(t.folder, "backup %s has folder %s, which is not in backup.folders", f.snapshot.ID, folder.Path))
 		}
 	}
 	if newest := f.newest; newest.Time.After(f.snapshot.Time) { // the ID may be left from an earlier recovery
-		others = append(others, inventory.Notice(t.newer, "it gets backup %s, but the newest is %s (%s, origin %s)",
+		others = append(others, inventory.Warning(t.newer, "it gets backup %s, but the newest is %s (%s, origin %s)",
 			f.snapshot.ID, newest.ID, backup.When(newest.Time), newest.Origin))
 	}
-	return slices.Insert(others, 0, inventory.Notice(t.restore, "it starts with the data of %s%s%s", f, f.without(), replaced))
+	return slices.Insert(others, 0, inventory.Warning(t.restore, "it starts with the data of %s%s%s", f, f.without(), replaced))
 }
 
 // startsEmpty is the notice for None.
@@ -68,13 +68,13 @@ func (s situation) startsEmpty() inventory.Problem {
 	for _, w := range s.missing {
 		volumes = append(volumes, w.name)
 	}
-	return inventory.Notice("Start without a backup", "backup.restore is %q, so nothing is restored into %s. Remove it afterwards",
+	return inventory.Warning("Start without a backup", "backup.restore is %q, so nothing is restored into %s. Remove it afterwards",
 		None, inventory.Joined(volumes))
 }
 
 // unchosen is the notice of a plan that can't ask the repository.
 func unchosen(id string) inventory.Problem {
-	return inventory.Notice("Backup is looked up during the apply", "it gets the data of the backup %q. The agent doesn't run yet, so only the apply "+
+	return inventory.Warning("Backup is looked up during the apply", "it gets the data of the backup %q. The agent doesn't run yet, so only the apply "+
 		"can name the ID and the date. To see them in a plan, first apply with -target for the homelabops_backup", id)
 }
 
@@ -91,5 +91,5 @@ func (s situation) withoutEffect(before Policy) []inventory.Problem {
 	case len(s.data) > 0:
 		advice = ". To restore the backup instead, first rename or delete them"
 	}
-	return []inventory.Problem{inventory.Notice("Nothing is restored", "backup.restore = %q has no effect, because %s%s", s.Restore, s.obstacle(), advice)}
+	return []inventory.Problem{inventory.Warning("Nothing is restored", "backup.restore = %q has no effect, because %s%s", s.Restore, s.obstacle(), advice)}
 }

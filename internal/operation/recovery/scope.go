@@ -122,7 +122,7 @@ func (j *Job) checkExclude() error {
 func (j *Job) staleExclusions() (all []inventory.Problem) {
 	for _, entry := range j.Exclude {
 		if j.lacksVolume(entry) {
-			all = append(all, inventory.Notice("Exclusion has no effect", "backup.exclude has %q, but it has no such volume. Remove that entry", entry))
+			all = append(all, inventory.Warning("Exclusion has no effect", "backup.exclude has %q, but it has no such volume. Remove that entry", entry))
 		}
 	}
 	return all

@@ -32,7 +32,7 @@ func (t *trial) problems(ctx context.Context) []inventory.Problem {
 	}
 	all := t.obstacles(offline)
 	if len(t.lacks) > 0 {
-		all = append(all, inventory.Notice("Sandbox differs", "it lacks %s. Software that needs these to start fails there",
+		all = append(all, inventory.Warning("Sandbox differs", "it lacks %s. Software that needs these to start fails there",
 			strings.Join(t.lacks, ", ")).As(app.Once))
 	}
 
@@ -93,6 +93,6 @@ func (t *trial) memoryProblems(ctx context.Context) []inventory.Problem {
 		return nil
 	}
 	t.cramped = true
-	return []inventory.Problem{inventory.Notice("Not enough memory", "a sandbox is a second copy of what uses %s, but the server has %s free. "+
+	return []inventory.Problem{inventory.Warning("Not enough memory", "a sandbox is a second copy of what uses %s, but the server has %s free. "+
 		"Free some memory, or remove rehearse and drill_every", humanize.IBytes(uint64(used)), humanize.IBytes(uint64(server.Memory.Total-server.Memory.Used)))}
 }

@@ -132,7 +132,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		warnings, diags = r.review(ctx, c, &next, state)
 		diags = workload.Postpone(diags)
 	default:
-		warnings = slices.Concat(c.Warnings, c.NoticesWithoutChange())
+		warnings = slices.Concat(c.Warnings, c.WarningsWithoutChange())
 	}
 	resp.Diagnostics.Append(diags...)
 
@@ -171,7 +171,7 @@ func (r *Resource) claim(c stack.Change, known stack.Memory) {
 
 // review returns all warnings and errors of a change.
 func (r *Resource) review(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
-	warnings := slices.Concat(c.Warnings, c.Notices())
+	warnings := slices.Concat(c.Warnings, c.AllWarnings())
 	found, diags := r.look(ctx, c, next, state)
 	if state == nil && c.Replaced && diags.HasError() { // with -replace, Terraform would show these beside those of the update, under the same titles
 		warnings = nil

@@ -123,7 +123,7 @@ func (r *Base) Notes(req resource.ModifyPlanRequest, resp *resource.ModifyPlanRe
 func (r *Base) Judge(name string, problems []inventory.Problem) (warnings app.Warnings, errs diag.Diagnostics) {
 	var missing []string
 	for _, p := range problems {
-		found := app.Warning{Title: p.Notice, Text: outcome.Cause(p.Err), Kind: p.Kind}
+		found := app.Warning{Title: p.WarningTitle, Text: outcome.Cause(p.Err), Kind: p.Kind}
 		if p.App != "" && p.App != name {
 			found.About = []string{p.App}
 		}
@@ -135,7 +135,7 @@ func (r *Base) Judge(name string, problems []inventory.Problem) (warnings app.Wa
 		case p.Holder != "" && r.Connection.Claims.Heard(p.Holder):
 			warnings = append(warnings, app.Warningf("Address is still in use", "%s The apply fails unless it first removes the address from "+
 				"App %q. If it only does so too late, apply again.", text, p.Holder))
-		case p.Notice != "":
+		case p.WarningTitle != "":
 			warnings = append(warnings, found)
 		case p.Missing:
 			missing = append(missing, sentence.Of(p.Err))

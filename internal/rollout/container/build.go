@@ -28,7 +28,7 @@ func withoutBuild(architecture string, o launcher.Options) []inventory.Problem {
 		return []inventory.Problem{inventory.Refusal("cap_drop and no-new-privileges need the launcher, which doesn't exist for %s. "+
 			"To run the service with more privileges, remove cap_drop and security_opt", architecture)}
 	case buildable:
-		return []inventory.Problem{{Notice: noLauncher, OfServer: true, Err: fmt.Errorf("this build of the provider has no launcher for %s, "+
+		return []inventory.Problem{{WarningTitle: noLauncher, OfServer: true, Err: fmt.Errorf("this build of the provider has no launcher for %s, "+
 			"so new containers won't start as in Docker. %s", architecture, install)}}
 	}
 	return nil

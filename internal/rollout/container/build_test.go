@@ -25,7 +25,7 @@ func TestBuildWithoutALauncherRefusesWhatWouldLeaveMorePrivileges(t *testing.T) 
 		{"x86_64", launcher.Options{}, noLauncher, "make install"},
 	} {
 		got := withoutBuild(c.architecture, c.options)
-		if len(got) != 1 || got[0].Notice != c.notice || !strings.Contains(got[0].Err.Error(), c.text) {
+		if len(got) != 1 || got[0].WarningTitle != c.notice || !strings.Contains(got[0].Err.Error(), c.text) {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

@@ -35,12 +35,12 @@ func LackingDockerEnv(a renderer.App, p plan.Plan, seen inventory.App) (names []
 	return names
 }
 
-// DockerEnvNotices returns the notice about the instances of LackingDockerEnv.
-func DockerEnvNotices(names []string) []inventory.Problem {
+// DockerEnvWarnings returns the notice about the instances of LackingDockerEnv.
+func DockerEnvWarnings(names []string) []inventory.Problem {
 	if len(names) == 0 {
 		return nil
 	}
-	return []inventory.Problem{inventory.Notice("Software may look for its data elsewhere", "the successors of %s get the file %s, as in Docker. "+
+	return []inventory.Problem{inventory.Warning("Software may look for its data elsewhere", "the successors of %s get the file %s, as in Docker. "+
 		"Some software then uses the data folder that its documentation names, instead of a home folder. "+
 		"Before the apply, check that this folder is mounted and has the data. If the data is elsewhere, "+
 		"copy it with `incus exec %s -- cp -a FOLDER/. DATA_FOLDER/`: the apply deletes all that is outside the mounts",

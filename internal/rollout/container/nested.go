@@ -23,8 +23,8 @@ func (s *Setup) NestDisks(ctx context.Context, instances *instance.Client, name 
 	return instances.NestDisks(ctx, name)
 }
 
-// NestingNotices warns of the disks that NestDisks can't help. Only the start shows whether they are hidden, because a volume may have mapped owners.
-func NestingNotices(s site.Site, a renderer.App, spec renderer.Spec, containerImage bool) (all []inventory.Problem) {
+// NestingWarnings warns of the disks that NestDisks can't help. Only the start shows whether they are hidden, because a volume may have mapped owners.
+func NestingWarnings(s site.Site, a renderer.App, spec renderer.Spec, containerImage bool) (all []inventory.Problem) {
 	isHelped := containerImage && AllowsLowLevel(s)
 	if isHelped || a.VM || app.IsTrue(configured(s, spec, "security.privileged")) {
 		return nil
@@ -34,7 +34,7 @@ func NestingNotices(s site.Site, a renderer.App, spec renderer.Spec, containerIm
 	for _, folder := range slices.Sorted(maps.Keys(devices)) {
 		for _, name := range instance.DisksBelow(devices[folder], spec.Devices) {
 			if app.IsTrue(devices[folder]["shift"]) && !app.IsTrue(devices[name]["shift"]) {
-				all = append(all, inventory.Notice("Files may be hidden", "Incus mounts the server's folder at %s over the mount at %s, "+
+				all = append(all, inventory.Warning("Files may be hidden", "Incus mounts the server's folder at %s over the mount at %s, "+
 					"which fails the apply. Choose a path outside %[1]s", devices[folder]["path"], devices[name]["path"]))
 			}
 		}

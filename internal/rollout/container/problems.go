@@ -27,7 +27,7 @@ const allowLowLevel = "set restricted.containers.lowlevel = allow on the project
 // Problems returns the ways in which a new container would not run as its spec and its image say. image is nil if it is unknown.
 func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inventory.Problem {
 	all := slices.Concat(modeProblems(where, spec), shareProblems(where, spec))
-	add := func(notice string, err error) { all = append(all, inventory.Problem{Notice: notice, Err: err}) }
+	add := func(notice string, err error) { all = append(all, inventory.Problem{WarningTitle: notice, Err: err}) }
 	c := spec.Container
 	switch {
 	case c.Args == nil || len(c.Command) > 0:
@@ -63,23 +63,23 @@ func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inv
 // restrictions returns the problems of a container in a project that forbids raw.lxc.
 func restrictions(s site.Site, spec renderer.Spec) []inventory.Problem {
 	forbids := forbidsLowLevel(s)
-	all := []inventory.Problem{{Notice: shortStop, Err: fmt.Errorf("%s, so Incus kills instances one second after it has asked them to stop, "+
+	all := []inventory.Problem{{WarningTitle: shortStop, Err: fmt.Errorf("%s, so Incus kills instances one second after it has asked them to stop, "+
 		"regardless of stop_signal and stop_timeout. Software that needs more time to save its data can lose data. "+
 		"The image's program is also not process 1, so a daemon that outlives it keeps the instance running. To avoid this, %s", forbids, allowLowLevel)}}
 	if o := spec.Container.Options; o.Dropped != 0 || len(o.Groups) > 0 {
 		all = append(all, inventory.Problem{
-			Notice: "Compose keys without effect", Err: fmt.Errorf("%s, which cap_drop and group_add need. To avoid this, %s", forbids, allowLowLevel),
+			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, which cap_drop and group_add need. To avoid this, %s", forbids, allowLowLevel),
 		})
 	}
 	if slices.ContainsFunc(spec.Files, func(f renderer.File) bool { return f.ReadOnly }) {
 		all = append(all, inventory.Problem{
-			Notice: "Compose keys without effect",
-			Err:    fmt.Errorf("%s, so root can change its copy of a file with :ro. To avoid this, %s", forbids, allowLowLevel),
+			WarningTitle: "Compose keys without effect",
+			Err:          fmt.Errorf("%s, so root can change its copy of a file with :ro. To avoid this, %s", forbids, allowLowLevel),
 		})
 	}
 	if len(spec.Container.Options.Locked) > 0 {
 		all = append(all, inventory.Problem{
-			Notice: "Compose keys without effect", Err: fmt.Errorf("%s, so a read-only tmpfs may be writable. To avoid this, %s", forbids, allowLowLevel),
+			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, so a read-only tmpfs may be writable. To avoid this, %s", forbids, allowLowLevel),
 		})
 	}
 	if len(spec.Container.Hosts) > 0 {
@@ -118,12 +118,12 @@ func (s *Setup) Warnings() []inventory.Problem {
 	spec := s.specs[0]
 	all := Problems(s.Site, spec, s.Image.Config)
 	if why := s.withoutLauncher(spec); why != "" {
-		all = append(all, inventory.Problem{Notice: noLauncher, Err: fmt.Errorf("%s. So the program gets a terminal as its input, and neither "+
+		all = append(all, inventory.Problem{WarningTitle: noLauncher, Err: fmt.Errorf("%s. So the program gets a terminal as its input, and neither "+
 			"empty variables nor supplementary groups. Incus gives up on it after ten restarts in a minute. "+
 			"In a stack, cap_drop, security_opt, umask and on-failure have no effect", why)})
 	}
 	if uid, _ := s.User(spec); uid != 0 && !AllowsLowLevel(s.Site) && len(s.groups(spec)) > 0 {
-		all = append(all, inventory.Problem{Notice: groupsMissing, Err: fmt.Errorf("the container's user doesn't get its supplementary groups (%s), "+
+		all = append(all, inventory.Problem{WarningTitle: groupsMissing, Err: fmt.Errorf("the container's user doesn't get its supplementary groups (%s), "+
 			"because %s. If the software needs one of them, add it to `user`, as in \"USER:%s\"",
 			strings.Join(s.groups(spec), ", "), forbidsLowLevel(s.Site), s.groups(spec)[0])})
 	}

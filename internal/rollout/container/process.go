@@ -88,7 +88,7 @@ func (s *Setup) signal(spec renderer.Spec) string {
 // check returns an error if the image or the networks lack something that a spec needs.
 func (s *Setup) check(spec renderer.Spec) error {
 	for _, p := range Problems(s.Site, spec, s.Image.Config) {
-		if p.Notice == "" {
+		if p.WarningTitle == "" {
 			return p.Err
 		}
 	}

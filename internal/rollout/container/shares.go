@@ -37,7 +37,7 @@ func shareProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem
 				"which mount can't pass on. Choose another one on the NAS", share)})
 		}
 		if share.IsNFS() && !hasOwners {
-			all = append(all, inventory.Notice("Owners are not mapped", "on the share %s, the service has the rights of any other user, "+
+			all = append(all, inventory.Warning("Owners are not mapped", "on the share %s, the service has the rights of any other user, "+
 				"and files seem to belong to user 65534. That is enough if the NAS maps all users to one. %s", share,
 				strings.TrimSuffix(hostpath.OwnersAdvice(spec.InPlace.Config[app.KeyService]), ".")).As(app.Once))
 		}

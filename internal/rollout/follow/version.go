@@ -47,8 +47,8 @@ func ShownVersions(name, from, to, configured string) (shownFrom, shownTo string
 	return shown(from), shown(to)
 }
 
-// VersionNotices names the changes of version that only the images tell, and the followed images whose major versions can't be held back.
-func VersionNotices(ctx context.Context, e *rollout.Engine, apps []rollout.Planned) (all []inventory.Problem) {
+// VersionWarnings names the changes of version that only the images tell, and the followed images whose major versions can't be held back.
+func VersionWarnings(ctx context.Context, e *rollout.Engine, apps []rollout.Planned) (all []inventory.Problem) {
 	hasData := slices.ContainsFunc(apps, func(a rollout.Planned) bool { return mayConvertData(e, a) })
 	for _, a := range apps {
 		all = append(all, versionBehindName(ctx, e, a, hasData)...)
@@ -64,7 +64,7 @@ func VersionNotices(ctx context.Context, e *rollout.Engine, apps []rollout.Plann
 			continue
 		}
 
-		notice := inventory.Notice("Followed image has no version", "%q doesn't say which version it contains. A new major version is "+
+		notice := inventory.Warning("Followed image has no version", "%q doesn't say which version it contains. A new major version is "+
 			"therefore not held back, although it may convert the data. To avoid that, follow a tag that names the major version", a.Want.App.Image)
 		if !a.Plan.ChangesDigest(a.Want.Expected) {
 			notice.Kind = app.Once
@@ -97,7 +97,7 @@ func versionBehindName(ctx context.Context, e *rollout.Engine, a rollout.Planned
 	}
 
 	change, _ := version.Classify(a.Plan.Versions, from, build.Version)
-	return []inventory.Problem{inventory.Notice("Version found in the image", "with %q, the version changes: %s",
+	return []inventory.Problem{inventory.Warning("Version found in the image", "with %q, the version changes: %s",
 		a.Want.App.Image, plan.VersionText(from, build.Version, change))}
 }
 

@@ -141,5 +141,5 @@ func RemovedCheck(kind renderer.Renderer, was, a renderer.App, i *inventory.Inst
 	if was.Health == nil || i == nil || !unchecked(kind, a, i) {
 		return nil
 	}
-	return Update{Kind: kind, App: a}.Notices()
+	return Update{Kind: kind, App: a}.Warnings()
 }

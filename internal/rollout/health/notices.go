@@ -37,8 +37,8 @@ type Update struct {
 	HasDowntime bool // only then does the plan have a warning that describes the update
 }
 
-// Notices says that pages will judge the new instances, or else warns if their image has too weak a check.
-func (u Update) Notices() []inventory.Problem {
+// Warnings says that pages will judge the new instances, or else warns if their image has too weak a check.
+func (u Update) Warnings() []inventory.Problem {
 	c := checkOfImage(u.Image)
 	hasPages := u.Replaces && slices.ContainsFunc(u.Pages, page.Page.IsThere)
 	hasData := len(u.App.Volumes) > 0 || app.HasDataDisk(u.App.Devices)
@@ -47,11 +47,11 @@ func (u Update) Notices() []inventory.Problem {
 	switch {
 	case hasPages && u.HasDowntime:
 		demands := strings.Join(u.Pages.Demands(), ", and ")
-		p = inventory.Notice(GateTitle, "the new instance passes if it is healthy, and %s", demands).As(app.Routine)
+		p = inventory.Warning(GateTitle, "the new instance passes if it is healthy, and %s", demands).As(app.Routine)
 	case hasPages, !usesImage(u.Kind, u.App), len(c.Command) > 0:
 		return nil
 	case u.Replaces && hasData:
-		p = inventory.Notice(NoCheckTitle, "%s\n  %s\nFor a web application, use http instead of exec", RiskToData, AdvisedCheck)
+		p = inventory.Warning(NoCheckTitle, "%s\n  %s\nFor a web application, use http instead of exec", RiskToData, AdvisedCheck)
 	case len(c.Ports) > 0:
 		return nil
 	default:
@@ -67,7 +67,7 @@ func (u Update) unchecked() inventory.Problem {
 		why = "the provider knows no health check of this image"
 	}
 
-	p := inventory.Notice(NoCheckTitle, "%s, so an instance counts as healthy if it keeps running. "+
+	p := inventory.Warning(NoCheckTitle, "%s, so an instance counts as healthy if it keeps running. "+
 		"A version that runs but doesn't work is not rolled back. Set health with http, tcp or exec", why)
 	if u.Replaces {
 		return p.As(app.Routine)

@@ -32,12 +32,12 @@ func (m *Cluster) down() (all []string) {
 	return all
 }
 
-// RecoveryNotices tells the user how the apply will recover a cluster with stopped or missing members.
-func (m *Cluster) RecoveryNotices(ctx context.Context) []inventory.Problem {
+// RecoveryWarnings tells the user how the apply will recover a cluster with stopped or missing members.
+func (m *Cluster) RecoveryWarnings(ctx context.Context) []inventory.Problem {
 	const title = "Cluster members are down"
 	recoverer, ok := m.Type.(renderer.Recoverer)
 	if ok && m.Plan.Forming && !m.Plan.Reforms() && len(m.Want.Prior.Generations) > 0 {
-		return []inventory.Problem{{Notice: title, Err: errors.New("all members were deleted. The apply creates a new cluster. " +
+		return []inventory.Problem{{WarningTitle: title, Err: errors.New("all members were deleted. The apply creates a new cluster. " +
 			"The cluster starts empty unless the App's volumes or an upstream still have the data")}}
 	}
 	down := m.down()
@@ -46,7 +46,7 @@ func (m *Cluster) RecoveryNotices(ctx context.Context) []inventory.Problem {
 	}
 	ctx, stop := context.WithTimeout(ctx, retry.RecoveryTimeout)
 	defer stop()
-	return []inventory.Problem{{Notice: title, Err: fmt.Errorf("%s.\n\n%s", strings.Join(down, ", "), recoverer.Recovery(ctx, m.of(m.Seen, "", "")))}}
+	return []inventory.Problem{{WarningTitle: title, Err: fmt.Errorf("%s.\n\n%s", strings.Join(down, ", "), recoverer.Recovery(ctx, m.of(m.Seen, "", "")))}}
 }
 
 // Recover starts all stopped members if the App type is a renderer.Recoverer. Even members that will be deleted are started, because they

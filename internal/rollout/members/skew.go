@@ -24,7 +24,7 @@ func (m *Cluster) SkewProblems(ctx context.Context) []inventory.Problem {
 	switch {
 	case err != nil && planned != nil:
 		err = fmt.Errorf("could not check the version skew: %w. The apply tries again before it creates an instance", err)
-		return []inventory.Problem{{Notice: skewNotChecked, Err: err}}
+		return []inventory.Problem{{WarningTitle: skewNotChecked, Err: err}}
 	case err != nil && len(m.down()) > 0:
 		return nil // RecheckSkew tries again after the stopped instances have started
 	case err != nil:
@@ -32,7 +32,7 @@ func (m *Cluster) SkewProblems(ctx context.Context) []inventory.Problem {
 	case !verdict.Allowed:
 		return []inventory.Problem{{Err: errors.New(verdict.Refusal())}}
 	case verdict.Caution != "":
-		return []inventory.Problem{{Notice: skewNotChecked, Err: errors.New(verdict.Caution)}}
+		return []inventory.Problem{{WarningTitle: skewNotChecked, Err: errors.New(verdict.Caution)}}
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func (c Subject) movedNotices(old *inventory.Instance, v renderer.Volume) (all [
 		was := app.AsWritten(old.OwnDevices[device])["path"]
 		stays := slices.ContainsFunc(c.Want.App.Volumes, func(other renderer.Volume) bool { return other.Path == was })
 		if !stays && c.Want.App.Devices[device] == nil && (device == v.Name || strings.HasPrefix(was, v.Path+"/")) {
-			all = append(all, inventory.Problem{Notice: "Data changes its path", Err: fmt.Errorf("the software no longer finds the files of volume %s at %s. "+
+			all = append(all, inventory.Problem{WarningTitle: "Data changes its path", Err: fmt.Errorf("the software no longer finds the files of volume %s at %s. "+
 				"They are kept, but it may start without them. Configure it for the new path, or move the files first", old.Mounts[device].Volume, was)})
 		}
 	}
@@ -44,7 +44,7 @@ func (c Subject) unmountedNotices(ctx context.Context) (all []inventory.Problem,
 		if slices.ContainsFunc(stored, func(v volume.Stored) bool { return v.Name == name && v.Config[app.KeyRetain] == "false" }) {
 			fate = "It had retain = false, so it is kept only until this resource is destroyed"
 		}
-		all = append(all, inventory.Notice(volume.Kept, "volume %s is no longer mounted. %s", name, fate))
+		all = append(all, inventory.Warning(volume.Kept, "volume %s is no longer mounted. %s", name, fate))
 	}
 	return all, nil
 }
@@ -70,8 +70,8 @@ func (c Subject) wasVolume(t plan.Task, key string) bool {
 	return before == nil || slices.ContainsFunc(before.AppOf(t.Replica.Key).Volumes, func(v renderer.Volume) bool { return v.Name == key })
 }
 
-// OverwriteNotices names the files in volumes that the software has changed, and that a new instance gets again from `files`.
-func OverwriteNotices(ctx context.Context, c Subject) (all []inventory.Problem) {
+// OverwriteWarnings names the files in volumes that the software has changed, and that a new instance gets again from `files`.
+func OverwriteWarnings(ctx context.Context, c Subject) (all []inventory.Problem) {
 	for _, planned := range c.Plan.Tasks {
 		t := c.refreshed(planned)
 		if t.Action != plan.Replace {
@@ -88,11 +88,11 @@ func OverwriteNotices(ctx context.Context, c Subject) (all []inventory.Problem) 
 			}
 			found, err := c.Volumes.Incus.UseTarget("").FindFiles(ctx, tree, []string{inside})
 			if err != nil && lost { // otherwise the restore point has it
-				all = append(all, inventory.Notice(volume.FileReplaced, "this update replaces %s in volume %s, which may have been changed there: %s. %s",
+				all = append(all, inventory.Warning(volume.FileReplaced, "this update replaces %s in volume %s, which may have been changed there: %s. %s",
 					f.Path, tree.Volume, err, kept))
 			}
 			if now := found[inside]; now != nil && (now.Other || (now.Content != f.Content && !c.wrote(t, f.Path, now.Content, !lost))) {
-				all = append(all, inventory.Problem{Notice: volume.FileReplaced, Err: fmt.Errorf("%s in volume %s has been changed there, "+
+				all = append(all, inventory.Problem{WarningTitle: volume.FileReplaced, Err: fmt.Errorf("%s in volume %s has been changed there, "+
 					"and this update replaces it. %s", f.Path, tree.Volume, kept)})
 			}
 		}

@@ -119,7 +119,7 @@ func missingFeatures(server *incus.Server, u usage) []inventory.Problem {
 			continue
 		}
 		if use := f.use(u); use != "" {
-			all = append(all, inventory.Problem{Notice: f.notice, Err: fmt.Errorf("%s requires Incus %s or later, and this server has %s: "+
+			all = append(all, inventory.Problem{WarningTitle: f.notice, Err: fmt.Errorf("%s requires Incus %s or later, and this server has %s: "+
 				"upgrade Incus to %s, or %s.\n%s", use, f.since, server.Environment.ServerVersion, server.Recommended(), f.instead,
 				server.WhereToUpgrade())})
 		}

@@ -50,7 +50,7 @@ func (c Subject) hiddenFolders(ctx context.Context, old *inventory.Instance, v v
 		case err != nil:
 			return nil, err
 		case verdict == dataloss.WarnOtherFiles:
-			all = append(all, inventory.Notice("Folder is no longer mounted", "%s gets the files that volume %s has now, and no longer those of the "+
+			all = append(all, inventory.Warning("Folder is no longer mounted", "%s gets the files that volume %s has now, and no longer those of the "+
 				"server's %s. If the volume is not a current copy of that folder, copy it first", at, v.Name, device["source"]))
 		case verdict == dataloss.RefuseEmpty:
 			all = append(all, inventory.Refusal("%s would be in the empty volume %q, but its data is in the server's %s. "+
@@ -95,7 +95,7 @@ func (c Subject) folderNotices() (all []inventory.Problem) {
 				isReplaced := path.Clean(was["path"]) == path.Clean(now["path"]) && path.Clean(was["source"]) != path.Clean(now["source"])
 				change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: dataloss.Folder, WasReadOnly: app.IsTrue(was["readonly"])}
 				if len(data) > 0 && isReplaced && dataloss.Judge(change, dataloss.Evidence{}) == dataloss.WarnToCopy {
-					all = append(all, inventory.Notice("Data is not copied to the folder", "%s becomes the server's %s, and has the data of %s now. "+
+					all = append(all, inventory.Warning("Data is not copied to the folder", "%s becomes the server's %s, and has the data of %s now. "+
 						"Copy that data there before the apply, while the software is stopped", now["path"], now["source"], data[0]))
 				}
 			}

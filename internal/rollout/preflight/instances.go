@@ -44,8 +44,8 @@ func CheckInstances(ctx context.Context, c Subject, img image.Image) []inventory
 		if err := health.UnreadCheck(c.Kind, c.Want.App, img.Fingerprint, t.Current); err != nil && img.Unread() {
 			all = append(all, inventory.Problem{Err: err})
 		}
-		all = append(all, mount.ImageNotices(c.Kind.Type(), spec, c.Site.Profiles, img.Config)...)
-		all = append(all, container.NestingNotices(c.Site, c.Want.App, spec, img.Container)...)
+		all = append(all, mount.ImageWarnings(c.Kind.Type(), spec, c.Site.Profiles, img.Config)...)
+		all = append(all, container.NestingWarnings(c.Site, c.Want.App, spec, img.Container)...)
 		if hidden := mount.Predict(spec, c.Site.Profiles, img.Container); len(hidden) > 0 {
 			all = append(all, inventory.Problem{Err: mount.Join(hidden)})
 		}
@@ -84,7 +84,7 @@ func lostOverrides(ctx context.Context, server Incus, replica *inventory.Replica
 	}
 	err := fmt.Errorf("the configuration doesn't set %s, so the new instance gets the defaults of its image. "+
 		"To keep the values of the imported instance, copy them from the oci.* keys in `incus config show %s`", strings.Join(lost, ", "), old.Name)
-	return []inventory.Problem{{Notice: "Manual changes", Err: err}}
+	return []inventory.Problem{{WarningTitle: "Manual changes", Err: err}}
 }
 
 // dataInMemory returns a problem for each instance that the plan replaces, and whose data would be lost by the stop.
@@ -98,7 +98,7 @@ func (c Subject) dataInMemory(ctx context.Context) []inventory.Problem {
 		old := replica.Active
 		hidden, err := mount.FindWithRetries(ctx, c.Incus, c.Reader.Clock, old, nil)
 		if err != nil {
-			all = append(all, inventory.Problem{Notice: mount.Unchecked, Err: fmt.Errorf("could not check that %s sees its volumes: %w", old.Name, err)})
+			all = append(all, inventory.Problem{WarningTitle: mount.Unchecked, Err: fmt.Errorf("could not check that %s sees its volumes: %w", old.Name, err)})
 		}
 		if hidden = slices.DeleteFunc(hidden, func(h mount.Hidden) bool { return !h.InMemory }); len(hidden) > 0 {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("%[1]s would lose data when it stops. Back up the data while %[1]s runs. "+

@@ -54,7 +54,7 @@ func Advice(c Subject) (all []inventory.Problem) {
 		return nil
 	}
 	for _, w := range adviser.Advise(c.Want.App) {
-		all = append(all, inventory.Notice(w.Title, "%s", w.Text).As(w.Kind))
+		all = append(all, inventory.Warning(w.Title, "%s", w.Text).As(w.Kind))
 	}
 	return all
 }
@@ -72,7 +72,7 @@ func (c Subject) nodeProblems() []inventory.Problem {
 	}
 	for _, t := range c.Plan.Tasks {
 		if t.WasStopped() && !t.Current.Halted && !c.Plan.Joint {
-			all = append(all, inventory.Problem{Notice: "Instance is stopped", Err: fmt.Errorf("%s is stopped. "+
+			all = append(all, inventory.Problem{WarningTitle: "Instance is stopped", Err: fmt.Errorf("%s is stopped. "+
 				"It will be started before the update, so that a rollback is possible", t.Current.Name)})
 		}
 		if t.Action == plan.Skip && c.Want.OfflineNodes == plan.FailOffline {
@@ -112,7 +112,7 @@ func (c Subject) bootProblems() []inventory.Problem {
 			"or upgrade to Incus 6.0.2, or 6.5 or later.\n%s", inventory.ErrRefused, c.Site.Version, c.Site.Server.WhereToUpgrade())})
 	}
 	if !c.Site.Boot.ShutdownTimeout && c.Want.App.Lifecycle.StopTimeout != 0 {
-		all = append(all, inventory.Problem{Notice: "Short stop timeout", Err: fmt.Errorf("project %s does not allow low-level settings, "+
+		all = append(all, inventory.Problem{WarningTitle: "Short stop timeout", Err: fmt.Errorf("project %s does not allow low-level settings, "+
 			"so stop_timeout has no effect on a container image: Incus kills it one second after asking it to stop. Other instances get their "+
 			"stop_timeout from the provider, but only 30s when the server shuts down. To change this, set %s = allow on the project",
 			c.Site.Project, project.LowLevelKey(c.Want.App.VM))})

@@ -76,7 +76,7 @@ type projectCheck struct {
 func (c *projectCheck) add(notice string, errs ...error) {
 	for _, err := range errs {
 		if err != nil {
-			c.found = append(c.found, inventory.Problem{Notice: notice, Err: err})
+			c.found = append(c.found, inventory.Problem{WarningTitle: notice, Err: err})
 		}
 	}
 }

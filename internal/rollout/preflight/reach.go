@@ -74,7 +74,7 @@ func adviceOnNetwork(network string) string {
 func (c Subject) unreached(isSure bool, text string) inventory.Problem {
 	text += "\n\nSee " + app.Manual + "guides/clusters.md#connect-the-nodes"
 	if isDeployed := !c.Want.Prior.New || c.Want.Prior.Replaced || c.Seen.First() != nil; isDeployed || !isSure {
-		return inventory.Notice("Apps can't reach each other", "%s", text)
+		return inventory.Warning("Apps can't reach each other", "%s", text)
 	}
 	return inventory.Refusal("%s", text)
 }

@@ -20,7 +20,7 @@ func (c Subject) slowPoolNotices() []inventory.Problem {
 		if v.Want.Existing != "" || fleet.Find(c.Site.Pools, v.Pool).Driver != "dir" {
 			continue
 		}
-		all = append(all, inventory.Problem{Notice: "Pool without fast snapshots", OfServer: true, Err: fmt.Errorf("pool %q has the driver dir, "+
+		all = append(all, inventory.Problem{WarningTitle: "Pool without fast snapshots", OfServer: true, Err: fmt.Errorf("pool %q has the driver dir, "+
 			"so each update copies all data while the software is stopped, and each restore point needs as much space as the data. "+
 			"For more than a few gigabytes, create another pool, and set storage_pool = \"fast\":\n"+
 			"  incus storage create fast btrfs size=100GiB", v.Pool)})
@@ -33,6 +33,6 @@ func (c Subject) moduleNotices(config map[string]string) []inventory.Problem {
 	if !c.Site.Server.IsIncusOS() || !strings.Contains(config["linux.kernel_modules"], "br_netfilter") {
 		return nil
 	}
-	return []inventory.Problem{inventory.Notice("Module breaks published ports", "linux.kernel_modules loads br_netfilter on the server. "+
+	return []inventory.Problem{inventory.Warning("Module breaks published ports", "linux.kernel_modules loads br_netfilter on the server. "+
 		"On IncusOS, that breaks the ports and endpoints of all instances until the next reboot. Use a virtual machine instead of a container")}
 }

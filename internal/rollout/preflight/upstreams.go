@@ -15,15 +15,15 @@ func ConnectsByName(kind renderer.Renderer, a renderer.App, p plan.Plan) bool {
 	return len(a.Upstreams) > 0 && !kind.Type().TracksReplicas() && p.Has(plan.Create, plan.Replace)
 }
 
-// UpstreamNotices returns the plan's warnings about the App's upstreams, and about the Apps that use it.
-func UpstreamNotices(ctx context.Context, c Subject) (all []inventory.Problem, err error) {
+// UpstreamWarnings returns the plan's warnings about the App's upstreams, and about the Apps that use it.
+func UpstreamWarnings(ctx context.Context, c Subject) (all []inventory.Problem, err error) {
 	if c.Plan.Downtime != "" {
-		all, err = c.Upstreams.DowntimeNotices(ctx, c.Want.App, c.Seen.Project)
+		all, err = c.Upstreams.DowntimeWarnings(ctx, c.Want.App, c.Seen.Project)
 	}
 	if err != nil || !ConnectsByName(c.Kind, c.Want.App, c.Plan) {
 		return all, err
 	}
-	names, err := c.Upstreams.NameNotices(ctx, c.Incus, c.Want.App, c.Site.Network)
+	names, err := c.Upstreams.NameWarnings(ctx, c.Incus, c.Want.App, c.Site.Network)
 	all = append(all, names...)
 	sameImage := c.Want.Prior.Config != nil && c.Want.Prior.Config.App.Image == c.Want.App.Image && !c.Plan.ChangesDigest(c.Want.Expected)
 	if err != nil || !c.Plan.Has(plan.Replace) || sameImage {
@@ -35,7 +35,7 @@ func UpstreamNotices(ctx context.Context, c Subject) (all []inventory.Problem, e
 		return decided
 	})
 	if len(stores) > 0 {
-		all = append(all, inventory.Problem{Notice: "Upstream data is not rolled back", Err: fmt.Errorf("a rollback of this update does not restore the %s. "+
+		all = append(all, inventory.Problem{WarningTitle: "Upstream data is not rolled back", Err: fmt.Errorf("a rollback of this update does not restore the %s. "+
 			"If the new version migrates that data and then fails, the old version may no longer work. "+
 			"If the data belongs to this App, set restore = true in upstreams. "+
 			"If other Apps share the data, back it up first. Setting restore = false hides this warning", DataOf(stores))})

@@ -84,7 +84,7 @@ func (c Subject) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Prob
 			notice = "Volume name too long"
 		}
 		for _, err := range tooLong {
-			all = append(all, inventory.Problem{Notice: notice, Err: err})
+			all = append(all, inventory.Problem{WarningTitle: notice, Err: err})
 		}
 	}
 	if volumes.Current == nil || (t.Action != plan.Replace && t.Action != plan.Update && t.Action != plan.Start) {
@@ -226,7 +226,7 @@ func (c Subject) moveNotices(ctx context.Context, t plan.Task) []inventory.Probl
 		if c.Volumes.CopiesAhead {
 			when = "while the replica runs, and what has changed meanwhile after its stop"
 		}
-		all = append(all, inventory.Problem{Notice: "Data moves", Err: fmt.Errorf("the data of volume %s of replica %q%s is copied %s %s. "+
+		all = append(all, inventory.Problem{WarningTitle: "Data moves", Err: fmt.Errorf("the data of volume %s of replica %q%s is copied %s %s. "+
 			"The old volume is deleted after the rollout", d.Volume, t.Replica.Key, size, d.Route(), when)})
 	}
 	return all
@@ -257,7 +257,7 @@ func (c Subject) removalNotices() []inventory.Problem {
 		if !stays {
 			text += ". The new replicas don't get this data: copy it to them, or keep the old replicas"
 		}
-		all = append(all, inventory.Problem{Notice: volume.Kept, Err: errors.New(text)})
+		all = append(all, inventory.Problem{WarningTitle: volume.Kept, Err: errors.New(text)})
 	}
 	return all
 }

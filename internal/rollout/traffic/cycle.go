@@ -24,8 +24,8 @@ func (d dependencies) cycleProblems(a renderer.App, planned map[string][]string)
 	}
 	if cycle := findCycle(a.Name, a.Named(), present); cycle != "" {
 		return []inventory.Problem{{
-			Notice: "Upstreams form a cycle",
-			Err:    fmt.Errorf("each of these Apps waits for the next: %s. Remove one of these upstreams", cycle),
+			WarningTitle: "Upstreams form a cycle",
+			Err:          fmt.Errorf("each of these Apps waits for the next: %s. Remove one of these upstreams", cycle),
 		}}
 	}
 	return nil

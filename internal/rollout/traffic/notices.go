@@ -13,8 +13,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// DowntimeNotices returns a downtime warning if other Apps depend on an App. The plan of a stack already names its own services that stop.
-func (u *Upstreams) DowntimeNotices(ctx context.Context, a renderer.App, project inventory.Project) ([]inventory.Problem, error) {
+// DowntimeWarnings returns a downtime warning if other Apps depend on an App. The plan of a stack already names its own services that stop.
+func (u *Upstreams) DowntimeWarnings(ctx context.Context, a renderer.App, project inventory.Project) ([]inventory.Problem, error) {
 	d, err := u.dependencies(ctx)
 	isOfSameStack := func(other string) bool {
 		return a.IsService() && slices.ContainsFunc(project.OfApp(other), func(raw incus.Instance) bool { return raw.Config[app.KeyStack] == a.Owner })
@@ -24,14 +24,14 @@ func (u *Upstreams) DowntimeNotices(ctx context.Context, a renderer.App, project
 		return nil, err
 	}
 	return []inventory.Problem{{
-		Notice: "Other Apps are affected",
-		Kind:   app.Routine,
-		Err:    fmt.Errorf("this update causes downtime. The following Apps depend on this App and will lose their connections: %s", inventory.Joined(users)),
+		WarningTitle: "Other Apps are affected",
+		Kind:         app.Routine,
+		Err:          fmt.Errorf("this update causes downtime. The following Apps depend on this App and will lose their connections: %s", inventory.Joined(users)),
 	}}, nil
 }
 
-// NameNotices returns a notice for each upstream that an App can't reach by name. network is the App's managed network, or empty.
-func (u *Upstreams) NameNotices(ctx context.Context, networks Networks, a renderer.App, network string) ([]inventory.Problem, error) {
+// NameWarnings returns a notice for each upstream that an App can't reach by name. network is the App's managed network, or empty.
+func (u *Upstreams) NameWarnings(ctx context.Context, networks Networks, a renderer.App, network string) ([]inventory.Problem, error) {
 	resolves, err := hasDNS(ctx, networks, network)
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (u *Upstreams) NameNotices(ctx context.Context, networks Networks, a render
 	for _, name := range a.Named() {
 		notice := func(format string, args ...any) {
 			all = append(all, inventory.Problem{
-				Notice: "Upstream not reachable by name", Err: fmt.Errorf("the name %q may not resolve, because %s", name, fmt.Sprintf(format, args...)),
+				WarningTitle: "Upstream not reachable by name", Err: fmt.Errorf("the name %q may not resolve, because %s", name, fmt.Sprintf(format, args...)),
 			})
 		}
 		switch upstream, exists := d.apps[name]; {

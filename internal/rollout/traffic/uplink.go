@@ -21,7 +21,7 @@ type Uplinks interface {
 // address when it creates the load balancer.
 func checkUplink(ctx context.Context, server Uplinks, network *incus.Network, listen string) ([]inventory.Problem, error) {
 	problem := func(notice, format string, args ...any) ([]inventory.Problem, error) {
-		return []inventory.Problem{{Notice: notice, Err: fmt.Errorf(format, args...)}}, nil
+		return []inventory.Problem{{WarningTitle: notice, Err: fmt.Errorf(format, args...)}}, nil
 	}
 	ip, _ := netip.ParseAddr(listen)
 	name, key := network.Config["network"], family(ip)

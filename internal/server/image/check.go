@@ -46,7 +46,7 @@ func (s *search) checkInRegistry(ctx context.Context) []inventory.Problem {
 	if s.Follows || s.ref.Digest != "" || (s.ref.Tag != "" && s.ref.Tag != "latest") {
 		return nil
 	}
-	return []inventory.Problem{{Notice: "Image without a version", Kind: app.Once, OfImage: true, Err: fmt.Errorf("image %q has no "+
+	return []inventory.Problem{{WarningTitle: "Image without a version", Kind: app.Once, OfImage: true, Err: fmt.Errorf("image %q has no "+
 		"version tag. New releases are not deployed until you change `image`. Use a tag with a version, or set `follow_tag`", s.App.Image)}}
 }
 
@@ -68,7 +68,7 @@ func (s *search) checkOnServer(ctx context.Context) ([]inventory.Problem, error)
 	if s.App.Version != "" || found.Properties["version"] == "" {
 		return nil, nil
 	}
-	return []inventory.Problem{{Notice: "Version found in the image", Err: fmt.Errorf("image %q contains version %s. Set the `version` "+
+	return []inventory.Problem{{WarningTitle: "Version found in the image", Err: fmt.Errorf("image %q contains version %s. Set the `version` "+
 		"argument, so that plans show whether a change is a patch, minor or major release", s.App.Image, found.Properties["version"])}}, nil
 }
 

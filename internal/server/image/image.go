@@ -252,7 +252,7 @@ func (s *search) refusal(ctx context.Context) *Error {
 		}
 	}
 	for _, p := range append(s.unfit(), s.versionProblems(ctx)...) {
-		if p.Notice == "" {
+		if p.WarningTitle == "" {
 			return &Error{Refused: true, Doing: "start the rollout", Cause: p.Err}
 		}
 	}

@@ -102,7 +102,7 @@ func (s *search) unreadNotice() inventory.Problem {
 		advice = "To use the registry's current image, put its version or digest into `image`"
 	case errors.Is(s.unread, registry.ErrNotFound), errors.Is(s.unread, registry.ErrArchitecture):
 		if s.image.Fingerprint == "" { // only the server knows its mirrors, and the same apply may push the image
-			return inventory.Problem{Notice: "Image not found in the registry", OfImage: true, Err: fmt.Errorf("image %q at %s: %w. Check `image`. "+
+			return inventory.Problem{WarningTitle: "Image not found in the registry", OfImage: true, Err: fmt.Errorf("image %q at %s: %w. Check `image`. "+
 				"Unless the server gets the image from a mirror, the apply will fail without changing anything", s.App.Image, s.remote.Server, s.unread)}
 		}
 		advice = "If the server uses a mirror, set it as `server` for " + remote
@@ -113,7 +113,7 @@ func (s *search) unreadNotice() inventory.Problem {
 	case errors.Is(s.unread, registry.ErrInvalid):
 		advice = "Check the name in `image`, and the `server` of " + remote
 	}
-	return inventory.Problem{Notice: "Image configuration not available", OfImage: true, Err: fmt.Errorf("could not read the configuration "+
+	return inventory.Problem{WarningTitle: "Image configuration not available", OfImage: true, Err: fmt.Errorf("could not read the configuration "+
 		"of image %q from %s: %w. "+
 		"The provider creates new instances without knowing the image's entrypoint, health check, ports and volumes. %s",
 		s.App.Image, s.remote.Server, s.unread, advice)}
@@ -126,7 +126,7 @@ func (s *search) notices() []inventory.Problem {
 		all = append(all, s.unreadNotice())
 	}
 	if s.reused != nil {
-		all = append(all, inventory.Problem{Notice: "Image may be outdated", Err: s.reused})
+		all = append(all, inventory.Problem{WarningTitle: "Image may be outdated", Err: s.reused})
 	}
 	return all
 }

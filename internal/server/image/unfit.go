@@ -28,7 +28,7 @@ func (s *search) unfit() (all []inventory.Problem) {
 			"Ask its makers for OCI media types. Or pull it with Docker, and repack it into a registry of yours with "+
 			"`skopeo copy docker-daemon:IMAGE docker://COPY`", s.App.Image)
 		if !s.server.IsDebianBuild() { // it may have a newer skopeo
-			p.Notice = "Download may fail"
+			p.WarningTitle = "Download may fail"
 		}
 		all = append(all, p)
 	}
@@ -43,5 +43,5 @@ func (s *search) unsafeServer() []inventory.Problem {
 	err := fmt.Errorf("%s, so it seems to lack the fix of GHSA-hw96-p258-g4jg. Without that, a container image can run code as root of the server. "+
 		"Unless the changelog of your package names the fix, install a build that has it, and until then use only images that you trust. "+
 		"See %sguides/install.md#security-fixes", s.server.WhyTrustsImages(), app.Manual)
-	return []inventory.Problem{{Notice: "Incus lacks a security fix", Kind: app.Once, Err: err}}
+	return []inventory.Problem{{WarningTitle: "Incus lacks a security fix", Kind: app.Once, Err: err}}
 }

@@ -110,7 +110,7 @@ func (s *search) versionProblems(ctx context.Context) []inventory.Problem {
 	problem := func(refuse bool, err error) []inventory.Problem {
 		p := inventory.Problem{Err: fmt.Errorf("image %q: %w", s.App.Image, err)}
 		if !refuse {
-			p.Notice = "Version found in the image"
+			p.WarningTitle = "Version found in the image"
 		}
 		return []inventory.Problem{p}
 	}

@@ -30,10 +30,10 @@ type Problem struct {
 	Err error
 	// App is the App whose check has found the problem. It is only set for a plan, and is empty for a problem of the whole group.
 	App string
-	// Notice, if set, makes the problem a warning with this title. Otherwise the problem stops the run.
-	Notice  string
-	Kind    app.WarningKind
-	OfImage bool // see app.Warning
+	// WarningTitle, if set, makes the problem a warning with this title. Otherwise the problem stops the run.
+	WarningTitle string
+	Kind         app.WarningKind
+	OfImage      bool // see app.Warning
 	// OfServer is set for a problem that is the same for each App of a group, so that a plan says it once.
 	OfServer bool
 	// OfReturn is set if a return to a restore point is refused. That user wants data back, so the message doesn't explain how to destroy.
@@ -58,15 +58,15 @@ func Refusal(format string, args ...any) Problem {
 	return Problem{Err: fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))}
 }
 
-// Notice returns a Problem that is only a warning.
-func Notice(title, format string, args ...any) Problem {
-	return Problem{Notice: title, Err: fmt.Errorf(format, args...)}
+// Warning returns a Problem that is only a warning.
+func Warning(title, format string, args ...any) Problem {
+	return Problem{WarningTitle: title, Err: fmt.Errorf(format, args...)}
 }
 
 // Errors joins the problems that are no notices.
 func Errors(all []Problem) (err error) {
 	for _, p := range all {
-		if p.Notice == "" {
+		if p.WarningTitle == "" {
 			err = errors.Join(err, p.Err)
 		}
 	}
@@ -75,7 +75,7 @@ func Errors(all []Problem) (err error) {
 
 // Warning returns a notice as an apply shows it.
 func (p Problem) Warning() app.Warning {
-	return app.Warning{Title: p.Notice, Text: p.Err.Error() + ".", OfImage: p.OfImage}
+	return app.Warning{Title: p.WarningTitle, Text: p.Err.Error() + ".", OfImage: p.OfImage}
 }
 
 // As returns the notice with a kind.

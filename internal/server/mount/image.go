@@ -13,8 +13,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// ImageNotices returns a warning if an image has VOLUME folders that would be on the root disk. image is nil if its configuration is unknown.
-func ImageNotices(kind renderer.Type, spec renderer.Spec, profiles []incus.Profile, image *app.ImageConfig) []inventory.Problem {
+// ImageWarnings returns a warning if an image has VOLUME folders that would be on the root disk. image is nil if its configuration is unknown.
+func ImageWarnings(kind renderer.Type, spec renderer.Spec, profiles []incus.Profile, image *app.ImageConfig) []inventory.Problem {
 	if image == nil {
 		return nil
 	}
@@ -35,7 +35,7 @@ func ImageNotices(kind renderer.Type, spec renderer.Spec, profiles []incus.Profi
 	if len(lost) == 0 {
 		return nil
 	}
-	return []inventory.Problem{{Notice: "Data is not on a volume", OfImage: true, Err: fmt.Errorf("the image declares VOLUME %s. "+
+	return []inventory.Problem{{WarningTitle: "Data is not on a volume", OfImage: true, Err: fmt.Errorf("the image declares VOLUME %s. "+
 		"That data is lost with each update. "+
 		"To keep it, add an entry with path = %q to volumes. For temporary data, add the path to tmpfs", strings.Join(lost, ", "), lost[0])}}
 }

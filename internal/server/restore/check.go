@@ -18,7 +18,7 @@ import (
 // Check returns what would keep a change from taking or restoring a restore point, and says whose data is restored.
 func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
 	if on := c.Seen.Journal; on != nil { // volumes may have other names now; the apply checks again after the rollback
-		return []inventory.Problem{inventory.Notice("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
+		return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
 			"all healthy yet, this apply first stops these Apps and restores their data. What was written since then is kept as a restore point",
 			inventory.Joined(inventory.JournalApps(on)))}, nil
 	}
@@ -121,7 +121,7 @@ func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Prob
 		return found
 	}
 	if len(volumes) == 0 && stay != "" {
-		return []inventory.Problem{inventory.Notice("Data will be restored", "only the version returns to restore point %s%s", p.Name, stay)}
+		return []inventory.Problem{inventory.Warning("Data will be restored", "only the version returns to restore point %s%s", p.Name, stay)}
 	}
 
 	whose := []string{c.Want.App.Name}
@@ -136,7 +136,7 @@ func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Prob
 			whose = append(whose, v.App)
 		}
 	}
-	return []inventory.Problem{inventory.Notice("Data will be restored", "the data of %s returns to %s (restore point %s). "+
+	return []inventory.Problem{inventory.Warning("Data will be restored", "the data of %s returns to %s (restore point %s). "+
 		"The present data first becomes restore point %s, so that you can undo this%s",
 		inventory.Joined(whose), p.When(), p.Name, nextName(c, facts.points), stay)}
 }
@@ -239,8 +239,8 @@ func (p Point) volumeProblems(c PlannedApp, volumes []Volume) []inventory.Proble
 	return nil
 }
 
-// Notices names the restore point of an image to which a plan returns without it.
-func (s *Store) Notices(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
+// Warnings names the restore point of an image to which a plan returns without it.
+func (s *Store) Warnings(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
 	before := c.Want.Prior.Config
 	if c.Plan.Strategy != plan.Recreate || !c.Plan.Has(plan.Replace) || c.Plan.RestorePoint != "" || before == nil || c.Want.HasImage(before.App.Image) {
 		return nil, nil
@@ -254,7 +254,7 @@ func (s *Store) Notices(ctx context.Context, c PlannedApp) ([]inventory.Problem,
 		fits := p.usable() && len(p.lacks(slices.DeleteFunc(slices.Clone(volumes), p.spares))) == 0
 		wasRolledBack := p.Reason == Failed || p.Reason == Interrupted // another try needs the present data
 		if same, _ := p.hasImage(c.Want.DesiredState); same && fits && !wasRolledBack {
-			return []inventory.Problem{inventory.Notice("Restore point available", "image %q gets the present data, which another version has changed. "+
+			return []inventory.Problem{inventory.Warning("Restore point available", "image %q gets the present data, which another version has changed. "+
 				"To also return to the data from %s, set restore_point = %q", c.Want.App.Image, p.When(), p.Name)}, nil
 		}
 	}
@@ -265,7 +265,7 @@ func (s *Store) Notices(ctx context.Context, c PlannedApp) ([]inventory.Problem,
 func (c PlannedApp) interruptedReplicas() []inventory.Problem {
 	for _, r := range c.Seen.Replicas {
 		if r.Active != nil && r.Active.Suspended && r.Candidate != nil && len(c.Want.App.Volumes) > 0 {
-			return []inventory.Problem{inventory.Notice("Interrupted update", "an apply was interrupted before its new instance was promoted. "+
+			return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted before its new instance was promoted. "+
 				"This apply first restores the data. What was written since then is kept as a restore point")}
 		}
 	}

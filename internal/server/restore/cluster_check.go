@@ -54,10 +54,10 @@ func (r Reformation) problems(c PlannedApp) []inventory.Problem {
 		}
 	}
 
-	all := []inventory.Problem{inventory.Notice("Data will be restored", "the data of %s returns to %s (restore point %s). "+
+	all := []inventory.Problem{inventory.Warning("Data will be restored", "the data of %s returns to %s (restore point %s). "+
 		"The present data becomes restore point %s, so that you can undo this", c.Want.App.Name, p.When(), p.Name, r.Undo)}
 	if len(p.seeds) < len(p.Volumes) {
-		all = append(all, inventory.Notice("Restore point is incomplete", "restore point %s has only %d of its %d volumes. "+
+		all = append(all, inventory.Warning("Restore point is incomplete", "restore point %s has only %d of its %d volumes. "+
 			"The others may have had its latest writes", p.Name, len(p.seeds), len(p.Volumes)))
 	}
 	return all
@@ -71,5 +71,5 @@ func (c PlannedApp) InterruptedReturn() []inventory.Problem {
 		ending = fmt.Sprintf("This apply first completes the return to %s. The data of the old cluster becomes restore point %s",
 			members[0].Tags.Restored, members[0].Config[app.KeyReturn])
 	}
-	return []inventory.Problem{inventory.Notice("Interrupted update", "an apply was interrupted during a return to a restore point. %s", ending)}
+	return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted during a return to a restore point. %s", ending)}
 }

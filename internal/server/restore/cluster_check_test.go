@@ -33,7 +33,7 @@ func TestToWhichRestorePointAClusterMayReturn(t *testing.T) {
 		change.Want.App.Name, change.Want.App.Version = "db", "17.6"
 
 		all := Reformation{Target: &p, Undo: "db-g1-17.6"}.problems(change)
-		if last := all[len(all)-1]; (last.Notice == "") != c.refused || !strings.Contains(last.Err.Error(), c.want) {
+		if last := all[len(all)-1]; (last.WarningTitle == "") != c.refused || !strings.Contains(last.Err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.what, all, c.want)
 		}
 	}

@@ -63,8 +63,8 @@ func (p Pruning) mayDelete(one Point, succeeded bool) bool {
 	return succeeded && !p.returns()
 }
 
-// Notices names the restore points for the plan.
-func (p Pruning) Notices() []inventory.Problem {
+// Warnings names the restore points for the plan.
+func (p Pruning) Warnings() []inventory.Problem {
 	if len(p.Named) == 0 {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (p Pruning) Notices() []inventory.Problem {
 		}
 		names = append(names, one.Name+" ("+one.Describe()+")")
 	}
-	return []inventory.Problem{inventory.Notice("Restore points will be deleted",
+	return []inventory.Problem{inventory.Warning("Restore points will be deleted",
 		"a successful update deletes %s. Export what you need first%s", strings.Join(names, "; "), more).As(app.Routine)}
 }
 

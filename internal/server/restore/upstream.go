@@ -16,7 +16,7 @@ import (
 // binding returns a problem with an owned upstream. It is only a warning if the change takes no restore point and doesn't set restore.
 func (c PlannedApp) binding(upstream string, p inventory.Problem) inventory.Problem {
 	if before := c.Want.Prior.Config; !c.Plan.Has(plan.Replace) && before != nil && before.App.Restore[upstream] {
-		p.Notice = "Upstream can't be restored"
+		p.WarningTitle = "Upstream can't be restored"
 	}
 	return p
 }
@@ -102,7 +102,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 	}
 	all := append(s.Volumes.CheckSpaceOf(ctx, pools, i, devices), uncovered(i, devices)...)
 	if i.Config[app.KeyPorts] != "" || len(a.Forwards) > 0 {
-		all = append(all, inventory.Notice("Upstream has other clients", "its ports and its endpoint stay open while the new version is checked. "+
+		all = append(all, inventory.Warning("Upstream has other clients", "its ports and its endpoint stay open while the new version is checked. "+
 			"A rollback discards what other clients write in that time. Stop them before you apply"))
 	}
 	for n := range all {
@@ -157,7 +157,7 @@ func uncovered(i *inventory.Instance, devices []string) []inventory.Problem {
 	var all []inventory.Problem
 	for _, name := range slices.Sorted(maps.Keys(i.OwnDevices)) {
 		if !slices.Contains(devices, name) && app.HasDataDisk(map[string]map[string]string{name: i.OwnDevices[name]}) {
-			all = append(all, inventory.Notice("Upstream data is not rolled back", "a restore point has only its volumes, not the data of its device %q", name))
+			all = append(all, inventory.Warning("Upstream data is not rolled back", "a restore point has only its volumes, not the data of its device %q", name))
 		}
 	}
 	return all

@@ -73,7 +73,7 @@ func TestWhoMayShareAnUpstreamThatARollbackRestores(t *testing.T) {
 
 		found := change.sharingProblems()
 		verdict, text, _ := strings.Cut(c.want, ": ")
-		if !isOnly(found, text) || (len(found) > 0 && (found[0].Notice != "") != (verdict == "warned")) {
+		if !isOnly(found, text) || (len(found) > 0 && (found[0].WarningTitle != "") != (verdict == "warned")) {
 			t.Errorf("%s: got %v, want %q", c.what, found, c.want)
 		}
 	}

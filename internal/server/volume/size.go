@@ -63,7 +63,7 @@ func (s *Set) CheckSizes(ctx context.Context) ([]inventory.Problem, error) {
 func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []inventory.Problem {
 	var all []inventory.Problem
 	add := func(notice, format string, args ...any) {
-		all = append(all, inventory.Problem{Notice: notice, Err: fmt.Errorf(format, args...)})
+		all = append(all, inventory.Problem{WarningTitle: notice, Err: fmt.Errorf(format, args...)})
 	}
 	needed := map[inventory.Place]uint64{}
 	for _, v := range s.Own() {

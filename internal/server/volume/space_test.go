@@ -52,7 +52,7 @@ func TestSpaceForSnapshotsAndCopiesIsChecked(t *testing.T) {
 		{"thin", 11 << 30, 99 << 30, "Not enough space", "a volume without size has 10GiB"},
 	} {
 		all := setOn(gauges{used: one.used, free: one.free}, one.pool).CheckSpace(t.Context(), func(string) bool { return one.pool != "plain" })
-		if n := len(all) - 1; n < 0 || all[n].Notice != one.notice || !strings.Contains(all[n].Err.Error(), one.text) {
+		if n := len(all) - 1; n < 0 || all[n].WarningTitle != one.notice || !strings.Contains(all[n].Err.Error(), one.text) {
 			t.Errorf("%+v: the problems are %v", one, all)
 		}
 	}
