@@ -30,7 +30,7 @@ func FolderUses(owner string, devices map[string]map[string]string) (all []Folde
 	for _, device := range devices {
 		if folder, isData := ServerData(device); isData {
 			all = append(all, FolderUse{Owner: owner, Path: folder})
-		} else if OfItsHost(device) && strings.HasPrefix(device["path"], adoptedPath+"/") {
+		} else if IsHostPath(device) && strings.HasPrefix(device["path"], adoptedPath+"/") {
 			all = append(all, FolderUse{Owner: owner, Path: device["source"], Adopted: true})
 		}
 	}

@@ -68,7 +68,7 @@ var ofSystem = regexp.MustCompile(`^/(dev|etc|lib|proc|run|sys|usr|var/run)(/|$)
 
 // ServerData returns the path of the server that a device mounts, unless each server has it.
 func ServerData(device map[string]string) (source string, is bool) {
-	if !OfItsHost(device) || device[KeyPartOf] != "" || ofSystem.MatchString(device["source"]) {
+	if !IsHostPath(device) || device[KeyPartOf] != "" || ofSystem.MatchString(device["source"]) {
 		return "", false
 	}
 	return path.Clean(device["source"]), true

@@ -20,7 +20,7 @@ func writableDisk(device map[string]string) string {
 		return "volume " + source
 	case strings.HasPrefix(source, "/dev/"):
 		return fmt.Sprintf("disk %s of the host", source)
-	case OfItsHost(device):
+	case IsHostPath(device):
 		return fmt.Sprintf("folder %s of the host", source)
 	}
 	return "disk " + source
@@ -50,8 +50,8 @@ func HoldsData(devices map[string]map[string]string) bool {
 	return HasDataDisk(devices)
 }
 
-// OfItsHost reports whether a device mounts a host path. Such a path can have different content on each node.
-func OfItsHost(device map[string]string) bool {
+// IsHostPath reports whether a device mounts a host path. Such a path can have different content on each node.
+func IsHostPath(device map[string]string) bool {
 	return device["type"] == "disk" && device["pool"] == "" && strings.HasPrefix(device["source"], "/")
 }
 

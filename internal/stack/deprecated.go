@@ -54,7 +54,7 @@ func (c Change) modeNotices() (all app.Warnings) {
 func (b blueprint) checkTilde(service string, before renderer.App, v renderer.Volume) error {
 	folder := b.Project.Folders[v.Common.Key]
 	for _, device := range before.Devices {
-		if strings.HasPrefix(folder, "~") && app.OfItsHost(device) && device["path"] == v.Path {
+		if strings.HasPrefix(folder, "~") && app.IsHostPath(device) && device["path"] == v.Path {
 			return fmt.Errorf("%w: %s is the server's %s now, but %s is a volume. To keep using the data, write its absolute path. "+
 				"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }", inventory.ErrRefused, v.Path, device["source"], folder, service)
 		}

@@ -79,7 +79,7 @@ func (b blueprint) serverPartsOf(s compose.Service) []string {
 func (b blueprint) backsUpFolderOf(devices map[string]map[string]string) bool {
 	for _, device := range devices {
 		overlaps := func(folder string) bool { return app.Overlap(device["source"], folder) }
-		if app.OfItsHost(device) && slices.ContainsFunc(b.Backup.Folders, overlaps) {
+		if app.IsHostPath(device) && slices.ContainsFunc(b.Backup.Folders, overlaps) {
 			return true
 		}
 	}

@@ -51,7 +51,7 @@ func mountsOf(a renderer.App) (all []location) {
 		}
 	}
 	for _, device := range a.Devices {
-		if source := path.Clean(device["source"]); app.OfItsHost(device) && !ofSystem.MatchString(source) {
+		if source := path.Clean(device["source"]); app.IsHostPath(device) && !ofSystem.MatchString(source) {
 			all = append(all, location{volume: renderer.Volume{Path: path.Clean(device["path"]), ReadOnly: app.IsTrue(device["readonly"])}, folder: source})
 		}
 	}

@@ -71,7 +71,7 @@ func locationOf(disk map[string]string) location {
 	case disk["pool"] != "":
 		volume, inside, _ := strings.Cut(disk["source"], "/")
 		return location{storage: inVolume, pool: disk["pool"], volume: volume, path: inside, readOnly: app.IsTrue(disk["readonly"])}
-	case app.OfItsHost(disk):
+	case app.IsHostPath(disk):
 		return location{storage: onServer, path: disk["source"]}
 	}
 	return location{storage: onlyRunning}

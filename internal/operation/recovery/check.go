@@ -185,7 +185,7 @@ func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 	for _, want := range j.Wants {
 		devices := maps.Clone(want.App.Devices)
 		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
-			return app.OfItsHost(device) && j.FolderOf(device["source"]) != ""
+			return app.IsHostPath(device) && j.FolderOf(device["source"]) != ""
 		})
 		outside = append(outside, app.DataDisks(devices)...)
 		for _, device := range devices {

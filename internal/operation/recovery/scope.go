@@ -19,7 +19,7 @@ func (j *Job) mounted() []string {
 	sources := j.savedShares()
 	for _, want := range j.Wants {
 		for _, device := range want.App.Devices {
-			if app.OfItsHost(device) {
+			if app.IsHostPath(device) {
 				sources = append(sources, path.Clean(device["source"]))
 			}
 		}

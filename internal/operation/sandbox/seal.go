@@ -34,10 +34,10 @@ func (t *trial) seal(of string, config map[string]string, devices map[string]map
 		written := app.DataDisks(map[string]map[string]string{name: device})
 		switch kind := device["type"]; {
 		case kind == "none", kind == "tpm":
-		case t.StandIn != nil && app.OfItsHost(device) && !mayHaveSockets(device) && t.StandIn(device) != nil:
+		case t.StandIn != nil && app.IsHostPath(device) && !mayHaveSockets(device) && t.StandIn(device) != nil:
 			sealed[name] = t.StandIn(device)
 		case kind == "disk" && !mayHaveSockets(device):
-			if app.OfItsHost(device) { // what is mounted below a path would be writable
+			if app.IsHostPath(device) { // what is mounted below a path would be writable
 				sealed[name] = inventory.Patched(device, map[string]string{"readonly": "true", "recursive": "", "propagation": "private"})
 			} else if len(written) > 0 {
 				sealed[name] = inventory.Patched(device, map[string]string{"readonly": "true"})
@@ -74,8 +74,8 @@ func (t *trial) sealShares(o *launcher.Options) {
 }
 
 func mayHaveSockets(disk map[string]string) bool {
-	shared := app.OfItsHost(disk) || (disk["pool"] != "" && disk["source"] != "")
-	return (app.OfItsHost(disk) && talksBack.MatchString(path.Clean(disk["source"]))) ||
+	shared := app.IsHostPath(disk) || (disk["pool"] != "" && disk["source"] != "")
+	return (app.IsHostPath(disk) && talksBack.MatchString(path.Clean(disk["source"]))) ||
 		(shared && forSockets.MatchString(disk["path"]) && !strings.HasPrefix(disk["path"], "/run/secrets"))
 }
 

@@ -18,7 +18,7 @@ import (
 func serverFolders(devices map[string]map[string]string) (all []map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := app.AsWritten(devices[name])
-		if app.OfItsHost(device) && device["path"] != "" && device[app.KeyPartOf] == "" {
+		if app.IsHostPath(device) && device["path"] != "" && device[app.KeyPartOf] == "" {
 			all = append(all, device)
 		}
 	}

@@ -69,7 +69,7 @@ func (c Subject) profileProblems() []inventory.Problem {
 		}
 		for _, scarce := range app.ScarceIn(devices) {
 			device := devices[scarce.Device]
-			if c.Plan.Strategy == plan.Recreate && c.Want.Replicas.PerNode && app.OfItsHost(device) {
+			if c.Plan.Strategy == plan.Recreate && c.Want.Replicas.PerNode && app.IsHostPath(device) {
 				continue
 			}
 			instead := "move the device from the profile to the App's devices"

@@ -102,7 +102,7 @@ func RequiredPath(device map[string]string) string {
 	switch kind := device["type"]; {
 	case device["required"] != "" && !app.IsTrue(device["required"]), app.IsTrue(device["optional"]):
 		return ""
-	case app.OfItsHost(device):
+	case app.IsHostPath(device):
 		return device["source"]
 	case (kind == "unix-char" || kind == "unix-block") && (device["major"] == "" || device["minor"] == ""):
 		return cmp.Or(device["source"], device["path"])

@@ -112,7 +112,7 @@ func (r Request) whyStays(replica app.Replica, now *inventory.Replica, class app
 	hasLocalVolume := slices.ContainsFunc(r.App.Volumes, func(v renderer.Volume) bool {
 		return (v.Shared || v.Existing != "") && now.Active.Mounts[v.Name].Local
 	})
-	usesHost := slices.ContainsFunc(slices.Collect(maps.Values(r.App.Devices)), app.OfItsHost)
+	usesHost := slices.ContainsFunc(slices.Collect(maps.Values(r.App.Devices)), app.IsHostPath)
 	isDisposable := class == app.Stateless && len(r.App.Volumes) == 0
 
 	switch {

@@ -15,7 +15,7 @@ func (s DesiredState) OutsideRestorePoints(joint bool) []string {
 	devices := maps.Clone(s.App.Devices)
 	maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
 		_, isData := app.ServerData(device)
-		return app.OfItsHost(device) && !isData && !blockDevice.MatchString(device["source"])
+		return app.IsHostPath(device) && !isData && !blockDevice.MatchString(device["source"])
 	})
 	all := slices.Concat(app.DataDisks(devices), s.App.Container.Options.WrittenShares())
 

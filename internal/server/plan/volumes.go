@@ -85,7 +85,7 @@ func CheckWriters(s DesiredState, class app.Class) []error {
 		device := s.App.Devices[disk.Device]
 		switch {
 		case device["type"] != "disk", s.SharesSafely:
-		case len(s.ReplicaList()) > 1 && (!s.Replicas.PerNode || !app.OfItsHost(device) && device["pool"] == ""):
+		case len(s.ReplicaList()) > 1 && (!s.Replicas.PerNode || !app.IsHostPath(device) && device["pool"] == ""):
 			all = append(all, SeveralWriters(s, disk))
 		case !class.Atomic() && class != app.ExclusiveHolder:
 			all = append(all, fmt.Errorf("device %q of App %q (%s) would be written by two instances at once during an update: "+
@@ -99,7 +99,7 @@ func CheckWriters(s DesiredState, class app.Class) []error {
 func SeveralWriters(s DesiredState, disk app.Scarce) error {
 	replicas := s.ReplicaList()
 	perNode := ""
-	if !s.Replicas.PerNode && app.OfItsHost(s.App.Devices[disk.Device]) {
+	if !s.Replicas.PerNode && app.IsHostPath(s.App.Devices[disk.Device]) {
 		perNode = fmt.Sprintf(", use replicas = %q", app.PerNode)
 	}
 	return fmt.Errorf("device %q of App %q (%s) would be written by %d replicas at once (%s): set readonly = \"true\" on the device%s, "+

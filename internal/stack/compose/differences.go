@@ -99,7 +99,7 @@ var Differences = []Difference{
 
 func hasSystemPath(s Service, _ types.ServiceConfig) bool {
 	for name, device := range s.App.Devices {
-		if _, fitted := s.App.HostPaths[name]; app.OfItsHost(device) && !fitted {
+		if _, fitted := s.App.HostPaths[name]; app.IsHostPath(device) && !fitted {
 			return true
 		}
 	}

@@ -92,7 +92,7 @@ func stageFiles(a *renderer.App) {
 		hiding = append(hiding, t.Path)
 	}
 	for _, device := range a.Devices {
-		if app.OfItsHost(device) {
+		if app.IsHostPath(device) {
 			hiding = append(hiding, device["path"])
 		}
 	}

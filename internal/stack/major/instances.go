@@ -118,7 +118,7 @@ func (c *conversion) oldPost() incus.InstancesPost {
 		case device["type"] != "disk", device["path"] == "/", name == app.LogDevice:
 		case device["pool"] != "" && strings.HasPrefix(device["source"], c.Volume.Owner+"-"):
 			post.Devices[name] = inventory.Patched(device, map[string]string{"source": c.copyOf(device["source"])})
-		case device["pool"] != "", app.OfItsHost(device): // no restore point has these
+		case device["pool"] != "", app.IsHostPath(device): // no restore point has these
 			post.Devices[name] = inventory.Patched(device, map[string]string{"readonly": "true", "recursive": ""})
 		}
 	}

@@ -35,7 +35,7 @@ func (m *machine) backUp(r *Repository, c call) ([]byte, error) {
 			continue
 		}
 		data, _ := m.server.ReadMounted(m.instance, at)
-		if app.OfItsHost(device) {
+		if app.IsHostPath(device) {
 			data = data.With(m.Folder(device["source"]))
 		}
 		s.Volumes[path.Base(at)] = data.Without(c.excludes(at, data.Files()))

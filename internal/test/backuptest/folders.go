@@ -62,7 +62,7 @@ func (m *machine) deviceOf(file string) map[string]string {
 func (m *machine) edit(folder string, change func(files map[string]string, at string)) {
 	device := m.deviceOf(folder)
 	inside := path.Join("/", strings.TrimPrefix(folder, device["path"]))
-	if app.OfItsHost(device) {
+	if app.IsHostPath(device) {
 		m.Agents.mu.Lock()
 		defer m.Agents.mu.Unlock()
 		change(m.Agents.files, path.Join(device["source"], inside))

@@ -78,7 +78,7 @@ func (p *Process) dataNode(instances []incus.Instance, scope app.Scope) string {
 			}
 		}
 		for _, device := range raw.Devices {
-			if app.OfItsHost(device) && device[app.KeyShared] == "" && scope.FolderOf(device["source"]) != "" {
+			if app.IsHostPath(device) && device[app.KeyShared] == "" && scope.FolderOf(device["source"]) != "" {
 				withFolders = max(withFolders, raw.Location)
 			}
 		}

@@ -74,7 +74,7 @@ func mountsOf(raw incus.Instance) map[string]writableMount {
 			all[at] = writableMount{"volume " + volume, device["pool"]}
 		case isFolder:
 			all[at] = writableMount{name: "the disk of " + folder}
-		case !app.OfItsHost(device):
+		case !app.IsHostPath(device):
 			all[at] = writableMount{name: raw.Name + "'s " + at}
 		}
 	}

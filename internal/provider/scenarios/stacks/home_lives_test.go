@@ -369,7 +369,7 @@ func (h *memoryHome) Send(w life.Write) bool {
 	defer h.mu.Unlock()
 	h.served[i.Name] = h.served[i.Name] || w.Way == life.ByPort
 	switch {
-	case app.OfItsHost(mountAt(i, folder)):
+	case app.IsHostPath(mountAt(i, folder)):
 		h.Agents.Append(path.Join(mountAt(i, folder)["source"], path.Base(w.File)), w.Text)
 		return true
 	case w.Text == "":
