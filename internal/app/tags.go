@@ -159,8 +159,8 @@ func ParseTags(config map[string]string) (tags Tags, ok bool, err error) {
 	return tags, true, CheckFormatTag("App "+strconv.Quote(tags.App), config)
 }
 
-// OurKey reports whether a configuration key is reserved for the provider, so that users can't set it.
-func OurKey(key string) bool { return strings.HasPrefix(key, TagPrefix) }
+// IsReservedKey reports whether a configuration key is reserved for the provider, so that users can't set it.
+func IsReservedKey(key string) bool { return strings.HasPrefix(key, TagPrefix) }
 
 // IsLimit reports whether a configuration key is a limit, which Incus changes without a restart.
 func IsLimit(key string) bool { return strings.HasPrefix(key, "limits.") }

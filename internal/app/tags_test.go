@@ -15,7 +15,7 @@ func TestTagsRoundTrip(t *testing.T) {
 		t.Errorf("got %+v, %v, %v", got, ours, err)
 	}
 	for key := range want.Config() {
-		if !OurKey(key) {
+		if !IsReservedKey(key) {
 			t.Errorf("OurKey does not accept %s", key)
 		}
 	}

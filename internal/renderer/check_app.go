@@ -111,7 +111,7 @@ func checkConfig(config map[string]string, container Container) []Problem {
 		switch {
 		case key == "" || strings.ContainsFunc(key, unicode.IsSpace) || strings.ContainsFunc(key, unicode.IsControl):
 			problems = append(problems, Problem{at, "Invalid configuration key", fmt.Sprintf("%q is not a valid configuration key: it must not be empty or contain spaces or control characters.", key)})
-		case app.OurKey(key):
+		case app.IsReservedKey(key):
 			refuse("keys that begin with " + app.TagPrefix + " are reserved for the provider.")
 		case strings.HasPrefix(key, "environment."):
 			refuse("use environment = { " + strings.TrimPrefix(key, "environment.") + " = … } instead.")

@@ -29,7 +29,7 @@ func TestLabIncompleteInstanceDoesNotBlockTheNextRun(t *testing.T) {
 	}
 	config := map[string]string{}
 	for key, value := range serving.Config {
-		if app.OurKey(key) {
+		if app.IsReservedKey(key) {
 			config[key] = value
 		}
 	}

@@ -119,7 +119,7 @@ func Devices(spec renderer.Spec, volumes []volume.Volume) map[string]map[string]
 func addedUserKeys(config, configured map[string]string) map[string]string {
 	added := map[string]string{}
 	for key, value := range config {
-		if _, ours := configured[key]; !ours && strings.HasPrefix(key, "user.") && !app.OurKey(key) {
+		if _, ours := configured[key]; !ours && strings.HasPrefix(key, "user.") && !app.IsReservedKey(key) {
 			added[key] = value
 		}
 	}

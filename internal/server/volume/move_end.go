@@ -59,7 +59,7 @@ func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
 		v.Name, v.Node, name, why, v.Pool)
 	removed := map[string]string{}
 	for key := range v.Config {
-		if app.OurKey(key) {
+		if app.IsReservedKey(key) {
 			removed[key] = ""
 		}
 	}

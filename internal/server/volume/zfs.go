@@ -36,7 +36,7 @@ func (s *Set) CheckExisting() []inventory.Problem {
 // spareOf returns the settings of a volume outside the App that keeps the snapshots of another volume.
 func spareOf(volume string, config map[string]string) incus.StorageVolumePut {
 	config = maps.Clone(config)
-	maps.DeleteFunc(config, func(key, _ string) bool { return app.OurKey(key) || key == "snapshots.schedule" })
+	maps.DeleteFunc(config, func(key, _ string) bool { return app.IsReservedKey(key) || key == "snapshots.schedule" })
 	if config["size"] != "" && config[refQuotaKey] == "true" && config["block.filesystem"] == "" {
 		config["size"] = unlimited // the volume may be full
 	}
