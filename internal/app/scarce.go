@@ -9,26 +9,26 @@ import (
 	"sort"
 )
 
-// Scarce is an exclusive resource: only one instance can use it at a time, so the old and the new instance can't overlap.
-type Scarce struct {
+// ExclusiveResource is an exclusive resource: only one instance can use it at a time, so the old and the new instance can't overlap.
+type ExclusiveResource struct {
 	Device string // name of the device
 	What   string // description, such as "static address 192.168.1.20"
 }
 
 // String returns a description such as "static address 192.168.1.20 (device eth0)".
-func (s Scarce) String() string { return fmt.Sprintf("%s (device %s)", s.What, s.Device) }
+func (s ExclusiveResource) String() string { return fmt.Sprintf("%s (device %s)", s.What, s.Device) }
 
 // holders are device types whose hardware only one instance can use (Incus manual, reference "devices").
 var holders = []string{"gpu", "pci", "usb", "unix-char", "unix-block", "unix-hotplug", "infiniband", "tpm"}
 
-// ScarceIn returns the exclusive resources in devices, sorted by device name. They include writable disks: the server lets several
+// ExclusiveResources returns the exclusive resources in devices, sorted by device name. They include writable disks: the server lets several
 // instances write to them, but that can corrupt the data.
-func ScarceIn(devices map[string]map[string]string) []Scarce {
-	var all []Scarce
+func ExclusiveResources(devices map[string]map[string]string) []ExclusiveResource {
+	var all []ExclusiveResource
 	for _, name := range sortedKeys(devices) {
 		device := devices[name]
 		hold := func(format string, args ...any) {
-			all = append(all, Scarce{Device: name, What: fmt.Sprintf(format, args...)})
+			all = append(all, ExclusiveResource{Device: name, What: fmt.Sprintf(format, args...)})
 		}
 		switch kind := device["type"]; {
 		case kind == "nic":

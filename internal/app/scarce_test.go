@@ -33,7 +33,7 @@ func TestScarceIn(t *testing.T) {
 		"memory":               {map[string]string{"type": "disk", "source": "tmpfs:", "path": "/scratch"}, nil},
 	} {
 		var got []string
-		for _, s := range ScarceIn(map[string]map[string]string{"d": tc.device}) {
+		for _, s := range ExclusiveResources(map[string]map[string]string{"d": tc.device}) {
 			got = append(got, s.String())
 		}
 		if !slices.Equal(got, tc.want) {

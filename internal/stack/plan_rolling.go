@@ -45,7 +45,7 @@ func (s ServiceChange) obstacle() string {
 // scarceDevice describes a device, other than a disk, that two instances can't have; empty for none.
 func (s ServiceChange) scarceDevice() string {
 	devices := s.Want.App.Devices
-	for _, one := range app.ScarceIn(devices) {
+	for _, one := range app.ExclusiveResources(devices) {
 		if devices[one.Device]["type"] != "disk" {
 			return one.String()
 		}

@@ -19,7 +19,7 @@ func (d *draft) checkVolumes() {
 			d.Refuse(path.Root("volumes"), "Several writers", "%s", sentence.Of(err))
 		}
 	}
-	for _, held := range domain.ScarceIn(a.Devices) {
+	for _, held := range domain.ExclusiveResources(a.Devices) {
 		if a.Devices[held.Device]["type"] == "nic" {
 			d.Refuse(path.Root("devices").AtMapKey(held.Device), "Exclusive device",
 				"Only one instance can use the %[2]s, but the App has %[1]d replicas. Remove it from devices or set replicas = 1. To give all replicas one address, use endpoint.", d.Want.App.Replicas, held.What)

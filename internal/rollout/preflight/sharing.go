@@ -67,7 +67,7 @@ func (c Subject) profileProblems() []inventory.Problem {
 				devices[name], overridden[name] = device, true
 			}
 		}
-		for _, scarce := range app.ScarceIn(devices) {
+		for _, scarce := range app.ExclusiveResources(devices) {
 			device := devices[scarce.Device]
 			if c.Plan.Strategy == plan.Recreate && c.Want.Replicas.PerNode && app.IsHostPath(device) {
 				continue
@@ -93,9 +93,9 @@ func (c Subject) writerProblems(ctx context.Context) ([]inventory.Problem, error
 	if !c.Want.Replicas.PerNode || len(c.Want.ReplicaList()) < 2 {
 		return all, nil
 	}
-	var disks []app.Scarce
+	var disks []app.ExclusiveResource
 	known := slices.Clone(c.Site.KnownPools)
-	for _, disk := range app.ScarceIn(c.Want.App.Devices) {
+	for _, disk := range app.ExclusiveResources(c.Want.App.Devices) {
 		if device := c.Want.App.Devices[disk.Device]; device["type"] == "disk" && device["pool"] != "" {
 			disks, known = append(disks, disk), append(known, device["pool"])
 		}

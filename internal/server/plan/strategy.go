@@ -54,7 +54,7 @@ func classOfChange(r renderer.Renderer, want DesiredState, seen inventory.App) (
 // exclusiveOf lists the App's devices and volumes that two instances can't share.
 func exclusiveOf(a renderer.App) []string {
 	var all []string
-	for _, s := range app.ScarceIn(a.Devices) {
+	for _, s := range app.ExclusiveResources(a.Devices) {
 		all = append(all, s.String())
 	}
 	for _, v := range a.Volumes {

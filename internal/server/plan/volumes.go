@@ -81,7 +81,7 @@ func CheckVolumeChange(before, after renderer.App) []error {
 // left to the preflight, which can ask the server whether the nodes share the pool.
 func CheckWriters(s DesiredState, class app.Class) []error {
 	var all []error
-	for _, disk := range app.ScarceIn(s.App.Devices) {
+	for _, disk := range app.ExclusiveResources(s.App.Devices) {
 		device := s.App.Devices[disk.Device]
 		switch {
 		case device["type"] != "disk", s.SharesSafely:
@@ -96,7 +96,7 @@ func CheckWriters(s DesiredState, class app.Class) []error {
 }
 
 // SeveralWriters returns the error for a disk that several replicas would write to.
-func SeveralWriters(s DesiredState, disk app.Scarce) error {
+func SeveralWriters(s DesiredState, disk app.ExclusiveResource) error {
 	replicas := s.ReplicaList()
 	perNode := ""
 	if !s.Replicas.PerNode && app.IsHostPath(s.App.Devices[disk.Device]) {
