@@ -11,8 +11,8 @@ const (
 	KeyPartOf = TagPrefix + "part-of" // the configured device for which it has added this one
 )
 
-// Fitted returns a device with changes that AsWritten undoes. An empty value removes its key.
-func Fitted(device, changes map[string]string) map[string]string {
+// Adapted returns a device with changes that AsWritten undoes. An empty value removes its key.
+func Adapted(device, changes map[string]string) map[string]string {
 	written := map[string]string{}
 	for key := range changes {
 		written[key] = device[key]
@@ -33,8 +33,8 @@ func AsWritten(device map[string]string) map[string]string {
 	return patched(device, written)
 }
 
-// FittedLike returns a configured device with the changes that Fitted has made to an existing one.
-func FittedLike(have, device map[string]string) map[string]string {
+// AdaptedLike returns a configured device with the changes that Adapted has made to an existing one.
+func AdaptedLike(have, device map[string]string) map[string]string {
 	var changes map[string]string
 	if json.Unmarshal([]byte(have[KeyFitted]), &changes) != nil {
 		return device
@@ -42,7 +42,7 @@ func FittedLike(have, device map[string]string) map[string]string {
 	for key := range changes {
 		changes[key] = have[key]
 	}
-	return Fitted(device, changes)
+	return Adapted(device, changes)
 }
 
 func patched(device, changes map[string]string) map[string]string {

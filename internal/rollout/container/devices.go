@@ -20,7 +20,7 @@ func leaveToLauncher(config map[string]string, devices map[string]map[string]str
 	}
 	for name, device := range devices {
 		if isPlugged(device) {
-			devices[name] = app.Fitted(device, map[string]string{"required": "false", launcher.AwaitedKey: "true"})
+			devices[name] = app.Adapted(device, map[string]string{"required": "false", launcher.AwaitedKey: "true"})
 		}
 	}
 }

@@ -124,6 +124,6 @@ func (s *Setup) readServer(ctx context.Context, instances *instance.Client) (all
 
 func (s *Setup) fitLAN(devices map[string]map[string]string) {
 	if device := devices[launcher.LANDevice]; s.lanIsBridge && device != nil {
-		devices[launcher.LANDevice] = app.Fitted(device, map[string]string{"nictype": "bridged"})
+		devices[launcher.LANDevice] = app.Adapted(device, map[string]string{"nictype": "bridged"})
 	}
 }

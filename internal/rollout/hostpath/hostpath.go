@@ -77,7 +77,7 @@ func (c Container) arrange(name string, found toolbox.Path) error {
 	if found.Folder && !readOnly && (privileged || !slices.ContainsFunc(found.FileSystems, func(f toolbox.FileSystem) bool { return !f.Maps })) {
 		changes["recursive"], found.FileSystems = "true", nil
 	}
-	c.Devices[name] = app.Fitted(written, changes)
+	c.Devices[name] = app.Adapted(written, changes)
 	for n, f := range found.FileSystems {
 		source, at := path.Join(written["source"], f.Path), path.Join(written["path"], f.Path)
 		if n > 0 {
@@ -140,7 +140,7 @@ func (c Container) fitNodes(ctx context.Context, tools *toolbox.Toolbox, name st
 		return err
 	}
 	nodes, err := tools.Run(ctx, launcher.Nodes, at, incus.ExecPost{})
-	c.Devices[name] = app.Fitted(written, map[string]string{"type": "none", "source": "", "path": ""})
+	c.Devices[name] = app.Adapted(written, map[string]string{"type": "none", "source": "", "path": ""})
 	for node := range strings.Lines(nodes) {
 		node = strings.TrimSuffix(node, "\n")
 		c.addPart(name, map[string]string{

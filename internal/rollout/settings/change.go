@@ -65,7 +65,7 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	all := Devices(c.Planned.Spec, c.Volumes)
 	container.KeepWithoutIPv6(raw, put.Config, all)
 	for name, device := range all {
-		all[name] = app.FittedLike(raw.Devices[name], device)
+		all[name] = app.AdaptedLike(raw.Devices[name], device)
 	}
 	maps.Copy(put.Devices, all)
 	return put

@@ -42,7 +42,7 @@ func (c *Client) NestDisks(ctx context.Context, name string) error {
 		put.Devices = maps.Clone(put.Devices)
 		for _, disk := range hidden {
 			at := launcher.NestedPath(path.Join("/", raw.Devices[disk]["path"]))
-			put.Devices[disk] = app.Fitted(raw.Devices[disk], map[string]string{"path": at})
+			put.Devices[disk] = app.Adapted(raw.Devices[disk], map[string]string{"path": at})
 		}
 		return len(hidden) > 0, err
 	})

@@ -58,7 +58,7 @@ func FixedAddress(devices map[string]map[string]string) netip.Addr {
 // WithAddress returns devices whose eth0 has a fixed address that is no part of the configuration, and so no drift.
 func WithAddress(devices map[string]map[string]string, address netip.Addr) map[string]map[string]string {
 	devices = maps.Clone(devices)
-	devices["eth0"] = app.Fitted(app.AsWritten(devices["eth0"]), map[string]string{"ipv4.address": address.String()})
+	devices["eth0"] = app.Adapted(app.AsWritten(devices["eth0"]), map[string]string{"ipv4.address": address.String()})
 	return devices
 }
 
