@@ -41,12 +41,12 @@ func FenceName(project, stack, node string) string {
 // IsFence reports whether a profile has a name from FenceName.
 func IsFence(profile string) bool { return strings.HasPrefix(profile, fencePrefix) }
 
-// StandInName returns the name of an instance whose usual name belongs to an instance on an offline node.
-func StandInName(usual, node string) string { return usual + "-on-" + hostLabel(node) }
+// SubstituteName returns the name of an instance whose usual name belongs to an instance on an offline node.
+func SubstituteName(usual, node string) string { return usual + "-on-" + hostLabel(node) }
 
-// UsualName undoes StandInName. It returns the name of any other instance of the App as it is.
+// UsualName undoes SubstituteName. It returns the name of any other instance of the App as it is.
 func UsualName(app, instance, node string) string {
-	if usual := strings.TrimSuffix(instance, StandInName("", node)); strings.HasPrefix(usual, app) {
+	if usual := strings.TrimSuffix(instance, SubstituteName("", node)); strings.HasPrefix(usual, app) {
 		return usual
 	}
 	return instance

@@ -92,7 +92,7 @@ func MayBeInstance(app, instance string, nodes []string) bool {
 	rest, ok := strings.CutPrefix(instance, app)
 	rest = generationPattern.ReplaceAllString(rest, "")
 	for _, node := range nodes {
-		rest = strings.TrimSuffix(rest, StandInName("", node))
+		rest = strings.TrimSuffix(rest, SubstituteName("", node))
 	}
 	if rest == "" {
 		return ok

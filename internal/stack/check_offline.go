@@ -188,7 +188,7 @@ func (p deployed) refuseReturn(found Copy) error {
 	var standIns []string
 	for _, s := range p.now.Sorted() {
 		for _, i := range s.Seen.Instances() {
-			if strings.Contains(i.Name, app.StandInName("", i.Node)) {
+			if strings.Contains(i.Name, app.SubstituteName("", i.Node)) {
 				standIns = append(standIns, i.Name)
 			}
 		}

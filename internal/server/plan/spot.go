@@ -22,7 +22,7 @@ type Spot struct {
 // usualOrStandIn returns the name that takes the place of a replica's stable name.
 func (s DesiredState) usualOrStandIn(key, usual string) string {
 	if spot := s.Spots[key]; len(spot.Reserved) > 0 {
-		return app.StandInName(usual, spot.Node)
+		return app.SubstituteName(usual, spot.Node)
 	}
 	return usual
 }
