@@ -16,8 +16,8 @@ const (
 	NightHeading    = "--- "                 // begins each section of a log
 )
 
-// IsNightLog reports whether the nightly job has written a file.
-func IsNightLog(path string) bool {
+// IsNightlyLog reports whether the nightly job has written a file.
+func IsNightlyLog(path string) bool {
 	_, err := time.Parse(NightLogName, filepath.Base(path))
 	if err != nil || filepath.Base(filepath.Dir(path)) != NightFolder {
 		return false
@@ -35,8 +35,8 @@ func IsNightLog(path string) bool {
 	return bytes.HasPrefix(start, []byte(NightHeading)) && bytes.Contains(start, []byte(": terraform "))
 }
 
-// IsNightFolder reports whether the nightly job has created a folder, and nothing else is in it.
-func IsNightFolder(path string) bool {
+// IsNightlyFolder reports whether the nightly job has created a folder, and nothing else is in it.
+func IsNightlyFolder(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil || info.Name() != NightFolder || info.Mode().Perm() != NightFolderMode {
 		return false
@@ -44,7 +44,7 @@ func IsNightFolder(path string) bool {
 
 	entries, _ := os.ReadDir(path)
 	for _, entry := range entries {
-		if !IsNightLog(filepath.Join(path, entry.Name())) {
+		if !IsNightlyLog(filepath.Join(path, entry.Name())) {
 			return false
 		}
 	}

@@ -36,7 +36,7 @@ func toldHolds(folder string) (all []string) {
 	entries, _ := os.ReadDir(logs) // without them, each hold is new
 	for _, entry := range entries {
 		name := filepath.Join(logs, entry.Name())
-		if !app.IsNightLog(name) {
+		if !app.IsNightlyLog(name) {
 			continue
 		}
 

@@ -80,9 +80,9 @@ func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
 			return err
 		case len(v.Modes) > 2*MaxFiles:
 			return fmt.Errorf("%s exceeds the limit of %d files", c.shown(folder), MaxFiles)
-		case entry.IsDir() && (private.MatchString(entry.Name()) || app.IsNightFolder(local)):
+		case entry.IsDir() && (private.MatchString(entry.Name()) || app.IsNightlyFolder(local)):
 			return fs.SkipDir
-		case private.MatchString(entry.Name()), app.IsNightLog(local), entry.Type().IsRegular() && isSavedPlan(local):
+		case private.MatchString(entry.Name()), app.IsNightlyLog(local), entry.Type().IsRegular() && isSavedPlan(local):
 			return nil
 		}
 		return c.readEntry(folder, name, v)
