@@ -44,7 +44,7 @@ func (c mountChecker) checkRemount(ctx context.Context, m remount) error {
 	}
 
 	var oldFile string
-	verdict, err := dataloss.Ask(change, dataloss.Readers{
+	verdict, err := dataloss.Resolve(change, dataloss.Readers{
 		Old: func() (_ dataloss.Content, err error) {
 			oldFile, err = c.files.findOldData(ctx, m)
 			return contentOf(oldFile, err)

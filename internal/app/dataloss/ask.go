@@ -5,11 +5,11 @@ type Readers struct {
 	Old, New, Copy func() (Content, error)
 }
 
-// Ask returns the final verdict on a change. It reads only the evidence that Judge asks for.
-func Ask(c Change, read Readers) (v Verdict, err error) {
+// Resolve returns the final verdict on a change. It reads only the evidence that Evaluate asks for.
+func Resolve(c Change, read Readers) (v Verdict, err error) {
 	var e Evidence
 	for err == nil {
-		switch v = Judge(c, e); v {
+		switch v = Evaluate(c, e); v {
 		case ReadOld:
 			e.Old, err = read.Old()
 		case ReadNew:

@@ -1,7 +1,7 @@
 // Package dataloss decides whether a changed mount would leave data behind, and whether a volume has the right data. It does no I/O: its
 // callers read the files, and word the messages.
 //
-// Reading files is slow. So a verdict may ask for one more piece of evidence; see Ask.
+// Reading files is slow. So a verdict may ask for one more piece of evidence; see Resolve.
 package dataloss
 
 // Kind is the type of storage behind a path.
@@ -68,7 +68,7 @@ const (
 	Unreadable // Incus 6.0 can't look into a volume
 )
 
-// Verdict is the result of Judge.
+// Verdict is the result of Evaluate.
 type Verdict int
 
 // The verdicts.
@@ -94,8 +94,8 @@ const (
 	RefuseUnmarked // it has files, but has lost its mark
 )
 
-// Judge returns the verdict on a change.
-func Judge(c Change, e Evidence) Verdict {
+// Evaluate returns the verdict on a change.
+func Evaluate(c Change, e Evidence) Verdict {
 	if c.IsOfApp {
 		return judgeApp(c, e)
 	}

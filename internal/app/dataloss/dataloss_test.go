@@ -34,7 +34,7 @@ func (r row) check(t *testing.T, name string) {
 		}
 	}
 
-	got, err := Ask(r.change, Readers{Old: reader(r.files.Old), New: reader(r.files.New), Copy: reader(r.files.Copy)})
+	got, err := Resolve(r.change, Readers{Old: reader(r.files.Old), New: reader(r.files.New), Copy: reader(r.files.Copy)})
 	if got != r.want || reads != r.reads || err != nil {
 		t.Errorf("%s: the verdict is %d after %d reads, want %d after %d: %v", name, got, reads, r.want, r.reads, err)
 	}
@@ -99,7 +99,7 @@ func TestWhereAppsDifferFromStacks(t *testing.T) {
 		"on Incus 6.0, a whole mount has data":   {row{Change{From: Volume, To: Volume, IsWholeMount: true}, oldIncus, RefuseEmpty, 2}, Safe},
 		"and a part of one has none":             {row{Change{From: Volume, To: Volume}, oldIncus, Safe, 1}, Safe},
 	} {
-		if got := Judge(c.change, c.files); got != c.ofService {
+		if got := Evaluate(c.change, c.files); got != c.ofService {
 			t.Errorf("%s: the verdict for a service is %d, want %d", name, got, c.ofService)
 		}
 		c.change.IsOfApp = true

@@ -1,6 +1,6 @@
 package dataloss
 
-// Start is what a stack knows about a volume on which its services are to run. Judge asks what a change leaves behind, and JudgeStart what it finds.
+// Start is what a stack knows about a volume on which its services are to run. Judge asks what a change leaves behind, and EvaluateStart what it finds.
 type Start struct {
 	Mark      Mark // of its latest data
 	WasUsed   bool // the stack has run on this very volume or folder
@@ -22,8 +22,8 @@ type Found struct {
 	Mark      Mark // zero for none
 }
 
-// JudgeStart returns Safe, WarnExisting, WarnEmpty, RefuseEmpty, RefuseOutdated, RefuseForeign or RefuseUnmarked.
-func JudgeStart(s Start, found Found) Verdict {
+// EvaluateStart returns Safe, WarnExisting, WarnEmpty, RefuseEmpty, RefuseOutdated, RefuseForeign or RefuseUnmarked.
+func EvaluateStart(s Start, found Found) Verdict {
 	isOwn := found.Mark.Vouches(s.Mark)
 	isOutdated := !isOwn && (found.Mark.ID == s.Mark.ID || s.WasLeft)
 	isForeign := found.Mark.ID != "" && found.Mark.ID != s.Mark.ID

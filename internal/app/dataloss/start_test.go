@@ -68,7 +68,7 @@ func TestWhoseDataAVolumeMayStartOn(t *testing.T) {
 		"it has left an unmarked folder":      {with(moved, func(s *Start) { s.WasLeft = true }), files(Mark{}), RefuseOutdated},
 		"earlier data is accepted":            {with(moved, accepts("own-1")), files(earlier), Safe},
 	} {
-		if got := JudgeStart(c.start, c.found); got != c.want {
+		if got := EvaluateStart(c.start, c.found); got != c.want {
 			t.Errorf("%s: the verdict is %d, want %d", name, got, c.want)
 		}
 	}

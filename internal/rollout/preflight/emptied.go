@@ -144,7 +144,7 @@ func (c Subject) judgeTakeover(ctx context.Context, t takeover) (dataloss.Verdic
 	}
 
 	var unread error // matters only if the new volume is empty
-	verdict, err := dataloss.Ask(change, dataloss.Readers{
+	verdict, err := dataloss.Resolve(change, dataloss.Readers{
 		Old: func() (dataloss.Content, error) {
 			found, err := c.Volumes.Incus.UseTarget(t.to.tree.Member).FindAnyFile(ctx, t.from.tree, t.from.inside(t.at), func(string) bool { return true })
 			if errors.Is(err, incus.ErrUnsupported) {

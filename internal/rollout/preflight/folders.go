@@ -38,7 +38,7 @@ func (c Subject) hiddenFolders(ctx context.Context, old *inventory.Instance, v v
 		}
 
 		change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: kindOf(v.Want), WasReadOnly: app.IsTrue(device["readonly"])}
-		verdict, err := dataloss.Ask(change, dataloss.Readers{
+		verdict, err := dataloss.Resolve(change, dataloss.Readers{
 			Old: func() (dataloss.Content, error) { // a stopped instance doesn't show the folder
 				return dataloss.ContentIf(!old.Running() || c.mayHaveFiles(ctx, incus.FileTree{Instance: old.Name}, at)), nil
 			},
@@ -94,7 +94,7 @@ func (c Subject) folderNotices() (all []inventory.Problem) {
 				data := app.DataDisks(map[string]map[string]string{name: was})
 				isReplaced := path.Clean(was["path"]) == path.Clean(now["path"]) && path.Clean(was["source"]) != path.Clean(now["source"])
 				change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: dataloss.Folder, WasReadOnly: app.IsTrue(was["readonly"])}
-				if len(data) > 0 && isReplaced && dataloss.Judge(change, dataloss.Evidence{}) == dataloss.WarnToCopy {
+				if len(data) > 0 && isReplaced && dataloss.Evaluate(change, dataloss.Evidence{}) == dataloss.WarnToCopy {
 					all = append(all, inventory.Warning("Data is not copied to the folder", "%s becomes the server's %s, and has the data of %s now. "+
 						"Copy that data there before the apply, while the software is stopped", now["path"], now["source"], data[0]))
 				}

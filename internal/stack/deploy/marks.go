@@ -49,7 +49,7 @@ func compareMarks(ctx context.Context, in folderReader, volumes []SharedVolume) 
 			return nil, nil, err
 		}
 
-		switch verdict := dataloss.JudgeStart(v.Start, found); verdict {
+		switch verdict := dataloss.EvaluateStart(v.Start, found); verdict {
 		case dataloss.Safe:
 		case dataloss.WarnEmpty:
 			warnings.Addf("Volume starts empty", "%s has lost its data, and start_empty or backup.restore = \"none\" allows that. Remove that line. "+
