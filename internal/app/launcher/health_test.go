@@ -56,7 +56,7 @@ func TestWhenTheCommandOfACheckMayRun(t *testing.T) {
 		"start_period":      {Watch{Interval: 30 * s, StartPeriod: 60 * s}, "0s 5s 3s"},
 		"start_interval":    {Watch{Interval: 300 * s, StartInterval: 30 * s}, "30s 30s 30s"},
 	} {
-		turns := c.watch.Turns()
+		turns := c.watch.Schedule()
 		first := func(allows func(time.Duration) bool) (age time.Duration) {
 			for !allows(age) {
 				age += s / 10

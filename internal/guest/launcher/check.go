@@ -54,7 +54,7 @@ func probe(s launcher.Settings, w launcher.Watch, p launcher.Probe) result {
 		command = s.Healthcheck
 	}
 
-	return ownTurns.take(w.Turns(), command, func() result {
+	return ownTurns.take(w.Schedule(), command, func() result {
 		return within(w.Timeout, func(ctx context.Context) result { return runCommand(ctx, command) })
 	})
 }

@@ -45,7 +45,7 @@ func lend(check []string) error {
 
 // passes takes the next turn with a check, without a wait: other services wait for this one.
 func passes(check []string) bool {
-	turns := launcher.Turns{Timeout: time.Minute}
+	turns := launcher.CheckSchedule{Timeout: time.Minute}
 	return exec.Command(launcher.Path, append([]string{launcher.Check, turns.Text()}, check...)...).Run() == nil
 }
 

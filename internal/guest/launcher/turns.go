@@ -19,7 +19,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// This file lets the gate and the watcher take turns with a command; see launcher.Turns.
+// This file lets the gate and the watcher take turns with a command; see launcher.Schedule.
 
 // turnPause is the time between two looks of a process that waits for the first turn.
 const turnPause = 50 * time.Millisecond
@@ -33,7 +33,7 @@ type turnFiles struct {
 var ownTurns = turnFiles{started: prepared, last: launcher.Folder + "/checked"}
 
 // take waits for a turn, and calls run in it. If the same command has just passed, that counts instead.
-func (s turnFiles) take(turns launcher.Turns, command []string, run func() result) result {
+func (s turnFiles) take(turns launcher.CheckSchedule, command []string, run func() result) result {
 	start, err := os.Stat(s.started)
 	if err != nil {
 		return result{output: "the program has not started yet"}
@@ -89,7 +89,7 @@ func programListens() bool {
 
 // checkForGate is the command launcher.Check. It ends with the status of the check, and passes its output on.
 func checkForGate(turnsText string, command []string) error {
-	var turns launcher.Turns
+	var turns launcher.CheckSchedule
 	if err := json.Unmarshal([]byte(turnsText), &turns); err != nil {
 		return err
 	}

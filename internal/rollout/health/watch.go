@@ -65,7 +65,7 @@ func (c *Checker) probe(ctx context.Context, s *Subject, a renderer.App) error {
 		return Probe(ctx, c.Look, c.Type, a, s.Seen, c.Timeout)
 	}
 
-	turns := WatchOf(ctx, c.Type, a, s.Seen.Config, c.Timing, c.Timeout).Turns().Within(s.longestWait)
+	turns := WatchOf(ctx, c.Type, a, s.Seen.Config, c.Timing, c.Timeout).Schedule().Within(s.longestWait)
 	turns.Timeout = timeoutOf(c.Type, a, s.Seen, c.Timeout)
 	target := s.Target()
 	target.Process.Prefix = []string{launcher.Path, launcher.Check, turns.Text()}
