@@ -2,9 +2,9 @@ package launcher
 
 // Network says what takes the place of Compose's network_mode. The JSON names in this file are part of app.Format.
 type Network struct {
-	LAN   *LAN        `json:"home,omitempty"`
-	Local []LocalPort `json:"local,omitempty"`
-	Lends Lending     `json:"lends,omitempty"`
+	LAN   *LAN           `json:"home,omitempty"`
+	Local []LocalPort    `json:"local,omitempty"`
+	Lends NetworkSharing `json:"lends,omitempty"`
 	// Joins is the instance whose network this one shares.
 	Joins string `json:"joins,omitempty"`
 	// Return is the socket at which a proxy device connects to the LenderSocket of Joins, also from a network that this has left.
@@ -40,13 +40,13 @@ type LocalPort struct {
 	Count    int    `json:"count"`
 }
 
-// Lending says when the services that share the network of an instance may start.
-type Lending string
+// NetworkSharing says when the services that share the network of an instance may start.
+type NetworkSharing string
 
-// The values of Lending.
+// The values of NetworkSharing.
 const (
-	LendsAtOnce      Lending = "at once"
-	LendsWhenHealthy Lending = "when healthy"
+	LendsAtOnce      NetworkSharing = "at once"
+	LendsWhenHealthy NetworkSharing = "when healthy"
 )
 
 // LenderSocket answers once an instance lends its network. As an abstract socket, it exists only in that network.

@@ -59,7 +59,7 @@ func isTunnel(config types.ServiceConfig) bool {
 }
 
 // lending returns when the services on the network of a lender may start. An apply always waits for its check.
-func (r *reader) lending(lender string) launcher.Lending {
+func (r *reader) lending(lender string) launcher.NetworkSharing {
 	awaits := func(other string) bool {
 		return r.project.Services[other].DependsOn[lender].Condition == types.ServiceConditionHealthy
 	}
