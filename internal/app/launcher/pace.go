@@ -11,13 +11,13 @@ const (
 	restartBurst = 25 * time.Second // three starts need no pause
 )
 
-// Pace returns how long a start must wait. due is the result next of the previous call; zero for the first.
-func Pace(due, now time.Time) (wait time.Duration, next time.Time) {
+// StartDelay returns how long a start must wait. due is the result next of the previous call; zero for the first.
+func StartDelay(due, now time.Time) (wait time.Duration, next time.Time) {
 	ahead := min(max(due.Sub(now), 0), restartBurst+restartPause) // the clock may have been set back
 	return max(ahead-restartBurst, 0), now.Add(ahead + restartPause)
 }
 
-// WasDelayed reports whether Pace has delayed the start at some time. next is its result of that name, which the launcher keeps as the time
+// WasDelayed reports whether StartDelay has delayed the start at some time. next is its result of that name, which the launcher keeps as the time
 // of modification of its own file.
 func WasDelayed(next, start time.Time) bool {
 	ahead := next.Sub(start) - restartPause

@@ -15,14 +15,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// pace delays the start of a program that keeps exiting; see launcher.Pace. The launcher's own time of modification carries the due time from
+// pace delays the start of a program that keeps exiting; see launcher.StartDelay. The launcher's own time of modification carries the due time from
 // one start to the next.
 func pace() {
 	self, err := os.Stat(launcher.Path)
 	if err != nil || isCandidate() {
 		return
 	}
-	wait, next := launcher.Pace(self.ModTime(), time.Now())
+	wait, next := launcher.StartDelay(self.ModTime(), time.Now())
 	note("record this start", onWritableRoot(func() error { return os.Chtimes(launcher.Path, next, next) }))
 	if wait == 0 {
 		return

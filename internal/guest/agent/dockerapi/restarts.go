@@ -2,7 +2,7 @@ package dockerapi
 
 import "time"
 
-// After a few quick crashes, the launcher delays each start by up to ten seconds; see launcher.Pace. Incus shows the instance as running
+// After a few quick crashes, the launcher delays each start by up to ten seconds; see launcher.StartDelay. Incus shows the instance as running
 // meanwhile, but Docker calls such a container restarting. Traefik ignores it then, with its middlewares, so the state must not
 // outlast the delay by much.
 
