@@ -12,22 +12,22 @@ const (
 // mtus lists the packet sizes that a link tries. They fit Ethernet, VXLAN, another WireGuard, mobile networks and Tailscale.
 var mtus = []int{1420, 1380, 1340, 1220, 1000}
 
-// Fit finds the MTU of a tunnel. It only ever lowers that, because each try of a larger one would stall the traffic.
-type Fit struct {
+// MTUDiscovery finds the MTU of a tunnel. It only ever lowers that, because each try of a larger one would stall the traffic.
+type MTUDiscovery struct {
 	MTU  int
 	lost map[string]int // by node
 }
 
-// NewFit begins with the MTU for Ethernet.
-func NewFit() *Fit { return &Fit{MTU: mtus[0], lost: map[string]int{}} }
+// NewMTUDiscovery begins with the MTU for Ethernet.
+func NewMTUDiscovery() *MTUDiscovery { return &MTUDiscovery{MTU: mtus[0], lost: map[string]int{}} }
 
 // RecordWire records the MTU that the kernel has found on the way to a peer.
-func (f *Fit) RecordWire(mtu int) {
+func (f *MTUDiscovery) RecordWire(mtu int) {
 	f.MTU = min(f.MTU, max(mtu-Overhead, slices.Min(mtus)))
 }
 
 // RecordProbe records whether a packet of the full size has passed. Some wires drop it without a word. isHeard is set if small packets pass.
-func (f *Fit) RecordProbe(node string, isHeard, passed bool) {
+func (f *MTUDiscovery) RecordProbe(node string, isHeard, passed bool) {
 	if passed || !isHeard {
 		f.lost[node] = 0
 		return

@@ -19,7 +19,7 @@ func TestATunnelFitsItsWire(t *testing.T) {
 		"a dead peer":                    {1500, 0, false, 1420},
 		"a peer that answers no probe":   {1500, 0, true, 1000},
 	} {
-		f := NewFit()
+		f := NewMTUDiscovery()
 		for range 100 {
 			f.RecordWire(c.told)
 			f.RecordProbe("m2", c.isHeard, f.MTU+Overhead <= c.passes)

@@ -16,7 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 )
 
-// This file gives the tunnel the MTU of the wire; see link.Fit. The kernel then tells each service whose packet is too large.
+// This file gives the tunnel the MTU of the wire; see link.MTUDiscovery. The kernel then tells each service whose packet is too large.
 
 const (
 	probePort = 8
@@ -49,7 +49,7 @@ func (n *node) fitWire() error {
 }
 
 func (n *node) sendProbes(socket *net.UDPConn, answered *sync.Map) {
-	fit := link.NewFit()
+	fit := link.NewMTUDiscovery()
 	for range time.Tick(link.Pulse) {
 		before := fit.MTU
 		peers := n.current().Peers
