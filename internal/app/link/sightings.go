@@ -16,8 +16,8 @@ const (
 // Here stands for a link's own node.
 const Here = ""
 
-// Sightings knows on which node each address was seen last. It is not safe for concurrent use.
-type Sightings map[netip.Addr]sighting
+// AddressTable knows on which node each address was seen last. It is not safe for concurrent use.
+type AddressTable map[netip.Addr]sighting
 
 type sighting struct {
 	node string
@@ -26,7 +26,7 @@ type sighting struct {
 
 // Record records that a node has an address, and reports whether its route changes. What the link has just seen itself counts more than a
 // report, which may be of an instance that has stopped since.
-func (s Sightings) Record(address netip.Addr, node string, now time.Time) (moved bool) {
+func (s AddressTable) Record(address netip.Addr, node string, now time.Time) (moved bool) {
 	last, known := s[address]
 	if node != Here && last.node == Here && s.Present(address, now) {
 		return false
@@ -36,13 +36,13 @@ func (s Sightings) Record(address netip.Addr, node string, now time.Time) (moved
 }
 
 // Present reports whether any node has an address.
-func (s Sightings) Present(address netip.Addr, now time.Time) bool {
+func (s AddressTable) Present(address netip.Addr, now time.Time) bool {
 	last, known := s[address]
 	return known && now.Sub(last.time) < Memory
 }
 
 // Local returns the addresses that the link's own node has.
-func (s Sightings) Local(now time.Time) (all []netip.Addr) {
+func (s AddressTable) Local(now time.Time) (all []netip.Addr) {
 	for address, last := range s {
 		if last.node == Here && s.Present(address, now) {
 			all = append(all, address)
@@ -52,7 +52,7 @@ func (s Sightings) Local(now time.Time) (all []netip.Addr) {
 }
 
 // Forget drops the addresses that a configuration no longer has, and those of nodes that are no longer peers. It returns them.
-func (s Sightings) Forget(c Config) (dropped []netip.Addr) {
+func (s AddressTable) Forget(c Config) (dropped []netip.Addr) {
 	for address, last := range s {
 		at := slices.IndexFunc(c.Peers, func(p Peer) bool { return p.Node == last.node })
 		ofPeer := at >= 0 && c.Peers[at].Own == address
@@ -65,9 +65,9 @@ func (s Sightings) Forget(c Config) (dropped []netip.Addr) {
 	return dropped
 }
 
-// Answer returns those addresses of a name that are present. If none is, it returns all: many programs end if a name doesn't resolve, but try
+// Resolve returns those addresses of a name that are present. If none is, it returns all: many programs end if a name doesn't resolve, but try
 // again if a connection fails.
-func (s Sightings) Answer(addresses []netip.Addr, now time.Time) []netip.Addr {
+func (s AddressTable) Resolve(addresses []netip.Addr, now time.Time) []netip.Addr {
 	present := slices.DeleteFunc(slices.Clone(addresses), func(address netip.Addr) bool { return !s.Present(address, now) })
 	if len(present) == 0 {
 		return slices.Clone(addresses)
@@ -76,7 +76,7 @@ func (s Sightings) Answer(addresses []netip.Addr, now time.Time) []netip.Addr {
 }
 
 // Remote returns the peer at which each address of another node was seen last.
-func (s Sightings) Remote(peers []Peer) map[netip.Addr]Peer {
+func (s AddressTable) Remote(peers []Peer) map[netip.Addr]Peer {
 	all := map[netip.Addr]Peer{}
 	for address, last := range s {
 		if at := slices.IndexFunc(peers, func(p Peer) bool { return p.Node == last.node }); at >= 0 {

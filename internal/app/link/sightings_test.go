@@ -14,7 +14,7 @@ var (
 )
 
 func TestRouteFollowsAnAddressOnlyAfterItHasLeftTheOwnNode(t *testing.T) {
-	s := Sightings{}
+	s := AddressTable{}
 	for _, step := range []struct {
 		node  string
 		after time.Duration
@@ -29,12 +29,12 @@ func TestRouteFollowsAnAddressOnlyAfterItHasLeftTheOwnNode(t *testing.T) {
 }
 
 func TestNameLosesTheReplicasThatAreNotSeenUnlessNoneIs(t *testing.T) {
-	s := Sightings{}
+	s := AddressTable{}
 	both := []netip.Addr{first, second}
 	s.Record(first, "m2", start)
 	s.Record(second, Here, start.Add(Pulse))
 	for after, want := range map[time.Duration][]netip.Addr{Pulse: both, Memory: {second}, 2 * Memory: both} {
-		if got := s.Answer(both, start.Add(after)); !slices.Equal(got, want) {
+		if got := s.Resolve(both, start.Add(after)); !slices.Equal(got, want) {
 			t.Errorf("after %s: %v, want %v", after, got, want)
 		}
 	}
@@ -44,7 +44,7 @@ func TestNameLosesTheReplicasThatAreNotSeenUnlessNoneIs(t *testing.T) {
 }
 
 func TestAddressesOfAFormerPeerAreForgotten(t *testing.T) {
-	s := Sightings{}
+	s := AddressTable{}
 	s.Record(first, "m2", start)
 	s.Record(second, "m3", start)
 	dropped := s.Forget(Config{Peers: []Peer{{Node: "m3"}}, Addresses: []netip.Addr{first, second}})

@@ -27,7 +27,7 @@ func (n *node) ServeDNS(w dns.ResponseWriter, request *dns.Msg) {
 		all, known = []netip.Addr{address}, true
 	}
 	now := time.Now()
-	addresses := n.ready.Prefer(n.seen.Answer(all, now), now)
+	addresses := n.ready.Prefer(n.seen.Resolve(all, now), now)
 	n.mu.Unlock()
 
 	reply := new(dns.Msg).SetReply(request)

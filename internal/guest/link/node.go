@@ -23,7 +23,7 @@ type node struct {
 
 	mu     sync.Mutex
 	config link.Config
-	seen   link.Sightings
+	seen   link.AddressTable
 	ready  link.Readiness
 	hosts  link.Hosts
 }
@@ -32,7 +32,7 @@ type node struct {
 func newNode(settings link.Settings) (n *node, err error) {
 	n = &node{
 		Settings: settings, failed: make(chan error), news: make(chan struct{}, 1),
-		seen: link.Sightings{}, ready: link.Readiness{}, hosts: link.Hosts{},
+		seen: link.AddressTable{}, ready: link.Readiness{}, hosts: link.Hosts{},
 	}
 	if err := joinBridge(settings); err != nil {
 		return nil, fmt.Errorf("could not join the bridge: %w", err)
