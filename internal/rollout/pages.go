@@ -82,7 +82,7 @@ func (e *Engine) survey(ctx context.Context, i *inventory.Instance, pages page.P
 	if len(pages) == 0 || !i.Running() {
 		return pages
 	}
-	return page.Survey(ctx, e.PageDial(health.TargetOf(i)), pages, limit)
+	return page.ProbeAll(ctx, e.PageDial(health.TargetOf(i)), pages, limit)
 }
 
 // ForeseePages returns the pages that each App has before an update, by its name.

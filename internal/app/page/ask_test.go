@@ -114,23 +114,23 @@ func TestSurvey(t *testing.T) {
 				return new(net.Dialer).DialContext(ctx, "tcp", address)
 			}
 
-			found := Survey(t.Context(), dial, Pages{{Port: 80, Path: "/"}}, SurveyLimit)
+			found := ProbeAll(t.Context(), dial, Pages{{Port: 80, Path: "/"}}, SurveyLimit)
 			p := Parse(found.Text()).On(80)
 			if got := strings.TrimSpace(fmt.Sprintln(p.Protocol, p.Status, p.Target, p.Alias)); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 
 			if p.Protocol == Silent {
-				found = Survey(t.Context(), dial, found, time.Second)
+				found = ProbeAll(t.Context(), dial, found, time.Second)
 			}
 			connections.Store(0)
 			if p.Works() {
-				if again := Survey(t.Context(), dial, found.Afresh(), CheckLimit); again.Text() != found.Text() {
+				if again := ProbeAll(t.Context(), dial, found.Afresh(), CheckLimit); again.Text() != found.Text() {
 					t.Errorf("the same version answers %+v", again)
 				}
 			}
 			if !p.isWeb() {
-				Survey(t.Context(), dial, found, SurveyLimit)
+				ProbeAll(t.Context(), dial, found, SurveyLimit)
 				if connections.Load() > 0 {
 					t.Error("the port is asked again")
 				}
@@ -153,7 +153,7 @@ func TestSurveyWithoutAnAnswer(t *testing.T) {
 		"no route gives no page":         {t.Context(), ErrNoRoute, nil},
 		"an early end changes no answer": {over, context.Canceled, known},
 	} {
-		got := Survey(c.ctx, func(context.Context, int) (net.Conn, error) { return nil, c.err }, known, time.Minute)
+		got := ProbeAll(c.ctx, func(context.Context, int) (net.Conn, error) { return nil, c.err }, known, time.Minute)
 		if got.Text() != c.want.Text() {
 			t.Errorf("%s: got %s", name, got.Text())
 		}
@@ -195,9 +195,9 @@ func TestRequestsDoNoHarm(t *testing.T) {
 				return new(net.Dialer).DialContext(ctx, "tcp", address)
 			}
 
-			found := Survey(t.Context(), dial, Pages{{Port: 80, Path: "/"}, {Port: 8443, Path: "/"}}, 2*time.Second)
+			found := ProbeAll(t.Context(), dial, Pages{{Port: 80, Path: "/"}, {Port: 8443, Path: "/"}}, 2*time.Second)
 			if c.again != nil {
-				Survey(t.Context(), dial, c.again(found), SurveyLimit)
+				ProbeAll(t.Context(), dial, c.again(found), SurveyLimit)
 			}
 			if got := requests.Load(); got != c.want {
 				t.Errorf("the service got %d requests, want %d", got, c.want)

@@ -9,24 +9,24 @@ import (
 
 // A request may start a migration. So pages are asked one after the other, and none follows a request that the service may still work on.
 
-// Survey returns the pages with their answers. A page that it doesn't get to keeps the answer that it had.
-func Survey(ctx context.Context, dial Dial, known Pages, limit time.Duration) Pages {
-	v := &Visit{pages: slices.Clone(known)}
+// ProbeAll returns the pages with their answers. A page that it doesn't get to keeps the answer that it had.
+func ProbeAll(ctx context.Context, dial Dial, known Pages, limit time.Duration) Pages {
+	v := &BackgroundProbe{pages: slices.Clone(known)}
 	v.askAll(ctx, dial, limit)
 	return v.answers()
 }
 
-// Visit is a Survey in the background. Its request stays open while the caller does other things.
-type Visit struct {
+// BackgroundProbe is a ProbeAll in the background. Its request stays open while the caller does other things.
+type BackgroundProbe struct {
 	done chan struct{}
 
 	guard sync.Mutex
 	pages Pages
 }
 
-// Begin starts a Visit. It ends with ctx at the latest.
-func Begin(ctx context.Context, dial Dial, known Pages, limit time.Duration) *Visit {
-	v := &Visit{done: make(chan struct{}), pages: slices.Clone(known)}
+// StartProbe starts a BackgroundProbe. It ends with ctx at the latest.
+func StartProbe(ctx context.Context, dial Dial, known Pages, limit time.Duration) *BackgroundProbe {
+	v := &BackgroundProbe{done: make(chan struct{}), pages: slices.Clone(known)}
 	go func() {
 		defer close(v.done)
 		v.askAll(ctx, dial, limit)
@@ -35,7 +35,7 @@ func Begin(ctx context.Context, dial Dial, known Pages, limit time.Duration) *Vi
 }
 
 // Wait returns the answers when the visit is over, or after patience. The page that is being asked then has none.
-func (v *Visit) Wait(ctx context.Context, patience time.Duration) (all Pages, isOver bool) {
+func (v *BackgroundProbe) Wait(ctx context.Context, patience time.Duration) (all Pages, isOver bool) {
 	ctx, stop := context.WithTimeout(ctx, patience)
 	defer stop()
 	select {
@@ -51,7 +51,7 @@ func (v *Visit) Wait(ctx context.Context, patience time.Duration) (all Pages, is
 	}
 }
 
-func (v *Visit) askAll(ctx context.Context, dial Dial, limit time.Duration) {
+func (v *BackgroundProbe) askAll(ctx context.Context, dial Dial, limit time.Duration) {
 	isBusy := false
 	for _, n := range v.pages.order() {
 		p := v.pages[n]
@@ -83,13 +83,13 @@ func (all Pages) order() []int {
 	return append(first, last...)
 }
 
-func (v *Visit) set(n int, p Page) {
+func (v *BackgroundProbe) set(n int, p Page) {
 	v.guard.Lock()
 	defer v.guard.Unlock()
 	v.pages[n] = p
 }
 
-func (v *Visit) answers() Pages {
+func (v *BackgroundProbe) answers() Pages {
 	v.guard.Lock()
 	defer v.guard.Unlock()
 	return slices.DeleteFunc(slices.Clone(v.pages), func(p Page) bool { return p.Port == 0 })

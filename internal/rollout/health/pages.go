@@ -63,7 +63,7 @@ func (c *Checker) AskPages(ctx context.Context, s *Subject) error {
 		return err
 	}
 
-	s.Visits.Answers = page.Survey(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working(), page.CheckLimit)
+	s.Visits.Answers = page.ProbeAll(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working(), page.CheckLimit)
 	return s.note(verdict.Of(c.evidence(ctx, s)))
 }
 

@@ -16,9 +16,9 @@ type pageWait struct {
 	checker *Checker
 	subject *Subject
 	gate    Gate
-	timer   *timer      // nil until a check has failed
-	checked time.Time   // when the latest check has ended
-	visit   *page.Visit // nil unless a request is open
+	timer   *timer                // nil until a check has failed
+	checked time.Time             // when the latest check has ended
+	visit   *page.BackgroundProbe // nil unless a request is open
 }
 
 var errNoTurn = errors.New("its page is asked when another one has answered")
@@ -90,7 +90,7 @@ func (w *pageWait) beginVisit(ctx context.Context) error {
 		return errNoTurn
 	}
 
-	w.visit = page.Begin(ctx, c.Visitor.Dial(s.Target()), s.yardstick().Working().Afresh().Updated(s.Visits.Answers), noLimit)
+	w.visit = page.StartProbe(ctx, c.Visitor.Dial(s.Target()), s.yardstick().Working().Afresh().Updated(s.Visits.Answers), noLimit)
 	return nil
 }
 

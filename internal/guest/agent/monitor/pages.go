@@ -135,7 +135,7 @@ func (m *Monitor) beginVisit(ctx context.Context, i *inventory.Instance, v *visi
 			questions = append(questions, p)
 		}
 	}
-	v.open = page.Begin(context.WithoutCancel(ctx), m.dial(seen), questions, openLimit)
+	v.open = page.StartProbe(context.WithoutCancel(ctx), m.dial(seen), questions, openLimit)
 	return true
 }
 

@@ -19,7 +19,7 @@ type visits struct {
 	known  page.Pages     // the latest answers without a fault
 	ports  *sockets.Ports // the latest list of its open ports; nil for none
 	faults []verdict.Finding
-	open   *page.Visit // nil unless a request is open
+	open   *page.BackgroundProbe // nil unless a request is open
 
 	start time.Time // the latest one in its stack or App, when it was last asked
 	due   time.Time // zero for now
