@@ -176,7 +176,7 @@ func (r *run) yardstickOf(ctx context.Context, rep *replica, partlyDown bool) pa
 	for _, p := range found.Broken() {
 		if recordedPages(old).On(p.Port).Works() {
 			r.warn(health.NoPageTitle, "the %s of %s %s before the update, so it can't judge the new version. Look at it yourself.",
-				p, old.Name, p.Answer())
+				p, old.Name, p.ResponseText())
 		}
 	}
 

@@ -60,7 +60,7 @@ func (c Change) gateNotice(all []judged) app.Warnings {
 	for _, s := range all {
 		line := strings.Join(s.demands(), ", and ")
 		if broken := s.pages.Broken(); len(broken) > 0 && len(s.pages.Demands()) == 0 && isUpdated(s) {
-			line += fmt.Sprintf(". Its %s %s now, so it proves nothing", broken[0], broken[0].Answer())
+			line += fmt.Sprintf(". Its %s %s now, so it proves nothing", broken[0], broken[0].ResponseText())
 		}
 		if line != "" {
 			lines = append(lines, s.Name+" passes if "+line)

@@ -92,8 +92,8 @@ func (p Page) String() string {
 	return fmt.Sprintf("page %s on port %d", path, p.Port)
 }
 
-// Answer describes the answer, such as "answers 502 Bad Gateway".
-func (p Page) Answer() string {
+// ResponseText describes the answer, such as "answers 502 Bad Gateway".
+func (p Page) ResponseText() string {
 	if p.Status == 0 {
 		return "doesn't answer"
 	}
@@ -106,9 +106,9 @@ func (p Page) Result() string {
 	case p.IsOpen():
 		return "has not answered yet"
 	case p.Failure != nil:
-		return fmt.Sprintf("%s: %s", p.Answer(), p.Failure)
+		return fmt.Sprintf("%s: %s", p.ResponseText(), p.Failure)
 	}
-	return p.Answer()
+	return p.ResponseText()
 }
 
 func (p Page) isWeb() bool { return p.Protocol == HTTP || p.Protocol == HTTPS }
@@ -143,8 +143,8 @@ func (all Pages) Afresh() Pages {
 	return all
 }
 
-// HaveSameAnswers compares the statuses, and the texts of error pages.
-func (all Pages) HaveSameAnswers(other Pages) bool {
+// HaveSameResponses compares the statuses, and the texts of error pages.
+func (all Pages) HaveSameResponses(other Pages) bool {
 	return slices.EqualFunc(all, other, func(a, b Page) bool { return a.Status == b.Status && a.Complaint == b.Complaint })
 }
 

@@ -98,7 +98,7 @@ func (w *pageWait) beginVisit(ctx context.Context) error {
 func (w *pageWait) collect(ctx context.Context) {
 	seen := &w.subject.Visits
 	answers, isOver := w.visit.Wait(ctx, retry.MaxPageInterval)
-	if !answers.HaveSameAnswers(seen.Answers) {
+	if !answers.HaveSameResponses(seen.Answers) {
 		seen.changed = w.checker.Reader.Clock.Now()
 	}
 	seen.Answers = answers
