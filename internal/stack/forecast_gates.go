@@ -120,7 +120,7 @@ func (s judged) advisedCheck() string {
 // application whose database it is.
 func (s judged) showsOnPageOf(other judged) bool {
 	switch {
-	case !slices.ContainsFunc(other.pages, page.Page.IsThere): // a web server answers 400 and 404 by itself
+	case !slices.ContainsFunc(other.pages, page.Page.IsAvailable): // a web server answers 400 and 404 by itself
 		return false
 	case other.Name == s.Name, other.Want.App.Name == s.Want.App.Container.Options.Network.Joins:
 		return true

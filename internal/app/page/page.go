@@ -222,7 +222,7 @@ func (p Page) IsSuccess() bool { return p.Status/100 == 2 }
 // IsMissing reports whether the service says that it has no such page.
 func (p Page) IsMissing() bool { return p.Status == http.StatusNotFound || p.Status == http.StatusGone }
 
-// IsThere reports whether a visitor gets the page, maybe after a login.
-func (p Page) IsThere() bool {
+// IsAvailable reports whether a visitor gets the page, maybe after a login.
+func (p Page) IsAvailable() bool {
 	return p.IsGuarded() || (p.Works() && p.Status < http.StatusBadRequest)
 }

@@ -46,10 +46,10 @@ func (v *Verdict) judgePage(e Evidence, was, now page.Page) {
 		note(&v.Doubts, "is gone, because the new version has closed that port")
 	case !now.Works():
 		note(faults, "%s", now.Result())
-	case !was.IsThere(), hasMovedToLogin(was, now):
+	case !was.IsAvailable(), hasMovedToLogin(was, now):
 	case was.IsSuccess() && now.IsMissing():
 		note(faults, "%s, but the old version answered %d", now.ResponseText(), was.Status)
-	case !now.IsThere(), now.Status == http.StatusForbidden && !was.IsGuarded():
+	case !now.IsAvailable(), now.Status == http.StatusForbidden && !was.IsGuarded():
 		note(&v.Doubts, "%s, but the old version answered %d", now.ResponseText(), was.Status)
 	case hasCollapsed(was, now) && now.HasErrorTitle && !was.HasErrorTitle:
 		note(faults, "is an error page, and has shrunk from about %d to %d bytes", was.Size, now.Size)

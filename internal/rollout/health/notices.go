@@ -40,7 +40,7 @@ type Update struct {
 // Warnings says that pages will judge the new instances, or else warns if their image has too weak a check.
 func (u Update) Warnings() []inventory.Problem {
 	c := checkOfImage(u.Image)
-	hasPages := u.Replaces && slices.ContainsFunc(u.Pages, page.Page.IsThere)
+	hasPages := u.Replaces && slices.ContainsFunc(u.Pages, page.Page.IsAvailable)
 	hasData := len(u.App.Volumes) > 0 || app.HasDataDisk(u.App.Devices)
 
 	var p inventory.Problem
