@@ -172,7 +172,7 @@ func (r *run) yardstickOf(ctx context.Context, rep *replica, partlyDown bool) pa
 		return r.inheritedPages(rep)
 	}
 
-	found := r.oldPages(ctx, r.planned(), old, r.pagesOf(r.planned(), old, recordedPages(old)).Afresh(), partlyDown, retry.ReadBackTimeout)
+	found := r.oldPages(ctx, r.planned(), old, r.pagesOf(r.planned(), old, recordedPages(old)).WithRetry(), partlyDown, retry.ReadBackTimeout)
 	for _, p := range found.Broken() {
 		if recordedPages(old).On(p.Port).Works() {
 			r.warn(health.NoPageTitle, "the %s of %s %s before the update, so it can't judge the new version. Look at it yourself.",

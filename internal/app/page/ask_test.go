@@ -125,7 +125,7 @@ func TestSurvey(t *testing.T) {
 			}
 			connections.Store(0)
 			if p.Works() {
-				if again := ProbeAll(t.Context(), dial, found.Afresh(), CheckLimit); again.Text() != found.Text() {
+				if again := ProbeAll(t.Context(), dial, found.WithRetry(), CheckLimit); again.Text() != found.Text() {
 					t.Errorf("the same version answers %+v", again)
 				}
 			}
@@ -166,7 +166,7 @@ func TestRequestsDoNoHarm(t *testing.T) {
 		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
 	}
 	renamed := site(map[string]any{"localhost/": "http://a.test/", "a.test/": 401})
-	afresh := func(all Pages) Pages { return all.Afresh() }
+	afresh := func(all Pages) Pages { return all.WithRetry() }
 	asRecorded := func(all Pages) Pages { return Parse(all.Text()) }
 
 	for name, c := range map[string]struct {

@@ -134,8 +134,8 @@ func (all Pages) Text() string {
 	return string(text)
 }
 
-// Afresh returns the pages so that each guarded one gets one more request.
-func (all Pages) Afresh() Pages {
+// WithRetry returns the pages so that each guarded one gets one more request.
+func (all Pages) WithRetry() Pages {
 	all = slices.Clone(all)
 	for n := range all {
 		all[n].isDue = true

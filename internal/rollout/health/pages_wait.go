@@ -90,7 +90,7 @@ func (w *pageWait) beginVisit(ctx context.Context) error {
 		return errNoTurn
 	}
 
-	w.visit = page.StartProbe(ctx, c.Visitor.Dial(s.Target()), s.yardstick().Working().Afresh().Updated(s.Visits.Answers), noLimit)
+	w.visit = page.StartProbe(ctx, c.Visitor.Dial(s.Target()), s.yardstick().Working().WithRetry().Updated(s.Visits.Answers), noLimit)
 	return nil
 }
 
