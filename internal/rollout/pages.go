@@ -115,7 +115,7 @@ func (e *Engine) foreseePagesOf(ctx context.Context, a Planned, i *inventory.Ins
 
 // oldPages asks the instance of an old version. If a part of its group is down, as after an interrupted update, the recorded answers count.
 func (e *Engine) oldPages(ctx context.Context, a Planned, i *inventory.Instance, recorded page.Pages, partlyDown bool, limit time.Duration) page.Pages {
-	if partlyDown && recorded.CanJudge() {
+	if partlyDown && recorded.HaveRequirements() {
 		return recorded
 	}
 

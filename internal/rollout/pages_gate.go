@@ -47,7 +47,7 @@ func (e *Engine) downBackends(ctx context.Context, want plan.Request, seen inven
 // awaitKeptPages waits for the pages of the instances that stay.
 func awaitKeptPages(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
-		if rep.Creates() || !rep.next.Pages.CanJudge() {
+		if rep.Creates() || !rep.next.Pages.HaveRequirements() {
 			continue
 		}
 		if err := r.awaitPagesOfKept(ctx, rep); err != nil {

@@ -59,7 +59,7 @@ func (c Change) gateNotice(all []judged) app.Warnings {
 	var lines []string
 	for _, s := range all {
 		line := strings.Join(s.demands(), ", and ")
-		if broken := s.pages.Broken(); len(broken) > 0 && len(s.pages.Demands()) == 0 && isUpdated(s) {
+		if broken := s.pages.Broken(); len(broken) > 0 && len(s.pages.RequirementsText()) == 0 && isUpdated(s) {
 			line += fmt.Sprintf(". Its %s %s now, so it proves nothing", broken[0], broken[0].ResponseText())
 		}
 		if line != "" {
@@ -71,9 +71,9 @@ func (c Change) gateNotice(all []judged) app.Warnings {
 
 func (s judged) demands() []string {
 	if s.gate.Text == "" {
-		return s.pages.Demands()
+		return s.pages.RequirementsText()
 	}
-	return append([]string{s.gate.Text}, slices.DeleteFunc(s.pages.Demands(), func(text string) bool { return text == s.gate.Text })...)
+	return append([]string{s.gate.Text}, slices.DeleteFunc(s.pages.RequirementsText(), func(text string) bool { return text == s.gate.Text })...)
 }
 
 // weakGateNotice names the services whose failure may go unnoticed. If an update can damage data that way, it is a warning of its own.

@@ -159,8 +159,8 @@ func (all Pages) Updated(newer Pages) Pages {
 	return all
 }
 
-// Demands says for a plan what the pages ask of a new version.
-func (all Pages) Demands() (texts []string) {
+// RequirementsText says for a plan what the pages ask of a new version.
+func (all Pages) RequirementsText() (texts []string) {
 	for _, p := range all {
 		switch {
 		case p.Works():
@@ -190,8 +190,8 @@ func (p Page) demand() string {
 	return text
 }
 
-// CanJudge reports whether the pages ask anything of a new version.
-func (all Pages) CanJudge() bool {
+// HaveRequirements reports whether the pages ask anything of a new version.
+func (all Pages) HaveRequirements() bool {
 	return slices.ContainsFunc(all, func(p Page) bool { return p.Works() || p.NeedsTCP || p.NeedsUDP })
 }
 

@@ -46,7 +46,7 @@ func (u Update) Warnings() []inventory.Problem {
 	var p inventory.Problem
 	switch {
 	case hasPages && u.HasDowntime:
-		demands := strings.Join(u.Pages.Demands(), ", and ")
+		demands := strings.Join(u.Pages.RequirementsText(), ", and ")
 		p = inventory.Warning(GateTitle, "the new instance passes if it is healthy, and %s", demands).As(app.Routine)
 	case hasPages, !usesImage(u.Kind, u.App), len(c.Command) > 0:
 		return nil

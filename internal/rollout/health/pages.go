@@ -56,7 +56,7 @@ func (s *Subject) yardstick() page.Pages {
 
 // AskPages checks the pages and the ports once.
 func (c *Checker) AskPages(ctx context.Context, s *Subject) error {
-	if !s.yardstick().CanJudge() {
+	if !s.yardstick().HaveRequirements() {
 		return nil
 	}
 	if err := c.findAddress(ctx, s); err != nil {
@@ -103,7 +103,7 @@ func (s *Subject) note(v verdict.Verdict) error {
 
 // AwaitPages returns after one request if the pages work. Otherwise the software may be migrating its data, and must pass a whole gate with them.
 func (c *Checker) AwaitPages(ctx context.Context, s *Subject) error {
-	if !s.yardstick().CanJudge() {
+	if !s.yardstick().HaveRequirements() {
 		return nil
 	}
 
