@@ -38,7 +38,7 @@ type Clustered interface {
 type SkewChecker interface {
 	// CheckSkew checks the App's version against those of the other Apps, during the plan and again before the apply. It returns an
 	// error if it can't read a version. The `planned` map has the versions of the Apps in the same plan, keyed by App name.
-	CheckSkew(ctx context.Context, c Cluster, planned map[string]string) (version.Verdict, error)
+	CheckSkew(ctx context.Context, c Cluster, planned map[string]string) (version.Compatibility, error)
 }
 
 // Recoverer is a Clustered type that needs all its instances to recover from a complete outage. The engine starts all stopped

@@ -7,7 +7,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Upgrader is implemented by Clustered App types that can convert their data for a new major version (see version.Verdict). The engine
+// Upgrader is implemented by Clustered App types that can convert their data for a new major version (see version.Compatibility). The engine
 // converts a copy of the primary's volumes in a helper: a temporary instance that runs the new image and has no network.
 type Upgrader interface {
 	// CheckUpgrade finds the primary. It returns an error if the primary has state that an upgrade can't preserve. It must be

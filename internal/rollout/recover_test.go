@@ -33,11 +33,11 @@ func (p controlPlane) Healthy(context.Context, renderer.Look, renderer.App, rend
 	return p.answers()
 }
 
-func (p controlPlane) CheckSkew(_ context.Context, c renderer.Cluster, _ map[string]string) (version.Verdict, error) {
+func (p controlPlane) CheckSkew(_ context.Context, c renderer.Cluster, _ map[string]string) (version.Compatibility, error) {
 	if err := p.answers(); err != nil {
-		return version.Verdict{}, err
+		return version.Compatibility{}, err
 	}
-	return version.Verdict{Allowed: c.App.Version != "1.2.0", Reason: "a worker is too old"}, nil
+	return version.Compatibility{Allowed: c.App.Version != "1.2.0", Reason: "a worker is too old"}, nil
 }
 
 func TestStoppedClusterIsStartedBeforeItsVersionsAreChecked(t *testing.T) {

@@ -39,7 +39,7 @@ func collationCaution(from, to string) string {
 
 // WithImages adds a policy's caution about a change between two images, which are given as references or as tags. A major upgrade
 // needs none, because it rebuilds the affected indexes.
-func (v Verdict) WithImages(p *Policy, from, to string) Verdict {
+func (v Compatibility) WithImages(p *Policy, from, to string) Compatibility {
 	s := p.orDefault()
 	if s.images == nil || !v.Allowed || v.Upgrade {
 		return v

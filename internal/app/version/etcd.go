@@ -15,7 +15,7 @@ const (
 
 // etcdStep follows etcd's manual. Upgrades stay within a minor release or go to the next one ("Upgrading etcd clusters and applications":
 // skipping one "will likely fail"). A downgrade to the previous minor release is possible from 3.6 on.
-func etcdStep(from, to Version) Verdict {
+func etcdStep(from, to Version) Compatibility {
 	f, t := from.Number(1), to.Number(1)
 	back := fmt.Sprintf("Create a new App with etcd %s and restore a snapshot taken by etcd %s", to.Series(2), to.Series(2))
 	switch {

@@ -11,7 +11,7 @@ var (
 
 // controlPlaneStep allows upgrades by at most one minor release, as the policy requires. It refuses downgrades to an older
 // minor release, which the policy doesn't mention.
-func controlPlaneStep(from, to Version) Verdict {
+func controlPlaneStep(from, to Version) Compatibility {
 	f, t := from.Number(1), to.Number(1)
 	switch {
 	case from.Number(0) != to.Number(0):
@@ -27,7 +27,7 @@ func controlPlaneStep(from, to Version) Verdict {
 
 // workerStep allows a change if one control plane could support both versions. It also allows downgrades, because a worker is drained and
 // recreated. Skew checks the actual control plane.
-func workerStep(from, to Version) Verdict {
+func workerStep(from, to Version) Compatibility {
 	older, newer := from, to
 	if to.compareSoftware(from) < 0 {
 		older, newer = to, from
@@ -49,7 +49,7 @@ func workerStep(from, to Version) Verdict {
 
 // Skew checks whether a control plane supports a worker's version. If the API servers run different versions, call it for each. Versions
 // that can't be compared are allowed with a warning.
-func Skew(controlPlane, worker string) Verdict {
+func Skew(controlPlane, worker string) Compatibility {
 	c, err := Parse(controlPlane)
 	if err != nil {
 		return allowWith("could not check whether the control plane supports the worker, because the version of the control plane is not recognized: %s", err)
@@ -86,6 +86,6 @@ func oldestFor(controlPlane Version) int64 {
 	return controlPlane.Number(1) - 3
 }
 
-func otherKubernetes(a, b Version) Verdict {
+func otherKubernetes(a, b Version) Compatibility {
 	return refuse("Create a new cluster", "different major versions of Kubernetes are not supported: %s and %s", a, b)
 }

@@ -35,7 +35,7 @@ func (s series) next() series {
 
 // mariadbStep allows an upgrade to the next release series, or to the next series with long-term support. It allows downgrades only within
 // a series. See MariaDB's manual: "General Upgrade Information" and "Downgrading MariaDB".
-func mariadbStep(from, to Version) Verdict {
+func mariadbStep(from, to Version) Compatibility {
 	f, t := series{from.Number(0), from.Number(1)}, series{to.Number(0), to.Number(1)}
 	if t.compare(f) < 0 {
 		return refuse(fmt.Sprintf("Create a new App with MariaDB %s and restore a dump, or a backup taken with MariaDB %s", t, t),

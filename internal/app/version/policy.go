@@ -12,7 +12,7 @@ type Policy struct {
 	// oneWay means that an upgrade is final as soon as one cluster member runs the new version.
 	oneWay bool
 	// step decides whether a version change is supported. If it is nil, all changes are.
-	step func(from, to Version) Verdict
+	step func(from, to Version) Compatibility
 	// parse replaces Parse, unless it is nil.
 	parse func(text string) (Version, error)
 	// images returns a caution about a change from one image to another, or "". It may be nil.

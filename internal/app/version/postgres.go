@@ -44,7 +44,7 @@ const (
 // postgresStep sets Verdict.Upgrade between major versions, because they can't replicate from each other or use the same data
 // directory. Within a major version, "minor releases never change the internal storage format and are always compatible with earlier and
 // later minor releases" (PostgreSQL's manual, "Upgrading a PostgreSQL Cluster"), so downgrades work too.
-func postgresStep(from, to Version) Verdict {
+func postgresStep(from, to Version) Compatibility {
 	const wayOut = "Create a new App with the new version, copy the data with pg_dump or logical replication, and then switch the clients to the new App"
 	f, t := from.Series(postgresMajor(from)), to.Series(postgresMajor(to))
 	switch {

@@ -5,7 +5,7 @@ var Prometheus = &Policy{major: leading(1), minor: 2, noun: "major version", ste
 
 // prometheusStep refuses downgrades to releases that can't read the data: "a Prometheus v3 TSDB can only be read by a Prometheus v2.55 or
 // newer" (Prometheus' "3.0 migration guide"). 2.53.5 and later 2.53 releases can read it too.
-func prometheusStep(from, to Version) Verdict {
+func prometheusStep(from, to Version) Compatibility {
 	switch {
 	case from.Number(0) >= 3 && !reads3(to):
 		return refuse("Use 2.55 or 2.53.5, or create a new App with an empty volume",

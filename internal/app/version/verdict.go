@@ -2,9 +2,9 @@ package version
 
 import "fmt"
 
-// Verdict reports whether a version change is supported: the new version must work with the existing data, and with cluster members that
+// Compatibility reports whether a version change is supported: the new version must work with the existing data, and with cluster members that
 // still run the old version.
-type Verdict struct {
+type Compatibility struct {
 	Allowed bool
 	Reason  string // if not allowed: the reason, as a clause
 	WayOut  string // if not allowed: what to do instead, as a sentence without a full stop
@@ -15,7 +15,7 @@ type Verdict struct {
 }
 
 // Refusal returns why the change is refused and what to do instead, or "" if it is allowed.
-func (v Verdict) Refusal() string {
+func (v Compatibility) Refusal() string {
 	if v.Allowed {
 		return ""
 	}
@@ -24,7 +24,7 @@ func (v Verdict) Refusal() string {
 
 // CheckStep checks whether a policy supports a version change. It allows versions that can't be compared, leaving that decision to
 // package plan.
-func CheckStep(p *Policy, from, to string) Verdict {
+func CheckStep(p *Policy, from, to string) Compatibility {
 	f, err := ParseFor(p, from)
 	if err != nil {
 		return allowed
@@ -43,18 +43,18 @@ func CanRollBack(p *Policy, upgraded, to string) bool {
 	return !s.oneWay || change != Downgrade || CheckStep(p, upgraded, to).Allowed
 }
 
-// allowed is the Verdict for a supported change that needs no warning.
-var allowed = Verdict{Allowed: true}
+// allowed is the Compatibility for a supported change that needs no warning.
+var allowed = Compatibility{Allowed: true}
 
-func refuse(wayOut, reason string, args ...any) Verdict {
-	return Verdict{Reason: fmt.Sprintf(reason, args...), WayOut: wayOut}
+func refuse(wayOut, reason string, args ...any) Compatibility {
+	return Compatibility{Reason: fmt.Sprintf(reason, args...), WayOut: wayOut}
 }
 
-func allowWith(caution string, args ...any) Verdict {
-	return Verdict{Allowed: true, Caution: fmt.Sprintf(caution, args...)}
+func allowWith(caution string, args ...any) Compatibility {
+	return Compatibility{Allowed: true, Caution: fmt.Sprintf(caution, args...)}
 }
 
-func (p *Policy) check(from, to Version) Verdict {
+func (p *Policy) check(from, to Version) Compatibility {
 	if p.step == nil {
 		return allowed
 	}

@@ -113,13 +113,13 @@ func (ControlPlane) Reload(ctx context.Context, m renderer.Machine, a renderer.A
 }
 
 // CheckSkew implements renderer.SkewChecker. It also checks Nodes that Terraform doesn't manage.
-func (ControlPlane) CheckSkew(ctx context.Context, c renderer.Cluster, _ map[string]string) (version.Verdict, error) {
+func (ControlPlane) CheckSkew(ctx context.Context, c renderer.Cluster, _ map[string]string) (version.Compatibility, error) {
 	var nodes struct{ Items []node }
 	if !c.Forming {
 		api := clientFor(c.Look, others(c)...)
 		defer api.close()
 		if err := api.get(ctx, "/api/v1/nodes", &nodes); err != nil {
-			return version.Verdict{}, err
+			return version.Compatibility{}, err
 		}
 	}
 	for _, server := range others(c) {
@@ -135,13 +135,13 @@ func (ControlPlane) CheckSkew(ctx context.Context, c renderer.Cluster, _ map[str
 			return v, nil
 		}
 	}
-	return version.Verdict{Allowed: true}, nil
+	return version.Compatibility{Allowed: true}, nil
 }
 
 // checkStep checks whether an API server may change to the App's version, and closes the client. It asks the server for its
 // current version. The version recorded on the instance can be wrong, because editing only the App's version argument doesn't
 // replace the instance.
-func checkStep(ctx context.Context, api *client, a renderer.App) version.Verdict {
+func checkStep(ctx context.Context, api *client, a renderer.App) version.Compatibility {
 	defer api.close()
 	running, _ := api.version(ctx) // a server that is down must not block its own replacement
 	return version.CheckStep(version.KubernetesControlPlane, running, a.Version)

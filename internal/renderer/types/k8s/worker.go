@@ -91,7 +91,7 @@ func (Worker) client(a renderer.App, look renderer.Look) *client {
 
 // CheckSkew implements renderer.SkewChecker. It queries all ready API servers, because their versions can differ after a failed
 // upgrade.
-func (w Worker) CheckSkew(ctx context.Context, c renderer.Cluster, planned map[string]string) (version.Verdict, error) {
+func (w Worker) CheckSkew(ctx context.Context, c renderer.Cluster, planned map[string]string) (version.Compatibility, error) {
 	upstream, hasUpstream := c.App.Upstreams[controlPlaneUpstream]
 	if v, ok := planned[upstream.App]; ok {
 		return version.Skew(v, c.App.Version), nil
@@ -99,7 +99,7 @@ func (w Worker) CheckSkew(ctx context.Context, c renderer.Cluster, planned map[s
 	api := w.client(c.App, c.Look)
 	defer api.close()
 	if !hasUpstream && api.kubeconfig == "" {
-		return version.Verdict{}, errors.New("no Kubernetes cluster is configured: set the upstream control_plane or the secret kubeconfig")
+		return version.Compatibility{}, errors.New("no Kubernetes cluster is configured: set the upstream control_plane or the secret kubeconfig")
 	}
 	running, err := api.version(ctx)
 	verdict := version.Skew(running, c.App.Version)
