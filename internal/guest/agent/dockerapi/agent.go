@@ -149,7 +149,7 @@ func (a *Agent) follow(ctx context.Context, changed <-chan struct{}) {
 }
 
 func (a *Agent) trySurvey(ctx context.Context) bool {
-	err := a.Survey(ctx)
+	err := a.Poll(ctx)
 	if err != nil && ctx.Err() == nil {
 		a.log.Print("could not list the instances, so the answers stay as they are: ", err)
 	}

@@ -44,8 +44,8 @@ type leased struct {
 	started, asked time.Time
 }
 
-// Survey replaces the picture, and tells the difference to the subscribers. After an error, the picture stays.
-func (a *Agent) Survey(ctx context.Context) error {
+// Poll replaces the picture, and tells the difference to the subscribers. After an error, the picture stays.
+func (a *Agent) Poll(ctx context.Context) error {
 	ctx, stop := context.WithTimeout(ctx, surveyLimit)
 	defer stop()
 	all, err := a.incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})

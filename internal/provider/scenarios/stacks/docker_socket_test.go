@@ -52,14 +52,14 @@ func addSocket(w *World) (*socketClient, string) {
 	listener := httptest.NewUnstartedServer(nil).Listener
 	c.url = "http://" + listener.Addr().String()
 	go func() { _ = c.agent.Serve(w.T.Context(), listener) }()
-	w.Must(c.agent.Survey(w.T.Context()))
+	w.Must(c.agent.Poll(w.T.Context()))
 
 	exec := w.Incus.OnExec
 	w.Incus.OnExec = func(ctx context.Context, command incustest.Command) (incus.ExecResult, error) {
 		if len(command.Command) < 2 || command.Command[1] != listing.CheckClosed {
 			return exec(ctx, command)
 		}
-		_ = c.agent.Survey(ctx) // the check fails without it
+		_ = c.agent.Poll(ctx) // the check fails without it
 		return incus.ExecResult{}, c.agent.CheckClosed(ctx, command.Command[2:], func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", listener.Addr().String())
 		})
@@ -82,7 +82,7 @@ func (c *socketClient) get(path string) string {
 // lists surveys, and fails unless exactly these containers run. Each has its name, its label "rule", and whether it is closed.
 func (c *socketClient) lists(want string) {
 	c.T.Helper()
-	_ = c.agent.Survey(c.T.Context()) // Incus may be offline
+	_ = c.agent.Poll(c.T.Context()) // Incus may be offline
 	var all []container.Summary
 	if err := json.Unmarshal([]byte(c.get("/containers/json")), &all); err != nil {
 		c.T.Error(err)
