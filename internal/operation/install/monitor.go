@@ -96,8 +96,8 @@ func (m Monitor) Read(ctx context.Context) (state string, warnings app.Warnings,
 	}
 
 	for _, a := range s.served() {
-		ledger := monitor.LedgerOf(a.Config)
-		for _, text := range ledger.Complaints() {
+		ledger := monitor.AlertStateOf(a.Config)
+		for _, text := range ledger.DeliveryErrors() {
 			warnings = append(warnings, app.Warning{Title: "Monitor can't report", Text: text + ". Check the URL, and the network of the monitor."})
 		}
 	}
@@ -153,9 +153,9 @@ func (m Monitor) awaitGreetings(ctx context.Context) (complaints []string, err e
 	if err != nil {
 		return nil, err
 	}
-	ledger := monitor.LedgerOf(raw.Config)
+	ledger := monitor.AlertStateOf(raw.Config)
 	maps.DeleteFunc(ledger.Outboxes, func(_ string, box *monitor.Outbox) bool { return box == nil || box.Greeted })
-	return ledger.Complaints(), nil
+	return ledger.DeliveryErrors(), nil
 }
 
 // prepare returns the request for a new monitor. That starts last and stops first, so that a reboot is no trouble.

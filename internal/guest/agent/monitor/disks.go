@@ -214,7 +214,7 @@ func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.Ga
 }
 
 // subjectsAmong returns those mounts of one disk that were reported, or else its first.
-func (l *Ledger) subjectsAmong(mounts []string) []string {
+func (l *AlertState) subjectsAmong(mounts []string) []string {
 	open := slices.DeleteFunc(slices.Clone(mounts), func(name string) bool { return l.Open[name].Kind != full })
 	if len(open) > 0 {
 		return open

@@ -14,8 +14,8 @@ import (
 // ledgerKey is a note of the monitor's instance, and no tag: a new instance inherits it.
 const ledgerKey = "user.monitor.ledger"
 
-// Ledger records the open troubles of a monitor, and its unsent reports. The JSON names in this file are part of app.Format.
-type Ledger struct {
+// AlertState records the open troubles of a monitor, and its unsent reports. The JSON names in this file are part of app.Format.
+type AlertState struct {
 	Open     map[string]Trouble `json:"open,omitempty"`     // by subject
 	Outboxes map[string]*Outbox `json:"outboxes,omitempty"` // by the argument of the receiver
 
@@ -87,14 +87,14 @@ type Report struct {
 	Left int    `json:"left,omitempty"` // the troubles that are open after it
 }
 
-// LedgerOf reads the ledger in the configuration of a monitor's instance.
-func LedgerOf(config map[string]string) *Ledger {
-	l := &Ledger{Open: map[string]Trouble{}, Outboxes: map[string]*Outbox{}, suspected: map[string]Trouble{}, ended: map[string]Trouble{}}
+// AlertStateOf reads the ledger in the configuration of a monitor's instance.
+func AlertStateOf(config map[string]string) *AlertState {
+	l := &AlertState{Open: map[string]Trouble{}, Outboxes: map[string]*Outbox{}, suspected: map[string]Trouble{}, ended: map[string]Trouble{}}
 	_ = json.Unmarshal([]byte(config[ledgerKey]), l) // a new monitor has none
 	return l
 }
 
-func (l *Ledger) text() string {
+func (l *AlertState) text() string {
 	text, _ := json.Marshal(l) // can't fail for strings, numbers and the present time
 	return string(text)
 }
@@ -102,13 +102,13 @@ func (l *Ledger) text() string {
 // maxReports limits the note. One service that fails and recovers each three minutes fills it in a day.
 const maxReports = 1000
 
-func (l *Ledger) outbox(argument string) *Outbox {
+func (l *AlertState) outbox(argument string) *Outbox {
 	l.Outboxes[argument] = cmp.Or(l.Outboxes[argument], &Outbox{})
 	return l.Outboxes[argument]
 }
 
 // queue adds a report. A full outbox drops the oldest ones, and says so.
-func (l *Ledger) queue(argument string, r Report) {
+func (l *AlertState) queue(argument string, r Report) {
 	box := l.outbox(argument)
 	box.Reports = append(box.Reports, r)
 	if len(box.Reports) > maxReports {
@@ -133,15 +133,15 @@ func (b *Outbox) next() []Report {
 }
 
 // Problems returns the open troubles.
-func (l *Ledger) Problems() (all []string) {
+func (l *AlertState) Problems() (all []string) {
 	for _, subject := range slices.Sorted(maps.Keys(l.Open)) {
 		all = append(all, l.Open[subject].String())
 	}
 	return all
 }
 
-// Complaints returns why the receivers don't get their requests.
-func (l *Ledger) Complaints() (all []string) {
+// DeliveryErrors returns why the receivers don't get their requests.
+func (l *AlertState) DeliveryErrors() (all []string) {
 	for _, argument := range slices.Sorted(maps.Keys(l.Outboxes)) {
 		if box := l.Outboxes[argument]; box != nil && box.Failure != "" {
 			all = append(all, fmt.Sprintf("could not call %s: %s. Waiting reports: %d", argument, box.Failure, len(box.Reports)))

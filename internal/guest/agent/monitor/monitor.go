@@ -49,8 +49,8 @@ type Monitor struct {
 	Env
 	receivers []receiver
 
-	ledger *Ledger // nil until the note was read
-	saved  string  // the note, as far as this process knows it
+	ledger *AlertState // nil until the note was read
+	saved  string      // the note, as far as this process knows it
 	starts map[string]starts
 	exits  map[string]exit
 	visits map[string]*visits // by instance
@@ -131,7 +131,7 @@ func (m *Monitor) load(self incus.Instance) {
 	}
 
 	m.saved = self.Config[ledgerKey]
-	m.ledger = LedgerOf(self.Config)
+	m.ledger = AlertStateOf(self.Config)
 	maps.DeleteFunc(m.ledger.Outboxes, func(argument string, _ *Outbox) bool {
 		return !slices.ContainsFunc(m.receivers, func(to receiver) bool { return to.argument() == argument })
 	})

@@ -36,7 +36,7 @@ func (t Trouble) quiet() time.Duration {
 }
 
 // note returns the reports that follow from a look. The beginnings come first, so that a receiver doesn't turn green in between.
-func (l *Ledger) note(seen sight, now time.Time) (reports []Report) {
+func (l *AlertState) note(seen sight, now time.Time) (reports []Report) {
 	maps.DeleteFunc(l.suspected, func(subject string, t Trouble) bool { return seen.troubles[subject].Kind != t.Kind })
 	maps.DeleteFunc(l.ended, func(_ string, t Trouble) bool { return now.Sub(t.gone) > longQuiet })
 
@@ -57,7 +57,7 @@ func (l *Ledger) note(seen sight, now time.Time) (reports []Report) {
 }
 
 // begins opens a trouble that has lasted long enough, and reports whether that is news.
-func (l *Ledger) begins(subject string, t Trouble, now time.Time) bool {
+func (l *AlertState) begins(subject string, t Trouble, now time.Time) bool {
 	open, isOpen := l.Open[subject]
 	if open.Kind == t.Kind {
 		open.Calm = t.Calm
@@ -86,7 +86,7 @@ func (l *Ledger) begins(subject string, t Trouble, now time.Time) bool {
 }
 
 // ends closes a trouble that has been gone for long enough.
-func (l *Ledger) ends(subject string, seen sight, now time.Time) bool {
+func (l *AlertState) ends(subject string, seen sight, now time.Time) bool {
 	t := l.Open[subject]
 	t.gone = cmp.Or(t.gone, now)
 	if _, lasts := seen.troubles[subject]; lasts || seen.hides(t) {

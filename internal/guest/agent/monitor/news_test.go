@@ -17,7 +17,7 @@ func TestATroubleThatComesAndGoesIsOne(t *testing.T) {
 		"one that fails each hour":                     {strings.Repeat(calm(time.Hour)+"s", 4) + calm(90*time.Second), "PRPRPRPR"},
 		"a service that is stopped four times":         {strings.Repeat("d"+calm(90*time.Second), 4), "PRPRPRPR"},
 	} {
-		l, got := LedgerOf(nil), ""
+		l, got := AlertStateOf(nil), ""
 		for n, look := range c.looks {
 			seen := sight{troubles: map[string]Trouble{}}
 			if k, is := kinds[look]; is {

@@ -49,7 +49,7 @@ func TestEachReceiverGetsTheRequestsOfItsAPI(t *testing.T) {
 }
 
 func TestAFullOutboxSaysThatItHasDroppedReports(t *testing.T) {
-	l := LedgerOf(nil)
+	l := AlertStateOf(nil)
 	for range maxReports + 5 {
 		l.queue("ping_url", Report{Text: "PROBLEM since today: web is stopped."})
 	}

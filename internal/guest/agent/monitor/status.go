@@ -58,7 +58,7 @@ func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 		lines = append(lines, fmt.Sprintf("network %s: %s", use.Name, use))
 	}
 	lines = append(lines, m.diskLines(ctx, p, pools)...)
-	_, err = fmt.Fprintf(output, "\n%s\n", strings.Join(slices.Concat(lines, m.ledger.Problems(), m.ledger.Complaints()), "\n"))
+	_, err = fmt.Fprintf(output, "\n%s\n", strings.Join(slices.Concat(lines, m.ledger.Problems(), m.ledger.DeliveryErrors()), "\n"))
 	return err
 }
 

@@ -51,7 +51,7 @@ type Row struct {
 func Survey(ctx context.Context, server *incus.Client, checker redundancy.Checker, lockProject string, apps ...string) (Overview, error) {
 	settings := backup.Settings{Project: server.Project(), LockProject: lockProject}
 	m := New(backup.Secrets{Settings: settings}, Env{Incus: server, Clock: retry.SystemClock{}, Log: log.New(io.Discard, "", 0), Checker: checker})
-	m.ledger = LedgerOf(nil)
+	m.ledger = AlertStateOf(nil)
 	p, err := m.readProject(ctx)
 	if err != nil {
 		return Overview{}, err
@@ -148,13 +148,13 @@ func (p project) only(apps []string) project {
 // addMonitored takes from a monitor what is slow to find out, and whether it can report.
 func (p project) addMonitored(s sight) {
 	for _, raw := range p.Where(func(raw incus.Instance) bool { return raw.Running() }) {
-		ledger := LedgerOf(raw.Config)
+		ledger := AlertStateOf(raw.Config)
 		for subject, t := range ledger.Open {
 			if t.Kind == pageless || t.Kind == full {
 				s.troubles[subject] = t
 			}
 		}
-		for _, text := range ledger.Complaints() {
+		for _, text := range ledger.DeliveryErrors() {
 			s.troubles[raw.Name+text] = Trouble{Text: raw.Name + ": " + text}
 		}
 	}
