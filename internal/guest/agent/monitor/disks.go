@@ -207,7 +207,7 @@ func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.Ga
 	for disk, r := range latest {
 		for _, name := range m.ledger.subjectsAmong(mounts[disk]) {
 			if m.isDiskFull(name, r.Space) {
-				s.troubles[name] = Trouble{Kind: full, Text: describeFull(name, r.Space), Scopes: scopes[name]}
+				s.troubles[name] = Alert{Kind: full, Text: describeFull(name, r.Space), Scopes: scopes[name]}
 			}
 		}
 	}

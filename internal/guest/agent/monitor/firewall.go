@@ -20,6 +20,6 @@ func (m *Monitor) lookAtFirewall(ctx context.Context, p project, s sight) {
 	})
 	if len(lost) > 0 {
 		const text = "the server's firewall has lost the rules of Incus, so stacks are not isolated. `homelabops status` tells more"
-		s.troubles["firewall"] = Trouble{Kind: flushed, Text: text, Scopes: []string{scope, allNodes}, grace: lockGrace, full: lost.Describe()}
+		s.troubles["firewall"] = Alert{Kind: flushed, Text: text, Scopes: []string{scope, allNodes}, grace: lockGrace, full: lost.Describe()}
 	}
 }

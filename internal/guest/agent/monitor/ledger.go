@@ -16,15 +16,15 @@ const ledgerKey = "user.monitor.ledger"
 
 // AlertState records the open troubles of a monitor, and its unsent reports. The JSON names in this file are part of app.Format.
 type AlertState struct {
-	Open     map[string]Trouble `json:"open,omitempty"`     // by subject
+	Open     map[string]Alert   `json:"open,omitempty"`     // by subject
 	Outboxes map[string]*Outbox `json:"outboxes,omitempty"` // by the argument of the receiver
 
-	suspected map[string]Trouble // seen, but not yet for long enough
-	ended     map[string]Trouble // within longQuiet
+	suspected map[string]Alert // seen, but not yet for long enough
+	ended     map[string]Alert // within longQuiet
 }
 
-// Trouble describes the problem of one subject: a replica, an update, a node, a pool, a disk, a backup or Incus.
-type Trouble struct {
+// Alert describes the problem of one subject: a replica, an update, a node, a pool, a disk, a backup or Incus.
+type Alert struct {
 	Kind  kind      `json:"kind"`
 	Text  string    `json:"text"`
 	Since time.Time `json:"since"`
@@ -45,7 +45,7 @@ type Trouble struct {
 }
 
 // String returns the report of its beginning.
-func (t Trouble) String() string {
+func (t Alert) String() string {
 	return fmt.Sprintf("PROBLEM since %s: %s.", backup.When(t.Since), t.Text)
 }
 
@@ -89,7 +89,7 @@ type Report struct {
 
 // AlertStateOf reads the ledger in the configuration of a monitor's instance.
 func AlertStateOf(config map[string]string) *AlertState {
-	l := &AlertState{Open: map[string]Trouble{}, Outboxes: map[string]*Outbox{}, suspected: map[string]Trouble{}, ended: map[string]Trouble{}}
+	l := &AlertState{Open: map[string]Alert{}, Outboxes: map[string]*Outbox{}, suspected: map[string]Alert{}, ended: map[string]Alert{}}
 	_ = json.Unmarshal([]byte(config[ledgerKey]), l) // a new monitor has none
 	return l
 }

@@ -23,7 +23,7 @@ func (m *Monitor) lookAtNetworks(ctx context.Context, p project, s sight) []addr
 		subject, owner := "network "+use.Name, app.NetworkOwner(use.Name)
 		if m.isFull(subject, use.Percent()) {
 			text := fmt.Sprintf("%s is nearly full, and an update needs free addresses: %s", subject, use)
-			s.troubles[subject] = Trouble{Kind: full, Text: text, Scopes: []string{scope}}
+			s.troubles[subject] = Alert{Kind: full, Text: text, Scopes: []string{scope}}
 		}
 
 		for _, node := range p.nodesWithoutLink(use.Name) {
@@ -32,7 +32,7 @@ func (m *Monitor) lookAtNetworks(ctx context.Context, p project, s sight) []addr
 				continue
 			}
 			text := fmt.Sprintf("%s has no link on node %s. Run `terraform apply`", subject, node)
-			s.troubles[subject+" on "+node] = Trouble{Kind: dead, Text: text, Scopes: []string{scope, allNodes, ofOwner(owner)}, grace: deadGrace}
+			s.troubles[subject+" on "+node] = Alert{Kind: dead, Text: text, Scopes: []string{scope, allNodes, ofOwner(owner)}, grace: deadGrace}
 		}
 	}
 	return uses

@@ -20,12 +20,12 @@ const (
 	longQuiet = 30 * time.Minute
 )
 
-func (t Trouble) isOfCheck() bool { return t.Kind == sick || t.Kind == pageless }
+func (t Alert) isOfCheck() bool { return t.Kind == sick || t.Kind == pageless }
 
-func (t Trouble) flaps() bool { return t.Relapses >= 2 }
+func (t Alert) flaps() bool { return t.Relapses >= 2 }
 
 // quiet returns how long a trouble must be gone.
-func (t Trouble) quiet() time.Duration {
+func (t Alert) quiet() time.Duration {
 	switch {
 	case t.flaps():
 		return longQuiet
@@ -37,8 +37,8 @@ func (t Trouble) quiet() time.Duration {
 
 // note returns the reports that follow from a look. The beginnings come first, so that a receiver doesn't turn green in between.
 func (l *AlertState) note(seen sight, now time.Time) (reports []Report) {
-	maps.DeleteFunc(l.suspected, func(subject string, t Trouble) bool { return seen.troubles[subject].Kind != t.Kind })
-	maps.DeleteFunc(l.ended, func(_ string, t Trouble) bool { return now.Sub(t.gone) > longQuiet })
+	maps.DeleteFunc(l.suspected, func(subject string, t Alert) bool { return seen.troubles[subject].Kind != t.Kind })
+	maps.DeleteFunc(l.ended, func(_ string, t Alert) bool { return now.Sub(t.gone) > longQuiet })
 
 	for _, subject := range slices.Sorted(maps.Keys(seen.troubles)) {
 		if l.begins(subject, seen.troubles[subject], now) {
@@ -57,7 +57,7 @@ func (l *AlertState) note(seen sight, now time.Time) (reports []Report) {
 }
 
 // begins opens a trouble that has lasted long enough, and reports whether that is news.
-func (l *AlertState) begins(subject string, t Trouble, now time.Time) bool {
+func (l *AlertState) begins(subject string, t Alert, now time.Time) bool {
 	open, isOpen := l.Open[subject]
 	if open.Kind == t.Kind {
 		open.Calm = t.Calm

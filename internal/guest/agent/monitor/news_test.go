@@ -19,9 +19,9 @@ func TestATroubleThatComesAndGoesIsOne(t *testing.T) {
 	} {
 		l, got := AlertStateOf(nil), ""
 		for n, look := range c.looks {
-			seen := sight{troubles: map[string]Trouble{}}
+			seen := sight{troubles: map[string]Alert{}}
 			if k, is := kinds[look]; is {
-				seen.troubles["web"] = Trouble{Kind: k}
+				seen.troubles["web"] = Alert{Kind: k}
 			}
 			for _, r := range l.note(seen, time.Unix(0, 0).Add(time.Duration(n)*Pause)) {
 				got += r.Text[:1]

@@ -201,14 +201,14 @@ func (m *Monitor) dial(i *inventory.Instance) page.Dial {
 	}
 }
 
-// pageTrouble returns the zero Trouble unless a page or a port of an instance is broken.
-func (m *Monitor) pageTrouble(i *inventory.Instance) Trouble {
+// pageTrouble returns the zero Alert unless a page or a port of an instance is broken.
+func (m *Monitor) pageTrouble(i *inventory.Instance) Alert {
 	v := m.visits[i.Name]
 	if v == nil || len(v.faults) == 0 {
-		return Trouble{}
+		return Alert{}
 	}
 
-	t := Trouble{Kind: pageless, Text: i.Name + ": " + v.faults[0].Text, Port: v.faults[0].Port, grace: pageGrace}
+	t := Alert{Kind: pageless, Text: i.Name + ": " + v.faults[0].Text, Port: v.faults[0].Port, grace: pageGrace}
 	if m.Clock.Now().Sub(i.LastStart) < warmUp {
 		t.grace = warmUp
 	}

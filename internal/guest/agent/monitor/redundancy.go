@@ -172,7 +172,7 @@ const (
 )
 
 // redundancyTroubles returns the troubles of one App, by subject.
-func (m *Monitor) redundancyTroubles(a inventory.App, s sight) map[string]Trouble {
+func (m *Monitor) redundancyTroubles(a inventory.App, s sight) map[string]Alert {
 	found := m.checks[a.Name].cluster
 	scope := "checks of " + a.Name
 	s.unclear[scope] = found.IsUnknown || len(a.Unreachable()) > 0
@@ -186,9 +186,9 @@ func (m *Monitor) redundancyTroubles(a inventory.App, s sight) map[string]Troubl
 		s.unclear[scope] = s.unclear[scope] || member.IsStarting
 	}
 
-	troubles := map[string]Trouble{}
+	troubles := map[string]Alert{}
 	for _, p := range redundancy.Judge(a, found) {
-		t := Trouble{Kind: kind(p.Kind), Text: p.Brief(), Scopes: []string{ofOwner(a.Name), scope}, grace: problemGrace[p.Kind], full: p.String()}
+		t := Alert{Kind: kind(p.Kind), Text: p.Brief(), Scopes: []string{ofOwner(a.Name), scope}, grace: problemGrace[p.Kind], full: p.String()}
 		troubles[p.Subject] = t
 	}
 	return troubles
@@ -202,7 +202,7 @@ func membersOn(node string) string { return "members on " + node }
 // of a site, and one report is enough for that.
 func (m *Monitor) mergeCrowding(s sight) {
 	const subject = "placement"
-	var merged Trouble
+	var merged Alert
 	for _, one := range slices.Sorted(maps.Keys(s.troubles)) {
 		if t := s.troubles[one]; t.Kind == kind(redundancy.Crowded) {
 			scopes := merged.Scopes

@@ -36,7 +36,7 @@ const (
 
 // sight is one look at the server.
 type sight struct {
-	troubles map[string]Trouble // by subject
+	troubles map[string]Alert // by subject
 	// unclear has the scopes about which it can't tell. A trouble with one of them stays open.
 	unclear map[string]bool
 }
@@ -50,7 +50,7 @@ const (
 
 func ofOwner(name string) string { return "owner " + name }
 
-func (s sight) hides(t Trouble) bool {
+func (s sight) hides(t Alert) bool {
 	return s.unclear[everything] || slices.ContainsFunc(t.Scopes, func(scope string) bool { return s.unclear[scope] })
 }
 
@@ -112,12 +112,12 @@ func (p project) raw(name string) incus.Instance {
 
 // look never fails: a server that doesn't answer is a trouble.
 func (m *Monitor) look(ctx context.Context) sight {
-	s := sight{troubles: map[string]Trouble{}, unclear: map[string]bool{}}
+	s := sight{troubles: map[string]Alert{}, unclear: map[string]bool{}}
 	p, err := m.readProject(ctx)
 	if err != nil {
 		m.Log.Print(err)
 		s.unclear[everything] = true
-		s.troubles["incus"] = Trouble{Kind: silent, Text: "Incus doesn't answer", grace: silentGrace}
+		s.troubles["incus"] = Alert{Kind: silent, Text: "Incus doesn't answer", grace: silentGrace}
 		return s
 	}
 	m.load(p.self)
@@ -178,7 +178,7 @@ func (m *Monitor) lookAtNodes(ctx context.Context, p project, s sight) map[strin
 		if node.Evacuated { // a reboot is no trouble then
 			nodes[node.Name] = app.NodeEvacuated
 		} else if node.Status == app.NodeOffline {
-			t := Trouble{Kind: offline, Text: "node " + node.Name + " is offline", Scopes: []string{scope, membersOn(node.Name)}, grace: deadGrace}
+			t := Alert{Kind: offline, Text: "node " + node.Name + " is offline", Scopes: []string{scope, membersOn(node.Name)}, grace: deadGrace}
 			t.full = t.Text + ". If it is lost for good, see " + app.Manual + "guides/operate-site.md#replace-a-dead-node"
 			s.troubles["node "+node.Name] = t
 		}
@@ -203,7 +203,7 @@ func (m *Monitor) lookAtPools(ctx context.Context, pools []restore.Gauge, s sigh
 		case isOpen:
 			s.troubles[g.Name()] = open
 		default:
-			s.troubles[g.Name()] = Trouble{Kind: full, Text: g.Describe(ctx, m.Incus), Scopes: []string{allPools, allNodes}}
+			s.troubles[g.Name()] = Alert{Kind: full, Text: g.Describe(ctx, m.Incus), Scopes: []string{allPools, allNodes}}
 		}
 	}
 }
@@ -246,7 +246,7 @@ func (m *Monitor) lookAtBackups(p project, s sight) {
 			}
 			text := fmt.Sprintf("backup %s of %s %s. Last good backup: %s. `terraform plan` tells more",
 				name, owner, warnings[0].Brief, backup.When(agents.Statuses()[owner].Good))
-			s.troubles[fmt.Sprintf("backup %s of %s", name, owner)] = Trouble{Kind: unsaved, Text: text, Scopes: scopes, grace: backupGrace}
+			s.troubles[fmt.Sprintf("backup %s of %s", name, owner)] = Alert{Kind: unsaved, Text: text, Scopes: scopes, grace: backupGrace}
 		}
 	}
 }

@@ -31,12 +31,12 @@ func (m *Monitor) lookAtSockets(ctx context.Context, p project, s sight) {
 		owner := app.OwnerOf(raw.Config)
 		name, scopes := raw.Config[app.KeyApp], []string{ofOwner(owner), allNodes}
 		if p.LacksSocket(raw) { // the grace outlasts the replacement of the socket
-			s.troubles["socket of "+name] = Trouble{Kind: dead, Text: listing.MissingText(raw.Config), Scopes: scopes, grace: silentGrace}
+			s.troubles["socket of "+name] = Alert{Kind: dead, Text: listing.MissingText(raw.Config), Scopes: scopes, grace: silentGrace}
 		}
 
 		if l, _ := listing.Of(raw.Config); l.Closed && !m.isLocked(ctx, owner) {
 			text := "an interrupted update has left the routes of " + name + " closed. Run `terraform apply`"
-			s.troubles["routes of "+name] = Trouble{Kind: interrupted, Text: text, Scopes: scopes, grace: lockGrace}
+			s.troubles["routes of "+name] = Alert{Kind: interrupted, Text: text, Scopes: scopes, grace: lockGrace}
 		}
 	}
 }

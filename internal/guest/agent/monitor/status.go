@@ -25,7 +25,7 @@ func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 		return err
 	}
 	m.load(p.self)
-	unused := sight{troubles: map[string]Trouble{}, unclear: map[string]bool{}}
+	unused := sight{troubles: map[string]Alert{}, unclear: map[string]bool{}}
 	p.nodes = m.lookAtNodes(ctx, p, unused)
 	m.checkOnce(ctx, p)
 	m.visitPages(ctx, p)

@@ -57,7 +57,7 @@ func Survey(ctx context.Context, server *incus.Client, checker redundancy.Checke
 		return Overview{}, err
 	}
 
-	s := sight{troubles: map[string]Trouble{}, unclear: map[string]bool{}}
+	s := sight{troubles: map[string]Alert{}, unclear: map[string]bool{}}
 	if len(apps) > 0 {
 		p = p.only(apps)
 		m.visitPages(ctx, p)
@@ -87,10 +87,10 @@ func Survey(ctx context.Context, server *incus.Client, checker redundancy.Checke
 			switch {
 			case crashes[i.Name] && row.Health == string(launcher.Healthy): // only time can tell whether it is cured
 				since := retry.Text(m.Clock.Now().Sub(i.LastStart).Round(time.Second))
-				s.troubles[subjectOf(i)] = Trouble{Text: i.Name + " is healthy again, but its last crash was only " + since + " ago"}
+				s.troubles[subjectOf(i)] = Alert{Text: i.Name + " is healthy again, but its last crash was only " + since + " ago"}
 			case crashes[i.Name]:
 				row.Health = string(crashing)
-				s.troubles[subjectOf(i)] = Trouble{Text: i.Name + " keeps crashing"}
+				s.troubles[subjectOf(i)] = Alert{Text: i.Name + " keeps crashing"}
 			case row.Health == string(launcher.Unhealthy):
 				row.Check = m.checkOutput(ctx, p, i)
 				if t, isReported := s.troubles[subjectOf(i)]; isReported && row.Check != "" {
@@ -155,7 +155,7 @@ func (p project) addMonitored(s sight) {
 			}
 		}
 		for _, text := range ledger.DeliveryErrors() {
-			s.troubles[raw.Name+text] = Trouble{Text: raw.Name + ": " + text}
+			s.troubles[raw.Name+text] = Alert{Text: raw.Name + ": " + text}
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 // lookAtOwner is quiet while an apply has the owner's lock. After an apply that has not ended, that is the only trouble.
 func (m *Monitor) lookAtOwner(ctx context.Context, p project, owner string, s sight) {
 	scope := ofOwner(owner)
-	troubles := map[string]Trouble{}
+	troubles := map[string]Alert{}
 	wasInterrupted := false
 	for _, a := range p.apps[owner] {
 		wasInterrupted = wasInterrupted || (a.WasInterrupted() && !a.Halted())
@@ -56,7 +56,7 @@ func (m *Monitor) lookAtOwner(ctx context.Context, p project, owner string, s si
 			}
 		}
 		text := interruptedText(owner, p.apps[owner])
-		s.troubles["update of "+owner] = Trouble{Kind: interrupted, Text: text, Scopes: []string{scope, allNodes}, grace: lockGrace}
+		s.troubles["update of "+owner] = Alert{Kind: interrupted, Text: text, Scopes: []string{scope, allNodes}, grace: lockGrace}
 	default:
 		maps.Copy(s.troubles, troubles)
 	}
@@ -81,11 +81,11 @@ func interruptedText(owner string, apps []inventory.App) string {
 	return text + "Run `terraform apply`"
 }
 
-// troubleOf returns the zero Trouble for an instance that is well. isClear is false if it is neither, as while it starts.
-func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *inventory.Instance) (t Trouble, isClear bool) {
+// troubleOf returns the zero Alert for an instance that is well. isClear is false if it is neither, as while it starts.
+func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *inventory.Instance) (t Alert, isClear bool) {
 	raw := p.raw(i.Name)
 	calm, crashes := m.keepsCrashing(ctx, subject, i, raw.LastUsedAt)
-	loop := Trouble{Kind: crashing, Text: i.Name + " keeps crashing", Calm: calm}
+	loop := Alert{Kind: crashing, Text: i.Name + " keeps crashing", Calm: calm}
 	if crashes && i.Running() { // its health doesn't matter, so no file is opened in it
 		return loop, true
 	}
@@ -98,15 +98,15 @@ func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *i
 	case crashes:
 		return loop, true
 	case status == stopped, status == frozen:
-		t = Trouble{Kind: dead, Text: fmt.Sprintf("%s is %s", i.Name, status), grace: deadGrace}
+		t = Alert{Kind: dead, Text: fmt.Sprintf("%s is %s", i.Name, status), grace: deadGrace}
 		if raw.Config["volatile.last_state.power"] == "RUNNING" && raw.Location != p.self.Location { // on its own node, the monitor starts last
 			t.grace = bootGrace
 		}
 		return t, true
 	case status == lacksDevice, status == lacksShare:
-		return Trouble{Kind: dead, Text: i.Name + " " + status, grace: deadGrace}, true
+		return Alert{Kind: dead, Text: i.Name + " " + status, grace: deadGrace}, true
 	case status == string(launcher.Unhealthy):
-		return Trouble{Kind: sick, Text: i.Name + " is unhealthy"}, true
+		return Alert{Kind: sick, Text: i.Name + " is unhealthy"}, true
 	case status == pageBroken:
 		return m.pageTrouble(i), true
 	case status == string(launcher.Unknown): // its status could not be read, unless it has none
