@@ -45,7 +45,7 @@ func statusCommand(s *settings) *cobra.Command {
 		}
 
 		var overview status
-		overview.Overview, err = monitor.Survey(ctx, on.Client, on.Engine.Redundancy(), on.Engine.Leases.Project, only...)
+		overview.Overview, err = monitor.Inspect(ctx, on.Client, on.Engine.Redundancy(), on.Engine.Leases.Project, only...)
 		if err != nil {
 			return err
 		}

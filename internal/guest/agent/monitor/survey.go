@@ -47,8 +47,8 @@ type Row struct {
 	LastBackup time.Time `json:"last_backup,omitzero"`
 }
 
-// Survey looks once, without a monitor. With the names of some Apps, it looks only at their owners, and also asks their pages.
-func Survey(ctx context.Context, server *incus.Client, checker redundancy.Checker, lockProject string, apps ...string) (Overview, error) {
+// Inspect looks once, without a monitor. With the names of some Apps, it looks only at their owners, and also asks their pages.
+func Inspect(ctx context.Context, server *incus.Client, checker redundancy.Checker, lockProject string, apps ...string) (Overview, error) {
 	settings := backup.Settings{Project: server.Project(), LockProject: lockProject}
 	m := New(backup.Secrets{Settings: settings}, Env{Incus: server, Clock: retry.SystemClock{}, Log: log.New(io.Discard, "", 0), Checker: checker})
 	m.ledger = AlertStateOf(nil)
