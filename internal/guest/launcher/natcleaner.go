@@ -148,7 +148,7 @@ func (c *natCleaner) forgetStale() error {
 	var stale []trackedFlow
 	isDraining := false
 	err := eachFlow(func(f trackedFlow) {
-		switch c.view.Judge(f.Flow) {
+		switch c.view.Classify(f.Flow) {
 		case nat.Forget:
 			stale = append(stale, f)
 		case nat.Draining:

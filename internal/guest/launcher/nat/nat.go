@@ -53,27 +53,27 @@ func (v View) With(rules []Rule) View {
 	return v
 }
 
-// Rules returns the present rules for the numbers of the instance's ports. No other rule changes a Verdict.
+// Rules returns the present rules for the numbers of the instance's ports. No other rule changes a FlowAction.
 func (v View) Rules() []Rule {
 	return slices.DeleteFunc(slices.Clone(v.rules), func(r Rule) bool {
 		return !slices.ContainsFunc(v.ports, func(port Rule) bool { return port.First <= r.Last && r.First <= port.Last })
 	})
 }
 
-// Verdict says what to do with a Flow.
-type Verdict int
+// FlowAction says what to do with a Flow.
+type FlowAction int
 
 // The verdicts.
 const (
-	Keep Verdict = iota
+	Keep FlowAction = iota
 	// Forget makes the client's next packet follow the rules.
 	Forget
 	// Draining is a connection that may finish. If it is reset, its entry catches the next connection from that port for ten seconds.
 	Draining
 )
 
-// Judge leaves all flows alone that don't pass a port of the instance.
-func (v View) Judge(f Flow) Verdict {
+// Classify leaves all flows alone that don't pass a port of the instance.
+func (v View) Classify(f Flow) FlowAction {
 	// If an instance sends first, masquerading gives it the server's port, and its client's packets count as replies.
 	hasSentFirst := f.Protocol == syscall.IPPROTO_UDP && slices.Contains(v.Instance, f.Original.From.Addr())
 	switch {

@@ -36,7 +36,7 @@ func TestWhichFlowsTheServerForgets(t *testing.T) {
 		what string
 		view View
 		flow string
-		want Verdict
+		want FlowAction
 	}{
 		{"a client that has tried the closed port", open, "udp client:9 server:53 server:53 client:9", Forget},
 		{"a client of the predecessor", open, "udp client:9 server:54 next:54 client:9", Forget},
@@ -62,7 +62,7 @@ func TestWhichFlowsTheServerForgets(t *testing.T) {
 		{"a reset from its former port", open, "reset client:9 server:80 own:3000 client:9", Forget},
 		{"a connection of the predecessor", open, "connected client:9 server:80 next:8080 client:9", Keep},
 	} {
-		if got := c.view.Judge(flow(c.flow)); got != c.want {
+		if got := c.view.Classify(flow(c.flow)); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.what, got, c.want)
 		}
 	}
