@@ -25,7 +25,7 @@ type VolumeFile struct {
 	Folder   bool // a folder is created, if the path doesn't exist
 	Chmod    bool // what the path has gets Mode, and keeps its content. If it belongs to root, it also gets the owner.
 	// IfFound decides what happens if the path exists. Without it, the file is replaced.
-	IfFound func(FoundFile) Fate
+	IfFound func(FoundFile) ConflictPolicy
 
 	stream io.Reader // in place of Content
 }
@@ -33,14 +33,14 @@ type VolumeFile struct {
 // LinkPrefix begins the content that stands for a symbolic link, in a VolumeFile and a FoundFile. The target follows.
 const LinkPrefix = "\x00link to "
 
-// Fate reports whether a file that is in the way of a VolumeFile stays.
-type Fate int
+// ConflictPolicy reports whether a file that is in the way of a VolumeFile stays.
+type ConflictPolicy int
 
 // The fates.
 const (
-	Replace  Fate = iota
-	Keep          // the VolumeFile has no effect
-	SetAside      // it gets AsideSuffix, and a number if that name is taken
+	Replace  ConflictPolicy = iota
+	Keep                    // the VolumeFile has no effect
+	SetAside                // it gets AsideSuffix, and a number if that name is taken
 )
 
 // AsideSuffix ends the name of a file that was set aside.

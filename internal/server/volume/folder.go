@@ -33,7 +33,7 @@ func Untouched(found incus.FoundFile, digest string) bool {
 
 // FateOf decides what happens to the file that a volume has at the path of a local file. copied is the digest of what the provider has last
 // written there; empty for nothing.
-func FateOf(found incus.FoundFile, local renderer.File, copied string) incus.Fate {
+func FateOf(found incus.FoundFile, local renderer.File, copied string) incus.ConflictPolicy {
 	switch digest := local.Digest(); {
 	case digest == copied:
 		return incus.Keep
@@ -71,7 +71,7 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 		}
 		var inside []incus.VolumeFile
 		for _, name := range v.Want.Common.Removed {
-			inside = append(inside, incus.VolumeFile{Path: name, Remove: true, IfFound: func(found incus.FoundFile) incus.Fate {
+			inside = append(inside, incus.VolumeFile{Path: name, Remove: true, IfFound: func(found incus.FoundFile) incus.ConflictPolicy {
 				if Untouched(found, v.Want.Common.Copied[name]) {
 					return incus.Replace
 				}
@@ -88,7 +88,7 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 		}
 		for _, f := range v.Want.Common.Files {
 			entry := s.entry(f.Path, cmp.Or(modes[f.Path], renderer.Mode{FileMode: fs.FileMode(f.Permissions())}))
-			entry.Content, entry.IfFound = f.Content, func(found incus.FoundFile) incus.Fate {
+			entry.Content, entry.IfFound = f.Content, func(found incus.FoundFile) incus.ConflictPolicy {
 				if w, conflict := Conflict(v.Want, found, f); conflict {
 					s.store.Note(w)
 				}

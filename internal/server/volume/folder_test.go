@@ -15,7 +15,7 @@ func TestWhichFileOfAServiceIsOverwritten(t *testing.T) {
 		what          string
 		found         incus.FoundFile
 		local, copied string
-		want          incus.Fate
+		want          incus.ConflictPolicy
 		warns         string
 	}{
 		{"only the service has changed it", incus.FoundFile{Content: "theirs"}, "first", first, incus.Keep, ""},
