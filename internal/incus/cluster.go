@@ -25,8 +25,8 @@ func (c *Client) GetClusterMember(ctx context.Context, name string) (*ClusterMem
 // answerLimit is how long a member may take to answer. Incus 7.0.2 refuses at once for one that has missed its heartbeats.
 const answerLimit = 10 * time.Second
 
-// MemberAnswers reports whether the cluster reaches a member. The status of a member in maintenance doesn't tell that.
-func (c *Client) MemberAnswers(ctx context.Context, name string) bool {
+// MemberResponds reports whether the cluster reaches a member. The status of a member in maintenance doesn't tell that.
+func (c *Client) MemberResponds(ctx context.Context, name string) bool {
 	ctx, stop := context.WithTimeout(ctx, answerLimit)
 	defer stop()
 

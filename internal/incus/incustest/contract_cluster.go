@@ -133,7 +133,7 @@ func (c *contract) copiesBetweenMembers(members []string) {
 func (c *contract) copyOfACopy(members []string) {
 	second, third := c.on(members[1]), c.on(members[2])
 	for _, member := range members {
-		same(c, "whether "+member+" answers", c.Client.MemberAnswers(c.ctx, member), true)
+		same(c, "whether "+member+" answers", c.Client.MemberResponds(c.ctx, member), true)
 	}
 	send := func(to *contract, from, name, as string, refresh bool) error {
 		c.tidyVolume(to.Client, as)

@@ -14,7 +14,7 @@ import (
 type Incus interface {
 	GetServer(ctx context.Context) (*incus.Server, error)
 	GetClusterMembers(ctx context.Context) ([]incus.ClusterMember, error)
-	MemberAnswers(ctx context.Context, name string) bool
+	MemberResponds(ctx context.Context, name string) bool
 }
 
 // Mode distinguishes a standalone server from a cluster.
@@ -82,7 +82,7 @@ func Read(ctx context.Context, server Incus) (Fleet, error) {
 			Architecture: m.Architecture, Groups: m.Groups, Roles: m.Roles, Config: m.Config,
 		}
 		node.Evacuated = slices.Contains([]string{"Evacuating", "Evacuated", "Restoring"}, m.Status)
-		if node.Evacuated && !server.MemberAnswers(ctx, node.Name) {
+		if node.Evacuated && !server.MemberResponds(ctx, node.Name) {
 			node.Status = app.NodeOffline
 		}
 		f.Nodes = append(f.Nodes, node)

@@ -21,7 +21,7 @@ func (s fixedServer) GetClusterMembers(context.Context) ([]incus.ClusterMember, 
 	return s.members, nil
 }
 
-func (s fixedServer) MemberAnswers(context.Context, string) bool { return true }
+func (s fixedServer) MemberResponds(context.Context, string) bool { return true }
 
 func FuzzRead(f *testing.F) {
 	for _, one := range []struct{ server, members string }{
