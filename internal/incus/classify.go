@@ -85,8 +85,8 @@ var textKinds = []struct {
 	{"unsupported protocol", ErrInvalid},
 }
 
-// SaysNoImage reports whether the creation of an instance has missed its image. textKinds can't have that text, which other requests share.
-func SaysNoImage(err error) bool {
+// IsImageMissing reports whether the creation of an instance has missed its image. textKinds can't have that text, which other requests share.
+func IsImageMissing(err error) bool {
 	var answered *Error
 	return errors.As(err, &answered) && strings.Contains(strings.ToLower(answered.Message), "image not found")
 }

@@ -63,7 +63,7 @@ func (c *Client) lacksImage(ctx context.Context, post incus.InstancesPost, failu
 		return true
 	}
 	_, err := c.Incus.UseTarget("").GetImage(ctx, post.Source.Fingerprint)
-	return errors.Is(err, incus.ErrNotFound) || incus.SaysNoImage(failure)
+	return errors.Is(err, incus.ErrNotFound) || incus.IsImageMissing(failure)
 }
 
 func (c *Client) create(ctx context.Context, node string, post incus.InstancesPost, creation *Creation) error {
