@@ -43,7 +43,7 @@ func (c *Connection) Diagnose(ctx context.Context, attempted string, err error) 
 		}
 		return diag.NewErrorDiagnostic("Incus request failed", text)
 	}
-	return diag.NewErrorDiagnostic(summary, fmt.Sprintf("Could not %s: %s.\n\n%s", attempted, Answer(err), explained))
+	return diag.NewErrorDiagnostic(summary, fmt.Sprintf("Could not %s: %s.\n\n%s", attempted, ErrorText(err), explained))
 }
 
 // TooOld returns the diagnostic for app.ErrNewerFormat.
@@ -65,8 +65,8 @@ func Again(err error) string {
 	return "This is an internal error of the Incus server. Try again. If it persists, see the server's log (`journalctl -u incus` on most systems)."
 }
 
-// Answer returns why a request failed, without the method and path of the request.
-func Answer(err error) string {
+// ErrorText returns why a request failed, without the method and path of the request.
+func ErrorText(err error) string {
 	var failed *incus.Error
 	switch {
 	case !errors.As(err, &failed):
