@@ -38,7 +38,7 @@ func (c *Connection) Diagnose(ctx context.Context, attempted string, err error) 
 	summary, explained, ok := c.Explain(ctx, err)
 	if !ok {
 		text := fmt.Sprintf("Could not %s: %s.", attempted, err)
-		if advice := Again(err); advice != "" {
+		if advice := RetryAdvice(err); advice != "" {
 			text += "\n\n" + advice
 		}
 		return diag.NewErrorDiagnostic("Incus request failed", text)
@@ -56,8 +56,8 @@ func offline(attempted string, err error) diag.Diagnostic {
 	return diag.NewErrorDiagnostic("Node is offline", fmt.Sprintf("Could not %s: %s.\n\nBring the node back and try again.", attempted, err))
 }
 
-// Again returns advice to retry if err is an internal server error, and "" otherwise.
-func Again(err error) string {
+// RetryAdvice returns advice to retry if err is an internal server error, and "" otherwise.
+func RetryAdvice(err error) string {
 	var failed *incus.Error
 	if !errors.As(err, &failed) || failed.Status < http.StatusInternalServerError {
 		return ""

@@ -95,8 +95,8 @@ func Failure(ctx context.Context, c *connection.Connection, noun string, err err
 		paragraphs = append(paragraphs, advice)
 	case advices[kind] != "":
 		paragraphs = append(paragraphs, advices[kind])
-	case connection.Again(err) != "":
-		paragraphs = append(paragraphs, connection.Again(err))
+	case connection.RetryAdvice(err) != "":
+		paragraphs = append(paragraphs, connection.RetryAdvice(err))
 	}
 	if errors.Is(err, inventory.ErrExists) {
 		paragraphs = append(paragraphs, "If the resource uses create_before_destroy, the old resource may still have this name. Change name, or remove create_before_destroy.")
