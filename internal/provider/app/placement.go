@@ -177,7 +177,7 @@ func (r *Resource) checkNodeConflicts(ctx context.Context, d *workload.Draft) di
 // waitForClaim reports whether this configuration manages an App. Terraform may not have started to plan that App yet, so waitForClaim
 // waits up to claimTimeout before it returns false.
 func (r *Resource) waitForClaim(ctx context.Context, app string) bool {
-	for waited := time.Duration(0); !r.Connection.Claims.Heard(app); waited += claimInterval {
+	for waited := time.Duration(0); !r.Connection.Claims.Includes(app); waited += claimInterval {
 		if waited >= claimTimeout || r.Connection.Engine.Clock.Sleep(ctx, claimInterval) != nil {
 			return false
 		}

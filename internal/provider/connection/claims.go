@@ -69,8 +69,8 @@ func (c *Claims) note(app string, now claim) {
 	c.apps[app] = now
 }
 
-// Heard reports whether the App is known to be part of this Terraform configuration.
-func (c *Claims) Heard(app string) bool {
+// Includes reports whether the App is known to be part of this Terraform configuration.
+func (c *Claims) Includes(app string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, heard := c.apps[app]

@@ -129,10 +129,10 @@ func (r *Base) Judge(name string, problems []inventory.Problem) (warnings app.Wa
 		}
 		text := found.Body()
 		switch {
-		case p.Upstream != "" && r.Connection.Claims.Heard(p.Upstream): // it is in the same configuration, and will be created first
+		case p.Upstream != "" && r.Connection.Claims.Includes(p.Upstream): // it is in the same configuration, and will be created first
 		case slices.Contains(r.Connection.Names.Wanted("network"), p.Network): // likewise
 		case p.Holder != "" && r.Connection.Names.IsReplacedBy(p.Holder, name): // its destroy comes first
-		case p.Holder != "" && r.Connection.Claims.Heard(p.Holder):
+		case p.Holder != "" && r.Connection.Claims.Includes(p.Holder):
 			warnings = append(warnings, app.Warningf("Address is still in use", "%s The apply fails unless it first removes the address from "+
 				"App %q. If it only does so too late, apply again.", text, p.Holder))
 		case p.WarningTitle != "":
