@@ -43,8 +43,8 @@ func (g Gap) Warning() app.Warning {
 	return app.Warning{Title: Incomplete, Text: strings.Join(sentences, " ")}
 }
 
-// Doubt turns the errors of a plan with assumed values into a warning.
-func Doubt(diags diag.Diagnostics) diag.Diagnostics {
+// ErrorsAsWarning turns the errors of a plan with assumed values into a warning.
+func ErrorsAsWarning(diags diag.Diagnostics) diag.Diagnostics {
 	var details []string
 	for _, d := range diags.Errors() {
 		details = append(details, strings.TrimSpace(strings.TrimSuffix(d.Detail(), "Nothing was changed.")))

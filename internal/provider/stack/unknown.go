@@ -83,7 +83,7 @@ func (r *Resource) planPartly(ctx context.Context, req resource.ModifyPlanReques
 		gap := outcome.Gap{Values: p.unknown.Names(), Checked: checked, Exists: state != nil, Restores: restores}
 		warnings = append(warnings, gap.Warning())
 	}
-	return warnings, outcome.Doubt(changed.diags)
+	return warnings, outcome.ErrorsAsWarning(changed.diags)
 }
 
 // variables returns the names of the unknown variables. It reports false if even those are unknown.

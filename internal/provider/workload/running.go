@@ -148,7 +148,7 @@ func (r *Lifecycle) checkAsRunning(ctx context.Context, req resource.ModifyPlanR
 
 	var name string
 	_ = attributesOf(req.Plan.Raw)["name"].As(&name) // it may be unknown too
-	diags := outcome.Doubt(resp.Diagnostics)
+	diags := outcome.ErrorsAsWarning(resp.Diagnostics)
 	diags.AddWarning(outcome.Incomplete, fmt.Sprintf("%s %q: only the apply knows running. This plan assumes true. With false, all instances stop.",
 		r.Noun, name))
 	return diags

@@ -52,7 +52,7 @@ func (p *Planning) checkPartly(ctx context.Context, req resource.ModifyPlanReque
 		gap := outcome.Gap{Values: unknown.Names(), Checked: changed != nil, Exists: !p.New(), Restores: restores}
 		p.Warnings = append(p.Warnings, gap.Warning())
 	}
-	return outcome.Doubt(diags)
+	return outcome.ErrorsAsWarning(diags)
 }
 
 // changedVariables returns environment variables that stand for a change of the unknown values, so that a plan replaces the instances.
