@@ -26,14 +26,14 @@ type PrivateSetter interface {
 	SetKey(ctx context.Context, key string, value []byte) diag.Diagnostics
 }
 
-// Remember saves the observed App in private state.
-func Remember(ctx context.Context, to PrivateSetter, a inventory.App) diag.Diagnostics {
+// SaveObserved saves the observed App in private state.
+func SaveObserved(ctx context.Context, to PrivateSetter, a inventory.App) diag.Diagnostics {
 	return Save(ctx, to, observationKey, observationOf(a))
 }
 
-// Recall loads the App that Remember saved, and reports whether there was one. A copy that can't be decoded is a warning, because the next
+// LoadObserved loads the App that SaveObserved saved, and reports whether there was one. A copy that can't be decoded is a warning, because the next
 // refresh replaces it.
-func Recall(ctx context.Context, from Private) (a inventory.App, kept bool, diags diag.Diagnostics) {
+func LoadObserved(ctx context.Context, from Private) (a inventory.App, kept bool, diags diag.Diagnostics) {
 	var o anyObservation
 	if kept, diags = Load(ctx, from, observationKey, &o); !kept {
 		return inventory.App{}, false, diags

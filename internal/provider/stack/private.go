@@ -38,7 +38,7 @@ func recall(ctx context.Context, from workload.Private) (stack.Memory, diag.Diag
 	}
 	for name, s := range m.Services {
 		var more diag.Diagnostics
-		s.Seen, _, more = outcome.Recall(ctx, ofService{from, name})
+		s.Seen, _, more = outcome.LoadObserved(ctx, ofService{from, name})
 		diags.Append(more...)
 	}
 	if m.Tags == nil {
@@ -51,7 +51,7 @@ func remember(ctx context.Context, to workload.Private, m stack.Memory) diag.Dia
 	m.Format = app.Format
 	diags := outcome.Save(ctx, to, memoryKey, m)
 	for name, s := range m.Services {
-		diags.Append(outcome.Remember(ctx, ofService{to, name}, s.Seen)...)
+		diags.Append(outcome.SaveObserved(ctx, ofService{to, name}, s.Seen)...)
 	}
 	return diags
 }

@@ -134,11 +134,11 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 		if o.tag.Rejected != rejected {
 			diags.Append(rememberTag(ctx, o.private, o.tag)...)
 		}
-		return o.state, append(diags, outcome.Remember(ctx, o.private, result.App)...)
+		return o.state, append(diags, outcome.SaveObserved(ctx, o.private, result.App)...)
 	}
 	o.settle(o.next, result, o.state == nil)
 	diags.Append(o.settleTag(ctx, o.private, o.next.Shared(), d, o.tag, result.App)...)
-	return o.next, append(diags, outcome.Remember(ctx, o.private, result.App)...)
+	return o.next, append(diags, outcome.SaveObserved(ctx, o.private, result.App)...)
 }
 
 // noteReturn rejects the build that a return to a restore point has left. Otherwise the next plan would follow the tag again.

@@ -66,7 +66,7 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 	o.observed(ctx, state, d, o.seen, now)
 	diags.Append(o.refreshTag(ctx, o.private, o.private, c, d, now)...)
 	diags.Append(o.RefreshProtection(ctx, name, &c.Protection, c.Rollout, now.Project)...)
-	diags.Append(outcome.Remember(ctx, o.private, now)...)
+	diags.Append(outcome.SaveObserved(ctx, o.private, now)...)
 	if o.takeover.Moved {
 		o.takeover.Moved = false
 		diags.Append(o.takeover.Remember(ctx, o.private)...)
@@ -92,7 +92,7 @@ func (o *opened) warnOfGoneVolumes(ctx context.Context, now inventory.App) diag.
 // recall returns the result of the last refresh from private state. If it is missing, recall derives it from the attributes.
 func (r *Resource) recall(ctx context.Context, from outcome.Private, state Model, d *Draft) (inventory.App, diag.Diagnostics) {
 	a := d.Want.App
-	now, kept, diags := outcome.Recall(ctx, from)
+	now, kept, diags := outcome.LoadObserved(ctx, from)
 	if kept || diags.HasError() {
 		return now, diags
 	}
