@@ -69,7 +69,7 @@ func (r *Resource) check(ctx context.Context, next *model, isNew bool, former st
 	warnings, err := network.Check(ctx)
 	switch {
 	case errors.Is(err, inventory.ErrRefused), errors.Is(err, inventory.ErrExists):
-		_, diags = r.Judge(name, []inventory.Problem{{Err: err}})
+		_, diags = r.Diagnose(name, []inventory.Problem{{Err: err}})
 	case err != nil:
 		diags.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("check network %q on the server", name), err))
 	}

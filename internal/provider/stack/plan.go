@@ -292,7 +292,7 @@ func (r *Resource) look(ctx context.Context, c stack.Change, next, state *model)
 		return w.Warnings, diag.Diagnostics{r.refusal(ctx, name, err)}
 	}
 
-	warnings, diags := r.Judge(name, append(forecast.Problems, more...))
+	warnings, diags := r.Diagnose(name, append(forecast.Problems, more...))
 	w.Warnings.Add(warnings...)
 	return w.Warnings, diags
 }

@@ -37,7 +37,7 @@ func (r *Resource) checkReplacement(ctx context.Context, creation stack.Change, 
 		return diag.Diagnostics{r.refusal(ctx, name, err)}
 	}
 
-	_, errs := r.Judge(name, problems)
+	_, errs := r.Diagnose(name, problems)
 	return errs
 }
 
@@ -96,6 +96,6 @@ func (p *partial) checkReplacementPartly(ctx context.Context) diag.Diagnostics {
 	if what == "" {
 		return nil
 	}
-	_, errs := p.Judge(name, []inventory.Problem{workload.RefuseReplacement(what)})
+	_, errs := p.Diagnose(name, []inventory.Problem{workload.RefuseReplacement(what)})
 	return errs
 }

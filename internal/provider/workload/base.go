@@ -118,9 +118,9 @@ func (r *Base) Notes(req resource.ModifyPlanRequest, resp *resource.ModifyPlanRe
 	return notes
 }
 
-// Judge sorts the problems that the engine has found for a plan into warnings and errors. Missing objects are only warnings, because the same apply
+// Diagnose sorts the problems that the engine has found for a plan into warnings and errors. Missing objects are only warnings, because the same apply
 // may create them.
-func (r *Base) Judge(name string, problems []inventory.Problem) (warnings app.Warnings, errs diag.Diagnostics) {
+func (r *Base) Diagnose(name string, problems []inventory.Problem) (warnings app.Warnings, errs diag.Diagnostics) {
 	var missing []string
 	for _, p := range problems {
 		found := app.Warning{Title: p.WarningTitle, Text: outcome.Cause(p.Err), Kind: p.Kind}

@@ -35,7 +35,7 @@ func (p *Planning) look(ctx context.Context) diag.Diagnostics {
 			problems[n].Err = fmt.Errorf("%w. To manage the existing instance with this resource, import it", problem.Err)
 		}
 	}
-	warnings, errs := p.Judge(name, problems)
+	warnings, errs := p.Diagnose(name, problems)
 	p.Warnings = append(p.Warnings, warnings...)
 	diags.Append(errs...)
 	if p.New() {
@@ -110,7 +110,7 @@ func (p *Planning) unreached(ctx context.Context) app.Warnings {
 
 	want.Others.Placed = p.Connection.Claims.PlannedPlacements()
 	notices, _ := p.Connection.Reader.Unreached(ctx, rollout.Planned{Want: want, Seen: now, Plan: *p.Plan})
-	warnings, _ := p.Judge(want.App.Name, notices)
+	warnings, _ := p.Diagnose(want.App.Name, notices)
 	return warnings
 }
 
