@@ -49,7 +49,7 @@ func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) 
 }
 
 // Healthy runs the user's health check once, defaulting to a TCP check. The provider calls it repeatedly.
-func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	return a.HealthOr(renderer.Health{TCP: &renderer.TCPProbe{Port: 80}}).Probe(ctx, look, t)
 }
 

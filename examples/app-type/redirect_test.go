@@ -20,7 +20,7 @@ func TestHostsAreRequired(t *testing.T) {
 
 func TestAClosedPortIsUnhealthy(t *testing.T) {
 	closed := errors.New("connection refused")
-	look := &renderertest.Look{Answers: map[string]error{"TCP :80": closed}}
+	look := &renderertest.Prober{Answers: map[string]error{"TCP :80": closed}}
 	if err := (Renderer{}).Healthy(t.Context(), look, renderertest.App(t, Renderer{}, params), renderer.Target{}); !errors.Is(err, closed) {
 		t.Errorf("got %v", err)
 	}

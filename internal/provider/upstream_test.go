@@ -43,7 +43,7 @@ func (follower) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) 
 	return spec, spec.AddInPlaceFiles(renderer.File{Path: FollowerFile, Content: text})
 }
 
-func (follower) Healthy(context.Context, renderer.Look, renderer.App, renderer.Target) error {
+func (follower) Healthy(context.Context, renderer.Prober, renderer.App, renderer.Target) error {
 	return nil
 }
 

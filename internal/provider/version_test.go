@@ -25,7 +25,7 @@ func (quorumType) Desired(a renderer.App, id app.Identity) (renderer.Spec, error
 	return spec, spec.AddFiles(renderer.File{Path: "/etc/etcd.conf", Content: a.Params.String("conf")})
 }
 
-func (quorumType) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (quorumType) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	return look.Exec(ctx, t, *a.Health.Exec)
 }
 

@@ -7,7 +7,7 @@ import (
 
 type checkTimeoutKey struct{}
 
-// WithCheckTimeout returns the context for one health check. A Look uses the timeout instead of its default, which may be shorter.
+// WithCheckTimeout returns the context for one health check. A Prober uses the timeout instead of its default, which may be shorter.
 func WithCheckTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithValue(ctx, checkTimeoutKey{}, timeout), timeout)
 }

@@ -20,7 +20,7 @@ type Renderer interface {
 	Desired(a App, id app.Identity) (Spec, error)
 	// Healthy runs one health check. It returns an error with the reason if the instance is unhealthy. The engine
 	// repeats it.
-	Healthy(ctx context.Context, look Look, a App, target Target) error
+	Healthy(ctx context.Context, look Prober, a App, target Target) error
 	// Promote puts the new instance into service. It must be idempotent, since it is called again after a crash.
 	Promote(ctx context.Context, h Handover) error
 }
@@ -309,9 +309,9 @@ type Dialer interface {
 	Dial(ctx context.Context, t Target, port int) (net.Conn, error)
 }
 
-// Look runs health checks. Its errors say how the instance was checked, such as "directly from this machine" or "inside the
+// Prober runs health checks. Its errors say how the instance was checked, such as "directly from this machine" or "inside the
 // instance".
-type Look interface {
+type Prober interface {
 	Dialer
 	HTTP(ctx context.Context, t Target, p HTTPProbe) error
 	TCP(ctx context.Context, t Target, p TCPProbe) error
@@ -347,5 +347,5 @@ type Handover struct {
 	Peers      []Peer // for a Clustered type: all instances of the App, including Blue and Green
 	Last       bool   // for a Clustered type: the rollout replaces no other instance after Blue
 	Machine    Machine
-	Look       Look
+	Look       Prober
 }

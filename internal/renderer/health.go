@@ -36,7 +36,7 @@ func (a App) HealthOr(ofType Health) Health {
 }
 
 // Probe runs the health check once. A command runs as the container's user.
-func (h Health) Probe(ctx context.Context, look Look, t Target) error {
+func (h Health) Probe(ctx context.Context, look Prober, t Target) error {
 	switch {
 	case h.HTTP != nil:
 		return look.HTTP(ctx, t, *h.HTTP)

@@ -24,8 +24,8 @@ func (p plain) Desired(a App, id app.Identity) (Spec, error) {
 	spec := Base(a, id)
 	return spec, spec.AddInPlaceFiles(p.inPlace...)
 }
-func (p plain) Healthy(context.Context, Look, App, Target) error { return nil }
-func (p plain) Validate(App) error                               { return p.invalid }
+func (p plain) Healthy(context.Context, Prober, App, Target) error { return nil }
+func (p plain) Validate(App) error                                 { return p.invalid }
 
 func TestRegistrySuggestsClosestType(t *testing.T) {
 	r, err := NewRegistry(plain{kind: Type{Name: "nginx"}}, plain{kind: Type{Name: "haproxy"}})

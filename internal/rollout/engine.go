@@ -25,7 +25,7 @@ import (
 type Engine struct {
 	Incus Incus
 	Types traffic.Types
-	Look  renderer.Look
+	Look  renderer.Prober
 	Clock retry.Clock
 	Locks *Locks
 	// PageDial returns the way to the pages of an instance. If it is nil, no page is asked.

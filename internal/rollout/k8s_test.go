@@ -204,12 +204,12 @@ func (k *apiServer) serveTestPod(w http.ResponseWriter, r *http.Request, body st
 	}
 }
 
-// ReadFiles implements renderer.Look.
+// ReadFiles implements renderer.Prober.
 func (k *apiServer) ReadFiles(context.Context, string, ...string) ([]byte, error) {
 	return k.kubeconfig, nil
 }
 
-// Dial implements renderer.Look.
+// Dial implements renderer.Prober.
 func (k *apiServer) Dial(context.Context, renderer.Target, int) (net.Conn, error) {
 	client, server := net.Pipe()
 	k.connections <- server

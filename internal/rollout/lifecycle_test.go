@@ -357,7 +357,7 @@ func TestBootOrderKeepsWhatTheUserHasSet(t *testing.T) {
 	})
 }
 
-// onlyIPv6 is a renderer.Look for which version 1.1.0 listens only on IPv6.
+// onlyIPv6 is a renderer.Prober for which version 1.1.0 listens only on IPv6.
 type onlyIPv6 struct{ *sim }
 
 func (o onlyIPv6) TCP(ctx context.Context, t renderer.Target, p renderer.TCPProbe) error {

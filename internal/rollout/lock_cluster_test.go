@@ -63,7 +63,7 @@ func (d dialing) Leave(ctx context.Context, c renderer.Cluster) error {
 	return d.Quorum.Leave(ctx, c)
 }
 
-// reaching is a renderer.Look that can connect to every instance.
+// reaching is a renderer.Prober that can connect to every instance.
 type reaching struct{ *sim }
 
 func (reaching) Dial(context.Context, renderer.Target, int) (net.Conn, error) {

@@ -29,7 +29,7 @@ func (p controlPlane) answers() error {
 	return nil
 }
 
-func (p controlPlane) Healthy(context.Context, renderer.Look, renderer.App, renderer.Target) error {
+func (p controlPlane) Healthy(context.Context, renderer.Prober, renderer.App, renderer.Target) error {
 	return p.answers()
 }
 

@@ -78,7 +78,7 @@ func Frame(http string) string {
 
 // Explain adds nginx's error to a failed health check if nginx rejects its configuration. The result is a
 // renderer.ErrTerminal unless the problem may be temporary.
-func Explain(ctx context.Context, look renderer.Look, t renderer.Target, probed error) error {
+func Explain(ctx context.Context, look renderer.Prober, t renderer.Target, probed error) error {
 	err := look.Exec(ctx, t, renderer.ExecProbe{Command: CheckCommand()})
 	switch {
 	case err == nil:

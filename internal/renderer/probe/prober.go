@@ -34,7 +34,7 @@ type Server interface {
 // DefaultTimeout limits a health check if Prober.Timeout is 0, and the context has no renderer.CheckTimeout.
 const DefaultTimeout = 5 * time.Second
 
-// Prober implements renderer.Look and is safe for concurrent use. Only the field Server is required.
+// Prober implements renderer.Prober and is safe for concurrent use. Only the field Server is required.
 type Prober struct {
 	Server  Server
 	Timeout time.Duration // total time for one health check, across all routes; 0 means DefaultTimeout
@@ -44,9 +44,9 @@ type Prober struct {
 	kept routes
 }
 
-var _ renderer.Look = (*Prober)(nil)
+var _ renderer.Prober = (*Prober)(nil)
 
-// HTTP implements renderer.Look. It doesn't follow redirects.
+// HTTP implements renderer.Prober. It doesn't follow redirects.
 func (p *Prober) HTTP(ctx context.Context, t renderer.Target, probe renderer.HTTPProbe) error {
 	q := newRequest(t, probe)
 	if probe.Loopback {
@@ -68,7 +68,7 @@ func (p *Prober) checkLoopback(ctx context.Context, t renderer.Target, q request
 	return nil
 }
 
-// TCP implements renderer.Look.
+// TCP implements renderer.Prober.
 func (p *Prober) TCP(ctx context.Context, t renderer.Target, probe renderer.TCPProbe) error {
 	return p.check(ctx, t, probe.Port, "TCP "+hostPort(t, probe.Port), checks{
 		connected: func(context.Context, net.Conn) error { return nil },
@@ -76,7 +76,7 @@ func (p *Prober) TCP(ctx context.Context, t renderer.Target, probe renderer.TCPP
 	})
 }
 
-// Exec implements renderer.Look.
+// Exec implements renderer.Prober.
 func (p *Prober) Exec(ctx context.Context, t renderer.Target, probe renderer.ExecProbe) error {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout(ctx))
 	defer cancel()
@@ -104,7 +104,7 @@ func (p *Prober) Exec(ctx context.Context, t renderer.Target, probe renderer.Exe
 // the file's age negative.
 const ageScript = `stat -L -c %Y -- "$1" && date +%s`
 
-// FileAge implements renderer.Look. It runs a command in the instance, because the Incus file API doesn't report the instance's
+// FileAge implements renderer.Prober. It runs a command in the instance, because the Incus file API doesn't report the instance's
 // current time.
 func (p *Prober) FileAge(ctx context.Context, instance, path string) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout(ctx))
@@ -132,7 +132,7 @@ func (p *Prober) FileAge(ctx context.Context, instance, path string) (time.Durat
 	return time.Duration(min(max(float64(now)-float64(modified), -most), most)) * time.Second, nil
 }
 
-// ReadFiles implements renderer.Look.
+// ReadFiles implements renderer.Prober.
 func (p *Prober) ReadFiles(ctx context.Context, instance string, paths ...string) ([]byte, error) {
 	return p.Server.ReadInstanceFiles(ctx, instance, paths...)
 }

@@ -32,7 +32,7 @@ type Checker struct {
 	Reader  inventory.Reader
 	App     string
 	Type    renderer.Renderer
-	Look    renderer.Look
+	Look    renderer.Prober
 	Timeout time.Duration // timeout of one health check
 	Timing  app.Timing    // as the user has written it
 	Listen  string        // listen address of the App's endpoint, if any; instances need an address in the same IP family

@@ -8,13 +8,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Guard returns a renderer.Look whose connections refuse writes once checkLock fails.
-func Guard(look renderer.Look, checkLock func(context.Context) error) renderer.Look {
+// Guard returns a renderer.Prober whose connections refuse writes once checkLock fails.
+func Guard(look renderer.Prober, checkLock func(context.Context) error) renderer.Prober {
 	return guarded{look, checkLock}
 }
 
 type guarded struct {
-	renderer.Look
+	renderer.Prober
 	checkLock func(context.Context) error
 }
 
@@ -23,7 +23,7 @@ func (g guarded) Dial(ctx context.Context, t renderer.Target, port int) (net.Con
 	if err := g.checkLock(ctx); err != nil {
 		return nil, err
 	}
-	conn, err := g.Look.Dial(ctx, t, port)
+	conn, err := g.Prober.Dial(ctx, t, port)
 	if err != nil {
 		return nil, err
 	}

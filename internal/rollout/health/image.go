@@ -98,7 +98,7 @@ func unchecked(kind renderer.Renderer, a renderer.App, i *inventory.Instance) bo
 }
 
 // Probe runs the health check of a running instance once: the user's, else that of the App type or of the instance's image.
-func Probe(ctx context.Context, look renderer.Look, kind renderer.Renderer, a renderer.App, i *inventory.Instance, timeout time.Duration) error {
+func Probe(ctx context.Context, look renderer.Prober, kind renderer.Renderer, a renderer.App, i *inventory.Instance, timeout time.Duration) error {
 	if excused(kind, a, i) {
 		return nil
 	}
@@ -115,7 +115,7 @@ func timeoutOf(kind renderer.Renderer, a renderer.App, i *inventory.Instance, of
 	return cmp.Or(checkOfInstance(kind, a, i).Timeout, ofApp)
 }
 
-func probeTarget(ctx context.Context, look renderer.Look, kind renderer.Renderer, a renderer.App, i *inventory.Instance, t renderer.Target) error {
+func probeTarget(ctx context.Context, look renderer.Prober, kind renderer.Renderer, a renderer.App, i *inventory.Instance, t renderer.Target) error {
 	c := checkOfInstance(kind, a, i)
 	if c.health() == nil {
 		return kind.Healthy(ctx, look, a, t)

@@ -14,7 +14,7 @@ import (
 
 // lastCheck records the latest check.
 type lastCheck struct {
-	renderer.Look
+	renderer.Prober
 	port    int
 	timeout time.Duration
 }

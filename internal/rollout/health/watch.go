@@ -75,7 +75,7 @@ func (c *Checker) probe(ctx context.Context, s *Subject, a renderer.App) error {
 	return probeTarget(ctx, c.Look, c.Type, a, s.Seen, target)
 }
 
-// recorder is a renderer.Look that lets each probe pass, and notes it.
+// recorder is a renderer.Prober that lets each probe pass, and notes it.
 type recorder struct {
 	probes  []launcher.Probe
 	timeout time.Duration
@@ -89,7 +89,7 @@ func (r *recorder) add(ctx context.Context, p launcher.Probe) error {
 	return nil
 }
 
-// HTTP implements renderer.Look.
+// HTTP implements renderer.Prober.
 func (r *recorder) HTTP(ctx context.Context, _ renderer.Target, p renderer.HTTPProbe) error {
 	address, err := url.Parse("http://instance" + p.Path)
 	if err != nil {
@@ -98,12 +98,12 @@ func (r *recorder) HTTP(ctx context.Context, _ renderer.Target, p renderer.HTTPP
 	return r.add(ctx, launcher.Probe{Get: &launcher.HTTPGet{Port: p.Port, Target: address.RequestURI(), Host: p.Host, Status: p.Status, Loopback: p.Loopback}})
 }
 
-// TCP implements renderer.Look.
+// TCP implements renderer.Prober.
 func (r *recorder) TCP(ctx context.Context, _ renderer.Target, p renderer.TCPProbe) error {
 	return r.add(ctx, launcher.Probe{Listens: p.Port})
 }
 
-// Exec implements renderer.Look.
+// Exec implements renderer.Prober.
 func (r *recorder) Exec(ctx context.Context, _ renderer.Target, p renderer.ExecProbe) error {
 	if mayHaveSecret := p.Shown != ""; mayHaveSecret {
 		return r.add(ctx, launcher.Probe{Healthcheck: true})
@@ -111,17 +111,17 @@ func (r *recorder) Exec(ctx context.Context, _ renderer.Target, p renderer.ExecP
 	return r.add(ctx, launcher.Probe{Command: p.Command})
 }
 
-// Dial implements renderer.Look.
+// Dial implements renderer.Prober.
 func (*recorder) Dial(context.Context, renderer.Target, int) (net.Conn, error) {
 	return nil, errNoProbe
 }
 
-// FileAge implements renderer.Look.
+// FileAge implements renderer.Prober.
 func (*recorder) FileAge(context.Context, string, string) (time.Duration, error) {
 	return 0, errNoProbe
 }
 
-// ReadFiles implements renderer.Look.
+// ReadFiles implements renderer.Prober.
 func (*recorder) ReadFiles(context.Context, string, ...string) ([]byte, error) {
 	return nil, errNoProbe
 }

@@ -38,7 +38,7 @@ type Cluster struct {
 	Volumes   *volume.Store
 	Router    *traffic.Router
 	Checker   *health.Checker
-	Look      renderer.Look
+	Look      renderer.Prober
 	Clock     retry.Clock
 	Log       func(ctx context.Context, message string, fields map[string]any)
 	Warn      func(title, format string, args ...any)

@@ -107,7 +107,7 @@ func (d *Database) Reload(ctx context.Context, machine renderer.Machine, _ rende
 }
 
 // Healthy implements renderer.Renderer.
-func (d *Database) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (d *Database) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	d.serve()
 	i, _ := d.s.Server.Instance(t.Instance)
 	switch {

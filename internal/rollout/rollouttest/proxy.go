@@ -49,7 +49,7 @@ func (ProxyType) Desired(a renderer.App, id app.Identity) (renderer.Spec, error)
 }
 
 // Healthy implements renderer.Renderer.
-func (ProxyType) Healthy(ctx context.Context, look renderer.Look, _ renderer.App, t renderer.Target) error {
+func (ProxyType) Healthy(ctx context.Context, look renderer.Prober, _ renderer.App, t renderer.Target) error {
 	return look.TCP(ctx, t, renderer.TCPProbe{Port: 80})
 }
 

@@ -131,7 +131,7 @@ func (q *Quorum) elect() {
 }
 
 // Healthy implements renderer.Renderer.
-func (q *Quorum) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (q *Quorum) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	q.Mu.Lock()
 	_, joined := q.Voters[t.Instance]
 	q.Mu.Unlock()

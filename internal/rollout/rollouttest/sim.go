@@ -397,7 +397,7 @@ func (s *Sim) Dial(context.Context, renderer.Target, int) (net.Conn, error) {
 	return nil, errors.New("a simulated instance has no ports")
 }
 
-// TCP implements renderer.Look. It returns the result of Health or LoadedHealth.
+// TCP implements renderer.Prober. It returns the result of Health or LoadedHealth.
 func (s *Sim) TCP(_ context.Context, t renderer.Target, _ renderer.TCPProbe) error {
 	i, ok := s.Server.Instance(t.Instance)
 	if !ok || !i.Running() {
@@ -413,22 +413,22 @@ func (s *Sim) TCP(_ context.Context, t renderer.Target, _ renderer.TCPProbe) err
 	return s.Health(t.Instance, i.Config[app.KeyVersion], age)
 }
 
-// HTTP implements renderer.Look.
+// HTTP implements renderer.Prober.
 func (s *Sim) HTTP(ctx context.Context, t renderer.Target, _ renderer.HTTPProbe) error {
 	return s.TCP(ctx, t, renderer.TCPProbe{})
 }
 
-// Exec implements renderer.Look.
+// Exec implements renderer.Prober.
 func (s *Sim) Exec(ctx context.Context, t renderer.Target, _ renderer.ExecProbe) error {
 	return s.TCP(ctx, t, renderer.TCPProbe{})
 }
 
-// FileAge implements renderer.Look.
+// FileAge implements renderer.Prober.
 func (s *Sim) FileAge(context.Context, string, string) (time.Duration, error) {
 	return 0, errors.New("no such file")
 }
 
-// ReadFiles implements renderer.Look.
+// ReadFiles implements renderer.Prober.
 func (s *Sim) ReadFiles(context.Context, string, ...string) ([]byte, error) { return nil, nil }
 
 // FakeType is a stateless App type with one file.
@@ -446,7 +446,7 @@ func (FakeType) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) 
 }
 
 // Healthy implements renderer.Renderer.
-func (FakeType) Healthy(ctx context.Context, look renderer.Look, _ renderer.App, t renderer.Target) error {
+func (FakeType) Healthy(ctx context.Context, look renderer.Prober, _ renderer.App, t renderer.Target) error {
 	return look.TCP(ctx, t, renderer.TCPProbe{Port: 8080})
 }
 

@@ -37,7 +37,7 @@ type Upstreams struct {
 	Clock   retry.Clock
 	Log     func(ctx context.Context, message string, fields map[string]any)
 	Types   Types
-	Look    renderer.Look
+	Look    renderer.Prober
 	Machine renderer.Machine
 	Process *Process
 	Locks   Locks // for the endpoints of a Router

@@ -29,7 +29,7 @@ func (fakeType) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) 
 	return spec, spec.AddFiles(renderer.File{Path: "/etc/db.conf", Content: a.Params.String("conf")})
 }
 
-func (fakeType) Healthy(context.Context, renderer.Look, renderer.App, renderer.Target) error {
+func (fakeType) Healthy(context.Context, renderer.Prober, renderer.App, renderer.Target) error {
 	return nil
 }
 

@@ -17,13 +17,13 @@ type access struct {
 }
 
 type notingLook struct {
-	renderer.Look
+	renderer.Prober
 	*access
 }
 
 // Dial implements renderer.Dialer.
 func (l notingLook) Dial(ctx context.Context, t renderer.Target, port int) (net.Conn, error) {
-	conn, err := l.Look.Dial(ctx, t, port)
+	conn, err := l.Prober.Dial(ctx, t, port)
 	if errors.Is(err, renderer.ErrUnreachable) {
 		l.failed.Store(true)
 	}

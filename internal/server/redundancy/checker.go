@@ -31,7 +31,7 @@ type Types interface {
 // Checker runs health checks in deployed instances.
 type Checker struct {
 	Types   Types
-	Look    renderer.Look
+	Look    renderer.Prober
 	Machine renderer.Machine
 	Clock   retry.Clock
 }

@@ -33,7 +33,7 @@ func (replicated) Desired(a renderer.App, id app.Identity) (renderer.Spec, error
 	return renderer.Base(a, id), nil
 }
 
-func (replicated) Healthy(ctx context.Context, look renderer.Look, _ renderer.App, t renderer.Target) error {
+func (replicated) Healthy(ctx context.Context, look renderer.Prober, _ renderer.App, t renderer.Target) error {
 	return look.Exec(ctx, t, renderer.ExecProbe{Command: []string{"healthy"}})
 }
 

@@ -34,7 +34,7 @@ func TestHealthyWhileTheHeartbeatIsFresh(t *testing.T) {
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			a := renderertest.App(t, Renderer{}, c.params)
-			look := &renderertest.Look{Ages: map[string]time.Duration{defaultPath: c.age}, Answers: map[string]error{"age of " + defaultPath: c.err}}
+			look := &renderertest.Prober{Ages: map[string]time.Duration{defaultPath: c.age}, Answers: map[string]error{"age of " + defaultPath: c.err}}
 			err := Renderer{}.Healthy(t.Context(), look, a, renderer.Target{Instance: "web-g0"})
 			if (err == nil) != (c.words == "") || err != nil && !strings.Contains(err.Error(), c.words) {
 				t.Errorf("got %v, want %q", err, c.words)
@@ -45,7 +45,7 @@ func TestHealthyWhileTheHeartbeatIsFresh(t *testing.T) {
 
 func TestHeartbeatPathIsConfigurable(t *testing.T) {
 	a := renderertest.App(t, Renderer{}, map[string]any{"heartbeat_path": "/var/lib/me/alive"})
-	look := &renderertest.Look{}
+	look := &renderertest.Prober{}
 	if err := (Renderer{}).Healthy(t.Context(), look, a, renderer.Target{}); err != nil {
 		t.Error(err)
 	}
@@ -58,7 +58,7 @@ func TestHealthReplacesHeartbeat(t *testing.T) {
 	a := renderertest.App(t, Renderer{}, nil)
 	a.Health = &renderer.Health{HTTP: &renderer.HTTPProbe{Port: 8080, Path: "/ready"}}
 	down := errors.New("down")
-	look := &renderertest.Look{Answers: map[string]error{"GET :8080/ready": down}}
+	look := &renderertest.Prober{Answers: map[string]error{"GET :8080/ready": down}}
 	if err := (Renderer{}).Healthy(t.Context(), look, a, renderer.Target{}); !errors.Is(err, down) {
 		t.Error(err)
 	}

@@ -65,7 +65,7 @@ func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) 
 }
 
 // Healthy implements renderer.Renderer.
-func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	if a.Health != nil {
 		if err := a.Health.Probe(ctx, look, t); err != nil {
 			return explain(ctx, look, t, err)
@@ -89,7 +89,7 @@ var position = regexp.MustCompile(regexp.QuoteMeta(Path) + `:\d+:\d+: `)
 
 // explain adds Alloy's error to a failed health check if the configuration is invalid. The result then wraps ErrTerminal,
 // because Alloy can't start.
-func explain(ctx context.Context, look renderer.Look, t renderer.Target, probed error) error {
+func explain(ctx context.Context, look renderer.Prober, t renderer.Target, probed error) error {
 	err := look.Exec(ctx, t, renderer.ExecProbe{Command: []string{"alloy", "fmt", Path}})
 	switch {
 	case errors.Is(err, incus.ErrCommandNotFound):

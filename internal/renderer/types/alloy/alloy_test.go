@@ -73,7 +73,7 @@ func TestHealthCheckTriesAddressThenLoopback(t *testing.T) {
 		"check failed":    {map[string]error{ready: refused, inside: unavailable, alloyFmt: errors.New("exit code 1: permission denied")}, []string{ready, inside, alloyFmt}, []string{"503"}, false},
 	}
 	for name, c := range cases {
-		look := &renderertest.Look{Answers: c.answers}
+		look := &renderertest.Prober{Answers: c.answers}
 		err := Renderer{}.Healthy(t.Context(), look, alloyApp(t, logging), renderer.Target{Instance: "web-g0"})
 		if (err == nil) != (c.words == nil) || errors.Is(err, renderer.ErrTerminal) != c.terminal || !slices.Equal(look.Looked, c.looked) {
 			t.Errorf("%s: %v, health checks %v", name, err, look.Looked)
@@ -90,11 +90,11 @@ func TestHealthReplacesReadyEndpoint(t *testing.T) {
 	a := alloyApp(t, logging)
 	a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: 4317}}
 	down := errors.New("down")
-	look := &renderertest.Look{Answers: map[string]error{"TCP :4317": down}}
+	look := &renderertest.Prober{Answers: map[string]error{"TCP :4317": down}}
 	if err := (Renderer{}).Healthy(t.Context(), look, a, renderer.Target{}); !errors.Is(err, down) {
 		t.Error(err)
 	}
-	look = &renderertest.Look{Answers: map[string]error{ready: down}}
+	look = &renderertest.Prober{Answers: map[string]error{ready: down}}
 	if err := (Renderer{}).Healthy(t.Context(), look, a, renderer.Target{}); err != nil {
 		t.Error(err)
 	}

@@ -77,7 +77,7 @@ func (Renderer) Validate(a renderer.App) error {
 }
 
 // Healthy implements renderer.Renderer.
-func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	health := a.HealthOr(renderer.Health{TCP: &renderer.TCPProbe{Port: a.Params.Int("port")}})
 	if err := health.Probe(ctx, look, t); err != nil {
 		return explain(ctx, look, t, err)
@@ -87,7 +87,7 @@ func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App,
 
 // explain adds Caddy's error to a failed health check if the Caddyfile is invalid. It avoids "caddy validate", which
 // would create root-owned log files that a non-root Caddy can't open.
-func explain(ctx context.Context, look renderer.Look, t renderer.Target, probed error) error {
+func explain(ctx context.Context, look renderer.Prober, t renderer.Target, probed error) error {
 	err := look.Exec(ctx, t, renderer.ExecProbe{Command: []string{"caddy", "adapt", "--config", Path, "--adapter", "caddyfile"}})
 	switch {
 	case errors.Is(err, incus.ErrCommandNotFound):

@@ -58,7 +58,7 @@ func TestFailedHealthCheckIncludesCaddyError(t *testing.T) {
 		"stopped":           {map[string]error{"TCP :81": refused, adapt: errors.New("instance is not running")}, []string{"connection refused"}, false},
 	}
 	for name, c := range cases {
-		err := Renderer{}.Healthy(t.Context(), &renderertest.Look{Answers: c.answers}, site(t, ":81"), renderer.Target{})
+		err := Renderer{}.Healthy(t.Context(), &renderertest.Prober{Answers: c.answers}, site(t, ":81"), renderer.Target{})
 		if (err == nil) != (c.words == nil) || errors.Is(err, renderer.ErrTerminal) != c.terminal {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -226,7 +226,7 @@ func (f *fake) dial(ctx context.Context, t renderer.Target, port int) (net.Conn,
 	return h.accept.dial(ctx)
 }
 
-func (f *fake) look() *renderertest.Look { return &renderertest.Look{Dialed: f.dial} }
+func (f *fake) look() *renderertest.Prober { return &renderertest.Prober{Dialed: f.dial} }
 
 // start simulates etcd's first start, once the instance has a configuration file.
 func (h *host) start() {

@@ -13,7 +13,7 @@ import (
 
 // Healthy implements renderer.Renderer. A learner is healthy if it has a leader and there is no alarm. It may still be
 // copying data: Promote waits for that.
-func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	if a.Health != nil {
 		return a.Health.Probe(ctx, look, t)
 	}

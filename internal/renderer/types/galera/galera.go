@@ -195,7 +195,7 @@ func (Renderer) Validate(a renderer.App) error {
 func (Renderer) Ports(renderer.App) []int { return []int{3306} }
 
 // Healthy implements renderer.Renderer.
-func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	synced := renderer.Health{Exec: &renderer.ExecProbe{Command: []string{scriptPath, "status"}}}
 	return a.HealthOr(synced).Probe(ctx, look, t)
 }

@@ -39,7 +39,7 @@ func (Stateless) Desired(a renderer.App, id app.Identity) (renderer.Spec, error)
 }
 
 // Healthy implements renderer.Renderer. Without the user's check, it leaves the decision to the engine, which knows the image.
-func (Stateless) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Stateless) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	if a.Health == nil {
 		return nil
 	}

@@ -43,7 +43,7 @@ func TestHealthyRunsTheUsersCheck(t *testing.T) {
 		"check it":        {Exec: &renderer.ExecProbe{Command: []string{"check", "it"}}},
 	} {
 		a := renderer.App{AppSpec: renderer.AppSpec{Health: &h}}
-		l := &renderertest.Look{Answers: map[string]error{look: down}}
+		l := &renderertest.Prober{Answers: map[string]error{look: down}}
 		if err := (Stateless{}).Healthy(t.Context(), l, a, renderer.Target{}); !errors.Is(err, down) {
 			t.Errorf("%s: %v, health checks %v", look, err, l.Looked)
 		}

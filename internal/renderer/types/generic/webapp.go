@@ -50,7 +50,7 @@ func variables(p renderer.Params) map[string]string {
 }
 
 // Healthy implements renderer.Renderer.
-func (WebApp) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (WebApp) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	answers := renderer.Health{HTTP: &renderer.HTTPProbe{Port: a.Params.Int("port"), Path: "/"}}
 	return a.HealthOr(answers).Probe(ctx, look, t)
 }

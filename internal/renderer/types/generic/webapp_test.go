@@ -81,12 +81,12 @@ func TestInvalidParametersAreReported(t *testing.T) {
 func TestHealthReplacesDefaultCheck(t *testing.T) {
 	down := errors.New("500 Internal Server Error")
 	a := renderertest.App(t, WebApp{}, map[string]any{"port": 3000})
-	look := &renderertest.Look{Answers: map[string]error{"GET :3000/": down}}
+	look := &renderertest.Prober{Answers: map[string]error{"GET :3000/": down}}
 	if err := (WebApp{}).Healthy(t.Context(), look, a, renderer.Target{}); !errors.Is(err, down) {
 		t.Error(err)
 	}
 	a.Health = &renderer.Health{HTTP: &renderer.HTTPProbe{Port: 3000, Path: "/ready"}}
-	look = &renderertest.Look{Answers: map[string]error{"GET :3000/": down}}
+	look = &renderertest.Prober{Answers: map[string]error{"GET :3000/": down}}
 	if err := (WebApp{}).Healthy(t.Context(), look, a, renderer.Target{}); err != nil || !slices.Equal(look.Looked, []string{"GET :3000/ready"}) {
 		t.Errorf("%v, health checks %v", err, look.Looked)
 	}

@@ -97,7 +97,7 @@ func (Renderer) Yield(ctx context.Context, machine renderer.Machine, a renderer.
 const configPath = "/etc/haproxy/haproxy.cfg"
 
 // Healthy implements renderer.Renderer.
-func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	err := probe(ctx, look, a, t)
 	if err == nil {
 		return nil
@@ -105,7 +105,7 @@ func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App,
 	return explain(ctx, look, t, pathOf(a), err)
 }
 
-func probe(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func probe(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	if a.Health != nil {
 		return a.Health.Probe(ctx, look, t)
 	}
@@ -122,7 +122,7 @@ func probe(ctx context.Context, look renderer.Look, a renderer.App, t renderer.T
 }
 
 // explain adds haproxy's error to a failed health check if haproxy rejects its configuration.
-func explain(ctx context.Context, look renderer.Look, t renderer.Target, path string, probed error) error {
+func explain(ctx context.Context, look renderer.Prober, t renderer.Target, path string, probed error) error {
 	err := look.Exec(ctx, t, renderer.ExecProbe{Command: check(path)})
 	switch {
 	case err == nil:

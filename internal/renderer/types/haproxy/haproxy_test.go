@@ -117,7 +117,7 @@ func TestInvalidParametersAreReported(t *testing.T) {
 
 func TestHealthyIfEveryPortAcceptsConnections(t *testing.T) {
 	a := renderertest.App(t, Renderer{}, map[string]any{"config": config, "stats_port": 8404})
-	look := &renderertest.Look{}
+	look := &renderertest.Prober{}
 	if err := (Renderer{}).Healthy(t.Context(), look, a, renderer.Target{}); err != nil {
 		t.Error(err)
 	}
@@ -131,7 +131,7 @@ func TestHealthyIfEveryPortAcceptsConnections(t *testing.T) {
 		check    error
 		terminal bool
 	}{"valid configuration": {nil, false}, "invalid configuration": {alert, true}, "unresolved name": {resolve, false}, "check fails": {errors.New("busy"), false}} {
-		look := &renderertest.Look{Answers: map[string]error{"TCP :443": refused, "haproxy -c -f /etc/haproxy/haproxy.cfg": c.check}}
+		look := &renderertest.Prober{Answers: map[string]error{"TCP :443": refused, "haproxy -c -f /etc/haproxy/haproxy.cfg": c.check}}
 		err := Renderer{}.Healthy(t.Context(), look, a, renderer.Target{})
 		if !errors.Is(err, refused) || errors.Is(err, renderer.ErrTerminal) != c.terminal {
 			t.Errorf("%s: %v", name, err)

@@ -40,14 +40,14 @@ func (e statusError) Error() string { return e.reason }
 type client struct {
 	kubeconfig string            // the user's kubeconfig; if empty, the client connects to one of the servers
 	servers    []renderer.Target // instances of the control plane
-	look       renderer.Look
+	look       renderer.Prober
 
 	http    *http.Client // nil until the next request connects
 	url     string
 	address string // address of the API server in use
 }
 
-func clientFor(look renderer.Look, servers ...renderer.Target) *client {
+func clientFor(look renderer.Prober, servers ...renderer.Target) *client {
 	return &client{look: look, servers: servers}
 }
 
@@ -190,7 +190,7 @@ func parseKubeconfig(text string) (*rest.Config, error) {
 // connectAsAdmin returns a client for the instance's API server, or an error if that server is not ready. It uses only the
 // certificates and the key from the instance's kubeconfig. Other settings could read files or run commands on the host that
 // runs Terraform.
-func connectAsAdmin(ctx context.Context, look renderer.Look, server renderer.Target) (*client, error) {
+func connectAsAdmin(ctx context.Context, look renderer.Prober, server renderer.Target) (*client, error) {
 	text, err := look.ReadFiles(ctx, server.Instance, adminKubeconfigs...)
 	if err != nil {
 		return nil, err

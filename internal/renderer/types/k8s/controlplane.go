@@ -148,7 +148,7 @@ func checkStep(ctx context.Context, api *client, a renderer.App) version.Compati
 }
 
 // Healthy implements renderer.Renderer. It ignores the Node, which is not Ready in a new cluster until a network plugin is installed.
-func (ControlPlane) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (ControlPlane) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	if a.Health != nil {
 		return a.Health.Probe(ctx, look, t)
 	}

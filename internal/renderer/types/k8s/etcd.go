@@ -76,7 +76,7 @@ func withEtcd(ctx context.Context, c renderer.Cluster, use func(members) error) 
 }
 
 // connect connects to etcd in m's instance and lists the cluster's members. It fails unless m is a voter and has a quorum.
-func (m *member) connect(ctx context.Context, look renderer.Look) ([]*etcdserverpb.Member, error) {
+func (m *member) connect(ctx context.Context, look renderer.Prober) ([]*etcdserverpb.Member, error) {
 	if !m.peer.Running {
 		return nil, errors.New("the instance is not running")
 	}

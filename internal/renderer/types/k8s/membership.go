@@ -27,7 +27,7 @@ func others(c renderer.Cluster) []renderer.Target {
 }
 
 // clusterID returns the UID of the namespace kube-system, which identifies a cluster. It returns an error if no server is ready.
-func clusterID(ctx context.Context, look renderer.Look, servers ...renderer.Target) (string, error) {
+func clusterID(ctx context.Context, look renderer.Prober, servers ...renderer.Target) (string, error) {
 	api := clientFor(look, servers...)
 	defer api.close()
 	var namespace struct{ Metadata metadata }

@@ -81,7 +81,7 @@ func (Worker) Reload(ctx context.Context, m renderer.Machine, _ renderer.App, in
 	return writeAddresses(ctx, m, instance, spec)
 }
 
-func (Worker) client(a renderer.App, look renderer.Look) *client {
+func (Worker) client(a renderer.App, look renderer.Prober) *client {
 	c := &client{look: look, kubeconfig: a.Secrets[kubeconfigSecret]}
 	for _, r := range a.Upstreams[controlPlaneUpstream].Replicas {
 		c.servers = append(c.servers, renderer.Target{Instance: r.Instance, Addresses: []string{r.Address}})
@@ -114,7 +114,7 @@ func (w Worker) CheckSkew(ctx context.Context, c renderer.Cluster, planned map[s
 }
 
 // Healthy implements renderer.Renderer.
-func (w Worker) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (w Worker) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	if a.Health != nil {
 		return a.Health.Probe(ctx, look, t)
 	}

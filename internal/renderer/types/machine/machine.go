@@ -29,7 +29,7 @@ func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) 
 
 // Healthy implements renderer.Renderer. It returns nil if there is no health check. In that case, the engine checks only
 // that the instance is running (see RunningIsHealthy).
-func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	if a.Health == nil {
 		return nil
 	}

@@ -84,7 +84,7 @@ var serverDirective = regexp.MustCompile(`\bserver\s+` + renderer.Placeholder.St
 func endLine(text string) string { return strings.TrimRight(text, "\n") + "\n" }
 
 // Healthy implements renderer.Renderer.
-func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	if err := a.HealthOr(defaultHealth(a)).Probe(ctx, look, t); err != nil {
 		return nginxconf.Explain(ctx, look, t, err)
 	}

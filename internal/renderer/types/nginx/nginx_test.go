@@ -88,7 +88,7 @@ func TestFailedHealthCheckIncludesNginxError(t *testing.T) {
 		"nginx -t fails":        {map[string]error{"GET :81/": refused, check: errors.New("busy")}, []string{"connection refused"}, false},
 	}
 	for name, c := range cases {
-		err := Renderer{}.Healthy(t.Context(), &renderertest.Look{Answers: c.answers}, a, renderer.Target{})
+		err := Renderer{}.Healthy(t.Context(), &renderertest.Prober{Answers: c.answers}, a, renderer.Target{})
 		if (err == nil) != (c.words == nil) || errors.Is(err, renderer.ErrTerminal) != c.terminal {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -109,13 +109,13 @@ func (f *fakeCluster) renderer() Renderer {
 }
 
 // look returns a Look that connects to servers by instance name.
-func (f *fakeCluster) look() *renderertest.Look {
+func (f *fakeCluster) look() *renderertest.Prober {
 	web := map[string]*httptest.Server{}
 	for _, s := range f.servers {
 		web[s.name] = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { f.answer(s, w, q) }))
 		f.t.Cleanup(web[s.name].Close)
 	}
-	return &renderertest.Look{Dialed: func(ctx context.Context, t renderer.Target, port int) (net.Conn, error) {
+	return &renderertest.Prober{Dialed: func(ctx context.Context, t renderer.Target, port int) (net.Conn, error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if port != 8008 {

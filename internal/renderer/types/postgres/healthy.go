@@ -11,7 +11,7 @@ import (
 )
 
 // Healthy implements renderer.Renderer.
-func (r Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (r Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	if a.Health != nil {
 		return a.Health.Probe(ctx, look, t)
 	}

@@ -63,7 +63,7 @@ func TestHealthReplacesDefaultCheck(t *testing.T) {
 	a := newApp(t, nil)
 	a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: 5432}}
 	down := errors.New("down")
-	look := &renderertest.Look{Answers: map[string]error{"TCP :5432": down}}
+	look := &renderertest.Prober{Answers: map[string]error{"TCP :5432": down}}
 	if err := (Renderer{}).Healthy(t.Context(), look, a, renderer.Target{}); !errors.Is(err, down) {
 		t.Error(err)
 	}

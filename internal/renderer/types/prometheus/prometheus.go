@@ -95,7 +95,7 @@ scrape_configs:
 }
 
 // Healthy implements renderer.Renderer.
-func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	ready := renderer.Health{HTTP: &renderer.HTTPProbe{Port: a.Params.Int("port"), Path: readyPath, Status: []int{http.StatusOK}}}
 	if err := a.HealthOr(ready).Probe(ctx, look, t); err != nil {
 		return explain(ctx, look, t, err)
@@ -106,7 +106,7 @@ func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App,
 // explain runs promtool after a failed health check, and adds any configuration error to the result. A parse error in prometheus.yml
 // is an ErrTerminal, because Prometheus can't start. Other errors may be harmless: promtool is stricter than Prometheus about
 // referenced files.
-func explain(ctx context.Context, look renderer.Look, t renderer.Target, probed error) error {
+func explain(ctx context.Context, look renderer.Prober, t renderer.Target, probed error) error {
 	err := look.Exec(ctx, t, renderer.ExecProbe{Command: check(Path)})
 	switch {
 	case errors.Is(err, incus.ErrCommandNotFound):

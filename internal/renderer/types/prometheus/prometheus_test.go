@@ -137,7 +137,7 @@ func TestFailedHealthCheckIncludesPromtoolError(t *testing.T) {
 		"promtool fails": {map[string]error{ready: refused, promtoolCheck: errors.New("instance is not running")}, []string{ready, promtoolCheck}, []string{"connection refused"}, false},
 	}
 	for name, c := range cases {
-		look := &renderertest.Look{Answers: c.answers}
+		look := &renderertest.Prober{Answers: c.answers}
 		err := Renderer{}.Healthy(t.Context(), look, prometheusApp(t, nil), renderer.Target{Instance: "web-g0"})
 		if (err == nil) != (c.words == nil) || errors.Is(err, renderer.ErrTerminal) != c.terminal || !slices.Equal(look.Looked, c.looked) {
 			t.Errorf("%s: %v, health checks %v", name, err, look.Looked)
@@ -150,7 +150,7 @@ func TestFailedHealthCheckIncludesPromtoolError(t *testing.T) {
 	}
 	a := prometheusApp(t, map[string]any{"port": 9091})
 	a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: 9091}}
-	look := &renderertest.Look{}
+	look := &renderertest.Prober{}
 	if err := (Renderer{}).Healthy(t.Context(), look, a, renderer.Target{}); err != nil || !slices.Equal(look.Looked, []string{"TCP :9091"}) {
 		t.Errorf("with a health block: %v, health checks %v", err, look.Looked)
 	}

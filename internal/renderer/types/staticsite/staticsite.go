@@ -81,7 +81,7 @@ func configuration(p renderer.Params) string {
 }
 
 // Healthy implements renderer.Renderer.
-func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+func (Renderer) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
 	ofType := renderer.Health{HTTP: &renderer.HTTPProbe{Port: a.Params.Int("port"), Path: "/", Status: []int{200}}}
 	if err := a.HealthOr(ofType).Probe(ctx, look, t); err != nil {
 		return nginxconf.Explain(ctx, look, t, err)

@@ -96,7 +96,7 @@ func TestInvalidParametersAreReported(t *testing.T) {
 
 func TestHealthyIfFrontPageResponds(t *testing.T) {
 	a := renderertest.App(t, Renderer{}, content("index.html"))
-	look := &renderertest.Look{}
+	look := &renderertest.Prober{}
 	if err := (Renderer{}).Healthy(t.Context(), look, a, renderer.Target{}); err != nil || !slices.Equal(look.Looked, []string{"GET :8080/"}) {
 		t.Error(err, look.Looked)
 	}
