@@ -50,10 +50,10 @@ type Adviser interface {
 	Advise(a App) app.Warnings
 }
 
-// Accorder is a Renderer that requires some settings to be the same on all replicas. Accord returns an error if a replica
+// OverrideValidator is a Renderer that requires some settings to be the same on all replicas. Accord returns an error if a replica
 // overrides such a setting. It receives the App first without the replica's overrides, then with them.
-type Accorder interface {
-	Accord(a, own App) error
+type OverrideValidator interface {
+	ValidateOverrides(a, own App) error
 }
 
 // Ports is a Renderer that knows the TCP ports of its instances. Before the engine stops an old instance, it waits for the

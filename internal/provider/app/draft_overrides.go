@@ -188,12 +188,12 @@ func (d *draft) checkReplicas() {
 
 // checkAccord refuses an override of a setting that must be the same on all replicas.
 func (d *draft) checkAccord(argument string) {
-	accorder, ok := d.Renderer.(renderer.Accorder)
+	accorder, ok := d.Renderer.(renderer.OverrideValidator)
 	if !ok {
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(d.Want.Overrides)) {
-		if err := accorder.Accord(d.Want.App, d.Want.AppOf(key)); err != nil {
+		if err := accorder.ValidateOverrides(d.Want.App, d.Want.AppOf(key)); err != nil {
 			d.Refuse(path.Root(argument), "Replicas must not differ", "Replica %q: %s", key, sentence.Of(err))
 		}
 	}

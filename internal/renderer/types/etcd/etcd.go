@@ -19,13 +19,13 @@ import (
 type Renderer struct{}
 
 var (
-	_ renderer.Renderer  = Renderer{}
-	_ renderer.Clustered = Renderer{}
-	_ renderer.Seeder    = Renderer{}
-	_ renderer.Validator = Renderer{}
-	_ renderer.Ports     = Renderer{}
-	_ renderer.Accorder  = Renderer{}
-	_ renderer.Inspector = Renderer{}
+	_ renderer.Renderer          = Renderer{}
+	_ renderer.Clustered         = Renderer{}
+	_ renderer.Seeder            = Renderer{}
+	_ renderer.Validator         = Renderer{}
+	_ renderer.Ports             = Renderer{}
+	_ renderer.OverrideValidator = Renderer{}
+	_ renderer.Inspector         = Renderer{}
 )
 
 const (
@@ -126,9 +126,9 @@ func (Renderer) Validate(a renderer.App) error {
 	return nil
 }
 
-// Accord implements renderer.Accorder. Only snapshot_count can differ between replicas. If other parameters differed, the
+// ValidateOverrides implements renderer.OverrideValidator. Only snapshot_count can differ between replicas. If other parameters differed, the
 // members could lose contact or their data could diverge.
-func (r Renderer) Accord(a, own renderer.App) error {
+func (r Renderer) ValidateOverrides(a, own renderer.App) error {
 	for _, p := range r.Type().Params {
 		if p.Name != "snapshot_count" && !reflect.DeepEqual(a.Params[p.Name], own.Params[p.Name]) {
 			return fmt.Errorf("all replicas need the same %s: set it in the App's params, not in overrides", p.Name)

@@ -13,8 +13,8 @@ import (
 // own lists the parameters that may differ between replicas. All others must be the same for the whole cluster.
 var own = []string{"postgresql", "pg_hba", "max_lag"}
 
-// Accord implements renderer.Accorder.
-func (r Renderer) Accord(a, of renderer.App) error {
+// ValidateOverrides implements renderer.OverrideValidator.
+func (r Renderer) ValidateOverrides(a, of renderer.App) error {
 	for _, p := range r.Type().Params {
 		if !slices.Contains(own, p.Name) && !reflect.DeepEqual(a.Params[p.Name], of.Params[p.Name]) {
 			return fmt.Errorf("all replicas need the same %s: set it in the App's params, not in overrides", p.Name)

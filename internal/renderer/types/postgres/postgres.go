@@ -19,17 +19,17 @@ type Renderer struct {
 }
 
 var (
-	_ renderer.Renderer  = Renderer{}
-	_ renderer.Clustered = Renderer{}
-	_ renderer.Classer   = Renderer{}
-	_ renderer.Reloader  = Renderer{}
-	_ renderer.Validator = Renderer{}
-	_ renderer.Adviser   = Renderer{}
-	_ renderer.Ports     = Renderer{}
-	_ renderer.Accorder  = Renderer{}
-	_ renderer.Seeder    = Renderer{}
-	_ renderer.Auditor   = Renderer{}
-	_ renderer.Inspector = Renderer{}
+	_ renderer.Renderer          = Renderer{}
+	_ renderer.Clustered         = Renderer{}
+	_ renderer.Classer           = Renderer{}
+	_ renderer.Reloader          = Renderer{}
+	_ renderer.Validator         = Renderer{}
+	_ renderer.Adviser           = Renderer{}
+	_ renderer.Ports             = Renderer{}
+	_ renderer.OverrideValidator = Renderer{}
+	_ renderer.Seeder            = Renderer{}
+	_ renderer.Auditor           = Renderer{}
+	_ renderer.Inspector         = Renderer{}
 )
 
 // wait waits until d has passed or the context is done.
