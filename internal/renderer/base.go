@@ -23,7 +23,7 @@ func Base(a App, _ app.Identity) Spec {
 		InPlace:   InPlace{Description: a.Description, Config: map[string]string{}},
 	}
 	for key, value := range a.Config {
-		if IsNote(key) {
+		if IsAnnotation(key) {
 			spec.InPlace.Config[key] = value
 		} else {
 			spec.Config[key] = value

@@ -228,7 +228,7 @@ type Spec struct {
 // InPlace is the part of a Spec that can change without replacing the instance.
 type InPlace struct {
 	Description string
-	Config      map[string]string // limits.* and informational user.* keys, see IsNote
+	Config      map[string]string // limits.* and informational user.* keys, see IsAnnotation
 	Files       []File            // written before the first start, changed by Reloader.Reload
 	Volumes     map[string]string // size and retention of volumes, by name
 	Binding     string            // set by the engine if the App has upstreams, see Binding

@@ -25,7 +25,7 @@ type description struct {
 }
 
 // describe fills an empty model with the arguments of an existing instance, ignoring settings inherited from profiles. The notes flag
-// also copies user.* keys (see renderer.IsNote) to "config". Imports pass false, because these keys may belong to other software.
+// also copies user.* keys (see renderer.IsAnnotation) to "config". Imports pass false, because these keys may belong to other software.
 func describe(raw *incus.Instance, nothing model, notes bool) description {
 	d := description{model: nothing}
 	m := &d.model
@@ -55,7 +55,7 @@ func (d *description) readConfig(raw *incus.Instance, notes bool) {
 		variable, isVariable := strings.CutPrefix(key, "environment.")
 		limit, isLimit := strings.CutPrefix(key, "limits.")
 		switch {
-		case strings.HasPrefix(key, "volatile."), strings.HasPrefix(key, "image."), renderer.IsContainerKey(key), domain.IsReservedKey(key), renderer.IsNote(key) && !notes:
+		case strings.HasPrefix(key, "volatile."), strings.HasPrefix(key, "image."), renderer.IsContainerKey(key), domain.IsReservedKey(key), renderer.IsAnnotation(key) && !notes:
 		case isVariable:
 			environment[variable] = value
 		case isLimit && slices.Contains(argument.LimitNames(raw.Type == vm), limit):
