@@ -25,7 +25,7 @@ func (r *run) gateNotices(ctx context.Context, found image.Image) []inventory.Pr
 		return nil
 	}
 	return health.Update{
-		Kind: r.kind, App: r.want.App, Image: found.Config, Pages: r.ForeseePages(ctx, r.planned())[r.name],
+		Kind: r.kind, App: r.want.App, Image: found.Config, Pages: r.BaselinePages(ctx, r.planned())[r.name],
 		Replaces: r.plan.Has(plan.Replace), HasDowntime: r.plan.Downtime != "",
 	}.Warnings()
 }

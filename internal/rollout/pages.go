@@ -85,8 +85,8 @@ func (e *Engine) survey(ctx context.Context, i *inventory.Instance, pages page.P
 	return page.ProbeAll(ctx, e.PageDial(health.TargetOf(i)), pages, limit)
 }
 
-// ForeseePages returns the pages that each App has before an update, by its name.
-func (e *Engine) ForeseePages(ctx context.Context, apps ...Planned) map[string]page.Pages {
+// BaselinePages returns the pages that each App has before an update, by its name.
+func (e *Engine) BaselinePages(ctx context.Context, apps ...Planned) map[string]page.Pages {
 	found := make([]page.Pages, len(apps))
 	var surveys sync.WaitGroup
 	for n, a := range apps {

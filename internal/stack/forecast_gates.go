@@ -33,7 +33,7 @@ func (c *forecaster) warnOfGates(ctx context.Context, services []rollout.Planned
 		return
 	}
 
-	pages := c.engine.ForeseePages(ctx, services...)
+	pages := c.engine.BaselinePages(ctx, services...)
 	var all []judged
 	for _, s := range c.facts.change.Services {
 		if s.Removed() || s.StaysStopped() {
