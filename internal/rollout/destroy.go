@@ -42,15 +42,15 @@ func (e *Engine) Destroy(ctx context.Context, name string, prior inventory.App) 
 	return result, err
 }
 
-// DoomedVolumes returns the names of the volumes whose data Destroy would delete.
-func (e *Engine) DoomedVolumes(ctx context.Context, name string) ([]string, error) {
+// VolumesToDelete returns the names of the volumes whose data Destroy would delete.
+func (e *Engine) VolumesToDelete(ctx context.Context, name string) ([]string, error) {
 	reader := e.reader()
 	reader.States = inventory.NoStates
 	seen, err := reader.List(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return e.newVolumes(seen, func(string, string, ...any) {}).Doomed(ctx)
+	return e.newVolumes(seen, func(string, string, ...any) {}).ToDelete(ctx)
 }
 
 // GoneVolumes returns the names of the volumes that some former instances have mounted, and that the server no longer has.

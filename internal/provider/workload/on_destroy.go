@@ -50,7 +50,7 @@ func (r *Lifecycle) effectsOfDestroy(ctx context.Context, name string) (string, 
 		return deletesNoVolume, nil
 	}
 
-	doomed, err := r.Connection.Reader.DoomedVolumes(ctx, name)
+	doomed, err := r.Connection.Reader.VolumesToDelete(ctx, name)
 	if err != nil {
 		return deletesInstances + "; deletes the DATA of any volume that has had retain = false", err
 	}
@@ -70,7 +70,7 @@ func (r *Lifecycle) checkOnDestroy(ctx context.Context, name string, state *tfsd
 		return nil
 	}
 
-	doomed, _ := r.Connection.Engine.DoomedVolumes(ctx, name) // the destroy reads them too, and reports the error
+	doomed, _ := r.Connection.Engine.VolumesToDelete(ctx, name) // the destroy reads them too, and reports the error
 	unnamed := slices.DeleteFunc(slices.Clone(doomed), func(volume string) bool { return slices.Contains(strings.Split(list, ", "), volume) })
 	if len(unnamed) == 0 {
 		return nil

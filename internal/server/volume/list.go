@@ -169,8 +169,8 @@ func (s *Store) Orphans(ctx context.Context) ([]string, error) {
 // isDoomed reports whether a destroy deletes a volume with data. It goes by the tag, because the volume may no longer be in the configuration.
 func (v Stored) isDoomed() bool { return v.Config[app.KeyRetain] == "false" }
 
-// Doomed returns the sorted names of the volumes whose data DeleteAll would delete.
-func (s *Store) Doomed(ctx context.Context) (names []string, err error) {
+// ToDelete returns the sorted names of the volumes whose data DeleteAll would delete.
+func (s *Store) ToDelete(ctx context.Context) (names []string, err error) {
 	all, err := s.List(ctx)
 	data, _ := split(all)
 	for _, v := range data {
