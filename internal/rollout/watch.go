@@ -123,8 +123,8 @@ func (r *run) foreseeNoRestart(ctx context.Context, t plan.Task, found image.Ima
 	return r.whyNoRestart(r.plan.Rendered[t.Replica.Key].Spec, w)
 }
 
-// Troubles returns the warnings about the instances of an App that keep crashing, or else about those that are unhealthy. It runs no check.
-func (e *Engine) Troubles(ctx context.Context, seen inventory.App) app.Warnings {
+// HealthWarnings returns the warnings about the instances of an App that keep crashing, or else about those that are unhealthy. It runs no check.
+func (e *Engine) HealthWarnings(ctx context.Context, seen inventory.App) app.Warnings {
 	if crashes := e.Crashes(ctx, seen); len(crashes) > 0 {
 		return crashes
 	}

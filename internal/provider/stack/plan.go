@@ -198,7 +198,7 @@ func (r *Resource) troubles(ctx context.Context, c stack.Change, known stack.Mem
 
 		pools.Append(r.Connection.FullPools(ctx, before.Seen)...)
 		if !s.Plan.ChangesInstances() && !s.IsStopped() {
-			found := r.Connection.Reader.Troubles(ctx, before.Seen)
+			found := r.Connection.Reader.HealthWarnings(ctx, before.Seen)
 			all = append(all, found...)
 			serves[s.Want.App.Name] = len(found) == 0 && s.Plan.Empty() && !before.Ended
 		}

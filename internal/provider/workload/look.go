@@ -146,7 +146,7 @@ func (p *Planning) troubles(ctx context.Context) diag.Diagnostics {
 		return nil
 	}
 	want := p.Draft.Want
-	all := p.Connection.Reader.Troubles(ctx, p.seen)
+	all := p.Connection.Reader.HealthWarnings(ctx, p.seen)
 	if len(all) == 0 && p.Plan.Empty() && p.Connection.ChecksHealth {
 		all = p.Connection.Engine.Unhealthy(ctx, p.Draft.Renderer, want.DesiredState)
 	}
