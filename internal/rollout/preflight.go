@@ -92,8 +92,8 @@ func (e *Engine) plannedGroup(ctx context.Context, apps []Planned) (*group, erro
 	return g, nil
 }
 
-// Unreached returns the notices about what a deployed App can't reach, for a plan that changes nothing.
-func (e *Engine) Unreached(ctx context.Context, a Planned) ([]inventory.Problem, error) {
+// UnreachableWarnings returns the notices about what a deployed App can't reach, for a plan that changes nothing.
+func (e *Engine) UnreachableWarnings(ctx context.Context, a Planned) ([]inventory.Problem, error) {
 	g, err := e.plannedGroup(ctx, []Planned{a})
 	if err != nil {
 		return nil, err

@@ -109,7 +109,7 @@ func (p *Planning) unreached(ctx context.Context) app.Warnings {
 	}
 
 	want.Others.Placed = p.Connection.Claims.PlannedPlacements()
-	notices, _ := p.Connection.Reader.Unreached(ctx, rollout.Planned{Want: want, Seen: now, Plan: *p.Plan})
+	notices, _ := p.Connection.Reader.UnreachableWarnings(ctx, rollout.Planned{Want: want, Seen: now, Plan: *p.Plan})
 	warnings, _ := p.Diagnose(want.App.Name, notices)
 	return warnings
 }
