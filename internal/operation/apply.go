@@ -53,7 +53,7 @@ var applyPhases = []phase{
 	{run: drill}, // last, so that trouble with backups keeps nothing down
 }
 
-// The phases within the rollout; see rollout.Interludes. A failure of those in the downtime rolls it back.
+// The phases within the rollout; see rollout.Hooks. A failure of those in the downtime rolls it back.
 var (
 	// The rollout has repaired an interrupted update, has planned, and has the images. The application still runs.
 	whenPrepared = []phase{

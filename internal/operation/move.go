@@ -49,7 +49,7 @@ func moveReplicas(ctx context.Context, o *operation) error {
 
 	e := *o.engine
 	e.Names = o.links
-	results, err := e.Roll(ctx, movers, rollout.Interludes{})
+	results, err := e.Roll(ctx, movers, rollout.Hooks{})
 	o.warnOf(results)
 	if err == nil || !errors.Is(err, rollout.ErrRolledBack) {
 		o.deployment = o.deployment.AfterMove(kind)

@@ -104,7 +104,7 @@ func rollOut(ctx context.Context, o *operation) (err error) {
 		wants = o.deployment.Services
 	}
 
-	o.Results, err = e.Roll(ctx, wants, rollout.Interludes{
+	o.Results, err = e.Roll(ctx, wants, rollout.Hooks{
 		Prepared: func(ctx context.Context, rehearsal []plan.Request) error {
 			o.rehearsal = rehearsal
 			return o.take(ctx, whenPrepared)

@@ -16,7 +16,7 @@ func (e *Engine) Apply(ctx context.Context, want plan.Request) (Result, error) {
 	return results[0], err
 }
 
-// ApplyGroup is Roll for a caller that has no locks and no Interludes.
+// ApplyGroup is Roll for a caller that has no locks and no Hooks.
 func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result, error) {
 	locked, ctx, release, err := e.LockGroup(ctx, wants)
 	if err != nil {
@@ -24,11 +24,11 @@ func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result
 	}
 	defer release()
 
-	return locked.Roll(ctx, wants, Interludes{})
+	return locked.Roll(ctx, wants, Hooks{})
 }
 
-// Interludes holds the callbacks that run in the course of a rollout. Each may be nil.
-type Interludes struct {
+// Hooks holds the callbacks that run in the course of a rollout. Each may be nil.
+type Hooks struct {
 	// Prepared is called while the Apps still run. rehearsal has the requests to rehearse, if any. Its error must be a *Failure.
 	Prepared func(ctx context.Context, rehearsal []plan.Request) error
 
@@ -40,7 +40,7 @@ type Interludes struct {
 
 // Roll changes Apps that have their restore points together, all or nothing. An App must follow its upstreams, and the engine must have the
 // locks; see LockGroup. After an interrupted apply, it does only what is still missing. It returns one Result for each App. Errors contain a *Failure.
-func (e *Engine) Roll(ctx context.Context, wants []plan.Request, between Interludes) ([]Result, error) {
+func (e *Engine) Roll(ctx context.Context, wants []plan.Request, between Hooks) ([]Result, error) {
 	d := &driver{engine: e, wants: wants, between: between, results: make([]Result, len(wants)), began: e.Clock.Now()}
 
 	err := d.observe(ctx)
@@ -55,7 +55,7 @@ func (e *Engine) Roll(ctx context.Context, wants []plan.Request, between Interlu
 type driver struct {
 	engine  *Engine
 	wants   []plan.Request
-	between Interludes
+	between Hooks
 	results []Result
 	began   time.Time
 
