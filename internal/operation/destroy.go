@@ -138,7 +138,7 @@ func destroyRest(ctx context.Context, e *rollout.Engine, q Removal) (app.Warning
 
 // keptFolders names the folders of a stack in shared storage.
 func keptFolders(ctx context.Context, e *rollout.Engine, stack string) (warnings app.Warnings) {
-	history, _ := e.ReadOutside(ctx, rollout.Workload{Name: stack, IsStack: true}) // noteDestroy has reported such a failure
+	history, _ := e.ReadOutsideHistory(ctx, rollout.Workload{Name: stack, IsStack: true}) // noteDestroy has reported such a failure
 	for _, folder := range history.SharedPaths() {
 		warnings.Addf(volume.Kept, "the folder %s in shared storage was kept with its data. A new stack of this name will use it again. "+
 			"If you delete it, that stack needs start_empty for the volume.", folder)

@@ -66,15 +66,15 @@ func (w Workload) After(h plan.History) plan.History {
 	return h
 }
 
-// Past records the builds that have run on the data of a workload.
-type Past struct {
+// DataHistory records the builds that have run on the data of a workload.
+type DataHistory struct {
 	Volumes []volume.Stored // the managed ones with its present data
 	// History joins the histories of the volumes and of the present instances.
 	History plan.History
 }
 
-// ReadPast reads the volumes of a workload.
-func (e *Engine) ReadPast(ctx context.Context, w Workload) (past Past, err error) {
+// ReadDataHistory reads the volumes of a workload.
+func (e *Engine) ReadDataHistory(ctx context.Context, w Workload) (past DataHistory, err error) {
 	past.Volumes, err = e.dataOf(ctx, w)
 	past.History = w.After(volume.NewestHistory(past.Volumes))
 	return past, cmp.Or(err, checkRenamed(past.Volumes))
@@ -106,7 +106,7 @@ func (e *Engine) RecordBuilds(ctx context.Context, w Workload, complete bool) er
 	if err != nil {
 		return err
 	}
-	outside, err := e.ReadOutside(ctx, w)
+	outside, err := e.ReadOutsideHistory(ctx, w)
 	if err != nil {
 		return err
 	}

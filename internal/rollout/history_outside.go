@@ -29,8 +29,8 @@ func (h OutsideHistory) HowToForget() string {
 	return fmt.Sprintf("`incus profile delete --project %s %s`", h.Project, h.Profile)
 }
 
-// ReadOutside returns the stored history of a workload's data outside its volumes.
-func (e *Engine) ReadOutside(ctx context.Context, w Workload) (OutsideHistory, error) {
+// ReadOutsideHistory returns the stored history of a workload's data outside its volumes.
+func (e *Engine) ReadOutsideHistory(ctx context.Context, w Workload) (OutsideHistory, error) {
 	if e.Leases == nil {
 		return OutsideHistory{}, nil
 	}

@@ -153,11 +153,11 @@ func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, e
 		}
 	}
 
-	old, err := e.ReadOutside(ctx, Workload{Name: r.From, IsStack: r.IsStack})
+	old, err := e.ReadOutsideHistory(ctx, Workload{Name: r.From, IsStack: r.IsStack})
 	if err != nil || old.Project == "" {
 		return s, err
 	}
-	present, err := e.ReadOutside(ctx, Workload{Name: r.To, IsStack: r.IsStack})
+	present, err := e.ReadOutsideHistory(ctx, Workload{Name: r.To, IsStack: r.IsStack})
 	s.HasHistory = present.Project == ""
 	return s, err
 }
@@ -249,11 +249,11 @@ func (e *Engine) renameRecords(ctx context.Context, r Renaming) error {
 		return err
 	}
 
-	old, err := e.ReadOutside(ctx, from)
+	old, err := e.ReadOutsideHistory(ctx, from)
 	if err != nil || old.Project == "" {
 		return err
 	}
-	present, err := e.ReadOutside(ctx, to)
+	present, err := e.ReadOutsideHistory(ctx, to)
 	if err != nil {
 		return err
 	}

@@ -30,12 +30,12 @@ func (all Services) Workload(stack string) rollout.Workload {
 }
 
 // readPast returns what has run on the data, with the later one of its two histories. The second result is present.outside.
-func (c Change) readPast(ctx context.Context, e *rollout.Engine, now Services) (rollout.Past, *rollout.OutsideHistory, error) {
+func (c Change) readPast(ctx context.Context, e *rollout.Engine, now Services) (rollout.DataHistory, *rollout.OutsideHistory, error) {
 	workload := now.Workload(c.Input.Name)
 	workload.Pools = c.pools(now)
 	names, err := c.formerApps(ctx, e, now)
 	if err != nil {
-		return rollout.Past{}, nil, err
+		return rollout.DataHistory{}, nil, err
 	}
 	for _, s := range c.Services {
 		names = append(names, s.Want.App.Name)
@@ -44,7 +44,7 @@ func (c Change) readPast(ctx context.Context, e *rollout.Engine, now Services) (
 		workload.Apps = append(workload.Apps, inventory.App{Name: name})
 	}
 
-	past, err := e.ReadPast(ctx, workload)
+	past, err := e.ReadDataHistory(ctx, workload)
 	hasVolumes := slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return len(s.Want.App.Volumes) > 0 })
 	backupDecides := c.RestoresBackup && hasVolumes && len(past.Volumes) == 0
 	if err != nil || backupDecides {
@@ -57,7 +57,7 @@ func (c Change) readPast(ctx context.Context, e *rollout.Engine, now Services) (
 		return past, nil, err
 	}
 
-	outside, err := e.ReadOutside(ctx, workload)
+	outside, err := e.ReadOutsideHistory(ctx, workload)
 	if !hasData && len(outside.SharedPaths()) == 0 {
 		return past, nil, err
 	}

@@ -47,7 +47,7 @@ func (f facts) upgrades() (all []upgrade) {
 type deployed struct {
 	now        Services
 	volumes    map[string]volume.Stored
-	past       rollout.Past
+	past       rollout.DataHistory
 	outside    *rollout.OutsideHistory      // nil unless it has data outside its volumes
 	copiedThen map[string]map[string]string // see readCopiedAt
 }

@@ -109,7 +109,7 @@ func readPast(ctx context.Context, e *rollout.Engine, a renderer.App) (p past, e
 	}
 
 	if len(a.Volumes) > 0 {
-		found, err := e.ReadPast(ctx, w)
+		found, err := e.ReadDataHistory(ctx, w)
 		if err != nil {
 			return p, err
 		}
@@ -121,7 +121,7 @@ func readPast(ctx context.Context, e *rollout.Engine, a renderer.App) (p past, e
 	if err != nil || !hasDataOutside {
 		return p, err
 	}
-	p.outside, err = e.ReadOutside(ctx, w)
+	p.outside, err = e.ReadOutsideHistory(ctx, w)
 	return p, err
 }
 

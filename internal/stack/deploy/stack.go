@@ -161,7 +161,7 @@ func (s Stack) layoutAfter(results []rollout.Result, outcome error) network.Layo
 
 // RecordNames tags the volumes of a stack with the names that they have in its files, by which a renamed stack finds them.
 func RecordNames(ctx context.Context, e *rollout.Engine, w rollout.Workload, named map[string]string) error {
-	past, err := e.ReadPast(ctx, w)
+	past, err := e.ReadDataHistory(ctx, w)
 	for inDocker, name := range named {
 		if at := slices.IndexFunc(past.Volumes, func(v volume.Stored) bool { return v.Name == name }); at >= 0 {
 			err = errors.Join(err, e.Volumes(nil).Tag(ctx, past.Volumes[at], map[string]string{app.KeyNamed: inDocker}))
