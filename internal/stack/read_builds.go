@@ -111,7 +111,7 @@ func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, he
 			continue
 		}
 
-		h := follow.Heir{Last: last, Tried: tried, SameName: last.Image == name, Follows: r.change.FollowTags, Written: r.change.Overrides[s.Name].Version}
+		h := follow.Inheritor{Last: last, Tried: tried, SameName: last.Image == name, Follows: r.change.FollowTags, Written: r.change.Overrides[s.Name].Version}
 		h.Read(ctx, r.engine, Kind, name)
 		choice := h.Choose()
 		where := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)

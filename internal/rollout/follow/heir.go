@@ -15,8 +15,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Heir is a workload without instances that starts on the data of earlier ones.
-type Heir struct {
+// Inheritor is a workload without instances that starts on the data of earlier ones.
+type Inheritor struct {
 	Last     plan.Build // what has last run on the data
 	Tried    bool       // Last was never promoted, so it is no build to roll back to
 	SameName bool       // its image has the name that Last had
@@ -30,7 +30,7 @@ type Heir struct {
 }
 
 // Read asks the registry about the last build, and about the build to which the name of an image refers now.
-func (h *Heir) Read(ctx context.Context, e *rollout.Engine, kind renderer.Renderer, name string) {
+func (h *Inheritor) Read(ctx context.Context, e *rollout.Engine, kind renderer.Renderer, name string) {
 	s, inRegistry := SourceOf(e, name, kind)
 	if !inRegistry {
 		h.SameName = false
@@ -53,18 +53,18 @@ func (h *Heir) Read(ctx context.Context, e *rollout.Engine, kind renderer.Render
 	}
 }
 
-// Choice is the build with which a Heir starts. The zero value is the build that its image's name refers to.
+// Choice is the build with which a Inheritor starts. The zero value is the build that its image's name refers to.
 type Choice struct {
 	Digest  string // the last build, if it stays
 	Held    string // why it stays although the tag has moved
-	Refusal string // why the Heir must not start
+	Refusal string // why the Inheritor must not start
 }
 
 // AwaitsRunningBuild is Choice.Held for an update that the rules allow.
 const AwaitsRunningBuild = "an update needs a running build to roll back to. Apply again to update"
 
 // Choose applies the rules of an update to a start. A start has no old instance to roll back to, so the last build stays if there is any doubt.
-func (h Heir) Choose() Choice {
+func (h Inheritor) Choose() Choice {
 	if !h.SameName {
 		return Choice{Refusal: h.refusal()}
 	}
@@ -97,12 +97,12 @@ func (h Heir) Choose() Choice {
 }
 
 // Warning tells the user that an image is held back.
-func (h Heir) Warning(name, why string) app.Warning {
+func (h Inheritor) Warning(name, why string) app.Warning {
 	return app.Warningf(app.HeldTitle, "%q starts as %s, which has last run on the data. It is not updated to %s: %s.",
 		name, h.Before, h.Next, why)
 }
 
-func (h Heir) update() Update {
+func (h Inheritor) update() Update {
 	p := plan.Plan{Versions: h.Plan.Versions, Class: h.Plan.Class, To: h.Written}
 	return Update{
 		From: cmp.Or(h.Before.Version, h.Last.Version), To: h.Next.Version, Tagged: h.Written != "", Data: true, Plan: p, Without: p,
@@ -111,7 +111,7 @@ func (h Heir) update() Update {
 }
 
 // refusal returns why an image that the user has chosen can't use the data.
-func (h Heir) refusal() string {
+func (h Inheritor) refusal() string {
 	u := h.update()
 	to := cmp.Or(h.Written, u.To)
 	step := version.CheckStep(u.Plan.Versions, u.From, to)

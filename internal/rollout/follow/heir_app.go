@@ -42,7 +42,7 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsB
 	}
 
 	class, _ := plan.ClassOf(kind, want.App)
-	h := Heir{Last: last, Follows: want.FollowTag, Written: want.App.Version}
+	h := Inheritor{Last: last, Follows: want.FollowTag, Written: want.App.Version}
 	h.Plan = plan.Plan{Versions: kind.Type().Versions, Class: class}
 	h.SameName = h.Last.Image != "" && want.HasImage(h.Last.Image)
 	h.Read(ctx, e, kind, want.App.Image)

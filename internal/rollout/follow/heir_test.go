@@ -16,39 +16,39 @@ func TestBuildThatStartsOnKeptData(t *testing.T) {
 		return Build{Digest: "sha256:" + major, Database: &version.Database{Software: "PostgreSQL", Version: major}}
 	}
 	for name, one := range map[string]struct {
-		heir          Heir
+		heir          Inheritor
 		stays         bool
 		held, refusal string
 	}{
-		"the same build":                    {heir: Heir{SameName: true, Follows: true, Next: build("5.1.0")}},
-		"a minor version":                   {heir: Heir{SameName: true, Next: build("5.2.0")}},
-		"a followed minor version":          {heir: Heir{SameName: true, Follows: true, Next: build("5.2.0")}, stays: true, held: "Apply again"},
-		"a major version":                   {heir: Heir{SameName: true, Next: build("6.0.0")}, stays: true, held: "another major version than 5.1.0"},
-		"an accepted major version":         {heir: Heir{SameName: true, Follows: true, Written: "6", Next: build("6.0.0")}},
-		"a registry that is down":           {heir: Heir{SameName: true}, stays: true},
-		"gone, and a minor version":         {heir: Heir{SameName: true, Follows: true, Gone: true, Next: build("5.2.0")}},
-		"gone, and a major version":         {heir: Heir{SameName: true, Gone: true, Next: build("6.0.0")}, refusal: "no longer has the build"},
-		"another name":                      {heir: Heir{Written: "6.0.0", Next: build("6.0.0")}},
-		"another name of a database":        {heir: Heir{Before: postgres("17"), Next: postgres("18")}, refusal: "the data is from 17"},
-		"gone, and a registry that is down": {heir: Heir{SameName: true, Gone: true}},
-		"a followed minor version of a build that was only tried": {heir: Heir{SameName: true, Follows: true, Tried: true, Next: build("5.2.0")}},
+		"the same build":                    {heir: Inheritor{SameName: true, Follows: true, Next: build("5.1.0")}},
+		"a minor version":                   {heir: Inheritor{SameName: true, Next: build("5.2.0")}},
+		"a followed minor version":          {heir: Inheritor{SameName: true, Follows: true, Next: build("5.2.0")}, stays: true, held: "Apply again"},
+		"a major version":                   {heir: Inheritor{SameName: true, Next: build("6.0.0")}, stays: true, held: "another major version than 5.1.0"},
+		"an accepted major version":         {heir: Inheritor{SameName: true, Follows: true, Written: "6", Next: build("6.0.0")}},
+		"a registry that is down":           {heir: Inheritor{SameName: true}, stays: true},
+		"gone, and a minor version":         {heir: Inheritor{SameName: true, Follows: true, Gone: true, Next: build("5.2.0")}},
+		"gone, and a major version":         {heir: Inheritor{SameName: true, Gone: true, Next: build("6.0.0")}, refusal: "no longer has the build"},
+		"another name":                      {heir: Inheritor{Written: "6.0.0", Next: build("6.0.0")}},
+		"another name of a database":        {heir: Inheritor{Before: postgres("17"), Next: postgres("18")}, refusal: "the data is from 17"},
+		"gone, and a registry that is down": {heir: Inheritor{SameName: true, Gone: true}},
+		"a followed minor version of a build that was only tried": {heir: Inheritor{SameName: true, Follows: true, Tried: true, Next: build("5.2.0")}},
 		"a major version of a build that was only tried": {
-			heir: Heir{SameName: true, Tried: true, Next: build("6.0.0")}, stays: true, held: "another major version than 5.1.0",
+			heir: Inheritor{SameName: true, Tried: true, Next: build("6.0.0")}, stays: true, held: "another major version than 5.1.0",
 		},
 		"a followed build of the written version": {
-			heir: Heir{SameName: true, Follows: true, Written: "5.1.0", Next: Build{Digest: "sha256:new", Version: "5.1.0"}}, stays: true, held: "Apply again",
+			heir: Inheritor{SameName: true, Follows: true, Written: "5.1.0", Next: Build{Digest: "sha256:new", Version: "5.1.0"}}, stays: true, held: "Apply again",
 		},
 		"a type without a downgrade": {
-			heir: Heir{Before: build("18.0"), Written: "17.5", Plan: plan.Plan{Versions: version.PostgreSQL}}, refusal: "can't be used by version 17.5",
+			heir: Inheritor{Before: build("18.0"), Written: "17.5", Plan: plan.Plan{Versions: version.PostgreSQL}}, refusal: "can't be used by version 17.5",
 		},
 		"a type that knows its versions better than its image": {
-			heir: Heir{
+			heir: Inheritor{
 				Before: Build{Digest: "sha256:17", Version: "17.5", Database: postgres("17").Database}, Next: postgres("18"),
 				Written: "17.6", Plan: plan.Plan{Versions: version.PostgreSQL},
 			},
 		},
 		"a type that needs an upgrade": {
-			heir: Heir{Before: build("17.5"), Written: "18.0", Plan: plan.Plan{Versions: version.PostgreSQL}}, refusal: "its data is from version 17.5",
+			heir: Inheritor{Before: build("17.5"), Written: "18.0", Plan: plan.Plan{Versions: version.PostgreSQL}}, refusal: "its data is from version 17.5",
 		},
 	} {
 		h := one.heir
