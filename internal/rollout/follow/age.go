@@ -19,7 +19,7 @@ func RipeAt(since time.Time, minAge time.Duration) time.Time {
 func (p Policy) newestOfAge(t Tag, all map[string]Record) (Build, app.Warnings) {
 	chosen := t.Present
 	var (
-		young []Sighting
+		young []PendingBuild
 		lost  app.Warnings
 	)
 	for _, s := range t.Pending {
@@ -44,10 +44,10 @@ func (p Policy) newestOfAge(t Tag, all map[string]Record) (Build, app.Warnings) 
 }
 
 // withItsRelease gives a build the age of the youngest build of its release, so that a server and its worker move together.
-func (t Tag) withItsRelease(s Sighting, all map[string]Record) Sighting {
+func (t Tag) withItsRelease(s PendingBuild, all map[string]Record) PendingBuild {
 	hasNewVersion := s.Version != t.Present.Version
 	for image, other := range all {
-		at := slices.IndexFunc(other.Pending, func(o Sighting) bool { return o.Version == s.Version && (hasNewVersion || o.Seen.Equal(s.Seen)) })
+		at := slices.IndexFunc(other.Pending, func(o PendingBuild) bool { return o.Version == s.Version && (hasNewVersion || o.Seen.Equal(s.Seen)) })
 		if image == t.Image || other.Present.Version != t.Present.Version || at < 0 {
 			continue
 		}
@@ -55,14 +55,14 @@ func (t Tag) withItsRelease(s Sighting, all map[string]Record) Sighting {
 		if since := other.Pending[at].Since; since.After(s.Since) {
 			s.Since = since
 		}
-		remains := slices.ContainsFunc(other.Pending, func(o Sighting) bool { return o.Version == s.Version && !o.Gone })
+		remains := slices.ContainsFunc(other.Pending, func(o PendingBuild) bool { return o.Version == s.Version && !o.Gone })
 		s.Gone = s.Gone || !remains
 	}
 	return s
 }
 
-func (p Policy) waitingFor(t Tag, young []Sighting) app.Warnings {
-	until := func(s Sighting) string {
+func (p Policy) waitingFor(t Tag, young []PendingBuild) app.Warnings {
+	until := func(s PendingBuild) string {
 		return RipeAt(s.Since, p.MinAge).Add(time.Minute - 1).UTC().Format(timeLayout)
 	}
 	next, last := young[0], young[len(young)-1]

@@ -55,10 +55,10 @@ func TestWhichBuildIsOldEnough(t *testing.T) {
 }
 
 func TestBuildsOfOneReleaseHaveOneAge(t *testing.T) {
-	seen := func(version string, on, since int) Sighting {
-		return Sighting{Build: Build{Digest: fmt.Sprint(version, "@", on), Version: version}, Seen: day(on), Since: day(since)}
+	seen := func(version string, on, since int) PendingBuild {
+		return PendingBuild{Build: Build{Digest: fmt.Sprint(version, "@", on), Version: version}, Seen: day(on), Since: day(since)}
 	}
-	record := func(version string, pending ...Sighting) Record {
+	record := func(version string, pending ...PendingBuild) Record {
 		return Record{Present: Build{Digest: "old", Version: version}, Latest: pending[len(pending)-1].Build, Pending: pending, Checked: day(10)}
 	}
 	deleted := seen("2", 6, 6)
@@ -90,8 +90,8 @@ func TestBuildsOfOneReleaseHaveOneAge(t *testing.T) {
 	}
 }
 
-func seenOn(n int, digest string) Sighting {
-	return Sighting{Build: Build{Digest: digest}, Seen: day(n), Since: day(n)}
+func seenOn(n int, digest string) PendingBuild {
+	return PendingBuild{Build: Build{Digest: digest}, Seen: day(n), Since: day(n)}
 }
 
 func TestWhatAPlanSaysOfAWaitingBuild(t *testing.T) {
@@ -101,13 +101,13 @@ func TestWhatAPlanSaysOfAWaitingBuild(t *testing.T) {
 	nightly := Policy{MinAge: threeDays.MinAge, OnlyTroubles: true}
 	for what, c := range map[string]struct {
 		policy  Policy
-		pending []Sighting
+		pending []PendingBuild
 		says    string
 	}{
-		"a true date":            {threeDays, []Sighting{dated}, waits},
-		"no date":                {threeDays, []Sighting{seenOn(9, "b")}, waits + undated},
-		"a successor from today": {threeDays, []Sighting{dated, seenOn(10, "c")}, waits + movedOn + apply},
-		"the nightly job":        {nightly, []Sighting{dated}, ""},
+		"a true date":            {threeDays, []PendingBuild{dated}, waits},
+		"no date":                {threeDays, []PendingBuild{seenOn(9, "b")}, waits + undated},
+		"a successor from today": {threeDays, []PendingBuild{dated, seenOn(10, "c")}, waits + movedOn + apply},
+		"the nightly job":        {nightly, []PendingBuild{dated}, ""},
 	} {
 		record := Record{Present: Build{Digest: "a"}, Latest: c.pending[len(c.pending)-1].Build, Pending: c.pending, Checked: day(10)}
 		warnings := fmt.Sprint(c.policy.Decide(map[string]Record{"web": record}, noObjection)[0].Later)
@@ -125,17 +125,17 @@ func TestWhatARefreshRecords(t *testing.T) {
 	for _, c := range []struct {
 		what, latest  string
 		policy        Policy
-		pending       []Sighting
+		pending       []PendingBuild
 		before, after time.Time // the last check
 		keeps         string
 	}{
 		{"the tag has not moved", "a", threeDays, nil, day(9), now, ""},
 		{"the same, soon after a check", "a", threeDays, nil, recently, recently, ""},
 		{"the same, without min_age", "a", Policy{}, nil, day(9), day(9), ""},
-		{"a known build", "b", threeDays, []Sighting{seenOn(8, "b")}, day(8), now, "b"},
-		{"a known build, without min_age", "b", Policy{}, []Sighting{seenOn(8, "b")}, day(8), day(8), "b"},
-		{"a successor that may still wait for another image", "c", threeDays, []Sighting{seenOn(2, "b"), seenOn(5, "c")}, day(9), now, "bc"},
-		{"a successor of twice the age", "c", threeDays, []Sighting{seenOn(2, "b"), seenOn(4, "c")}, day(9), now, "c"},
+		{"a known build", "b", threeDays, []PendingBuild{seenOn(8, "b")}, day(8), now, "b"},
+		{"a known build, without min_age", "b", Policy{}, []PendingBuild{seenOn(8, "b")}, day(8), day(8), "b"},
+		{"a successor that may still wait for another image", "c", threeDays, []PendingBuild{seenOn(2, "b"), seenOn(5, "c")}, day(9), now, "bc"},
+		{"a successor of twice the age", "c", threeDays, []PendingBuild{seenOn(2, "b"), seenOn(4, "c")}, day(9), now, "c"},
 	} {
 		record := Record{Present: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: c.pending, Checked: c.before}
 		record.sight(now, day(1), c.policy.MinAge)
@@ -164,7 +164,7 @@ func TestWhatHoldsABuildOfAgeBack(t *testing.T) {
 		{what: "an objection comes first", latest: "c", objection: "major", unchecked: true, chosen: "b", held: "major"},
 		{what: "a silent registry offers no build", objection: "major", unchecked: true},
 	} {
-		record := Record{Present: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: []Sighting{seenOn(2, "b"), seenOn(9, "c")}, Checked: day(10)}
+		record := Record{Present: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: []PendingBuild{seenOn(2, "b"), seenOn(9, "c")}, Checked: day(10)}
 		if c.rejected != "" {
 			record.Reject(c.rejected, "")
 		}
@@ -186,7 +186,7 @@ func TestNoBuildWaitsWithoutMinAge(t *testing.T) {
 }
 
 func TestNoBuildStaysPendingAfterAnUnknownOne(t *testing.T) {
-	record := Record{Present: Build{Digest: "a"}, Pending: []Sighting{{Build: Build{Digest: "b"}}}}
+	record := Record{Present: Build{Digest: "a"}, Pending: []PendingBuild{{Build: Build{Digest: "b"}}}}
 	record.Advance(Build{Digest: "c"})
 	if len(record.Pending) > 0 {
 		t.Errorf("it could return to %v", record.Pending)

@@ -24,7 +24,7 @@ type Record struct {
 	// Unchecked is set if the tag may have moved, but the last refresh could not read it.
 	Unchecked bool `json:"unchecked,omitempty"`
 	// Pending has the builds that the tag has had after Present, oldest first.
-	Pending []Sighting `json:"pending,omitempty"`
+	Pending []PendingBuild `json:"pending,omitempty"`
 	// Checked is when the tag was read. A plan has no other clock.
 	Checked time.Time `json:"checked,omitzero"`
 }

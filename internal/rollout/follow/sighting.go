@@ -11,8 +11,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Sighting is a build that a refresh has found at the tag, and that the workload doesn't run yet.
-type Sighting struct {
+// PendingBuild is a build that a refresh has found at the tag, and that the workload doesn't run yet.
+type PendingBuild struct {
 	Build
 	Seen  time.Time `json:"seen"`           // the first refresh that has found it
 	Since time.Time `json:"since"`          // when its age begins
@@ -57,7 +57,7 @@ func (r *Record) sight(now, installed time.Time, minAge time.Duration) {
 		return
 	}
 
-	found := Sighting{Build: r.Latest, Seen: now, Since: beginOfAge(r.Latest.Created, cmp.Or(r.Checked, installed), now)}
+	found := PendingBuild{Build: r.Latest, Seen: now, Since: beginOfAge(r.Latest.Created, cmp.Or(r.Checked, installed), now)}
 	if at := r.indexOf(r.Latest); at >= 0 {
 		found.Seen = r.Pending[at].Seen
 		found.Since = r.Pending[at].Since
@@ -95,5 +95,5 @@ func (r *Record) Advance(to Build) {
 }
 
 func (r *Record) indexOf(b Build) int {
-	return slices.IndexFunc(r.Pending, func(s Sighting) bool { return s.is(b) })
+	return slices.IndexFunc(r.Pending, func(s PendingBuild) bool { return s.is(b) })
 }

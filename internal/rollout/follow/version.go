@@ -23,7 +23,7 @@ func (r *Record) Awaits(written string) bool {
 	}
 
 	wasRejected := r.Rejected != nil && r.Rejected.hasVersion(written)
-	isPending := slices.ContainsFunc(r.Pending, func(s Sighting) bool { return s.hasVersion(written) })
+	isPending := slices.ContainsFunc(r.Pending, func(s PendingBuild) bool { return s.hasVersion(written) })
 	isKnown := wasRejected || isPending || r.Latest.hasVersion(written)
 	return isKnown || !version.SameMajor(nil, written, r.Present.Version)
 }
