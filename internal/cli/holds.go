@@ -94,7 +94,7 @@ func (m move) whyHeld(now time.Time) string {
 	objection, _, _ := strings.Cut(u.Objection(), ". ") // a plan has the advice
 	isUpgraded := m.upgradeTo != "" && m.upgradeTo == u.NextDatabase.Version
 
-	switch ripe := follow.RipeAt(m.latest.Created, m.minAge); {
+	switch ripe := follow.EligibleAt(m.latest.Created, m.minAge); {
 	case !m.follows:
 		return ""
 	case m.last.Digest == m.latest.Digest:

@@ -10,8 +10,8 @@ import (
 
 const timeLayout = "2006-01-02 15:04 UTC"
 
-// RipeAt returns when a build that counts from a moment has MinAge. A nightly job may come seconds early, and must not wait another night.
-func RipeAt(since time.Time, minAge time.Duration) time.Time {
+// EligibleAt returns when a build that counts from a moment has MinAge. A nightly job may come seconds early, and must not wait another night.
+func EligibleAt(since time.Time, minAge time.Duration) time.Time {
 	return since.Add(minAge - min(time.Hour, minAge/24))
 }
 
@@ -24,7 +24,7 @@ func (p Policy) newestOfAge(t Tag, all map[string]Record) (Build, app.Warnings) 
 	)
 	for _, s := range t.Pending {
 		s = t.withItsRelease(s, all)
-		isOldEnough := !t.Checked.Before(RipeAt(s.Since, p.MinAge))
+		isOldEnough := !t.Checked.Before(EligibleAt(s.Since, p.MinAge))
 		switch {
 		case isOldEnough && s.Gone:
 			lost = app.Warnings{app.Warningf(app.HeldTitle, "%q is not updated to %s: the registry has deleted that release since the tag "+
@@ -63,7 +63,7 @@ func (t Tag) withItsRelease(s PendingBuild, all map[string]Record) PendingBuild 
 
 func (p Policy) waitingFor(t Tag, young []PendingBuild) app.Warnings {
 	until := func(s PendingBuild) string {
-		return RipeAt(s.Since, p.MinAge).Add(time.Minute - 1).UTC().Format(timeLayout)
+		return EligibleAt(s.Since, p.MinAge).Add(time.Minute - 1).UTC().Format(timeLayout)
 	}
 	next, last := young[0], young[len(young)-1]
 
