@@ -91,7 +91,7 @@ func (m move) whyHeld(now time.Time) string {
 		From: m.present.Version, To: m.latest.Version, Data: m.hasData, Plan: p, Without: p, Tagged: true,
 		Database: m.present.Contains(), NextDatabase: m.latest.Contains(), Written: m.version,
 	}
-	objection, _, _ := strings.Cut(u.Objection(), ". ") // a plan has the advice
+	objection, _, _ := strings.Cut(u.HoldReason(), ". ") // a plan has the advice
 	isUpgraded := m.upgradeTo != "" && m.upgradeTo == u.NextDatabase.Version
 
 	switch ripe := follow.EligibleAt(m.latest.Created, m.minAge); {

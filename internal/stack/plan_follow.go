@@ -83,7 +83,7 @@ func (c Change) whyHeld(tag follow.Tag) string {
 		}
 		s = c.deciderFor(s)
 		u := c.updateOf(s, &tag.Record)
-		why := u.Objection()
+		why := u.HoldReason()
 		if why != "" && u.Database.Refusal(u.NextDatabase, u.Written, "") != "" {
 			return u.Database.StackRefusal(u.NextDatabase, u.Written, s.Name)
 		}

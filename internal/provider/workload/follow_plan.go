@@ -113,7 +113,7 @@ func (p *Planning) tryUpdate(tag follow.Tag) string {
 		Data: d.mayConvertData(record, *p.Plan), Plan: *p.Plan, Without: without,
 		Database: record.Present.Contains(), NextDatabase: tag.Latest.Contains(), Written: d.Want.App.Version,
 	}
-	return p.tag.update.Objection()
+	return p.tag.update.HoldReason()
 }
 
 // shown returns the plan for the attribute rollout_plan. After a tag has moved, the images have more precise versions than the tag.

@@ -78,7 +78,7 @@ func (h Inheritor) Choose() Choice {
 		return Choice{}
 	}
 
-	objection := strings.TrimSuffix(h.update().Objection(), ".")
+	objection := strings.TrimSuffix(h.update().HoldReason(), ".")
 	if h.Gone && objection != "" {
 		const gone = "the registry no longer has the build that has last run on its data"
 		return Choice{Refusal: fmt.Sprintf("%s, and the image is now %s: %s", gone, h.Next, objection)}

@@ -101,10 +101,10 @@ type Update struct {
 	Written                string // the argument "version"
 }
 
-// Objection returns why the update must wait for the user, and what the user can do. It returns "" if the update may run unattended.
+// HoldReason returns why the update must wait for the user, and what the user can do. It returns "" if the update may run unattended.
 //
 // Plans know only the version in the tag or in the argument "version". A user accepts a major version by setting that argument.
-func (u Update) Objection() string {
+func (u Update) HoldReason() string {
 	p := u.Plan
 	from := cmp.Or(u.From, p.From)
 	step := version.CheckStep(p.Versions, from, u.To)

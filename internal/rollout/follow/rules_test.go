@@ -48,7 +48,7 @@ func TestObjection(t *testing.T) {
 		"no data, another major":         {Update{From: "1.0", To: "2.0", Plan: generic}, ""},
 	} {
 		c.Data = !strings.HasPrefix(name, "no data")
-		if got := c.Objection(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if got := c.HoldReason(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

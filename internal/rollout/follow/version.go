@@ -89,7 +89,7 @@ func versionBehindName(ctx context.Context, e *rollout.Engine, a rollout.Planned
 
 	hasOwnRules := a.Plan.Versions != nil || build.Contains().Software != ""
 	update := Update{From: from, To: build.Version, Data: hasData, Plan: plan.Plan{To: a.Plan.To}}
-	if why := update.Objection(); why != "" && a.Want.FollowTag && !hasOwnRules {
+	if why := update.HoldReason(); why != "" && a.Want.FollowTag && !hasOwnRules {
 		if service := a.Want.App.Config[app.KeyService]; service != "" {
 			why += fmt.Sprintf(". In a stack, `version` is in overrides[%q]", service)
 		}
