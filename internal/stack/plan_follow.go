@@ -131,7 +131,7 @@ func (m *Memory) RecordApply(ctx context.Context, c Change, committed bool, err 
 
 	for _, s := range c.Services {
 		if record := m.Tags[s.Want.App.Image]; s.movedTag != nil && !record.Rejects(s.Want.Expected.Digest) {
-			c.Follow.Blame(ctx, err, record, s.Want)
+			c.Follow.RejectFailed(ctx, err, record, s.Want)
 		}
 	}
 	if !committed {

@@ -115,7 +115,7 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 	d := o.draft
 	rejected := o.tag.Rejected
 	if result.Plan.ChangesDigest(d.Want.Expected) && o.tag.Latest.Digest != "" {
-		d.tags.Blame(ctx, report.Err, &o.tag, d.Want)
+		d.tags.RejectFailed(ctx, report.Err, &o.tag, d.Want)
 	}
 	for _, line := range outcome.Measured(result) {
 		o.Connection.Engine.Log(ctx, line, nil)

@@ -135,8 +135,8 @@ func (u Update) HoldReason() string {
 	return ""
 }
 
-// Blame rejects the build of a failed update, and says so in err. An apply that the user has cancelled says nothing about the build.
-func (p Policy) Blame(ctx context.Context, err error, r *Record, want plan.Request) {
+// RejectFailed rejects the build of a failed update, and says so in err. An apply that the user has cancelled says nothing about the build.
+func (p Policy) RejectFailed(ctx context.Context, err error, r *Record, want plan.Request) {
 	// ErrGate and ErrSettle come without a rollback if some replicas were updated.
 	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage, rollout.ErrRehearsal}
 	counts := slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
