@@ -72,7 +72,7 @@ func (r *run) verifyReload(ctx context.Context, rep *replica) error {
 	if !rep.requested.reload || r.seen.Upgraded() != nil { // after a major upgrade, the check may need standbys, which don't exist yet
 		return nil
 	}
-	return r.checker.AwaitReload(ctx, &health.Subject{Name: rep.next.Name, App: rep.next.App, Started: true}, r.want.Rollout.SettleTime)
+	return r.checker.AwaitReload(ctx, &health.Monitored{Name: rep.next.Name, App: rep.next.App, Started: true}, r.want.Rollout.SettleTime)
 }
 
 func (r *run) configureInPlace(ctx context.Context, rep *replica) error {

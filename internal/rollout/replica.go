@@ -37,7 +37,7 @@ type replica struct {
 	want         plan.Rendered
 	node         string // node of the new instance
 	spot         plan.Spot
-	next         health.Subject // the new instance
+	next         health.Monitored // the new instance
 	volumes      *volume.Set
 	hasOwnWrites bool          // the old member may have the only copy of some writes
 	log          logs.Volume   // of the new instance
@@ -56,7 +56,7 @@ type replica struct {
 	healthySince   time.Time           // when the new instance last became healthy
 	stopped        time.Time           // when the downtime began; zero if this apply hasn't stopped the old instance
 	handover       time.Duration       // see app.KeyHandover; zero if this apply tells nothing about later ones
-	restarted      *health.Subject     // the instance that stays, once the rollout has started it again
+	restarted      *health.Monitored   // the instance that stays, once the rollout has started it again
 	retried        bool                // see app.KeyRetried
 	paused         bool                // it keeps its instance, which a joint rollout may have stopped
 	pausesRestarts bool                // the promotion has left the restarts of the new instance off
@@ -70,7 +70,7 @@ func (r *run) addReplicas(nodes map[string]string) {
 		key := t.Replica.Key
 		rep := &replica{Task: t, planned: t, want: r.plan.Rendered[key], node: cmp.Or(r.site.NodeOf(t), nodes[key])}
 		rep.spot = r.want.Spots[key]
-		rep.next = health.Subject{Name: r.plan.InitialName(t), App: r.want.AppOf(key)}
+		rep.next = health.Monitored{Name: r.plan.InitialName(t), App: r.want.AppOf(key)}
 		rep.volumes = r.volumes.OfTask(r.seen, t, rep.node)
 		if rep.Creates() {
 			rep.next.Run = r.id

@@ -21,7 +21,7 @@ import (
 // than a new instance would get. It returns the instance, and when it became healthy. Whatever returns an App to an earlier state starts its
 // instances here.
 func (r *run) resume(ctx context.Context, old *inventory.Instance) (*inventory.Instance, time.Time, error) {
-	s := &health.Subject{App: r.want.AppOf(old.Tags.Replica)}
+	s := &health.Monitored{App: r.want.AppOf(old.Tags.Replica)}
 	switch was := r.want.OldApp(old.Tags.Replica); {
 	case old.Tags.Upgrade != "":
 		s.App, s.App.Health = was, nil // the user's health check may need standbys that haven't started yet
@@ -48,8 +48,8 @@ func (r *run) restart(ctx context.Context, a renderer.App, rep *replica) (*inven
 }
 
 // subject returns what checks an instance that stays.
-func (r *run) subject(a renderer.App, i *inventory.Instance) *health.Subject {
-	s := &health.Subject{Name: i.Name, App: a, Started: true, Urgent: true}
+func (r *run) subject(a renderer.App, i *inventory.Instance) *health.Monitored {
+	s := &health.Monitored{Name: i.Name, App: a, Started: true, Urgent: true}
 	if r.plan.Outdated(i) {
 		s.Previous = new(r.want.OldApp(i.Tags.Replica))
 	}
@@ -73,7 +73,7 @@ func (r *run) resumeStopped(ctx context.Context, should func(*replica) bool) err
 
 // startWithPorts is startAgain for an instance that may have clients. Its ports open as soon as it listens, because it or its neighbours may
 // need them to become healthy. Until then, its clients go on waiting.
-func (r *run) startWithPorts(ctx context.Context, s *health.Subject, i *inventory.Instance,
+func (r *run) startWithPorts(ctx context.Context, s *health.Monitored, i *inventory.Instance,
 	minHealthy, limit time.Duration,
 ) (*inventory.Instance, time.Time, error) {
 	if len(app.PortsOf(i.Config)) == 0 || r.members != nil {
@@ -107,7 +107,7 @@ func (r *run) listensOnTargets(ctx context.Context, i *inventory.Instance) bool 
 }
 
 // startAgain starts an existing instance and waits until it passes the checks of s. It returns the instance and the time it became healthy.
-func (r *run) startAgain(ctx context.Context, s *health.Subject, i *inventory.Instance,
+func (r *run) startAgain(ctx context.Context, s *health.Monitored, i *inventory.Instance,
 	minHealthy, limit time.Duration,
 ) (*inventory.Instance, time.Time, error) {
 	r.log(ctx, "start "+i.Name+" again", nil)

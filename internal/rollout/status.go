@@ -20,7 +20,7 @@ func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan
 		if i := seen.Replicas[key].Active; i != nil {
 			pages := recordedPages(i)
 			pages = pages.Requiring(want.NamedPorts(), pages.Required()) // an earlier release has recorded no ports
-			s := &health.Subject{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, Pages: pages}
+			s := &health.Monitored{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, Pages: pages}
 			checked = c.Checked(s) || s.Pages.HaveRequirements()
 			err := c.Check(ctx, s)
 			if err == nil {

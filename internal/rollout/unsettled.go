@@ -22,7 +22,7 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 		if at < 0 || rep.Current == nil || rep.stage != untouched || (rep.Action != plan.Leave && !rep.staysInPlace()) {
 			continue
 		}
-		s, limit := &health.Subject{Name: rep.next.Name, App: rep.next.App, Started: true}, r.want.Rollout.HealthyDeadline
+		s, limit := &health.Monitored{Name: rep.next.Name, App: rep.next.App, Started: true}, r.want.Rollout.HealthyDeadline
 		r.log(r.withReplica(ctx, rep), plan.Settle.Text(rep.planned), nil)
 		_, err := r.checker.Await(ctx, s, 0, limit, r.Clock.Now().Add(limit))
 		if err == nil {

@@ -189,7 +189,7 @@ func (r *run) finishUpgrade(ctx context.Context) error {
 		return nil
 	}
 	check := func(ctx context.Context, key, instance string) error {
-		return r.checker.Check(ctx, &health.Subject{Name: instance, App: r.want.AppOf(key)})
+		return r.checker.Check(ctx, &health.Monitored{Name: instance, App: r.want.AppOf(key)})
 	}
 	if err := a.Finish(ctx, check); err != nil {
 		return r.stopped("finish the major upgrade", "", err)

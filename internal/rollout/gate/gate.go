@@ -40,7 +40,7 @@ type Passage struct {
 
 // Pass waits until an instance has passed. It starts a program again that exits before it has been healthy. An exit is free while a loose
 // upstream is not ready.
-func (g Gate) Pass(ctx context.Context, s *health.Subject, l Limits) (p Passage, err error) {
+func (g Gate) Pass(ctx context.Context, s *health.Monitored, l Limits) (p Passage, err error) {
 	clock := g.Instances.Clock
 	for starts := 1; ; starts++ {
 		p.Since, err = g.Checker.Await(ctx, s, l.MinHealthy, l.Limit, l.Deadline)
@@ -80,7 +80,7 @@ func (g Gate) awaitLoose(ctx context.Context, l Limits) time.Time {
 }
 
 // RecordPass tells the Apps that wait for an instance if its check proves only that it runs.
-func (g Gate) RecordPass(s *health.Subject) {
+func (g Gate) RecordPass(s *health.Monitored) {
 	if !g.Checker.Checked(s) && s.Seen.Running() {
 		g.Turn.RecordUnchecked(s.Name)
 	}

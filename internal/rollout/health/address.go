@@ -14,7 +14,7 @@ import (
 var ErrNoAddress = errors.New("no address")
 
 // leased returns an error while an instance that this apply has started waits for its address.
-func (c *Checker) leased(ctx context.Context, s *Subject) error {
+func (c *Checker) leased(ctx context.Context, s *Monitored) error {
 	if s.Run == "" && !s.NeedsAddress {
 		return nil
 	}
@@ -34,7 +34,7 @@ func (c *Checker) leased(ctx context.Context, s *Subject) error {
 }
 
 // explainAddress adds the remedy for a missing address to the error of a gate, also if the software has exited or the deadline has come first.
-func (s *Subject) explainAddress(err error) error {
+func (s *Monitored) explainAddress(err error) error {
 	if s.silentBridge == "" {
 		return err
 	}

@@ -29,7 +29,7 @@ func (deadlineError) Is(target error) bool { return target == ErrTimeout }
 
 // Await waits until an instance has been healthy for minHealthy, and returns the time at which it became healthy. It gives up at
 // the deadline, which ends a time of limit, unless the group makes progress.
-func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.Duration, deadline time.Time) (time.Time, error) {
+func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit time.Duration, deadline time.Time) (time.Time, error) {
 	gate, began := Gate{MinHealthy: minHealthy, Deadline: deadline}, c.Reader.Clock.Now()
 	gate.OnWait = c.progress(ctx, s.Name, &gate)
 	timer := c.newTimer(s.Name, &gate, deadline.Add(-limit), limit)
@@ -103,7 +103,7 @@ func (c *Checker) progress(ctx context.Context, instance string, gate *Gate) fun
 }
 
 // AwaitAddress waits until a started instance has an address.
-func (c *Checker) AwaitAddress(ctx context.Context, s *Subject, deadline time.Time) error {
+func (c *Checker) AwaitAddress(ctx context.Context, s *Monitored, deadline time.Time) error {
 	gate := Gate{Deadline: deadline}
 	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckInterval), func(ctx context.Context) error { return c.HasAddress(ctx, s) })
 	switch {
@@ -118,7 +118,7 @@ func (c *Checker) AwaitAddress(ctx context.Context, s *Subject, deadline time.Ti
 }
 
 // AwaitReload waits until a reloaded instance is healthy, then monitors it for the settle time. A valid configuration can still be wrong.
-func (c *Checker) AwaitReload(ctx context.Context, s *Subject, settle time.Duration) error {
+func (c *Checker) AwaitReload(ctx context.Context, s *Monitored, settle time.Duration) error {
 	gate := Gate{Deadline: c.Reader.Clock.Now().Add(retry.ReloadTimeout)}
 	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckInterval), func(ctx context.Context) error { return c.Check(ctx, s) })
 	switch {

@@ -50,8 +50,8 @@ type Checker struct {
 	ReadFile func(ctx context.Context, instance, path string) (string, []string, error)
 }
 
-// Subject is the instance under a health check, and what has been observed about it.
-type Subject struct {
+// Monitored is the instance under a health check, and what has been observed about it.
+type Monitored struct {
 	Name    string
 	App     renderer.App        // with this replica's overrides applied
 	Run     string              // ID of the run that created the instance; empty if it predates this apply
@@ -92,7 +92,7 @@ type Subject struct {
 }
 
 // Reset clears the observed state of an instance after it has been stopped.
-func (s *Subject) Reset() {
+func (s *Monitored) Reset() {
 	s.Seen = nil
 	s.Started = false
 	s.answered = false
@@ -101,14 +101,14 @@ func (s *Subject) Reset() {
 }
 
 // Restarted forgets the process that has exited.
-func (s *Subject) Restarted() {
+func (s *Monitored) Restarted() {
 	s.Seen = nil
 	s.stoppedSince = time.Time{}
 	s.process = process{}
 }
 
 // Target returns the instance's name and addresses, for the health check of its App type.
-func (s *Subject) Target() renderer.Target {
+func (s *Monitored) Target() renderer.Target {
 	if s.Seen == nil {
 		return renderer.Target{Instance: s.Name}
 	}
@@ -124,7 +124,7 @@ func TargetOf(i *inventory.Instance) renderer.Target {
 }
 
 // See refreshes s.Seen from Incus. It returns an error if the instance is gone, has stopped unexpectedly, or belongs to another apply.
-func (c *Checker) See(ctx context.Context, s *Subject) error {
+func (c *Checker) See(ctx context.Context, s *Monitored) error {
 	i, err := c.Reader.Instance(ctx, c.App, s.Name)
 	switch {
 	case err == nil && i == nil:
@@ -158,7 +158,7 @@ func (c *Checker) See(ctx context.Context, s *Subject) error {
 }
 
 // restartGrace returns how long the instance may be stopped.
-func (s *Subject) restartGrace() time.Duration {
+func (s *Monitored) restartGrace() time.Duration {
 	if s.Seen.VM && s.Run != "" && !s.answered {
 		return retry.FirstBootGrace
 	}
@@ -166,13 +166,13 @@ func (s *Subject) restartGrace() time.Duration {
 }
 
 // Check runs one health check. It returns an error if the instance is unhealthy.
-func (c *Checker) Check(ctx context.Context, s *Subject) error {
+func (c *Checker) Check(ctx context.Context, s *Monitored) error {
 	unhealthy := c.ownCheck(ctx, s)
 	s.History.Add(c.Reader.Clock.Now(), unhealthy)
 	return unhealthy
 }
 
-func (c *Checker) ownCheck(ctx context.Context, s *Subject) error {
+func (c *Checker) ownCheck(ctx context.Context, s *Monitored) error {
 	decided, unhealthy := c.ending(ctx, s)
 	if !decided {
 		if unhealthy = c.running(ctx, s); unhealthy != nil {
@@ -185,7 +185,7 @@ func (c *Checker) ownCheck(ctx context.Context, s *Subject) error {
 }
 
 // running checks an instance that should be running.
-func (c *Checker) running(ctx context.Context, s *Subject) error {
+func (c *Checker) running(ctx context.Context, s *Monitored) error {
 	unhealthy := c.check(ctx, s, s.App)
 	if s.Previous != nil && (unhealthy != nil || unchecked(c.Type, s.App, s.Seen)) {
 		unhealthy = c.check(ctx, s, *s.Previous)
@@ -196,7 +196,7 @@ func (c *Checker) running(ctx context.Context, s *Subject) error {
 	return unhealthy
 }
 
-func (c *Checker) check(ctx context.Context, s *Subject, a renderer.App) error {
+func (c *Checker) check(ctx context.Context, s *Monitored, a renderer.App) error {
 	if s.Unanswered != 0 {
 		a = withoutCheck(a)
 	}
@@ -244,7 +244,7 @@ func (c *Checker) check(ctx context.Context, s *Subject, a renderer.App) error {
 }
 
 // HasAddress returns an error if the instance has no address yet.
-func (c *Checker) HasAddress(ctx context.Context, s *Subject) error {
+func (c *Checker) HasAddress(ctx context.Context, s *Monitored) error {
 	if err := c.See(ctx, s); err != nil {
 		return err
 	}
@@ -254,11 +254,11 @@ func (c *Checker) HasAddress(ctx context.Context, s *Subject) error {
 	return nil
 }
 
-// allowedMisses is the number of failed checks that Confirm forgives in the life of a Subject. A check may time out on a busy server.
+// allowedMisses is the number of failed checks that Confirm forgives in the life of a Monitored. A check may time out on a busy server.
 const allowedMisses = 2
 
 // Confirm is Check for an instance that has passed its gate. It repeats a failed check soon, unless the instance has missed too many.
-func (c *Checker) Confirm(ctx context.Context, s *Subject) error {
+func (c *Checker) Confirm(ctx context.Context, s *Monitored) error {
 	for {
 		err := c.Check(ctx, s)
 		if err == nil || IsTerminal(err) || s.misses == allowedMisses || c.Reader.Clock.Sleep(ctx, retry.CheckInterval) != nil {
@@ -269,7 +269,7 @@ func (c *Checker) Confirm(ctx context.Context, s *Subject) error {
 }
 
 // Stays verifies that an instance stays healthy for the given duration; see Confirm.
-func (c *Checker) Stays(ctx context.Context, s *Subject, healthy, interval time.Duration) error {
+func (c *Checker) Stays(ctx context.Context, s *Monitored, healthy, interval time.Duration) error {
 	clock := c.Reader.Clock
 	end := clock.Now().Add(healthy)
 	for now := clock.Now(); now.Before(end); now = clock.Now() {
@@ -290,6 +290,6 @@ func (c *Checker) Stays(ctx context.Context, s *Subject, healthy, interval time.
 }
 
 // Checked reports whether the check of an instance asks for more than that it runs.
-func (c *Checker) Checked(s *Subject) bool {
+func (c *Checker) Checked(s *Monitored) bool {
 	return s.Unanswered == 0 && !unchecked(c.Type, s.App, s.Seen)
 }

@@ -10,12 +10,12 @@ import (
 )
 
 // mayEnd reports whether the instance may have app.KeyEnds.
-func (s *Subject) mayEnd() bool {
+func (s *Monitored) mayEnd() bool {
 	return s.App.Config[app.KeyEnds] != "" || (s.Previous != nil && s.Previous.Config[app.KeyEnds] != "")
 }
 
 // ending checks an instance whose main process may end. decided is false if the ordinary check applies.
-func (c *Checker) ending(ctx context.Context, s *Subject) (decided bool, unhealthy error) {
+func (c *Checker) ending(ctx context.Context, s *Monitored) (decided bool, unhealthy error) {
 	if !s.mayEnd() {
 		return false, nil
 	}

@@ -41,7 +41,7 @@ func (c *Checker) AnswersNow(ctx context.Context, i *inventory.Instance) bool {
 }
 
 // neverHealthy decides about an instance whose checks have failed for some time, and never passed. It returns the error of the check.
-func (c *Checker) neverHealthy(s *Subject, waited time.Duration, unhealthy error) error {
+func (c *Checker) neverHealthy(s *Monitored, waited time.Duration, unhealthy error) error {
 	switch {
 	case s.Patience > 0 && waited >= s.Patience:
 		return Finally(WithLast(fmt.Errorf("its healthcheck has used up its retries after %s. If the software needs longer, set start_period there, "+

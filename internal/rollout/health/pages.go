@@ -45,7 +45,7 @@ type PageError struct{ verdict.Finding }
 func (e PageError) Error() string { return e.Text }
 
 // yardstick returns what the instance is still held against.
-func (s *Subject) yardstick() page.Pages {
+func (s *Monitored) yardstick() page.Pages {
 	if s.ended {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (s *Subject) yardstick() page.Pages {
 }
 
 // AskPages checks the pages and the ports once.
-func (c *Checker) AskPages(ctx context.Context, s *Subject) error {
+func (c *Checker) AskPages(ctx context.Context, s *Monitored) error {
 	if !s.yardstick().HaveRequirements() {
 		return nil
 	}
@@ -67,7 +67,7 @@ func (c *Checker) AskPages(ctx context.Context, s *Subject) error {
 	return s.note(verdict.Of(c.evidence(ctx, s)))
 }
 
-func (c *Checker) findAddress(ctx context.Context, s *Subject) error {
+func (c *Checker) findAddress(ctx context.Context, s *Monitored) error {
 	if s.Seen != nil && len(s.Seen.Addresses()) > 0 {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (c *Checker) findAddress(ctx context.Context, s *Subject) error {
 }
 
 // evidence reads what the latest answers leave open.
-func (c *Checker) evidence(ctx context.Context, s *Subject) verdict.Evidence {
+func (c *Checker) evidence(ctx context.Context, s *Monitored) verdict.Evidence {
 	e := verdict.Evidence{Before: s.yardstick(), Answers: s.Visits.Answers, IsChecked: c.Checked(s)}
 	e.Wait.Changed = s.Visits.changed
 
@@ -92,7 +92,7 @@ func (c *Checker) evidence(ctx context.Context, s *Subject) verdict.Evidence {
 }
 
 // note returns the first fault of a verdict.
-func (s *Subject) note(v verdict.Verdict) error {
+func (s *Monitored) note(v verdict.Verdict) error {
 	s.Visits.Doubts = v.Doubts
 	s.Visits.Unjudged = append(s.Visits.Unjudged, v.Unjudged...)
 	if len(v.Faults) == 0 {
@@ -102,7 +102,7 @@ func (s *Subject) note(v verdict.Verdict) error {
 }
 
 // AwaitPages returns after one request if the pages work. Otherwise the software may be migrating its data, and must pass a whole gate with them.
-func (c *Checker) AwaitPages(ctx context.Context, s *Subject) error {
+func (c *Checker) AwaitPages(ctx context.Context, s *Monitored) error {
 	if !s.yardstick().HaveRequirements() {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 // pageWait is one call of AwaitPages.
 type pageWait struct {
 	checker *Checker
-	subject *Subject
+	subject *Monitored
 	gate    Gate
 	timer   *timer                // nil until a check has failed
 	checked time.Time             // when the latest check has ended

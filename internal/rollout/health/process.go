@@ -27,7 +27,7 @@ type process struct {
 }
 
 // Startup returns how long the instance took to pass its first health check. It returns 0 if that includes an installation by cloud-init.
-func (s *Subject) Startup() time.Duration {
+func (s *Monitored) Startup() time.Duration {
 	if s.UsesCloudInit() {
 		return 0
 	}
@@ -35,13 +35,13 @@ func (s *Subject) Startup() time.Duration {
 }
 
 // Proven reports whether the latest process of an instance has passed a check that asks for more than that it runs.
-func (c *Checker) Proven(s *Subject) bool { return !s.process.started.IsZero() && c.Checked(s) }
+func (c *Checker) Proven(s *Monitored) bool { return !s.process.started.IsZero() && c.Checked(s) }
 
 // ErrRestarting means that the program of an instance keeps exiting.
 var ErrRestarting = errors.New("its program has exited several times, and waits for its next start")
 
 // launched returns ErrRestarting while the launcher delays a start. Incus shows such an instance as running.
-func (c *Checker) launched(ctx context.Context, s *Subject) error {
+func (c *Checker) launched(ctx context.Context, s *Monitored) error {
 	settings, launches := launcher.Parse(s.Seen.Config[launcher.Key])
 	startsAtOnce := s.Run != "" && !settings.Network.Special() && len(settings.Shares) == 0 // sameProcess notices the restarts of a new instance
 	if !launches || startsAtOnce {
@@ -59,7 +59,7 @@ func (c *Checker) launched(ctx context.Context, s *Subject) error {
 }
 
 // IsRestartable reports whether the launcher wants Incus to restart it. It is false for an instance that has ended, which must stay stopped.
-func (c *Checker) IsRestartable(ctx context.Context, s *Subject) bool {
+func (c *Checker) IsRestartable(ctx context.Context, s *Monitored) bool {
 	const tries = 3 // the ports are closed meanwhile
 	for try := 1; ; try++ {
 		text, _, err := c.ReadFile(ctx, s.Name, launcher.Restartable)
@@ -76,7 +76,7 @@ func HasExited(err error) bool { return errors.Is(err, ErrExited) || errors.Is(e
 
 // sameProcess returns an error if the instance was restarted since it first passed a check. Software that comes back between two checks
 // would otherwise look healthy.
-func (c *Checker) sameProcess(ctx context.Context, s *Subject, passed bool) error {
+func (c *Checker) sameProcess(ctx context.Context, s *Monitored, passed bool) error {
 	p := &s.process
 	if !passed && p.started.IsZero() {
 		return nil
@@ -105,7 +105,7 @@ func (c *Checker) sameProcess(ctx context.Context, s *Subject, passed bool) erro
 }
 
 // StillRuns returns an error if an instance has stopped or restarted since it first passed a check.
-func (c *Checker) StillRuns(ctx context.Context, s *Subject) error {
+func (c *Checker) StillRuns(ctx context.Context, s *Monitored) error {
 	raw, _, err := c.Instances.GetInstance(ctx, s.Name)
 	if err != nil || s.process.started.IsZero() || (raw.Running() && s.process.started.Equal(raw.LastUsedAt)) {
 		return nil // a failed request proves nothing about an instance that has passed all its checks
@@ -121,7 +121,7 @@ var errNoAgent = errors.New("the Incus agent in the virtual machine does not res
 
 // booted returns an error while a virtual machine may not have booted. QEMU also runs if the image can't boot; only the agent proves that it
 // did. Some images have no agent, so booted gives up after c.AgentWait, unless s.NeedsAgent is set.
-func (c *Checker) booted(s *Subject) error {
+func (c *Checker) booted(s *Monitored) error {
 	switch i := s.Seen; {
 	case !i.VM || i.Agent || s.Agentless || !s.process.started.IsZero():
 		return nil

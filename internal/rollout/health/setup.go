@@ -24,10 +24,10 @@ type setup struct {
 const packagesModule = "package_update_upgrade_install" // some releases write it with dashes
 
 // UsesCloudInit reports whether the instance is new in this apply and is provisioned by cloud-init.
-func (s *Subject) UsesCloudInit() bool { return s.Run != "" && s.Seen != nil && s.Seen.CloudInit }
+func (s *Monitored) UsesCloudInit() bool { return s.Run != "" && s.Seen != nil && s.Seen.CloudInit }
 
 // settingUp reports whether cloud-init is still running in a new instance, and so may yet install or restart the software.
-func (c *Checker) settingUp(ctx context.Context, s *Subject) bool {
+func (c *Checker) settingUp(ctx context.Context, s *Monitored) bool {
 	if s.setup.done || !s.UsesCloudInit() {
 		return false
 	}
@@ -64,7 +64,7 @@ func (c *Checker) settingUp(ctx context.Context, s *Subject) bool {
 
 // explainSetup adds any cloud-init problem to the error of a failed health check. If cloud-init could not install packages, the error
 // becomes terminal after retry.SetupGrace.
-func (c *Checker) explainSetup(s *Subject, unhealthy error) error {
+func (c *Checker) explainSetup(s *Monitored, unhealthy error) error {
 	if s.setup.problem == "" {
 		return unhealthy
 	}

@@ -19,7 +19,7 @@ type Traffic struct {
 }
 
 // reachable returns an error if a new instance accepts connections only at the address that traffic doesn't use.
-func (c *Checker) reachable(ctx context.Context, s *Subject) error {
+func (c *Checker) reachable(ctx context.Context, s *Monitored) error {
 	if s.Run == "" || len(s.Seen.Addresses()) < 2 {
 		return nil
 	}
@@ -54,7 +54,7 @@ func (c *Checker) reachable(ctx context.Context, s *Subject) error {
 
 // listensElsewhere returns an error if a port is closed at one address of the instance, but open at the other. A port that is closed at both
 // may be unused.
-func (c *Checker) listensElsewhere(ctx context.Context, s *Subject, used string, port int) error {
+func (c *Checker) listensElsewhere(ctx context.Context, s *Monitored, used string, port int) error {
 	open := func(address string) bool {
 		ctx, stop := context.WithTimeout(ctx, c.Timeout)
 		defer stop()

@@ -58,7 +58,7 @@ func needsPeers(kind renderer.Renderer, a renderer.App) bool {
 }
 
 // probe is Probe for the gate. It takes turns with the instance's watcher, if the check is a command.
-func (c *Checker) probe(ctx context.Context, s *Subject, a renderer.App) error {
+func (c *Checker) probe(ctx context.Context, s *Monitored, a renderer.App) error {
 	settings, _ := launcher.Parse(s.Seen.Config[launcher.Key])
 	own := cmp.Or(a.Health, checkOfInstance(c.Type, a, s.Seen).health())
 	if !settings.TakesTurns || own == nil || own.Exec == nil || needsPeers(c.Type, a) {

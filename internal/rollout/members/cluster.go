@@ -144,7 +144,7 @@ func (m *Cluster) MayHaveOwnWrites(ctx context.Context, t plan.Task) (bool, erro
 }
 
 // Join waits until a started instance has an address, and makes it a member.
-func (m *Cluster) Join(ctx context.Context, key string, s *health.Subject, deadline time.Time) error {
+func (m *Cluster) Join(ctx context.Context, key string, s *health.Monitored, deadline time.Time) error {
 	if err := m.Checker.AwaitAddress(ctx, s, deadline); err != nil {
 		return err
 	}

@@ -92,7 +92,7 @@ func (m *Cluster) start(ctx context.Context, t plan.Task, i *inventory.Instance)
 	if i != t.Current || (t.Action != plan.Start && !t.WasStopped()) {
 		i.State = inventory.Running
 	}
-	return m.Checker.AwaitAddress(ctx, &health.Subject{Name: i.Name, Started: true}, m.Clock.Now().Add(m.Want.Rollout.HealthyDeadline))
+	return m.Checker.AwaitAddress(ctx, &health.Monitored{Name: i.Name, Started: true}, m.Clock.Now().Add(m.Want.Rollout.HealthyDeadline))
 }
 
 // ForgetDeleted removes replicas from the cluster if their instances were deleted outside Terraform and they are no longer configured. The
