@@ -191,7 +191,7 @@ func (r *run) switchToFirst(ctx context.Context) error {
 	}
 	rep := r.replicas[at]
 	if rep.serving().AddressFor(r.want.Endpoint.ListenAddress) == "" {
-		if err := r.checker.See(ctx, &rep.next); err != nil {
+		if err := r.checker.Refresh(ctx, &rep.next); err != nil {
 			return err
 		}
 	}

@@ -106,7 +106,7 @@ func (r *run) reread(ctx context.Context, rep *replica) error {
 			return nil
 		}
 	}
-	return r.checker.See(ctx, &rep.next)
+	return r.checker.Refresh(ctx, &rep.next)
 }
 
 // promoteByType calls the App type's Promote, which can make the new instance the leader of its cluster.

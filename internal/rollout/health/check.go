@@ -123,8 +123,8 @@ func TargetOf(i *inventory.Instance) renderer.Target {
 	return renderer.Target{Instance: i.Name, Addresses: i.Addresses(), Process: renderer.ProcessOf(i.Config)}
 }
 
-// See refreshes s.Seen from Incus. It returns an error if the instance is gone, has stopped unexpectedly, or belongs to another apply.
-func (c *Checker) See(ctx context.Context, s *Monitored) error {
+// Refresh refreshes s.Seen from Incus. It returns an error if the instance is gone, has stopped unexpectedly, or belongs to another apply.
+func (c *Checker) Refresh(ctx context.Context, s *Monitored) error {
 	i, err := c.Reader.Instance(ctx, c.App, s.Name)
 	switch {
 	case err == nil && i == nil:
@@ -204,7 +204,7 @@ func (c *Checker) check(ctx context.Context, s *Monitored, a renderer.App) error
 	onlyRuns := ok && running.RunningIsHealthy(a)
 	fresh := s.Seen == nil || s.Seen.IPv4 == "" || onlyRuns || unchecked(c.Type, a, s.Seen)
 	if fresh {
-		if err := c.See(ctx, s); err != nil {
+		if err := c.Refresh(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -233,7 +233,7 @@ func (c *Checker) check(ctx context.Context, s *Monitored, a renderer.App) error
 	}
 	// The check may have failed because the instance has stopped or has a new address.
 	if !fresh {
-		if err := c.See(ctx, s); err != nil {
+		if err := c.Refresh(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -245,7 +245,7 @@ func (c *Checker) check(ctx context.Context, s *Monitored, a renderer.App) error
 
 // HasAddress returns an error if the instance has no address yet.
 func (c *Checker) HasAddress(ctx context.Context, s *Monitored) error {
-	if err := c.See(ctx, s); err != nil {
+	if err := c.Refresh(ctx, s); err != nil {
 		return err
 	}
 	if len(s.Seen.Addresses()) == 0 {

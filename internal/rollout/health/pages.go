@@ -71,7 +71,7 @@ func (c *Checker) findAddress(ctx context.Context, s *Monitored) error {
 	if s.Seen != nil && len(s.Seen.Addresses()) > 0 {
 		return nil
 	}
-	return c.See(ctx, s)
+	return c.Refresh(ctx, s)
 }
 
 // evidence reads what the latest answers leave open.
