@@ -24,7 +24,7 @@ func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan
 			checked = c.Checked(s) || s.Pages.HaveRequirements()
 			err := c.Check(ctx, s)
 			if err == nil {
-				err = c.AskPages(ctx, s)
+				err = c.ProbePages(ctx, s)
 			}
 			unhealthy = errors.Join(unhealthy, err)
 		}

@@ -98,7 +98,7 @@ func (g Gate) TimeForGuess(ctx context.Context, want plan.Request, seen inventor
 		case i.Config[app.KeyUnanswered] == "":
 			limit = 0
 		case !i.Running():
-		case g.Checker.AnswersNow(ctx, i):
+		case g.Checker.ListensNow(ctx, i):
 			limit = 0
 			_ = g.Instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyUnanswered: ""}) // the next apply tries again
 		default:

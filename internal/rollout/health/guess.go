@@ -32,8 +32,8 @@ func withoutCheck(a renderer.App) renderer.App {
 	return a
 }
 
-// AnswersNow reports whether an instance with app.KeyUnanswered has begun to listen on that port.
-func (c *Checker) AnswersNow(ctx context.Context, i *inventory.Instance) bool {
+// ListensNow reports whether an instance with app.KeyUnanswered has begun to listen on that port.
+func (c *Checker) ListensNow(ctx context.Context, i *inventory.Instance) bool {
 	ctx, stop := context.WithTimeout(ctx, c.Timeout)
 	defer stop()
 	port, _ := strconv.Atoi(i.Config[app.KeyUnanswered])

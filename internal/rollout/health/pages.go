@@ -54,8 +54,8 @@ func (s *Monitored) yardstick() page.Pages {
 	})
 }
 
-// AskPages checks the pages and the ports once.
-func (c *Checker) AskPages(ctx context.Context, s *Monitored) error {
+// ProbePages checks the pages and the ports once.
+func (c *Checker) ProbePages(ctx context.Context, s *Monitored) error {
 	if !s.yardstick().HaveRequirements() {
 		return nil
 	}
