@@ -153,7 +153,7 @@ func (r *run) settle(ctx context.Context, rep *replica) error {
 	if r.servesEarly() {
 		watch += r.want.Rollout.MinHealthyTime
 	}
-	err := r.checker.Stays(ctx, &rep.next, watch, r.want.Health.Interval)
+	err := r.checker.StaysHealthy(ctx, &rep.next, watch, r.want.Health.Interval)
 	if err != nil && context.Cause(ctx) == nil {
 		return settleError{err}
 	}

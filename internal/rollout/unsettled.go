@@ -30,7 +30,7 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 			err = r.checker.AwaitPages(ctx, s)
 		}
 		if err == nil {
-			err = r.checker.Stays(ctx, s, r.want.Rollout.SettleTime, r.want.Health.Interval)
+			err = r.checker.StaysHealthy(ctx, s, r.want.Rollout.SettleTime, r.want.Health.Interval)
 		}
 		if err == nil {
 			continue

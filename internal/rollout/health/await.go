@@ -123,7 +123,7 @@ func (c *Checker) AwaitReload(ctx context.Context, s *Monitored, settle time.Dur
 	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckInterval), func(ctx context.Context) error { return c.Check(ctx, s) })
 	switch {
 	case err == nil:
-		return c.Stays(ctx, s, settle, c.Interval)
+		return c.StaysHealthy(ctx, s, settle, c.Interval)
 	case context.Cause(ctx) != nil:
 		return WithLast(retry.ExplainCancel(err), gate.Last())
 	}

@@ -268,8 +268,8 @@ func (c *Checker) Confirm(ctx context.Context, s *Monitored) error {
 	}
 }
 
-// Stays verifies that an instance stays healthy for the given duration; see Confirm.
-func (c *Checker) Stays(ctx context.Context, s *Monitored, healthy, interval time.Duration) error {
+// StaysHealthy verifies that an instance stays healthy for the given duration; see Confirm.
+func (c *Checker) StaysHealthy(ctx context.Context, s *Monitored, healthy, interval time.Duration) error {
 	clock := c.Reader.Clock
 	end := clock.Now().Add(healthy)
 	for now := clock.Now(); now.Before(end); now = clock.Now() {
