@@ -2,14 +2,14 @@ package health
 
 import "time"
 
-// Verdict is the state of a health gate.
-type Verdict int
+// GateState is the state of a health gate.
+type GateState int
 
 // The verdicts.
 const (
-	Waiting  Verdict = iota
-	Passed           // healthy without interruption for MinHealthy
-	TimedOut         // not passed before the deadline
+	Waiting  GateState = iota
+	Passed             // healthy without interruption for MinHealthy
+	TimedOut           // not passed before the deadline
 )
 
 // Gate is a health gate: an instance passes if its checks succeed for MinHealthy without interruption. A failed check resets the
@@ -24,7 +24,7 @@ type Gate struct {
 }
 
 // Check records the result of a health check (nil if it passed) and returns the verdict.
-func (g *Gate) Check(now time.Time, unhealthy error) Verdict {
+func (g *Gate) Check(now time.Time, unhealthy error) GateState {
 	if unhealthy != nil {
 		g.since, g.last = time.Time{}, unhealthy
 	} else if g.since.IsZero() {

@@ -29,7 +29,7 @@ func (s script) at(d time.Duration) error {
 }
 
 // drive runs a gate with simulated time. It returns the time until the gate ended, and the verdict.
-func drive(g *Gate, interval time.Duration, probe script) (time.Duration, Verdict) {
+func drive(g *Gate, interval time.Duration, probe script) (time.Duration, GateState) {
 	now := epoch
 	for {
 		if v := g.Check(now, probe.at(now.Sub(epoch))); v != Waiting {
@@ -45,7 +45,7 @@ func TestGateEndsAtTheExactInstant(t *testing.T) {
 		minHealthy, deadline, interval time.Duration
 		probe                          script
 		ends                           time.Duration
-		verdict                        Verdict
+		verdict                        GateState
 	}{
 		"healthy again after a failure: the time restarts": {
 			minHealthy: 10 * s, deadline: 300 * s, interval: 1 * s,
