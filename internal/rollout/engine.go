@@ -63,8 +63,8 @@ type Result struct {
 	Fingerprint string // fingerprint of the image for new instances; empty if no image was needed
 	Version     string // software version in the image; empty if unknown
 	Warnings    app.Warnings
-	// Visits is what the page check has seen of the first replica.
-	Visits health.Visits
+	// PageResults is what the page check has seen of the first replica.
+	Visits health.PageResults
 	// Downtime maps each replica key to the time from stopping the old instance until the new one serves or, after a rollback, until
 	// the old one is healthy again.
 	Downtime map[string]time.Duration

@@ -19,8 +19,8 @@ import (
 // A new instance is asked for its pages before its promotion, and while it settles. This file asks the other services of its stack, such as a web
 // server in front of it.
 
-func (e *Engine) newVisitor(want plan.Request, seen inventory.App) health.Visitor {
-	return health.Visitor{
+func (e *Engine) newVisitor(want plan.Request, seen inventory.App) health.PageSettings {
+	return health.PageSettings{
 		Dial: e.PageDial, Files: e.Incus, MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline, Turn: make(chan struct{}, 1),
 		Down: func(ctx context.Context, since time.Time) []string { return e.downBackends(ctx, want, seen, since) },
 	}

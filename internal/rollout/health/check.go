@@ -37,7 +37,7 @@ type Checker struct {
 	Timing  app.Timing    // as the user has written it
 	Listen  string        // listen address of the App's endpoint, if any; instances need an address in the same IP family
 	Traffic Traffic
-	Visitor Visitor
+	Visitor PageSettings
 	// Work returns the signs of work in the whole group. It is nil if the deadline is fixed.
 	Work func(context.Context) verdict.Work
 
@@ -75,7 +75,7 @@ type Monitored struct {
 	Patience time.Duration
 	// Pages has the answers of the old version.
 	Pages  page.Pages
-	Visits Visits
+	Visits PageResults
 	// MayRestart means that the caller restarts the instance if AwaitPages fails, which therefore gives up early.
 	MayRestart bool
 	// Await calls OnPass or OnFail after each check. Both are optional.

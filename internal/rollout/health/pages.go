@@ -18,8 +18,8 @@ import (
 
 // This file has the page check. It follows an instance's own check, because a page may need the services that wait for that.
 
-// Visitor holds a Checker's settings for the page check.
-type Visitor struct {
+// PageSettings holds a Checker's settings for the page check.
+type PageSettings struct {
 	Dial       func(renderer.Target) page.Dial
 	Files      sockets.Files
 	MinHealthy time.Duration // for a page that has failed
@@ -30,8 +30,8 @@ type Visitor struct {
 	Down func(ctx context.Context, since time.Time) []string
 }
 
-// Visits holds the results of the page check of an instance.
-type Visits struct {
+// PageResults holds the results of the page check of an instance.
+type PageResults struct {
 	Answers  page.Pages        // the latest ones
 	Doubts   []verdict.Finding // about these
 	Unjudged []verdict.Finding // their pages are not asked again
