@@ -19,7 +19,7 @@ func (c *Checker) leased(ctx context.Context, s *Monitored) error {
 		return nil
 	}
 	if given := s.Seen.MissedAddress(); given.IsValid() {
-		return Finally(fmt.Errorf("it has the address %s instead of %s, which its names and ports use. The bridge %s has probably leased that "+
+		return AsTerminal(fmt.Errorf("it has the address %s instead of %s, which its names and ports use. The bridge %s has probably leased that "+
 			"to an instance that is gone. On its node, delete that line from /var/lib/incus/networks/%[3]s/dnsmasq.leases, and restart Incus",
 			s.Seen.IPv4, given, s.Seen.Devices["eth0"]["network"]))
 	}
@@ -30,7 +30,7 @@ func (c *Checker) leased(ctx context.Context, s *Monitored) error {
 	case c.Reader.Clock.Now().Sub(s.process.firstSeen) < retry.LeaseTimeout:
 		return fmt.Errorf("it has %w yet", ErrNoAddress)
 	}
-	return Finally(fmt.Errorf("it has %w, and Incus has stopped asking for one", ErrNoAddress))
+	return AsTerminal(fmt.Errorf("it has %w, and Incus has stopped asking for one", ErrNoAddress))
 }
 
 // explainAddress adds the remedy for a missing address to the error of a gate, also if the software has exited or the deadline has come first.

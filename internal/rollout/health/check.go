@@ -128,11 +128,11 @@ func (c *Checker) Refresh(ctx context.Context, s *Monitored) error {
 	i, err := c.Reader.Instance(ctx, c.App, s.Name)
 	switch {
 	case err == nil && i == nil:
-		return Finally(fmt.Errorf("instance %s was deleted by another user or process", s.Name))
+		return AsTerminal(fmt.Errorf("instance %s was deleted by another user or process", s.Name))
 	case err != nil:
 		return fmt.Errorf("could not read instance %s: %w", s.Name, err)
 	case s.Run != "" && i.Config[app.KeyRun] != s.Run:
-		return Finally(fmt.Errorf("%w and has changed or replaced instance %s", ErrTaken, s.Name))
+		return AsTerminal(fmt.Errorf("%w and has changed or replaced instance %s", ErrTaken, s.Name))
 	}
 	s.Seen = i
 	now := c.Reader.Clock.Now()
@@ -152,7 +152,7 @@ func (c *Checker) Refresh(ctx context.Context, s *Monitored) error {
 		err = fmt.Errorf("instance %s is no longer running (status: %s)", s.Name, strings.ToLower(i.Status))
 	}
 	if final || now.Sub(s.stoppedSince) >= s.restartGrace() {
-		err = Finally(err)
+		err = AsTerminal(err)
 	}
 	return err
 }

@@ -45,7 +45,7 @@ func (c *Checker) exitStatus(ctx context.Context, instance string) error {
 	case !known:
 		return fmt.Errorf("%s has stopped, but its log has no exit status", instance)
 	case failure != "":
-		return Finally(exitError{fmt.Errorf("the main process of %s ended on %s", instance, failure)})
+		return AsTerminal(exitError{fmt.Errorf("the main process of %s ended on %s", instance, failure)})
 	}
 	return nil
 }

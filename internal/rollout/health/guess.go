@@ -44,7 +44,7 @@ func (c *Checker) ListensNow(ctx context.Context, i *inventory.Instance) bool {
 func (c *Checker) neverHealthy(s *Monitored, waited time.Duration, unhealthy error) error {
 	switch {
 	case s.Patience > 0 && waited >= s.Patience:
-		return Finally(WithLast(fmt.Errorf("its healthcheck has used up its retries after %s. If the software needs longer, set start_period there, "+
+		return AsTerminal(WithLast(fmt.Errorf("its healthcheck has used up its retries after %s. If the software needs longer, set start_period there, "+
 			"or rollout.healthy_deadline", retry.Seconds(waited)), unhealthy))
 	case !s.GuessUntil.IsZero() && !c.Reader.Clock.Now().Before(s.GuessUntil):
 		s.Unanswered = guessedPort(c.Type, s.App, s.Seen)

@@ -101,7 +101,7 @@ func (c *Checker) sameProcess(ctx context.Context, s *Monitored, passed bool) er
 		p.started = time.Time{}
 		return err
 	}
-	return Finally(err)
+	return AsTerminal(err)
 }
 
 // StillRuns returns an error if an instance has stopped or restarted since it first passed a check.

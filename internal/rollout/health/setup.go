@@ -70,7 +70,7 @@ func (c *Checker) explainSetup(s *Monitored, unhealthy error) error {
 	}
 	err := fmt.Errorf("%s; %w", s.setup.problem, unhealthy)
 	if !s.setup.failed.IsZero() && c.Reader.Clock.Now().Sub(s.setup.failed) >= retry.SetupGrace {
-		err = Finally(err)
+		err = AsTerminal(err)
 	}
 	return err
 }

@@ -18,8 +18,8 @@ type Terminal struct{ error }
 
 func (t Terminal) Unwrap() error { return t.error }
 
-// Finally marks an error as Terminal.
-func Finally(err error) error { return Terminal{err} }
+// AsTerminal marks an error as Terminal.
+func AsTerminal(err error) error { return Terminal{err} }
 
 // IsTerminal reports whether an error is permanent, so that waiting can't fix it.
 func IsTerminal(err error) bool {

@@ -145,7 +145,7 @@ func (a *announcer) configure(ctx context.Context, u user, in []*inventory.Insta
 		missed = slices.ContainsFunc(in, func(i *inventory.Instance) bool { return !now.Contain(i.Name) })
 		switch {
 		case err != nil:
-			return health.Finally(err)
+			return health.AsTerminal(err)
 		case missed:
 			return errors.New("no address yet")
 		}
