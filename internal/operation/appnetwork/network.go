@@ -58,7 +58,7 @@ func (n Network) read(ctx context.Context) (f serverState, err error) {
 
 // links returns a link for each node that the bridge knows. A standalone server needs none.
 func (n Network) links(f serverState) links.Set {
-	sites := slices.DeleteFunc(links.SitesOf(f.bridge.Addressed, f.nodes, f.project), func(s *links.Site) bool {
+	sites := slices.DeleteFunc(links.PlacementsOf(f.bridge.Addressed, f.nodes, f.project), func(s *links.Placement) bool {
 		_, inTunnel := f.bridge.Addressed.Link.Nodes[s.Node.Name]
 		return !inTunnel
 	})
@@ -68,7 +68,7 @@ func (n Network) links(f serverState) links.Set {
 
 // mayWait reports whether the links stay as they are until a node returns. That node would not know the key of a new link.
 func mayWait(set links.Set) bool {
-	return len(set.Away) > 0 && !slices.ContainsFunc(set.Sites, func(s *links.Site) bool { return !s.Fits() })
+	return len(set.Away) > 0 && !slices.ContainsFunc(set.Sites, func(s *links.Placement) bool { return !s.Fits() })
 }
 
 // users returns the instances and the profiles on the bridge, other than its links.

@@ -29,7 +29,7 @@ import (
 // buildVariable makes the engine replace a link of another build. It doesn't hash the program, and it changes tags in place.
 const buildVariable = "HOMELABOPS_LINK_BUILD"
 
-func (s *Site) settings() string {
+func (s *Placement) settings() string {
 	shared := s.Bridge.Link
 	settings := link.Settings{Address: netip.PrefixFrom(shared.Address, s.Bridge.Gateway.Bits()), Gateway: s.Bridge.Gateway.Addr()}
 	if own, has := shared.Nodes[s.Node.Name]; has {
@@ -40,7 +40,7 @@ func (s *Site) settings() string {
 	return string(text)
 }
 
-func (s *Site) devices() map[string]map[string]string {
+func (s *Placement) devices() map[string]map[string]string {
 	shared := s.Bridge.Link
 	all := map[string]map[string]string{"eth0": {"type": "nic", "name": "eth0", "network": s.Bridge.Name, "ipv4.address": shared.Address.String()}}
 	if shared.MAC != "" {
@@ -58,13 +58,13 @@ func (s *Site) devices() map[string]map[string]string {
 }
 
 // isCurrent reports whether the link runs as this provider would create it.
-func (s *Site) isCurrent() bool {
+func (s *Placement) isCurrent() bool {
 	program, err := binary.For(s.Node.Architecture)
 	return s.Fits() && (err != nil || s.Instances[0].Config[app.KeyLinkBuild] == program.Digest) // after an error, this provider has no other
 }
 
 // Fits reports whether the link runs with the right settings, whatever its build.
-func (s *Site) Fits() bool {
+func (s *Placement) Fits() bool {
 	if len(s.Instances) != 1 {
 		return false
 	}
@@ -75,7 +75,7 @@ func (s *Site) Fits() bool {
 }
 
 // request returns the App of a link. like has the root disk of the services, and the limits that the project requires.
-func (s *Site) request(owner Owner, like toolbox.Host) (plan.Request, error) {
+func (s *Placement) request(owner Owner, like toolbox.Host) (plan.Request, error) {
 	program, err := binary.For(s.Node.Architecture)
 	a := renderer.App{AppSpec: renderer.AppSpec{
 		Name: s.Name(), Type: generic.Stateless{}.Type().Name, Image: plan.NoImage, Replicas: 1, StableName: true,
@@ -114,7 +114,7 @@ func withoutLeases(e *rollout.Engine) *rollout.Engine {
 }
 
 // start makes a link run, and asks for its key.
-func (l *Set) start(ctx context.Context, s *Site, beside []plan.Request) error {
+func (l *Set) start(ctx context.Context, s *Placement, beside []plan.Request) error {
 	if !s.isCurrent() {
 		like, err := l.Engine.HostLike(ctx, beside)
 		if err != nil {

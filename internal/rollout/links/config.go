@@ -19,7 +19,7 @@ import (
 
 // This file has what an apply tells the links.
 
-func (l *Set) configOf(s *Site) link.Config {
+func (l *Set) configOf(s *Placement) link.Config {
 	c := l.Content(s.Bridge)
 	for _, other := range slices.Concat(l.Sites, l.Away) {
 		if end, has := s.Bridge.Link.Nodes[other.Node.Name]; has && other != s && other.Bridge.Name == s.Bridge.Name {
@@ -45,7 +45,7 @@ func digestOf(c link.Config) string {
 }
 
 // configure writes the tags last, so that a refresh after a kill finds them outdated.
-func (l *Set) configure(ctx context.Context, s *Site) error {
+func (l *Set) configure(ctx context.Context, s *Placement) error {
 	c := l.configOf(s)
 	s.told = "" // the command may take effect even if it returns an error
 	if _, err := l.run(ctx, s, link.Configure, textOf(c)); err != nil {
@@ -60,7 +60,7 @@ func (l *Set) configure(ctx context.Context, s *Site) error {
 
 // Await returns an error unless each link hears all others.
 func (l *Set) Await(ctx context.Context) error {
-	return l.each(ctx, func(ctx context.Context, s *Site) error {
+	return l.each(ctx, func(ctx context.Context, s *Placement) error {
 		if len(l.configOf(s).Peers) == 0 {
 			return nil
 		}
@@ -75,7 +75,7 @@ func (l *Set) Await(ctx context.Context) error {
 
 // Update configures the links whose Content has changed.
 func (l *Set) Update(ctx context.Context) error {
-	return l.each(ctx, func(ctx context.Context, s *Site) error {
+	return l.each(ctx, func(ctx context.Context, s *Placement) error {
 		if s.told == digestOf(l.configOf(s)) {
 			return nil
 		}
@@ -87,7 +87,7 @@ func (l *Set) Update(ctx context.Context) error {
 const runTries = 3
 
 // run runs a command of a link. All of them can be repeated.
-func (l *Set) run(ctx context.Context, s *Site, command string, input []byte) (status link.Status, err error) {
+func (l *Set) run(ctx context.Context, s *Placement, command string, input []byte) (status link.Status, err error) {
 	ctx, stop := context.WithTimeout(ctx, retry.OperationTimeout)
 	defer stop()
 	for try := 1; ; try++ {

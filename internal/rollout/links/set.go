@@ -31,8 +31,8 @@ func Of(project inventory.Project, tag string) []incus.Instance {
 	return project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyLinkOf] == tag })
 }
 
-// Site is the place of one link.
-type Site struct {
+// Placement is the place of one link.
+type Placement struct {
 	Bridge    network.Addressed
 	Node      fleet.Node
 	Clustered bool
@@ -42,10 +42,10 @@ type Site struct {
 	told string // the digest of the configuration that it has
 }
 
-// SitesOf returns a site for each node.
-func SitesOf(bridge network.Addressed, nodes fleet.Fleet, project inventory.Project) (all []*Site) {
+// PlacementsOf returns a site for each node.
+func PlacementsOf(bridge network.Addressed, nodes fleet.Fleet, project inventory.Project) (all []*Placement) {
 	for _, node := range nodes.Nodes {
-		s := &Site{Bridge: bridge, Node: node, Clustered: nodes.Mode == fleet.Cluster}
+		s := &Placement{Bridge: bridge, Node: node, Clustered: nodes.Mode == fleet.Cluster}
 		s.Instances = project.OfApp(s.Name())
 		if len(s.Instances) == 1 { // an offline node doesn't tell
 			s.key = s.Instances[0].Config[app.KeyLinkKey]
@@ -56,7 +56,7 @@ func SitesOf(bridge network.Addressed, nodes fleet.Fleet, project inventory.Proj
 }
 
 // Name returns the name of the link's App and instance.
-func (s *Site) Name() string {
+func (s *Placement) Name() string {
 	if !s.Clustered {
 		return app.LinkName(s.Bridge.Name, "")
 	}
@@ -70,13 +70,13 @@ type Set struct {
 	// Content returns the addresses and the names for the links of a bridge.
 	Content func(network.Addressed) link.Config
 
-	Sites   []*Site
-	Away    []*Site          // on the nodes that are offline or evacuated
+	Sites   []*Placement
+	Away    []*Placement     // on the nodes that are offline or evacuated
 	surplus []incus.Instance // on no bridge or node that needs one
 }
 
 // NewSet compares the links in a project with those that are needed.
-func NewSet(e *rollout.Engine, owner Owner, project inventory.Project, needed []*Site, content func(network.Addressed) link.Config) Set {
+func NewSet(e *rollout.Engine, owner Owner, project inventory.Project, needed []*Placement, content func(network.Addressed) link.Config) Set {
 	l := Set{Engine: e, Owner: owner, Content: content, surplus: Of(project, owner.Tag)}
 	for _, s := range needed {
 		l.surplus = slices.DeleteFunc(l.surplus, func(raw incus.Instance) bool { return raw.Config[app.KeyApp] == s.Name() })
@@ -91,7 +91,7 @@ func NewSet(e *rollout.Engine, owner Owner, project inventory.Project, needed []
 
 // Match reports whether all links run, are of this provider, and have their configuration.
 func (l *Set) Match() bool {
-	isOutdated := func(s *Site) bool {
+	isOutdated := func(s *Placement) bool {
 		return !s.isCurrent() || s.Instances[0].Config[app.KeyLinkConfig] != digestOf(l.configOf(s))
 	}
 	return len(l.surplus) == 0 && !slices.ContainsFunc(l.Sites, isOutdated)
@@ -99,7 +99,7 @@ func (l *Set) Match() bool {
 
 // HasOtherBuild reports whether Provide replaces a link that works.
 func (l *Set) HasOtherBuild() bool {
-	return slices.ContainsFunc(l.Sites, func(s *Site) bool { return s.Fits() && !s.isCurrent() })
+	return slices.ContainsFunc(l.Sites, func(s *Placement) bool { return s.Fits() && !s.isCurrent() })
 }
 
 // Provide makes the links match. A new link gets the root disk of the Apps beside it.
@@ -107,7 +107,7 @@ func (l *Set) Provide(ctx context.Context, beside []plan.Request) error {
 	if err := Delete(ctx, l.Engine, l.surplus); err != nil {
 		return err
 	}
-	if err := l.each(ctx, func(ctx context.Context, s *Site) error { return l.start(ctx, s, beside) }); err != nil {
+	if err := l.each(ctx, func(ctx context.Context, s *Placement) error { return l.start(ctx, s, beside) }); err != nil {
 		return err
 	}
 	return l.each(ctx, l.configure)
@@ -117,7 +117,7 @@ func (l *Set) Provide(ctx context.Context, beside []plan.Request) error {
 const linksAtOnce = 3
 
 // each waits for all calls, also after an error.
-func (l *Set) each(ctx context.Context, do func(context.Context, *Site) error) error {
+func (l *Set) each(ctx context.Context, do func(context.Context, *Placement) error) error {
 	var calls errgroup.Group
 	calls.SetLimit(linksAtOnce)
 	for _, s := range l.Sites {

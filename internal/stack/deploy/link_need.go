@@ -20,7 +20,7 @@ import (
 
 // linkSite is a place at which a stack may need a link.
 type linkSite struct {
-	*links.Site
+	*links.Placement
 	isUsed bool // the stack has a replica on the node
 	isKept bool // the link exists, and stays whether it is needed or not
 }
@@ -108,7 +108,7 @@ func (l *Links) complete(ctx context.Context, client plan.Request) error {
 	if err := l.read(ctx, nil, false); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(l.set.Sites, func(s *links.Site) bool { return len(s.Instances) == 0 }) {
+	if !slices.ContainsFunc(l.set.Sites, func(s *links.Placement) bool { return len(s.Instances) == 0 }) {
 		return nil
 	}
 

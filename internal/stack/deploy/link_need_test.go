@@ -32,7 +32,7 @@ func TestWhichNodesNeedALink(t *testing.T) {
 		}
 		var sites []*linkSite
 		for _, name := range []string{"m1", "m2", "m3", "joined"} {
-			s := &linkSite{Site: &links.Site{Bridge: bridge, Node: fleet.Node{Name: name}, Clustered: true}}
+			s := &linkSite{Placement: &links.Placement{Bridge: bridge, Node: fleet.Node{Name: name}, Clustered: true}}
 			s.isUsed = strings.Contains(c.used, name)
 			s.isKept = strings.Contains(c.kept, name)
 			sites = append(sites, s)

@@ -49,16 +49,16 @@ func (l *Links) read(ctx context.Context, planned []plan.Request, tidies bool) e
 	services := project.OfOwner(l.Network.Owner)
 	used := usedNodes(services, planned)
 	isOpen := l.everywhere || hasClients(project, l.Network.Owner)
-	var needed []*links.Site
+	var needed []*links.Placement
 	for _, name := range slices.Sorted(maps.Keys(bridges)) {
 		var sites []*linkSite
-		for _, site := range links.SitesOf(bridges[name], nodes, project) {
-			s := &linkSite{Site: site, isUsed: slices.Contains(used, site.Node.Name)}
+		for _, site := range links.PlacementsOf(bridges[name], nodes, project) {
+			s := &linkSite{Placement: site, isUsed: slices.Contains(used, site.Node.Name)}
 			s.isKept = s.exists(project) && (!tidies || !s.Node.Online())
 			sites = append(sites, s)
 		}
 		for _, s := range neededAmong(sites, isOpen || bridges[name].IsShared) {
-			needed = append(needed, s.Site)
+			needed = append(needed, s.Placement)
 		}
 	}
 
@@ -78,7 +78,7 @@ func (l *Links) dropAbandoned(ctx context.Context) error {
 		return err
 	}
 
-	l.set.Away = slices.DeleteFunc(l.set.Away, func(s *links.Site) bool {
+	l.set.Away = slices.DeleteFunc(l.set.Away, func(s *links.Placement) bool {
 		return slices.ContainsFunc(abandoned, func(a inventory.Abandoned) bool { return a.Stack == l.Network.Owner && a.Node == s.Node.Name })
 	})
 	return nil
