@@ -107,7 +107,7 @@ func (e *Engine) EstimateDowntime(ctx context.Context, apps ...Planned) (preflig
 	if err != nil {
 		return preflight.Estimate{}, err
 	}
-	var changes []preflight.Subject
+	var changes []preflight.PlannedChange
 	for _, r := range g.runs {
 		changes = append(changes, changeOf(r))
 	}
@@ -186,8 +186,8 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 	return nil
 }
 
-func changeOf(r *run) preflight.Subject {
-	return preflight.Subject{
+func changeOf(r *run) preflight.PlannedChange {
+	return preflight.PlannedChange{
 		Kind: r.kind, Want: r.want, Plan: r.plan, Seen: r.seen, Site: r.site,
 		Incus: r.Incus, Reader: r.reader(), Upstreams: r.newUpstreams(), Volumes: r.volumes, Remotes: r.Remotes,
 	}

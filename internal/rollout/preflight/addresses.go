@@ -18,7 +18,7 @@ import (
 // This file has what new instances need from a homelabops_network.
 
 // FindLedger returns the ledger from which the new instances get their addresses; nil if they need none.
-func FindLedger(ctx context.Context, c Subject) (found *addresses.Ledger, err error) {
+func FindLedger(ctx context.Context, c PlannedChange) (found *addresses.Ledger, err error) {
 	a := c.Want.App
 	if a.IsService() || a.Config[app.KeyLinkOf] != "" || !c.Plan.Has(plan.Create, plan.Replace) {
 		return nil, nil
@@ -42,7 +42,7 @@ func FindLedger(ctx context.Context, c Subject) (found *addresses.Ledger, err er
 	return found, nil
 }
 
-func (c Subject) ledgerOf(ctx context.Context, device map[string]string) (*addresses.Ledger, error) {
+func (c PlannedChange) ledgerOf(ctx context.Context, device map[string]string) (*addresses.Ledger, error) {
 	if device["type"] != "nic" || device["network"] == "" {
 		return nil, nil
 	}
@@ -56,7 +56,7 @@ func (c Subject) ledgerOf(ctx context.Context, device map[string]string) (*addre
 	return addresses.Find(ctx, c.Incus, c.Site.Project, *network)
 }
 
-func (c Subject) network(ctx context.Context, name string) (*incus.Network, error) {
+func (c PlannedChange) network(ctx context.Context, name string) (*incus.Network, error) {
 	if known := c.Site.Attached; known != nil && known.Name == name {
 		return known, nil
 	}
@@ -65,7 +65,7 @@ func (c Subject) network(ctx context.Context, name string) (*incus.Network, erro
 
 // EnterAddresses settles a ledger, enters the new instances, and returns their addresses by replica. It leaves out an address that the user
 // has chosen, because the device has that already.
-func EnterAddresses(c Subject, ledger *addresses.Ledger, seen addresses.Sight, idle []string) (map[string]netip.Addr, error) {
+func EnterAddresses(c PlannedChange, ledger *addresses.Ledger, seen addresses.Sight, idle []string) (map[string]netip.Addr, error) {
 	*ledger = ledger.Settle(seen, idle)
 	name := c.Want.App.Name
 	if own := inventory.FixedAddress(c.Want.App.Devices); own.IsValid() {
@@ -93,7 +93,7 @@ func EnterAddresses(c Subject, ledger *addresses.Ledger, seen addresses.Sight, i
 }
 
 // checkOneHolder returns an error if two replicas would have the address that the user has chosen. A removed one runs until the rollout ends.
-func (c Subject) checkOneHolder(network string, address netip.Addr) error {
+func (c PlannedChange) checkOneHolder(network string, address netip.Addr) error {
 	var replicas []string
 	for _, t := range c.Plan.Tasks {
 		if t.Action != plan.Remove || c.refreshed(t).OldAddress(network) == address {
@@ -108,7 +108,7 @@ func (c Subject) checkOneHolder(network string, address netip.Addr) error {
 }
 
 // addressProblems tries the ledger as if no other apply ran.
-func (c Subject) addressProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c PlannedChange) addressProblems(ctx context.Context) ([]inventory.Problem, error) {
 	ledger, err := FindLedger(ctx, c)
 	switch {
 	case errors.Is(err, addresses.ErrNoLedger):

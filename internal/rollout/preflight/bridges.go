@@ -14,7 +14,7 @@ import (
 )
 
 // bridgeProblems returns a problem for each upstream in a stack on another node. Each node has a bridge of its own for that stack.
-func (c Subject) bridgeProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c PlannedChange) bridgeProblems(ctx context.Context) ([]inventory.Problem, error) {
 	if c.Site.Mode != fleet.Cluster || c.Want.App.IsService() {
 		return nil, nil
 	}
@@ -39,7 +39,7 @@ func (c Subject) bridgeProblems(ctx context.Context) ([]inventory.Problem, error
 }
 
 // mayLeave reports whether a replica may run on another node.
-func (c Subject) mayLeave(node string) bool {
+func (c PlannedChange) mayLeave(node string) bool {
 	anywhere := slices.ContainsFunc(c.Site.Candidates(c.Want.Group), func(n fleet.Node) bool { return n.Name != node })
 	return slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
 		expected := c.expectedNode(c.refreshed(t))

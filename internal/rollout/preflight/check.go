@@ -38,8 +38,8 @@ type Incus interface {
 	GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error)
 }
 
-// Subject is a planned change of an App, with the means to look at its server.
-type Subject struct {
+// PlannedChange is a planned change of an App, with the means to look at its server.
+type PlannedChange struct {
 	Kind renderer.Renderer
 	Want plan.Request
 	Plan plan.Plan
@@ -54,7 +54,7 @@ type Subject struct {
 }
 
 // Check returns the problems that would stop a change, and notices for the user. CheckInstances adds those that depend on the image.
-func Check(ctx context.Context, c Subject) ([]inventory.Problem, error) {
+func Check(ctx context.Context, c PlannedChange) ([]inventory.Problem, error) {
 	all := slices.Concat(c.planProblems(), c.nodeProblems(), c.balancerProblems(),
 		image.Unsupported(c.Site.Server, c.Remotes, c.Want.App, c.Plan), c.bootProblems())
 	if len(c.Want.App.Upstreams) > 0 && !c.Plan.Empty() {
@@ -86,7 +86,7 @@ func Check(ctx context.Context, c Subject) ([]inventory.Problem, error) {
 	return all, nil
 }
 
-func (c Subject) missing() []inventory.Problem {
+func (c PlannedChange) missing() []inventory.Problem {
 	var all []inventory.Problem
 	for _, err := range c.Site.Missing {
 		p := inventory.Problem{Missing: true, Err: err}
@@ -98,7 +98,7 @@ func (c Subject) missing() []inventory.Problem {
 	return all
 }
 
-func (c Subject) floatingProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c PlannedChange) floatingProblems(ctx context.Context) ([]inventory.Problem, error) {
 	if c.Want.App.Floating == nil {
 		return nil, nil
 	}
@@ -113,7 +113,7 @@ func (c Subject) floatingProblems(ctx context.Context) ([]inventory.Problem, err
 	return traffic.CheckFloating(ctx, c.Incus, c.Seen.Project, c.Want.App.Name, network, floating, c.Site.Mode == fleet.Cluster)
 }
 
-func (c Subject) endpointProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c PlannedChange) endpointProblems(ctx context.Context) ([]inventory.Problem, error) {
 	if c.Want.Endpoint == nil {
 		return nil, nil
 	}

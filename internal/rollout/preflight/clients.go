@@ -25,7 +25,7 @@ type Clients struct {
 	Errors []string // who gets errors, and why
 }
 
-func clientsOf(changes []Subject, e Estimate) (all Clients) {
+func clientsOf(changes []PlannedChange, e Estimate) (all Clients) {
 	addErrors := func(format string, args ...any) {
 		if text := fmt.Sprintf(format, args...); !slices.Contains(all.Errors, text) {
 			all.Errors = append(all.Errors, text)
@@ -66,7 +66,7 @@ func clientsOf(changes []Subject, e Estimate) (all Clients) {
 func canWaitAt(p app.Published) bool { return p.Protocol == "tcp" && p.Count <= maxWaitingRange }
 
 // whyRefused returns why the clients of an instance can't wait; empty if they can.
-func (c Subject) whyRefused(i *inventory.Instance) string {
+func (c PlannedChange) whyRefused(i *inventory.Instance) string {
 	switch {
 	case c.Want.Rollout.ClientWait == 0:
 		return "rollout.client_wait is 0s"

@@ -15,7 +15,7 @@ import (
 )
 
 // movedNotices names the paths of an old instance's volumes that are inside another mount, v, from now on. The software may be told so too.
-func (c Subject) movedNotices(old *inventory.Instance, v renderer.Volume) (all []inventory.Problem) {
+func (c PlannedChange) movedNotices(old *inventory.Instance, v renderer.Volume) (all []inventory.Problem) {
 	for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
 		was := app.AsWritten(old.OwnDevices[device])["path"]
 		stays := slices.ContainsFunc(c.Want.App.Volumes, func(other renderer.Volume) bool { return other.Path == was })
@@ -28,7 +28,7 @@ func (c Subject) movedNotices(old *inventory.Instance, v renderer.Volume) (all [
 }
 
 // unmountedNotices names the volumes that the configuration no longer has. A stack names them itself.
-func (c Subject) unmountedNotices(ctx context.Context) (all []inventory.Problem, err error) {
+func (c PlannedChange) unmountedNotices(ctx context.Context) (all []inventory.Problem, err error) {
 	unmounted := c.unmounted()
 	if c.Want.App.IsService() || len(unmounted) == 0 {
 		return nil, nil
@@ -49,7 +49,7 @@ func (c Subject) unmountedNotices(ctx context.Context) (all []inventory.Problem,
 	return all, nil
 }
 
-func (c Subject) unmounted() (names []string) {
+func (c PlannedChange) unmounted() (names []string) {
 	for _, t := range c.Plan.Tasks {
 		if t.Current == nil {
 			continue
@@ -65,13 +65,13 @@ func (c Subject) unmounted() (names []string) {
 }
 
 // wasVolume reports whether the previous configuration may have had a key in volumes. Other disks are from `devices`, or from a manual change.
-func (c Subject) wasVolume(t plan.Task, key string) bool {
+func (c PlannedChange) wasVolume(t plan.Task, key string) bool {
 	before := c.Want.Prior.Config
 	return before == nil || slices.ContainsFunc(before.AppOf(t.Replica.Key).Volumes, func(v renderer.Volume) bool { return v.Name == key })
 }
 
 // OverwriteWarnings names the files in volumes that the software has changed, and that a new instance gets again from `files`.
-func OverwriteWarnings(ctx context.Context, c Subject) (all []inventory.Problem) {
+func OverwriteWarnings(ctx context.Context, c PlannedChange) (all []inventory.Problem) {
 	for _, planned := range c.Plan.Tasks {
 		t := c.refreshed(planned)
 		if t.Action != plan.Replace {
@@ -101,7 +101,7 @@ func OverwriteWarnings(ctx context.Context, c Subject) (all []inventory.Problem)
 }
 
 // wrote reports whether the previous configuration may have given a file this content. doubt is the answer for a secret file.
-func (c Subject) wrote(t plan.Task, path, content string, doubt bool) bool {
+func (c PlannedChange) wrote(t plan.Task, path, content string, doubt bool) bool {
 	before := c.Want.Prior.Config
 	return before == nil || slices.ContainsFunc(before.AppOf(t.Replica.Key).Files, func(f renderer.File) bool {
 		return f.Path == path && (f.Content == content || (f.Secret && doubt))

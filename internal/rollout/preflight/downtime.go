@@ -83,11 +83,11 @@ func (e Estimate) String() string {
 
 // Downtime estimates how long clients can't use an App, or the Apps of a stack in the order in which they start. For an App whose replicas stop
 // one after the other, it is the time of the slowest.
-func Downtime(ctx context.Context, changes []Subject) Estimate {
+func Downtime(ctx context.Context, changes []PlannedChange) Estimate {
 	var e Estimate
 	handover, measured := lastHandover(changes)
 	if changes[0].Want.LeavesData() {
-		changes = slices.DeleteFunc(slices.Clone(changes), func(c Subject) bool { return !c.Plan.Has(plan.Replace) })
+		changes = slices.DeleteFunc(slices.Clone(changes), func(c PlannedChange) bool { return !c.Plan.Has(plan.Replace) })
 		e.add(usualLaunch, "to stop")
 	} else if measured {
 		e.add(handover, "to stop, as last time")
@@ -131,7 +131,7 @@ type start struct{ software, gate time.Duration }
 
 func (s start) total() time.Duration { return s.software + s.gate }
 
-func (c Subject) start() start {
+func (c PlannedChange) start() start {
 	s, count := start{software: usualLaunch}, 0
 	for _, t := range c.Plan.Tasks {
 		if t = c.refreshed(t); t.Action != plan.Remove {
@@ -156,7 +156,7 @@ func (c Subject) start() start {
 }
 
 // lastHandover returns app.KeyHandover of the newest instance that has it.
-func lastHandover(changes []Subject) (handover time.Duration, measured bool) {
+func lastHandover(changes []PlannedChange) (handover time.Duration, measured bool) {
 	var newest time.Time
 	for _, c := range changes {
 		for _, i := range c.Seen.Instances() {
@@ -171,7 +171,7 @@ func lastHandover(changes []Subject) (handover time.Duration, measured bool) {
 }
 
 // addData adds the copies and the upgrade of the replica with the most data. measured reports whether the estimate has the snapshots.
-func (c Subject) addData(ctx context.Context, e *Estimate, measured bool) {
+func (c PlannedChange) addData(ctx context.Context, e *Estimate, measured bool) {
 	var most int64
 	upgrades := c.Plan.Strategy == plan.MajorUpgrade
 	for _, t := range c.Plan.Tasks {

@@ -56,7 +56,7 @@ func takeovers(before, after []mounted) (all []takeover) {
 }
 
 // emptiedProblems returns a problem for each path that has data in one volume, and would get an empty one. A stack checks its own volumes.
-func (c Subject) emptiedProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
+func (c PlannedChange) emptiedProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
 	if !t.Creates() || c.Want.App.IsService() || c.Plan.Class.Rolls() {
 		return nil, nil
 	}
@@ -102,7 +102,7 @@ func (c Subject) emptiedProblems(ctx context.Context, t plan.Task) (all []invent
 }
 
 // newPathProblems returns the problems of a volume at a path where an old instance has no volume that it takes over from.
-func (c Subject) newPathProblems(ctx context.Context, old *inventory.Instance, v volume.Placed) ([]inventory.Problem, error) {
+func (c PlannedChange) newPathProblems(ctx context.Context, old *inventory.Instance, v volume.Placed) ([]inventory.Problem, error) {
 	if old == nil {
 		return nil, nil
 	}
@@ -111,7 +111,7 @@ func (c Subject) newPathProblems(ctx context.Context, old *inventory.Instance, v
 }
 
 // mountedBefore returns the volumes of a replica's old instance. Without one, the history of the kept volumes tells.
-func (c Subject) mountedBefore(ctx context.Context, t plan.Task) (all []mounted, err error) {
+func (c PlannedChange) mountedBefore(ctx context.Context, t plan.Task) (all []mounted, err error) {
 	if old := t.Current; old != nil {
 		for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
 			at, m := app.AsWritten(old.OwnDevices[device])["path"], old.Mounts[device]
@@ -137,7 +137,7 @@ func (c Subject) mountedBefore(ctx context.Context, t plan.Task) (all []mounted,
 	return all, err
 }
 
-func (c Subject) judgeTakeover(ctx context.Context, t takeover) (dataloss.Verdict, error) {
+func (c PlannedChange) judgeTakeover(ctx context.Context, t takeover) (dataloss.Verdict, error) {
 	change := dataloss.Change{IsOfApp: true, From: dataloss.Volume, To: dataloss.External, IsWholeMount: t.from.path == t.to.path, IsSetAside: t.isSetAside}
 	if v, isVolume := c.Want.App.Volume(t.to.key); isVolume {
 		change.To = kindOf(v)
@@ -169,7 +169,7 @@ func kindOf(v renderer.Volume) dataloss.Kind {
 }
 
 // contentOfVolume counts a volume that doesn't exist yet as empty.
-func (c Subject) contentOfVolume(ctx context.Context, tree incus.FileTree, folder string) (dataloss.Content, error) {
+func (c PlannedChange) contentOfVolume(ctx context.Context, tree incus.FileTree, folder string) (dataloss.Content, error) {
 	_, _, err := c.Volumes.Incus.UseTarget(tree.Member).GetStoragePoolVolume(ctx, tree.Pool, tree.Volume)
 	if errors.Is(err, incus.ErrNotFound) {
 		return dataloss.Empty, nil

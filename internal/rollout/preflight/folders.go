@@ -30,7 +30,7 @@ func writtenFolders(devices map[string]map[string]string) []map[string]string {
 }
 
 // hiddenFolders returns a problem for each folder of the server whose files a volume would take the place of.
-func (c Subject) hiddenFolders(ctx context.Context, old *inventory.Instance, v volume.Placed) (all []inventory.Problem, err error) {
+func (c PlannedChange) hiddenFolders(ctx context.Context, old *inventory.Instance, v volume.Placed) (all []inventory.Problem, err error) {
 	for _, device := range serverFolders(old.OwnDevices) {
 		at, isHidden := hiddenPath(device["path"], v.Want.Path, c.Want.App.Devices)
 		if !isHidden {
@@ -76,13 +76,13 @@ func hiddenPath(ofFolder, ofVolume string, devices map[string]map[string]string)
 }
 
 // mayHaveFiles reports whether a folder has a file, or can't be read.
-func (c Subject) mayHaveFiles(ctx context.Context, tree incus.FileTree, folder string) bool {
+func (c PlannedChange) mayHaveFiles(ctx context.Context, tree incus.FileTree, folder string) bool {
 	found, err := c.Volumes.Incus.UseTarget("").FindAnyFile(ctx, tree, folder, func(string) bool { return true })
 	return found != "" || err != nil
 }
 
 // folderNotices names the paths with data that a new instance has in another folder of the server. An App.Owner checks its own.
-func (c Subject) folderNotices() (all []inventory.Problem) {
+func (c PlannedChange) folderNotices() (all []inventory.Problem) {
 	for _, planned := range c.Plan.Tasks {
 		t := c.refreshed(planned)
 		if t.Action != plan.Replace || t.Current == nil || c.Want.App.IsService() {

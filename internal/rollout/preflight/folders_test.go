@@ -44,7 +44,7 @@ func TestWhichFolderANewVolumeWouldHide(t *testing.T) {
 		old.OwnDevices = map[string]map[string]string{"data": {"type": "disk", "source": "/srv", "path": c.folder}}
 		v := volume.Placed{Volume: volume.Volume{Name: c.volume, Pool: incustest.DefaultPool, Want: renderer.Volume{Path: c.at}}}
 
-		subject := Subject{Volumes: &volume.Store{Env: volume.Env{Incus: client}}}
+		subject := PlannedChange{Volumes: &volume.Store{Env: volume.Env{Incus: client}}}
 		found, err := subject.hiddenFolders(t.Context(), old, v)
 		if err != nil || (len(found) == 0) != (c.want == "") || !strings.Contains(fmt.Sprint(found), c.want) {
 			t.Errorf("%s: got %v, %v", c.what, found, err)

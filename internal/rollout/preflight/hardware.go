@@ -17,7 +17,7 @@ import (
 
 // hardwareProblems returns a problem for each GPU, PCI device, USB device and network card that a new instance needs and its host lacks.
 // If the server doesn't describe its hardware, the start of the instance reports what is missing.
-func (c Subject) hardwareProblems(ctx context.Context, newcomers []newcomer) []inventory.Problem {
+func (c PlannedChange) hardwareProblems(ctx context.Context, newcomers []newcomer) []inventory.Problem {
 	var all []inventory.Problem
 	server, rules := c.Incus, c.Site.Rules
 	hardware := map[string]*incus.Resources{} // by node

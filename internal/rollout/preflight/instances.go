@@ -19,7 +19,7 @@ import (
 
 // CheckInstances returns the problems of the instances that the plan creates: features that the server lacks, files that would be
 // hidden, and what would be lost with the instances that they replace.
-func CheckInstances(ctx context.Context, c Subject, img image.Image) []inventory.Problem {
+func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inventory.Problem {
 	if !c.Plan.Has(plan.Create, plan.Replace) {
 		return c.removedCheck()
 	}
@@ -54,7 +54,7 @@ func CheckInstances(ctx context.Context, c Subject, img image.Image) []inventory
 }
 
 // removedCheck warns if instances that stay lose their health check.
-func (c Subject) removedCheck() (all []inventory.Problem) {
+func (c PlannedChange) removedCheck() (all []inventory.Problem) {
 	if was := c.Want.Prior.Config; was != nil {
 		for _, replica := range c.Seen.Replicas {
 			all = append(all, health.RemovedCheck(c.Kind, was.App, c.Want.App, replica.Active)...)
@@ -88,7 +88,7 @@ func lostOverrides(ctx context.Context, server Incus, replica *inventory.Replica
 }
 
 // dataInMemory returns a problem for each instance that the plan replaces, and whose data would be lost by the stop.
-func (c Subject) dataInMemory(ctx context.Context) []inventory.Problem {
+func (c PlannedChange) dataInMemory(ctx context.Context) []inventory.Problem {
 	var all []inventory.Problem
 	for _, t := range c.Plan.Tasks {
 		replica := c.Seen.Replicas[t.Replica.Key]

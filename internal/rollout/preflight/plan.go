@@ -12,7 +12,7 @@ import (
 )
 
 // planProblems returns problems with the plan itself and with existing instances.
-func (c Subject) planProblems() []inventory.Problem {
+func (c PlannedChange) planProblems() []inventory.Problem {
 	var all []inventory.Problem
 	add := func(format string, args ...any) {
 		all = append(all, inventory.Problem{Err: fmt.Errorf(format, args...)})
@@ -48,7 +48,7 @@ func (c Subject) planProblems() []inventory.Problem {
 }
 
 // Advice returns what the App type says about the configuration; see renderer.Adviser.
-func Advice(c Subject) (all []inventory.Problem) {
+func Advice(c PlannedChange) (all []inventory.Problem) {
 	adviser, advises := c.Kind.(renderer.Adviser)
 	if !advises {
 		return nil
@@ -60,7 +60,7 @@ func Advice(c Subject) (all []inventory.Problem) {
 }
 
 // nodeProblems returns problems with nodes, and a notice for each stopped instance that will be started before its update.
-func (c Subject) nodeProblems() []inventory.Problem {
+func (c PlannedChange) nodeProblems() []inventory.Problem {
 	var all []inventory.Problem
 	if c.Want.Group != "" {
 		switch nodes := c.Site.Group(c.Want.Group); {
@@ -91,7 +91,7 @@ func (c Subject) nodeProblems() []inventory.Problem {
 }
 
 // balancerProblems refuses to take an instance out of a load balancer while any node is offline, as Incus 7.0 would in the middle of the rollout.
-func (c Subject) balancerProblems() []inventory.Problem {
+func (c PlannedChange) balancerProblems() []inventory.Problem {
 	offline := c.Site.Offline()
 	balanced := slices.IndexFunc(c.Seen.Forwards, func(f inventory.Forward) bool { return len(f.Backends) > 0 })
 	if len(offline) == 0 || balanced < 0 || !c.Plan.ReplacesActive() {
@@ -102,7 +102,7 @@ func (c Subject) balancerProblems() []inventory.Problem {
 }
 
 // bootProblems returns a problem for each argument about restarts and shutdowns that can't take effect.
-func (c Subject) bootProblems() []inventory.Problem {
+func (c PlannedChange) bootProblems() []inventory.Problem {
 	if !c.Plan.Has(plan.Create, plan.Replace, plan.Update, plan.Start) {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // portProblems returns the reasons why the App can't publish its ports, and the ports of other Apps that its endpoint would take.
-func (c Subject) portProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c PlannedChange) portProblems(ctx context.Context) ([]inventory.Problem, error) {
 	var all []inventory.Problem
 	if e := c.Want.Endpoint; e != nil && c.Seen.PortsNearby && c.Site.Mode != fleet.Cluster {
 		var err error

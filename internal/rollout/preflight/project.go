@@ -22,7 +22,7 @@ type newcomer struct {
 }
 
 // newcomers returns the instances that the run would create, with the settings of their profiles.
-func (c Subject) newcomers() []newcomer {
+func (c PlannedChange) newcomers() []newcomer {
 	var all []newcomer
 	for _, t := range c.Plan.Tasks {
 		if !t.Creates() {
@@ -40,7 +40,7 @@ func (c Subject) newcomers() []newcomer {
 }
 
 // expectedNode returns the node of a replica after the run; empty if it isn't chosen yet, or if the server is standalone.
-func (c Subject) expectedNode(t plan.Task) string {
+func (c PlannedChange) expectedNode(t plan.Task) string {
 	if c.Site.Mode != fleet.Cluster {
 		return ""
 	}
@@ -51,12 +51,12 @@ func (c Subject) expectedNode(t plan.Task) string {
 }
 
 // newcomerProblems returns the reasons why the project or the hosts would refuse the new instances.
-func (c Subject) newcomerProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c PlannedChange) newcomerProblems(ctx context.Context) ([]inventory.Problem, error) {
 	newcomers := c.newcomers()
 	if len(newcomers) == 0 {
 		return nil, nil
 	}
-	in := projectCheck{Subject: c, rules: c.Site.Rules}
+	in := projectCheck{PlannedChange: c, rules: c.Site.Rules}
 	in.instances(newcomers)
 	in.nodes(newcomers)
 	if err := errors.Join(in.snapshots(ctx, newcomers), in.limits(ctx, newcomers)); err != nil {
@@ -67,7 +67,7 @@ func (c Subject) newcomerProblems(ctx context.Context) ([]inventory.Problem, err
 
 // projectCheck compares a run with the restrictions and limits of its project.
 type projectCheck struct {
-	Subject
+	PlannedChange
 	rules project.Rules
 	found []inventory.Problem
 }

@@ -33,7 +33,7 @@ func hasMembers(p plan.Plan) bool {
 }
 
 // ReachProblems refuses the plan of a new App whose upstreams or members may be out of its reach. For a deployed App, it returns notices.
-func ReachProblems(ctx context.Context, c Subject) (all []inventory.Problem) {
+func ReachProblems(ctx context.Context, c PlannedChange) (all []inventory.Problem) {
 	if c.Site.Mode != fleet.Cluster || !NeedsReach(c.Want.App, c.Plan) {
 		return nil
 	}
@@ -71,7 +71,7 @@ func adviceOnNetwork(network string) string {
 	return fmt.Sprintf("because it is not on network %s. Give it the same `network` as its upstream.", network)
 }
 
-func (c Subject) unreached(isSure bool, text string) inventory.Problem {
+func (c PlannedChange) unreached(isSure bool, text string) inventory.Problem {
 	text += "\n\nSee " + app.Manual + "guides/clusters.md#connect-the-nodes"
 	if isDeployed := !c.Want.Prior.New || c.Want.Prior.Replaced || c.Seen.First() != nil; isDeployed || !isSure {
 		return inventory.Warning("Apps can't reach each other", "%s", text)
@@ -84,7 +84,7 @@ func distinct(lists ...[]string) []string {
 }
 
 // ownNodes returns the nodes on which the App may have a replica after the apply.
-func (c Subject) ownNodes() (nodes []string) {
+func (c PlannedChange) ownNodes() (nodes []string) {
 	for _, t := range c.Plan.Tasks {
 		if t.Action != plan.Remove {
 			node := cmp.Or(c.expectedNode(c.refreshed(t)), c.Want.Node)
@@ -95,7 +95,7 @@ func (c Subject) ownNodes() (nodes []string) {
 }
 
 // nodesFor returns the node of a replica, or if that is empty, all that it may get.
-func (c Subject) nodesFor(node, group string) (nodes []string) {
+func (c PlannedChange) nodesFor(node, group string) (nodes []string) {
 	if node != "" {
 		return []string{node}
 	}
@@ -106,7 +106,7 @@ func (c Subject) nodesFor(node, group string) (nodes []string) {
 }
 
 // targetOf returns an upstream as it will be after the apply. It is zero for a service of a stack; see bridgeProblems.
-func (c Subject) targetOf(ctx context.Context, name string) (to target) {
+func (c PlannedChange) targetOf(ctx context.Context, name string) (to target) {
 	located := map[string]string{}
 	for _, raw := range c.Seen.Project.OfApp(name) {
 		if raw.Config[app.KeyStack] != "" {
@@ -135,7 +135,7 @@ func (c Subject) targetOf(ctx context.Context, name string) (to target) {
 }
 
 // plannedNetworks is networksOf for the new instances of an App. It is empty if a profile can't be read.
-func (c Subject) plannedNetworks(ctx context.Context, a renderer.App) []string {
+func (c PlannedChange) plannedNetworks(ctx context.Context, a renderer.App) []string {
 	spec := renderer.Base(a, app.Identity{})
 	at := c.Site
 	at.Profiles = nil
@@ -169,7 +169,7 @@ func only(networks []string) string {
 }
 
 // isForApps reports whether a network is a homelabops_network, now or after the apply. Its links carry no answers to other networks.
-func (c Subject) isForApps(ctx context.Context, name string) bool {
+func (c PlannedChange) isForApps(ctx context.Context, name string) bool {
 	bridge, err := c.network(ctx, name)
 	if err != nil {
 		return slices.Contains(c.Want.Others.Networks, name)
@@ -178,7 +178,7 @@ func (c Subject) isForApps(ctx context.Context, name string) bool {
 }
 
 // staysOnItsNode is false for a network that can't be read.
-func (c Subject) staysOnItsNode(ctx context.Context, name string) bool {
+func (c PlannedChange) staysOnItsNode(ctx context.Context, name string) bool {
 	if name == "" {
 		return false
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // slowPoolNotices warns a new App of pools whose snapshots are copies. Later, the estimate of an update's downtime includes them.
-func (c Subject) slowPoolNotices() []inventory.Problem {
+func (c PlannedChange) slowPoolNotices() []inventory.Problem {
 	if !c.Want.Prior.New || c.Plan.Class != app.ExclusiveHolder {
 		return nil
 	}
@@ -29,7 +29,7 @@ func (c Subject) slowPoolNotices() []inventory.Problem {
 }
 
 // moduleNotices warns if a container would load a module with which IncusOS breaks the published ports of all instances.
-func (c Subject) moduleNotices(config map[string]string) []inventory.Problem {
+func (c PlannedChange) moduleNotices(config map[string]string) []inventory.Problem {
 	if !c.Site.Server.IsIncusOS() || !strings.Contains(config["linux.kernel_modules"], "br_netfilter") {
 		return nil
 	}

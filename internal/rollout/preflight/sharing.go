@@ -13,7 +13,7 @@ import (
 
 // sharingProblems returns a problem for each shared volume that instances on several nodes would use, although its pool can attach it to
 // only one node at a time.
-func (c Subject) sharingProblems(newcomers []newcomer) []inventory.Problem {
+func (c PlannedChange) sharingProblems(newcomers []newcomer) []inventory.Problem {
 	nodes, unplaced := map[string]bool{}, 0
 	for _, t := range c.Plan.Tasks {
 		// A recreate update detaches the volumes from the old instance before it creates the new one.
@@ -47,7 +47,7 @@ func (c Subject) sharingProblems(newcomers []newcomer) []inventory.Problem {
 
 // profileProblems returns a problem for each exclusive device that several instances would inherit from a profile. Later profiles override
 // earlier profiles, and the App's own devices override both.
-func (c Subject) profileProblems() []inventory.Problem {
+func (c PlannedChange) profileProblems() []inventory.Problem {
 	if !c.Plan.Has(plan.Create, plan.Replace) || (len(c.Plan.Tasks) == 1 && (c.Plan.Strategy == plan.Recreate || c.Plan.Strategy == plan.MajorUpgrade)) {
 		return nil
 	}
@@ -85,7 +85,7 @@ func (c Subject) profileProblems() []inventory.Problem {
 
 // writerProblems returns a problem for each disk device that several instances would write to at once. It extends plan.CheckWriters to
 // per-node replicas, which conflict only if their nodes share the pool.
-func (c Subject) writerProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c PlannedChange) writerProblems(ctx context.Context) ([]inventory.Problem, error) {
 	var all []inventory.Problem
 	for _, err := range plan.CheckWriters(c.Want.DesiredState, c.Plan.Class) {
 		all = append(all, inventory.Problem{Err: err})

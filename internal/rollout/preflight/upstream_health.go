@@ -13,7 +13,7 @@ import (
 )
 
 // AwaitUpstream waits until at least one replica of an upstream is healthy. If the deadline passes, it returns the error of the last check.
-func AwaitUpstream(ctx context.Context, c Subject, name string, deadline time.Time) error {
+func AwaitUpstream(ctx context.Context, c PlannedChange, name string, deadline time.Time) error {
 	gate := health.Gate{Deadline: deadline}
 	err := health.Wait(ctx, c.Reader.Clock, &gate, health.Every(c.Want.Health.Interval), func(ctx context.Context) error { return c.checkUpstream(ctx, name) })
 	switch {
@@ -26,7 +26,7 @@ func AwaitUpstream(ctx context.Context, c Subject, name string, deadline time.Ti
 }
 
 // checkUpstream returns an error unless at least one replica of an App is healthy.
-func (c Subject) checkUpstream(ctx context.Context, name string) error {
+func (c PlannedChange) checkUpstream(ctx context.Context, name string) error {
 	upstream, err := c.Reader.List(ctx, name)
 	if err != nil || upstream.Halted() { // it is meant to be down
 		return err
@@ -47,7 +47,7 @@ func (c Subject) checkUpstream(ctx context.Context, name string) error {
 
 // checkUpstreamInstance runs the health check of another App's running instance. It skips the check if that App's configuration is unknown.
 // It also skips members of a cluster, whose health checks can need that App's secrets.
-func (c Subject) checkUpstreamInstance(ctx context.Context, i *inventory.Instance) error {
+func (c PlannedChange) checkUpstreamInstance(ctx context.Context, i *inventory.Instance) error {
 	want, known := c.Want.Others.Upstreams[i.Tags.App]
 	if !known {
 		return nil

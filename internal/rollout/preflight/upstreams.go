@@ -16,7 +16,7 @@ func ConnectsByName(kind renderer.Renderer, a renderer.App, p plan.Plan) bool {
 }
 
 // UpstreamWarnings returns the plan's warnings about the App's upstreams, and about the Apps that use it.
-func UpstreamWarnings(ctx context.Context, c Subject) (all []inventory.Problem, err error) {
+func UpstreamWarnings(ctx context.Context, c PlannedChange) (all []inventory.Problem, err error) {
 	if c.Plan.Downtime != "" {
 		all, err = c.Upstreams.DowntimeWarnings(ctx, c.Want.App, c.Seen.Project)
 	}

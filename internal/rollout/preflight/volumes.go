@@ -17,7 +17,7 @@ import (
 )
 
 // volumeProblems returns problems with the App's volumes, and notices about data that is moved or kept.
-func (c Subject) volumeProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c PlannedChange) volumeProblems(ctx context.Context) ([]inventory.Problem, error) {
 	var all []inventory.Problem
 	for _, err := range plan.CheckVolumes(c.Want.DesiredState) {
 		all = append(all, inventory.Problem{Err: err})
@@ -66,7 +66,7 @@ func (c Subject) volumeProblems(ctx context.Context) ([]inventory.Problem, error
 }
 
 // fitProblems returns problems with the names and sizes of a replica's volumes, and with the space for their copies.
-func (c Subject) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
+func (c PlannedChange) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
 	volumes := c.Volumes.OfTask(c.Seen, t, t.Replica.Node)
 	var all []inventory.Problem
 	if t.Creates() {
@@ -98,7 +98,7 @@ func (c Subject) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Prob
 }
 
 // poolProblems checks that each volume's pool exists, and that replicas with a node-local pool can't move between nodes.
-func (c Subject) poolProblems() []inventory.Problem {
+func (c PlannedChange) poolProblems() []inventory.Problem {
 	pinned := c.Want.Replicas.PerNode || c.Want.Node != ""
 	pin := `pin the replicas (replicas = "per-node", or deployment_mode = "standalone")`
 	if c.Want.FixedName {
@@ -122,7 +122,7 @@ func (c Subject) poolProblems() []inventory.Problem {
 }
 
 // refreshed returns t with Current taken from the server and Replica from the configuration. The planned values may be unknown or stale.
-func (c Subject) refreshed(t plan.Task) plan.Task {
+func (c PlannedChange) refreshed(t plan.Task) plan.Task {
 	if t.Current == nil {
 		return t
 	}
@@ -143,7 +143,7 @@ func (c Subject) refreshed(t plan.Task) plan.Task {
 
 // dataProblems returns a problem for each volume whose data would be left behind in the old pool or on the old node. A recreate update copies
 // only the replica's own volumes, not shared volumes or those in `devices`.
-func (c Subject) dataProblems(t plan.Task) []inventory.Problem {
+func (c PlannedChange) dataProblems(t plan.Task) []inventory.Problem {
 	if t.Current == nil || t.Action == plan.Remove {
 		return nil
 	}
@@ -183,7 +183,7 @@ func (c Subject) dataProblems(t plan.Task) []inventory.Problem {
 
 // dataElsewhere returns a problem for each volume that would be created empty although the replica has data for it in another pool or on
 // another node.
-func (c Subject) dataElsewhere(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
+func (c PlannedChange) dataElsewhere(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
 	volumes := c.Volumes.OfTask(c.Seen, t, "")
 	data, err := volumes.Data(ctx)
 	if err != nil {
@@ -215,7 +215,7 @@ func isOnlyElsewhere(data []inventory.Place, wanted inventory.Place) bool {
 
 // moveNotices returns a notice for each volume whose data moves. The volume's size goes in the notice instead of a planned attribute,
 // because it may change between plan and apply.
-func (c Subject) moveNotices(ctx context.Context, t plan.Task) []inventory.Problem {
+func (c PlannedChange) moveNotices(ctx context.Context, t plan.Task) []inventory.Problem {
 	var all []inventory.Problem
 	for _, d := range t.Data {
 		size := ""
@@ -234,7 +234,7 @@ func (c Subject) moveNotices(ctx context.Context, t plan.Task) []inventory.Probl
 
 // removalNotices returns a notice for each removed replica whose volumes are kept. Clusters such as etcd get no notices: a removed member's
 // volumes are deleted, because the other members have the data. A stack names the volumes that it leaves itself.
-func (c Subject) removalNotices() []inventory.Problem {
+func (c PlannedChange) removalNotices() []inventory.Problem {
 	if c.Plan.Class.Rolls() || c.Want.App.IsService() {
 		return nil
 	}

@@ -17,22 +17,22 @@ import (
 
 func TestWhichChangeLeavesAVolumeBehind(t *testing.T) {
 	const inPool, onNode = "can't be moved out of pool", "its data would stay behind"
-	type edit = func(*Subject, *plan.Task)
+	type edit = func(*PlannedChange, *plan.Task)
 	var (
-		otherPool = func(c *Subject, _ *plan.Task) { c.Want.App.Volumes[0].Pool = "fast" }
-		samePool  = func(c *Subject, _ *plan.Task) { c.Want.App.Volumes[0].Pool = "default" }
-		existing  = func(c *Subject, _ *plan.Task) { c.Want.App.Volumes[0].Existing = "photos" }
-		service   = func(c *Subject, _ *plan.Task) { c.Want.App.Owner = "shop" }
-		cluster   = func(c *Subject, _ *plan.Task) { c.Plan.Class = app.QuorumMember }
-		dropped   = func(c *Subject, _ *plan.Task) { c.Want.App.Volumes = nil }
-		device    = func(c *Subject, _ *plan.Task) { c.Want.App.Devices = map[string]map[string]string{"data": {}} }
-		otherNode = func(_ *Subject, t *plan.Task) { t.Replica.Node = "m2" }
-		copied    = func(_ *Subject, t *plan.Task) { t.Data = []plan.DataMove{{Volume: "data"}} }
-		remote    = func(_ *Subject, t *plan.Task) { t.Current.Mounts["data"] = inventory.Mount{Pool: "default"} }
-		added     = func(_ *Subject, t *plan.Task) { t.Current.Mounts = nil }
-		first     = func(_ *Subject, t *plan.Task) { t.Current = nil }
-		removed   = func(_ *Subject, t *plan.Task) { t.Action = plan.Remove }
-		inPlace   = func(_ *Subject, t *plan.Task) { t.Action = plan.Update }
+		otherPool = func(c *PlannedChange, _ *plan.Task) { c.Want.App.Volumes[0].Pool = "fast" }
+		samePool  = func(c *PlannedChange, _ *plan.Task) { c.Want.App.Volumes[0].Pool = "default" }
+		existing  = func(c *PlannedChange, _ *plan.Task) { c.Want.App.Volumes[0].Existing = "photos" }
+		service   = func(c *PlannedChange, _ *plan.Task) { c.Want.App.Owner = "shop" }
+		cluster   = func(c *PlannedChange, _ *plan.Task) { c.Plan.Class = app.QuorumMember }
+		dropped   = func(c *PlannedChange, _ *plan.Task) { c.Want.App.Volumes = nil }
+		device    = func(c *PlannedChange, _ *plan.Task) { c.Want.App.Devices = map[string]map[string]string{"data": {}} }
+		otherNode = func(_ *PlannedChange, t *plan.Task) { t.Replica.Node = "m2" }
+		copied    = func(_ *PlannedChange, t *plan.Task) { t.Data = []plan.DataMove{{Volume: "data"}} }
+		remote    = func(_ *PlannedChange, t *plan.Task) { t.Current.Mounts["data"] = inventory.Mount{Pool: "default"} }
+		added     = func(_ *PlannedChange, t *plan.Task) { t.Current.Mounts = nil }
+		first     = func(_ *PlannedChange, t *plan.Task) { t.Current = nil }
+		removed   = func(_ *PlannedChange, t *plan.Task) { t.Action = plan.Remove }
+		inPlace   = func(_ *PlannedChange, t *plan.Task) { t.Action = plan.Update }
 	)
 
 	for _, c := range []struct {
@@ -60,9 +60,9 @@ func TestWhichChangeLeavesAVolumeBehind(t *testing.T) {
 		{"one on a remote pool", []edit{otherNode, dropped, device, remote}, ""},
 		{"a device that only tunes a volume", []edit{otherNode, copied, device}, ""},
 		{"a volume that is no longer wanted", []edit{otherNode, dropped}, ""},
-		{"a group without its node", []edit{func(c *Subject, _ *plan.Task) { c.Want.Group = "fast" }}, "does not have that node"},
+		{"a group without its node", []edit{func(c *PlannedChange, _ *plan.Task) { c.Want.Group = "fast" }}, "does not have that node"},
 	} {
-		subject := Subject{Plan: plan.Plan{Class: app.ExclusiveHolder}}
+		subject := PlannedChange{Plan: plan.Plan{Class: app.ExclusiveHolder}}
 		subject.Seen = inventory.App{Nodes: map[string]app.NodeStatus{"m1": app.NodeOnline}, Groups: map[string][]string{}}
 		subject.Want.App.Volumes = []renderer.Volume{{Name: "data"}}
 		task := plan.Task{Action: plan.Replace, Replica: app.Replica{Key: "0"}}
@@ -115,7 +115,7 @@ func TestWhichKeptVolumeANewReplicaIsRefusedFor(t *testing.T) {
 		{"fast", fleet.EveryNode, "would be created empty in pool fast."},
 	} {
 		store := &volume.Store{Env: volume.Env{Incus: client}, App: "web", Volumes: []renderer.Volume{{Name: "data", Pool: c.pool}}}
-		subject := Subject{Volumes: store}
+		subject := PlannedChange{Volumes: store}
 		subject.Site.Pools = []fleet.Pool{{Name: c.pool, Reach: c.reach}}
 
 		found, err := subject.dataElsewhere(t.Context(), plan.Task{Action: plan.Create, Replica: app.Replica{Key: "0", Node: "m1"}})
