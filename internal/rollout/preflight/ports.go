@@ -28,13 +28,13 @@ func (c PlannedChange) portProblems(ctx context.Context) ([]inventory.Problem, e
 	for _, err := range c.Site.Rules.CheckInstance(project.Instance{Devices: map[string]map[string]string{"ports": {"type": "proxy"}}}) {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("the argument ports needs proxy devices: %w", err)})
 	}
-	var subjects []publish.Subject
+	var subjects []publish.Backend
 	for _, t := range c.Plan.Tasks {
 		if t.Action == plan.Remove || t.Action == plan.Skip {
 			continue
 		}
-		to := publish.Subject{App: a.Name, VM: a.VM, Service: a.IsService(), Node: c.expectedNode(c.refreshed(t))}
-		if !slices.ContainsFunc(subjects, func(s publish.Subject) bool { return s.Node == to.Node }) {
+		to := publish.Backend{App: a.Name, VM: a.VM, Service: a.IsService(), Node: c.expectedNode(c.refreshed(t))}
+		if !slices.ContainsFunc(subjects, func(s publish.Backend) bool { return s.Node == to.Node }) {
 			_, to.Devices = c.Site.Expand(c.Plan.Rendered[t.Replica.Key].Spec)
 			subjects = append(subjects, to)
 		}

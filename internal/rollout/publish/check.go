@@ -19,7 +19,7 @@ import (
 
 // Check returns the reasons why instances can't publish ports. It only reads, so it can't find the ports of the server's processes; see
 // Publisher.Try. before is the App as it is now; its Forwards are the endpoints that the apply deletes.
-func Check(ctx context.Context, client Incus, before inventory.App, subjects []Subject, ports []app.Published) ([]inventory.Problem, error) {
+func Check(ctx context.Context, client Incus, before inventory.App, subjects []Backend, ports []app.Published) ([]inventory.Problem, error) {
 	s := newServer(client)
 	var all []inventory.Problem
 	for _, to := range subjects {
@@ -54,7 +54,7 @@ func CheckEndpoint(ctx context.Context, client Incus, before inventory.App, e ap
 			continue
 		}
 		p, taken := app.Published{Address: address, Protocol: port.Protocol, Listen: port.Listen, Count: 1}, takenError{}
-		if err := s.checkInstances(ctx, Subject{App: before.Name}, []app.Published{p}, inventory.IsPortDevice); !errors.As(err, &taken) {
+		if err := s.checkInstances(ctx, Backend{App: before.Name}, []app.Published{p}, inventory.IsPortDevice); !errors.As(err, &taken) {
 			if err != nil {
 				return nil, err
 			}
@@ -91,7 +91,7 @@ func (e takenError) Error() string {
 }
 
 // checkFree returns an error if Incus knows of another use of a port.
-func (s *server) checkFree(ctx context.Context, to Subject, p app.Published, bindings []app.Published, former []inventory.Forward) error {
+func (s *server) checkFree(ctx context.Context, to Backend, p app.Published, bindings []app.Published, former []inventory.Forward) error {
 	info, err := s.GetServer(ctx)
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func serverKeyOf(info *incus.Server, p app.Published) string {
 }
 
 // checkInstances returns a takenError if an instance of the node has one of the ports, in a device for which counts is true.
-func (s *server) checkInstances(ctx context.Context, to Subject, bindings []app.Published, counts func(string, map[string]string) bool) error {
+func (s *server) checkInstances(ctx context.Context, to Backend, bindings []app.Published, counts func(string, map[string]string) bool) error {
 	instances, err := s.GetInstancesOfAllProjects(ctx)
 	if err != nil {
 		return fmt.Errorf("could not list the ports of other instances: %w", err)

@@ -67,7 +67,7 @@ type socket struct {
 
 // devicesOf returns the devices for bindings. Each relay is a process that takes a second to start, so it gets all ports of its address.
 // NAT devices get one range each: Incus 7.0 mixes up the ports of some lists.
-func devicesOf(to Subject, bindings []app.Published, relayTarget string) devices {
+func devicesOf(to Backend, bindings []app.Published, relayTarget string) devices {
 	all := devices{}
 	ports := map[socket][]string{}
 	targets := map[socket][]string{}

@@ -238,7 +238,7 @@ func (p *Publisher) Try(ctx context.Context) error {
 
 // TryIn is Try for an App without a running container. helper is another container on the node of future. TryIn leaves out the ports that
 // instances have, because the same apply may free them. It must not run beside another method.
-func (p *Publisher) TryIn(ctx context.Context, helper string, future Subject, project inventory.Project) error {
+func (p *Publisher) TryIn(ctx context.Context, helper string, future Backend, project inventory.Project) error {
 	var taken []app.Published
 	for _, raw := range project.Instances {
 		taken = append(taken, devices(raw.ExpandedDevices).listeners()...)

@@ -29,8 +29,8 @@ type Incus interface {
 // dynamicExtension came with the releases that find the address of an instance for NAT: 7.0.1 and 7.2. Earlier ones need a static address.
 const dynamicExtension = "oci_network_config"
 
-// Subject is an instance that publishes ports, or will.
-type Subject struct {
+// Backend is an instance that publishes ports, or will.
+type Backend struct {
 	App     string
 	Node    string // ignored on a standalone server; empty if it isn't chosen yet
 	VM      bool
@@ -62,7 +62,7 @@ func newServer(client Incus) *server {
 }
 
 // bindings returns the addresses on which an instance publishes a port.
-func (s *server) bindings(ctx context.Context, to Subject, p app.Published) ([]app.Published, error) {
+func (s *server) bindings(ctx context.Context, to Backend, p app.Published) ([]app.Published, error) {
 	var all []app.Published
 	add := func(address netip.Addr) {
 		one := p
@@ -106,7 +106,7 @@ func (s *server) bindings(ctx context.Context, to Subject, p app.Published) ([]a
 }
 
 // natAddresses returns the listen addresses of a port's NAT devices, for the IP version of wildcard.
-func (s *server) natAddresses(ctx context.Context, to Subject, p app.Published, wildcard netip.Addr) ([]netip.Addr, error) {
+func (s *server) natAddresses(ctx context.Context, to Backend, p app.Published, wildcard netip.Addr) ([]netip.Addr, error) {
 	info, err := s.GetServer(ctx)
 	if err != nil {
 		return nil, err

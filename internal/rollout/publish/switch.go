@@ -150,8 +150,8 @@ func (p *Publisher) addNAT(ctx context.Context, i, full *inventory.Instance, nat
 	return nil
 }
 
-func (p *Publisher) subject(i *inventory.Instance) Subject {
-	return Subject{App: p.name, Node: i.Node, VM: i.VM, Service: i.Config[app.KeyStack] != "", Devices: i.Devices}
+func (p *Publisher) subject(i *inventory.Instance) Backend {
+	return Backend{App: p.name, Node: i.Node, VM: i.VM, Service: i.Config[app.KeyStack] != "", Devices: i.Devices}
 }
 
 func (p *Publisher) bindings(ctx context.Context, i *inventory.Instance, ports []app.Published) ([]app.Published, error) {

@@ -28,7 +28,7 @@ func (published) delete(context.Context) error { return nil }
 func (r *Router) TryPorts(ctx context.Context) error { return r.route.Ports.Try(ctx) }
 
 // TryPortsIn is TryPorts with the help of another container.
-func (r *Router) TryPortsIn(ctx context.Context, helper string, future publish.Subject, project inventory.Project) error {
+func (r *Router) TryPortsIn(ctx context.Context, helper string, future publish.Backend, project inventory.Project) error {
 	return r.route.Ports.TryIn(ctx, helper, future, project)
 }
 
