@@ -75,7 +75,7 @@ func (u *undo) redirect(ctx context.Context) error {
 	case u.oldServes() && !u.mayHaveServed(), u.oldWaits(), u.run.createsApp():
 		return nil
 	case !u.oldServes():
-		leads, err := u.router.LeadsTo(ctx, u.leaving())
+		leads, err := u.router.RoutesTo(ctx, u.leaving())
 		if err != nil || !leads {
 			return err
 		}

@@ -175,8 +175,8 @@ func (r *Router) Served(instance string) bool {
 	return r.endpoint.hasServed(instance) || r.route.Ports.Served(instance)
 }
 
-// LeadsTo reports whether an endpoint of the App points to an instance.
-func (r *Router) LeadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {
+// RoutesTo reports whether an endpoint of the App points to an instance.
+func (r *Router) RoutesTo(ctx context.Context, i *inventory.Instance) (bool, error) {
 	return r.switcher.leadsTo(ctx, i)
 }
 
