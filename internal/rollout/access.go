@@ -31,5 +31,5 @@ func (e *Engine) revokeAccess(ctx context.Context, before inventory.App, former 
 
 // LockNetworks is a network.Lock.
 func (e *Engine) LockNetworks(ctx context.Context, write func(context.Context) error) error {
-	return e.newUpstreams().Briefly(ctx, "networks", e.reader().Project(), write)
+	return e.newUpstreams().WithShortLock(ctx, "networks", e.reader().Project(), write)
 }

@@ -29,7 +29,7 @@ type Forwards interface {
 
 // Locks locks objects that Apps share against other processes.
 type Locks interface {
-	Briefly(ctx context.Context, project, kind, id string, write func(ctx context.Context) error) error
+	WithShortLock(ctx context.Context, project, kind, id string, write func(ctx context.Context) error) error
 }
 
 // listeners changes the rules of one App in network forwards and load balancers, and keeps those of other Apps. Incus can only replace
@@ -68,7 +68,7 @@ func (s listeners) read(ctx context.Context, at inventory.ListenerID) (inventory
 
 // locked reads a listener, and calls write while no other apply can change it.
 func (s listeners) locked(ctx context.Context, at inventory.ListenerID, write func(context.Context, inventory.Listener) error) error {
-	return s.Briefly(ctx, "address", at.Address, func(ctx context.Context) error {
+	return s.WithShortLock(ctx, "address", at.Address, func(ctx context.Context) error {
 		have, err := s.read(ctx, at)
 		if err != nil {
 			return err

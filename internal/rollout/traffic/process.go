@@ -64,12 +64,12 @@ func (p *Process) currentOverrides() map[string]bool {
 	return maps.Clone(p.members)
 }
 
-// Briefly calls write with the lock of an object that Apps share.
-func (u *Upstreams) Briefly(ctx context.Context, kind, id string, write func(context.Context) error) error {
+// WithShortLock calls write with the lock of an object that Apps share.
+func (u *Upstreams) WithShortLock(ctx context.Context, kind, id string, write func(context.Context) error) error {
 	done, err := u.Process.take(ctx, kind+" "+id) // so that the Apps of one process don't poll for the lock
 	if err != nil {
 		return err
 	}
 	defer done()
-	return u.Locks.Briefly(ctx, u.Reader.Project(), kind, id, write)
+	return u.Locks.WithShortLock(ctx, u.Reader.Project(), kind, id, write)
 }

@@ -16,11 +16,11 @@ const (
 	briefWait     = 90 * time.Second // much longer than the lock of a killed run lasts
 )
 
-// Briefly calls write with the lock of an object that Apps of all projects share. It waits for other runs, which have such a lock only for
+// WithShortLock calls write with the lock of an object that Apps of all projects share. It waits for other runs, which have such a lock only for
 // a few requests. project has the caller's App. If l is nil, Briefly only calls write.
 //
 // Its errors are never ErrHeld or ErrLost, which are about the lock of an App.
-func (l *Leases) Briefly(ctx context.Context, project, kind, id string, write func(ctx context.Context) error) error {
+func (l *Leases) WithShortLock(ctx context.Context, project, kind, id string, write func(ctx context.Context) error) error {
 	if l == nil {
 		return write(ctx)
 	}
