@@ -17,7 +17,7 @@ import (
 // withAddresses returns the spots of an App's replicas, with the addresses of their new instances on a homelabops_network. nodes is as for
 // addReplicas.
 func withAddresses(ctx context.Context, r *run, nodes map[string]string) (map[string]plan.Spot, error) {
-	ledger, err := preflight.FindLedger(ctx, changeOf(r))
+	ledger, err := preflight.FindAllocations(ctx, changeOf(r))
 	if err != nil || ledger == nil {
 		return r.want.Spots, err
 	}
@@ -55,7 +55,7 @@ func checkLinks(r *run, network string, nodes map[string]string) error {
 // takeAddresses needs the lock of the networks.
 func takeAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error) {
 	incus.Forget(ctx)
-	ledger, err := preflight.FindLedger(ctx, changeOf(r))
+	ledger, err := preflight.FindAllocations(ctx, changeOf(r))
 	if err != nil || ledger == nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func takeAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error) {
 }
 
 // idleHolders returns the Apps that may have free addresses in a ledger, and that no other apply changes.
-func idleHolders(ctx context.Context, r *run, ledger addresses.Ledger) ([]string, error) {
+func idleHolders(ctx context.Context, r *run, ledger addresses.Allocations) ([]string, error) {
 	idle := []string{r.name}
 	for _, name := range ledger.Unseen(ledger.See(r.seen.Project.Instances)) {
 		holder, err := r.LockStatus(ctx, name)

@@ -133,7 +133,7 @@ func (n Network) provideBridge(ctx context.Context) error {
 	if err != nil || fits(have, *f.bridge) {
 		return err
 	}
-	ledger := addresses.Ledger{Network: n.Want.Name, Project: n.Want.Project, Subnet: f.bridge.Subnet}
+	ledger := addresses.Allocations{Network: n.Want.Name, Project: n.Want.Project, Subnet: f.bridge.Subnet}
 	return ledger.Settle(ledger.See(f.project.Instances), nil).Write(ctx, server)
 }
 

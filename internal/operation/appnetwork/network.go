@@ -113,7 +113,7 @@ func (n Network) Read(ctx context.Context) (*Found, error) {
 	return found, err
 }
 
-func fits(ledger *addresses.Ledger, bridge network.AppBridge) bool {
+func fits(ledger *addresses.Allocations, bridge network.AppBridge) bool {
 	return ledger != nil && ledger.Subnet == bridge.Subnet && ledger.Project == bridge.Project
 }
 

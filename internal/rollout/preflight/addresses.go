@@ -17,8 +17,8 @@ import (
 
 // This file has what new instances need from a homelabops_network.
 
-// FindLedger returns the ledger from which the new instances get their addresses; nil if they need none.
-func FindLedger(ctx context.Context, c PlannedChange) (found *addresses.Ledger, err error) {
+// FindAllocations returns the ledger from which the new instances get their addresses; nil if they need none.
+func FindAllocations(ctx context.Context, c PlannedChange) (found *addresses.Allocations, err error) {
 	a := c.Want.App
 	if a.IsService() || a.Config[app.KeyLinkOf] != "" || !c.Plan.Has(plan.Create, plan.Replace) {
 		return nil, nil
@@ -42,7 +42,7 @@ func FindLedger(ctx context.Context, c PlannedChange) (found *addresses.Ledger, 
 	return found, nil
 }
 
-func (c PlannedChange) ledgerOf(ctx context.Context, device map[string]string) (*addresses.Ledger, error) {
+func (c PlannedChange) ledgerOf(ctx context.Context, device map[string]string) (*addresses.Allocations, error) {
 	if device["type"] != "nic" || device["network"] == "" {
 		return nil, nil
 	}
@@ -65,7 +65,7 @@ func (c PlannedChange) network(ctx context.Context, name string) (*incus.Network
 
 // EnterAddresses settles a ledger, enters the new instances, and returns their addresses by replica. It leaves out an address that the user
 // has chosen, because the device has that already.
-func EnterAddresses(c PlannedChange, ledger *addresses.Ledger, seen addresses.Sight, idle []string) (map[string]netip.Addr, error) {
+func EnterAddresses(c PlannedChange, ledger *addresses.Allocations, seen addresses.Sight, idle []string) (map[string]netip.Addr, error) {
 	*ledger = ledger.Settle(seen, idle)
 	name := c.Want.App.Name
 	if own := inventory.FixedAddress(c.Want.App.Devices); own.IsValid() {
@@ -109,7 +109,7 @@ func (c PlannedChange) checkOneHolder(network string, address netip.Addr) error 
 
 // addressProblems tries the ledger as if no other apply ran.
 func (c PlannedChange) addressProblems(ctx context.Context) ([]inventory.Problem, error) {
-	ledger, err := FindLedger(ctx, c)
+	ledger, err := FindAllocations(ctx, c)
 	switch {
 	case errors.Is(err, addresses.ErrNoLedger):
 		return []inventory.Problem{{Err: err, Network: c.Site.Network}}, nil

@@ -12,8 +12,8 @@ import (
 
 // This file decides who gets an address. Nothing gives an address back: the next App that needs one finds those that have become free.
 
-// Ledger has the addresses that were given out. Its JSON names are part of app.Format.
-type Ledger struct {
+// Allocations has the addresses that were given out. Its JSON names are part of app.Format.
+type Allocations struct {
 	Network string                `json:"network"`
 	Project string                `json:"project"`
 	Subnet  Subnet                `json:"subnet"`
@@ -38,7 +38,7 @@ func (s Sight) offline(prefix string) (nodes []string) {
 }
 
 // Unseen returns the holders of the addresses that no visible instance has.
-func (l Ledger) Unseen(seen Sight) (holders []string) {
+func (l Allocations) Unseen(seen Sight) (holders []string) {
 	for address, holder := range l.Holders {
 		if seen.Holders[address] == "" {
 			holders = append(holders, holder)
@@ -49,7 +49,7 @@ func (l Ledger) Unseen(seen Sight) (holders []string) {
 
 // Settle returns the ledger with the addresses that instances have, and without those that have become free. idle has the holders that had no
 // apply before the instances were listed. Any other holder may be about to create the instance for its address.
-func (l Ledger) Settle(seen Sight, idle []string) Ledger {
+func (l Allocations) Settle(seen Sight, idle []string) Allocations {
 	holders := map[netip.Addr]string{}
 	for address, holder := range l.Holders {
 		if len(seen.Hidden) > 0 || !slices.Contains(idle, holder) {
@@ -63,7 +63,7 @@ func (l Ledger) Settle(seen Sight, idle []string) Ledger {
 }
 
 // Give enters the next free addresses for an App. It takes them in turn, because a node keeps the lease of an instance that has left it.
-func (l *Ledger) Give(app string, count int, seen Sight) ([]netip.Addr, error) {
+func (l *Allocations) Give(app string, count int, seen Sight) ([]netip.Addr, error) {
 	pool := l.Subnet.Pool()
 	next := slices.Index(pool, l.Last) + 1
 	free := slices.DeleteFunc(slices.Concat(pool[next:], pool[:next]), func(address netip.Addr) bool { return l.Holders[address] != "" })
@@ -88,7 +88,7 @@ func adviceIfFull(seen Sight) string {
 
 // Claim enters the address that a user has chosen for an App. idle is as for Settle. Unlike Give, it can't take another address. So it trusts
 // the names on an offline node, and an App can be replaced or renamed then.
-func (l *Ledger) Claim(app string, address netip.Addr, seen Sight, idle []string) error {
+func (l *Allocations) Claim(app string, address netip.Addr, seen Sight, idle []string) error {
 	pool, holder := l.Subnet.Pool(), l.Holders[address]
 	if !slices.Contains(pool, address) {
 		return inventory.Refusal("ipv4.address %s is not in the pool of network %s. Choose an address in %s, or remove the key",

@@ -12,7 +12,7 @@ import (
 )
 
 // See returns the addresses of the pool that some instances have.
-func (l Ledger) See(instances []incus.Instance) Sight {
+func (l Allocations) See(instances []incus.Instance) Sight {
 	seen := Sight{Holders: map[netip.Addr]string{}, Hidden: map[string]string{}}
 	pool := l.Subnet.Pool()
 	for _, raw := range instances {

@@ -31,8 +31,8 @@ type Writer interface {
 func ProfileName(network string) string { return "homelabops-network-" + network }
 
 // In returns the ledger of a profile; nil if it has none, or if that is damaged.
-func In(profile incus.Profile) *Ledger {
-	var l Ledger
+func In(profile incus.Profile) *Allocations {
+	var l Allocations
 	if json.Unmarshal([]byte(profile.Config[keyLedger]), &l) != nil {
 		return nil
 	}
@@ -43,7 +43,7 @@ func In(profile incus.Profile) *Ledger {
 }
 
 // Read returns the ledger of a network; nil if it is missing or damaged.
-func Read(ctx context.Context, server Reader, network string) (*Ledger, error) {
+func Read(ctx context.Context, server Reader, network string) (*Allocations, error) {
 	profile, _, err := server.GetProfile(ctx, ProfileName(network))
 	if errors.Is(err, incus.ErrNotFound) {
 		return nil, nil
@@ -55,7 +55,7 @@ func Read(ctx context.Context, server Reader, network string) (*Ledger, error) {
 }
 
 // Find returns the ledger from which the Apps of a project get their addresses on a network; nil if that is no homelabops_network.
-func Find(ctx context.Context, server Reader, project string, network incus.Network) (*Ledger, error) {
+func Find(ctx context.Context, server Reader, project string, network incus.Network) (*Allocations, error) {
 	isOurs := network.Config[app.KeyNetwork] != ""
 	isHidden := network.Managed && len(network.Config) == 0 // from a client that may not change it
 	if !isOurs && !isHidden {
@@ -86,7 +86,7 @@ func Find(ctx context.Context, server Reader, project string, network incus.Netw
 var ErrNoLedger = errors.New("no address can be given out")
 
 // Write stores a ledger.
-func (l Ledger) Write(ctx context.Context, server Writer) error {
+func (l Allocations) Write(ctx context.Context, server Writer) error {
 	text, _ := json.Marshal(l) // can't fail for strings and addresses
 	profile := incus.Profile{
 		Name: ProfileName(l.Network), Description: "homelabops: the addresses on network " + l.Network + ". Give it to no instance.",
