@@ -71,7 +71,7 @@ func takeAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error) {
 		return nil, err
 	}
 
-	given, err := preflight.EnterAddresses(changeOf(r), ledger, ledger.See(project.Instances), idle)
+	given, err := preflight.EnterAddresses(changeOf(r), ledger, ledger.Observe(project.Instances), idle)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func takeAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error) {
 // idleHolders returns the Apps that may have free addresses in a ledger, and that no other apply changes.
 func idleHolders(ctx context.Context, r *run, ledger addresses.Allocations) ([]string, error) {
 	idle := []string{r.name}
-	for _, name := range ledger.Unseen(ledger.See(r.seen.Project.Instances)) {
+	for _, name := range ledger.Unseen(ledger.Observe(r.seen.Project.Instances)) {
 		holder, err := r.LockStatus(ctx, name)
 		if err != nil {
 			return nil, err

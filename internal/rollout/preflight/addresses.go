@@ -65,7 +65,7 @@ func (c PlannedChange) network(ctx context.Context, name string) (*incus.Network
 
 // EnterAddresses settles a ledger, enters the new instances, and returns their addresses by replica. It leaves out an address that the user
 // has chosen, because the device has that already.
-func EnterAddresses(c PlannedChange, ledger *addresses.Allocations, seen addresses.Sight, idle []string) (map[string]netip.Addr, error) {
+func EnterAddresses(c PlannedChange, ledger *addresses.Allocations, seen addresses.InUse, idle []string) (map[string]netip.Addr, error) {
 	*ledger = ledger.Settle(seen, idle)
 	name := c.Want.App.Name
 	if own := inventory.FixedAddress(c.Want.App.Devices); own.IsValid() {
@@ -119,7 +119,7 @@ func (c PlannedChange) addressProblems(ctx context.Context) ([]inventory.Problem
 		return nil, err
 	}
 
-	seen := ledger.See(c.Seen.Project.Instances)
+	seen := ledger.Observe(c.Seen.Project.Instances)
 	if _, err = EnterAddresses(c, ledger, seen, ledger.Unseen(seen)); err == nil {
 		return nil, nil
 	}

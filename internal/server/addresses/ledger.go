@@ -21,14 +21,14 @@ type Allocations struct {
 	Holders map[netip.Addr]string `json:"holders,omitempty"` // the names of Apps, and of other instances
 }
 
-// Sight holds the addresses that a list of the instances shows.
-type Sight struct {
+// InUse holds the addresses that a list of the instances shows.
+type InUse struct {
 	Holders map[netip.Addr]string
 	Hidden  map[string]string // the node of each instance that doesn't show its addresses
 }
 
 // offline returns the nodes that hide an instance whose name has a prefix.
-func (s Sight) offline(prefix string) (nodes []string) {
+func (s InUse) offline(prefix string) (nodes []string) {
 	for name, node := range s.Hidden {
 		if strings.HasPrefix(name+"-", prefix) {
 			nodes = append(nodes, node)
@@ -38,7 +38,7 @@ func (s Sight) offline(prefix string) (nodes []string) {
 }
 
 // Unseen returns the holders of the addresses that no visible instance has.
-func (l Allocations) Unseen(seen Sight) (holders []string) {
+func (l Allocations) Unseen(seen InUse) (holders []string) {
 	for address, holder := range l.Holders {
 		if seen.Holders[address] == "" {
 			holders = append(holders, holder)
@@ -49,7 +49,7 @@ func (l Allocations) Unseen(seen Sight) (holders []string) {
 
 // Settle returns the ledger with the addresses that instances have, and without those that have become free. idle has the holders that had no
 // apply before the instances were listed. Any other holder may be about to create the instance for its address.
-func (l Allocations) Settle(seen Sight, idle []string) Allocations {
+func (l Allocations) Settle(seen InUse, idle []string) Allocations {
 	holders := map[netip.Addr]string{}
 	for address, holder := range l.Holders {
 		if len(seen.Hidden) > 0 || !slices.Contains(idle, holder) {
@@ -63,7 +63,7 @@ func (l Allocations) Settle(seen Sight, idle []string) Allocations {
 }
 
 // Give enters the next free addresses for an App. It takes them in turn, because a node keeps the lease of an instance that has left it.
-func (l *Allocations) Give(app string, count int, seen Sight) ([]netip.Addr, error) {
+func (l *Allocations) Give(app string, count int, seen InUse) ([]netip.Addr, error) {
 	pool := l.Subnet.Pool()
 	next := slices.Index(pool, l.Last) + 1
 	free := slices.DeleteFunc(slices.Concat(pool[next:], pool[:next]), func(address netip.Addr) bool { return l.Holders[address] != "" })
@@ -79,7 +79,7 @@ func (l *Allocations) Give(app string, count int, seen Sight) ([]netip.Addr, err
 	return free[:count], nil
 }
 
-func adviceIfFull(seen Sight) string {
+func adviceIfFull(seen InUse) string {
 	if len(seen.Hidden) > 0 {
 		return fmt.Sprintf("No address becomes free while a node is offline. Bring %s back, or remove it from the cluster", inventory.Joined(seen.offline("")))
 	}
@@ -88,7 +88,7 @@ func adviceIfFull(seen Sight) string {
 
 // Claim enters the address that a user has chosen for an App. idle is as for Settle. Unlike Give, it can't take another address. So it trusts
 // the names on an offline node, and an App can be replaced or renamed then.
-func (l *Allocations) Claim(app string, address netip.Addr, seen Sight, idle []string) error {
+func (l *Allocations) Claim(app string, address netip.Addr, seen InUse, idle []string) error {
 	pool, holder := l.Subnet.Pool(), l.Holders[address]
 	if !slices.Contains(pool, address) {
 		return inventory.Refusal("ipv4.address %s is not in the pool of network %s. Choose an address in %s, or remove the key",

@@ -46,7 +46,7 @@ func TestWhichAddressesBecomeFree(t *testing.T) {
 		{what: "another instance has it", ledger: "8=web", seen: "8=nas", want: "8=nas"},
 	} {
 		l := Allocations{Subnet: small, Holders: holders(c.ledger)}
-		seen := Sight{holders(c.seen), hidden(c.hidden)}
+		seen := InUse{holders(c.seen), hidden(c.hidden)}
 		if got := strings.Join(l.Unseen(seen), " "); got != c.unseen {
 			t.Errorf("%s: the unseen holders are %q, want %q", c.what, got, c.unseen)
 		}
@@ -70,7 +70,7 @@ func TestWhoGetsWhichAddress(t *testing.T) {
 		{what: "more, with a node offline", ledger: "8=db", hidden: "link", count: 52, want: "Bring m3 back"},
 	} {
 		l := Allocations{Subnet: small, Last: at(c.last), Holders: holders(c.ledger)}
-		given, err := l.Give("web", c.count, Sight{Hidden: hidden(c.hidden)})
+		given, err := l.Give("web", c.count, InUse{Hidden: hidden(c.hidden)})
 		if got := fmt.Sprint(given, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", c.what, got, c.want)
 		}
@@ -100,7 +100,7 @@ func TestWhoMayChooseAnAddress(t *testing.T) {
 		{what: "that of a destroyed App", ledger: "8=db", hidden: "dbs link", idle: "db", address: 8, want: "<nil>"},
 	} {
 		l := Allocations{Subnet: small, Holders: holders(c.ledger)}
-		err := l.Claim("web", at(c.address), Sight{holders(c.seen), hidden(c.hidden)}, strings.Fields(c.idle))
+		err := l.Claim("web", at(c.address), InUse{holders(c.seen), hidden(c.hidden)}, strings.Fields(c.idle))
 		if !strings.Contains(fmt.Sprint(err), c.want) || (err == nil && l.Holders[at(c.address)] != "web") {
 			t.Errorf("%s: got %v and %v, want %s", c.what, err, l.Holders, c.want)
 		}
@@ -120,7 +120,7 @@ func TestWhichAddressesInstancesHave(t *testing.T) {
 	}
 	offline := incus.Instance{Name: "far", Status: incus.StatusError, Location: "m3"}
 
-	seen := Allocations{Network: "site", Subnet: small}.See([]incus.Instance{
+	seen := Allocations{Network: "site", Subnet: small}.Observe([]incus.Instance{
 		ofApp, with("nas", "parent", "site", 9), suspended, with("link", "network", "site", 2), with("other", "network", "lan", 11), offline,
 	})
 	if !maps.Equal(seen.Holders, holders("8=web 9=nas 10=db")) || !maps.Equal(seen.Hidden, hidden("far")) {

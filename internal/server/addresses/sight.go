@@ -11,9 +11,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// See returns the addresses of the pool that some instances have.
-func (l Allocations) See(instances []incus.Instance) Sight {
-	seen := Sight{Holders: map[netip.Addr]string{}, Hidden: map[string]string{}}
+// Observe returns the addresses of the pool that some instances have.
+func (l Allocations) Observe(instances []incus.Instance) InUse {
+	seen := InUse{Holders: map[netip.Addr]string{}, Hidden: map[string]string{}}
 	pool := l.Subnet.Pool()
 	for _, raw := range instances {
 		if raw.Unreachable() {

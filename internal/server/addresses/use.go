@@ -35,7 +35,7 @@ func ReadUses(ctx context.Context, server *incus.Client, instances []incus.Insta
 		if l == nil || l.Project != cmp.Or(server.Project(), "default") {
 			continue
 		}
-		seen := l.See(instances)
+		seen := l.Observe(instances)
 		all = append(all, Use{l.Network, l.Subnet, len(l.Settle(seen, l.Unseen(seen)).Holders), len(l.Subnet.Pool())})
 	}
 	return all, nil
