@@ -134,7 +134,7 @@ func (n Network) provideBridge(ctx context.Context) error {
 		return err
 	}
 	ledger := addresses.Allocations{Network: n.Want.Name, Project: n.Want.Project, Subnet: f.bridge.Subnet}
-	return ledger.Settle(ledger.Observe(f.project.Instances), nil).Write(ctx, server)
+	return ledger.Reconcile(ledger.Observe(f.project.Instances), nil).Write(ctx, server)
 }
 
 func (n Network) provideLinks(ctx context.Context, f serverState) error {

@@ -66,7 +66,7 @@ func (c PlannedChange) network(ctx context.Context, name string) (*incus.Network
 // EnterAddresses settles a ledger, enters the new instances, and returns their addresses by replica. It leaves out an address that the user
 // has chosen, because the device has that already.
 func EnterAddresses(c PlannedChange, ledger *addresses.Allocations, seen addresses.InUse, idle []string) (map[string]netip.Addr, error) {
-	*ledger = ledger.Settle(seen, idle)
+	*ledger = ledger.Reconcile(seen, idle)
 	name := c.Want.App.Name
 	if own := inventory.FixedAddress(c.Want.App.Devices); own.IsValid() {
 		if err := c.checkOneHolder(ledger.Network, own); err != nil {
@@ -85,7 +85,7 @@ func EnterAddresses(c PlannedChange, ledger *addresses.Allocations, seen address
 		}
 	}
 
-	free, err := ledger.Give(name, len(lacking), seen)
+	free, err := ledger.Allocate(name, len(lacking), seen)
 	for n, address := range free {
 		given[lacking[n]] = address
 	}

@@ -47,9 +47,9 @@ func (l Allocations) Unseen(seen InUse) (holders []string) {
 	return slices.Compact(slices.Sorted(slices.Values(holders)))
 }
 
-// Settle returns the ledger with the addresses that instances have, and without those that have become free. idle has the holders that had no
+// Reconcile returns the ledger with the addresses that instances have, and without those that have become free. idle has the holders that had no
 // apply before the instances were listed. Any other holder may be about to create the instance for its address.
-func (l Allocations) Settle(seen InUse, idle []string) Allocations {
+func (l Allocations) Reconcile(seen InUse, idle []string) Allocations {
 	holders := map[netip.Addr]string{}
 	for address, holder := range l.Holders {
 		if len(seen.Hidden) > 0 || !slices.Contains(idle, holder) {
@@ -62,8 +62,8 @@ func (l Allocations) Settle(seen InUse, idle []string) Allocations {
 	return l
 }
 
-// Give enters the next free addresses for an App. It takes them in turn, because a node keeps the lease of an instance that has left it.
-func (l *Allocations) Give(app string, count int, seen InUse) ([]netip.Addr, error) {
+// Allocate enters the next free addresses for an App. It takes them in turn, because a node keeps the lease of an instance that has left it.
+func (l *Allocations) Allocate(app string, count int, seen InUse) ([]netip.Addr, error) {
 	pool := l.Subnet.Pool()
 	next := slices.Index(pool, l.Last) + 1
 	free := slices.DeleteFunc(slices.Concat(pool[next:], pool[:next]), func(address netip.Addr) bool { return l.Holders[address] != "" })

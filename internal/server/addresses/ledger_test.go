@@ -50,7 +50,7 @@ func TestWhichAddressesBecomeFree(t *testing.T) {
 		if got := strings.Join(l.Unseen(seen), " "); got != c.unseen {
 			t.Errorf("%s: the unseen holders are %q, want %q", c.what, got, c.unseen)
 		}
-		if got := l.Settle(seen, strings.Fields(c.idle)).Holders; !maps.Equal(got, holders(c.want)) {
+		if got := l.Reconcile(seen, strings.Fields(c.idle)).Holders; !maps.Equal(got, holders(c.want)) {
 			t.Errorf("%s: the ledger has %v, want %s", c.what, got, c.want)
 		}
 	}
@@ -70,7 +70,7 @@ func TestWhoGetsWhichAddress(t *testing.T) {
 		{what: "more, with a node offline", ledger: "8=db", hidden: "link", count: 52, want: "Bring m3 back"},
 	} {
 		l := Allocations{Subnet: small, Last: at(c.last), Holders: holders(c.ledger)}
-		given, err := l.Give("web", c.count, InUse{Hidden: hidden(c.hidden)})
+		given, err := l.Allocate("web", c.count, InUse{Hidden: hidden(c.hidden)})
 		if got := fmt.Sprint(given, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", c.what, got, c.want)
 		}

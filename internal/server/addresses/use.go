@@ -36,7 +36,7 @@ func ReadUses(ctx context.Context, server *incus.Client, instances []incus.Insta
 			continue
 		}
 		seen := l.Observe(instances)
-		all = append(all, Use{l.Network, l.Subnet, len(l.Settle(seen, l.Unseen(seen)).Holders), len(l.Subnet.Pool())})
+		all = append(all, Use{l.Network, l.Subnet, len(l.Reconcile(seen, l.Unseen(seen)).Holders), len(l.Subnet.Pool())})
 	}
 	return all, nil
 }
