@@ -65,7 +65,7 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 			return err
 		}
 	}
-	if err := r.instances.StopAndTell(ctx, rep.Current.Name, r.want.App.VM, rep.onExit); err != nil {
+	if err := r.instances.StopAndNotify(ctx, rep.Current.Name, r.want.App.VM, rep.onExit); err != nil {
 		return err
 	}
 	if !rep.Steps.Has(plan.SuspendOld) { // that step removes them in its own request

@@ -67,7 +67,7 @@ func (r *run) stopInstances(ctx context.Context) error {
 		rep.Current = &stopped
 		if err == nil {
 			err = uninterrupted(ctx, func(ctx context.Context) error {
-				return r.instances.StopAndTell(ctx, stopped.Name, stopped.VM, rep.onExit)
+				return r.instances.StopAndNotify(ctx, stopped.Name, stopped.VM, rep.onExit)
 			})
 		}
 		if err != nil {

@@ -21,11 +21,11 @@ import (
 
 // Stop stops an instance, by force and with a warning if it doesn't stop in time. It succeeds if the instance is already stopped or gone.
 func (c *Client) Stop(ctx context.Context, name string, vm bool) error {
-	return c.StopAndTell(ctx, name, vm, nil)
+	return c.StopAndNotify(ctx, name, vm, nil)
 }
 
-// StopAndTell is Stop. If the last process of the instance ends well before the stop is complete, it calls exited, unless that is nil.
-func (c *Client) StopAndTell(ctx context.Context, name string, vm bool, exited func()) error {
+// StopAndNotify is Stop. If the last process of the instance ends well before the stop is complete, it calls exited, unless that is nil.
+func (c *Client) StopAndNotify(ctx context.Context, name string, vm bool, exited func()) error {
 	raw, err := c.endRestarts(ctx, name)
 	if raw == nil {
 		return err
