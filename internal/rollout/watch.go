@@ -158,7 +158,7 @@ func (e *Engine) sickness(ctx context.Context, seen inventory.App) (all app.Warn
 
 // healthOf counts an instance as unhealthy while its program can't start.
 func (e *Engine) healthOf(ctx context.Context, raw incus.Instance) launcher.Health {
-	if lack, err := e.Instances().Lack(ctx, raw); err == nil && lack != "" {
+	if lack, err := e.Instances().WaitsFor(ctx, raw); err == nil && lack != "" {
 		return launcher.Health{Status: launcher.Unhealthy, Output: "it waits for its " + lack}
 	}
 	return e.Instances().Health(ctx, raw)

@@ -40,8 +40,8 @@ func (c *Client) Health(ctx context.Context, raw incus.Instance) launcher.Health
 	return found
 }
 
-// Lack returns the device or the share for which a running instance holds its program back, as launcher.Waiting has it; empty for none.
-func (c *Client) Lack(ctx context.Context, raw incus.Instance) (string, error) {
+// WaitsFor returns the device or the share for which a running instance holds its program back, as launcher.Waiting has it; empty for none.
+func (c *Client) WaitsFor(ctx context.Context, raw incus.Instance) (string, error) {
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	if mayWait := settings.AwaitsDevices || len(settings.Shares) > 0; !mayWait || raw.Status == incus.StatusReady {
 		return "", nil

@@ -165,7 +165,7 @@ func (m *Monitor) lackOf(ctx context.Context, raw incus.Instance) string {
 		return ""
 	}
 
-	switch lack, err := m.instances().Lack(ctx, raw); {
+	switch lack, err := m.instances().WaitsFor(ctx, raw); {
 	case strings.HasPrefix(lack, launcher.WaitsForDevice):
 		return lacksDevice
 	case lack != "":
