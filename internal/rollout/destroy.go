@@ -57,7 +57,7 @@ func (e *Engine) VolumesToDelete(ctx context.Context, name string) ([]string, er
 func (e *Engine) GoneVolumes(ctx context.Context, former []*inventory.Instance) (names []string) {
 	for _, i := range former {
 		for device, mounted := range i.Mounts {
-			_, _, err := e.Incus.UseTarget(i.PlaceOf(device).Node).GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
+			_, _, err := e.Incus.UseTarget(i.LocationOf(device).Node).GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
 			if errors.Is(err, incus.ErrNotFound) {
 				names = append(names, mounted.Volume)
 			}

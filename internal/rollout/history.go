@@ -169,7 +169,7 @@ func (e *Engine) noteOnVolumes(ctx context.Context, w Workload, volumes []volume
 
 func mounts(i *inventory.Instance, v volume.Stored) bool {
 	for device, mounted := range i.Mounts {
-		if mounted.Volume == v.Name && i.PlaceOf(device) == v.Place {
+		if mounted.Volume == v.Name && i.LocationOf(device) == v.Location {
 			return true
 		}
 	}

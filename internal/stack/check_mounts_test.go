@@ -114,7 +114,7 @@ func checkerWithVolumes(t *testing.T) mountChecker {
 		if w.facts.deployed.isMounted(have.Name) {
 			have.UsedBy = []string{"/1.0/instances/shop-web"}
 		}
-		w.facts.deployed.volumes[have.Name] = volume.Stored{StorageVolume: have, Place: inventory.Place{Pool: incustest.DefaultPool}}
+		w.facts.deployed.volumes[have.Name] = volume.Stored{StorageVolume: have, Location: inventory.Location{Pool: incustest.DefaultPool}}
 	}
 	w.files = fileReader{deployed: w.facts.deployed, client: client}
 	return w

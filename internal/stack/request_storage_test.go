@@ -26,7 +26,7 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 	type edit = func(*volumeRequest)
 	exists := func(tags ...string) edit {
 		return func(f *volumeRequest) {
-			have := volume.Stored{StorageVolume: incus.StorageVolume{Name: name, Config: map[string]string{}}, Place: inventory.Place{Pool: "default"}}
+			have := volume.Stored{StorageVolume: incus.StorageVolume{Name: name, Config: map[string]string{}}, Location: inventory.Location{Pool: "default"}}
 			for _, tag := range tags {
 				key, value, _ := strings.Cut(tag, "=")
 				have.Config[key] = value

@@ -66,7 +66,7 @@ func readGauges(ctx context.Context, server *incus.Client, pool string, volumes 
 	}
 
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
-		if g, err := restore.ReadGauge(ctx, server, inventory.Place{Pool: pool, Node: node}); err == nil { // a restricted client may not
+		if g, err := restore.ReadGauge(ctx, server, inventory.Location{Pool: pool, Node: node}); err == nil { // a restricted client may not
 			all = append(all, g)
 		}
 	}

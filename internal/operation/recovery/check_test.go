@@ -19,7 +19,7 @@ func TestWhichPoolCanBeBackedUp(t *testing.T) {
 	const spread = "on several nodes"
 	dir, local := fleet.Pool{Driver: "dir", Reach: fleet.Local}, fleet.Pool{Driver: "zfs", Reach: fleet.Local}
 	remote := fleet.Pool{Driver: "ceph", Reach: fleet.EveryNode}
-	onTwoNodes := []volume.Stored{{Place: inventory.Place{Node: "m1"}}, {Place: inventory.Place{Node: "m2"}}}
+	onTwoNodes := []volume.Stored{{Location: inventory.Location{Node: "m1"}}, {Location: inventory.Location{Node: "m2"}}}
 	for _, c := range []struct {
 		what              string
 		pool              fleet.Pool

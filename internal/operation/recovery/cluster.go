@@ -105,15 +105,15 @@ func (j *Job) asSeed(ctx context.Context, f *found) error {
 }
 
 // copiesNeeded returns the space that the members of a new cluster need for their copies of a backup, beside the live ones.
-func (j *Job) copiesNeeded(seed backup.Volume) map[inventory.Place]uint64 {
+func (j *Job) copiesNeeded(seed backup.Volume) map[inventory.Location]uint64 {
 	if slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyReturn] != "" }) {
 		return nil // an interrupted return has passed this check, and its members have the space now
 	}
 
-	needs := map[inventory.Place]uint64{}
+	needs := map[inventory.Location]uint64{}
 	for _, v := range j.live.Volumes {
 		if v.Config[app.KeyVolume] == seed.Config[app.KeyVolume] {
-			needs[v.Place] += seed.Bytes
+			needs[v.Location] += seed.Bytes
 		}
 	}
 	return needs

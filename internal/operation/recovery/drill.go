@@ -162,7 +162,7 @@ func (j *Job) fillSandbox(ctx context.Context, f *found, names map[string]string
 			continue
 		}
 		in := volume.Identity{Name: p.Final, Config: p.Config}.For(names[v.Holder()])
-		volumes[v.Folder] = volume.Partial{Place: p.Place, Owner: temporary.SandboxName(j.owner()), Final: in.Name, Config: in.Config}
+		volumes[v.Folder] = volume.Partial{Location: p.Location, Owner: temporary.SandboxName(j.owner()), Final: in.Name, Config: in.Config}
 	}
 	return j.fillFor(ctx, temporary.SandboxName(j.owner()), f, volumes, func(err error) error { return damageInDrill(f, err) })
 }

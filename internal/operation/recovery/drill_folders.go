@@ -63,11 +63,11 @@ func (j *Job) fillStandIn(ctx context.Context, f *found, pool string) error {
 		return err
 	}
 	name := temporary.SandboxName(j.owner())
-	p := volume.Partial{Place: inventory.Place{Pool: pool, Node: node}, Owner: name, Final: j.standInName()}
+	p := volume.Partial{Location: inventory.Location{Pool: pool, Node: node}, Owner: name, Final: j.standInName()}
 	p.Config = map[string]string{incus.ShiftedKey: "true"}
 	folders := slices.DeleteFunc(slices.Clone(j.Folders), j.seesLive)
 	if len(folders) > 0 {
-		if err := inventory.Errors(restore.SpaceProblems(ctx, j.Engine.Incus, map[inventory.Place]uint64{p.Place: uint64(f.snapshot.Size)})); err != nil {
+		if err := inventory.Errors(restore.SpaceProblems(ctx, j.Engine.Incus, map[inventory.Location]uint64{p.Location: uint64(f.snapshot.Size)})); err != nil {
 			return err
 		}
 	}

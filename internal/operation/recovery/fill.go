@@ -110,7 +110,7 @@ func (j *Job) checkSpace(ctx context.Context, f *found, volumes map[string]volum
 	if err != nil {
 		return err
 	}
-	needs := map[inventory.Place]uint64{}
+	needs := map[inventory.Location]uint64{}
 	for _, v := range f.Volumes {
 		p, used := volumes[v.Folder]
 		if !used {
@@ -121,10 +121,10 @@ func (j *Job) checkSpace(ctx context.Context, f *found, volumes map[string]volum
 			return err
 		}
 		if !begun { // otherwise it has passed this check
-			needs[p.Place] += v.Bytes
+			needs[p.Location] += v.Bytes
 		}
 		if fleet.Find(pools, p.Pool).Driver == "dir" { // its restore point is another copy
-			needs[p.Place] += v.Bytes
+			needs[p.Location] += v.Bytes
 		}
 	}
 	return inventory.Errors(restore.SpaceProblems(ctx, j.Engine.Incus, needs))

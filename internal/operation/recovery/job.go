@@ -209,9 +209,9 @@ func DeleteDownloads(ctx context.Context, e *rollout.Engine, owner string) error
 	})
 	for _, v := range all {
 		if at := strings.LastIndex(v.Name, app.BackupPoint("")); at >= 0 && v.Original() != "" {
-			err = errors.Join(err, volumes.DeleteSnapshot(ctx, v.Place, v.Original(), v.Name[at:]))
+			err = errors.Join(err, volumes.DeleteSnapshot(ctx, v.Location, v.Original(), v.Name[at:]))
 		}
-		err = errors.Join(err, volumes.Discard(ctx, v.Place, v.Name))
+		err = errors.Join(err, volumes.Discard(ctx, v.Location, v.Name))
 	}
 	return err
 }

@@ -75,7 +75,7 @@ func (j *Job) place(ctx context.Context, f *found) (map[string]volume.Partial, e
 	}
 	all, configured := map[string]volume.Partial{}, j.wanted()
 	for _, v := range f.Volumes {
-		p := volume.Partial{Place: inventory.Place{Pool: like.Root()["pool"], Node: node}, Owner: j.owner(), Final: v.Name, Config: maps.Clone(v.Config)}
+		p := volume.Partial{Location: inventory.Location{Pool: like.Root()["pool"], Node: node}, Owner: j.owner(), Final: v.Name, Config: maps.Clone(v.Config)}
 		at := slices.IndexFunc(configured, func(w wanted) bool { return w.is(v.Identity) })
 		if at >= 0 {
 			w := configured[at]

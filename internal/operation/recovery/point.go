@@ -103,7 +103,7 @@ func (j *Job) asPoint(ctx context.Context, f *found, of []volume.Stored) (restor
 		spare.Config = inventory.Patched(spare.Config, map[string]string{incus.ShiftedKey: cmp.Or(live.Config[incus.ShiftedKey], v.Config[incus.ShiftedKey])})
 		spare.Config[app.KeyDownload], spares[live.Name] = j.owner(), spare.Final
 		p.Volumes = append(p.Volumes, restore.Volume{App: v.Holder(), Name: live.Name, Pool: live.Pool, Node: live.Node})
-		if !slices.ContainsFunc(complete, func(have volume.Stored) bool { return have.Name == spare.Final && have.Place == spare.Place }) {
+		if !slices.ContainsFunc(complete, func(have volume.Stored) bool { return have.Name == spare.Final && have.Location == spare.Location }) {
 			missing[v.Folder] = spare
 		}
 	}

@@ -36,10 +36,10 @@ func (t *trial) problems(ctx context.Context) []inventory.Problem {
 			strings.Join(t.lacks, ", ")).As(app.Once))
 	}
 
-	needs := map[inventory.Place]uint64{{Pool: t.rootPool, Node: t.node}: 0}
+	needs := map[inventory.Location]uint64{{Pool: t.rootPool, Node: t.node}: 0}
 	for _, v := range t.live.Volumes {
 		if v.Node == "" || v.Node == t.node {
-			needs[v.Place] = 0
+			needs[v.Location] = 0
 		}
 	}
 	return slices.Concat(all, t.memoryProblems(ctx), restore.SpaceProblems(ctx, t.Engine.Incus, needs))

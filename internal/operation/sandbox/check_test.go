@@ -55,7 +55,7 @@ func TestWhatKeepsASandboxFromRunning(t *testing.T) {
 	uses := func(name string) func(*trial) {
 		return func(box *trial) { box.Wants[0].App.Upstreams = map[string]renderer.Upstream{"database": {App: name}} }
 	}
-	onTwoNodes := []volume.Stored{{Place: inventory.Place{Node: "m1"}}, {Place: inventory.Place{Node: "m2"}}}
+	onTwoNodes := []volume.Stored{{Location: inventory.Location{Node: "m1"}}, {Location: inventory.Location{Node: "m2"}}}
 
 	for _, c := range []struct {
 		what    string
@@ -93,7 +93,7 @@ func TestARehearsalNeedsInstantSnapshots(t *testing.T) {
 	for driver, isRefused := range map[string]bool{"dir": true, "btrfs": false} {
 		server := incustest.New(incustest.WithPool("data", driver))
 		box := Sandbox{Engine: &rollout.Engine{Incus: server.Client(t)}}
-		live := restore.Live{Volumes: []volume.Stored{{Place: inventory.Place{Pool: "data"}}}}
+		live := restore.Live{Volumes: []volume.Stored{{Location: inventory.Location{Pool: "data"}}}}
 		if found, err := box.poolProblems(t.Context(), live); err != nil || (len(found) > 0) != isRefused {
 			t.Errorf("%s: got %v, %v", driver, found, err)
 		}

@@ -26,7 +26,7 @@ func (p *Planning) keptVolumes(ctx context.Context) string {
 		had := v.Config[app.KeyVersion]
 		if step := version.CheckStep(p.Plan.Versions, had, p.Plan.To); step.Allowed && !step.Upgrade {
 			kept = append(kept, fmt.Sprintf("Volume %s in %s still has the data of %s, from before the upgrade at %s.",
-				v.Name, v.Place, cmp.Or(had, "an earlier version"), v.Config[app.KeyReplacedAt]))
+				v.Name, v.Location, cmp.Or(had, "an earlier version"), v.Config[app.KeyReplacedAt]))
 		}
 	}
 	if len(kept) == 0 {

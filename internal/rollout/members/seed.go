@@ -60,7 +60,7 @@ func leftOut(ofMembers []volume.Stored, replicas map[string]plan.Rendered) (name
 		_, configured := replicas[v.Config[app.KeyReplica]]
 		stays := v.Config[app.KeyRetain] != "false" && v.Config[app.KeyPhase] != string(app.Candidate)
 		if !configured && stays {
-			names = append(names, fmt.Sprintf("%s in %s", v.Name, v.Place))
+			names = append(names, fmt.Sprintf("%s in %s", v.Name, v.Location))
 		}
 	}
 	return names

@@ -185,7 +185,7 @@ func (c PlannedChange) addData(ctx context.Context, e *Estimate, measured bool) 
 			case moves && c.Volumes.CopiesAhead:
 				e.unknown = append(e.unknown, "to copy what changes during the first copy")
 			case moves, upgrades && slow:
-				used := c.Volumes.Usage(ctx, t.Current.PlaceOf(device), mounted.Volume)
+				used := c.Volumes.Usage(ctx, t.Current.LocationOf(device), mounted.Volume)
 				if bytes += max(used, 0); used < 0 {
 					e.unknown = append(e.unknown, "to copy volume "+mounted.Volume+", whose pool reports no size")
 				}

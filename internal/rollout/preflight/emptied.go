@@ -116,7 +116,7 @@ func (c PlannedChange) mountedBefore(ctx context.Context, t plan.Task) (all []mo
 		for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
 			at, m := app.AsWritten(old.OwnDevices[device])["path"], old.Mounts[device]
 			if at != "" {
-				all = append(all, mounted{device, at, incus.FileTree{Pool: m.Pool, Volume: m.Volume, Member: old.PlaceOf(device).Node}})
+				all = append(all, mounted{device, at, incus.FileTree{Pool: m.Pool, Volume: m.Volume, Member: old.LocationOf(device).Node}})
 			}
 		}
 		return all, nil

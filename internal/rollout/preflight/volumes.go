@@ -192,10 +192,10 @@ func (c PlannedChange) dataElsewhere(ctx context.Context, t plan.Task) ([]invent
 	var all []inventory.Problem
 	for _, v := range volumes.Own() {
 		places := data[v.Want.Name]
-		if !isOnlyElsewhere(places, inventory.Place{Pool: v.Pool, Node: t.Replica.Node}) {
+		if !isOnlyElsewhere(places, inventory.Location{Pool: v.Pool, Node: t.Replica.Node}) {
 			continue
 		}
-		to := inventory.Place{Pool: v.Pool}
+		to := inventory.Location{Pool: v.Pool}
 		if fleet.ReachOf(c.Site.Pools, v.Pool) == fleet.Local {
 			to.Node = t.Replica.Node
 		}
@@ -206,8 +206,8 @@ func (c PlannedChange) dataElsewhere(ctx context.Context, t plan.Task) ([]invent
 }
 
 // isOnlyElsewhere reports whether there is data, but none in the place of a new volume. The empty node stands for any.
-func isOnlyElsewhere(data []inventory.Place, wanted inventory.Place) bool {
-	isThere := func(at inventory.Place) bool {
+func isOnlyElsewhere(data []inventory.Location, wanted inventory.Location) bool {
+	isThere := func(at inventory.Location) bool {
 		return at.Pool == wanted.Pool && (wanted.Node == "" || at.Node == "" || at.Node == wanted.Node)
 	}
 	return len(data) > 0 && !slices.ContainsFunc(data, isThere)

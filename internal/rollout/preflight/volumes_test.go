@@ -79,7 +79,7 @@ func TestWhichChangeLeavesAVolumeBehind(t *testing.T) {
 }
 
 func TestWhenANewReplicaWouldMissItsKeptData(t *testing.T) {
-	type places = []inventory.Place
+	type places = []inventory.Location
 	for _, c := range []struct {
 		data   places
 		node   string
@@ -92,7 +92,7 @@ func TestWhenANewReplicaWouldMissItsKeptData(t *testing.T) {
 		{places{{Pool: "default", Node: "m2"}}, "m1", true},
 		{places{{Pool: "fast", Node: "m1"}}, "m1", true},
 	} {
-		if got := isOnlyElsewhere(c.data, inventory.Place{Pool: "default", Node: c.node}); got != c.misses {
+		if got := isOnlyElsewhere(c.data, inventory.Location{Pool: "default", Node: c.node}); got != c.misses {
 			t.Errorf("with data in %v, a replica on node %q misses it: %t", c.data, c.node, got)
 		}
 	}

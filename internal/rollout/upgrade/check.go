@@ -64,5 +64,5 @@ func checkWriter(ctx context.Context, m *members.Cluster) (renderer.Writer, erro
 	if err := m.Volumes.CheckClones(ctx, old); err != nil {
 		return writer, err
 	}
-	return writer, m.Volumes.CheckUpgradeSpace(ctx, writer, old.PlaceOf(writer.Volume.Name))
+	return writer, m.Volumes.CheckUpgradeSpace(ctx, writer, old.LocationOf(writer.Volume.Name))
 }

@@ -105,7 +105,7 @@ func (a Agent) Purpose() string {
 // Clone returns the temporary volume from which the agent backs up another one.
 func (a Agent) Clone(v volume.Stored) volume.Partial {
 	config := inventory.Patched(volume.Untagged(v.Config), map[string]string{app.KeyPhase: string(app.Copying)})
-	return volume.Partial{Place: v.Place, Owner: a.Settings.Instance, Final: v.Name, Config: config}
+	return volume.Partial{Location: v.Location, Owner: a.Settings.Instance, Final: v.Name, Config: config}
 }
 
 // Tidy thaws what an interrupted backup has frozen, and deletes its snapshots and clones. No backup may be under way.

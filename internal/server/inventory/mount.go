@@ -16,13 +16,13 @@ type Mount struct {
 	Local  bool // the pool is local to the instance's node
 }
 
-// Place is the location of a volume. Volumes with the same name in different places are different volumes.
-type Place struct {
+// Location is the location of a volume. Volumes with the same name in different places are different volumes.
+type Location struct {
 	Pool string
 	Node string // empty if all nodes share the pool
 }
 
-func (p Place) String() string {
+func (p Location) String() string {
 	if p.Node == "" {
 		return "pool " + p.Pool
 	}
@@ -48,13 +48,13 @@ func volumeOf(device map[string]string) string {
 	return device["source"]
 }
 
-// PlaceOf returns the location of a device's volume.
-func (i *Instance) PlaceOf(device string) Place {
+// LocationOf returns the location of a device's volume.
+func (i *Instance) LocationOf(device string) Location {
 	m := i.Mounts[device]
 	if m.Local {
-		return Place{Pool: m.Pool, Node: i.Node}
+		return Location{Pool: m.Pool, Node: i.Node}
 	}
-	return Place{Pool: m.Pool}
+	return Location{Pool: m.Pool}
 }
 
 // VolumeAt returns the name of the volume that a disk device mounts, or "" if there is none.

@@ -15,7 +15,7 @@ import (
 type DataMove struct {
 	Volume string // key in the resource's volumes argument
 	Size   string // maximum size; empty if not configured
-	From   inventory.Place
+	From   inventory.Location
 	Pool   string // target pool
 	Where  string // target node or cluster group, for messages; empty if the data stays on its node
 }
@@ -54,7 +54,7 @@ func DataMoves(seen inventory.App, s DesiredState, t Task) []DataMove {
 		if !leaves && pool == at.Pool {
 			continue
 		}
-		d := DataMove{Volume: v.Name, Size: v.Size, From: t.Current.PlaceOf(v.Name), Pool: pool}
+		d := DataMove{Volume: v.Name, Size: v.Size, From: t.Current.LocationOf(v.Name), Pool: pool}
 		switch {
 		case !leaves:
 		case t.Replica.Node != "":

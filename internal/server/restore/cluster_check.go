@@ -33,9 +33,9 @@ func (s *Store) reformProblems(ctx context.Context, c PlannedApp) ([]inventory.P
 
 // spaceProblems refuses a return that would fill a pool under the running cluster. Most members discard their clone, and copy the leader's data.
 func (s *Store) spaceProblems(ctx context.Context, seeds []volume.Stored) (all []inventory.Problem) {
-	needs := map[inventory.Place]uint64{}
+	needs := map[inventory.Location]uint64{}
 	for _, v := range seeds {
-		needs[v.Place] += uint64(max(s.Volumes.Usage(ctx, v.Place, v.Name), 0))
+		needs[v.Location] += uint64(max(s.Volumes.Usage(ctx, v.Location, v.Name), 0))
 	}
 	return SpaceProblems(ctx, s.Incus, needs)
 }

@@ -19,14 +19,14 @@ const FullPercent = 90
 
 // Gauge is the space of a pool on one node.
 type Gauge struct {
-	inventory.Place
+	inventory.Location
 	incus.PoolSpace
 }
 
 // PoolsOf returns the pools of an instance's disks. node is empty on a standalone server.
-func PoolsOf(devices map[string]map[string]string, node string) (all []inventory.Place) {
+func PoolsOf(devices map[string]map[string]string, node string) (all []inventory.Location) {
 	for _, device := range devices {
-		if at := (inventory.Place{Pool: device["pool"], Node: node}); at.Pool != "" && !slices.Contains(all, at) {
+		if at := (inventory.Location{Pool: device["pool"], Node: node}); at.Pool != "" && !slices.Contains(all, at) {
 			all = append(all, at)
 		}
 	}
@@ -34,7 +34,7 @@ func PoolsOf(devices map[string]map[string]string, node string) (all []inventory
 }
 
 // ReadGauge reads the space of a pool.
-func ReadGauge(ctx context.Context, server *incus.Client, at inventory.Place) (Gauge, error) {
+func ReadGauge(ctx context.Context, server *incus.Client, at inventory.Location) (Gauge, error) {
 	space, err := server.UseTarget(at.Node).GetStoragePoolSpace(ctx, at.Pool)
 	return Gauge{at, space}, err
 }

@@ -110,7 +110,7 @@ func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Ins
 	p := Point{Name: InterruptedPrefix + raw.LastUsedAt.UTC().Format(timeInName), Owner: before.Owner, Reason: Interrupted, Apps: []App{appOf(candidate, "")}}
 	for _, device := range slices.Sorted(maps.Keys(owned)) {
 		v := ownedVolume(candidate, device, owned[device])
-		v.moved = old != nil && old.Mounts[device].Volume == v.Name && old.PlaceOf(device) != v.place()
+		v.moved = old != nil && old.Mounts[device].Volume == v.Name && old.LocationOf(device) != v.place()
 		if before.discards(v, destroy && owned[device].Config[app.KeyRetain] == "false") {
 			p.Volumes = append(p.Volumes, v)
 		}

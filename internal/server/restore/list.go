@@ -68,7 +68,7 @@ func (c PlannedApp) ownersVolumes() (all []Volume) {
 }
 
 func mounted(i *inventory.Instance, device string) Volume {
-	at := i.PlaceOf(device)
+	at := i.LocationOf(device)
 	return Volume{App: i.Tags.App, Name: i.Mounts[device].Volume, Pool: at.Pool, Node: at.Node}
 }
 
@@ -91,7 +91,7 @@ func (s *Store) read(ctx context.Context, owner string, present []Volume) ([]Poi
 		}
 		volumes = withVolumes(volumes, list.replaced(volumes[n]))
 		for _, holder := range holders {
-			snapshots, err := s.snapshotsOf(ctx, holder.Place, holder.Name)
+			snapshots, err := s.snapshotsOf(ctx, holder.Location, holder.Name)
 			if err != nil {
 				return nil, err
 			}
@@ -124,7 +124,7 @@ func (s *Store) holdersOf(ctx context.Context, list *listing, v Volume) ([]volum
 	if len(relatives) > 0 {
 		return list.holders(ctx, v)
 	}
-	return []volume.Stored{{StorageVolume: incus.StorageVolume{Name: v.Name}, Place: v.place()}}, nil
+	return []volume.Stored{{StorageVolume: incus.StorageVolume{Name: v.Name}, Location: v.place()}}, nil
 }
 
 // withVolumes adds the volumes that a list doesn't have yet.

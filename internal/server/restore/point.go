@@ -88,7 +88,7 @@ type Volume struct {
 	moved    bool // see volume.Placed.Copy
 }
 
-func (v Volume) place() inventory.Place { return inventory.Place{Pool: v.Pool, Node: v.Node} }
+func (v Volume) place() inventory.Location { return inventory.Location{Pool: v.Pool, Node: v.Node} }
 
 // is reports whether both are the same volume. A managed volume keeps its name when it moves.
 func (v Volume) is(other Volume) bool {

@@ -12,7 +12,7 @@ import (
 const reserve = 512 << 20
 
 // SpaceProblems refuses copies of these sizes if they would fill a pool.
-func SpaceProblems(ctx context.Context, server Incus, needs map[inventory.Place]uint64) (all []inventory.Problem) {
+func SpaceProblems(ctx context.Context, server Incus, needs map[inventory.Location]uint64) (all []inventory.Problem) {
 	for at, need := range needs {
 		if free, err := server.UseTarget(at.Node).GetStoragePoolFreeSpace(ctx, at.Pool); err == nil && free < need+reserve {
 			all = append(all, inventory.Refusal("a second copy of its data needs %s in %s, which has %s free. Free some space or grow the pool",

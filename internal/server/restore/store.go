@@ -88,7 +88,7 @@ func (l *listing) find(ctx context.Context, v Volume) (*volume.Stored, error) {
 	return nil, err
 }
 
-func (s *Store) snapshotsOf(ctx context.Context, at inventory.Place, name string) ([]incus.StorageVolumeSnapshot, error) {
+func (s *Store) snapshotsOf(ctx context.Context, at inventory.Location, name string) ([]incus.StorageVolumeSnapshot, error) {
 	all, err := s.Incus.UseTarget(at.Node).GetStoragePoolVolumeSnapshots(ctx, at.Pool, name)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return nil, fmt.Errorf("could not list the snapshots of volume %s: %w", name, err)

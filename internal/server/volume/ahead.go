@@ -126,7 +126,7 @@ func (s *Set) discard(ctx context.Context, c *dataCopy, cause error) error {
 
 // deleteBase deletes BaseSnapshot. It looks first, because a cluster answers the deletion of a missing snapshot with status 500.
 func (s *Store) deleteBase(ctx context.Context, v Stored) error {
-	at := s.at(v.Place)
+	at := s.at(v.Location)
 	if there, err := hasSnapshot(ctx, at, v.Pool, v.Name, BaseSnapshot); err != nil || !there {
 		return err
 	}

@@ -21,7 +21,7 @@ func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, e
 		switch other, twice := all[v.Name]; {
 		case v.Name != owner+"-"+v.Config[app.KeyVolume]:
 		case twice && len(other.UsedBy) == len(v.UsedBy):
-			return nil, fmt.Errorf("%s and %s both have the volume %s. Rename or delete the outdated one", other.Place, v.Place, v.Name)
+			return nil, fmt.Errorf("%s and %s both have the volume %s. Rename or delete the outdated one", other.Location, v.Location, v.Name)
 		case !twice || len(other.UsedBy) < len(v.UsedBy):
 			all[v.Name] = v
 		}
@@ -61,7 +61,7 @@ func (s *Store) Tag(ctx context.Context, v Stored, tags map[string]string) error
 	if maps.Equal(put.Config, v.Config) {
 		return nil
 	}
-	return s.at(v.Place).UpdateStoragePoolVolume(ctx, v.Pool, v.Name, put, "")
+	return s.at(v.Location).UpdateStoragePoolVolume(ctx, v.Pool, v.Name, put, "")
 }
 
 // DeleteUnused deletes a volume that this apply has created, unless an instance has it.
@@ -69,5 +69,5 @@ func (s *Store) DeleteUnused(ctx context.Context, v Stored) error {
 	if len(v.UsedBy) > 0 || v.Config[app.KeyRun] != s.Run {
 		return nil
 	}
-	return s.deleteNew(ctx, s.at(v.Place), v.Pool, v.Name)
+	return s.deleteNew(ctx, s.at(v.Location), v.Pool, v.Name)
 }

@@ -21,8 +21,8 @@ import (
 // dataCopy is a volume that moves to another pool or node.
 type dataCopy struct {
 	Volume
-	from     inventory.Place
-	to       inventory.Place
+	from     inventory.Location
+	to       inventory.Location
 	complete bool   // copied by an earlier apply, and no instance has used the source since
 	under    string // temporary name of the copy; empty until this apply starts copying
 	lost     bool   // the answer to the copy request was lost
@@ -39,7 +39,7 @@ func (s *Set) FindMoves(old *inventory.Instance) {
 		if mounted, there := old.Mounts[v.Want.Name]; !there || mounted.Volume != v.Name || v.Want.Existing != "" {
 			continue
 		}
-		if from, to := old.PlaceOf(v.Want.Name), s.place(v); from != to {
+		if from, to := old.LocationOf(v.Want.Name), s.place(v); from != to {
 			s.copies = append(s.copies, &dataCopy{Volume: v, from: from, to: to, complete: s.Candidate != nil})
 		}
 	}
@@ -58,7 +58,7 @@ func (s *Set) copyOf(v Volume) *dataCopy {
 }
 
 // tag formats p as a value of app.KeyCopyOf: "pool" or "pool@node".
-func tag(p inventory.Place) string {
+func tag(p inventory.Location) string {
 	if p.Node == "" {
 		return p.Pool
 	}
@@ -254,7 +254,7 @@ func (s *Set) SetCopyPhase(ctx context.Context, phase app.Phase) error {
 	return errors.Join(all...)
 }
 
-func (s *Store) setCopyPhase(ctx context.Context, at inventory.Place, name string, phase app.Phase) error {
+func (s *Store) setCopyPhase(ctx context.Context, at inventory.Location, name string, phase app.Phase) error {
 	have, _, err := s.at(at).GetStoragePoolVolume(ctx, at.Pool, name)
 	if err != nil || have.Config[app.KeyCopyOf] == "" {
 		return err
@@ -289,7 +289,7 @@ func (s *Set) DeleteCopies(ctx context.Context) {
 	}
 }
 
-func (s *Store) warnCopy(name string, at inventory.Place, err error) {
+func (s *Store) warnCopy(name string, at inventory.Location, err error) {
 	s.Warn(leftBehind, "could not delete the unused volume copy %s in %s: %s. The next apply that changes the App deletes it.", name, at, err)
 }
 

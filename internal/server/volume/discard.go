@@ -14,13 +14,13 @@ import (
 func (s *Store) DiscardNamed(ctx context.Context, names incus.Names) error {
 	all, err := s.Named(ctx, nil, names)
 	for _, v := range all {
-		err = errors.Join(err, s.Discard(ctx, v.Place, v.Name))
+		err = errors.Join(err, s.Discard(ctx, v.Location, v.Name))
 	}
 	return err
 }
 
 // Discard deletes a temporary volume, even if it is attached or still being copied. It succeeds if the volume is gone.
-func (s *Store) Discard(ctx context.Context, at inventory.Place, name string) error {
+func (s *Store) Discard(ctx context.Context, at inventory.Location, name string) error {
 	have, err := s.release(ctx, at, name)
 	if err == nil {
 		err = s.deleteCopy(ctx, at, have)
@@ -30,7 +30,7 @@ func (s *Store) Discard(ctx context.Context, at inventory.Place, name string) er
 }
 
 // release detaches a volume from its instances, and returns it.
-func (s *Store) release(ctx context.Context, at inventory.Place, name string) (*incus.StorageVolume, error) {
+func (s *Store) release(ctx context.Context, at inventory.Location, name string) (*incus.StorageVolume, error) {
 	have, _, err := s.at(at).GetStoragePoolVolume(ctx, at.Pool, name)
 	if err != nil {
 		return nil, err

@@ -34,7 +34,7 @@ type exchange struct {
 }
 
 // exchangeable reports whether the provider manages a volume, and can detach it from all that uses it.
-func (s *Store) exchangeable(ctx context.Context, place inventory.Place, volume string, managed bool) (bool, error) {
+func (s *Store) exchangeable(ctx context.Context, place inventory.Location, volume string, managed bool) (bool, error) {
 	have, _, err := s.at(place).GetStoragePoolVolume(ctx, place.Pool, volume)
 	if err != nil || !managed {
 		return false, err
@@ -47,7 +47,7 @@ func (s *Store) exchangeable(ctx context.Context, place inventory.Place, volume 
 
 // exchange replaces a volume with a clone of a snapshot. The clone is tagged as an incomplete copy, so that a later apply deletes it if the
 // exchange never begins.
-func (s *Store) exchange(ctx context.Context, place inventory.Place, volume string, from Source) error {
+func (s *Store) exchange(ctx context.Context, place inventory.Location, volume string, from Source) error {
 	at, pool := s.at(place), place.Pool
 	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
 	if err != nil {

@@ -136,7 +136,7 @@ func TreeAt(i *inventory.Instance, name string) (tree incus.FileTree, inside str
 	for device, mounted := range i.Mounts {
 		rest, below := strings.CutPrefix(name+"/", path.Clean(app.AsWritten(i.OwnDevices[device])["path"])+"/")
 		if rest = path.Join("/", rest); below && len(rest) < len(inside) {
-			tree, inside = incus.FileTree{Pool: mounted.Pool, Volume: mounted.Volume, Member: i.PlaceOf(device).Node}, rest
+			tree, inside = incus.FileTree{Pool: mounted.Pool, Volume: mounted.Volume, Member: i.LocationOf(device).Node}, rest
 		}
 	}
 	return tree, inside

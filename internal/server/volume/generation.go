@@ -143,7 +143,7 @@ func (s *Store) DeleteGeneration(ctx context.Context, i *inventory.Instance) err
 func (s *Store) DeleteCreatedFor(ctx context.Context, candidate *inventory.Instance) error {
 	run := candidate.FirstRun()
 	for device, mounted := range candidate.Mounts {
-		at := s.at(candidate.PlaceOf(device))
+		at := s.at(candidate.LocationOf(device))
 		have, _, err := at.GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
 		if errors.Is(err, incus.ErrNotFound) {
 			continue
@@ -222,8 +222,8 @@ func (s *Store) DeleteUnusedGenerations(ctx context.Context) error {
 		if v.Config[app.KeyPhase] != string(app.Candidate) || v.Config[app.KeyCopyOf] != "" || len(v.UsedBy) > 0 {
 			continue
 		}
-		if err := s.delete(ctx, s.at(v.Place), v.Pool, v.Name); err != nil && !errors.Is(err, incus.ErrInUse) {
-			s.Warn(leftBehind, "could not delete the unused volume %s in %s: %s. The next apply that changes the App deletes it.", v.Name, v.Place, err)
+		if err := s.delete(ctx, s.at(v.Location), v.Pool, v.Name); err != nil && !errors.Is(err, incus.ErrInUse) {
+			s.Warn(leftBehind, "could not delete the unused volume %s in %s: %s. The next apply that changes the App deletes it.", v.Name, v.Location, err)
 		}
 	}
 	return nil

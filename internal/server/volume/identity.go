@@ -90,7 +90,7 @@ func Untagged(config map[string]string) map[string]string {
 // SpareFor returns a Partial whose snapshots count as those of a volume.
 func SpareFor(v Stored, owner, suffix string) Partial {
 	config := inventory.Patched(Untagged(v.Config), map[string]string{spareKey: v.Name})
-	return Partial{Place: v.Place, Owner: owner, Final: withSuffix(v.Name, suffix), Config: config}
+	return Partial{Location: v.Location, Owner: owner, Final: withSuffix(v.Name, suffix), Config: config}
 }
 
 // WithData returns the volumes that have the present data of an owner, and of some Apps. See Named for pools.

@@ -23,7 +23,7 @@ const (
 // Stored is a volume on the server, with its location.
 type Stored struct {
 	incus.StorageVolume
-	inventory.Place
+	inventory.Location
 }
 
 // volumeKey identifies the replica and the configured volume that a stored volume belongs to.
@@ -77,7 +77,7 @@ func (s *Store) listAmong(ctx context.Context, mayBeOurs incus.Names) ([]Stored,
 func split(all []Stored) (data, rest []Stored) {
 	another := func(v Stored, matches func(other Stored) bool) bool {
 		return slices.ContainsFunc(all, func(other Stored) bool {
-			return other.key() == v.key() && (other.Name != v.Name || other.Place != v.Place) && matches(other)
+			return other.key() == v.key() && (other.Name != v.Name || other.Location != v.Location) && matches(other)
 		})
 	}
 	for _, v := range all {
@@ -86,10 +86,10 @@ func split(all []Stored) (data, rest []Stored) {
 		case copyOf != "" && phase == app.Copying:
 			obsolete = true
 		case copyOf != "" && phase == app.Candidate:
-			obsolete = another(v, func(o Stored) bool { return tag(o.Place) == copyOf && o.Config[app.KeyPhase] != string(app.Copying) })
+			obsolete = another(v, func(o Stored) bool { return tag(o.Location) == copyOf && o.Config[app.KeyPhase] != string(app.Copying) })
 		default:
 			obsolete = another(v, func(o Stored) bool {
-				return o.Config[app.KeyCopyOf] == tag(v.Place) && o.Config[app.KeyPhase] == string(app.Active) && o.Name == v.Name
+				return o.Config[app.KeyCopyOf] == tag(v.Location) && o.Config[app.KeyPhase] == string(app.Active) && o.Name == v.Name
 			})
 		}
 		if obsolete {
@@ -103,7 +103,7 @@ func split(all []Stored) (data, rest []Stored) {
 
 // Data returns where each of the replica's unshared volumes is stored, keyed by configured name. A volume can have several locations,
 // because the same name can exist in several pools or on several nodes.
-func (s *Set) Data(ctx context.Context) (map[string][]inventory.Place, error) {
+func (s *Set) Data(ctx context.Context) (map[string][]inventory.Location, error) {
 	own := s.Own()
 	if len(own) == 0 {
 		return nil, nil
@@ -113,7 +113,7 @@ func (s *Set) Data(ctx context.Context) (map[string][]inventory.Place, error) {
 		return nil, fmt.Errorf("could not find the data of replica %q: %w", s.Key, err)
 	}
 	data, _ := split(all)
-	found := map[string][]inventory.Place{}
+	found := map[string][]inventory.Location{}
 	for _, v := range own {
 		if v.Want.Existing != "" {
 			if found[v.Want.Name], err = s.store.findExisting(ctx, v); err != nil {
@@ -123,7 +123,7 @@ func (s *Set) Data(ctx context.Context) (map[string][]inventory.Place, error) {
 		}
 		for _, have := range data {
 			if have.Name == v.Name && s.store.owns(&have.StorageVolume, v) {
-				found[v.Want.Name] = append(found[v.Want.Name], have.Place)
+				found[v.Want.Name] = append(found[v.Want.Name], have.Location)
 			}
 		}
 	}
@@ -131,12 +131,12 @@ func (s *Set) Data(ctx context.Context) (map[string][]inventory.Place, error) {
 }
 
 // findExisting returns the locations of a volume configured with `existing`. In a local pool, several nodes can have a volume of that name.
-func (s *Store) findExisting(ctx context.Context, v Volume) ([]inventory.Place, error) {
+func (s *Store) findExisting(ctx context.Context, v Volume) ([]inventory.Location, error) {
 	all, err := s.Incus.GetStoragePoolVolumes(ctx, v.Pool, incus.Named(v.Name))
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return nil, fmt.Errorf("could not find volume %s in pool %q: %w", v.Name, v.Pool, err)
 	}
-	var places []inventory.Place
+	var places []inventory.Location
 	for _, one := range all {
 		places = append(places, placeOf(v.Pool, one.Location))
 	}
@@ -144,11 +144,11 @@ func (s *Store) findExisting(ctx context.Context, v Volume) ([]inventory.Place, 
 }
 
 // placeOf converts a volume's pool and location to a Place. Incus may report "none" instead of a node.
-func placeOf(pool, location string) inventory.Place {
+func placeOf(pool, location string) inventory.Location {
 	if location == "none" {
 		location = ""
 	}
-	return inventory.Place{Pool: pool, Node: location}
+	return inventory.Location{Pool: pool, Node: location}
 }
 
 // Orphans returns the names of unattached volumes that should have been deleted with the App (retain = false).
@@ -197,11 +197,11 @@ func (s *Store) DeleteAll(ctx context.Context, hasHeir bool) error {
 		if hasHeir {
 			continue
 		}
-		s.Warn(Kept, "volume %s in %s was kept with its data. A new resource with name = %q will use it again. To delete it, run `incus storage volume delete %s %s`. To have volumes deleted when their App is destroyed, set retain = false.", v.Name, v.Place, s.App, v.Pool, v.Name)
+		s.Warn(Kept, "volume %s in %s was kept with its data. A new resource with name = %q will use it again. To delete it, run `incus storage volume delete %s %s`. To have volumes deleted when their App is destroyed, set retain = false.", v.Name, v.Location, s.App, v.Pool, v.Name)
 	}
 	for _, v := range rest {
-		if err := s.deleteCopy(ctx, v.Place, &v.StorageVolume); err != nil {
-			return fmt.Errorf("could not delete volume %s in %s: %w", v.Name, v.Place, err)
+		if err := s.deleteCopy(ctx, v.Location, &v.StorageVolume); err != nil {
+			return fmt.Errorf("could not delete volume %s in %s: %w", v.Name, v.Location, err)
 		}
 	}
 	return nil
@@ -224,11 +224,11 @@ func (s *Store) SettleCopies(ctx context.Context, a inventory.App) error {
 		}
 		phase := app.Candidate
 		for device, mounted := range replica.Active.Mounts {
-			if mounted.Volume == v.Name && replica.Active.PlaceOf(device) == v.Place {
+			if mounted.Volume == v.Name && replica.Active.LocationOf(device) == v.Location {
 				phase = app.Active
 			}
 		}
-		if err := s.setPhase(ctx, s.at(v.Place), v.Pool, v.Name, phase); err != nil {
+		if err := s.setPhase(ctx, s.at(v.Location), v.Pool, v.Name, phase); err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,7 @@ func (s *Store) EndMove(ctx context.Context, all []Judged) error {
 				continue
 			}
 			if err := step.do(s, ctx, v.Stored); err != nil {
-				return fmt.Errorf("volume %s in %s: %w", v.Name, v.Place, err)
+				return fmt.Errorf("volume %s in %s: %w", v.Name, v.Location, err)
 			}
 		}
 	}
@@ -35,7 +35,7 @@ func (s *Store) tagAsLeft(ctx context.Context, v Stored) error { return s.tagMov
 func (s *Store) removeMoveTag(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, "") }
 
 func (s *Store) deleteShadow(ctx context.Context, v Stored) error {
-	return s.Discard(ctx, v.Place, v.Name)
+	return s.Discard(ctx, v.Location, v.Name)
 }
 
 func (s *Store) setDivergedAside(ctx context.Context, v Stored) error {
@@ -43,16 +43,16 @@ func (s *Store) setDivergedAside(ctx context.Context, v Stored) error {
 }
 
 func (s *Store) tagMove(ctx context.Context, v Stored, value string) error {
-	return s.setTags(ctx, s.at(v.Place), v.Pool, v.Name, map[string]string{app.KeyMove: value})
+	return s.setTags(ctx, s.at(v.Location), v.Pool, v.Name, map[string]string{app.KeyMove: value})
 }
 
 // SetAside gives a shadow a name and tags with which it belongs to nothing, and tells the user why.
 func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
 	name := s.spareName("old-" + v.Name)
-	if _, err := s.release(ctx, v.Place, v.Name); err != nil {
+	if _, err := s.release(ctx, v.Location, v.Name); err != nil {
 		return err
 	}
-	if err := s.at(v.Place).RenameStoragePoolVolume(ctx, v.Pool, v.Name, name); err != nil {
+	if err := s.at(v.Location).RenameStoragePoolVolume(ctx, v.Pool, v.Name, name); err != nil {
 		return err
 	}
 	s.Warn(Kept, "volume %s on node %s is kept as %s: %s. To delete it, run `incus storage volume delete %s %[3]s --target %[2]s`.",
@@ -63,7 +63,7 @@ func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
 			removed[key] = ""
 		}
 	}
-	return s.setTags(ctx, s.at(v.Place), v.Pool, name, removed)
+	return s.setTags(ctx, s.at(v.Location), v.Pool, name, removed)
 }
 
 // Retire sets the volumes of an abandoned copy aside, and deletes those that have no data of their own.
@@ -79,12 +79,12 @@ func (s *Store) Retire(ctx context.Context, a inventory.Abandoned) error {
 		}
 		for _, v := range slices.DeleteFunc(all, func(v Stored) bool { return !a.HasVolume(v.Name, v.Node) }) {
 			if v.isLog() || v.Config[app.KeyMove] == ahead {
-				err = s.Discard(ctx, v.Place, v.Name)
+				err = s.Discard(ctx, v.Location, v.Name)
 			} else {
 				err = s.SetAside(ctx, v, "it has what was written there before the stack started elsewhere, and while that node was cut off")
 			}
 			if err != nil {
-				return fmt.Errorf("volume %s in %s: %w", v.Name, v.Place, err)
+				return fmt.Errorf("volume %s in %s: %w", v.Name, v.Location, err)
 			}
 		}
 	}

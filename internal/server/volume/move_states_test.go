@@ -13,7 +13,7 @@ import (
 // stored reads a volume such as "web-0-data pool=fast node=m1 phase=active used". Any other key is a tag, and the pool is "default" without one.
 func stored(text string) Stored {
 	words := strings.Fields(text)
-	v := Stored{StorageVolume: incus.StorageVolume{Name: words[0], Config: map[string]string{}}, Place: inventory.Place{Pool: "default"}}
+	v := Stored{StorageVolume: incus.StorageVolume{Name: words[0], Config: map[string]string{}}, Location: inventory.Location{Pool: "default"}}
 	for _, word := range words[1:] {
 		switch key, value, _ := strings.Cut(word, "="); key {
 		case "pool":
@@ -100,7 +100,7 @@ func TestWhichVolumeOfAnAppIsALeftover(t *testing.T) {
 	} {
 		v := stored(c.volume)
 		_, rest := split([]Stored{v, stored(c.other)})
-		if got := slices.ContainsFunc(rest, func(one Stored) bool { return one.Name == v.Name && one.Place == v.Place }); got != c.leftover {
+		if got := slices.ContainsFunc(rest, func(one Stored) bool { return one.Name == v.Name && one.Location == v.Location }); got != c.leftover {
 			t.Errorf("%s: it is a leftover: %t", c.what, got)
 		}
 	}

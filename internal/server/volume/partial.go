@@ -29,7 +29,7 @@ func partialsOf(owner string) string {
 
 // Partial is a volume that is being filled.
 type Partial struct {
-	inventory.Place
+	inventory.Location
 	Owner  string // whose DeletePartials finds it
 	Final  string // its name when it is complete
 	Config map[string]string
@@ -37,9 +37,9 @@ type Partial struct {
 }
 
 // PartialOf returns the Partial for an import into a common volume.
-func (s *Store) PartialOf(v renderer.Volume, at inventory.Place) Partial {
+func (s *Store) PartialOf(v renderer.Volume, at inventory.Location) Partial {
 	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run})
-	return Partial{Place: at, Owner: v.Common.Owner, Final: v.Common.Name(), Config: config}
+	return Partial{Location: at, Owner: v.Common.Owner, Final: v.Common.Name(), Config: config}
 }
 
 // Name returns its present name.
@@ -58,7 +58,7 @@ func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (
 	}()
 	for _, p := range all {
 		if err := s.createPartial(ctx, p); err != nil {
-			return fmt.Errorf("could not create volume %s in %s: %w", p.Final, p.Place, err)
+			return fmt.Errorf("could not create volume %s in %s: %w", p.Final, p.Location, err)
 		}
 	}
 	if err := fill(); err != nil {
@@ -74,9 +74,9 @@ func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (
 
 func (s *Store) abandon(ctx context.Context, p Partial) error {
 	if p.Source == "" {
-		return s.Discard(ctx, p.Place, p.Name())
+		return s.Discard(ctx, p.Location, p.Name())
 	}
-	_, err := s.release(ctx, p.Place, p.Name())
+	_, err := s.release(ctx, p.Location, p.Name())
 	_, err = retry.Gone(err)
 	return err
 }
@@ -93,7 +93,7 @@ func (s *Store) Begun(ctx context.Context, p Partial) (bool, error) {
 	if p.Source == "" {
 		return false, nil
 	}
-	have, _, err := s.at(p.Place).GetStoragePoolVolume(ctx, p.Pool, p.Name())
+	have, _, err := s.at(p.Location).GetStoragePoolVolume(ctx, p.Pool, p.Name())
 	if err != nil {
 		_, err = retry.Gone(err)
 		return false, err
@@ -107,9 +107,9 @@ func (s *Store) createPartial(ctx context.Context, p Partial) error {
 	case err != nil:
 		return err
 	case begun: // it may have been too small
-		return s.setTags(ctx, s.at(p.Place), p.Pool, p.Name(), map[string]string{"size": p.Config["size"]})
+		return s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), map[string]string{"size": p.Config["size"]})
 	case p.Source != "":
-		if err := s.Discard(ctx, p.Place, p.Name()); err != nil {
+		if err := s.Discard(ctx, p.Location, p.Name()); err != nil {
 			return err
 		}
 	}
@@ -119,17 +119,17 @@ func (s *Store) createPartial(ctx context.Context, p Partial) error {
 	}
 	config := inventory.Patched(Untagged(p.Config), map[string]string{"initial.mode": "0755"})
 	excludeSnapshotsFromSize(config, fleet.Find(pools, p.Pool))
-	return s.at(p.Place).CreateStoragePoolVolume(ctx, p.Pool, incus.StorageVolume{Name: p.Name(), Description: p.description(), Config: config})
+	return s.at(p.Location).CreateStoragePoolVolume(ctx, p.Pool, incus.StorageVolume{Name: p.Name(), Description: p.description(), Config: config})
 }
 
 func (s *Store) complete(ctx context.Context, p Partial) error {
-	if _, err := s.release(ctx, p.Place, p.Name()); err != nil {
+	if _, err := s.release(ctx, p.Location, p.Name()); err != nil {
 		return err
 	}
-	if err := s.setTags(ctx, s.at(p.Place), p.Pool, p.Name(), p.Config); err != nil {
+	if err := s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), p.Config); err != nil {
 		return err
 	}
-	return s.at(p.Place).RenameStoragePoolVolume(ctx, p.Pool, p.Name(), p.Final)
+	return s.at(p.Location).RenameStoragePoolVolume(ctx, p.Pool, p.Name(), p.Final)
 }
 
 // DeletePartials deletes the volumes that FillAll has not completed for an owner.
@@ -142,7 +142,7 @@ func IsPartialOf(owner, name string) bool { return strings.HasPrefix(name, parti
 
 // Copied removes the phase app.Copying, with which the deletion of a volume waits for all copies of the server.
 func (s *Store) Copied(ctx context.Context, p Partial) error {
-	return s.setTags(ctx, s.at(p.Place), p.Pool, p.Name(), map[string]string{app.KeyPhase: ""})
+	return s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), map[string]string{app.KeyPhase: ""})
 }
 
 // IsPartial reports whether a volume belongs to any Partial.

@@ -62,13 +62,13 @@ func (s *Set) Stored() []Placed {
 func (s *Store) Owned(ctx context.Context, i *inventory.Instance) (map[string]Stored, error) {
 	all := map[string]Stored{}
 	for device, mounted := range i.Mounts {
-		have, _, err := s.at(i.PlaceOf(device)).GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
+		have, _, err := s.at(i.LocationOf(device)).GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
 		switch {
 		case errors.Is(err, incus.ErrNotFound):
 		case err != nil:
 			return nil, fmt.Errorf("could not read volume %s of %s: %w", mounted.Volume, i.Name, err)
 		case have.Config[app.KeyApp] == "", have.Config[app.KeyApp] == i.Tags.App && app.Current(have.Config)[app.KeyReplica] == i.Tags.Replica:
-			all[device] = Stored{*have, i.PlaceOf(device)}
+			all[device] = Stored{*have, i.LocationOf(device)}
 		}
 	}
 	return all, nil
@@ -90,7 +90,7 @@ type Source struct {
 
 // Return restores a volume and keeps all later snapshots. If the pool can't do that in place, and if managed is set, it exchanges the
 // volume for a clone of the snapshot. No running instance may use the volume.
-func (s *Store) Return(ctx context.Context, place inventory.Place, volume string, from Source, managed bool) error {
+func (s *Store) Return(ctx context.Context, place inventory.Location, volume string, from Source, managed bool) error {
 	at := s.at(place)
 	s.Log(ctx, "restore volume "+volume+" from snapshot "+from.Snapshot, nil)
 	err := s.despiteSize(ctx, at, place.Pool, volume, func() error {
@@ -117,7 +117,7 @@ func (s *Store) Return(ctx context.Context, place inventory.Place, volume string
 }
 
 // CloneSnapshot creates a volume with the data of a snapshot, in the same pool.
-func (s *Store) CloneSnapshot(ctx context.Context, place inventory.Place, from Source, clone incus.StorageVolume) error {
+func (s *Store) CloneSnapshot(ctx context.Context, place inventory.Location, from Source, clone incus.StorageVolume) error {
 	all, err := s.at(place).GetStoragePoolVolumeSnapshots(ctx, place.Pool, from.Holder)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (s *Store) copyInPool(ctx context.Context, node string, from incus.StorageV
 	} else {
 		node = ""
 	}
-	op, err := s.at(inventory.Place{Node: node}).CopyStoragePoolVolume(ctx, from.Pool, from, to)
+	op, err := s.at(inventory.Location{Node: node}).CopyStoragePoolVolume(ctx, from.Pool, from, to)
 	if err != nil {
 		return err
 	}

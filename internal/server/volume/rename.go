@@ -16,9 +16,9 @@ func (s *Store) Rename(ctx context.Context, v Stored, name string, tags map[stri
 		}
 
 		// Incus 7.0 doesn't stop the file server of a volume for this, and some drivers can't rename what that has mounted.
-		err := s.at(v.Place).RenameStoragePoolVolume(ctx, v.Pool, v.Name, name)
+		err := s.at(v.Location).RenameStoragePoolVolume(ctx, v.Pool, v.Name, name)
 		if err != nil && s.Clock.Sleep(ctx, incus.FileServerExit) == nil {
-			err = s.at(v.Place).RenameStoragePoolVolume(ctx, v.Pool, v.Name, name)
+			err = s.at(v.Location).RenameStoragePoolVolume(ctx, v.Pool, v.Name, name)
 		}
 		if err != nil {
 			return err

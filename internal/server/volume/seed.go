@@ -47,9 +47,9 @@ func (s *Set) seedNode() (node string) {
 
 // cloneSeed creates a volume with the data of a seed. config has its tags.
 func (s *Set) cloneSeed(ctx context.Context, seed Stored, v Volume, clone incus.StorageVolume) error {
-	if at := s.place(v); at != seed.Place {
+	if at := s.place(v); at != seed.Location {
 		return fmt.Errorf("%w: its earlier data is in %s, but the replica needs it in %s. Return with the pools and nodes of that time",
-			inventory.ErrRefused, seed.Place, at)
+			inventory.ErrRefused, seed.Location, at)
 	}
 
 	config := Untagged(seed.Config)
@@ -77,7 +77,7 @@ func (s *Store) Activate(ctx context.Context, i *inventory.Instance) error {
 	owned, err := s.Owned(ctx, i)
 	for _, v := range owned {
 		if err == nil && v.Config[app.KeyPhase] != "" {
-			err = s.setPhase(ctx, s.at(v.Place), v.Pool, v.Name, app.Active)
+			err = s.setPhase(ctx, s.at(v.Location), v.Pool, v.Name, app.Active)
 		}
 	}
 	return err

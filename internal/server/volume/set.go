@@ -115,10 +115,10 @@ func (s *Set) name(v renderer.Volume) string {
 func (s *Set) here() Incus { return s.store.on(s.Node) }
 
 // place returns where v will be stored after this apply.
-func (s *Set) place(v Volume) inventory.Place {
+func (s *Set) place(v Volume) inventory.Location {
 	if s.Stays && s.Current != nil {
 		if mounted, there := s.Current.Mounts[v.Want.Name]; there && mounted.Volume == v.Name {
-			return s.Current.PlaceOf(v.Want.Name)
+			return s.Current.LocationOf(v.Want.Name)
 		}
 	}
 	return s.store.place(s.Node, v.Pool)

@@ -44,7 +44,7 @@ func (s *Set) CheckSizes(ctx context.Context) ([]inventory.Problem, error) {
 		if mounted := s.Current.Mounts[v.Want.Name]; v.Want.Size == "" || mounted.Volume != v.Name || mounted.Pool != v.Pool {
 			continue
 		}
-		have, _, err := s.store.at(s.Current.PlaceOf(v.Want.Name)).GetStoragePoolVolume(ctx, v.Pool, v.Name)
+		have, _, err := s.store.at(s.Current.LocationOf(v.Want.Name)).GetStoragePoolVolume(ctx, v.Pool, v.Name)
 		if errors.Is(err, incus.ErrNotFound) {
 			continue
 		}
@@ -65,10 +65,10 @@ func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []
 	add := func(notice, format string, args ...any) {
 		all = append(all, inventory.Problem{WarningTitle: notice, Err: fmt.Errorf(format, args...)})
 	}
-	needed := map[inventory.Place]uint64{}
+	needed := map[inventory.Location]uint64{}
 	for _, v := range s.Own() {
 		pool := fleet.Find(s.store.Pools, v.Pool)
-		from := s.Current.PlaceOf(v.Want.Name)
+		from := s.Current.LocationOf(v.Want.Name)
 		moved := moves(v.Want.Name)
 		if s.Current.Mounts[v.Want.Name].Volume != v.Name || (!moved && pool.Driver != "dir") {
 			continue

@@ -70,7 +70,7 @@ func deleteSnapshot(ctx context.Context, at Incus, pool, volume, name string) er
 }
 
 // TakeSnapshot takes a snapshot of a volume, unless the volume has a snapshot of that name.
-func (s *Store) TakeSnapshot(ctx context.Context, at inventory.Place, volume, name string) error {
+func (s *Store) TakeSnapshot(ctx context.Context, at inventory.Location, volume, name string) error {
 	if err := takeSnapshot(ctx, s.at(at), at.Pool, volume, name); err != nil && !errors.Is(err, incus.ErrAlreadyExists) {
 		return fmt.Errorf("could not take a snapshot of volume %s: %w", volume, err)
 	}
@@ -78,6 +78,6 @@ func (s *Store) TakeSnapshot(ctx context.Context, at inventory.Place, volume, na
 }
 
 // DeleteSnapshot deletes a snapshot. It succeeds if the snapshot is already gone.
-func (s *Store) DeleteSnapshot(ctx context.Context, at inventory.Place, volume, name string) error {
+func (s *Store) DeleteSnapshot(ctx context.Context, at inventory.Location, volume, name string) error {
 	return deleteSnapshot(ctx, s.at(at), at.Pool, volume, name)
 }

@@ -14,13 +14,13 @@ import (
 
 // Sources returns the previous location of each volume that moved to another pool or node. An interrupted apply may have detached the
 // volumes from the old instance, so Sources also checks the devices saved in app.KeyHeld.
-func (s *Set) Sources(old *inventory.Instance) map[string]inventory.Place {
+func (s *Set) Sources(old *inventory.Instance) map[string]inventory.Location {
 	mounts := map[string]inventory.Mount{}
 	maps.Copy(mounts, old.Mounts)
 	if held, there, err := inventory.SuspensionOf(&incus.Instance{Name: old.Name, Config: old.Config}); there && err == nil {
 		maps.Copy(mounts, inventory.MountsOf(held.Devices))
 	}
-	sources := map[string]inventory.Place{}
+	sources := map[string]inventory.Location{}
 	for _, v := range s.movable() {
 		mounted, there := mounts[v.Want.Name]
 		if !there || mounted.Volume != v.Name {
@@ -34,7 +34,7 @@ func (s *Set) Sources(old *inventory.Instance) map[string]inventory.Place {
 }
 
 // DeleteSources deletes the volumes from which the replica's data was copied. The caller must have detached them from all instances.
-func (s *Set) DeleteSources(ctx context.Context, sources map[string]inventory.Place) error {
+func (s *Set) DeleteSources(ctx context.Context, sources map[string]inventory.Location) error {
 	for _, v := range s.Own() {
 		from, there := sources[v.Want.Name]
 		if !there {
@@ -49,7 +49,7 @@ func (s *Set) DeleteSources(ctx context.Context, sources map[string]inventory.Pl
 
 // deleteSource deletes the original of a moved volume. It keeps the original if it is in use, or if the volume at the destination isn't
 // tagged as its copy.
-func (s *Set) deleteSource(ctx context.Context, v Volume, from, to inventory.Place) error {
+func (s *Set) deleteSource(ctx context.Context, v Volume, from, to inventory.Location) error {
 	store := s.store
 	now, etag, err := store.at(to).GetStoragePoolVolume(ctx, to.Pool, v.Name)
 	if errors.Is(err, incus.ErrNotFound) || err == nil && now.Config[app.KeyCopyOf] != tag(from) {
@@ -102,8 +102,8 @@ func (s *Store) sweepCopies(ctx context.Context, unneeded func(Stored) bool) err
 		if v.Config[app.KeyCopyOf] == "" || len(v.UsedBy) > 0 || !unneeded(v) {
 			continue
 		}
-		if err := s.deleteCopy(ctx, v.Place, &v.StorageVolume); err != nil && !errors.Is(err, incus.ErrInUse) {
-			s.warnCopy(v.Name, v.Place, err)
+		if err := s.deleteCopy(ctx, v.Location, &v.StorageVolume); err != nil && !errors.Is(err, incus.ErrInUse) {
+			s.warnCopy(v.Name, v.Location, err)
 		}
 	}
 	return nil
@@ -112,6 +112,6 @@ func (s *Store) sweepCopies(ctx context.Context, unneeded func(Stored) bool) err
 // hasElsewhere reports whether stored is a duplicate: the replica uses the same volume under a different name or in a different location.
 func (s *Set) hasElsewhere(stored Stored) bool {
 	return slices.ContainsFunc(s.Own(), func(v Volume) bool {
-		return stored.key() == volumeKey{s.Key, v.Want.Name} && (v.Name != stored.Name || s.place(v) != stored.Place)
+		return stored.key() == volumeKey{s.Key, v.Want.Name} && (v.Name != stored.Name || s.place(v) != stored.Location)
 	})
 }

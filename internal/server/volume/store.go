@@ -102,7 +102,7 @@ func StoreOf(env Env, project string, a inventory.App) *Store {
 }
 
 // at returns a client for accessing the volumes at p.
-func (s *Store) at(p inventory.Place) Incus {
+func (s *Store) at(p inventory.Location) Incus {
 	if p.Node == "" {
 		return s.Incus
 	}
@@ -118,11 +118,11 @@ func (s *Store) on(node string) Incus {
 }
 
 // place returns the location of a volume in pool. The location includes node only if the pool is local.
-func (s *Store) place(node, pool string) inventory.Place {
+func (s *Store) place(node, pool string) inventory.Location {
 	if fleet.ReachOf(s.Pools, pool) == fleet.Local {
-		return inventory.Place{Pool: pool, Node: node}
+		return inventory.Location{Pool: pool, Node: node}
 	}
-	return inventory.Place{Pool: pool}
+	return inventory.Location{Pool: pool}
 }
 
 func (s *Store) owns(have *incus.StorageVolume, v Volume) bool {
@@ -148,7 +148,7 @@ func (s *Store) delete(ctx context.Context, at Incus, pool, name string) error {
 // deleteCopy deletes a volume that may be an incomplete copy. A copy in progress can't be cancelled, and deleting its volume would leave
 // files behind (see CopyStoragePoolVolume). The server doesn't report which volume it is copying, so deleteCopy waits for all copy
 // operations in the project.
-func (s *Store) deleteCopy(ctx context.Context, at inventory.Place, copied *incus.StorageVolume) error {
+func (s *Store) deleteCopy(ctx context.Context, at inventory.Location, copied *incus.StorageVolume) error {
 	for deadline := s.Clock.Now().Add(retry.DeleteTimeout); copied.Config[app.KeyPhase] == string(app.Copying) || copied.Config[app.KeyMove] == ahead; {
 		tasks, err := s.Incus.GetOperations(ctx)
 		if err != nil {
@@ -173,7 +173,7 @@ func (s *Store) deleteCopy(ctx context.Context, at inventory.Place, copied *incu
 
 // Usage returns how many bytes a volume contains; -1 if its pool doesn't report that. In a cluster, each node reports only the
 // usage of its own volumes (Incus 6.0.4).
-func (s *Store) Usage(ctx context.Context, at inventory.Place, name string) int64 {
+func (s *Store) Usage(ctx context.Context, at inventory.Location, name string) int64 {
 	state, err := s.at(at).GetStoragePoolVolumeState(ctx, at.Pool, name)
 	if err != nil || state.Usage == nil {
 		return -1

@@ -27,9 +27,9 @@ func (s *Store) TransferTo(ctx context.Context, stack, node string, volumes []St
 	store := &Store{Env: s.Env, Project: s.Project, Cluster: true, CopiesAhead: true, Pools: pools} // each Incus that runs stacks copies ahead
 	set := store.Of(Replica{Node: node})
 	for _, v := range volumes {
-		to := inventory.Place{Pool: v.Pool, Node: node}
+		to := inventory.Location{Pool: v.Pool, Node: node}
 		clone := Partial{Owner: stack, Final: v.Name}.Name()
-		set.copies = append(set.copies, &dataCopy{Volume: Volume{Name: v.Name, Pool: v.Pool}, from: v.Place, to: to, inPlace: true, clone: clone})
+		set.copies = append(set.copies, &dataCopy{Volume: Volume{Name: v.Name, Pool: v.Pool}, from: v.Location, to: to, inPlace: true, clone: clone})
 	}
 	return &Transfer{set}, nil
 }

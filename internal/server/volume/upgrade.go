@@ -100,7 +100,7 @@ func (s *Store) DeleteClones(ctx context.Context, old *inventory.Instance) error
 		if err := v.checkUnpromoted(); err != nil {
 			return err
 		}
-		if err := s.deleteCopy(ctx, v.Place, &v.StorageVolume); err != nil {
+		if err := s.deleteCopy(ctx, v.Location, &v.StorageVolume); err != nil {
 			return err
 		}
 	}
@@ -112,7 +112,7 @@ func (s *Store) DiscardClones(ctx context.Context, old *inventory.Instance) erro
 	clones, err := s.clonesOf(ctx, old)
 	for _, v := range clones {
 		if err == nil && v.checkUnpromoted() == nil {
-			err = s.setTags(ctx, s.at(v.Place), v.Pool, v.Name, map[string]string{app.KeyRetain: "false"})
+			err = s.setTags(ctx, s.at(v.Location), v.Pool, v.Name, map[string]string{app.KeyRetain: "false"})
 		}
 	}
 	return err
@@ -124,7 +124,7 @@ func (v Stored) checkUnpromoted() error {
 		return nil
 	}
 	return fmt.Errorf("volume %s in %s contains upgraded data that clients may have changed. To continue with the old data, delete that volume. "+
-		"To continue with the upgraded data, delete the App's instances and the volumes of all other replicas, then apply the new version", v.Name, v.Place)
+		"To continue with the upgraded data, delete the App's instances and the volumes of all other replicas, then apply the new version", v.Name, v.Location)
 }
 
 // KeepReplaced tags the volumes of an instance as the data of an old major version, and returns their names.
@@ -137,7 +137,7 @@ func (s *Store) KeepReplaced(ctx context.Context, old *inventory.Instance) ([]st
 	for _, v := range clones {
 		name := v.Config[app.KeyUpgradeOf]
 		tags := map[string]string{app.KeyReplacedAt: s.Clock.Now().UTC().Format(time.RFC3339), app.KeyVersion: old.Tags.Version}
-		if err := s.setTags(ctx, s.at(v.Place), v.Pool, name, tags); err != nil {
+		if err := s.setTags(ctx, s.at(v.Location), v.Pool, name, tags); err != nil {
 			return nil, err
 		}
 		names = append(names, name)
@@ -164,7 +164,7 @@ func (s *Store) DiscardDuplicates(ctx context.Context, i, writer *inventory.Inst
 		if v.Name != i.VolumeAt(device) || v.Node != "" && v.Node != i.Node || v.Pool != i.Mounts[device].Pool || kept == "" || kept == v.Name {
 			continue
 		}
-		if err := s.setTags(ctx, s.at(v.Place), v.Pool, v.Name, map[string]string{app.KeyPhase: string(app.Candidate), app.KeyRetain: "false"}); err != nil {
+		if err := s.setTags(ctx, s.at(v.Location), v.Pool, v.Name, map[string]string{app.KeyPhase: string(app.Candidate), app.KeyRetain: "false"}); err != nil {
 			return err
 		}
 	}
@@ -181,10 +181,10 @@ func (s *Store) DeleteReplaced(ctx context.Context, before time.Time) error {
 		switch at, invalid := time.Parse(time.RFC3339, v.Config[app.KeyReplacedAt]); {
 		case invalid != nil:
 		case len(v.UsedBy) > 0:
-			err = s.setTags(ctx, s.at(v.Place), v.Pool, v.Name, map[string]string{app.KeyReplacedAt: "", app.KeyVersion: ""})
+			err = s.setTags(ctx, s.at(v.Location), v.Pool, v.Name, map[string]string{app.KeyReplacedAt: "", app.KeyVersion: ""})
 		case at.Before(before):
 			s.Log(ctx, "delete the data of an old major version", map[string]any{"volume": v.Name})
-			err = s.delete(ctx, s.at(v.Place), v.Pool, v.Name)
+			err = s.delete(ctx, s.at(v.Location), v.Pool, v.Name)
 		}
 		if err != nil {
 			return err

@@ -19,7 +19,7 @@ const upgradeRoom = 128 << 20
 
 // CheckUpgradeSpace returns an error if the primary's volume or its pool is too small for a major upgrade. It checks only the minimum. The
 // trial upgrade later shows whether more space is needed, for example for indexes.
-func (s *Store) CheckUpgradeSpace(ctx context.Context, writer renderer.Writer, at inventory.Place) error {
+func (s *Store) CheckUpgradeSpace(ctx context.Context, writer renderer.Writer, at inventory.Location) error {
 	need := writer.Bytes + upgradeRoom
 	if size, err := humanize.ParseBytes(writer.Volume.Size); err == nil && size < need {
 		return fmt.Errorf("volume %q needs at least %s, but its size is %s. Increase the volume's size", writer.Volume.Name, humanize.IBytes(need), writer.Volume.Size)

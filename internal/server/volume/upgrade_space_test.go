@@ -38,7 +38,7 @@ func TestMajorUpgradeNeedsSpace(t *testing.T) {
 	} {
 		s := Store{Env: Env{Incus: tc.free}, Pools: []fleet.Pool{{Name: "other", Driver: "btrfs"}, {Name: "fast", Driver: tc.driver}}}
 		writer := renderer.Writer{Volume: renderer.Volume{Name: "data", Size: tc.size}, Bytes: 1 << 30}
-		if err := s.CheckUpgradeSpace(t.Context(), writer, inventory.Place{Pool: "fast"}); !strings.Contains(fmt.Sprint(err), tc.want) {
+		if err := s.CheckUpgradeSpace(t.Context(), writer, inventory.Location{Pool: "fast"}); !strings.Contains(fmt.Sprint(err), tc.want) {
 			t.Errorf("%+v: got %v", tc, err)
 		}
 	}

@@ -45,7 +45,7 @@ func spareOf(volume string, config map[string]string) incus.StorageVolumePut {
 }
 
 // Blocks reports whether a new snapshot of a volume would keep Return from restoring an earlier one.
-func (s *Store) Blocks(ctx context.Context, place inventory.Place, volume string, managed bool) (bool, error) {
+func (s *Store) Blocks(ctx context.Context, place inventory.Location, volume string, managed bool) (bool, error) {
 	if blocks, err := s.restoresOnlyLatest(ctx, place.Pool); err != nil || !blocks {
 		return false, err
 	}
@@ -54,7 +54,7 @@ func (s *Store) Blocks(ctx context.Context, place inventory.Place, volume string
 }
 
 // MoveSnapshot moves a snapshot to a new spare volume, and returns the name of that volume. It copies all data: a clone would depend on the snapshot.
-func (s *Store) MoveSnapshot(ctx context.Context, place inventory.Place, volume, snapshot string) (string, error) {
+func (s *Store) MoveSnapshot(ctx context.Context, place inventory.Location, volume, snapshot string) (string, error) {
 	at, name := s.at(place), s.spareName(volume)
 	have, _, err := at.GetStoragePoolVolume(ctx, place.Pool, volume)
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *Store) MoveSnapshot(ctx context.Context, place inventory.Place, volume,
 }
 
 // blockers returns the later snapshots that keep the pool from restoring a snapshot. With zfs.remove_snapshots, it would delete them.
-func (s *Store) blockers(ctx context.Context, place inventory.Place, volume, snapshot string) ([]string, error) {
+func (s *Store) blockers(ctx context.Context, place inventory.Location, volume, snapshot string) ([]string, error) {
 	all, err := snapshotNames(ctx, s.at(place), place.Pool, volume)
 	later := all[slices.Index(all, snapshot)+1:]
 	if err != nil || len(later) == 0 {

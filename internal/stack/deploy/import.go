@@ -64,7 +64,7 @@ func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.W
 		if i.Exists {
 			continue
 		}
-		p := e.Volumes(nil).PartialOf(i.Volume, inventory.Place{Pool: cmp.Or(i.Volume.Common.Pool, at.Root()["pool"]), Node: at.Node})
+		p := e.Volumes(nil).PartialOf(i.Volume, inventory.Location{Pool: cmp.Or(i.Volume.Common.Pool, at.Root()["pool"]), Node: at.Node})
 		p.Config[app.KeyImported] = s.originOf(e, p.Final)
 		if i.Stopped {
 			p.Config[app.KeyImporting] = "true"

@@ -44,7 +44,7 @@ func (m Move) Check(ctx context.Context, e *rollout.Engine, to string, offline [
 		}
 
 		name := v.Name
-		if used := store.Usage(ctx, v.Place, v.Name); used >= 0 {
+		if used := store.Usage(ctx, v.Location, v.Name); used >= 0 {
 			sizes[v.Pool] += uint64(used)
 			name += " (" + humanize.IBytes(uint64(used)) + ")"
 		}

@@ -16,7 +16,7 @@ import (
 func db(node string, state volume.MoveState) volume.Judged {
 	v := volume.Judged{State: state}
 	v.Name = "shop-db"
-	v.Place = inventory.Place{Pool: "default", Node: node}
+	v.Location = inventory.Location{Pool: "default", Node: node}
 	return v
 }
 

@@ -210,7 +210,7 @@ func (m *Monitor) lookAtPools(ctx context.Context, pools []restore.Gauge, s sigh
 
 // readGauges reads the pools that have a disk of an instance.
 func (m *Monitor) readGauges(ctx context.Context, p project, s sight) (all []restore.Gauge) {
-	isRead := map[inventory.Place]bool{}
+	isRead := map[inventory.Location]bool{}
 	for _, raw := range p.Instances {
 		for _, at := range restore.PoolsOf(raw.ExpandedDevices, backup.Agent{Instance: raw}.Node()) {
 			if isRead[at] {
