@@ -91,12 +91,12 @@ func Restarts(ctx context.Context, server Incus, i *inventory.Instance) (runs []
 }
 
 func keepsCrashing(starts []time.Time, running bool, now time.Time) bool {
-	calm, crashes := CalmAt(starts)
+	calm, crashes := CrashLoopEnd(starts)
 	return crashes && (!running || !now.After(calm))
 }
 
-// CalmAt reports whether an instance with some restarts keeps crashing, and returns until when it has to run for that to be over.
-func CalmAt(starts []time.Time) (calm time.Time, crashes bool) {
+// CrashLoopEnd reports whether an instance with some restarts keeps crashing, and returns until when it has to run for that to be over.
+func CrashLoopEnd(starts []time.Time) (calm time.Time, crashes bool) {
 	if len(starts) < restarts {
 		return time.Time{}, false
 	}

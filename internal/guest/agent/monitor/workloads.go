@@ -223,7 +223,7 @@ func (m *Monitor) keepsCrashing(ctx context.Context, subject string, i *inventor
 	}
 	m.starts[subject] = starts{i.Created, last, known.restarts}
 
-	until, crashes := logs.CalmAt(known.restarts)
+	until, crashes := logs.CrashLoopEnd(known.restarts)
 	if crashes {
 		calm = until.Sub(last)
 	} else if open := m.ledger.Open[subject]; open.Kind == crashing && !byApply && (isSame || !isKnown) { // the monitor itself was restarted
