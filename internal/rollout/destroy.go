@@ -175,7 +175,7 @@ func (d *destruction) undoLeftovers(ctx context.Context) error {
 	}
 	for _, key := range d.app.Keys() {
 		u := undo{scope: d.scope, set: d.volumes.Of(volume.Replica{Key: key})}
-		fate := func(*inventory.Instance) plan.Fate { return plan.Destroyed }
+		fate := func(*inventory.Instance) plan.Disposition { return plan.Destroyed }
 		for _, u := range leftoverUndos(u, plan.Plan{}, plan.Removal(key, d.app.Replicas[key]), fate) {
 			if err := u.takeRest(ctx); err != nil {
 				return err

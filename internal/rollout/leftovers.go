@@ -38,7 +38,7 @@ func undoLeftovers(r *run, ctx context.Context) error {
 
 func (r *run) findLeftovers() {
 	for _, rep := range r.replicas {
-		fate := func(candidate *inventory.Instance) plan.Fate {
+		fate := func(candidate *inventory.Instance) plan.Disposition {
 			if fate := r.fateOfOld(rep, candidate); fate != plan.Waits || !r.group.needs(r) {
 				return fate
 			}
@@ -85,7 +85,7 @@ func (g *group) needs(r *run) bool {
 }
 
 // fateOfOld decides whether the rollback of a leftover candidate returns the old instance to service. candidate is nil if it is gone.
-func (r *run) fateOfOld(rep *replica, candidate *inventory.Instance) plan.Fate {
+func (r *run) fateOfOld(rep *replica, candidate *inventory.Instance) plan.Disposition {
 	switch old := rep.Current; {
 	case rep.Action == plan.Remove:
 		return plan.Removed

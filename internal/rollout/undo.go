@@ -20,7 +20,7 @@ type undo struct {
 	run   *run     // nil in a destroy
 	rep   *replica // nil in a destroy
 	task  plan.Task
-	fate  plan.Fate
+	fate  plan.Disposition
 	todo  []plan.Step
 	set   *volume.Set
 	found restore.Point // see replica.found
@@ -140,7 +140,7 @@ func (u *undo) takeWhile(ctx context.Context, more func() bool) error {
 
 // leftoverUndos returns what undoes the work of interrupted applies on a replica: one undo for each candidate. Only the last one touches
 // the old instance, and none does if the apply reuses another candidate.
-func leftoverUndos(u undo, p plan.Plan, t plan.Task, fate func(candidate *inventory.Instance) plan.Fate) []*undo {
+func leftoverUndos(u undo, p plan.Plan, t plan.Task, fate func(candidate *inventory.Instance) plan.Disposition) []*undo {
 	candidates := slices.DeleteFunc(slices.Clone(t.Discard), func(i *inventory.Instance) bool { return i.Tags.Phase != app.Candidate })
 	if len(candidates) == 0 && t.Current != nil && t.Current.Suspended && t.Candidate == nil {
 		candidates = append(candidates, nil)

@@ -8,12 +8,12 @@ import (
 
 // Step is one step of a strategy. Its text appears in plans, logs and errors. Package rollout has a function for each step.
 type Step struct {
-	text    string // description, with %s for the instance name
-	failure string // text after "could not" in errors; defaults to text
-	words   string // what `homelabops apply` shows; empty for nothing
-	old     bool   // the step acts on the old instance
-	detail  bool   // the step is not shown in plans
-	upTo    Fate   // for a step of Back: the last fate that needs it
+	text    string      // description, with %s for the instance name
+	failure string      // text after "could not" in errors; defaults to text
+	words   string      // what `homelabops apply` shows; empty for nothing
+	old     bool        // the step acts on the old instance
+	detail  bool        // the step is not shown in plans
+	upTo    Disposition // for a step of Back: the last fate that needs it
 }
 
 // Text says what the step does.

@@ -157,20 +157,20 @@ func (p Plan) replacementSteps() Steps {
 	return blueGreen
 }
 
-// Fate says in which state Back leaves the old instance of a replica.
-type Fate int
+// Disposition says in which state Back leaves the old instance of a replica.
+type Disposition int
 
 // The fates. Each needs fewer steps of Back than the one before.
 const (
-	Serves    Fate = iota // Back returns it to service
-	Waits                 // a later step of the same apply starts or replaces it
-	Removed               // the same apply removes its replica
-	Destroyed             // its App is being destroyed, so only the data matters
+	Serves    Disposition = iota // Back returns it to service
+	Waits                        // a later step of the same apply starts or replaces it
+	Removed                      // the same apply removes its replica
+	Destroyed                    // its App is being destroyed, so only the data matters
 )
 
 // Back returns the steps that undo what an interrupted apply has left of a replica. old is the replica's active instance; nil for none.
 // That apply may have had another strategy than p, so the state of old comes first. A destroy uses the zero Plan.
-func (p Plan) Back(old *inventory.Instance, fate Fate) []Step {
+func (p Plan) Back(old *inventory.Instance, fate Disposition) []Step {
 	steps := p.replacementSteps()
 	switch {
 	case old == nil:
