@@ -16,7 +16,7 @@ import (
 
 // withAddresses returns the spots of an App's replicas, with the addresses of their new instances on a homelabops_network. nodes is as for
 // addReplicas.
-func withAddresses(ctx context.Context, r *run, nodes map[string]string) (map[string]plan.Spot, error) {
+func withAddresses(ctx context.Context, r *run, nodes map[string]string) (map[string]plan.Placement, error) {
 	ledger, err := preflight.FindAllocations(ctx, changeOf(r))
 	if err != nil || ledger == nil {
 		return r.want.Spots, err
@@ -33,9 +33,9 @@ func withAddresses(ctx context.Context, r *run, nodes map[string]string) (map[st
 		})
 	})
 
-	spots := map[string]plan.Spot{}
+	spots := map[string]plan.Placement{}
 	for key, address := range given {
-		spots[key] = plan.Spot{Address: address}
+		spots[key] = plan.Placement{Address: address}
 	}
 	return spots, err
 }

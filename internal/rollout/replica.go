@@ -36,7 +36,7 @@ type replica struct {
 	planned      plan.Task // the task with the original instances, for messages
 	want         plan.Rendered
 	node         string // node of the new instance
-	spot         plan.Spot
+	spot         plan.Placement
 	next         health.Monitored // the new instance
 	volumes      *volume.Set
 	hasOwnWrites bool          // the old member may have the only copy of some writes

@@ -150,9 +150,9 @@ func (b blueprint) replicate(s compose.Service, want *plan.DesiredState) {
 	}
 	want.Node = cmp.Or(b.placed.Data, b.Node)
 
-	want.Spots = map[string]plan.Spot{}
+	want.Spots = map[string]plan.Placement{}
 	for _, replica := range want.ReplicaList() {
-		spot := plan.Spot{Node: b.placed.NodeOf(s.Name, replica.Key)}
+		spot := plan.Placement{Node: b.placed.NodeOf(s.Name, replica.Key)}
 		spot.Reserved = slices.DeleteFunc(slices.Clone(b.reserved), func(name string) bool { return !mayBelongTo(s.App.Name, name) })
 		if b.addressed && spot.Node != "" {
 			spot.Fence = app.FenceName(b.Network.Project, b.Input.Name, spot.Node)

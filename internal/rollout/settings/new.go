@@ -37,7 +37,7 @@ type Candidate struct {
 	Term       int64             // see app.Tags
 	Tags       map[string]string // further tags; empty values are left out
 	NoBoot     bool              // the instance must not start when the server boots
-	Spot       plan.Spot
+	Spot       plan.Placement
 }
 
 // Post returns the request that creates the instance.

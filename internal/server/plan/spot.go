@@ -10,8 +10,8 @@ import (
 // NoImage is the App.Image of an instance that has nothing but its files.
 const NoImage = "-"
 
-// Spot is the place that a stack has chosen for a replica. That of an App has only an address. It is in no hash.
-type Spot struct {
+// Placement is the place that a stack has chosen for a replica. That of an App has only an address. It is in no hash.
+type Placement struct {
 	Node    string     // the replica moves there; empty on a standalone server
 	Address netip.Addr // of a new instance; invalid for any
 	Fence   string     // a further profile of a new instance; see app.FenceName

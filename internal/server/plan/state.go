@@ -35,8 +35,8 @@ type DesiredState struct {
 	Node string
 	// Drained has the nodes that the replicas of an App leave, unless they are pinned. It is in no hash. A stack has Spots instead.
 	Drained []string
-	// Spots has the place of each replica of a stack's service, by its key. A Spot's node wins over Node, which is then that of the data.
-	Spots map[string]Spot
+	// Spots has the place of each replica of a stack's service, by its key. A Placement's node wins over Node, which is then that of the data.
+	Spots map[string]Placement
 	// SharesSafely is set if the user says that several instances may write to the same folders.
 	SharesSafely bool
 	// OfflineNodes says what happens to replicas whose node is offline.
