@@ -125,7 +125,7 @@ func (r *run) continuePromoted() {
 			rep.Current = old
 			rep.planned.Current = old
 			rep.stage = promoted
-			rep.Steps.Back = r.plan.Back(old, plan.Serves)
+			rep.Steps.Back = r.plan.UndoSteps(old, plan.Serves)
 		}
 	}
 }

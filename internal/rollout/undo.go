@@ -152,7 +152,7 @@ func leftoverUndos(u undo, p plan.Plan, t plan.Task, fate func(candidate *invent
 		one.new = i
 		one.leftover = true
 		one.fate = fate(i)
-		one.task, one.todo = plan.Task{Current: t.Current, Instance: t.Instance}, p.Back(t.Current, one.fate)
+		one.task, one.todo = plan.Task{Current: t.Current, Instance: t.Instance}, p.UndoSteps(t.Current, one.fate)
 		if i != nil {
 			one.task.Instance, one.found.Name = i.Name, i.Config[app.KeyFound]
 		}

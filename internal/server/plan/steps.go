@@ -168,9 +168,9 @@ const (
 	Destroyed                    // its App is being destroyed, so only the data matters
 )
 
-// Back returns the steps that undo what an interrupted apply has left of a replica. old is the replica's active instance; nil for none.
+// UndoSteps returns the steps that undo what an interrupted apply has left of a replica. old is the replica's active instance; nil for none.
 // That apply may have had another strategy than p, so the state of old comes first. A destroy uses the zero Plan.
-func (p Plan) Back(old *inventory.Instance, fate Disposition) []Step {
+func (p Plan) UndoSteps(old *inventory.Instance, fate Disposition) []Step {
 	steps := p.replacementSteps()
 	switch {
 	case old == nil:
