@@ -101,7 +101,7 @@ func (e *Engine) MarkFaults(ctx context.Context, seen inventory.App) (warnings a
 	found := e.Redundancy().Confirm(ctx, seen)
 	found.MarkFaults(seen)
 
-	for _, p := range redundancy.Judge(seen, found) {
+	for _, p := range redundancy.Evaluate(seen, found) {
 		if _, i := seen.Find(p.Instance); i != nil && i.Fault != nil {
 			p.Advice = "" // the plan says how it is rebuilt
 		}

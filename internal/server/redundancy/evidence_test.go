@@ -186,7 +186,7 @@ func TestJudgeFindsWhatTheInstancesAloneTell(t *testing.T) {
 		row.change(&a)
 
 		kinds := []Kind{}
-		for _, p := range Judge(a, Findings{}) {
+		for _, p := range Evaluate(a, Findings{}) {
 			kinds = append(kinds, p.Kind)
 		}
 		if got := fmt.Sprint(kinds); got != row.want {

@@ -1,7 +1,7 @@
 // Package redundancy judges an App between two applies: whether it has all its replicas, and whether its cluster would survive the next fault.
 // The plan, `homelabops status` and the monitor all use this verdict, so they agree.
 //
-// A Checker asks the instances, and Judge turns the answers into problems without I/O.
+// A Checker asks the instances, and Evaluate turns the answers into problems without I/O.
 package redundancy
 
 import (
@@ -61,8 +61,8 @@ func (p Problem) String() string {
 	return p.Brief()
 }
 
-// Judge returns the problems of an App, which must have its nodes. found is the zero value if the App's instances form no cluster.
-func Judge(a inventory.App, found Findings) []Problem {
+// Evaluate returns the problems of an App, which must have its nodes. found is the zero value if the App's instances form no cluster.
+func Evaluate(a inventory.App, found Findings) []Problem {
 	if a.Halted() || a.Unfinished() {
 		return nil
 	}

@@ -187,7 +187,7 @@ func (m *Monitor) redundancyTroubles(a inventory.App, s sight) map[string]Alert 
 	}
 
 	troubles := map[string]Alert{}
-	for _, p := range redundancy.Judge(a, found) {
+	for _, p := range redundancy.Evaluate(a, found) {
 		t := Alert{Kind: kind(p.Kind), Text: p.Brief(), Scopes: []string{ofOwner(a.Name), scope}, grace: problemGrace[p.Kind], full: p.String()}
 		troubles[p.Subject] = t
 	}
