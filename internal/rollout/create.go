@@ -64,7 +64,7 @@ func (r *run) snapshotFound(ctx context.Context, rep *replica) error {
 	}
 	p := restoreChange(r).BeforeFirst(rep.volumes)
 	if r.changesBuild(rep) {
-		p = restoreChange(r).BeforeHeir(rep.volumes, r.want.LastRan[rep.Replica.Key], nextImage(r))
+		p = restoreChange(r).BeforeInheriting(rep.volumes, r.want.LastRan[rep.Replica.Key], nextImage(r))
 	}
 	if err := r.points().Take(ctx, p); err != nil {
 		return err

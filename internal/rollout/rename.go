@@ -204,7 +204,7 @@ func (e *Engine) renameData(ctx context.Context, r Renaming, s RenamingState) er
 		}
 	}
 
-	if err := e.Points().GiveTo(ctx, restore.Heir{From: r.From, To: r.To, IsStack: r.IsStack, Volumes: names}, s.Volumes); err != nil {
+	if err := e.Points().RewriteFor(ctx, restore.NewName{From: r.From, To: r.To, IsStack: r.IsStack, Volumes: names}, s.Volumes); err != nil {
 		return err
 	}
 	if err := e.renameRecords(ctx, r); err != nil {

@@ -11,15 +11,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Heir is the new name of an App or a stack.
-type Heir struct {
+// NewName is the new name of an App or a stack.
+type NewName struct {
 	From, To string
 	IsStack  bool
 	Volumes  map[string]string // the new name of each volume
 }
 
-// GiveTo rewrites the restore points on some volumes for a Heir, before the volumes are renamed. After a failure, it can be called again.
-func (s *Store) GiveTo(ctx context.Context, h Heir, on []volume.Stored) error {
+// RewriteFor rewrites the restore points on some volumes for a NewName, before the volumes are renamed. After a failure, it can be called again.
+func (s *Store) RewriteFor(ctx context.Context, h NewName, on []volume.Stored) error {
 	var volumes []Volume
 	for _, v := range on {
 		volumes = append(volumes, Volume{App: v.Identity().Holder(), Name: v.Name, Pool: v.Pool, Node: v.Node})
@@ -39,7 +39,7 @@ func (s *Store) GiveTo(ctx context.Context, h Heir, on []volume.Stored) error {
 	return nil
 }
 
-func (s *Store) giveSnapshot(ctx context.Context, h Heir, p Point, one snapshot) error {
+func (s *Store) giveSnapshot(ctx context.Context, h NewName, p Point, one snapshot) error {
 	server := s.Incus.UseTarget(one.Node)
 	name := one.name
 	if rest, isOld := strings.CutPrefix(name, h.From); isOld && afterOwnerName.MatchString(rest) {
@@ -62,7 +62,7 @@ func (s *Store) giveSnapshot(ctx context.Context, h Heir, p Point, one snapshot)
 // afterOwnerName matches what follows the owner in the name of any restore point.
 var afterOwnerName = regexp.MustCompile(`^-(g\d+(-|$)|found-|\w+-\d{8}-\d{6}$)`)
 
-func (h Heir) of(p Point) Point {
+func (h NewName) of(p Point) Point {
 	p.Owner = h.To
 	p.Apps = slices.Clone(p.Apps)
 	for n, a := range p.Apps {
@@ -78,7 +78,7 @@ func (h Heir) of(p Point) Point {
 }
 
 // app returns the new name of an App. An upstream keeps its name.
-func (h Heir) app(name string) string {
+func (h NewName) app(name string) string {
 	if h.IsStack || name == h.From {
 		return h.To + strings.TrimPrefix(name, h.From)
 	}

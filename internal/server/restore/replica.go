@@ -44,9 +44,9 @@ func (c PlannedApp) BeforeFirst(set *volume.Set) Point {
 	return Point{Name: shortened(name + foundWord + c.Volumes.Run), Owner: name, Reason: Found, Volumes: atRisk(name, set)}
 }
 
-// BeforeHeir is BeforeFirst for the data of another build. It stays, like the restore point of an update. Its name has the time, because the
+// BeforeInheriting is BeforeFirst for the data of another build. It stays, like the restore point of an update. Its name has the time, because the
 // generations of a new App begin again.
-func (c PlannedApp) BeforeHeir(set *volume.Set, last plan.Build, next Next) Point {
+func (c PlannedApp) BeforeInheriting(set *volume.Set, last plan.Build, next Next) Point {
 	name := c.Want.App.Name
 	p := Point{
 		Name: nameOf(name, 0, c.Volumes.Clock.Now().UTC().Format(timeInName)), Owner: name, Reason: Update, Run: c.Volumes.Run, Adds: true,
