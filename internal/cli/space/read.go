@@ -25,7 +25,7 @@ import (
 const parallelReads = 4
 
 // read measures the volumes first, so that the facts about their owners are fresh.
-func read(ctx context.Context, server *incus.Client, leases *lease.Leases) (f serverState, gauges []restore.Gauge, err error) {
+func read(ctx context.Context, server *incus.Client, leases *lease.Leases) (f serverState, gauges []restore.PoolUsage, err error) {
 	f = serverState{project: server.Project(), owners: map[string]bool{}, imageUsers: map[string]int{}}
 	pools, err := fleet.Pools(ctx, server)
 	if err != nil {
@@ -56,7 +56,7 @@ func read(ctx context.Context, server *incus.Client, leases *lease.Leases) (f se
 }
 
 // readGauges reads a pool on each node that has one of its volumes.
-func readGauges(ctx context.Context, server *incus.Client, pool string, volumes []volume) (all []restore.Gauge) {
+func readGauges(ctx context.Context, server *incus.Client, pool string, volumes []volume) (all []restore.PoolUsage) {
 	nodes := map[string]bool{}
 	for _, v := range volumes {
 		nodes[v.node] = true
@@ -66,7 +66,7 @@ func readGauges(ctx context.Context, server *incus.Client, pool string, volumes 
 	}
 
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
-		if g, err := restore.ReadGauge(ctx, server, inventory.Location{Pool: pool, Node: node}); err == nil { // a restricted client may not
+		if g, err := restore.ReadPoolUsage(ctx, server, inventory.Location{Pool: pool, Node: node}); err == nil { // a restricted client may not
 			all = append(all, g)
 		}
 	}

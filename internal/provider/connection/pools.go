@@ -23,7 +23,7 @@ func (c *Connection) FullPools(ctx context.Context, a inventory.App) (diags diag
 			if _, isKnown := c.gauged.LoadOrStore(at, true); isKnown || i.Unreachable() {
 				continue
 			}
-			g, err := restore.ReadGauge(ctx, c.Client, at)
+			g, err := restore.ReadPoolUsage(ctx, c.Client, at)
 			if err != nil || g.Percent() < restore.FullPercent { // a restricted client may not read it
 				continue
 			}

@@ -17,8 +17,8 @@ import (
 // FullPercent is the share of a pool from which a restore point or an image may no longer fit.
 const FullPercent = 90
 
-// Gauge is the space of a pool on one node.
-type Gauge struct {
+// PoolUsage is the space of a pool on one node.
+type PoolUsage struct {
 	inventory.Location
 	incus.PoolSpace
 }
@@ -33,17 +33,17 @@ func PoolsOf(devices map[string]map[string]string, node string) (all []inventory
 	return all
 }
 
-// ReadGauge reads the space of a pool.
-func ReadGauge(ctx context.Context, server *incus.Client, at inventory.Location) (Gauge, error) {
+// ReadPoolUsage reads the space of a pool.
+func ReadPoolUsage(ctx context.Context, server *incus.Client, at inventory.Location) (PoolUsage, error) {
 	space, err := server.UseTarget(at.Node).GetStoragePoolSpace(ctx, at.Pool)
-	return Gauge{at, space}, err
+	return PoolUsage{at, space}, err
 }
 
 // Percent returns the share that is used.
-func (g Gauge) Percent() int { return int(100 * g.Used / max(g.Total, 1)) }
+func (g PoolUsage) Percent() int { return int(100 * g.Used / max(g.Total, 1)) }
 
 // Name names the pool in a message.
-func (g Gauge) Name() string {
+func (g PoolUsage) Name() string {
 	if g.Node == "" {
 		return "pool " + g.Pool
 	}
@@ -51,7 +51,7 @@ func (g Gauge) Name() string {
 }
 
 // Describe says how full the pool is, and what the copies in it take. It reads all volumes, which is slow.
-func (g Gauge) Describe(ctx context.Context, server *incus.Client) string {
+func (g PoolUsage) Describe(ctx context.Context, server *incus.Client) string {
 	text := fmt.Sprintf("%s is %d%% full, with %s free", g.Name(), g.Percent(), humanize.IBytes(g.Free()))
 	found, err := g.readCopies(ctx, server.UseTarget(g.Node))
 	switch {
@@ -74,7 +74,7 @@ type copies struct {
 	bytes             uint64 // Incus tells no size of a snapshot, so each counts as much as its volume
 }
 
-func (g Gauge) readCopies(ctx context.Context, server *incus.Client) (found copies, err error) {
+func (g PoolUsage) readCopies(ctx context.Context, server *incus.Client) (found copies, err error) {
 	volumes, err := server.GetStoragePoolVolumes(ctx, g.Pool, func(string) bool { return true })
 	if err != nil {
 		return found, err

@@ -95,7 +95,7 @@ func hasOwnLimit(volume mount.Space, pool incus.PoolSpace) bool {
 }
 
 // measure returns the mounts of an instance that have a limit of their own.
-func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []restore.Gauge) (map[string]reading, error) {
+func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []restore.PoolUsage) (map[string]reading, error) {
 	ctx, stop := context.WithTimeout(ctx, diskLimit)
 	defer stop()
 	mounts := mountsOf(raw)
@@ -107,7 +107,7 @@ func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []resto
 	node := backup.Agent{Instance: raw}.Node()
 	all := map[string]reading{}
 	for at, p := range mounts {
-		pool := slices.IndexFunc(pools, func(g restore.Gauge) bool { return g.Pool == p.pool && g.Node == node })
+		pool := slices.IndexFunc(pools, func(g restore.PoolUsage) bool { return g.Pool == p.pool && g.Node == node })
 		for below, space := range found[at] {
 			isOfPool := pool >= 0 && (below != "" || !hasOwnLimit(space, pools[pool].PoolSpace))
 			if isOfPool {
@@ -138,7 +138,7 @@ func (p project) containers() []incus.Instance {
 }
 
 // measureDue begins with the instances that have waited longest.
-func (m *Monitor) measureDue(ctx context.Context, p project, pools []restore.Gauge) {
+func (m *Monitor) measureDue(ctx context.Context, p project, pools []restore.PoolUsage) {
 	all, known := p.containers(), m.disks
 	m.disks = map[string]*disks{}
 	for _, raw := range all {
@@ -181,7 +181,7 @@ func (d *disks) note(spaces map[string]reading, now time.Time) {
 }
 
 // lookAtDisks keeps the trouble of a mount open while its instance can't be measured.
-func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.Gauge, s sight) {
+func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.PoolUsage, s sight) {
 	m.measureDue(ctx, p, pools)
 
 	scopes := map[string][]string{} // by mount
@@ -241,7 +241,7 @@ func describeFull(name string, space mount.Space) string {
 }
 
 // diskLines measures all containers, for the command `status`.
-func (m *Monitor) diskLines(ctx context.Context, p project, pools []restore.Gauge) (lines []string) {
+func (m *Monitor) diskLines(ctx context.Context, p project, pools []restore.PoolUsage) (lines []string) {
 	all := map[string]reading{}
 	for _, raw := range p.containers() {
 		if !raw.Running() {

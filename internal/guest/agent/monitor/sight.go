@@ -196,7 +196,7 @@ func (m *Monitor) isFull(subject string, percent int) bool {
 	return percent >= restore.FullPercent
 }
 
-func (m *Monitor) lookAtPools(ctx context.Context, pools []restore.Gauge, s sight) {
+func (m *Monitor) lookAtPools(ctx context.Context, pools []restore.PoolUsage, s sight) {
 	for _, g := range pools {
 		switch open, isOpen := m.ledger.Open[g.Name()]; {
 		case !m.isFull(g.Name(), g.Percent()):
@@ -209,7 +209,7 @@ func (m *Monitor) lookAtPools(ctx context.Context, pools []restore.Gauge, s sigh
 }
 
 // readGauges reads the pools that have a disk of an instance.
-func (m *Monitor) readGauges(ctx context.Context, p project, s sight) (all []restore.Gauge) {
+func (m *Monitor) readGauges(ctx context.Context, p project, s sight) (all []restore.PoolUsage) {
 	isRead := map[inventory.Location]bool{}
 	for _, raw := range p.Instances {
 		for _, at := range restore.PoolsOf(raw.ExpandedDevices, backup.Agent{Instance: raw}.Node()) {
@@ -218,7 +218,7 @@ func (m *Monitor) readGauges(ctx context.Context, p project, s sight) (all []res
 			}
 			isRead[at] = true
 
-			g, err := restore.ReadGauge(ctx, m.Incus, at)
+			g, err := restore.ReadPoolUsage(ctx, m.Incus, at)
 			if err != nil {
 				s.unclear[allPools] = true
 				continue
