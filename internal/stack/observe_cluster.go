@@ -105,7 +105,7 @@ func ReadCluster(ctx context.Context, e *rollout.Engine, at Site, services Servi
 		return nil, err
 	}
 	c.Data = dataNode(volumes)
-	c.Unsettled = volume.MoveIsOpen(slices.DeleteFunc(slices.Clone(volumes), func(v volume.Judged) bool { return c.IsOffline(v.Node) }))
+	c.Unsettled = volume.MoveIsOpen(slices.DeleteFunc(slices.Clone(volumes), func(v volume.Classified) bool { return c.IsOffline(v.Node) }))
 	return c, c.readCopies(ctx, e, at.Stack, services, volumes, profiles)
 }
 
@@ -138,7 +138,7 @@ func rootPool(all []incus.Profile, names []string) (pool string) {
 }
 
 // dataNode prefers the volumes that are in use.
-func dataNode(volumes []volume.Judged) (node string) {
+func dataNode(volumes []volume.Classified) (node string) {
 	for _, v := range volumes {
 		switch {
 		case !v.HasData() || v.IsLog():

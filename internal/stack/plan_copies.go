@@ -19,7 +19,7 @@ import (
 
 // readCopies sets c.Copies.
 func (c *Cluster) readCopies(
-	ctx context.Context, e *rollout.Engine, stack string, services Services, volumes []volume.Judged, profiles []incus.Profile,
+	ctx context.Context, e *rollout.Engine, stack string, services Services, volumes []volume.Classified, profiles []incus.Profile,
 ) error {
 	recorded, err := inventory.ReadAbandoned(ctx, e.Incus)
 	if err != nil {

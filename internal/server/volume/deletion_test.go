@@ -209,7 +209,7 @@ func TestWhatANewMemberDeletesToStartEmpty(t *testing.T) {
 func TestWhatTheEndOfAMoveDoesToEachCopy(t *testing.T) {
 	for fate, want := range map[MoveState]string{Stays: stays, Arrived: stays, Abandoned: stays, Incomplete: deleted, Superseded: deleted, Diverged: setAside} {
 		outcomes{ofWeb: want}.check(t, func(ctx context.Context, s *Store, v Stored, _ *inventory.Instance) error {
-			return s.EndMove(ctx, []Judged{{v, fate}})
+			return s.EndMove(ctx, []Classified{{v, fate}})
 		})
 	}
 }

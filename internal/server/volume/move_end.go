@@ -12,7 +12,7 @@ import (
 )
 
 // EndMove ends a move, whether it was committed or rolled back. It leaves abandoned volumes alone. No instance may run on a shadow.
-func (s *Store) EndMove(ctx context.Context, all []Judged) error {
+func (s *Store) EndMove(ctx context.Context, all []Classified) error {
 	if !MoveIsOpen(all) {
 		return nil
 	}

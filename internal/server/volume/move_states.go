@@ -85,16 +85,16 @@ func (v Stored) isIn(copies []inventory.Abandoned) bool {
 	return slices.ContainsFunc(copies, func(a inventory.Abandoned) bool { return a.HasVolume(v.Name, v.Node) })
 }
 
-// Judged is a volume with its MoveState.
-type Judged struct {
+// Classified is a volume with its MoveState.
+type Classified struct {
 	Stored
 	State MoveState
 }
 
 // HasData reports whether the volume is no shadow.
-func (j Judged) HasData() bool { return j.State == Stays || j.State == Arrived }
+func (j Classified) HasData() bool { return j.State == Stays || j.State == Arrived }
 
 // MoveIsOpen reports whether EndMove has anything to do.
-func MoveIsOpen(all []Judged) bool {
-	return slices.ContainsFunc(all, func(v Judged) bool { return v.State != Stays && v.State != Abandoned })
+func MoveIsOpen(all []Classified) bool {
+	return slices.ContainsFunc(all, func(v Classified) bool { return v.State != Stays && v.State != Abandoned })
 }

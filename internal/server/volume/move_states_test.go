@@ -64,12 +64,12 @@ func TestWhichCopyOfAVolumeHasTheData(t *testing.T) {
 
 func TestWhatEachStateMeans(t *testing.T) {
 	for state := Stays; state <= Abandoned; state++ {
-		v := Judged{State: state}
+		v := Classified{State: state}
 		if v.HasData() != slices.Contains([]MoveState{Stays, Arrived}, state) {
 			t.Errorf("state %d has the data: %t", state, v.HasData())
 		}
-		if MoveIsOpen([]Judged{v}) == slices.Contains([]MoveState{Stays, Abandoned}, state) {
-			t.Errorf("state %d leaves its move open: %t", state, MoveIsOpen([]Judged{v}))
+		if MoveIsOpen([]Classified{v}) == slices.Contains([]MoveState{Stays, Abandoned}, state) {
+			t.Errorf("state %d leaves its move open: %t", state, MoveIsOpen([]Classified{v}))
 		}
 	}
 }

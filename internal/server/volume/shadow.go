@@ -15,7 +15,7 @@ import (
 // This file reads the states of volumes from the server; see move_states.go.
 
 // judge sends requests only in a cluster.
-func (s *Store) judge(ctx context.Context, all []Stored) (judged []Judged, err error) {
+func (s *Store) judge(ctx context.Context, all []Stored) (judged []Classified, err error) {
 	var abandoned []inventory.Abandoned
 	if slices.ContainsFunc(all, func(v Stored) bool { return v.Node != "" }) {
 		abandoned, err = inventory.ReadAbandoned(ctx, s.Incus)
@@ -33,7 +33,7 @@ func (s *Store) judge(ctx context.Context, all []Stored) (judged []Judged, err e
 		committed[id] = id != ""
 	}
 	for _, v := range all {
-		judged = append(judged, Judged{v, stateOf(v, all, abandoned, committed)})
+		judged = append(judged, Classified{v, stateOf(v, all, abandoned, committed)})
 	}
 	return judged, nil
 }
@@ -49,7 +49,7 @@ func (s *Store) withoutShadows(ctx context.Context, all []Stored) (data []Stored
 }
 
 // OfStack returns all local volumes of a stack with some Apps: also its shadows, its logs, and the spares that have restore points.
-func (s *Store) OfStack(ctx context.Context, stack string, apps []string) ([]Judged, error) {
+func (s *Store) OfStack(ctx context.Context, stack string, apps []string) ([]Classified, error) {
 	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (s *Store) OfStack(ctx context.Context, stack string, apps []string) ([]Jud
 }
 
 // IsLog reports whether a volume has the log of a replica, and so no data.
-func (j Judged) IsLog() bool { return j.isLog() }
+func (j Classified) IsLog() bool { return j.isLog() }
 
 // IsMountedBy reports whether an instance has this very volume, and not one of its name on another node.
 func (v Stored) IsMountedBy(raw incus.Instance) bool {

@@ -68,8 +68,8 @@ func (m Move) GiveUp(ctx context.Context, e *rollout.Engine) (app.Warnings, erro
 	return warnings, err
 }
 
-func mountsShadow(raw incus.Instance, all []volume.Judged) bool {
-	return slices.ContainsFunc(all, func(v volume.Judged) bool { return !v.HasData() && v.IsMountedBy(raw) })
+func mountsShadow(raw incus.Instance, all []volume.Classified) bool {
+	return slices.ContainsFunc(all, func(v volume.Classified) bool { return !v.HasData() && v.IsMountedBy(raw) })
 }
 
 // End deletes or sets aside what a move has left on the node that the stack doesn't use.
@@ -85,13 +85,13 @@ func (m Move) End(ctx context.Context, e *rollout.Engine) (warnings app.Warnings
 		if err != nil {
 			return err
 		}
-		return store.EndMove(ctx, slices.DeleteFunc(all, func(v volume.Judged) bool { return mustWait(v, nodes.Offline()) }))
+		return store.EndMove(ctx, slices.DeleteFunc(all, func(v volume.Classified) bool { return mustWait(v, nodes.Offline()) }))
 	})
 	return warnings, err
 }
 
 // mustWait reports whether the end of a move leaves a volume to a later apply.
-func mustWait(v volume.Judged, offline []string) bool {
+func mustWait(v volume.Classified, offline []string) bool {
 	if slices.Contains(offline, v.Node) {
 		return true
 	}
@@ -127,7 +127,7 @@ func (m Move) Begin(ctx context.Context, e *rollout.Engine) (*Copies, error) {
 }
 
 // leavingFor returns the volumes that a move to a node copies.
-func leavingFor(node string, all []volume.Judged) (leaving []volume.Stored) {
+func leavingFor(node string, all []volume.Classified) (leaving []volume.Stored) {
 	for _, v := range all {
 		if v.HasData() && !v.IsLog() && v.Node != node {
 			leaving = append(leaving, v.Stored)

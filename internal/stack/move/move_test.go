@@ -13,8 +13,8 @@ import (
 )
 
 // db returns the volume shop-db on a node.
-func db(node string, state volume.MoveState) volume.Judged {
-	v := volume.Judged{State: state}
+func db(node string, state volume.MoveState) volume.Classified {
+	v := volume.Classified{State: state}
 	v.Name = "shop-db"
 	v.Location = inventory.Location{Pool: "default", Node: node}
 	return v
@@ -31,7 +31,7 @@ func TestWhichVolumesAMoveCopies(t *testing.T) {
 	log.Config = map[string]string{app.KeyLog: "true"}
 	for _, c := range []struct {
 		what   string
-		volume volume.Judged
+		volume volume.Classified
 		copied bool
 	}{
 		{"the data on another node", db("m1", volume.Stays), true},
@@ -39,7 +39,7 @@ func TestWhichVolumesAMoveCopies(t *testing.T) {
 		{"a log", log, false},
 		{"the source of an earlier move", db("m1", volume.Superseded), false},
 	} {
-		if got := len(leavingFor("m2", []volume.Judged{c.volume})) > 0; got != c.copied {
+		if got := len(leavingFor("m2", []volume.Classified{c.volume})) > 0; got != c.copied {
 			t.Errorf("%s: it is copied: %t", c.what, got)
 		}
 	}
@@ -70,13 +70,13 @@ func TestWhichVolumeMayLeaveItsNode(t *testing.T) {
 }
 
 func TestWhichVolumeTheEndOfAMoveLeavesAlone(t *testing.T) {
-	used := func(v volume.Judged) volume.Judged {
+	used := func(v volume.Classified) volume.Classified {
 		v.UsedBy = []string{"/1.0/instances/shop-db"}
 		return v
 	}
 	for _, c := range []struct {
 		what   string
-		volume volume.Judged
+		volume volume.Classified
 		waits  bool
 	}{
 		{"a copy on an offline node", db("away", volume.Incomplete), true},
@@ -93,14 +93,14 @@ func TestWhichVolumeTheEndOfAMoveLeavesAlone(t *testing.T) {
 func TestWhichInstanceEndsWithAMoveThatIsGivenUp(t *testing.T) {
 	for _, c := range []struct {
 		what   string
-		volume volume.Judged
+		volume volume.Classified
 		ends   bool
 	}{
 		{"one on a copy that was never committed", db("m2", volume.Diverged), true},
 		{"one on the data", db("m2", volume.Arrived), false},
 		{"one whose volume has a shadow elsewhere", db("m3", volume.Diverged), false},
 	} {
-		if got := mountsShadow(mounting("shop-db", "m2", nil), []volume.Judged{c.volume}); got != c.ends {
+		if got := mountsShadow(mounting("shop-db", "m2", nil), []volume.Classified{c.volume}); got != c.ends {
 			t.Errorf("%s: it is deleted: %t", c.what, got)
 		}
 	}
