@@ -183,7 +183,7 @@ func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) 
 		m.warnOfKeptVolumes(i)
 		return nil
 	}
-	return m.Volumes.Forgo(ctx, i)
+	return m.Volumes.MarkUnneeded(ctx, i)
 }
 
 func (m *Cluster) warnOfKeptVolumes(broken *inventory.Instance) {

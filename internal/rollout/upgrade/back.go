@@ -71,7 +71,7 @@ func (b *undo) deleteUpgraded(ctx context.Context) error {
 			}
 		}
 		if i.Tags.Upgrade == app.NewWriter { // its volumes may already be promoted, even though the instance isn't
-			if err := b.Volumes.Forgo(ctx, i); err != nil {
+			if err := b.Volumes.MarkUnneeded(ctx, i); err != nil {
 				return err
 			}
 		}

@@ -90,9 +90,9 @@ func (s *Store) generationOf(i *inventory.Instance) []Volume {
 	return all
 }
 
-// Forgo marks an instance's volumes as unneeded after the instance has left the App's cluster. If this apply is interrupted, a later apply
+// MarkUnneeded marks an instance's volumes as unneeded after the instance has left the App's cluster. If this apply is interrupted, a later apply
 // deletes them.
-func (s *Store) Forgo(ctx context.Context, i *inventory.Instance) error {
+func (s *Store) MarkUnneeded(ctx context.Context, i *inventory.Instance) error {
 	for _, v := range s.generationOf(i) {
 		if err := s.setPhase(ctx, s.on(i.Node), v.Pool, v.Name, app.Candidate); err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return err
