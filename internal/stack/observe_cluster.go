@@ -66,15 +66,15 @@ func (c *Cluster) Offline() (names []string) {
 	return names
 }
 
-// Site has the settings that ReadCluster needs.
-type Site struct {
+// ClusterSettings has the settings that ReadCluster needs.
+type ClusterSettings struct {
 	Stack, ManagerGroup, StoragePool string
 	Profiles                         []string
 	Apps                             []string // of the files. An earlier stack may have left the volumes of their replicas.
 }
 
 // ReadCluster returns nil for a standalone server. services are those that Observe has found.
-func ReadCluster(ctx context.Context, e *rollout.Engine, at Site, services Services) (*Cluster, error) {
+func ReadCluster(ctx context.Context, e *rollout.Engine, at ClusterSettings, services Services) (*Cluster, error) {
 	nodes, err := fleet.Read(ctx, e.Incus)
 	if err != nil || nodes.Mode != fleet.Cluster {
 		return nil, err

@@ -108,8 +108,8 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 	return nil
 }
 
-func (r *Resource) siteOf(m *model) stack.Site {
-	at := stack.Site{Stack: m.Name.ValueString(), ManagerGroup: r.Connection.ManagerGroup, StoragePool: m.StoragePool.ValueString()}
+func (r *Resource) siteOf(m *model) stack.ClusterSettings {
+	at := stack.ClusterSettings{Stack: m.Name.ValueString(), ManagerGroup: r.Connection.ManagerGroup, StoragePool: m.StoragePool.ValueString()}
 	at.Profiles = new(argument.Reader).List("profiles", m.Profiles)
 	if m.Profiles.IsNull() {
 		at.Profiles = []string{"default"}
