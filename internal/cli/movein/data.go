@@ -56,7 +56,7 @@ func (r *resource) compareWithDocker(u use) {
 }
 
 // checkUnwritten notices a folder that has come from a Compose file which is gone.
-func (r *resource) checkUnwritten(s compose.SurveyedService) {
+func (r *resource) checkUnwritten(s compose.InspectedService) {
 	for _, m := range r.project.containerOf(s.Name).Mounts {
 		if m.Type == "bind" && m.RW && r.project.lacks(s, m) && (clues{source: m.Source}).role() != systemFiles {
 			r.refusef("in Docker, service %s has %s at %s, but its files don't. Add that mount, and run this command again.", s.Name, m.Source, m.Destination)

@@ -16,7 +16,7 @@ import (
 
 // project is a Compose project as Docker runs it.
 type project struct {
-	compose.Survey
+	compose.Inspection
 	input      compose.Input // its name is that in Docker
 	containers []container
 	stack      string
@@ -31,7 +31,7 @@ func readProject(ctx context.Context, in compose.Input, top string, m machine) *
 	p.input.Root = filepath.VolumeName(top) + string(filepath.Separator)
 	p.input.Variables = map[string]string{}
 	p.findContainers(m.containers)
-	p.Survey = compose.SurveyOf(ctx, p.input)
+	p.Inspection = compose.Inspect(ctx, p.input)
 
 	p.tryEnvFilesAbove(ctx, top)
 	if slices.Equal(p.input.EnvFiles, []string{filepath.Join(p.folder(), ".env")}) {
@@ -49,7 +49,7 @@ func readProject(ctx context.Context, in compose.Input, top string, m machine) *
 		p.input.Name = cmp.Or(loader.NormalizeProjectName(p.Name), p.input.Name)
 	}
 
-	p.Survey = compose.SurveyOf(ctx, p.input)
+	p.Inspection = compose.Inspect(ctx, p.input)
 	return p
 }
 
@@ -96,10 +96,10 @@ func (p *project) tryEnvFilesAbove(ctx context.Context, top string) {
 		}
 	}
 
-	survey := compose.SurveyOf(ctx, in)
+	survey := compose.Inspect(ctx, in)
 	if slices.ContainsFunc(p.Unset, func(name string) bool { return !slices.Contains(survey.Unset, name) }) {
 		p.input = in
-		p.Survey = survey
+		p.Inspection = survey
 	}
 }
 
@@ -118,7 +118,7 @@ func (p *project) startedProfiles() (all []string) {
 }
 
 // moves reports whether the stack runs a service.
-func moves(s compose.SurveyedService) bool {
+func moves(s compose.InspectedService) bool {
 	return len(s.NeedsProfile) == 0 && s.Replicas > 0 && !compose.MisfitOf(s.Image).IsNeedless
 }
 

@@ -57,11 +57,11 @@ func newResource(p *project, uses []use, m machine) *resource {
 
 // isNeedless reports whether the project only manages Docker.
 func (r *resource) isNeedless() bool {
-	isKept := func(s compose.SurveyedService) bool { return !r.input.Overrides[s.Name].Skip }
+	isKept := func(s compose.InspectedService) bool { return !r.input.Overrides[s.Name].Skip }
 	return len(r.project.Services) > 0 && !slices.ContainsFunc(r.project.Services, isKept)
 }
 
-func (r *resource) leaveOut(s compose.SurveyedService) {
+func (r *resource) leaveOut(s compose.InspectedService) {
 	var written []string
 	for _, m := range s.Mounts {
 		if !m.ReadOnly && m.Kind != compose.DockerMount {
@@ -84,7 +84,7 @@ func (r *resource) leaveOut(s compose.SurveyedService) {
 	}
 }
 
-func (r *resource) addService(s compose.SurveyedService, m machine) {
+func (r *resource) addService(s compose.InspectedService, m machine) {
 	var o compose.Override
 	r.connectDocker(s, &o)
 	for _, mount := range s.Mounts {

@@ -21,7 +21,7 @@ resource "homelabops_docker_socket" "home" {
 `
 
 // connectDocker gives a service the socket, or says why that won't do.
-func (r *resource) connectDocker(s compose.SurveyedService, o *compose.Override) {
+func (r *resource) connectDocker(s compose.InspectedService, o *compose.Override) {
 	switch misfit := compose.MisfitOf(s.Image); {
 	case misfit.Does != "" && (s.HasSocket || s.HasDockerHost):
 		o.Skip = true

@@ -76,7 +76,7 @@ func usesOfOthers(projects []*project, m machine) (all []use) {
 }
 
 // imageVolumes returns the anonymous volumes that the files don't name.
-func (p *project) imageVolumes(s compose.SurveyedService) (all []compose.Mount) {
+func (p *project) imageVolumes(s compose.InspectedService) (all []compose.Mount) {
 	for _, m := range p.containerOf(s.Name).Mounts {
 		if m.Type == "volume" && p.lacks(s, m) {
 			all = append(all, compose.Mount{Kind: compose.VolumeMount, Target: m.Destination})
@@ -87,13 +87,13 @@ func (p *project) imageVolumes(s compose.SurveyedService) (all []compose.Mount) 
 }
 
 // lacks reports whether the files don't give a service one of its mounts.
-func (p *project) lacks(s compose.SurveyedService, m dockerMount) bool {
+func (p *project) lacks(s compose.InspectedService, m dockerMount) bool {
 	isWritten := slices.ContainsFunc(s.Mounts, func(written compose.Mount) bool { return written.Target == m.Destination })
 	isBorrowed := slices.ContainsFunc(s.VolumesFrom, func(other string) bool { return p.containerOf(other).sourceOf(m.Destination) == m.Source })
 	return !isWritten && !isBorrowed
 }
 
-func (p *project) lookAtVolume(ctx context.Context, u use, s compose.SurveyedService) use {
+func (p *project) lookAtVolume(ctx context.Context, u use, s compose.InspectedService) use {
 	c := p.containerOf(s.Name)
 	switch {
 	case u.Volume != "":
@@ -114,7 +114,7 @@ func (p *project) lookAtVolume(ctx context.Context, u use, s compose.SurveyedSer
 	return u
 }
 
-func (p *project) lookAtFolder(u use, s compose.SurveyedService, m machine) use {
+func (p *project) lookAtFolder(u use, s compose.InspectedService, m machine) use {
 	written := absolute(p.folder(), u.Source)
 	rest, isInHome := strings.CutPrefix(u.Source, "~")
 	if isInHome {

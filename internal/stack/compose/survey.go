@@ -13,26 +13,26 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// Survey describes a project in Docker, also if Load refuses its files.
-type Survey struct {
-	Name     string            // from the files or COMPOSE_PROJECT_NAME; may be empty
-	UsesName bool              // the files have ${COMPOSE_PROJECT_NAME}
-	Services []SurveyedService // none if the files are invalid
-	Files    []string          // the Compose files that were read
-	Extended []string          // those of them that only extends names
-	EnvFiles []string          // of the services
-	Profiles []string          // the active ones
-	Unset    []string          // the variables that have neither a value nor a default
-	Empty    []string          // those that the Compose files use, and an env file leaves empty
-	Exposed  map[string]string // the secrets that are a part of a mount's path, by their variables
+// Inspection describes a project in Docker, also if Load refuses its files.
+type Inspection struct {
+	Name     string             // from the files or COMPOSE_PROJECT_NAME; may be empty
+	UsesName bool               // the files have ${COMPOSE_PROJECT_NAME}
+	Services []InspectedService // none if the files are invalid
+	Files    []string           // the Compose files that were read
+	Extended []string           // those of them that only extends names
+	EnvFiles []string           // of the services
+	Profiles []string           // the active ones
+	Unset    []string           // the variables that have neither a value nor a default
+	Empty    []string           // those that the Compose files use, and an env file leaves empty
+	Exposed  map[string]string  // the secrets that are a part of a mount's path, by their variables
 
 	// These are as the files write them, so invalid files have them too.
 	Declared      []string // the names of the services
 	WrittenMounts []string
 }
 
-// SurveyedService is a service of a Survey.
-type SurveyedService struct {
+// InspectedService is a service of a Inspection.
+type InspectedService struct {
 	Name, Image   string
 	Replicas      int
 	Builds        bool
@@ -67,11 +67,11 @@ const (
 	OtherMount                     // such as a share
 )
 
-// SurveyOf reads as much of a project as it can. Load tells what is wrong.
-func SurveyOf(ctx context.Context, in Input) Survey {
+// Inspect reads as much of a project as it can. Load tells what is wrong.
+func Inspect(ctx context.Context, in Input) Inspection {
 	r, err := newReader(in)
 	if err != nil {
-		return Survey{}
+		return Inspection{}
 	}
 	err = r.parse(ctx)
 	s := r.surveyTexts()
@@ -100,8 +100,8 @@ func addOnce(all []string, text string) []string {
 
 var requiredVariable = regexp.MustCompile(`\$\{(\w+):?\?[^}]*\}`)
 
-func (r *reader) surveyTexts() Survey {
-	s := Survey{Name: r.writtenName(), Files: slices.Sorted(maps.Keys(r.seen)), Extended: r.extended, Profiles: r.activeProfiles()}
+func (r *reader) surveyTexts() Inspection {
+	s := Inspection{Name: r.writtenName(), Files: slices.Sorted(maps.Keys(r.seen)), Extended: r.extended, Profiles: r.activeProfiles()}
 	s.Declared = r.declared("services")
 	s.Unset = r.unsetInEnv
 	s.Exposed = map[string]string{}
@@ -137,8 +137,8 @@ func (r *reader) secretsIn(written string) map[string]string {
 
 var likePath = regexp.MustCompile(`(?i)^\w*(=[./~]|(file|path|dir|folder|volume)=|=.*\.\w{2,4}$|=$)`)
 
-func (r *reader) surveyService(config types.ServiceConfig) SurveyedService {
-	s := SurveyedService{Name: config.Name, Image: config.Image, Replicas: config.GetScale(), Builds: config.Build != nil}
+func (r *reader) surveyService(config types.ServiceConfig) InspectedService {
+	s := InspectedService{Name: config.Name, Image: config.Image, Replicas: config.GetScale(), Builds: config.Build != nil}
 	s.NeedsProfile = r.project.DisabledServices[config.Name].Profiles
 	s.NeedsCard = config.NetworkMode == "host"
 	s.GPU, _ = gpuOf(config)
