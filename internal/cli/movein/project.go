@@ -119,7 +119,7 @@ func (p *project) startedProfiles() (all []string) {
 
 // moves reports whether the stack runs a service.
 func moves(s compose.InspectedService) bool {
-	return len(s.NeedsProfile) == 0 && s.Replicas > 0 && !compose.MisfitOf(s.Image).IsNeedless
+	return len(s.NeedsProfile) == 0 && s.Replicas > 0 && !compose.IncompatibilityOf(s.Image).IsNeedless
 }
 
 // mountedFolders returns those of the services that move.

@@ -73,7 +73,7 @@ func (r *resource) leaveOut(s compose.InspectedService) {
 		subject += " with its data (" + strings.Join(written, ", ") + ")"
 	}
 
-	switch misfit := compose.MisfitOf(s.Image); {
+	switch misfit := compose.IncompatibilityOf(s.Image); {
 	case misfit.IsNeedless:
 		r.input.Overrides[s.Name] = compose.Override{Skip: true}
 		r.notef("%s, because it %s. Instead, %s.", subject, misfit.Does, misfit.Instead)

@@ -22,7 +22,7 @@ resource "homelabops_docker_socket" "home" {
 
 // connectDocker gives a service the socket, or says why that won't do.
 func (r *resource) connectDocker(s compose.InspectedService, o *compose.Override) {
-	switch misfit := compose.MisfitOf(s.Image); {
+	switch misfit := compose.IncompatibilityOf(s.Image); {
 	case misfit.Does != "" && (s.HasSocket || s.HasDockerHost):
 		o.Skip = true
 		r.refusef("service %s %s, which Docker's socket can't do on Incus. Instead, %s.", s.Name, misfit.Does, misfit.Instead)

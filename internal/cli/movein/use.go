@@ -60,7 +60,7 @@ func (p *project) uses(ctx context.Context, m machine) (all []use) {
 func usesOfOthers(projects []*project, m machine) (all []use) {
 	for _, c := range m.containers {
 		isItsProject := func(p *project) bool { return p.input.Name == c.label("project") && len(p.Services) > 0 }
-		if slices.ContainsFunc(projects, isItsProject) || compose.MisfitOf(c.Config.Image).IsNeedless {
+		if slices.ContainsFunc(projects, isItsProject) || compose.IncompatibilityOf(c.Config.Image).IsNeedless {
 			continue
 		}
 

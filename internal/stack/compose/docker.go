@@ -78,8 +78,8 @@ var misfits = []struct {
 	},
 }
 
-// MisfitOf returns the zero value for an image that is not known to need more than a socket that only reads.
-func MisfitOf(image string) Misfit {
+// IncompatibilityOf returns the zero value for an image that is not known to need more than a socket that only reads.
+func IncompatibilityOf(image string) Misfit {
 	for _, known := range misfits {
 		if known.images.MatchString(image) {
 			return known.Misfit
@@ -90,7 +90,7 @@ func MisfitOf(image string) Misfit {
 
 // addSocket gives the service Docker's socket at a path. entry is the value for ignore in overrides.
 func (c *converter) addSocket(key, entry, at string) {
-	switch misfit := MisfitOf(c.config.Image); {
+	switch misfit := IncompatibilityOf(c.config.Image); {
 	case misfit.Does != "":
 		c.rejectKey(key, entry, fmt.Sprintf("it %s, which Docker's socket can't do on Incus. Set skip = true in its overrides. Instead, %s",
 			misfit.Does, misfit.Instead))
@@ -109,7 +109,7 @@ func (c *converter) addSocket(key, entry, at string) {
 // checkDockerHost only warns, because DOCKER_HOST may name a real Docker on another machine.
 func (c *converter) checkDockerHost() {
 	_, hasHost := c.config.Environment["DOCKER_HOST"]
-	misfit := MisfitOf(c.config.Image)
+	misfit := IncompatibilityOf(c.config.Image)
 	if hasHost && misfit.Does != "" && c.DockerSocket != "" {
 		c.notes.Addf("Docker's socket only reads", "service %s %s, which a socket proxy on Incus can't do. "+
 			"Unless its DOCKER_HOST is a real Docker, set skip = true in its overrides. Instead, %s.", c.config.Name, misfit.Does, misfit.Instead)
