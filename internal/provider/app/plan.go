@@ -48,8 +48,8 @@ func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
 	return append(r.claim(p.Draft), r.claimEndpoints(p.Draft)...)
 }
 
-// Look implements workload.Kind.
-func (r *Resource) Look(ctx context.Context, p *workload.Planning) diag.Diagnostics {
+// CheckOnServer implements workload.Kind.
+func (r *Resource) CheckOnServer(ctx context.Context, p *workload.Planning) diag.Diagnostics {
 	diags := r.place(ctx, p.Draft, p.Creates())
 	if diags.HasError() {
 		return diags

@@ -43,8 +43,8 @@ func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
 // Fill implements workload.Kind. It does nothing, because SetReplicas already sets this resource's own attributes.
 func (r *Resource) Fill(workload.Model, *workload.Planning) {}
 
-// Look implements workload.Kind. An instance needs no additional checks.
-func (r *Resource) Look(context.Context, *workload.Planning) diag.Diagnostics { return nil }
+// CheckOnServer implements workload.Kind. An instance needs no additional checks.
+func (r *Resource) CheckOnServer(context.Context, *workload.Planning) diag.Diagnostics { return nil }
 
 // Place implements workload.Kind. An instance needs no additional checks.
 func (r *Resource) Place(context.Context, *workload.Draft) diag.Diagnostics { return nil }

@@ -36,8 +36,8 @@ type Kind interface {
 	Fill(next Model, p *Planning)
 	// Check validates a plan without contacting the server.
 	Check(p *Planning) diag.Diagnostics
-	// Look is like Check, but can send requests to the server.
-	Look(ctx context.Context, p *Planning) diag.Diagnostics
+	// CheckOnServer is like Check, but can send requests to the server.
+	CheckOnServer(ctx context.Context, p *Planning) diag.Diagnostics
 
 	// Place runs before an apply. It checks that the server can run the workload, and completes the draft with data from the server, such
 	// as the manager node.
