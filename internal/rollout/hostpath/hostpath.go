@@ -45,14 +45,14 @@ func (c Container) Fit(ctx context.Context, tools *toolbox.Toolbox) error {
 
 func (c Container) fitFolder(ctx context.Context, tools *toolbox.Toolbox, name string) error {
 	source := c.Devices[name]["source"]
-	found, err := tools.Look(ctx, source)
+	found, err := tools.Inspect(ctx, source)
 	had := c.Old != nil && c.Old.OwnDevices[name]["source"] == source // if it is missing now, a share is probably not mounted
 	if errors.Is(err, toolbox.ErrMissing) && c.Paths[name] == renderer.CreatedFolder && !had {
 		if err := tools.Create(ctx, source); err != nil {
 			return fmt.Errorf("%w, and could not be created: %w", toolbox.ErrMissing, err)
 		}
 		c.Warn("Folder was created", "%s did not exist on the server. As in Docker, it is now an empty folder.", source)
-		found, err = tools.Look(ctx, source)
+		found, err = tools.Inspect(ctx, source)
 	}
 	if err != nil {
 		return err

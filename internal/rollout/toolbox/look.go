@@ -34,7 +34,7 @@ type FileSystem struct {
 
 // IsEmpty reports whether a path of the server is a folder without any file.
 func (t *Toolbox) IsEmpty(ctx context.Context, source string) (bool, error) {
-	found, err := t.Look(ctx, source)
+	found, err := t.Inspect(ctx, source)
 	if err != nil {
 		return false, err
 	}
@@ -54,8 +54,8 @@ func (t *Toolbox) IsEmpty(ctx context.Context, source string) (bool, error) {
 	return true, nil
 }
 
-// Look examines a path of the server.
-func (t *Toolbox) Look(ctx context.Context, source string) (Path, error) {
+// Inspect examines a path of the server.
+func (t *Toolbox) Inspect(ctx context.Context, source string) (Path, error) {
 	at, err := t.Mount(ctx, map[string]string{"source": source, "recursive": "true"})
 	found := Path{Folder: err == nil}
 	if says(err, "recursive option is only supported") {

@@ -65,8 +65,8 @@ func (s Storage) run(ctx context.Context, tool, folder string) (string, error) {
 	return s.tools.Run(ctx, tool, path.Join(s.at, strings.TrimPrefix(folder, s.export)), incus.ExecPost{})
 }
 
-// Look returns what the folder of a volume has. wanted is the mark that it should have.
-func (s Storage) Look(ctx context.Context, folder string, wanted dataloss.Mark) (dataloss.Found, error) {
+// Inspect returns what the folder of a volume has. wanted is the mark that it should have.
+func (s Storage) Inspect(ctx context.Context, folder string, wanted dataloss.Mark) (dataloss.Found, error) {
 	missing, err := s.Is(ctx, launcher.Missing, folder)
 	if err != nil || missing {
 		return dataloss.Found{Content: dataloss.Empty, IsMissing: true}, err

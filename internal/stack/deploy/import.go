@@ -255,7 +255,7 @@ func (i Import) checkEmpty(ctx context.Context, tools *toolbox.Toolbox) error {
 
 // mountSource mounts the folder read-only, with the file systems below it.
 func (i Import) mountSource(ctx context.Context, tools *toolbox.Toolbox) error {
-	found, err := tools.Look(ctx, i.From)
+	found, err := tools.Inspect(ctx, i.From)
 	if err != nil {
 		return err
 	}

@@ -34,13 +34,13 @@ type SharedVolume struct {
 
 // folderReader is the part of toolbox.Storage that only reads.
 type folderReader interface {
-	Look(ctx context.Context, folder string, wanted dataloss.Mark) (dataloss.Found, error)
+	Inspect(ctx context.Context, folder string, wanted dataloss.Mark) (dataloss.Found, error)
 	Is(ctx context.Context, tool, folder string) (bool, error)
 }
 
 func compareMarks(ctx context.Context, in folderReader, volumes []SharedVolume) (checked []SharedVolume, warnings app.Warnings, err error) {
 	for _, v := range volumes {
-		found, err := in.Look(ctx, v.Folder, v.Start.Mark)
+		found, err := in.Inspect(ctx, v.Folder, v.Start.Mark)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -118,7 +118,7 @@ func (s Stack) MarkShared(ctx context.Context, e *rollout.Engine, checked []Shar
 
 	err = s.inShared(ctx, e, s.Shared.Nodes[0], func(in toolbox.Storage) (failed error) {
 		for _, v := range due {
-			found, err := in.Look(ctx, v.Folder, v.Start.Mark) // a restore may have brought marks
+			found, err := in.Inspect(ctx, v.Folder, v.Start.Mark) // a restore may have brought marks
 			if err != nil || found.Content == dataloss.Unreadable {
 				failed = errors.Join(failed, err)
 				continue
