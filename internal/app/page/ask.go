@@ -29,8 +29,8 @@ const Agent = "homelabops-page-check"
 const (
 	// SurveyLimit is how long a page may take to become a yardstick. A port of an unknown protocol never gets longer.
 	SurveyLimit = 5 * time.Second
-	// CheckLimit is how long it may take in a single check.
-	CheckLimit = 30 * time.Second
+	// CheckTimeout is how long it may take in a single check.
+	CheckTimeout = 30 * time.Second
 
 	handshakeLimit = time.Second // for a port that has already let a request time out
 	dialLimit      = 10 * time.Second

@@ -125,7 +125,7 @@ func TestSurvey(t *testing.T) {
 			}
 			connections.Store(0)
 			if p.Works() {
-				if again := ProbeAll(t.Context(), dial, found.WithRetry(), CheckLimit); again.Text() != found.Text() {
+				if again := ProbeAll(t.Context(), dial, found.WithRetry(), CheckTimeout); again.Text() != found.Text() {
 					t.Errorf("the same version answers %+v", again)
 				}
 			}

@@ -63,7 +63,7 @@ func (c *Checker) ProbePages(ctx context.Context, s *Monitored) error {
 		return err
 	}
 
-	s.Visits.Answers = page.ProbeAll(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working(), page.CheckLimit)
+	s.Visits.Answers = page.ProbeAll(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working(), page.CheckTimeout)
 	return s.note(verdict.Of(c.evidence(ctx, s)))
 }
 
