@@ -16,7 +16,7 @@ func TestTagsRoundTrip(t *testing.T) {
 	}
 	for key := range want.Config() {
 		if !IsReservedKey(key) {
-			t.Errorf("OurKey does not accept %s", key)
+			t.Errorf("IsReservedKey does not accept %s", key)
 		}
 	}
 }

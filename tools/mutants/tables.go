@@ -160,7 +160,7 @@ var tables = []table{
 	{path: "internal/server/plan/history_test.go", rules: []string{"history.go LastBuildOnData"}},
 	{path: "internal/rollout/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
 	{path: "internal/rollout/follow/heir_app_test.go", rules: []string{"heir_app.go mayStartOnData addsReplicas decidingBuild lacksVolumesOf"}},
-	{path: "internal/rollout/follow/rules_test.go", rules: []string{"rules.go whyWaits Objection"}},
+	{path: "internal/rollout/follow/rules_test.go", rules: []string{"rules.go whyWaits HoldReason"}},
 
 	// Which build is old enough for min_age.
 	{path: "internal/rollout/follow/age_test.go", rules: []string{"age.go", "sighting.go sight beginOfAge Advance", "rules.go Decide"}},
@@ -217,7 +217,7 @@ var tables = []table{
 		path:  "internal/stack/plan_follow_test.go",
 		rules: []string{"plan_follow.go followTags runs followedTags followsTags whyHeld updateOf joinsOtherStacks"},
 		excuses: map[string]string{
-			`whyHeld: why != "" is true`: "a service has no policy of versions, so Objection has each refusal of its database",
+			`whyHeld: why != "" is true`: "a service has no policy of versions, so HoldReason has each refusal of its database",
 		},
 	},
 
@@ -267,7 +267,7 @@ var tables = []table{
 	// Who may reach whom.
 	{path: "internal/server/volume/name_test.go", rules: []string{"name.go NamesOf"}},
 	{path: "internal/server/network/allocate_test.go", rules: []string{"allocate.go keepsVacant claims"}},
-	{path: "internal/guest/launcher/nat/nat_test.go", rules: []string{"nat.go leadsTo Judge isAstray covers"}},
+	{path: "internal/guest/launcher/nat/nat_test.go", rules: []string{"nat.go leadsTo Classify isAstray covers"}},
 	{path: "internal/guest/launcher/nat/wait_test.go", rules: []string{"wait.go", "instance.go", "closed.go destinationOf"}},
 	{path: "internal/server/network/surplus_test.go", rules: []string{"surplus.go"}},
 	{path: "internal/stack/deploy/stack_test.go", rules: []string{"stack.go layoutAfter"}},

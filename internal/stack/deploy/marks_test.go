@@ -12,7 +12,7 @@ import (
 // folders is shared storage. A folder that it lacks is empty.
 type folders map[string]dataloss.Found
 
-func (f folders) Look(_ context.Context, folder string, _ dataloss.Mark) (dataloss.Found, error) {
+func (f folders) Inspect(_ context.Context, folder string, _ dataloss.Mark) (dataloss.Found, error) {
 	if found, exists := f[folder]; exists {
 		return found, nil
 	}
