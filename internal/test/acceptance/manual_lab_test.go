@@ -139,7 +139,7 @@ func TestOfficialManualOnBackups(t *testing.T) {
 	config := fromPage(t, backupPage, "Back up every night", "terraform")
 	local := strings.NewReplacer("/mnt/usb/homelab", folder, "30 3 * * *", "@every 9000h")
 	r.cli.write(r.finds(`(?s)^terraform \{.*?\n\}\n`, r.read("main.tf")) + local.Replace(config))
-	r.hurries("39703")
+	r.hurries("39709")
 	r.types(0, tfApply)
 	r.writes("first")
 	r.cli.installCommand()
