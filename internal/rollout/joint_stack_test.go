@@ -126,11 +126,12 @@ func TestStackRefusesARestorePointForAnotherImageOfAnAppWithoutVolumes(t *testin
 		stack := func(version, point string) []plan.Request {
 			wants := w.asStack(version, point)
 			wants[0].App.Config, wants[1].App.Volumes = map[string]string{app.KeyStack: "docs"}, nil
+			wants[1].App.Config = map[string]string{app.KeyStack: "docs", app.KeyService: "wiki"}
 			return wants
 		}
 		w.Must(w.applyStack(stack("1.0.0", "")))
 		w.Must(w.applyStack(stack("1.1.0", "")))
-		w.Fails(w.applyStack(stack("1.1.0", "docs-g0"))).As(inventory.ErrRefused, `App "wiki"`, `Set image = "web/1.0.0"`)
+		w.Fails(w.applyStack(stack("1.1.0", "docs-g0"))).As(inventory.ErrRefused, `App "wiki"`, "give the service wiki the image web/1.0.0")
 		w.Must(w.applyStack(stack("1.0.0", "docs-g0")))
 	})
 }
