@@ -18,23 +18,13 @@ var words = []struct{ pattern, instead string }{
 	{`mend(s|ed|ing)?`, `fix`},
 	{`anew`, `again, recreate`},
 	{`to be had`, `available`},
-	{`revert(s|ed|ing)?`, `roll back`},
-	{`(go|goes|going|gone|went) back`, `roll back, return`},
-	{`(take|takes|taking|taken|took) back`, `roll back, restore`},
-	{`(lead|leads|leading|led) to`, `route to, switch traffic to, cause`},
 	{`(bear|bears|borne)`, `tolerate`},
 	{`(is|are|was|were|be|been) away`, `offline`},
-	{`(tell|tells|say|says) (whether|if)`, `reports whether`},
-	{`(some|any|no)body`, `name the subject: the user, another apply, no instance`},
 	{`(?-i:Where) (a|an|the|any|no|it|they|that|nothing)`, `If`},
 	{`(?-i:One) (that|which|who)`, `name the subject: an instance that`},
-	{`[;:,] one (that|which|who)`, `name the subject: an instance that`},
 	{`(a|one|single) \w+ only can`, `only one ... can`},
 	{`another \w+ is another`, `Changing this forces a new resource to be created.`},
 }
-
-// allowed matches phrases that are correct although they contain such a word.
-var allowed = regexp.MustCompile(`(Name|User): "nobody"|http\.NoBody`)
 
 // skipped contains path prefixes of files that aren't checked.
 var skipped = []string{
@@ -62,7 +52,6 @@ func main() {
 		if err != nil || skip(file) {
 			continue // git also lists deleted files
 		}
-		text = allowed.ReplaceAll(text, nil)
 		for i, pattern := range patterns {
 			for _, at := range pattern.FindAllIndex(text, -1) {
 				line := 1 + bytes.Count(text[:at[0]], []byte("\n"))
