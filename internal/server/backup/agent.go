@@ -20,17 +20,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Agent is the instance of an agent, as it was read.
+// This file finds backup agents and controls them from the outside: it attaches volumes to an agent's container and runs commands in it.
+
+// Agent is the instance of a backup agent, as it was last read from the server.
 type Agent struct {
 	incus.Instance
 	Settings Settings
-	Points   *restore.Store
+	Points   *restore.Store // also provides the clients for instances and volumes
 }
 
 // Agents holds the agents of one homelabops_backup: one for each node.
 type Agents []Agent
 
-// FindAgents lists the instances of a homelabops_backup. Those on offline nodes are missing.
+// FindAgents returns the agents of the homelabops_backup with the given name. Agents on offline nodes are not included.
 func FindAgents(ctx context.Context, points *restore.Store, name string) (Agents, error) {
 	project, err := inventory.ReadProject(ctx, points.Reader.Incus, inventory.NoStates)
 	if err != nil {
@@ -39,7 +41,7 @@ func FindAgents(ctx context.Context, points *restore.Store, name string) (Agents
 	return AgentsIn(project, points, name)
 }
 
-// AgentsIn is FindAgents without a request.
+// AgentsIn is like FindAgents, but searches a project that has already been read.
 func AgentsIn(project inventory.Project, points *restore.Store, name string) (all Agents, err error) {
 	for _, raw := range project.Instances {
 		a := Agent{Instance: raw, Points: points}
@@ -54,20 +56,21 @@ func AgentsIn(project inventory.Project, points *restore.Store, name string) (al
 	return all, err
 }
 
-// ErrNoAgent means that no agent of a backup runs where it is needed.
+// ErrNoAgent means that no agent of a backup is running on the node where one is needed.
 var ErrNoAgent = errors.New("the agent of the backup is not running")
 
-// On returns the running agent of a node, or of any if node is empty.
+// On returns the running agent on a node. If node is empty, it returns any running agent.
 func (all Agents) On(node string) (Agent, error) {
 	for _, a := range all {
-		if a.Running() && a.Name == a.Settings.Instance && (node == "" || a.Node() == "" || a.Node() == node) {
+		isOnNode := node == "" || a.Node() == "" || a.Node() == node
+		if a.Running() && a.Name == a.Settings.Instance && isOnNode {
 			return a, nil
 		}
 	}
 	return Agent{}, fmt.Errorf("%w. Check the name of the homelabops_backup, and apply it", ErrNoAgent)
 }
 
-// Node returns the agent's node; empty on a standalone server.
+// Node returns the agent's cluster node, or "" on a standalone server.
 func (a Agent) Node() string {
 	if a.Location == "none" {
 		return ""
@@ -75,13 +78,13 @@ func (a Agent) Node() string {
 	return a.Location
 }
 
-// Tag writes keys of the agent's instance.
+// Tag sets configuration keys on the agent's instance, and retries after temporary errors.
 func (a Agent) Tag(ctx context.Context, tags map[string]string) error {
 	return retry.WhileTemporary(ctx, a.Points.Instances.Clock, func() error { return a.Points.Instances.Tag(ctx, a.Name, a.Description, tags) })
 }
 
-// Mount attaches volumes, each at its key below a folder. It has no time limit, because Incus changes the owner of each file in a volume that
-// has another ID map.
+// Mount attaches each volume to the agent at folder/<map key>. It has no timeout, because Incus changes the owner of every file in a volume that has
+// a different ID map, which can take long.
 func (a Agent) Mount(ctx context.Context, folder string, volumes map[string]volume.Partial) error {
 	err := a.Points.Volumes.EditDevices(ctx, a.Name, func(devices map[string]map[string]string) {
 		for name, v := range volumes {
@@ -94,43 +97,48 @@ func (a Agent) Mount(ctx context.Context, folder string, volumes map[string]volu
 	return nil
 }
 
-// Purpose returns that of the restore.Moment of its backups. An owner can have several agents.
+// Purpose returns the restore.Moment.Purpose of the temporary snapshots that this agent takes. It includes the name of the backup, because several
+// agents can back up the same owner.
 func (a Agent) Purpose() string {
-	if a.Settings.Program == "" { // of b3915cf7
+	if a.Settings.Program == "" { // an agent of release b3915cf7
 		return "backup"
 	}
 	return "backup-" + a.Settings.Name
 }
 
-// Clone returns the temporary volume from which the agent backs up another one.
+// Clone describes the temporary clone of v from which the agent reads during a backup. It does not create the clone.
 func (a Agent) Clone(v volume.Stored) volume.Partial {
 	config := inventory.Patched(volume.Untagged(v.Config), map[string]string{app.KeyPhase: string(app.Copying)})
 	return volume.Partial{Location: v.Location, Owner: a.Settings.Instance, Final: v.Name, Config: config}
 }
 
-// Tidy thaws what an interrupted backup has frozen, and deletes its snapshots and clones. No backup may be under way.
+// Tidy cleans up after an interrupted backup: it thaws the instances that the backup froze, and deletes the backup's snapshots, clones and helper
+// containers. It must not be called while a backup is running.
 func (a Agent) Tidy(ctx context.Context) error {
-	ofBackup := func(f temporary.Freeze) bool { return f.Purpose == temporary.ForBackup }
-	if err := temporary.Thaw(ctx, a.Points.Instances, a.Instance, ofBackup); err != nil {
+	isForBackup := func(f temporary.Freeze) bool { return f.Purpose == temporary.ForBackup }
+	if err := temporary.Thaw(ctx, a.Points.Instances, a.Instance, isForBackup); err != nil {
 		return err
 	}
-	err := a.editDevices(ctx, func(devices map[string]map[string]string) { // all clones and folders in one request
+
+	// Detach all clones and folders in one request.
+	err := a.editDevices(ctx, func(devices map[string]map[string]string) {
 		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool { return app.Within(device["path"], SourceFolder) })
 	})
 	if err != nil {
 		return err
 	}
+
 	for owner, status := range a.Statuses() {
 		if !status.Running || owner == WholeRun {
 			continue
 		}
-		l, err := a.Points.ReadLive(ctx, owner, status.Apps...)
-		if err == nil { // the members of a cluster on other nodes have their own agents
-			l.Volumes = slices.DeleteFunc(l.Volumes, func(v volume.Stored) bool { return v.Node != "" && v.Node != a.Node() })
-			err = a.Points.DeleteMoment(ctx, restore.Moment{Live: l, Purpose: a.Purpose()})
+		live, err := a.Points.ReadLive(ctx, owner, status.Apps...)
+		if err == nil { // volumes on other nodes are left to the agents of those nodes
+			live.Volumes = slices.DeleteFunc(live.Volumes, func(v volume.Stored) bool { return v.Node != "" && v.Node != a.Node() })
+			err = a.Points.DeleteMoment(ctx, restore.Moment{Live: live, Purpose: a.Purpose()})
 		}
-		if err == nil && len(SharesOf(l.Instances)) > 0 {
-			err = a.Points.Instances.Discard(ctx, a.lenderName(path.Join(SourceFolder, owner)))
+		if err == nil && len(SharesOf(live.Instances)) > 0 {
+			err = a.Points.Instances.Discard(ctx, a.mountHelperName(path.Join(SourceFolder, owner)))
 		}
 		if err != nil {
 			return err
@@ -139,37 +147,38 @@ func (a Agent) Tidy(ctx context.Context) error {
 	return a.Points.Volumes.DeletePartials(ctx, a.Settings.Instance)
 }
 
-// DamageError names the files that a restore could not give whole, because the repository is damaged. It has given all others.
+// DamageError lists the files that could not be restored completely because the repository is damaged. All other files were restored.
 type DamageError string
 
 func (e DamageError) Error() string { return string(e) }
 
-// DamageStatus is the exit status of Program after a DamageError.
+// DamageStatus is the exit status with which Program reports a DamageError.
 const DamageStatus = 3
 
-// Run runs a command of Program, and returns its output, also with a DamageError.
+// Run runs Program with the given arguments in the agent's container, logs its progress, and returns the rest of its standard output. The output is
+// also returned together with a DamageError.
 func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
-	output := &progressFilter{tell: func(text string) { a.Points.Instances.Log(ctx, text, app.IsProgress()) }}
-	ended, err := a.Points.Instances.Exec(ctx, a.Name, incus.ExecPost{
+	output := &progressFilter{report: func(text string) { a.Points.Instances.Log(ctx, text, app.IsProgress()) }}
+	result, err := a.Points.Instances.Exec(ctx, a.Name, incus.ExecPost{
 		Command: append([]string{Program}, arguments...), Environment: map[string]string{ProgressVariable: "true"}, Cwd: "/", Output: output,
 	})
-	switch text := strings.TrimSpace(string(ended.Stderr)); {
+	switch text := strings.TrimSpace(string(result.Stderr)); {
 	case err != nil:
 		return nil, fmt.Errorf("could not run a command in %s: %w", a.Name, retry.ExplainCancel(err))
-	case ended.ExitCode == DamageStatus:
+	case result.ExitCode == DamageStatus:
 		return output.Bytes(), DamageError(cmp.Or(text, "some files are damaged in the repository"))
-	case ended.ExitCode != 0 && text == "":
-		return nil, fmt.Errorf("`backup %s` in %s has ended with status %d", arguments[0], a.Name, ended.ExitCode)
-	case ended.ExitCode != 0:
+	case result.ExitCode != 0 && text == "":
+		return nil, fmt.Errorf("`backup %s` in %s has ended with status %d", arguments[0], a.Name, result.ExitCode)
+	case result.ExitCode != 0:
 		return nil, errors.New(text)
 	}
 	return output.Bytes(), nil
 }
 
-// NotItsOwner begins the error of `backup now` for an owner whose data is on another node. Agents of all releases use this text.
+// NotItsOwner is the prefix of the error that `backup now` prints if the owner's data is on another node. Agents of all releases use this text.
 const NotItsOwner = "this agent doesn't back up"
 
-// BackUpNow makes the agent that is responsible for an owner back it up. Only the agents know which one that is, so it asks one after the other.
+// BackUpNow backs up an owner immediately. Only the agents know which of them is responsible for the owner, so it tries each agent in turn.
 func (all Agents) BackUpNow(ctx context.Context, owner string) error {
 	for _, a := range all {
 		if !a.Running() || a.Name != a.Settings.Instance {
@@ -182,22 +191,22 @@ func (all Agents) BackUpNow(ctx context.Context, owner string) error {
 	return fmt.Errorf("%w on the node with the data. Check that the node is online, and apply the homelabops_backup", ErrNoAgent)
 }
 
-// List returns some backups of the repository, or all, newest first.
+// List returns the backups with the given IDs, or all backups in the repository if there are no IDs. The newest comes first.
 func (all Agents) List(ctx context.Context, ids ...string) (snapshots []Snapshot, err error) {
-	err = all.ask(ctx, &snapshots, append([]string{"list"}, ids...)...)
+	err = all.queryAny(ctx, &snapshots, append([]string{"list"}, ids...)...)
 	return snapshots, err
 }
 
 // Manifest reads the manifest of a backup.
 func (all Agents) Manifest(ctx context.Context, s Snapshot) (m Manifest, err error) {
-	if err := all.ask(ctx, &m, "manifest", s.ID, s.Owner); err != nil {
+	if err := all.queryAny(ctx, &m, "manifest", s.ID, s.Owner); err != nil {
 		return m, err
 	}
 	return m, app.CheckFormat("backup "+s.ID, m.Format)
 }
 
-// ask is query for any agent, with a time limit.
-func (all Agents) ask(ctx context.Context, result any, arguments ...string) error {
+// queryAny calls query on any running agent, with a timeout.
+func (all Agents) queryAny(ctx context.Context, result any, arguments ...string) error {
 	a, err := all.On("")
 	if err != nil {
 		return err
@@ -207,7 +216,8 @@ func (all Agents) ask(ctx context.Context, result any, arguments ...string) erro
 	return a.query(ctx, result, arguments...)
 }
 
-// query runs a command that only reads. On a busy server, Incus 7.0.2 may lose the output.
+// query runs a read-only command and decodes its JSON output into result. It tries up to three times if the output is invalid, because Incus 7.0.2
+// may lose the output on a busy server.
 func (a Agent) query(ctx context.Context, result any, arguments ...string) error {
 	for try := 1; ; try++ {
 		output, err := a.Run(ctx, arguments...)

@@ -18,21 +18,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
+// This file builds the coverage report of a homelabops_backup: for each volume, server folder and network share that is mounted in the project, it
+// reports when the data was last backed up, or why it is not backed up.
+
 // The kinds of an Item.
 const (
 	VolumeKind = "volume"
 	FolderKind = "folder"
 )
 
-// Item is a volume or a folder of the server that a stack, an App or an instance mounts.
+// Item is an entry of the coverage report: a volume, server folder or network share that a stack, an App or an instance mounts.
 type Item struct {
 	Owner, Kind, Source string
-	Good                time.Time // of the latest good backup that has it; zero for none
-	Reason              string    // why it has none
-	Excluded            []string  // patterns that are left out of it
+	Good                time.Time // start of the latest successful backup that contains the item; zero if there is none
+	Reason              string    // why no backup contains the item
+	Excluded            []string  // patterns of the files that the backup skips
 }
 
-// Coverage returns the data of a project, and what one homelabops_backup has of it.
+// Coverage returns the coverage report for the homelabops_backup with the given name, sorted by owner, kind and source.
 func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, error) {
 	project, err := inventory.ReadProject(ctx, points.Reader.Incus, inventory.NoStates)
 	if err != nil {
@@ -42,25 +45,29 @@ func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, 
 	if err != nil {
 		return nil, err
 	}
+
 	c := coverage{name: name, project: project, statuses: agents.Statuses()}
 	c.volumes, err = points.Volumes.Where(ctx, project.Pools(), incus.AllNames, func(v volume.Stored) bool { return v.Identity().Holder() != "" })
 	if err != nil {
 		return nil, err
 	}
+
 	all := map[string]Item{}
-	for _, raw := range project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyApp] != "" && raw.Config[app.KeyAgent] == "" }) {
-		for _, item := range c.sharesOf(raw) {
+	isWorkload := func(raw incus.Instance) bool { return raw.Config[app.KeyApp] != "" && raw.Config[app.KeyAgent] == "" }
+	for _, raw := range project.Where(isWorkload) {
+		for _, item := range c.shareItems(raw) {
 			all[item.Owner+" "+item.Kind+" "+item.Source] = item
 		}
 		for name, device := range raw.Devices {
 			if name == app.LogDevice {
 				continue
 			}
-			for _, item := range c.itemsOf(raw, device) {
+			for _, item := range c.deviceItems(raw, device) {
 				all[item.Owner+" "+item.Kind+" "+item.Source] = item
 			}
 		}
 	}
+
 	var sorted []Item
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		sorted = append(sorted, all[key])
@@ -68,11 +75,12 @@ func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, 
 	return sorted, nil
 }
 
-func (c coverage) sharesOf(raw incus.Instance) (all []Item) {
+// shareItems returns the items for the NFS and SMB shares that an instance mounts.
+func (c coverage) shareItems(raw incus.Instance) (all []Item) {
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	for _, share := range settings.Shares {
 		if app.BackupOf(raw.Config).HasShare(share.String()) {
-			all = append(all, c.foldersIn(raw, share.String())...)
+			all = append(all, c.folderItems(raw, share.String())...)
 		} else {
 			all = append(all, Item{Owner: ownerOf(raw), Kind: FolderKind, Source: share.String(), Reason: "it is a share that is not in backup.folders"})
 		}
@@ -80,110 +88,120 @@ func (c coverage) sharesOf(raw incus.Instance) (all []Item) {
 	return all
 }
 
+// coverage holds the inputs of a coverage report.
 type coverage struct {
-	name     string
+	name     string // name of the homelabops_backup
 	project  inventory.Project
-	statuses map[string]Status
-	volumes  []volume.Stored // the managed ones
+	statuses map[string]Status // keyed by owner
+	volumes  []volume.Stored   // the volumes that the provider manages
 }
 
+// ownerOf returns the name under which an instance is backed up.
 func ownerOf(raw incus.Instance) string {
 	return cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp])
 }
 
-func (c coverage) has(raw incus.Instance) bool {
+// includes reports whether an instance is configured to be backed up by this homelabops_backup.
+func (c coverage) includes(raw incus.Instance) bool {
 	return slices.Contains(app.BackupOf(raw.Config).Destinations(), c.name)
 }
 
-func (c coverage) itemsOf(raw incus.Instance, device map[string]string) (all []Item) {
+// deviceItems returns the items for a device of an instance, or nil if the device mounts no data.
+func (c coverage) deviceItems(raw incus.Instance, device map[string]string) (all []Item) {
 	if device["type"] == "disk" && device["pool"] != "" && device["source"] != "" {
 		name, _, _ := strings.Cut(device["source"], "/")
-		return []Item{c.volume(raw, device["pool"], name)}
+		return []Item{c.volumeItem(raw, device["pool"], name)}
 	}
 	source, isData := app.ServerData(device)
 	folders := app.BackupOf(raw.Config).Folders
 	if !isData && !slices.Contains(folders, device["source"]) {
 		return nil
 	}
-	return c.foldersIn(raw, cmp.Or(source, device["source"]))
+	return c.folderItems(raw, cmp.Or(source, device["source"]))
 }
 
-// foldersIn returns a mounted folder or share, and the parts of it that the backup has.
-func (c coverage) foldersIn(raw incus.Instance, source string) (all []Item) {
+// folderItems returns an item for a mounted folder or share, and an item for each of its subfolders that backup.folders lists.
+func (c coverage) folderItems(raw incus.Instance, source string) (all []Item) {
 	for _, folder := range app.BackupOf(raw.Config).Folders {
 		if folder != path.Clean(source) && app.Within(folder, source) {
-			all = append(all, c.folder(raw, folder))
+			all = append(all, c.folderItem(raw, folder))
 		}
 	}
-	return append(all, c.folder(raw, source))
+	return append(all, c.folderItem(raw, source))
 }
 
-func (c coverage) folder(raw incus.Instance, source string) Item {
+func (c coverage) folderItem(raw incus.Instance, source string) Item {
 	item := Item{Owner: ownerOf(raw), Kind: FolderKind, Source: source}
 	tag := app.BackupOf(raw.Config)
 	folder := tag.FolderOf(source)
 	source = path.Clean(source)
-	if tag.IsShared(source) { // backup.exclude has its key
+	if tag.IsShared(source) { // backup.exclude refers to a volume in shared storage by its key
 		source = strings.TrimPrefix(source, tag.Shared+"/")
 	}
 	switch {
-	case !c.has(raw):
-		item.Reason = elsewhere(tag)
+	case !c.includes(raw):
+		item.Reason = notIncludedReason(tag)
 	case folder == "":
 		item.Reason = "it is not in backup.folders"
 	case slices.ContainsFunc(tag.Exclude, func(entry string) bool { return app.Within(source, strings.TrimSuffix(entry, "/**")) }):
 		item.Reason = "it is in backup.exclude"
 	default:
 		item.Excluded = tag.ExcludedIn(source)
-		item.judge(c.statuses[item.Owner], folder)
+		item.applyStatus(c.statuses[item.Owner], folder)
 	}
 	return item
 }
 
-func (c coverage) volume(raw incus.Instance, pool, name string) Item {
+func (c coverage) volumeItem(raw incus.Instance, pool, name string) Item {
 	item := Item{Owner: ownerOf(raw), Kind: VolumeKind, Source: name}
-	at := slices.IndexFunc(c.volumes, func(v volume.Stored) bool {
-		holder := v.Identity().Holder()
-		return v.Pool == pool && v.Name == name && (holder == item.Owner || holder == raw.Config[app.KeyApp])
+	at := slices.IndexFunc(c.volumes, func(identity volume.Stored) bool {
+		holder := identity.Identity().Holder()
+		return identity.Pool == pool && identity.Name == name && (holder == item.Owner || holder == raw.Config[app.KeyApp])
 	})
 	if at < 0 {
 		item.Reason = "it is an external or existing volume"
 		return item
 	}
-	v := c.volumes[at].Identity()
+
+	identity := c.volumes[at].Identity()
 	tag := app.BackupOf(raw.Config)
-	if tag.Source != nil {
-		v = AsSeed(v)
+	if tag.Source != nil { // the App is a cluster, whose backup belongs to no particular replica
+		identity = AsSeed(identity)
 	}
-	users := c.project.Where(func(user incus.Instance) bool {
-		return c.has(user) && slices.Contains(app.Restores(user.Config), item.Owner)
+
+	// The volume may also be backed up as part of a dependent App whose restore points include this owner's data.
+	dependents := c.project.Where(func(user incus.Instance) bool {
+		return c.includes(user) && slices.Contains(app.Restores(user.Config), item.Owner)
 	})
-	switch key := v.Config[app.KeyVolume]; {
-	case c.has(raw) && tag.Excludes(key):
+	switch key := identity.Config[app.KeyVolume]; {
+	case c.includes(raw) && tag.Excludes(key):
 		item.Reason = "it is in backup.exclude"
-	case c.has(raw):
+	case c.includes(raw):
 		item.Excluded = tag.ExcludedIn(key)
-		item.judge(c.statuses[item.Owner], VolumeKey(v))
-	case len(users) > 0:
-		item.judge(c.statuses[ownerOf(users[0])], VolumeKey(v))
+		item.applyStatus(c.statuses[item.Owner], VolumeKey(identity))
+	case len(dependents) > 0:
+		item.applyStatus(c.statuses[ownerOf(dependents[0])], VolumeKey(identity))
 	default:
-		item.Reason = elsewhere(tag)
+		item.Reason = notIncludedReason(tag)
 	}
 	return item
 }
 
-func elsewhere(tag app.BackupTag) string {
+// notIncludedReason explains why an instance is not backed up by this homelabops_backup.
+func notIncludedReason(tag app.BackupTag) string {
 	if tag.To == "" {
 		return "its resource has no argument backup"
 	}
 	return fmt.Sprintf("its backups go to %s", inventory.Joined(tag.Destinations()))
 }
 
-// judge completes an item that the backups should have. key is its name in Status.Saved.
-func (item *Item) judge(s Status, key string) {
-	beforeSaved := s.Saved == nil && item.Kind == VolumeKind // the agent of b3915cf7 saved all volumes
+// applyStatus sets Good or Reason from the owner's backup status, for an item that is configured to be backed up. key is the item's name in
+// Status.Saved.
+func (item *Item) applyStatus(s Status, key string) {
+	// An agent of release b3915cf7 does not record Saved, but it backs up all volumes.
+	savedByOldAgent := s.Saved == nil && item.Kind == VolumeKind
 	switch {
-	case !s.Good.IsZero() && (beforeSaved || slices.Contains(s.Saved, key)):
+	case !s.Good.IsZero() && (savedByOldAgent || slices.Contains(s.Saved, key)):
 		item.Good = s.Good
 	case s.Error != "":
 		item.Reason = "the backup has failed: " + s.Error

@@ -18,7 +18,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// An agent has a folder of the server only while it uses it. So it sees the disk that is mounted there now, and keeps none busy.
+// This file attaches folders of the server to the agent's container, and restores files into them. A folder is attached only while the agent uses it,
+// so that the agent always sees the disk that is currently mounted there, and does not keep that disk busy.
 
 // Errors of Agent.MountFolder.
 var (
@@ -26,22 +27,25 @@ var (
 	ErrNoOwners = errors.New("its owners can't be mapped into a container, as with most FUSE mounts and the paths of a restricted project")
 )
 
-var unusual = regexp.MustCompile(`[^A-Za-z0-9]+`)
+var nonAlphanumeric = regexp.MustCompile(`[^A-Za-z0-9]+`)
 
-// FolderName returns the name that a folder of the server has in a backup. The name of a volume has no dot.
+// FolderName returns the name under which a server folder is stored in a backup. The name contains dots, so it cannot collide with the name of a
+// volume.
 func FolderName(source string) string {
-	readable := strings.Trim(unusual.ReplaceAllString(source, "-"), "-")
+	readable := strings.Trim(nonAlphanumeric.ReplaceAllString(source, "-"), "-")
 	return fmt.Sprintf("folder.%.80s.%.3x", readable, sha256.Sum256([]byte(source)))
 }
 
-// MountFolder attaches a folder of the server with its owners, and with the file systems below it. Each of these gets a device: Incus 7.0 leaves
-// them out if it maps the owners of a recursive mount in a running container.
+// MountFolder attaches the server folder source at the path at in the agent, preserving file ownership and including the file systems that are
+// mounted below the folder. Each of those file systems gets its own device, because Incus 7.0 omits them when it adds a recursive, ID-mapped mount to
+// a running container.
 func (a Agent) MountFolder(ctx context.Context, from Sources, source, at string, readOnly bool) error {
 	if share, is := from.shareOf(source); is {
 		share.ReadOnly = readOnly
 		return a.mountShare(ctx, share, at)
 	}
 
+	// Mount the folder recursively first, only to discover the file systems below it.
 	if err := a.mountPaths(ctx, at, map[string]string{"source": source, "path": at, "recursive": "true"}); err != nil {
 		return err
 	}
@@ -61,13 +65,13 @@ func (a Agent) MountFolder(ctx context.Context, from Sources, source, at string,
 	if !errors.Is(err, ErrNoOwners) || !from.IsShared(source) {
 		return err
 	}
-	for _, device := range devices { // the services have it that way too
+	for _, device := range devices { // mount without ID mapping, as the services do
 		delete(device, "shift")
 	}
 	return a.mountPaths(ctx, at, devices...)
 }
 
-// mountPaths replaces the folders that the agent has at a path. A killed process may have left some.
+// mountPaths attaches disks to the agent. It first detaches all server folders at or below the path at, which a killed process may have left.
 func (a Agent) mountPaths(ctx context.Context, at string, disks ...map[string]string) error {
 	if err := a.UnmountFolders(ctx, at); err != nil {
 		return err
@@ -78,7 +82,7 @@ func (a Agent) mountPaths(ctx context.Context, at string, disks ...map[string]st
 			devices[fmt.Sprintf("server.%.6x", sha256.Sum256([]byte(disk["path"])))] = disk
 		}
 	})
-	switch text := fmt.Sprint(err); { // Incus has no codes for the errors of devices
+	switch text := fmt.Sprint(err); { // Incus has no error codes for devices
 	case strings.Contains(text, "Missing source path"), strings.Contains(text, "recursive option is only supported"):
 		return ErrNoFolder
 	case strings.Contains(text, "idmapping abilities"), strings.Contains(text, `"shift" property`):
@@ -87,8 +91,8 @@ func (a Agent) mountPaths(ctx context.Context, at string, disks ...map[string]st
 	return err
 }
 
-// MountRepository attaches the folder of the repository at LocalFolder. It does nothing if the server lacks it: the device is optional, so that
-// the agent also starts after a power cut without its disk.
+// MountRepository attaches the repository's folder at LocalFolder. It mounts nothing if the folder does not exist on the server. The device is
+// optional so that the agent can still start if the repository's disk is missing after a power cut.
 func (a Agent) MountRepository(ctx context.Context) error {
 	device := map[string]string{"source": path.Clean(a.Settings.Folder()), "path": LocalFolder, "shift": "true", "required": "false"}
 	err := a.mountPaths(ctx, LocalFolder, device)
@@ -99,7 +103,7 @@ func (a Agent) MountRepository(ctx context.Context) error {
 	return err
 }
 
-// UnmountFolders detaches the folders of the server that the agent has at a path, or below it.
+// UnmountFolders detaches all server folders that are mounted in the agent at or below a path.
 func (a Agent) UnmountFolders(ctx context.Context, below string) error {
 	return a.editDevices(ctx, func(devices map[string]map[string]string) {
 		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
@@ -112,36 +116,38 @@ func (a Agent) editDevices(ctx context.Context, edit func(map[string]map[string]
 	return retry.WhileTemporary(ctx, a.Points.Instances.Clock, func() error { return a.Points.Volumes.EditDevices(ctx, a.Name, edit) })
 }
 
-// Transfer is the restore of one Folder. Its files first go to a hidden folder in each file system of the target, and are then moved to their
-// places. So it can continue after a break, and still never overwrites a file. Its JSON names are part of app.Format.
+// Transfer describes the restore of one Folder of a backup. The files are first downloaded into a hidden staging folder on each file system of the
+// target (Agent.Fetch), and then moved into place (Agent.Publish). This allows an interrupted restore to resume without ever overwriting a file. Its
+// JSON names are part of app.Format.
 type Transfer struct {
-	Mount string `json:"mount"` // where the agent has the target
-	Below string `json:"below"` // the path of the target in that mount
-	Owner string `json:"owner"` // who restores it
+	Mount string `json:"mount"` // path in the agent of the mount that contains the target
+	Below string `json:"below"` // path of the target within that mount
+	Owner string `json:"owner"` // the owner for which the folder is restored
 
-	ID     string `json:"id"`
-	From   string `json:"from"`   // the owner in the backup
-	Folder string `json:"folder"` // see Folder
+	ID     string `json:"id"`     // ID of the backup
+	From   string `json:"from"`   // the owner's name in the backup
+	Folder string `json:"folder"` // the folder's name in the backup; see Folder
 }
 
-func (t Transfer) text() string {
+func (t Transfer) toJSON() string {
 	text, _ := json.Marshal(t) // can't fail for strings
 	return string(text)
 }
 
-// Vacant reports whether the target has no files, or has the download of an unfinished transfer.
+// Vacant reports whether the target contains no files, or contains the download of an unfinished transfer.
 func (a Agent) Vacant(ctx context.Context, t Transfer) (vacant bool, err error) {
-	err = Agents{a}.ask(ctx, &vacant, "vacant", t.text())
+	err = Agents{a}.queryAny(ctx, &vacant, "vacant", t.toJSON())
 	return vacant, err
 }
 
-// Fetch downloads the files that the target lacks, and lists the metadata that they don't get. After a DamageError, Publish gives what there is.
+// Fetch downloads the files that are missing from the target, and returns a list of the metadata that could not be restored. After a DamageError,
+// Publish can still be called for the files that were recovered.
 func (a Agent) Fetch(ctx context.Context, t Transfer) (omitted []byte, err error) {
-	return a.Run(ctx, "fetch", t.text())
+	return a.Run(ctx, "fetch", t.toJSON())
 }
 
-// Publish ends a transfer.
+// Publish completes a transfer by moving the downloaded files into place.
 func (a Agent) Publish(ctx context.Context, t Transfer) error {
-	_, err := a.Run(ctx, "publish", t.text())
+	_, err := a.Run(ctx, "publish", t.toJSON())
 	return err
 }

@@ -2,18 +2,18 @@ package backup
 
 import "context"
 
-// Gap says what a folder of the server lacks of a backup. Its JSON names are part of app.Format.
+// Gap describes how a folder on the server differs from its backup. Its JSON names are part of app.Format.
 type Gap struct {
-	Files        int   `json:"files"` // in the backup; all that is no folder
+	Files        int   `json:"files"` // number of entries in the backup, not counting folders
 	Bytes        int64 `json:"bytes"`
-	Missing      int   `json:"missing"` // those of Files that have nothing at their paths
+	Missing      int   `json:"missing"` // number of those entries whose path does not exist on the server
 	MissingBytes int64 `json:"missing_bytes"`
 
-	Differing int      `json:"differing"`          // paths that have something of another size or kind than in the backup
-	Examples  []string `json:"examples,omitempty"` // the first of these
+	Differing int      `json:"differing"`          // number of paths whose size or file type differs from the backup
+	Examples  []string `json:"examples,omitempty"` // the first few differing paths
 }
 
-// IsMost reports whether the folder lacks most of the data.
+// IsMost reports whether more than half of the data is missing, measured in bytes, or in files if all files are empty.
 func (g Gap) IsMost() bool {
 	if g.Bytes == 0 {
 		return 2*g.Missing > g.Files
@@ -21,8 +21,8 @@ func (g Gap) IsMost() bool {
 	return 2*g.MissingBytes > g.Bytes
 }
 
-// Compare compares the target of a transfer with its backup. It has no time limit, because it looks at each file.
+// Compare compares the target of a transfer with its backup. It has no timeout, because it examines every file.
 func (a Agent) Compare(ctx context.Context, t Transfer) (gap Gap, err error) {
-	err = a.query(ctx, &gap, "compare", t.text())
+	err = a.query(ctx, &gap, "compare", t.toJSON())
 	return gap, err
 }

@@ -1,7 +1,11 @@
-// Package backup has what the provider and the agent of a homelabops_backup share: the settings, the tags and the content of a backup.
+// Package backup contains the code that the provider shares with the backup agent: the agent's settings, the status of backups, the description of a
+// backup's contents, and the calls that control an agent.
 //
-// The agent (guest/agent/backups, built as guest/agent) runs beside restic in a container, which operation/install sets up. It finds its work in the
-// tags of instances, and writes the outcomes to tags of its own instance. Package recovery brings backups back.
+// The agent is a container that runs restic on a schedule. Package operation/install creates one agent per node for each homelabops_backup resource,
+// and its program is guest/agent/backups (built as guest/agent). The agent learns what to back up from the tags (Incus configuration keys) of other
+// instances, and records the results in the configuration of its own instance.
+//
+// The unit of a backup is an "owner": a stack, an App or a single instance. Package recovery restores backups.
 package backup
 
 import (
@@ -15,52 +19,52 @@ import (
 const (
 	Program      = "/usr/local/bin/backup"
 	SecretsFile  = "/etc/homelab-ops/backup.json"
-	API          = "127.0.0.1:8443" // a proxy device connects it to the server
-	LocalFolder  = "/repository"    // of a repository on the server
-	SourceFolder = "/backup"        // a backup has <owner>/<volume> below it
+	API          = "127.0.0.1:8443" // a proxy device forwards this address to the Incus API
+	LocalFolder  = "/repository"    // mount point of a repository that is in a folder of the server
+	SourceFolder = "/backup"        // the data to back up is mounted below it, at <owner>/<volume>
 	TargetFolder = "/restore"
 )
 
-// Settings are the value of app.KeyAgent. Their JSON names are part of app.Format.
+// Settings is the configuration of an agent, which is stored as JSON in the tag app.KeyAgent. Its JSON names are part of app.Format.
 type Settings struct {
 	Format      int            `json:"format"`
 	Name        string         `json:"name"`
 	Repository  string         `json:"repository"`
 	Schedule    string         `json:"schedule"`
 	TimeZone    string         `json:"time_zone,omitempty"`
-	Keep        map[string]int `json:"keep,omitempty"` // by the word after --keep- in restic
+	Keep        map[string]int `json:"keep,omitempty"` // retention policy; the key "daily" sets restic's --keep-daily, and so on
 	Project     string         `json:"project"`
 	LockProject string         `json:"lock_project"`
-	Instance    string         `json:"instance"`
-	Address     string         `json:"address"`           // at which the server listens
+	Instance    string         `json:"instance"`          // name of the agent's instance
+	Address     string         `json:"address"`           // address at which the Incus server listens
 	Server      string         `json:"server"`            // fingerprint of the server's certificate
-	Certificate string         `json:"certificate"`       // fingerprint of the agent's
-	Program     string         `json:"program,omitempty"` // digest of the agent; empty for one of b3915cf7
+	Certificate string         `json:"certificate"`       // fingerprint of the agent's client certificate
+	Program     string         `json:"program,omitempty"` // digest of the agent's program; empty for an agent of release b3915cf7
 	Check       Check          `json:"check,omitzero"`
-	Clusters    bool           `json:"clusters,omitempty"`     // the agent knows app.Source; an earlier one would freeze all members
-	UploadLimit uint64         `json:"upload_limit,omitempty"` // in KiB per second; 0 for none
+	Clusters    bool           `json:"clusters,omitempty"`     // the agent supports app.Source; an older agent would freeze all cluster members
+	UploadLimit uint64         `json:"upload_limit,omitempty"` // in KiB per second; 0 means unlimited
 }
 
-// Check says how the repository is checked. The zero value is never.
+// Check configures the periodic `restic check` of the repository. The zero value disables the check.
 type Check struct {
 	Every   time.Duration `json:"every"`
-	Percent int           `json:"percent"` // of the data that one check reads
+	Percent int           `json:"percent"` // share of the repository's data that each check reads
 }
 
-// Secrets is the content of SecretsFile.
+// Secrets is the content of SecretsFile. The monitor, which is another kind of agent, uses the same format.
 type Secrets struct {
 	Settings    Settings          `json:"settings"`
 	Variables   map[string]string `json:"variables"`
-	Files       map[string]string `json:"files"` // digests of the secret files as they were written; nil for an agent of b3915cf7
+	Files       map[string]string `json:"files"` // digests of the secret files as they were written; nil for an agent of release b3915cf7
 	PingURL     string            `json:"ping_url,omitempty"`
-	NotifyURL   string            `json:"notify_url,omitempty"` // only for a monitor
-	NewURLs     []string          `json:"new_urls,omitempty"`   // the arguments of a monitor whose URLs its predecessor lacked
+	NotifyURL   string            `json:"notify_url,omitempty"` // only used by a monitor
+	NewURLs     []string          `json:"new_urls,omitempty"`   // names of a monitor's URL arguments that the previous monitor did not have
 	Certificate string            `json:"certificate"`
 	Key         string            `json:"key"`
-	MustExist   bool              `json:"must_exist,omitempty"` // an earlier agent has had this repository
+	MustExist   bool              `json:"must_exist,omitempty"` // a previous agent has used this repository, so it must exist already
 }
 
-// Folder returns the path of a repository on the server; empty for one elsewhere.
+// Folder returns the path of the repository if it is in a folder of the server, or "" for a remote repository.
 func (s Settings) Folder() string {
 	if folder := strings.TrimPrefix(s.Repository, "local:"); strings.HasPrefix(folder, "/") {
 		return folder
@@ -68,7 +72,8 @@ func (s Settings) Folder() string {
 	return ""
 }
 
-// Origin identifies the server and the project. Others may use the same repository and the same names, for example after a trial restore.
+// Origin returns a short hash that identifies the server and the project. It tells this agent's backups apart from those of other servers or
+// projects, which may use the same repository and the same owner names, for example after a trial restore.
 func (s Settings) Origin() string {
 	return fmt.Sprintf("%.4x", sha256.Sum256([]byte(s.Server+s.Project)))
 }

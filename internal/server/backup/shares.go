@@ -19,19 +19,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// Only the start of a container can make the server mount a share, and an agent keeps running. So a lender starts for a moment, while the agent
-// gets the share like a folder of the server.
+// This file gives the agent access to NFS and SMB shares. The server can only be made to mount a share by a hook that runs when a container starts,
+// but the agent is already running. So a short-lived helper container is started, whose hook mounts the share on the server. The agent attaches that
+// mount like any other server folder, and the helper container is then deleted.
 
-// lentShares is the folder of the server in which lenders have their shares.
-const lentShares = "/run/homelab-ops-shares"
+// shareMountRoot is the server folder below which the helper containers mount their shares.
+const shareMountRoot = "/run/homelab-ops-shares"
 
-// Sources tells which folders of a backup are on shares.
+// Sources holds the information that is needed to tell whether a folder of a backup is on a share, and to mount that share.
 type Sources struct {
 	app.Scope
-	Shares []launcher.Share // of the services, with their logins
+	Shares []launcher.Share // the shares that the services mount, including their credentials
 }
 
-// SharesOf returns Sources.Shares for some instances.
+// SharesOf returns the shares that the given instances mount, for use in Sources.Shares.
 func SharesOf(instances []incus.Instance) (all []launcher.Share) {
 	for _, raw := range instances {
 		all = append(all, lxc.SharesIn(raw.Config[renderer.SignalKey])...)
@@ -39,7 +40,7 @@ func SharesOf(instances []incus.Instance) (all []launcher.Share) {
 	return all
 }
 
-// shareOf returns the share that has exactly a folder.
+// shareOf returns a share whose root is exactly the given folder. It reports false if the folder is not on a share.
 func (s Sources) shareOf(folder string) (launcher.Share, bool) {
 	if s.IsShared(folder) {
 		return launcher.Export(folder)
@@ -55,31 +56,34 @@ func (s Sources) shareOf(folder string) (launcher.Share, bool) {
 	return launcher.Share{}, false
 }
 
-// lenderName returns the name of the lender for the mounts in a folder of the agent.
-func (a Agent) lenderName(folder string) string {
+// mountHelperName returns the name of the helper container for the shares that are mounted below a folder of the agent.
+func (a Agent) mountHelperName(folder string) string {
 	return temporary.ToolboxName(fmt.Sprintf("share-%.6x", sha256.Sum256([]byte(a.Name+folder))))
 }
 
+// mountShare attaches a share to the agent at the path at.
 func (a Agent) mountShare(ctx context.Context, share launcher.Share, at string) error {
 	if !lxc.HasPlainOptions(share) {
 		return errors.New("a secret of the share has a comma, a double quote or a line break. Choose another one on the NAS")
 	}
-	share.Path = path.Join(lentShares, rand.Text())
-	lender := a.lenderName(path.Dir(at))
+	share.Path = path.Join(shareMountRoot, rand.Text())
+	helper := a.mountHelperName(path.Dir(at))
 
-	err := a.startLender(ctx, lender, share)
+	err := a.startMountHelper(ctx, helper, share)
 	if err == nil {
 		err = a.mountPaths(ctx, at, map[string]string{"source": share.Path, "path": at, "propagation": "private", "required": "false"})
 	}
 
 	ctx, stop := retry.Detached(ctx, retry.DeleteTimeout)
 	defer stop()
-	return errors.Join(err, a.Points.Instances.Discard(ctx, lender))
+	return errors.Join(err, a.Points.Instances.Discard(ctx, helper))
 }
 
-func (a Agent) startLender(ctx context.Context, name string, share launcher.Share) error {
+// startMountHelper creates and starts the helper container, which makes the server mount the share at share.Path. The container has no image, and
+// runs a copy of the agent's launcher.
+func (a Agent) startMountHelper(ctx context.Context, name string, share launcher.Share) error {
 	instances := a.Points.Instances
-	own, _, err := instances.Incus.GetInstance(ctx, a.Name)
+	agent, _, err := instances.Incus.GetInstance(ctx, a.Name)
 	if err != nil {
 		return err
 	}
@@ -91,9 +95,9 @@ func (a Agent) startLender(ctx context.Context, name string, share launcher.Shar
 	if err := instances.Discard(ctx, name); err != nil { // a killed process may have left it
 		return err
 	}
-	post := temporary.Toolbox(name, a.Name, own.ExpandedConfig, own.ExpandedDevices)
+	post := temporary.Toolbox(name, a.Name, agent.ExpandedConfig, agent.ExpandedDevices)
 	post.Config[renderer.SignalKey] = strings.Join(lxc.LendLines(share), "\n")
-	if _, err := instances.Create(ctx, Agent{Instance: *own}.Node(), post, instances.Clock.Now().Add(retry.OperationTimeout)); err != nil {
+	if _, err := instances.Create(ctx, Agent{Instance: *agent}.Node(), post, instances.Clock.Now().Add(retry.OperationTimeout)); err != nil {
 		return fmt.Errorf("could not create the temporary container %s: %w", name, err)
 	}
 	if err := instances.PushFile(ctx, name, renderer.File{Path: launcher.Toolbox, Content: program, Mode: 0o755}); err != nil {

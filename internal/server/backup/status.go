@@ -10,38 +10,47 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// Outcomes are notes of the agent's instance, and no tags: a new instance inherits them.
+// This file stores the results of backups, restore drills (test restores) and other tasks on the agent's instance, and derives the warnings that a
+// plan shows from them.
+
+// These are the prefixes of the configuration keys that hold a Status. Unlike the provider's tags, these keys are inherited by the instance that
+// replaces an agent.
 const (
 	statusPrefix = "user.backup."
 	drillPrefix  = "user.backup-drill."
 	taskPrefix   = "user.backup-task."
 )
 
-// WholeRun takes the place of an owner in the Status of what concerns them all: pruning, the schedule and the ping.
+// WholeRun is the pseudo-owner whose Status covers the work that concerns all owners: pruning, the schedule and the ping.
 const WholeRun = "_run"
 
-// Status is the outcome of the latest backup of an owner. Its JSON names are part of app.Format.
+// Status is the result of the latest backup of an owner. Tasks and drills use some of its fields too. Its JSON names are part of app.Format.
 type Status struct {
-	Repository string        `json:"repository"`     // a status counts only as long as the agent has the same
+	Repository string        `json:"repository"`     // the status is ignored if the agent now uses another repository
 	Apps       []string      `json:"apps,omitempty"` // see restore.Store.ReadLive
 	Began      time.Time     `json:"began,omitzero"`
 	Running    bool          `json:"running,omitempty"`
 	Error      string        `json:"error,omitempty"`
-	Good       time.Time     `json:"good,omitzero"` // when the latest one began that has succeeded
-	Pause      time.Duration `json:"pause,omitempty"`
-	Failed     []string      `json:"failed,omitempty"` // IDs of the snapshots that restic has saved in a backup that failed
+	Good       time.Time     `json:"good,omitzero"`    // start of the latest successful backup
+	Pause      time.Duration `json:"pause,omitempty"`  // how long the instances were frozen
+	Failed     []string      `json:"failed,omitempty"` // IDs of the snapshots that restic saved during failed backups
 
-	Saved   []string          `json:"saved,omitzero"`    // the folders, and the VolumeKey of the volumes, in the latest good backup; nil if unknown
-	Folders map[string]Mounts `json:"folders,omitempty"` // the file systems of each folder that had files then
-	Read    time.Time         `json:"read,omitzero"`     // when a backup last read all files that it could only tell by their size and time
-	Checks  int               `json:"checks,omitempty"`  // for Checking: the number of checks that have passed
-	Options []string          `json:"options,omitempty"` // for Checking: those of the latest `restic check`
+	// Saved lists the folders and the volumes (by VolumeKey) in the latest successful backup. It is nil if they are unknown.
+	Saved []string `json:"saved,omitzero"`
+	// Folders holds, for each folder, the file systems that contained files in that backup.
+	Folders map[string]Mounts `json:"folders,omitempty"`
+	// Read is when a backup last reread all files, instead of relying on their size and modification time to detect changes.
+	Read time.Time `json:"read,omitzero"`
+	// Checks is the number of checks that have passed. Only the task Checking uses it.
+	Checks int `json:"checks,omitempty"`
+	// Options holds the options of the latest `restic check`. Only the task Checking uses it.
+	Options []string `json:"options,omitempty"`
 
-	Unmarked []string `json:"unmarked,omitempty"` // those of Failed that may still look complete in the repository
-	Loss     string   `json:"loss,omitempty"`     // a message, if the latest good backup has a Snapshot.Fuller
+	Unmarked []string `json:"unmarked,omitempty"` // the IDs in Failed that may not be tagged as failed in the repository yet
+	Loss     string   `json:"loss,omitempty"`     // a message about lost data, if the latest successful backup has Snapshot.Fuller set
 }
 
-// Mounts describes file systems by their paths in a folder, which is "/".
+// Mounts describes the file systems in a folder. The keys are their paths below the folder, with "/" for the folder itself.
 type Mounts map[string]string
 
 // Task is a job of an agent other than a backup.
@@ -49,19 +58,19 @@ type Task string
 
 // The tasks.
 const (
-	Scheduling Task = "schedule" // up to Status.Good, no time of the schedule is left to make up
-	Checking   Task = "check"
+	Scheduling Task = "schedule" // all scheduled runs up to Status.Good have been handled
+	Checking   Task = "check"    // the periodic `restic check`
 )
 
 // Task returns the status of a task.
-func (a Agent) Task(t Task) Status { return a.notes(taskPrefix)[string(t)] }
+func (a Agent) Task(t Task) Status { return a.readStatuses(taskPrefix)[string(t)] }
 
 // SetTask records the status of a task.
 func (a Agent) SetTask(ctx context.Context, t Task, s Status) error {
-	return a.note(ctx, taskPrefix+string(t), s)
+	return a.writeStatus(ctx, taskPrefix+string(t), s)
 }
 
-// FailedCheck returns why the latest check of the repository has failed, and what to do; nil if it has not.
+// FailedCheck returns an error with the cause and advice if the latest check of the repository failed, and nil otherwise.
 func (a Agent) FailedCheck() error {
 	s := a.Task(Checking)
 	if s.Error == "" {
@@ -72,7 +81,7 @@ func (a Agent) FailedCheck() error {
 		When(s.Began), s.Error, app.Manual, a.Settings.Project, a.Name)
 }
 
-// maxFailed limits the size of a Status. Earlier snapshots stay in the repository.
+// maxFailed limits the length of Status.Failed. The snapshots whose IDs are dropped from the list stay in the repository.
 const maxFailed = 100
 
 // RecordFailure adds an ID to Failed.
@@ -81,7 +90,8 @@ func (s *Status) RecordFailure(id string) {
 	s.Failed = s.Failed[max(0, len(s.Failed)-maxFailed):]
 }
 
-func (a Agent) notes(prefix string) map[string]Status {
+// readStatuses returns the statuses whose keys start with prefix, keyed by the rest of the key. It skips statuses of other repositories.
+func (a Agent) readStatuses(prefix string) map[string]Status {
 	all := map[string]Status{}
 	for key, text := range a.Config {
 		var s Status
@@ -92,40 +102,40 @@ func (a Agent) notes(prefix string) map[string]Status {
 	return all
 }
 
-func (a Agent) note(ctx context.Context, key string, s Status) error {
+func (a Agent) writeStatus(ctx context.Context, key string, s Status) error {
 	s.Repository = a.Settings.Repository
 	text, _ := json.Marshal(s) // can't fail for strings, numbers and the present time
 	return a.Tag(ctx, map[string]string{key: string(text)})
 }
 
-// Statuses returns the statuses by owner.
-func (a Agent) Statuses() map[string]Status { return a.notes(statusPrefix) }
+// Statuses returns the backup statuses that this agent has recorded, keyed by owner.
+func (a Agent) Statuses() map[string]Status { return a.readStatuses(statusPrefix) }
 
-// SetStatus records a status.
+// SetStatus records the backup status of an owner.
 func (a Agent) SetStatus(ctx context.Context, owner string, s Status) error {
-	return a.note(ctx, statusPrefix+owner, s)
+	return a.writeStatus(ctx, statusPrefix+owner, s)
 }
 
-// RecordDrill records the outcome of a drill.
+// RecordDrill records the result of an owner's restore drill.
 func (a Agent) RecordDrill(ctx context.Context, owner string, at time.Time, passed bool) error {
 	s := Status{Good: at.UTC()}
 	if !passed {
-		s = Status{Began: at.UTC(), Error: "failed"} // the cause may quote a secret
+		s = Status{Began: at.UTC(), Error: "failed"} // the real error may contain a secret
 	}
-	return a.note(ctx, drillPrefix+owner, s)
+	return a.writeStatus(ctx, drillPrefix+owner, s)
 }
 
-// FailedDrill returns when a drill of an owner has failed, unless a later one has passed; zero otherwise.
+// FailedDrill returns the time of the owner's latest failed drill. It returns the zero time if no drill has failed since the last one that passed.
 func (all Agents) FailedDrill(owner string) (last time.Time) {
 	for _, a := range all {
-		if s := a.notes(drillPrefix)[owner]; s.Began.After(last) && s.Began.After(all.LastDrill(owner)) {
+		if s := a.readStatuses(drillPrefix)[owner]; s.Began.After(last) && s.Began.After(all.LastDrill(owner)) {
 			last = s.Began
 		}
 	}
 	return last
 }
 
-// Statuses returns the latest status of each owner, on whichever node.
+// Statuses returns the most recent backup status of each owner across all agents.
 func (all Agents) Statuses() map[string]Status {
 	latest := map[string]Status{}
 	for _, a := range all {
@@ -138,10 +148,10 @@ func (all Agents) Statuses() map[string]Status {
 	return latest
 }
 
-// LastDrill returns when the latest drill of an owner passed; zero for never.
+// LastDrill returns the time of the owner's latest successful drill, or the zero time if there is none.
 func (all Agents) LastDrill(owner string) (last time.Time) {
 	for _, a := range all {
-		if at := a.notes(drillPrefix)[owner].Good; at.After(last) {
+		if at := a.readStatuses(drillPrefix)[owner].Good; at.After(last) {
 			last = at
 		}
 	}
@@ -157,7 +167,7 @@ const (
 	LossTitle    = "Backup has lost most of its data"
 )
 
-// When returns a time for a message.
+// When formats a time for a message.
 func When(at time.Time) string {
 	if at.IsZero() {
 		return "none"
@@ -165,50 +175,55 @@ func When(at time.Time) string {
 	return at.UTC().Format("2006-01-02 15:04:05 UTC")
 }
 
-// Advice tells the user how to back up now.
+// Advice returns a sentence that tells the user how to start a backup.
 func (a Agent) Advice() string {
 	return fmt.Sprintf("To back up now, run `homelabops backup --project %s`.", a.Settings.Project)
 }
 
-// Warnings says what is wrong with the backups of an owner.
+// Warnings returns warnings if the owner's backup has failed, is overdue, or has lost most of its data.
 func (all Agents) Warnings(owner string, now time.Time) app.Warnings {
-	warnings := all.failures(owner, now)
+	warnings := all.failureWarnings(owner, now)
 	if loss := all.Statuses()[owner].Loss; loss != "" {
 		warnings = append(warnings, app.Warning{Title: LossTitle, Brief: "has lost most of its data", Text: loss + "."})
 	}
 	return warnings
 }
 
-// failures returns a warning if an owner's backup has failed or is overdue.
-func (all Agents) failures(owner string, now time.Time) app.Warnings {
-	s := all.Statuses()[owner]
+// failureWarnings returns a warning if an owner's backup has failed or is overdue.
+func (all Agents) failureWarnings(owner string, now time.Time) app.Warnings {
+	status := all.Statuses()[owner]
+
+	// Find the node whose agent recorded this status.
 	node := ""
 	for _, a := range all {
-		if own, has := a.Statuses()[owner]; has && own.Began.Equal(s.Began) {
+		if own, has := a.Statuses()[owner]; has && own.Began.Equal(status.Began) {
 			node = a.Node()
 		}
 	}
+
 	a, err := all.On(node)
-	since := s.Good
-	if since.IsZero() { // each run that has seen the owner has left a status
+	since := status.Good
+	// Without a successful backup, count from the agent's creation or its latest run. A run that had seen the owner would have left a status.
+	if since.IsZero() {
 		since = a.CreatedAt
 		if began := a.Statuses()[WholeRun].Began; began.After(since) {
 			since = began
 		}
 	}
-	w := app.Warning{Title: OverdueTitle, Brief: "is overdue"}
-	switch last := "Last good backup: " + When(s.Good) + "."; {
+
+	warning := app.Warning{Title: OverdueTitle, Brief: "is overdue"}
+	switch last := "Last good backup: " + When(status.Good) + "."; {
 	case err != nil:
-		w.Text = fmt.Sprintf("%s. %s", err, last)
-	case s.Error != "":
-		w.Title, w.Brief = FailedTitle, "has failed"
-		w.Text = fmt.Sprintf("%s\n\n%s %s", s.Error, last, a.Advice())
+		warning.Text = fmt.Sprintf("%s. %s", err, last)
+	case status.Error != "":
+		warning.Title, warning.Brief = FailedTitle, "has failed"
+		warning.Text = fmt.Sprintf("%s\n\n%s %s", status.Error, last, a.Advice())
 	case !a.Settings.Overdue(since, now):
 		return nil
-	case s.Running:
-		w.Text = fmt.Sprintf("a backup has been running since %s. %s", When(s.Began), last)
+	case status.Running:
+		warning.Text = fmt.Sprintf("a backup has been running since %s. %s", When(status.Began), last)
 	default:
-		w.Text = fmt.Sprintf("the schedule %q has made no backup in time. %s %s", a.Settings.Schedule, last, a.Advice())
+		warning.Text = fmt.Sprintf("the schedule %q has made no backup in time. %s %s", a.Settings.Schedule, last, a.Advice())
 	}
-	return app.Warnings{w}
+	return app.Warnings{warning}
 }
