@@ -19,24 +19,27 @@ type Incus interface {
 	PatchInstance(ctx context.Context, name string, patch incus.InstancePatch, etag string) error
 }
 
-// Arrange writes the order of an App, and of the Apps that upstreams connect it with. former names the upstreams that it had before. It also
-// writes the delays of all upstreams, which depend on each other.
+// Arrange updates the boot order of the named App, and of all Apps that are connected to it through upstreams. former lists the App's previous
+// upstreams, whose order may change too. Arrange also updates the start delays of all upstreams in the project, because these delays depend on each
+// other.
 //
-// Arrange doesn't hold the locks of the other Apps. It skips those that are being changed or stopped, whose own apply ends with Arrange.
+// Arrange does not hold the locks of the other Apps. It therefore skips other Apps that are being changed or are stopped. Their own apply calls
+// Arrange when it finishes.
 func Arrange(ctx context.Context, server Incus, name string, former []string) error {
 	project, err := inventory.ReadProject(ctx, server, inventory.NoStates)
 	if err != nil {
 		return err
 	}
+
 	g := newGraph(project.Instances)
 	var errs []error
-	for _, other := range g.related(slices.Concat([]string{name}, former, g.awaited())) {
-		a, foreign := g[other], other != name
+	for _, other := range g.connectedApps(slices.Concat([]string{name}, former, g.awaitedApps())) {
+		a, isOtherApp := g[other], other != name
 		for _, raw := range a.instances {
-			if (foreign && a.changing) || maps.Equal(g.keys(a, raw), inventory.OrderOf(raw.Config)) {
+			if (isOtherApp && a.changing) || maps.Equal(g.orderKeys(a, raw), inventory.OrderOf(raw.Config)) {
 				continue
 			}
-			if err := g.write(ctx, server, a, raw, foreign); err != nil {
+			if err := g.writeOrder(ctx, server, a, raw, isOtherApp); err != nil {
 				errs = append(errs, fmt.Errorf("could not change %s: %w", raw.Name, err))
 			}
 		}
@@ -44,18 +47,24 @@ func Arrange(ctx context.Context, server Incus, name string, former []string) er
 	return errors.Join(errs...)
 }
 
-// write reads an instance again and writes its order. The ETag makes this write lose against a concurrent change.
-func (g graph) write(ctx context.Context, server Incus, a *node, listed *incus.Instance, foreign bool) error {
+// writeOrder rereads an instance and writes its boot order keys. It uses the ETag so as not to overwrite a concurrent change. It skips the instance
+// if it was deleted or replaced since it was listed, or if it belongs to another App and is not running.
+func (g graph) writeOrder(ctx context.Context, server Incus, a *appNode, listed *incus.Instance, isOtherApp bool) error {
 	const tries = 3
 	for try := 1; ; try++ {
 		raw, etag, err := server.GetInstance(ctx, listed.Name)
-		if errors.Is(err, incus.ErrNotFound) || (err == nil && ((foreign && !raw.Running()) || !sameGeneration(raw, listed))) {
+		if errors.Is(err, incus.ErrNotFound) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		keys, patch := g.keys(a, raw), map[string]string{}
+		if (isOtherApp && !raw.Running()) || !sameGeneration(raw, listed) {
+			return nil
+		}
+
+		// Remove the previously derived keys, and set the new ones.
+		keys, patch := g.orderKeys(a, raw), map[string]string{}
 		for key := range inventory.OrderOf(raw.Config) {
 			patch[key] = ""
 		}

@@ -8,14 +8,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Defaults decides the boot.* keys that the user hasn't set. They are not part of any hash, so they never cause a change.
+// Defaults chooses values for the boot.* keys that the user has not set. These values are not part of the hashes that a plan compares, so they never
+// cause a change.
 type Defaults struct {
-	Restarts        bool              // the server knows boot.autorestart: Incus 6.0.2 or later, except 6.1 to 6.4
+	Restarts        bool              // the server supports boot.autorestart: Incus 6.0.2 or later, except 6.1 to 6.4
 	ShutdownTimeout bool              // the project allows boot.host_shutdown_timeout
 	Profiles        map[string]string // the configuration that the App's profiles provide
 }
 
-// Restart returns the value of renderer.RestartKey for an instance in service. It is empty if a profile decides, or the server lacks the key.
+// Restart returns the value of boot.autorestart (renderer.RestartKey) for an active instance. The user's value wins, and the default is "true".
+// Without a value in spec, it returns "" if a profile sets the key or the server does not support it.
 func (d Defaults) Restart(spec renderer.Spec) string {
 	for _, config := range []map[string]string{spec.InPlace.Config, spec.Config} {
 		if value, set := config[renderer.RestartKey]; set {
@@ -28,18 +30,20 @@ func (d Defaults) Restart(spec renderer.Spec) string {
 	return "true"
 }
 
-// Keys returns the keys to write on an instance that has the configuration was, or that replaces an instance with it. They keep the order
-// that the provider has derived, unless the user now sets its keys. An empty value removes its key.
-func (d Defaults) Keys(spec renderer.Spec, was map[string]string) map[string]string {
+// Keys returns the boot keys to write on an instance. previous is the current configuration of that instance, or of the instance that it replaces. An
+// empty value in the result removes its key.
+func (d Defaults) Keys(spec renderer.Spec, previous map[string]string) map[string]string {
 	keys := map[string]string{}
-	if inventory.IsBootDefault(was, inventory.ShutdownTimeoutKey) {
+	if inventory.IsBootDefault(previous, inventory.ShutdownTimeoutKey) {
 		keys[inventory.ShutdownTimeoutKey] = ""
 	}
 	keys[app.KeyStopTimeout] = spec.InPlace.Config[app.KeyStopTimeout]
 	if timeout := keys[app.KeyStopTimeout]; timeout != "" && d.ShutdownTimeout {
 		keys[inventory.ShutdownTimeoutKey] = timeout
 	}
-	order := inventory.OrderOf(was)
+
+	// Keep the boot order that Arrange derived, except for keys that the user or a profile now sets.
+	order := inventory.OrderOf(previous)
 	for key := range order {
 		if _, set := spec.Config[key]; set || d.Profiles[key] != "" {
 			keys[key] = ""
@@ -48,9 +52,13 @@ func (d Defaults) Keys(spec renderer.Spec, was map[string]string) map[string]str
 	}
 	maps.Copy(keys, order)
 	keys[app.KeyOrder] = inventory.OrderTag(order)
-	if was[renderer.RestartKey] == "" || inventory.IsBootDefault(was, renderer.RestartKey) || spec.InPlace.Config[renderer.RestartKey] != "" {
+
+	restartIsDefault := previous[renderer.RestartKey] == "" || inventory.IsBootDefault(previous, renderer.RestartKey)
+	if restartIsDefault || spec.InPlace.Config[renderer.RestartKey] != "" {
 		keys[renderer.RestartKey] = d.Restart(spec)
 	}
+
+	// Never overwrite a key that the user has set.
 	maps.DeleteFunc(keys, func(key, _ string) bool {
 		_, set := spec.Config[key]
 		return set

@@ -9,27 +9,32 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Incus doesn't wait until an instance is ready, and restarts a failing instance only ten times, without a pause. So an upstream gets a
-// delay, which Incus waits out before it starts the next instance. All values are seconds.
+// This file computes the start delays of upstreams. At boot, Incus does not wait for an instance to become ready, and it restarts a failing instance
+// only ten times, with no backoff. An App that exits because its database is not ready could therefore stay down. To prevent that, the upstream gets
+// a delay, for which Incus waits before it starts the next instance.
+
+// All values are in seconds.
 const (
 	shortestDelay = 10
 	longestDelay  = 120
-	// delayBudget is shared by the upstreams of a project. Incus isn't ready until the last delay has passed, and its systemd unit allows 600 s.
+	// delayBudget limits the total of the delays in a project. Incus is not ready until the last delay has passed, and its systemd unit allows 600 s.
 	delayBudget = 240
 )
 
-// enoughWaits is how many later waits make an upstream's own needless. One would do, but the user may stop that instance by hand.
-const enoughWaits = 2
+// minCoveringWaits is the number of later waits that make an upstream's own delay unnecessary; see covers. One would be enough, but the user may stop
+// that instance by hand.
+const minCoveringWaits = 2
 
-// wait is the time that the dependents of an App need after the start of its last instance on a node.
+// wait is the time that an upstream App needs to become ready, counted from the start of its last instance on a cluster node.
 type wait struct {
-	app     *node
-	after   *incus.Instance
-	seconds int
+	app          *appNode
+	lastInstance *incus.Instance // that last instance, which would get the delay
+	seconds      int
 }
 
-// waits returns twice the time that an App has needed to become healthy, because a boot is slower.
-func (a *node) waits() (all []wait) {
+// waits returns one wait for each cluster node on which the App has instances, or nil if no other App has to wait for this App. The duration is twice
+// the recorded startup time, because instances start more slowly while the server boots.
+func (a *appNode) waits() (all []wait) {
 	if !a.awaited {
 		return nil
 	}
@@ -48,18 +53,21 @@ func (a *node) waits() (all []wait) {
 	return all
 }
 
-func (w wait) priority() int { return priority(w.after, inventory.StartPriorityKey, w.app.start) }
-
-// covers reports whether a wait also gives another upstream its time. Incus starts the instances of one priority by name, and their
-// dependents after them all.
-func (w wait) covers(other wait) bool {
-	autostart := w.after.ExpandedConfig[inventory.BootKey]
-	starts := (w.after.Running() || w.app.changing) && (autostart == "" || app.IsTrue(autostart))
-	follows := w.after.Location == other.after.Location && w.priority() == other.priority() && w.after.Name > other.after.Name
-	return starts && follows && w.seconds >= other.seconds && !setByUser(w.after, inventory.StartDelayKey)
+func (w wait) priority() int {
+	return priority(w.lastInstance, inventory.StartPriorityKey, w.app.start)
 }
 
-// assignDelays gives a delay only to the upstreams that need their own, because delays add up.
+// covers reports whether w also gives the upstream of other enough time to start. Incus starts the instances of one priority in the order of their
+// names, and their dependents only after all of them, so a delay benefits all earlier instances of the same priority.
+func (w wait) covers(other wait) bool {
+	autostart := w.lastInstance.ExpandedConfig[inventory.BootKey]
+	startsAtBoot := (w.lastInstance.Running() || w.app.changing) && (autostart == "" || app.IsTrue(autostart))
+	startsLater := w.lastInstance.Location == other.lastInstance.Location && w.priority() == other.priority() && w.lastInstance.Name > other.lastInstance.Name
+	return startsAtBoot && startsLater && w.seconds >= other.seconds && !setByUser(w.lastInstance, inventory.StartDelayKey)
+}
+
+// assignDelays sets the delays of all Apps. Because delays add up, it skips the upstreams that are covered by the waits of other upstreams, and
+// divides delayBudget among the rest.
 func (g graph) assignDelays() {
 	var all []wait
 	for _, a := range g {
@@ -69,19 +77,20 @@ func (g graph) assignDelays() {
 
 	needed := slices.DeleteFunc(slices.Clone(all), func(w wait) bool {
 		covering := slices.DeleteFunc(slices.Clone(all), func(other wait) bool { return !other.covers(w) })
-		return len(covering) >= enoughWaits
+		return len(covering) >= minCoveringWaits
 	})
-	apps := map[*node]bool{}
+
+	apps := map[*appNode]bool{}
 	for _, w := range needed {
 		apps[w.app] = true
 	}
 	for _, w := range needed {
-		w.app.delays[w.after.Name] = min(w.seconds, max(delayBudget/len(apps), 1))
+		w.app.delays[w.lastInstance.Name] = min(w.seconds, max(delayBudget/len(apps), 1))
 	}
 }
 
-// awaited returns the Apps whose delays depend on each other.
-func (g graph) awaited() (names []string) {
+// awaitedApps returns the names of the Apps that other Apps have to wait for. Their delays depend on each other.
+func (g graph) awaitedApps() (names []string) {
 	for name, a := range g {
 		if a.awaited {
 			names = append(names, name)

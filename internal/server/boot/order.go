@@ -11,26 +11,31 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// graph holds the Apps of a project.
-type graph map[string]*node
+// This file builds the dependency graph of a project's Apps from the tags of their instances, and derives start and stop priorities from it.
 
-// node is an App.
-type node struct {
-	instances  []*incus.Instance // in service, sorted by name
-	upstreams  []string
-	dependents []string
-	awaited    bool // a dependent App connects by name, and may exit if this App isn't ready
-	changing   bool // a rollout is in progress or was interrupted
+// graph is the dependency graph of a project's Apps, keyed by App name.
+type graph map[string]*appNode
 
-	ranked      bool
-	start, stop int            // the priorities that follow from its upstreams; 0 if it has none
-	delays      map[string]int // by instance
+// appNode is an App in the dependency graph.
+type appNode struct {
+	instances  []*incus.Instance // the active instance of each replica, sorted by name
+	upstreams  []string          // the Apps that this App depends on
+	dependents []string          // the Apps that depend on this App
+	awaited    bool              // a dependent App connects to this App by name, and may exit if this App isn't ready
+	changing   bool              // a rollout is in progress or was interrupted
+
+	visited     bool           // assignPriorities has visited this App
+	start, stop int            // priorities derived from the upstreams; 0 if the App has none
+	delays      map[string]int // start delays in seconds, keyed by instance name
 }
 
 func byName(a, b *incus.Instance) int { return cmp.Compare(a.Name, b.Name) }
 
+// newGraph builds the graph from all instances of a project, and computes the priorities and delays.
 func newGraph(list []incus.Instance) graph {
 	g := graph{}
+
+	// Find the newest active instance of each replica.
 	serving := map[[2]string]*incus.Instance{}
 	generations := map[*incus.Instance]int{}
 	for n := range list {
@@ -40,7 +45,7 @@ func newGraph(list []incus.Instance) graph {
 			continue
 		}
 		if g[tags.App] == nil {
-			g[tags.App] = &node{}
+			g[tags.App] = &appNode{}
 		}
 		replica := [2]string{tags.App, tags.Replica}
 		other := serving[replica]
@@ -49,6 +54,8 @@ func newGraph(list []incus.Instance) graph {
 			serving[replica], generations[raw] = raw, tags.Generation
 		}
 	}
+
+	// Add the edges between the Apps and their upstreams.
 	for _, raw := range slices.SortedFunc(maps.Values(serving), byName) {
 		name := raw.Config[app.KeyApp]
 		g[name].instances = append(g[name].instances, raw)
@@ -57,26 +64,28 @@ func newGraph(list []incus.Instance) graph {
 				continue
 			}
 			g[name].upstreams, g[other].dependents = append(g[name].upstreams, other), append(g[other].dependents, name)
-			g[other].awaited = g[other].awaited || raw.Config[app.KeyBinding] == "" // types with a binding, such as proxies, keep trying
+			// App types with a binding, such as proxies, keep retrying their upstreams and need no delay.
+			g[other].awaited = g[other].awaited || raw.Config[app.KeyBinding] == ""
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(g)) {
-		g.rank(g[name])
+		g.assignPriorities(g[name])
 	}
 	g.assignDelays()
 	return g
 }
 
-// rank sets the priorities of an App: it starts after, and stops before, each instance of its upstreams. A cycle ends at the App that is
-// already being ranked.
-func (g graph) rank(a *node) {
-	if a.ranked {
+// assignPriorities sets the priorities of an App so that it starts after, and stops before, every instance of its upstreams. In a dependency cycle,
+// the recursion ends at the App that was already visited.
+func (g graph) assignPriorities(a *appNode) {
+	if a.visited {
 		return
 	}
-	a.ranked = true
+	a.visited = true
 	for _, name := range a.upstreams {
 		upstream := g[name]
-		g.rank(upstream)
+		g.assignPriorities(upstream)
 		for _, raw := range upstream.instances {
 			a.start = min(a.start, -1, priority(raw, inventory.StartPriorityKey, upstream.start)-1)
 			a.stop = max(a.stop, 1, priority(raw, inventory.StopPriorityKey, upstream.stop)+1)
@@ -84,7 +93,7 @@ func (g graph) rank(a *node) {
 	}
 }
 
-// priority returns the user's value of a key, or else the derived one.
+// priority returns the user's value for a priority key, or derived if the user has set none.
 func priority(raw *incus.Instance, key string, derived int) int {
 	if n, err := strconv.Atoi(raw.ExpandedConfig[key]); err == nil && setByUser(raw, key) {
 		return n
@@ -97,8 +106,8 @@ func setByUser(raw *incus.Instance, key string) bool {
 	return raw.ExpandedConfig[key] != "" && inventory.OrderOf(raw.Config)[key] == ""
 }
 
-// related returns the given Apps, and all Apps that upstreams connect them with in either direction.
-func (g graph) related(names []string) []string {
+// connectedApps returns the given Apps and all Apps that are connected to them in the graph, as upstreams or as dependents, at any distance.
+func (g graph) connectedApps(names []string) []string {
 	found := map[string]bool{}
 	for next := slices.Clone(names); len(next) > 0; next = next[1:] {
 		if a := g[next[0]]; a != nil && !found[next[0]] {
@@ -109,8 +118,8 @@ func (g graph) related(names []string) []string {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// keys returns the order of an App's instance as Incus keys, without those that the user has set.
-func (g graph) keys(a *node, raw *incus.Instance) map[string]string {
+// orderKeys returns the Incus keys for the priorities and the delay of an instance. It omits the keys that the user has set.
+func (g graph) orderKeys(a *appNode, raw *incus.Instance) map[string]string {
 	keys := map[string]string{}
 	derived := map[string]int{inventory.StartPriorityKey: a.start, inventory.StopPriorityKey: a.stop, inventory.StartDelayKey: a.delays[raw.Name]}
 	for key, value := range derived {
