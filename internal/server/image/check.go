@@ -14,13 +14,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Check returns what is known about the image at plan time, and its problems. It downloads nothing. If the plan creates no instance, it
-// sends no request.
+// Check validates the image at plan time, without downloading it. It returns what is known about the image so far, and any errors and warnings. If
+// the plan creates no instance, it sends no request.
 func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem, error) {
 	if !req.Plan.Has(plan.Create, plan.Replace) {
 		return Image{}, nil, nil
 	}
-	s, err := f.begin(ctx, req)
+	s, err := f.newLookup(ctx, req)
 	if err != nil {
 		return Image{}, nil, err
 	}
@@ -28,22 +28,25 @@ func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem
 	switch {
 	case s.image.Container:
 		all = s.checkInRegistry(ctx)
-	case s.ref.Remote == "" && s.unknown == nil:
+	case s.ref.Remote == "" && s.remoteErr == nil:
 		if all, err = s.checkOnServer(ctx); err != nil {
 			return Image{}, nil, err
 		}
 	}
-	return s.image, slices.Concat(all, s.notices(), s.unfit(), s.unsafeServer(), s.versionProblems(ctx)), nil
+	return s.image, slices.Concat(all, s.warnings(), s.incompatibilities(), s.securityFixWarning(), s.versionProblems(ctx)), nil
 }
 
-func (s *search) checkInRegistry(ctx context.Context) []inventory.Problem {
+// checkInRegistry reads the configuration of a container image from its registry, and warns if the image has no version tag.
+func (s *lookup) checkInRegistry(ctx context.Context) []inventory.Problem {
 	s.image.Fingerprint = s.Fingerprint
 	if s.Fingerprint == "" {
 		s.image.Login = s.remote.ForServer()
 	}
 	s.readRegistry(ctx)
 	s.matchFingerprint()
-	if s.Follows || s.ref.Digest != "" || (s.ref.Tag != "" && s.ref.Tag != "latest") {
+
+	hasVersionTag := s.ref.Tag != "" && s.ref.Tag != "latest"
+	if s.Follows || s.ref.Digest != "" || hasVersionTag {
 		return nil
 	}
 	return []inventory.Problem{{WarningTitle: "Image without a version", Kind: app.Once, OfImage: true, Err: fmt.Errorf("image %q has no "+
@@ -51,9 +54,9 @@ func (s *search) checkInRegistry(ctx context.Context) []inventory.Problem {
 }
 
 // checkOnServer reports a missing local image, and suggests setting `version` if the image declares one.
-func (s *search) checkOnServer(ctx context.Context) ([]inventory.Problem, error) {
+func (s *lookup) checkOnServer(ctx context.Context) ([]inventory.Problem, error) {
 	found := &incus.Image{}
-	fingerprint, err := s.Incus.EnsureImage(ctx, s.named, "")
+	fingerprint, err := s.Incus.EnsureImage(ctx, s.configured, "")
 	if err == nil && (s.App.Version == "" || s.server.HasExtension("instance_oci")) {
 		found, err = s.Incus.GetImage(ctx, fingerprint)
 	}
@@ -72,7 +75,7 @@ func (s *search) checkOnServer(ctx context.Context) ([]inventory.Problem, error)
 		"argument, so that plans show whether a change is a patch, minor or major release", s.App.Image, found.Properties["version"])}}, nil
 }
 
-// Unsupported returns the reasons why the server or the App can't use a container image from a registry. It sends no request.
+// Unsupported returns the reasons why the server or the App cannot use a container image from a registry. It sends no request.
 func Unsupported(server *incus.Server, remotes map[string]plan.ImageRemote, a renderer.App, p plan.Plan) []inventory.Problem {
 	s, err := Finder{Remotes: remotes}.parse(Need{App: a})
 	if err != nil || !s.image.Container || !p.Has(plan.Create, plan.Replace) {

@@ -10,9 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Error says why an App can't get or use its image. No instance was changed.
+// Error reports that an App cannot get or use its image. No instance has been changed when it is returned.
 type Error struct {
-	Doing   string // what was attempted, such as "get its image"
+	Doing   string // the operation that failed, such as "get its image"
 	Cause   error
 	Advice  string // what the user should do; may be empty
 	Refused bool   // the image exists, but the App can't use it
@@ -23,22 +23,23 @@ func (e *Error) Error() string { return fmt.Sprintf("could not %s: %s", e.Doing,
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// LimitAdvice says what to do at the rate limit of a registry.
+// LimitAdvice tells the user what to do after hitting the rate limit of a registry.
 const LimitAdvice = "The registry allows no more pulls for now. Wait and apply again; Docker Hub counts the last six hours. " +
 	"Or log in for a higher limit: set `username` and `password` for the registry in `image_remotes` of the provider."
 
-// explain explains why Incus could not get the image.
-func (s *search) explain(err error) *Error {
-	e := &Error{Doing: "get its image", Cause: fmt.Errorf("image %q: %w", s.App.Image, err), Advice: s.advice(err)}
-	var answered *incus.Error
-	if e.Advice != "" && errors.As(err, &answered) {
-		e.Cause = fmt.Errorf("image %q: %s", s.App.Image, answered.Message) // omit the API request from the message
+// downloadError wraps the error of a failed download, and adds advice for the user.
+func (s *lookup) downloadError(err error) *Error {
+	e := &Error{Doing: "get its image", Cause: fmt.Errorf("image %q: %w", s.App.Image, err), Advice: s.downloadAdvice(err)}
+	var apiErr *incus.Error
+	if e.Advice != "" && errors.As(err, &apiErr) {
+		e.Cause = fmt.Errorf("image %q: %s", s.App.Image, apiErr.Message) // omit the API request from the message
 	}
 	return e
 }
 
-// remoteHint explains a name such as "imges:debian", which is Docker's only because no remote has that prefix.
-func (s *search) remoteHint() string {
+// remoteHint returns a hint about a possibly misspelled remote, or "". A name such as "imges:debian" is taken to be an image on Docker Hub, because
+// no remote is called "imges".
+func (s *lookup) remoteHint() string {
 	written, _ := version.ParseImage(s.App.Image)
 	if _, known := s.Remotes[written.Remote]; known || written.Remote == "" || strings.Contains(s.App.Image, "/") {
 		return ""
@@ -46,8 +47,9 @@ func (s *search) remoteHint() string {
 	return fmt.Sprintf(" %q is not a remote, so it names an image on Docker Hub. For another server, correct it or add it to `image_remotes`.", written.Remote)
 }
 
-func (s *search) advice(err error) string {
-	server, remote := s.named.Server, s.ref.Remote
+// downloadAdvice tells the user how to fix a download error. It returns "" if there is no specific advice.
+func (s *lookup) downloadAdvice(err error) string {
+	server, remote := s.configured.Server, s.ref.Remote
 	switch {
 	case errors.Is(err, incus.ErrArchitecture):
 		return "Use an image or tag for the architecture of the server."
@@ -65,7 +67,7 @@ func (s *search) advice(err error) string {
 	case errors.Is(err, incus.ErrImageAccess):
 		advice := fmt.Sprintf("%s denies access. Check the name in `image`. If the image is private, "+
 			"set a valid `username` and `password` for %q in `image_remotes` of the provider.", server, remote)
-		if incus.LoginNeedsEncoding(s.named.Username, s.named.Password) && !s.server.HasExtension(incus.RecommendedExtension) {
+		if incus.LoginNeedsEncoding(s.configured.Username, s.configured.Password) && !s.server.HasExtension(incus.RecommendedExtension) {
 			advice += fmt.Sprintf(" This login has characters such as @ / : # %% !, which work only since Incus %s.", s.server.Recommended())
 		}
 		return advice + s.remoteHint()

@@ -1,4 +1,8 @@
-// Package image finds the image for new instances: the server's copy, and what its registry says about it.
+// Package image resolves the image from which new instances are created. It makes the Incus server download the image if necessary, reads the
+// configuration of a container image directly from its registry, and checks that the App can use the image. It also keeps and deletes downloaded
+// images.
+//
+// A fingerprint identifies an image on the Incus server, and a digest identifies a container image in its registry.
 package image
 
 import (
@@ -30,63 +34,63 @@ type Incus interface {
 	EnsureImage(ctx context.Context, source incus.ImageSource, instanceType string) (string, error)
 }
 
-// Finder finds images for one server.
+// Finder resolves, downloads and deletes images for one project of an Incus server.
 type Finder struct {
 	Incus    Incus
-	Registry *registry.Client // nil to read no registry
+	Registry *registry.Client // if nil, no registry is read
 	Remotes  map[string]plan.ImageRemote
 	Project  string
 	Clock    retry.Clock
 	// Architectures lists the architectures of all nodes. The first belongs to the node that downloads images.
 	Architectures []string
-	// Kept has the images that need no download.
+	// Kept lists images that are already on the server and can be used without a download.
 	Kept []Kept
-	// Needed returns the images that must stay although no instance uses them. It is optional.
+	// Needed returns the fingerprints of images that must not be deleted even though no instance uses them. It is optional.
 	Needed func(context.Context) (map[string]bool, error)
 	Log    func(ctx context.Context, message string, fields map[string]any)
-	// BeforePull is called before each download, which its error prevents. It is optional.
+	// BeforePull is called before each download, and cancels the download by returning an error. It is optional.
 	BeforePull func() error
 }
 
-// Need says which image is needed, and for what.
+// Need is a request for the image of an App.
 type Need struct {
 	App  renderer.App
-	Kind renderer.Renderer
+	Kind renderer.Renderer // the App's type
 	Plan plan.Plan
-	Seen inventory.App
-	// Fingerprint pins the image, in case its name has moved. If it is empty, App.Image is resolved.
+	Seen inventory.App // the App's current state on the server
+	// Fingerprint pins the image, in case its name now refers to another image. If it is empty, App.Image is resolved.
 	Fingerprint string
-	// Digest is the build of a followed tag that the plan has promised; empty for none.
+	// Digest is the build that the plan announced for a followed tag, or empty if there is none.
 	Digest string
-	// Follows is set if the App is updated when its tag moves.
+	// Follows is set if the App follows its tag, which means that it is updated whenever the tag points to a new build.
 	Follows bool
 }
 
 // Image is the image from which new instances are created.
 type Image struct {
 	Fingerprint string // empty at plan time if the server has yet to download the image
-	Version     string // of the software; empty if unknown
-	OwnVersion  bool   // see app.KeyOwnVersion
+	Version     string // version of the software in the image; empty if unknown
+	OwnVersion  bool   // Version was read from the build of a followed tag; see app.KeyOwnVersion
 	Container   bool   // a container image (OCI) instead of a system image
-	// Architecture is Incus's name, such as "x86_64". It is known with Fingerprint.
+	// Architecture is the name that Incus uses, such as "x86_64". It is set when the server's copy of the image is read.
 	Architecture string
 	// Config is the registry's configuration of exactly this image. It is nil for a system image, for a container image that was not
 	// downloaded from a registry, and if the registry can't be read.
 	Config *app.ImageConfig
-	// Reused is set if the server's copy has the settings of another build with the same files. Config has the right ones.
+	// Reused is set if the server's copy may carry the settings of another build with the same layers. Config holds the correct settings.
 	Reused bool
 	// Digest identifies the image in its registry; empty if unknown.
 	Digest string
 	// Source is where the server downloads the image. Its Protocol is empty for a local image.
 	Source incus.ImageSource
-	// Login is the registry to which the server has yet to log in. It is set only at plan time.
+	// Login is the registry that the server will have to log in to for the download. It is only set at plan time.
 	Login plan.ImageRemote
 }
 
 // Downloaded reports whether the server got the image from a remote.
 func (i Image) Downloaded() bool { return i.Source.Protocol != "" }
 
-// Unread reports whether the server has the image from a registry that the provider could not read.
+// Unread reports whether the server has downloaded the image from a registry, but the provider could not read its configuration there.
 func (i Image) Unread() bool {
 	return i.Fingerprint != "" && i.Source.Protocol == "oci" && i.Config == nil
 }
@@ -112,7 +116,7 @@ func (i Image) Tags() map[string]string {
 // Get returns the image for new instances, and warnings about it. If the server doesn't have the image, the server downloads it.
 // Errors are of type *Error.
 func (f Finder) Get(ctx context.Context, req Need) (Image, app.Warnings, error) {
-	s, err := f.begin(ctx, req)
+	s, err := f.newLookup(ctx, req)
 	if err != nil {
 		return Image{}, nil, err
 	}
@@ -123,26 +127,27 @@ func (f Finder) Get(ctx context.Context, req Need) (Image, app.Warnings, error) 
 	if err != nil {
 		return Image{}, nil, err
 	}
-	s.adopt(ctx, found)
-	refusal := s.refusal(ctx)
-	if refusal != nil {
+
+	s.completeImage(ctx, found)
+	invalid := s.validate(ctx)
+	if invalid != nil {
 		if s.image.Downloaded() && req.Fingerprint == "" {
 			f.DeleteUnused(ctx, map[string]bool{found.Fingerprint: true})
 		}
-		return Image{}, nil, refusal
+		return Image{}, nil, invalid
 	}
 	var warnings app.Warnings
-	for _, p := range s.notices() {
+	for _, p := range s.warnings() {
 		warnings = append(warnings, p.Warning())
 	}
 	return s.image, warnings, nil
 }
 
-// errDeleted means that the update or the destroy of another App has taken the image for unused.
+// errDeleted means that the update or destroy of another App deleted the image, because no instance was using it yet.
 var errDeleted = errors.New("it was deleted right after its download")
 
-// find returns the server's copy of the image.
-func (s *search) find(ctx context.Context) (*incus.Image, error) {
+// find returns the server's copy of the image, and downloads the image if necessary.
+func (s *lookup) find(ctx context.Context) (*incus.Image, error) {
 	pinned := s.Fingerprint
 	if pinned != "" {
 		found, err := s.Incus.GetImage(ctx, pinned)
@@ -153,14 +158,15 @@ func (s *search) find(ctx context.Context) (*incus.Image, error) {
 			return nil, &Error{Doing: "find its image", Cause: err}
 		}
 	}
-	if s.unknown != nil {
-		return nil, &Error{Doing: "find its image", Cause: s.unknown}
+	if s.remoteErr != nil {
+		return nil, &Error{Doing: "find its image", Cause: s.remoteErr}
 	}
+
 	s.Log(ctx, "get image "+s.App.Image, app.Step("pull "+s.App.Image))
-	tell := func(text string) { s.Log(ctx, "pull "+s.App.Image+": "+text, app.IsProgress()) }
-	fingerprint, err := s.keptOrDownloaded(incus.WithProgress(ctx, tell))
+	logProgress := func(text string) { s.Log(ctx, "pull "+s.App.Image+": "+text, app.IsProgress()) }
+	fingerprint, err := s.keptOrDownloaded(incus.WithProgress(ctx, logProgress))
 	if err != nil {
-		return nil, s.explain(err)
+		return nil, s.downloadError(err)
 	}
 	if pinned != "" && fingerprint != pinned {
 		return nil, &Error{
@@ -169,6 +175,7 @@ func (s *search) find(ctx context.Context) (*incus.Image, error) {
 				pinned, s.App.Image, fingerprint),
 		}
 	}
+
 	found, err := s.Incus.GetImage(ctx, fingerprint)
 	if errors.Is(err, incus.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", errDeleted, err)
@@ -180,15 +187,17 @@ func (s *search) find(ctx context.Context) (*incus.Image, error) {
 		if s.image.Downloaded() {
 			s.DeleteUnused(ctx, map[string]bool{fingerprint: true})
 		}
-		return nil, s.explain(fmt.Errorf("%w: it is for %s, not %s", incus.ErrArchitecture, found.Architecture, strings.Join(s.Architectures, " or ")))
+		return nil, s.downloadError(fmt.Errorf("%w: it is for %s, not %s", incus.ErrArchitecture, found.Architecture, strings.Join(s.Architectures, " or ")))
 	}
 	return found, nil
 }
 
-// download makes the server get the image. It asks for the digest whose configuration was read, because a tag can move at any time.
-func (s *search) download(ctx context.Context) (string, error) {
+// download makes the server download the image, and returns its fingerprint. If possible, it requests the digest whose configuration was read from
+// the registry, because the tag can move at any time.
+func (s *lookup) download(ctx context.Context) (string, error) {
 	resume := retry.PauseTimeout(ctx)
 	defer resume()
+
 	if s.image.Digest != "" && s.ref.Digest == "" {
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
 		if config := s.image.Config; config != nil {
@@ -196,18 +205,20 @@ func (s *search) download(ctx context.Context) (string, error) {
 				return found.Fingerprint, nil
 			}
 		}
+
 		fingerprint, err := s.pull(ctx, s.image.Source, s.instanceType())
-		alsoForTag := errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) || errors.Is(err, incus.ErrImageLimit)
-		if err == nil || s.Digest != "" || ctx.Err() != nil || alsoForTag {
+		tagWouldFailToo := errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) || errors.Is(err, incus.ErrImageLimit)
+		if err == nil || s.Digest != "" || ctx.Err() != nil || tagWouldFailToo {
 			return fingerprint, err
 		}
-		// The server may use a mirror with other content, or the registry has deleted the digest. Mirrors differ in how they say so.
-		s.image.Source, s.image.Digest = s.named, ""
+		// Fall back to the tag. The server may use a mirror with different content, or the registry may have deleted the digest. Mirrors report that
+		// with different errors.
+		s.image.Source, s.image.Digest = s.configured, ""
 	}
 	return s.pull(ctx, s.image.Source, s.instanceType())
 }
 
-// pull repeats a download, because Incus 7.0.2 gives up at the first error of a registry.
+// pull downloads an image and retries after temporary errors, because Incus 7.0.2 gives up at the first error from a registry.
 func (f Finder) pull(ctx context.Context, source incus.ImageSource, instanceType string) (string, error) {
 	if f.BeforePull != nil {
 		if err := f.BeforePull(); err != nil {
@@ -215,43 +226,44 @@ func (f Finder) pull(ctx context.Context, source incus.ImageSource, instanceType
 		}
 	}
 
-	for _, pause := range registry.Pauses {
+	for _, delay := range registry.Pauses {
 		fingerprint, err := f.Incus.EnsureImage(ctx, source, instanceType)
 		if !errors.Is(err, incus.ErrImageBusy) {
 			return fingerprint, err
 		}
 
-		f.Log(ctx, "download failed; trying again in "+retry.Text(pause), map[string]any{"error": err.Error()})
-		if err := f.Clock.Sleep(ctx, pause); err != nil {
+		f.Log(ctx, "download failed; trying again in "+retry.Text(delay), map[string]any{"error": err.Error()})
+		if err := f.Clock.Sleep(ctx, delay); err != nil {
 			return "", err
 		}
 	}
 	return f.Incus.EnsureImage(ctx, source, instanceType)
 }
 
-// adopt completes the image from the server's copy.
-func (s *search) adopt(ctx context.Context, found *incus.Image) {
+// completeImage fills in s.image from the server's copy and from the registry.
+func (s *lookup) completeImage(ctx context.Context, found *incus.Image) {
 	s.image.Fingerprint = found.Fingerprint
 	s.image.Architecture = found.Architecture
 	s.image.Container = found.Properties["type"] == "oci"
 	s.readRegistry(ctx)
 	s.matchFingerprint()
 	s.checkReuse(found)
-	if s.Fingerprint != "" && s.image.Digest != "" && s.ref.Digest == "" && s.named.Alias != "" { // for GetAgain, because the tag may have moved
+	// Refer to a pinned image by its digest, because the tag may have moved by the time GetAgain needs the source.
+	if s.Fingerprint != "" && s.image.Digest != "" && s.ref.Digest == "" && s.configured.Alias != "" {
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
 	}
-	s.image.Version, s.image.OwnVersion = s.versionOf(found)
+	s.image.Version, s.image.OwnVersion = s.resolveVersion(found)
 }
 
-// refusal returns why the App can't use the image, or nil.
-func (s *search) refusal(ctx context.Context) *Error {
+// validate returns an error if the App cannot use the image.
+func (s *lookup) validate(ctx context.Context) *Error {
 	if set := s.App.Container.Differences(renderer.Container{}); !s.image.Container && len(set) > 0 {
 		return &Error{
 			Refused: true, Doing: "use its image", Advice: "Remove these arguments, or use a container image such as \"docker:nginx:1.28\".",
 			Cause: fmt.Errorf("%q is a system image, but these arguments require a container image: %s", s.App.Image, strings.Join(set, ", ")),
 		}
 	}
-	for _, p := range append(s.unfit(), s.versionProblems(ctx)...) {
+	for _, p := range append(s.incompatibilities(), s.versionProblems(ctx)...) {
 		if p.WarningTitle == "" {
 			return &Error{Refused: true, Doing: "start the rollout", Cause: p.Err}
 		}
@@ -259,27 +271,30 @@ func (s *search) refusal(ctx context.Context) *Error {
 	return nil
 }
 
-// checkReuse notices that the server has taken the image for another one. Without the registry, it can only warn.
-func (s *search) checkReuse(found *incus.Image) {
-	first := found.Properties["id"]
-	if s.image.Digest != "" && strings.HasSuffix(first, "@"+s.image.Digest) {
+// checkReuse detects that the server has reused an earlier download with the same layers in place of the requested image; see identifiesByLayers. If
+// the correct configuration is known, it sets Image.Reused. Otherwise it can only record a warning.
+func (s *lookup) checkReuse(found *incus.Image) {
+	downloadedAs := found.Properties["id"] // the name under which the server first downloaded the image
+	if s.image.Digest != "" && strings.HasSuffix(downloadedAs, "@"+s.image.Digest) {
 		return
 	}
-	if known := s.recordedConfig(); s.unread != nil && known != nil && found.Fingerprint == fingerprintOf("", known.Layers) {
+
+	// If the registry could not be read, use the configuration that an existing instance has recorded.
+	if known := s.recordedConfig(); s.configErr != nil && known != nil && found.Fingerprint == fingerprintOf("", known.Layers) {
 		s.image.Config = known
-		s.unread = nil
+		s.configErr = nil
 	}
 	if config := s.image.Config; config != nil {
 		s.image.Reused = found.Fingerprint == fingerprintOf("", config.Layers)
 		return
 	}
 
-	hasOtherName := first != "" && first != s.named.Alias
-	isNew := s.named.Protocol == "oci" && s.Fingerprint == ""
+	hasOtherName := downloadedAs != "" && downloadedAs != s.configured.Alias
+	isNew := s.configured.Protocol == "oci" && s.Fingerprint == ""
 	if isNew && hasOtherName && identifiesByLayers(s.server) {
-		s.reused = fmt.Errorf("the server's Incus %s uses the image that it downloaded as %q for %q, because both have the same files. "+
+		s.reuseWarning = fmt.Errorf("the server's Incus %s uses the image that it downloaded as %q for %q, because both have the same files. "+
 			"If they differ in their command or variables, the instances get the old ones. In that case, apply with -replace "+
-			"when the provider can read the registry", s.server.Environment.ServerVersion, first, s.named.Alias)
+			"when the provider can read the registry", s.server.Environment.ServerVersion, downloadedAs, s.configured.Alias)
 	}
 }
 

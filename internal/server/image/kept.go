@@ -16,31 +16,34 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Kept is a downloaded image that stays on the server without an instance, so that a workload can start again without its registry.
-// An alias keeps it, whose description is this JSON. Its names are part of app.Format.
+// This file keeps downloaded images on the server while no instance uses them, so that a workload can start again without access to its registry. An
+// image is kept by giving it an alias, which protects it from DeleteUnused. The App or stack for which it is kept is its "holder".
+
+// Kept describes a kept image. It is stored as JSON in the description of the image's alias. Its JSON names are part of app.Format.
 type Kept struct {
 	Fingerprint string `json:"-"`
-	Image       string `json:"image"` // as the user wrote it
+	Image       string `json:"image"` // the image name as the user wrote it
 	Digest      string `json:"digest,omitempty"`
-	Config      string `json:"config,omitempty"` // see app.KeyImageConfig
+	Config      string `json:"config,omitempty"` // the packed image configuration; see app.KeyImageConfig
 }
 
-// KeptOf returns the image of an instance. That of an earlier release lacks the configuration, which the registry may still have.
+// KeptOf describes the image of an instance. Instances from earlier releases have not recorded the image's configuration, so KeptOf tries to read it
+// from the registry in that case.
 func (f Finder) KeptOf(ctx context.Context, i *inventory.Instance, name string) Kept {
 	k := Kept{Fingerprint: i.Tags.Image, Image: name, Digest: i.Tags.Digest, Config: i.Config[app.KeyImageConfig]}
-	at, inRegistry := RegistryName(name, f.Remotes)
-	canAsk := inRegistry && f.Registry != nil && k.Digest != ""
-	if k.Config != "" || !canAsk {
+	nameInRegistry, inRegistry := RegistryName(name, f.Remotes)
+	canQuery := inRegistry && f.Registry != nil && k.Digest != ""
+	if k.Config != "" || !canQuery {
 		return k
 	}
 
-	at.Reference = k.Digest
-	config, _ := f.Registry.Config(ctx, at, f.Architectures...)
+	nameInRegistry.Reference = k.Digest
+	config, _ := f.Registry.Config(ctx, nameInRegistry, f.Architectures...)
 	k.Config = app.PackImageConfig(config)
 	return k
 }
 
-// Known returns the configurations of some images.
+// Known returns the recorded configurations of kept images, in the form that package registry uses.
 func Known(all []Kept, remotes map[string]plan.ImageRemote) (known []registry.Known) {
 	for _, k := range all {
 		name, _ := RegistryName(k.Image, remotes)
@@ -51,19 +54,19 @@ func Known(all []Kept, remotes map[string]plan.ImageRemote) (known []registry.Kn
 	return known
 }
 
-// Wanted is the image of an instance that is yet to be created.
+// Wanted names the image of an instance that will be created later.
 type Wanted struct {
 	Name        string `json:"name"`
 	VM          bool   `json:"vm,omitempty"`
 	NeedsConfig bool   `json:"needs_config,omitempty"` // the instance can't be created without Image.Config
 }
 
-// Fetch makes the server get an image. The result is zero for a local image. Errors are of type *Error.
+// Fetch makes the server download an image. It returns the zero value for a local image. Errors are of type *Error.
 func (f Finder) Fetch(ctx context.Context, wanted Wanted) (Kept, error) {
 	var a renderer.App
 	a.Image = wanted.Name
 	a.VM = wanted.VM
-	s, err := f.begin(ctx, Need{App: a, Plan: plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}})
+	s, err := f.newLookup(ctx, Need{App: a, Plan: plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}})
 	if err != nil || s.ref.Remote == "" {
 		return Kept{}, err
 	}
@@ -74,14 +77,15 @@ func (f Finder) Fetch(ctx context.Context, wanted Wanted) (Kept, error) {
 
 	s.image.Fingerprint = found.Fingerprint
 	s.matchFingerprint()
-	if wanted.NeedsConfig && s.unread != nil {
-		return Kept{}, &Error{Doing: "read the configuration of image " + a.Image, Cause: s.unread}
+	if wanted.NeedsConfig && s.configErr != nil {
+		return Kept{}, &Error{Doing: "read the configuration of image " + a.Image, Cause: s.configErr}
 	}
 	return Kept{Fingerprint: found.Fingerprint, Image: a.Image, Digest: s.image.Digest, Config: app.PackImageConfig(s.image.Config)}, nil
 }
 
-// keptOrDownloaded returns the fingerprint of the image. If nothing says which build its name refers to, a kept one will do.
-func (s *search) keptOrDownloaded(ctx context.Context) (string, error) {
+// keptOrDownloaded returns the fingerprint of a kept image with the requested digest, or else downloads the image. If the digest is unknown and the
+// download fails, it falls back to a kept image with the same name.
+func (s *lookup) keptOrDownloaded(ctx context.Context) (string, error) {
 	s.readRegistry(ctx)
 	digest := s.image.Digest
 	for _, k := range s.Kept {
@@ -103,7 +107,8 @@ func (s *search) keptOrDownloaded(ctx context.Context) (string, error) {
 	return "", err
 }
 
-// aliasPrefix begins the aliases of a holder. Projects may share their images, and an alias has at most 64 characters.
+// aliasPrefix returns the common prefix of a holder's aliases. The hash includes the project, because projects may share their images. The holder's
+// name is truncated because an alias can have at most 64 characters.
 func (f Finder) aliasPrefix(holder string) string {
 	return fmt.Sprintf("homelabops-%.34s-%.4x", holder, sha256.Sum256([]byte(f.Project+"/"+holder)))
 }
@@ -112,12 +117,12 @@ func (f Finder) aliasOf(holder string, k Kept) string {
 	return fmt.Sprintf("%s%.4x", f.aliasPrefix(holder), sha256.Sum256([]byte(k.Image+k.Fingerprint)))
 }
 
-// IsKeptBy reports whether Keep has made an alias.
+// IsKeptBy reports whether an alias was created by Keep.
 func IsKeptBy(alias incus.ImageAliasName) bool {
 	return strings.HasPrefix(alias.Name, "homelabops-") && json.Unmarshal([]byte(alias.Description), &Kept{}) == nil
 }
 
-// Keep keeps an image for a holder.
+// Keep creates the alias that keeps an image for a holder. It succeeds if the alias already exists.
 func (f Finder) Keep(ctx context.Context, holder string, k Kept) error {
 	description, _ := json.Marshal(k) // can't fail for strings
 	err := f.Incus.CreateImageAlias(ctx, incus.ImageAlias{Name: f.aliasOf(holder, k), Description: string(description), Target: k.Fingerprint})

@@ -15,19 +15,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
+// This file reads the configuration of a container image (entrypoint, health check, ports and volumes) from its registry, and makes sure that the
+// configuration belongs to the image that the Incus server has.
+
 var errOtherImage = errors.New("the name now refers to another image than the one that the server has")
 
 // RegistryName returns the name of a container image in its registry. It reports false for all other images.
 func RegistryName(image string, remotes map[string]plan.ImageRemote) (registry.Name, bool) {
 	s, err := Finder{Remotes: remotes}.parse(Need{App: renderer.App{AppSpec: renderer.AppSpec{Image: image}}})
-	if err != nil || s.named.Protocol != "oci" || s.named.Alias == "" {
+	if err != nil || s.configured.Protocol != "oci" || s.configured.Alias == "" {
 		return registry.Name{}, false
 	}
 	return s.registryName(s.ref.Digest), true
 }
 
-// registryName returns the name of the image with a digest, or with its tag if the digest is empty.
-func (s *search) registryName(digest string) registry.Name {
+// registryName returns the registry name of the image at the given digest, or at its tag if digest is empty.
+func (s *lookup) registryName(digest string) registry.Name {
 	r := s.remote
 	return registry.Name{
 		Remote:     registry.Remote{Server: r.Server, Username: r.Username, Password: r.Password, Certificate: r.Certificate},
@@ -35,23 +38,26 @@ func (s *search) registryName(digest string) registry.Name {
 	}
 }
 
-// readRegistry reads the configuration of a container image, once, and only if instances are created from it. It prefers a digest to the tag.
-func (s *search) readRegistry(ctx context.Context) {
-	if s.asked || s.named.Protocol != "oci" || s.named.Alias == "" || !s.server.HasExtension("instance_oci") {
+// readRegistry reads the configuration of a container image from its registry, by digest if one is known and otherwise by tag. It does so at most
+// once, and only if the plan creates instances. A failure is stored in s.configErr, and later becomes a warning.
+func (s *lookup) readRegistry(ctx context.Context) {
+	inRegistry := s.configured.Protocol == "oci" && s.configured.Alias != ""
+	if s.registryRead || !inRegistry || !s.server.HasExtension("instance_oci") {
 		return
 	}
-	s.asked, s.image.Digest = true, cmp.Or(s.Digest, s.recordedDigest(), s.ref.Digest)
+
+	s.registryRead, s.image.Digest = true, cmp.Or(s.Digest, s.recordedDigest(), s.ref.Digest)
 	if s.Registry == nil || !s.Plan.Has(plan.Create, plan.Replace) {
 		return
 	}
-	s.image.Config, s.unread = s.Registry.Config(ctx, s.registryName(s.image.Digest), s.Architectures...)
-	if s.unread == nil && s.Fingerprint == "" {
+	s.image.Config, s.configErr = s.Registry.Config(ctx, s.registryName(s.image.Digest), s.Architectures...)
+	if s.configErr == nil && s.Fingerprint == "" {
 		s.image.Digest = s.image.Config.Digest
 	}
 }
 
-// recordedDigest returns the digest of the pinned image, if an instance has it in its tags.
-func (s *search) recordedDigest() string {
+// recordedDigest returns the digest of the pinned image from the tags of an existing instance, or "" if no instance has recorded it.
+func (s *lookup) recordedDigest() string {
 	for _, i := range s.Seen.Instances() {
 		if digest := i.Config[app.KeyDigest]; digest != "" && s.Fingerprint != "" && i.Tags.Image == s.Fingerprint {
 			return digest
@@ -60,8 +66,8 @@ func (s *search) recordedDigest() string {
 	return ""
 }
 
-// recordedConfig returns the configuration of the image, if an instance has it in its tags.
-func (s *search) recordedConfig() *app.ImageConfig {
+// recordedConfig returns the configuration of the image from the tags of an existing instance, or nil if no instance has recorded it.
+func (s *lookup) recordedConfig() *app.ImageConfig {
 	for _, i := range s.Seen.Instances() {
 		if config := app.UnpackImageConfig(i.Config[app.KeyImageConfig]); config != nil && config.Digest == s.image.Digest {
 			return config
@@ -70,19 +76,20 @@ func (s *search) recordedConfig() *app.ImageConfig {
 	return nil
 }
 
-// matchFingerprint drops a configuration that was read by tag, unless it provably belongs to the server's image.
-func (s *search) matchFingerprint() {
+// matchFingerprint verifies a configuration that was read by tag against the fingerprint of the server's image. It discards the configuration if they
+// don't match, because the tag may have moved since the download.
+func (s *lookup) matchFingerprint() {
 	switch config := s.image.Config; {
 	case config == nil || s.image.Digest != "":
 	case HasFingerprint(config, s.image.Fingerprint):
 		s.image.Digest = config.Digest
 	default:
-		s.image.Config, s.unread = nil, errOtherImage
+		s.image.Config, s.configErr = nil, errOtherImage
 	}
 }
 
-// HasFingerprint reports whether any release of Incus computes this fingerprint for the image. Before 6.19, it is the digest. Then it is a
-// hash of the digests of the layers, and in Debian's 7.0.2-4 of the image's digest too.
+// HasFingerprint reports whether some release of Incus would compute this fingerprint for the image. Before 6.19, the fingerprint is the image's
+// digest. Since then, it is a hash of the layer digests. In Debian's 7.0.2-4, the hash also includes the image's digest.
 func HasFingerprint(config *app.ImageConfig, fingerprint string) bool {
 	return "sha256:"+fingerprint == config.Digest || fingerprint == fingerprintOf("", config.Layers) ||
 		fingerprint == fingerprintOf(config.Digest, config.Layers)
@@ -92,41 +99,42 @@ func fingerprintOf(digest string, layers []string) string {
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(digest+strings.Join(layers, ""))))
 }
 
-// unreadNotice says why the configuration is missing, and what that means.
-func (s *search) unreadNotice() inventory.Problem {
+// missingConfigWarning explains why the image's configuration could not be read, what the consequences are, and what the user can do.
+func (s *lookup) missingConfigWarning() inventory.Problem {
 	remote := fmt.Sprintf("%q in `image_remotes`", s.ref.Remote)
 	advice := "Check the network of the computer that runs Terraform. If the server uses a mirror, plain HTTP or a private certificate authority, " +
 		"set `server` or `certificate` for " + remote
 	switch {
-	case errors.Is(s.unread, errOtherImage), errors.Is(s.unread, registry.ErrNotFound) && s.Fingerprint != "":
+	case errors.Is(s.configErr, errOtherImage), errors.Is(s.configErr, registry.ErrNotFound) && s.Fingerprint != "":
 		advice = "To use the registry's current image, put its version or digest into `image`"
-	case errors.Is(s.unread, registry.ErrNotFound), errors.Is(s.unread, registry.ErrArchitecture):
-		if s.image.Fingerprint == "" { // only the server knows its mirrors, and the same apply may push the image
+	case errors.Is(s.configErr, registry.ErrNotFound), errors.Is(s.configErr, registry.ErrArchitecture):
+		// This is only a warning, because the server may use a mirror, and the same apply may still push the image.
+		if s.image.Fingerprint == "" {
 			return inventory.Problem{WarningTitle: "Image not found in the registry", OfImage: true, Err: fmt.Errorf("image %q at %s: %w. Check `image`. "+
-				"Unless the server gets the image from a mirror, the apply will fail without changing anything", s.App.Image, s.remote.Server, s.unread)}
+				"Unless the server gets the image from a mirror, the apply will fail without changing anything", s.App.Image, s.remote.Server, s.configErr)}
 		}
 		advice = "If the server uses a mirror, set it as `server` for " + remote
-	case errors.Is(s.unread, registry.ErrLogin):
+	case errors.Is(s.configErr, registry.ErrLogin):
 		advice = "Check the name in `image`. If the image is private, set a valid `username` and `password` for " + remote
-	case errors.Is(s.unread, registry.ErrRateLimit):
+	case errors.Is(s.configErr, registry.ErrRateLimit):
 		advice = "Try again later, or set `username` and `password` for " + remote
-	case errors.Is(s.unread, registry.ErrInvalid):
+	case errors.Is(s.configErr, registry.ErrInvalid):
 		advice = "Check the name in `image`, and the `server` of " + remote
 	}
 	return inventory.Problem{WarningTitle: "Image configuration not available", OfImage: true, Err: fmt.Errorf("could not read the configuration "+
 		"of image %q from %s: %w. "+
 		"The provider creates new instances without knowing the image's entrypoint, health check, ports and volumes. %s",
-		s.App.Image, s.remote.Server, s.unread, advice)}
+		s.App.Image, s.remote.Server, s.configErr, advice)}
 }
 
-// notices returns the warnings that plan and apply share.
-func (s *search) notices() []inventory.Problem {
+// warnings returns the warnings that both plan and apply report.
+func (s *lookup) warnings() []inventory.Problem {
 	var all []inventory.Problem
-	if s.unread != nil {
-		all = append(all, s.unreadNotice())
+	if s.configErr != nil {
+		all = append(all, s.missingConfigWarning())
 	}
-	if s.reused != nil {
-		all = append(all, inventory.Problem{WarningTitle: "Image may be outdated", Err: s.reused})
+	if s.reuseWarning != nil {
+		all = append(all, inventory.Problem{WarningTitle: "Image may be outdated", Err: s.reuseWarning})
 	}
 	return all
 }

@@ -17,7 +17,7 @@ func FuzzImageSource(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if got := source(ref, remote); (got.Alias == "") == (got.Fingerprint == "") || (got.Server == "") != (ref.Remote == "") {
+		if got := sourceFor(ref, remote); (got.Alias == "") == (got.Fingerprint == "") || (got.Server == "") != (ref.Remote == "") {
 			t.Errorf("image %q has the invalid source %+v", image, got)
 		}
 	})

@@ -24,7 +24,8 @@ func DownloadedFor(a inventory.App) map[string]bool {
 	return images
 }
 
-// GetAgain downloads an image that was deleted after Get had returned it. Until its first instance exists, other Apps take it for unused.
+// GetAgain downloads an image again if it was deleted after Get returned it. That can happen because other Apps consider the image unused until its
+// first instance exists.
 func (f Finder) GetAgain(ctx context.Context, i Image, instanceType string) error {
 	f.Log(ctx, "get image "+i.Source.Alias+" again, because it was deleted", nil)
 	fingerprint, err := f.pull(ctx, i.Source, instanceType)
@@ -46,6 +47,7 @@ func (f Finder) DeleteUnused(ctx context.Context, images map[string]bool) {
 	}
 	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
+
 	used, err := f.Incus.GetUsedImages(ctx)
 	unused := func(image string) bool { return !used[image] }
 	if err == nil && f.Needed != nil && slices.ContainsFunc(slices.Collect(maps.Keys(images)), unused) {
@@ -53,6 +55,7 @@ func (f Finder) DeleteUnused(ctx context.Context, images map[string]bool) {
 		needed, err = f.Needed(ctx)
 		maps.Copy(used, needed)
 	}
+
 	for fingerprint := range images {
 		if err != nil {
 			break

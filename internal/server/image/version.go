@@ -16,12 +16,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// ubuntuRelease matches the version label that images inherit from Ubuntu's. Only its form tells it from an application's own: the other labels of
-// Ubuntu change between its releases, and an image may overwrite any of them.
+// This file determines the version of the software in an image, and checks it against the App's `version` argument and the version that the App runs
+// now.
+
+// ubuntuRelease matches a version label that an image has inherited from an Ubuntu base image, such as "24.04". Only the format distinguishes it from
+// the application's own version: Ubuntu's other labels change between releases, and an image may overwrite any of them.
 var ubuntuRelease = regexp.MustCompile(`^\d\d\.(04|10)$`)
 
-// Version returns the version of the software in an image, or "" if the image doesn't say. An App type that knows its images decides.
-// For other types, a variable does, or else the label org.opencontainers.image.version. config may be nil.
+// Version returns the version of the software in an image, or "" if it is unknown. If the App type implements renderer.VersionReader, its result is
+// used. Otherwise the version comes from an environment variable (see officialVersion), or else from the label org.opencontainers.image.version.
+// config may be nil.
 func Version(kind renderer.Renderer, repository string, config *app.ImageConfig) string {
 	if config == nil {
 		return ""
@@ -42,46 +46,49 @@ func Version(kind renderer.Renderer, repository string, config *app.ImageConfig)
 	return text
 }
 
-// packaging matches what Debian's packages add to a version, as in "1:11.8.3+maria~ubu2404" and "17.6-1.pgdg13+1".
-var packaging = regexp.MustCompile(`^\d+:|(\+|-\d).*`)
+// packagingAffixes matches the prefix and suffix that Debian packages add to a version, as in "1:11.8.3+maria~ubu2404" and "17.6-1.pgdg13+1".
+var packagingAffixes = regexp.MustCompile(`^\d+:|(\+|-\d).*`)
 
-// officialVersion returns the version in a variable such as REDIS_VERSION of the image "redis". Docker's official images have no label for
-// it, and a generic App type may run them.
+// officialVersion returns the version from a variable that is named after the image, such as REDIS_VERSION for "redis". Docker's official images have
+// no version label, and may be run by a generic App type, which cannot read versions itself.
 func officialVersion(repository string, config *app.ImageConfig) string {
 	variable := strings.ToUpper(strings.ReplaceAll(path.Base(repository), "-", "_")) + "_VERSION"
-	if config.Env["PGDATA"] != "" { // also images that add an extension
+	if config.Env["PGDATA"] != "" { // PostgreSQL, including images that add an extension
 		variable = "PG_VERSION"
 	}
-	text := packaging.ReplaceAllString(config.Env[variable], "")
+	text := packagingAffixes.ReplaceAllString(config.Env[variable], "")
 	if _, err := version.Parse(text); err != nil {
 		return ""
 	}
 	return text
 }
 
-// versionOf returns the version that the instances of an image get, and app.KeyOwnVersion. A fixed tag stands for one build, so the
-// configuration tells its version. A followed tag stands for many, and each of them keeps the one that it tells.
-func (s *search) versionOf(found *incus.Image) (text string, isOwn bool) {
+// resolveVersion returns the version to record on new instances, and whether that version was read from the build of a followed tag (see
+// app.KeyOwnVersion). A fixed tag refers to a single build, so the configured version takes precedence. A followed tag refers to many builds over
+// time, so each build gets the version that it declares.
+func (s *lookup) resolveVersion(found *incus.Image) (text string, isOwn bool) {
 	for _, i := range s.Seen.Instances() {
-		if s.Plan.ReadsVersion && i.Tags.OwnVersion && i.Tags.Image == s.image.Fingerprint && i.Tags.Digest == s.image.Digest {
+		isSameBuild := i.Tags.Image == s.image.Fingerprint && i.Tags.Digest == s.image.Digest
+		if s.Plan.ReadsVersion && i.Tags.OwnVersion && isSameBuild {
 			return i.Tags.Version, true
 		}
 	}
 
-	told := Version(s.Kind, s.repository(), s.image.Config)
-	if s.Plan.ReadsVersion && FitsTag(s.ref, told) {
-		return told, true
+	declared := Version(s.Kind, s.repository(), s.image.Config)
+	if s.Plan.ReadsVersion && FitsTag(s.ref, declared) {
+		return declared, true
 	}
-	return cmp.Or(s.App.Version, found.Properties["version"], told), false
+	return cmp.Or(s.App.Version, found.Properties["version"], declared), false
 }
 
-// FitsTag reports whether a build of a followed tag keeps the version that it tells. A label may be that of the base image.
-func FitsTag(ref version.Image, told string) bool {
-	return told != "" && (ref.Version == "" || version.SameMajor(nil, ref.Version, told))
+// FitsTag reports whether the version that a build declares is plausible for the followed tag. The check is needed because the version label may be
+// inherited from the base image.
+func FitsTag(ref version.Image, declared string) bool {
+	return declared != "" && (ref.Version == "" || version.SameMajor(nil, ref.Version, declared))
 }
 
-// CheckStep returns an error if instances can't be replaced from one version to another. upgrades reports whether the rollout is a major
-// upgrade. Unknown versions pass.
+// CheckStep returns an error if the policy forbids replacing instances of version from with version to. upgrades must be true if the rollout is
+// planned as a major upgrade. Unknown versions are allowed.
 func CheckStep(policy *version.Policy, from, to string, upgrades bool) error {
 	switch v := version.CheckStep(policy, from, to); {
 	case !v.Allowed:
@@ -93,20 +100,23 @@ func CheckStep(policy *version.Policy, from, to string, upgrades bool) error {
 	return nil
 }
 
-// versionProblems compares the version in the image with the configured one, and with those that the App runs. Plans are made from tags and
-// the argument "version", which can be wrong. Labels can be wrong too, so only a version that the App type has read causes a refusal.
-func (s *search) versionProblems(ctx context.Context) []inventory.Problem {
+// versionProblems compares the version in the image with the configured version, and with the versions that the App runs now. This is needed because
+// plans are based on the image tag and the `version` argument, which can be wrong. Labels can be wrong too, so a mismatch is an error only if the App
+// type itself has read the version, and otherwise a warning.
+func (s *lookup) versionProblems(ctx context.Context) []inventory.Problem {
 	if !s.image.Container || !s.Plan.Has(plan.Create, plan.Replace) || s.Seen.Upgrading() { // an interrupted upgrade has instances of both versions
 		return nil
 	}
-	_, certain := s.Kind.(renderer.VersionReader)
-	has := Version(s.Kind, s.repository(), s.image.Config)
+
+	_, isReliable := s.Kind.(renderer.VersionReader)
+	inImage := Version(s.Kind, s.repository(), s.image.Config)
 	if s.image.Config == nil {
-		has = s.versionOnServer(ctx, s.image.Fingerprint)
+		inImage = s.versionOnServer(ctx, s.image.Fingerprint)
 	}
-	if has == "" {
+	if inImage == "" {
 		return nil
 	}
+
 	problem := func(refuse bool, err error) []inventory.Problem {
 		p := inventory.Problem{Err: fmt.Errorf("image %q: %w", s.App.Image, err)}
 		if !refuse {
@@ -114,30 +124,32 @@ func (s *search) versionProblems(ctx context.Context) []inventory.Problem {
 		}
 		return []inventory.Problem{p}
 	}
-	contradicted := !version.SameMajor(s.Kind.Type().Versions, s.App.Version, has)
-	argument := s.App.Version != s.ref.VersionFor(s.Kind.Type().Versions) && s.App.Version != s.ref.Version
-	if contradicted && argument && certain && s.Fingerprint == "" && !s.runs(ctx, has) {
-		return problem(true, fmt.Errorf("it contains version %s, but `version` is %q. Correct `version`, or choose another image", has, s.App.Version))
+
+	majorDiffers := !version.SameMajor(s.Kind.Type().Versions, s.App.Version, inImage)
+	// The configured version comes from the `version` argument, unless it is the version in the image tag.
+	fromArgument := s.App.Version != s.ref.VersionFor(s.Kind.Type().Versions) && s.App.Version != s.ref.Version
+	if majorDiffers && fromArgument && isReliable && s.Fingerprint == "" && !s.runsSameMajor(ctx, inImage) {
+		return problem(true, fmt.Errorf("it contains version %s, but `version` is %q. Correct `version`, or choose another image", inImage, s.App.Version))
 	}
 	for _, from := range s.replacedVersions(ctx) {
-		if err := CheckStep(s.Kind.Type().Versions, from, has, s.Plan.Strategy == plan.MajorUpgrade); err != nil && s.Plan.RestorePoint == "" {
-			return problem(certain, err)
+		if err := CheckStep(s.Kind.Type().Versions, from, inImage, s.Plan.Strategy == plan.MajorUpgrade); err != nil && s.Plan.RestorePoint == "" {
+			return problem(isReliable, err)
 		}
 	}
-	if contradicted && (argument || certain) && !s.Plan.ReadsVersion {
-		return problem(false, fmt.Errorf("it contains version %s, but plans assume %s. Set `version` to %q", has, s.App.Version, has))
+	if majorDiffers && (fromArgument || isReliable) && !s.Plan.ReadsVersion {
+		return problem(false, fmt.Errorf("it contains version %s, but plans assume %s. Set `version` to %q", inImage, s.App.Version, inImage))
 	}
 	return nil
 }
 
-// runs reports whether the App already runs the major release of a version, so that a wrong argument "version" does no harm.
-func (s *search) runs(ctx context.Context, release string) bool {
+// runsSameMajor reports whether the App already runs the major version of release, in which case a wrong `version` argument does no harm.
+func (s *lookup) runsSameMajor(ctx context.Context, release string) bool {
 	all := s.replacedVersions(ctx)
 	return s.Plan.Strategy != plan.MajorUpgrade && len(all) > 0 && version.SameMajor(s.Kind.Type().Versions, all[0], release)
 }
 
-// replacedVersions returns the version of each other image whose instances the plan replaces.
-func (s *search) replacedVersions(ctx context.Context) []string {
+// replacedVersions returns the versions of the instances that the plan replaces, once for each image other than the new image.
+func (s *lookup) replacedVersions(ctx context.Context) []string {
 	var all []string
 	seen := map[string]bool{s.image.Fingerprint: true}
 	for _, t := range s.Plan.Tasks {
@@ -153,7 +165,7 @@ func (s *search) replacedVersions(ctx context.Context) []string {
 }
 
 // versionOnServer returns the version that the App type finds in the server's copy of an image, or "".
-func (s *search) versionOnServer(ctx context.Context, fingerprint string) string {
+func (s *lookup) versionOnServer(ctx context.Context, fingerprint string) string {
 	if _, ok := s.Kind.(renderer.VersionReader); !ok || fingerprint == "" {
 		return ""
 	}

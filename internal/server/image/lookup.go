@@ -9,23 +9,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// search is one call of Get or Check.
-type search struct {
+// lookup holds the state of one call to Get, Check or Fetch.
+type lookup struct {
 	Finder
 	Need
-	server  *incus.Server
-	ref     version.Image
-	remote  plan.ImageRemote  // zero for a local image
-	named   incus.ImageSource // the source as the configuration names it
-	unknown error             // the remote is not configured, which matters only for a download
+	server     *incus.Server
+	ref        version.Image     // the parsed image name
+	remote     plan.ImageRemote  // zero for a local image
+	configured incus.ImageSource // the source as configured; image.Source may refer to a digest instead
+	remoteErr  error             // set if the remote is not configured, which only matters for a download
 
-	image  Image
-	asked  bool  // readRegistry was called
-	unread error // why a container image from a registry has no Config
-	reused error // see checkReuse
+	image        Image // the result so far
+	registryRead bool  // readRegistry has already run
+	configErr    error // why the configuration of a container image could not be read from its registry
+	reuseWarning error // a warning that the server may have reused another image; see checkReuse
 }
 
-func (f Finder) begin(ctx context.Context, req Need) (*search, error) {
+// newLookup parses the image name and reads the server's version and features.
+func (f Finder) newLookup(ctx context.Context, req Need) (*lookup, error) {
 	s, err := f.parse(req)
 	if err != nil {
 		return nil, err
@@ -37,18 +38,19 @@ func (f Finder) begin(ctx context.Context, req Need) (*search, error) {
 	return s, nil
 }
 
-func (f Finder) parse(req Need) (*search, error) {
+// parse returns a lookup without the server field. It sends no request.
+func (f Finder) parse(req Need) (*lookup, error) {
 	if _, err := version.ParseImage(req.App.Image); err != nil {
 		return nil, &Error{Doing: "parse its image reference", Cause: err}
 	}
-	s := &search{Finder: f, Need: req}
-	s.ref, s.remote, s.unknown = plan.ResolveImage(req.App.Image, f.Remotes)
-	s.named = source(s.ref, s.remote.ForServer())
-	s.image = Image{Version: req.App.Version, Container: s.named.Protocol == "oci", Source: s.named}
+	s := &lookup{Finder: f, Need: req}
+	s.ref, s.remote, s.remoteErr = plan.ResolveImage(req.App.Image, f.Remotes)
+	s.configured = sourceFor(s.ref, s.remote.ForServer())
+	s.image = Image{Version: req.App.Version, Container: s.configured.Protocol == "oci", Source: s.configured}
 	return s, nil
 }
 
-func (s *search) instanceType() string {
+func (s *lookup) instanceType() string {
 	if s.App.VM {
 		return "virtual-machine"
 	}
@@ -56,8 +58,8 @@ func (s *search) instanceType() string {
 }
 
 // repository returns the name of a container image in its registry, without tag and digest.
-func (s *search) repository() string {
-	name, _, _ := strings.Cut(s.named.Alias, "@")
+func (s *lookup) repository() string {
+	name, _, _ := strings.Cut(s.configured.Alias, "@")
 	name, _, _ = strings.Cut(name, ":")
 	return name
 }
@@ -65,7 +67,8 @@ func (s *search) repository() string {
 // dockerHub is the address of Docker Hub, where "nginx" is short for "library/nginx".
 const dockerHub = "https://docker.io"
 
-func source(ref version.Image, remote plan.ImageRemote) incus.ImageSource {
+// sourceFor converts a parsed image name and its remote into the source that Incus expects.
+func sourceFor(ref version.Image, remote plan.ImageRemote) incus.ImageSource {
 	if ref.Remote == "" {
 		return incus.ImageSource{Alias: ref.Alias, Fingerprint: ref.Fingerprint}
 	}
@@ -76,7 +79,7 @@ func source(ref version.Image, remote plan.ImageRemote) incus.ImageSource {
 		source.Certificate = remote.Certificate
 	}
 	if ref.Digest != "" {
-		ref.Tag = "" // the digest decides, and Incus before 6.17 fails if it gets both
+		ref.Tag = "" // the digest takes precedence, and Incus before 6.17 fails if it gets both
 	}
 	if ref.Fingerprint == "" {
 		source.Alias = strings.TrimPrefix(ref.String(), ref.Remote+":") // the name on the remote, with tag or digest

@@ -8,26 +8,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// unfit returns the reasons why the server can't run an image that Docker accepts.
-func (s *search) unfit() (all []inventory.Problem) {
+// incompatibilities returns the reasons why Incus cannot run an image that Docker accepts.
+func (s *lookup) incompatibilities() (all []inventory.Problem) {
 	config := s.image.Config
 	if config == nil {
 		return nil
 	}
 
-	odd := slices.DeleteFunc(slices.Clone(config.OddVariables), func(name string) bool {
-		return s.App.Environment[name] != "" && s.server.TrustsImages() // only the security fix refuses a variable that is overridden
+	// Incus rejects environment variables that contain a line break or lack "=". If the App overrides such a variable, only a server with the
+	// security fix rejects it; see securityFixWarning.
+	invalid := slices.DeleteFunc(slices.Clone(config.OddVariables), func(name string) bool {
+		return s.App.Environment[name] != "" && s.server.TrustsImages()
 	})
-	if len(odd) > 0 {
+	if len(invalid) > 0 {
 		all = append(all, inventory.Refusal("Incus can't run image %q, because its variable %q has a line break or no value. "+
 			"Build an image FROM it that sets this variable to one line, and give the service the real value in its environment",
-			s.App.Image, odd[0]))
+			s.App.Image, invalid[0]))
 	}
+
 	if config.HasOddZstd && s.image.Fingerprint == "" {
 		p := inventory.Refusal("image %q has Docker's unofficial media type for zstd, which skopeo 1.18 can't download for Incus. "+
 			"Ask its makers for OCI media types. Or pull it with Docker, and repack it into a registry of yours with "+
 			"`skopeo copy docker-daemon:IMAGE docker://COPY`", s.App.Image)
-		if !s.server.IsDebianBuild() { // it may have a newer skopeo
+		if !s.server.IsDebianBuild() { // other builds may use a newer skopeo
 			p.WarningTitle = "Download may fail"
 		}
 		all = append(all, p)
@@ -35,8 +38,8 @@ func (s *search) unfit() (all []inventory.Problem) {
 	return all
 }
 
-// unsafeServer warns if an image could run code as root of the server.
-func (s *search) unsafeServer() []inventory.Problem {
+// securityFixWarning warns if the server lacks the fix that prevents a container image from running code as root on the server.
+func (s *lookup) securityFixWarning() []inventory.Problem {
 	if !s.image.Container || !s.server.HasExtension("instance_oci") || !s.server.TrustsImages() {
 		return nil
 	}
