@@ -10,11 +10,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Migrate rewrites in the present format the tags that an earlier provider has stored on an App's instances. The caller must hold the lock.
+// Migrate converts the tags that an earlier release of the provider stored on an App's instances to the current format. The caller must hold the
+// App's lock.
 func (c *Client) Migrate(ctx context.Context, seen inventory.App) error {
 	for _, i := range seen.Instances() {
-		respelled := i.Config[app.KeySpec] != i.Tags.Spec // see plan.Recognize
-		if (!i.Format0 && !respelled) || i.Unreachable() {
+		// plan.Recognize may have replaced the stored hash with the current hash of the same configuration.
+		hashChanged := i.Config[app.KeySpec] != i.Tags.Spec
+		if (!i.Format0 && !hashChanged) || i.Unreachable() {
 			continue
 		}
 		c.Log(ctx, "convert the tags of "+i.Name+" to format "+app.FormatTag, nil)
@@ -32,7 +34,7 @@ func (c *Client) migrateTags(ctx context.Context, i *inventory.Instance) error {
 	}
 	put := raw.Put()
 	put.Config = maps.Clone(app.Current(raw.Config))
-	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = i.Tags.Spec, i.Tags.InPlace // as plan.Recognize has left them
+	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = i.Tags.Spec, i.Tags.InPlace // the hashes as updated by plan.Recognize
 	if binding := i.Config[app.KeyBinding]; binding != "" {
 		put.Config[app.KeyBinding] = binding
 	}

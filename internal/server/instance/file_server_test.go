@@ -13,7 +13,7 @@ import (
 
 var errConnected = errors.New("the file server has answered")
 
-// restartingFileServer answers only after 15 s without a request.
+// restartingFileServer only responds once it has received no request for 15 s.
 type restartingFileServer struct {
 	Incus
 	asked time.Time

@@ -11,72 +11,79 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// ErrPauseTooLong means that WhileFrozen has thawed the instances before its work was done.
+// ErrPauseTooLong means that WhileFrozen reached its timeout and thawed the instances before the work was done.
 var ErrPauseTooLong = errors.New("the pause took too long")
 
-// WhileFrozen freezes instances, calls take, and thaws them. At the limit or a cancellation, it thaws them at once, and then waits for take: the
-// server would go on anyway. It returns the length of the pause.
-func (c *Client) WhileFrozen(ctx context.Context, names []string, limit time.Duration, take func(context.Context) error) (time.Duration, error) {
+// WhileFrozen freezes the instances, calls work, and thaws them again. It returns how long the instances were paused.
+//
+// If the timeout expires or ctx is canceled, it thaws the instances immediately, but still waits for work to return. work is not canceled, because
+// the server would continue its operations anyway.
+func (c *Client) WhileFrozen(ctx context.Context, names []string, timeout time.Duration, work func(context.Context) error) (time.Duration, error) {
 	began := c.Clock.Now()
-	lasting, stop := retry.Detached(ctx, retry.CleanupTimeout)
+	detached, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w (%s)", ErrPauseTooLong, limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%w (%s)", ErrPauseTooLong, timeout))
 	defer cancel()
-	var failed error
+
+	var workErr error
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		failed = atOnce(names, func(name string) error {
-			return retry.WhileTemporary(ctx, c.Clock, func() error { return c.freeze(lasting, name) })
+		workErr = inParallel(names, func(name string) error {
+			return retry.WhileTemporary(ctx, c.Clock, func() error { return c.freeze(detached, name) })
 		})
-		if failed == nil && ctx.Err() == nil {
-			failed = take(lasting)
+		if workErr == nil && ctx.Err() == nil {
+			workErr = work(detached)
 		}
 	}()
+
 	select {
 	case <-done:
 	case <-ctx.Done():
 	}
-	late, stuck := context.Cause(ctx), c.Thaw(lasting, names)
+	cancelErr, thawErr := context.Cause(ctx), c.Thaw(detached, names)
 	pause := c.Clock.Now().Sub(began)
-	if <-done; late != nil { // a freeze may have come after the thaw
-		return pause, errors.Join(late, c.Thaw(lasting, names))
+	if <-done; cancelErr != nil { // thaw again, because a freeze request may have completed after the first thaw
+		return pause, errors.Join(cancelErr, c.Thaw(detached, names))
 	}
-	return pause, errors.Join(failed, stuck)
+	return pause, errors.Join(workErr, thawErr)
 }
 
+// freeze freezes an instance. It succeeds if the instance is already frozen or is stopped.
 func (c *Client) freeze(ctx context.Context, name string) error {
 	err := c.setState(ctx, name, "freeze", 0, false)
 	if err == nil {
 		return nil
 	}
-	if now, _, look := c.Incus.GetInstance(ctx, name); look == nil && (now.Status == incus.StatusFrozen || now.Status == incus.StatusStopped) {
+	current, _, readErr := c.Incus.GetInstance(ctx, name)
+	if readErr == nil && (current.Status == incus.StatusFrozen || current.Status == incus.StatusStopped) {
 		return nil
 	}
 	return fmt.Errorf("could not freeze %s: %w", name, err)
 }
 
-// CheckFrozen returns an error unless all instances are frozen. An instance that had just crashed could not be frozen, and Incus may have restarted it.
+// CheckFrozen returns an error unless all instances are frozen. WhileFrozen skips an instance that has just crashed, and Incus may have restarted
+// that instance since.
 func (c *Client) CheckFrozen(ctx context.Context, names []string) error {
-	return atOnce(names, func(name string) error {
-		now, _, err := c.Incus.GetInstance(ctx, name)
-		if err == nil && now.Status != incus.StatusFrozen {
+	return inParallel(names, func(name string) error {
+		current, _, err := c.Incus.GetInstance(ctx, name)
+		if err == nil && current.Status != incus.StatusFrozen {
 			return fmt.Errorf("%s could not be frozen, because it was not running", name)
 		}
 		return err
 	})
 }
 
-// Thaw makes sure that none of the instances is frozen.
+// Thaw unfreezes the instances. It succeeds for instances that are not frozen or no longer exist.
 func (c *Client) Thaw(ctx context.Context, names []string) error {
-	return atOnce(names, func(name string) error {
+	return inParallel(names, func(name string) error {
 		return retry.WhileTemporary(ctx, c.Clock, func() error {
 			err := c.Unfreeze(ctx, name)
 			if err == nil {
 				return nil
 			}
-			now, _, look := c.Incus.GetInstance(ctx, name)
-			if errors.Is(look, incus.ErrNotFound) || (look == nil && (now.Running() || now.Status == incus.StatusStopped)) {
+			current, _, readErr := c.Incus.GetInstance(ctx, name)
+			if errors.Is(readErr, incus.ErrNotFound) || (readErr == nil && (current.Running() || current.Status == incus.StatusStopped)) {
 				return nil
 			}
 			return fmt.Errorf("could not thaw %s: %w", name, err)
@@ -84,7 +91,8 @@ func (c *Client) Thaw(ctx context.Context, names []string) error {
 	})
 }
 
-func atOnce(names []string, do func(name string) error) error {
+// inParallel calls do concurrently for each name, and joins the errors.
+func inParallel(names []string, do func(name string) error) error {
 	var calls sync.WaitGroup
 	errs := make([]error, len(names))
 	for n, name := range names {

@@ -11,14 +11,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// runHooks runs the hooks of a running instance, until one fails. As with Compose, a restart by the server runs none.
+// runHooks runs the lifecycle hooks of one kind, such as launcher.PreStop, in a running instance, and stops at the first failure. As in Compose, no
+// hooks run when the server itself restarts an instance.
 func (c *Client) runHooks(ctx context.Context, raw *incus.Instance, kind string) error {
 	ctx, stop := context.WithTimeout(ctx, retry.OperationTimeout)
 	defer stop()
+
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
-	as := renderer.ProcessOf(raw.Config)
+	process := renderer.ProcessOf(raw.Config)
 	for n := range settings.Hooks(kind) {
-		result, err := c.Exec(ctx, raw.Name, incus.ExecPost{Command: []string{launcher.Path, kind, strconv.Itoa(n)}, User: as.UID, Group: as.GID, Cwd: as.Dir})
+		command := []string{launcher.Path, kind, strconv.Itoa(n)}
+		result, err := c.Exec(ctx, raw.Name, incus.ExecPost{Command: command, User: process.UID, Group: process.GID, Cwd: process.Dir})
 		if err == nil && result.ExitCode != 0 {
 			err = fmt.Errorf("exit code %d\n%s", result.ExitCode, Excerpt(ctx, raw.Name, string(result.Stdout)+string(result.Stderr)))
 		}

@@ -16,22 +16,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// MissingHostPath returns a device whose path doesn't exist on a node, and that path. It returns empty strings if all paths exist, or if
-// the server doesn't tell. config and devices include the settings of profiles.
+// MissingHostPath finds a device whose host path does not exist on a node, and returns the device's name and that path. It returns empty strings if
+// all paths exist, or if the server's response is inconclusive. config and devices must include the settings of profiles.
 //
-// Incus has no request for the files of a host, but it checks the sources of disks when it creates an instance. So MissingHostPath asks
-// for an empty instance with one disk for each path. The last disk has an impossible source, so that the request always fails and leaves
-// nothing behind.
+// Incus has no API for the files of the host, but it validates the sources of disks when it creates an instance. MissingHostPath therefore requests
+// an empty instance with one disk for each path. The last disk has an impossible source, so that the request always fails and leaves nothing behind.
 func (c *Client) MissingHostPath(ctx context.Context, node string, config map[string]string, devices map[string]map[string]string) (device, path string) {
 	post := incus.InstancesPost{Name: "homelab-ops-check-" + strings.ToLower(rand.Text()), Type: "container", Source: incus.InstanceSource{Type: "none"}}
 	post.Profiles = []string{}
 	post.Config = map[string]string{}
 	post.Devices = map[string]map[string]string{}
-	for _, key := range []string{"limits.cpu", "limits.memory", "limits.processes"} { // a project with limits requires them
+	for _, key := range []string{"limits.cpu", "limits.memory", "limits.processes"} { // a project with limits requires these keys
 		if config[key] != "" {
 			post.Config[key] = config[key]
 		}
 	}
+
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		if source := RequiredPath(devices[name]); source != "" {
@@ -45,12 +45,14 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 		return "", ""
 	}
 	post.Devices["last"] = map[string]string{"type": "disk", "source": "/dev/null/none", "path": "/last"} // Incus checks disks in the order of their paths
+
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	err := c.create(ctx, node, post, &Creation{})
 	if err == nil {
 		err = c.Discard(ctx, post.Name)
 	}
+
 	for n, name := range names {
 		path := RequiredPath(devices[name])
 		if err != nil && strings.Contains(err.Error(), fmt.Sprintf("Missing source path %q for disk \"check%d\"", path, n)) {
@@ -61,11 +63,13 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 	return "", ""
 }
 
-// ExcuseMissingPaths makes the devices of an instance optional if their paths are gone, because it couldn't start again otherwise. It returns
-// their names. It skips the paths in next, which are the devices of its replacement and already checked.
+// ExcuseMissingPaths marks the devices of an instance as optional if their host paths no longer exist, because the instance could not start again
+// otherwise. It returns the names of those devices. next holds the devices of the instance's replacement, whose paths are skipped because they have
+// already been checked.
 func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *inventory.Instance, config map[string]string, next map[string]map[string]string,
 ) ([]string, error) {
 	unchecked := maps.Clone(i.Devices)
+	// Devices that the launcher waits for are optional in Incus, so check them as the user configured them.
 	for name, device := range unchecked {
 		if device[launcher.AwaitedKey] != "" {
 			unchecked[name] = app.AsWritten(device)
@@ -74,6 +78,8 @@ func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *invento
 	maps.DeleteFunc(unchecked, func(name string, d map[string]string) bool {
 		return RequiredPath(d) != "" && RequiredPath(d) == RequiredPath(next[name])
 	})
+
+	// MissingHostPath finds only one device per call.
 	optional := map[string]map[string]string{}
 	for {
 		name, _ := c.MissingHostPath(ctx, node, config, unchecked)
@@ -82,12 +88,13 @@ func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *invento
 		}
 		optional[name] = maps.Clone(unchecked[name])
 		optional[name]["required"] = "false"
-		delete(optional[name], "recursive") // Incus allows it only for a folder that exists
+		delete(optional[name], "recursive") // Incus only allows this option for a folder that exists
 		delete(unchecked, name)
 	}
 	if len(optional) == 0 {
 		return nil, nil
 	}
+
 	return slices.Sorted(maps.Keys(optional)), c.Change(ctx, i.Name, func(raw *incus.Instance) incus.InstancePut {
 		put := raw.Put()
 		put.Devices = map[string]map[string]string{}
@@ -97,7 +104,7 @@ func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *invento
 	})
 }
 
-// RequiredPath returns the path of the host without which a device can't start; empty if there is none.
+// RequiredPath returns the host path that must exist for a device to start, or "" if the device requires none.
 func RequiredPath(device map[string]string) string {
 	switch kind := device["type"]; {
 	case device["required"] != "" && !app.IsTrue(device["required"]), app.IsTrue(device["optional"]):

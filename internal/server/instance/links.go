@@ -10,14 +10,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Disk is where a container has a disk device.
+// Disk holds the mount path of a container's disk device.
 type Disk struct {
-	Path    string // in its configuration
-	Written string // as the user wrote it; see renderer.App.WrittenPaths
+	Path    string // the path in the instance's configuration
+	Written string // the path as the user wrote it; see renderer.App.WrittenPaths
 }
 
-// FollowLinks moves the disks of a stopped container to where the image's symbolic links lead from their written paths, as Docker does. LXC mounts
-// nothing through a link. So it also replaces the links at the files that Docker and Incus provide.
+// FollowLinks resolves symbolic links in the mount paths of a stopped container, as Docker does, and moves each disk to its resolved path. This is
+// needed because LXC refuses to mount anything through a link. For the same reason, it replaces links at the files that Docker and Incus provide,
+// such as /etc/hosts. disks is keyed by device name.
 func (c *Client) FollowLinks(ctx context.Context, name string, disks map[string]Disk) error {
 	var files *incus.InstanceFiles
 	err := c.withFileServer(ctx, func() (err error) {
@@ -27,7 +28,8 @@ func (c *Client) FollowLinks(ctx context.Context, name string, disks map[string]
 	if err != nil {
 		return err
 	}
-	targets := targetsOf(disks, files.Resolve)
+
+	targets := resolveDiskPaths(disks, files.Resolve)
 	err = replaceProvidedFiles(files)
 	files.Close()
 	if err != nil || len(targets) == 0 {
@@ -44,7 +46,7 @@ func (c *Client) FollowLinks(ctx context.Context, name string, disks map[string]
 	})
 }
 
-// replaceProvidedFiles does what the init layer of Docker does.
+// replaceProvidedFiles prepares /etc as Docker's init layer does: the files that the runtime provides must not be links, and /etc/mtab is a link.
 func replaceProvidedFiles(files *incus.InstanceFiles) error {
 	for _, name := range []string{"/etc/hosts", "/etc/hostname", "/etc/resolv.conf"} {
 		if err := files.ReplaceLink(name); err != nil {
@@ -52,12 +54,12 @@ func replaceProvidedFiles(files *incus.InstanceFiles) error {
 		}
 	}
 
-	_ = files.EnsureLink("/etc/mtab", "/proc/mounts") // an image may lack /etc, and few programs need it
+	_ = files.EnsureLink("/etc/mtab", "/proc/mounts") // an image may have no /etc, and few programs need /etc/mtab
 	return nil
 }
 
-// targetsOf returns the new path of each disk that needs one.
-func targetsOf(disks map[string]Disk, resolve func(string) string) map[string]string {
+// resolveDiskPaths returns the resolved path of each disk that has to move, keyed by device name.
+func resolveDiskPaths(disks map[string]Disk, resolve func(string) string) map[string]string {
 	var taken []string
 	for _, d := range disks {
 		taken = append(taken, d.Path)
@@ -65,7 +67,7 @@ func targetsOf(disks map[string]Disk, resolve func(string) string) map[string]st
 
 	targets := map[string]string{}
 	for name, d := range disks {
-		if target := resolve(d.Written); !slices.Contains(taken, target) { // Incus allows one disk at a path
+		if target := resolve(d.Written); !slices.Contains(taken, target) { // Incus allows only one disk per path
 			targets[name] = target
 		}
 	}

@@ -12,7 +12,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// HasNestedDisks reports whether any of the devices is mounted inside another one than the root disk.
+// This file handles disks that are mounted inside other disks. Incus cannot mount a disk below an ID-mapped mount. Such a disk is attached at a
+// staging path instead, and the launcher (the provider's program that starts the container's software) mounts it at its real path. See
+// launcher.Nested.
+
+// HasNestedDisks reports whether any disk is mounted inside another disk, not counting the root disk.
 func HasNestedDisks(devices map[string]map[string]string) bool {
 	for _, device := range devices {
 		if len(DisksBelow(device, devices)) > 0 {
@@ -22,7 +26,7 @@ func HasNestedDisks(devices map[string]map[string]string) bool {
 	return false
 }
 
-// DisksBelow returns the names of the disks that are mounted inside a device. The root disk has none.
+// DisksBelow returns the sorted names of the disks that are mounted inside outer. It returns nil for the root disk.
 func DisksBelow(outer map[string]string, devices map[string]map[string]string) (names []string) {
 	top := path.Join("/", outer["path"])
 	for name, device := range devices {
@@ -34,22 +38,22 @@ func DisksBelow(outer map[string]string, devices map[string]map[string]string) (
 	return names
 }
 
-// NestDisks leaves those disks of a stopped container to its launcher that Incus can't mount; see launcher.Nested.
+// NestDisks moves the nested disks that Incus cannot mount to their staging paths. The container must be stopped.
 func (c *Client) NestDisks(ctx context.Context, name string) error {
 	return c.edit(ctx, name, func(raw *incus.Instance, put *incus.InstancePut) (bool, error) {
-		hidden, err := c.hiddenDisks(ctx, raw)
+		staged, err := c.disksToStage(ctx, raw)
 
 		put.Devices = maps.Clone(put.Devices)
-		for _, disk := range hidden {
+		for _, disk := range staged {
 			at := launcher.NestedPath(path.Join("/", raw.Devices[disk]["path"]))
 			put.Devices[disk] = app.Adapted(raw.Devices[disk], map[string]string{"path": at})
 		}
-		return len(hidden) > 0, err
+		return len(staged) > 0, err
 	})
 }
 
-// hiddenDisks returns the disks below those with mapped owners, if they can be mounted from another path.
-func (c *Client) hiddenDisks(ctx context.Context, raw *incus.Instance) (names []string, err error) {
+// disksToStage returns the names of the disks that are below an ID-mapped disk, except for those that cannot be mounted from a staging path.
+func (c *Client) disksToStage(ctx context.Context, raw *incus.Instance) (names []string, err error) {
 	if app.IsTrue(raw.ExpandedConfig["security.privileged"]) {
 		return nil, nil
 	}
@@ -60,7 +64,7 @@ func (c *Client) hiddenDisks(ctx context.Context, raw *incus.Instance) (names []
 			continue
 		}
 
-		mapped, err := c.mapsOwners(ctx, raw, outer)
+		mapped, err := c.isIDMapped(ctx, raw, outer)
 		if err != nil {
 			return nil, err
 		}
@@ -77,15 +81,16 @@ func (c *Client) hiddenDisks(ctx context.Context, raw *incus.Instance) (names []
 	}), nil
 }
 
-func (c *Client) mapsOwners(ctx context.Context, raw *incus.Instance, disk map[string]string) (bool, error) {
+// isIDMapped reports whether a disk is mounted with shifted user and group IDs.
+func (c *Client) isIDMapped(ctx context.Context, raw *incus.Instance, disk map[string]string) (bool, error) {
 	if disk["pool"] == "" {
 		return app.IsTrue(disk["shift"]), nil
 	}
 
 	name, _, _ := strings.Cut(disk["source"], "/")
-	have, _, err := c.Incus.UseTarget(raw.Location).GetStoragePoolVolume(ctx, disk["pool"], name)
+	volume, _, err := c.Incus.UseTarget(raw.Location).GetStoragePoolVolume(ctx, disk["pool"], name)
 	if err != nil {
 		return false, err
 	}
-	return app.IsTrue(have.Config[incus.ShiftedKey]), nil
+	return app.IsTrue(volume.Config[incus.ShiftedKey]), nil
 }

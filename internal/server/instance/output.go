@@ -17,6 +17,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
+// This file reads an instance's recent output and shortens it for error messages. There are two sources: the console, which Incus empties on each
+// read while the container runs, and the log volume (see package logs), which holds one file for each run of the container.
+
 // consoleTries limits the attempts to read an instance's console log. Incus 7.0 rejects the request while the instance is stopping.
 const consoleTries = 5
 
@@ -32,16 +35,19 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	ctx, stop := context.WithTimeout(ctx, retry.OutputTimeout)
 	defer stop()
 	output, err := read(ctx, instance)
-	mayCome := func() bool { // each automatic restart empties the console, and so does the log's hook for a moment after a stop
+	// An empty console may only be temporary: each automatic restart empties it, and so does the log volume's hook for a moment after a stop.
+	mayAppearLater := func() bool {
 		raw, _, err := c.Incus.GetInstance(ctx, instance)
 		return err == nil && (!raw.Running() || app.IsTrue(raw.ExpandedConfig[renderer.RestartKey]))
 	}
-	for try := 1; (err != nil || (output == "" && mayCome())) && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyDelay) == nil; try++ {
+	shouldRetry := func() bool { return err != nil || (output == "" && mayAppearLater()) }
+	for try := 1; shouldRetry() && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyDelay) == nil; try++ {
 		output, err = read(ctx, instance)
 	}
 
-	// The console has only what followed its last read, and the log lacks what didn't fit on its disk.
-	logged, logErr := c.loggedOutput(ctx, instance, 0)
+	// Prefer the log if it includes the console's text. The console only has the output since it was last read, but the log may be incomplete if its
+	// disk was full.
+	logged, logErr := c.readLog(ctx, instance, 0)
 	if strings.Contains(logged, output) || launcher.IsOnlyPause(output) {
 		output = cmp.Or(logged, output)
 	}
@@ -53,13 +59,14 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	return Excerpt(ctx, instance, output)
 }
 
-// OutputAtExit is LastOutput for a container whose program has exited. If the container runs again, its console has only that new start.
+// OutputAtExit is like LastOutput, for a container whose program has exited. If Incus has restarted the container, the console only shows the new
+// run, so the output of the previous run is taken from the log.
 func (c *Client) OutputAtExit(ctx context.Context, instance string) string {
-	console := c.LastOutput(ctx, instance, false) // first, because Incus may restart the container meanwhile
+	console := c.LastOutput(ctx, instance, false) // read this first, because Incus may restart the container at any moment
 
 	ctx, stop := context.WithTimeout(ctx, retry.OutputTimeout)
 	defer stop()
-	ended, err := c.loggedOutput(ctx, instance, 1)
+	ended, err := c.readLog(ctx, instance, 1)
 	if err != nil {
 		c.Log(ctx, "could not read the log of an instance", map[string]any{"instance": instance, "error": err.Error()})
 	}
@@ -69,16 +76,19 @@ func (c *Client) OutputAtExit(ctx context.Context, instance string) string {
 	return Excerpt(ctx, instance, ended)
 }
 
-// LoggedOutput returns the end of a running container's log; "" if it can't be read. Unlike LastOutput, it leaves the console as it is. It masks no
-// secrets, so the result is not for messages.
+// LoggedOutput returns the end of a running container's log, or "" if the log cannot be read. Unlike LastOutput, it does not empty the console. It
+// does not mask secrets, so the result must not be used in messages.
 func (c *Client) LoggedOutput(ctx context.Context, instance string) string {
-	output, _ := c.loggedOutput(ctx, instance, 0)
+	output, _ := c.readLog(ctx, instance, 0)
 	return output
 }
 
-// loggedOutput returns the end of the log of a running container's last program, after skipping some runs; "" if it has none. Each read empties
-// the console of a running container, also one that fails. With a long output, some reads fail with "message too long" (Incus 7.0.2).
-func (c *Client) loggedOutput(ctx context.Context, instance string, skipped int) (string, error) {
+// readLog returns the end of the log of a running container's latest run, or "" if there is no log. It ignores the newest skipRuns runs, and runs in
+// which the launcher has only announced a restart delay.
+//
+// The log is more reliable than the console. In Incus 7.0.2, reading a long console output sometimes fails with "message too long", and even a failed
+// read empties the console.
+func (c *Client) readLog(ctx context.Context, instance string, skipRuns int) (string, error) {
 	const consoleSize = 128 << 10
 	raw, _, err := c.Incus.GetInstance(ctx, instance)
 	if err != nil || !raw.Running() || raw.Devices[app.LogDevice] == nil {
@@ -98,7 +108,7 @@ func (c *Client) loggedOutput(ctx context.Context, instance string, skipped int)
 		return !isRun || run.Generation != tags.Generation
 	})
 	slices.Sort(names)
-	names = names[:max(0, len(names)-skipped)]
+	names = names[:max(0, len(names)-skipRuns)]
 
 	for _, name := range slices.Backward(names) {
 		if output, err := files.ReadEnd(name, consoleSize); err != nil || !launcher.IsOnlyPause(output) {
@@ -110,16 +120,16 @@ func (c *Client) loggedOutput(ctx context.Context, instance string, skipped int)
 
 var (
 	errorLine = regexp.MustCompile(`(?i)error|fatal|panic|exception|fail`)
-	// varying matches what differs between the repeats of a line in a log, such as a time or the ID of a request.
-	varying = regexp.MustCompile(`[0-9a-f]*[0-9][0-9a-f]*`)
+	// variablePart matches the parts that differ between repetitions of a log line, such as timestamps and request IDs.
+	variablePart = regexp.MustCompile(`[0-9a-f]*[0-9][0-9a-f]*`)
 )
 
-// Excerpt quotes the last lines of an output, after the first and the last errors before them. The first error is often the cause, and an
-// explanation or a stack trace follows it.
+// Excerpt shortens output for an error message and masks secrets in it. It keeps the last lines, preceded by the first and the last error lines from
+// the earlier output. The first error is often the cause, but is followed by a long explanation or stack trace.
 func Excerpt(ctx context.Context, instance, output string) string {
 	const lastLines, errorLines = 25, 3
 	all := strings.Split(strings.TrimSpace(mask.Plain(output)), "\n")
-	all = withoutRepeatedErrors(slices.DeleteFunc(all, isOurRequest))
+	all = withoutRepeatedErrors(slices.DeleteFunc(all, isPageCheckRequest))
 	cut := max(0, len(all)-lastLines)
 
 	earlier := slices.DeleteFunc(slices.Clone(all[:cut]), func(line string) bool { return !errorLine.MatchString(line) })
@@ -132,20 +142,21 @@ func Excerpt(ctx context.Context, instance, output string) string {
 	return mask.Quote(ctx, instance, strings.Join(append(earlier, all[cut:]...), "\n"))
 }
 
-// isOurRequest reports whether a line is only the page check in an access log.
-func isOurRequest(line string) bool {
+// isPageCheckRequest reports whether a line is just an access log entry for one of the provider's own HTTP checks.
+func isPageCheckRequest(line string) bool {
 	return strings.Contains(line, page.Agent) && !errorLine.MatchString(line)
 }
 
-// withoutRepeatedErrors keeps the first of each error, and the last line. A broken page logs the same error for each request.
+// withoutRepeatedErrors removes the repetitions of each error line, because a broken page logs the same error for every request. The last line is
+// always kept.
 func withoutRepeatedErrors(lines []string) (kept []string) {
-	isKept := map[string]bool{}
+	isRepeatedError := map[string]bool{}
 	for n, line := range lines {
-		shape := varying.ReplaceAllString(line, "")
-		if !isKept[shape] || n == len(lines)-1 {
+		shape := variablePart.ReplaceAllString(line, "")
+		if !isRepeatedError[shape] || n == len(lines)-1 {
 			kept = append(kept, line)
 		}
-		isKept[shape] = errorLine.MatchString(line)
+		isRepeatedError[shape] = errorLine.MatchString(line)
 	}
 	return kept
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// explainStart is ExplainExit for the error of a start, in which Incus reports only the exit status of LXC. It returns other errors unchanged.
+// explainStart adds the cause to the error of a failed start, for which Incus only reports LXC's exit status. It returns other errors unchanged.
 func (c *Client) explainStart(ctx context.Context, name string, err error) error {
 	var failed *incus.Error
 	if !errors.As(err, &failed) || (!strings.Contains(failed.Message, "forkstart") && !strings.Contains(failed.Message, "forklxc")) {
@@ -22,15 +22,16 @@ func (c *Client) explainStart(ctx context.Context, name string, err error) error
 	return c.ExplainExit(ctx, name, err)
 }
 
-// ExplainExit adds the cause to err if LXC could not set up a container. For a container image, Incus 7.0.2 reports that the start has
-// succeeded, and the container just stops.
+// ExplainExit adds the cause from LXC's log to err if LXC could not set up the container. This is also needed after a start that seemed to succeed:
+// for a container image, Incus 7.0.2 reports success, and the container just stops.
 func (c *Client) ExplainExit(ctx context.Context, name string, err error) error {
 	ctx, stop := context.WithTimeout(ctx, retry.ConnectionsTimeout)
 	defer stop()
-	logged, _ := c.Incus.GetInstanceStartErrors(ctx, name) // without the log, the error stays as it is
+	logged, _ := c.Incus.GetInstanceStartErrors(ctx, name) // if the log is unavailable, err is returned unchanged
 	if !slices.ContainsFunc(logged, func(message string) bool { return strings.Contains(message, "Failed to spawn container") }) {
 		return err
 	}
+
 	const shown = 2 // later errors are consequences of the first
 	logged = logged[:min(len(logged), shown)]
 	lines := []string{"LXC reports: " + strings.Join(logged, ". ")}
@@ -51,6 +52,7 @@ func (c *Client) mountsOnLinks(ctx context.Context, name string) []string {
 		return nil
 	}
 	defer files.Close()
+
 	var all []string
 	for _, disk := range slices.Sorted(maps.Keys(raw.ExpandedDevices)) {
 		device := raw.ExpandedDevices[disk]

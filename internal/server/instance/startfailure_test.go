@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// failedMount is a container whose start LXC has ended at a mount.
+// failedMount simulates a container that LXC could not start because a mount failed.
 type failedMount struct {
 	Incus
 	log []string

@@ -12,13 +12,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// unsteadyFor is how long after a restart the next one is likely.
-const unsteadyFor = time.Minute
+// restartLikelyWithin is how long after an automatic restart an instance is considered likely to crash again.
+const restartLikelyWithin = time.Minute
 
-// WhileSteady calls write at a time when Incus doesn't restart the instance after a crash.
+// WhileSteady calls write, which changes the instance, at a time when Incus is not restarting the instance after a crash. If a restart is likely, it
+// turns off automatic restarts for the duration of the call.
 //
-// Incus 7.0 accepts a write during such a restart, but starts the devices that the instance had before. Nothing ever stops a proxy device that
-// the write has removed, so it keeps its port even after the instance is deleted.
+// Incus 7.0 accepts a change during such a restart, but starts the instance with its previous devices. A proxy device that the change removed is then
+// never stopped, and keeps its port even after the instance is deleted.
 func (c *Client) WhileSteady(ctx context.Context, name string, write func() error) error {
 	raw, _, err := c.Incus.GetInstance(ctx, name)
 	if err != nil {
@@ -28,19 +29,19 @@ func (c *Client) WhileSteady(ctx context.Context, name string, write func() erro
 		return write()
 	}
 
-	_, err = c.endRestarts(ctx, name)
+	_, err = c.disableRestarts(ctx, name)
 	isAlive := raw.Running() || c.isRunning(ctx, name)
 	if err == nil && isAlive {
-		err = c.Clock.Sleep(ctx, retry.RestartTimeout) // Incus shows it as running before it starts the proxy devices
+		err = c.Clock.Sleep(ctx, retry.RestartTimeout) // Incus reports the instance as running before it starts the proxy devices
 	}
 	if err == nil {
 		err = write()
 	}
 
-	return errors.Join(err, c.letRun(ctx, name, isAlive))
+	return errors.Join(err, c.resumeAfterWrite(ctx, name, isAlive))
 }
 
-// mayRestart reports whether an instance may be between two runs, or about to crash again.
+// mayRestart reports whether Incus may be restarting an instance right now, or the instance is likely to crash again soon.
 func (c *Client) mayRestart(raw *incus.Instance) bool {
 	if !app.IsTrue(raw.ExpandedConfig[renderer.RestartKey]) || raw.Status == incus.StatusFrozen {
 		return false
@@ -50,11 +51,11 @@ func (c *Client) mayRestart(raw *incus.Instance) bool {
 	}
 
 	restarts := inventory.RestartsOf(raw)
-	return restarts != nil && c.Clock.Now().Sub(restarts.Last) < unsteadyFor
+	return restarts != nil && c.Clock.Now().Sub(restarts.Last) < restartLikelyWithin
 }
 
-// letRun turns the restarts on again, and makes up for one that the instance has missed.
-func (c *Client) letRun(ctx context.Context, name string, wasAlive bool) error {
+// resumeAfterWrite turns automatic restarts back on, and starts the instance if it crashed while they were off.
+func (c *Client) resumeAfterWrite(ctx context.Context, name string, wasAlive bool) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	if _, err := c.resumeRestarts(ctx, name); err != nil {
@@ -65,7 +66,8 @@ func (c *Client) letRun(ctx context.Context, name string, wasAlive bool) error {
 		return nil
 	}
 
-	// The start fails if the program exits at once. That must not fail the update or the rollback that replaces this program.
+	// The start fails if the program exits immediately. That is only a warning, so that it does not block the update or rollback that replaces the
+	// broken program.
 	if err := c.setState(ctx, name, "start", 0, false); err != nil && c.Warn != nil {
 		c.Warn("Instance not started", "instance %s crashed while its ports were changed, and could not be started: %s\n"+
 			"Unless this apply has replaced it, it is stopped. Fix the cause, and apply again.", name, err)

@@ -16,17 +16,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// A stop alone doesn't end a crash loop. If the software exits at the same time, Incus 6.0 and 7.0 report success, or an instance that is
-// already stopped, and then restart it. So each stop first turns off boot.autorestart, and Start turns it on again.
+// This file stops instances. A stop request alone does not end a crash loop: if the software exits at the same time, Incus 6.0 and 7.0 report success
+// or "already stopped", and then restart the instance. Every stop therefore first turns off boot.autorestart, and Start turns it back on.
 
 // Stop stops an instance, by force and with a warning if it doesn't stop in time. It succeeds if the instance is already stopped or gone.
 func (c *Client) Stop(ctx context.Context, name string, vm bool) error {
 	return c.StopAndNotify(ctx, name, vm, nil)
 }
 
-// StopAndNotify is Stop. If the last process of the instance ends well before the stop is complete, it calls exited, unless that is nil.
+// StopAndNotify is like Stop, but also calls exited if the instance's last process ends before Incus reports that the stop is complete. exited may be
+// nil.
 func (c *Client) StopAndNotify(ctx context.Context, name string, vm bool, exited func()) error {
-	raw, err := c.endRestarts(ctx, name)
+	raw, err := c.disableRestarts(ctx, name)
 	if raw == nil {
 		return err
 	}
@@ -39,35 +40,37 @@ func (c *Client) StopAndNotify(ctx context.Context, name string, vm bool, exited
 		endWatch := c.watchExit(ctx, name, exited)
 		defer endWatch()
 	}
-	limit := c.stopLimit(raw, vm)
-	if err = c.shutDown(ctx, name, limit); err == nil || ctx.Err() != nil {
+
+	timeout := c.stopTimeoutFor(raw, vm)
+	if err = c.shutDown(ctx, name, timeout); err == nil || ctx.Err() != nil {
 		return err
 	}
+
 	// Incus 6.0.4 refuses a forced stop if the instance is just finishing its graceful stop.
-	switch force := c.setState(ctx, name, "stop", 0, true); {
-	case force == nil:
-		c.warnOfKill(raw, limit)
-	case !errors.Is(force, incus.ErrNotFound) && !c.soon(ctx, func() bool { return c.isStopped(ctx, name) }):
-		return fmt.Errorf("the forced stop failed: %w. Before that, the graceful stop failed: %w", force, err)
+	switch forceErr := c.setState(ctx, name, "stop", 0, true); {
+	case forceErr == nil:
+		c.warnOfKill(raw, timeout)
+	case !errors.Is(forceErr, incus.ErrNotFound) && !c.soon(ctx, func() bool { return c.isStopped(ctx, name) }):
+		return fmt.Errorf("the forced stop failed: %w. Before that, the graceful stop failed: %w", forceErr, err)
 	}
 	return nil
 }
 
 // StopCleanly stops an instance, but never by force. It succeeds if the instance is already stopped or gone.
 func (c *Client) StopCleanly(ctx context.Context, name string) error {
-	raw, err := c.endRestarts(ctx, name)
+	raw, err := c.disableRestarts(ctx, name)
 	if raw == nil {
 		return err
 	}
-	if err := c.setState(ctx, name, "stop", max(retry.CleanStopTimeout, c.stopLimit(raw, false)), false); err != nil && !c.isStopped(ctx, name) {
+	if err := c.setState(ctx, name, "stop", max(retry.CleanStopTimeout, c.stopTimeoutFor(raw, false)), false); err != nil && !c.isStopped(ctx, name) {
 		return err
 	}
 	return nil
 }
 
-// Kill stops an instance by force, at once. It succeeds if the instance is already stopped or gone.
+// Kill stops an instance immediately, by force. It succeeds if the instance is already stopped or gone.
 func (c *Client) Kill(ctx context.Context, name string) error {
-	raw, err := c.endRestarts(ctx, name)
+	raw, err := c.disableRestarts(ctx, name)
 	if raw == nil {
 		return err
 	}
@@ -77,9 +80,9 @@ func (c *Client) Kill(ctx context.Context, name string) error {
 	return err
 }
 
-// stopLimit returns the time for a clean stop. The configuration that is being applied wins over the instance's, so that a new stop_timeout
-// already protects the old instance.
-func (c *Client) stopLimit(raw *incus.Instance, vm bool) time.Duration {
+// stopTimeoutFor returns how long to wait for a graceful stop. The configuration that is being applied takes precedence over the instance's own
+// setting, so that a new stop_timeout already protects the old instance.
+func (c *Client) stopTimeoutFor(raw *incus.Instance, vm bool) time.Duration {
 	seconds := func(text string) time.Duration {
 		n, _ := strconv.ParseUint(text, 10, 16)
 		return time.Duration(n) * time.Second
@@ -97,23 +100,24 @@ func (c *Client) stopLimit(raw *incus.Instance, vm bool) time.Duration {
 	return max(standard, seconds(raw.ExpandedConfig[inventory.ShutdownTimeoutKey]))
 }
 
-// shutDown asks an instance to stop, and asks again if the request fails before the limit: an instance must not be killed only because the
-// server was busy.
-func (c *Client) shutDown(ctx context.Context, name string, limit time.Duration) error {
-	end := c.Clock.Now().Add(limit)
-	for left := limit; ; {
+// shutDown requests a graceful stop, and repeats the request if it fails before the timeout. An instance must not be killed just because the server
+// was busy.
+func (c *Client) shutDown(ctx context.Context, name string, timeout time.Duration) error {
+	end := c.Clock.Now().Add(timeout)
+	for left := timeout; ; {
 		err := c.setState(ctx, name, "stop", left, false)
-		if err == nil || errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrNoChange) || (ctx.Err() == nil && c.isStopped(ctx, name)) {
+		nothingToStop := errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrNoChange)
+		if err == nil || nothingToStop || (ctx.Err() == nil && c.isStopped(ctx, name)) {
 			return nil
 		}
-		// Incus counts whole seconds, and takes 0 for a forced stop.
+		// Incus counts whole seconds, and treats a timeout of 0 as a forced stop.
 		if left = end.Sub(c.Clock.Now()) - retry.PollInterval; left < time.Second || c.Clock.Sleep(ctx, retry.PollInterval) != nil {
 			return err
 		}
 	}
 }
 
-func (c *Client) warnOfKill(raw *incus.Instance, limit time.Duration) {
+func (c *Client) warnOfKill(raw *incus.Instance, timeout time.Duration) {
 	if c.Warn == nil {
 		return
 	}
@@ -121,27 +125,28 @@ func (c *Client) warnOfKill(raw *incus.Instance, limit time.Duration) {
 	if len(inventory.MountsOf(raw.Devices)) > 0 {
 		lost = "The data on its volumes, and any snapshot taken after the stop, may be incomplete."
 	}
-	orInit := ""
+	initAdvice := ""
 	if settings, _ := launcher.Parse(raw.Config[launcher.Key]); !settings.Init && lxc.SetsCommand(raw.Config[renderer.SignalKey]) {
-		orInit = ", or init = true: process 1 ignores each signal for which it has no handler"
+		initAdvice = ", or init = true: process 1 ignores each signal for which it has no handler"
 	}
 	c.Warn("Instance killed", "instance %s did not stop within %s and was killed. %s "+
 		"If the software needs more time, increase stop_timeout (in Compose, stop_grace_period). If it ignores the request to stop, set stop_signal%s.",
-		raw.Name, retry.Text(limit), lost, orInit)
+		raw.Name, retry.Text(timeout), lost, initAdvice)
 }
 
-// ExpectExit prepares an instance whose software is about to exit for good. If Incus 7.0 restarts an instance while it deletes it, a folder
-// remains, and no instance of that name can be created any more.
+// ExpectExit turns off the automatic restarts of an instance whose software is about to exit permanently. If Incus 7.0 restarts an instance while
+// deleting it, a folder is left behind that prevents the creation of any instance with that name.
 func (c *Client) ExpectExit(ctx context.Context, i *inventory.Instance) error {
 	if i.Unreachable() {
 		return nil
 	}
-	_, err := c.endRestarts(ctx, i.Name)
+	_, err := c.disableRestarts(ctx, i.Name)
 	return err
 }
 
-// endRestarts makes sure that Incus won't start an instance by itself after its next stop. It returns the instance, or nil if it is gone.
-func (c *Client) endRestarts(ctx context.Context, name string) (*incus.Instance, error) {
+// disableRestarts makes sure that Incus will not restart an instance automatically after its next stop. It returns the instance as it was before. The
+// instance is nil if it no longer exists, or if there is an error.
+func (c *Client) disableRestarts(ctx context.Context, name string) (*incus.Instance, error) {
 	raw, _, err := c.Incus.GetInstance(ctx, name)
 	if err == nil && app.IsTrue(raw.ExpandedConfig[renderer.RestartKey]) {
 		// Incus is busy while it cleans up after a crash.
@@ -151,7 +156,7 @@ func (c *Client) endRestarts(ctx context.Context, name string) (*incus.Instance,
 		if err == nil {
 			c.awaitRestart(ctx, name)
 		} else if isUnchangeable(err) && ctx.Err() == nil {
-			err = nil // it can still be stopped
+			err = nil // the instance can still be stopped
 		}
 	}
 	if err != nil {
@@ -161,12 +166,12 @@ func (c *Client) endRestarts(ctx context.Context, name string) (*incus.Instance,
 	return raw, nil
 }
 
-// isUnchangeable reports whether a write has failed because of the instance, as it does if the instance breaks a restriction of its project.
+// isUnchangeable reports whether a write failed because of the instance itself, for example because it violates a restriction of its project.
 func isUnchangeable(err error) bool {
 	return !retry.Temporary(err) && !errors.Is(err, incus.ErrForbidden)
 }
 
-// awaitRestart waits for a restart that may have begun. Incus shows such an instance as stopped.
+// awaitRestart waits for an automatic restart that may already have begun. Incus reports a restarting instance as stopped.
 func (c *Client) awaitRestart(ctx context.Context, name string) {
 	for end := c.Clock.Now().Add(retry.RestartTimeout); c.isStopped(ctx, name) && c.Clock.Now().Before(end); {
 		if c.Clock.Sleep(ctx, retry.BusyDelay) != nil {
@@ -175,7 +180,8 @@ func (c *Client) awaitRestart(ctx context.Context, name string) {
 	}
 }
 
-// ResumeRestarts undoes inventory.PauseRestarts. If the instance has crashed meanwhile, it makes up for the restart.
+// ResumeRestarts turns automatic restarts back on after inventory.PauseRestarts, and starts the instance if it crashed while they were off. It does
+// not start an instance whose program is allowed to exit (app.KeyEnds).
 func (c *Client) ResumeRestarts(ctx context.Context, name string) error {
 	raw, err := c.resumeRestarts(ctx, name)
 	if err != nil || raw.Status != incus.StatusStopped || raw.Config[app.KeyEnds] != "" {
@@ -184,7 +190,7 @@ func (c *Client) ResumeRestarts(ctx context.Context, name string) error {
 	return c.start(ctx, name)
 }
 
-// resumeRestarts undoes endRestarts. It returns the instance as it was.
+// resumeRestarts undoes disableRestarts. It returns the instance as it was before.
 func (c *Client) resumeRestarts(ctx context.Context, name string) (*incus.Instance, error) {
 	raw, _, err := c.Incus.GetInstance(ctx, name)
 	if err != nil {
@@ -198,12 +204,12 @@ func (c *Client) resumeRestarts(ctx context.Context, name string) (*incus.Instan
 
 // isStopped reports whether an instance is stopped or gone.
 func (c *Client) isStopped(ctx context.Context, name string) bool {
-	now, _, err := c.Incus.GetInstance(ctx, name)
-	return errors.Is(err, incus.ErrNotFound) || (err == nil && now.Status == incus.StatusStopped)
+	current, _, err := c.Incus.GetInstance(ctx, name)
+	return errors.Is(err, incus.ErrNotFound) || (err == nil && current.Status == incus.StatusStopped)
 }
 
-// stopLateRestart stops an instance that runs although Stop has succeeded, and reports whether it has done so. A busy server may finish
-// the restart after a crash later than awaitRestart waits.
+// stopLateRestart stops an instance that is running again after a successful Stop, and reports whether it did so. On a busy server, a restart after a
+// crash can take longer than awaitRestart waits.
 func (c *Client) stopLateRestart(ctx context.Context, name string) bool {
 	raw, _, err := c.Incus.GetInstance(ctx, name)
 	if err != nil || !raw.Running() || raw.Config[app.KeyPaused] == "" {

@@ -10,16 +10,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
+// This file makes sure that instances stay stopped while snapshots of their volumes are taken. Incus may complete the automatic restart of a crashed
+// instance long after a stop has succeeded. Such a restart is detected by comparing the instances' start times.
+
 // stoppedTries limits the attempts of WhileStopped.
 const stoppedTries = 3
 
-// Starts has the time of the latest start of instances, by their names.
+// Starts holds the time of each instance's latest start, keyed by instance name.
 type Starts map[string]time.Time
 
-// Equal reports whether no instance has started between two readings.
+// Equal reports whether the start times are the same, which means that no instance has started between the two readings.
 func (s Starts) Equal(other Starts) bool { return maps.EqualFunc(s, other, time.Time.Equal) }
 
-// HaveEnded reports whether none of the instances has a process. Incus may still be stopping them.
+// HaveEnded reports whether all processes of the instances have ended, even if Incus is still completing the stop. If so, it also returns their start
+// times.
 func (c *Client) HaveEnded(ctx context.Context, names []string) (Starts, bool) {
 	starts := Starts{}
 	for _, name := range names {
@@ -35,8 +39,8 @@ func (c *Client) HaveEnded(ctx context.Context, names []string) (Starts, bool) {
 	return starts, true
 }
 
-// WhileStopped calls take until none of the instances has run during the call. It calls discard before each further attempt. Incus may finish
-// the restart of a crashed instance long after a stop has succeeded.
+// WhileStopped stops the instances and calls take, which takes the snapshots. If an instance has run during that call, it calls discard to delete the
+// snapshots, and tries again.
 func (c *Client) WhileStopped(ctx context.Context, names []string, take func(Starts) error, discard func() error) error {
 	for try := 1; ; try++ {
 		before, err := c.stopRunning(ctx, names)
@@ -46,10 +50,12 @@ func (c *Client) WhileStopped(ctx context.Context, names []string, take func(Sta
 		if err != nil {
 			return err
 		}
+
 		after, err := c.stopRunning(ctx, names)
 		if err != nil || before.Equal(after) {
 			return err
 		}
+
 		c.Log(ctx, "an instance has started by itself during the snapshots", nil)
 		if err := discard(); err != nil {
 			return err
@@ -60,7 +66,7 @@ func (c *Client) WhileStopped(ctx context.Context, names []string, take func(Sta
 	}
 }
 
-// stopRunning stops those of the instances that run, and returns when each was last started.
+// stopRunning stops every instance that is not stopped yet, and returns the start times of all instances.
 func (c *Client) stopRunning(ctx context.Context, names []string) (Starts, error) {
 	starts := Starts{}
 	for _, name := range names {
