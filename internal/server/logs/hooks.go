@@ -8,32 +8,38 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// LXC writes the console of a container to Incus's console.log. Two hooks, which run on the server, make that a link into the log volume for
-// the time of one run. No process in the container is involved, so the last lines of a crash arrive.
+// This file contains the LXC hooks that redirect a container's output into its log volume. LXC writes the console to Incus's console.log. Two hooks,
+// which run on the server, turn that file into a symbolic link into the log volume for the duration of each run. No process in the container is
+// involved, so even the last lines before a crash are logged.
 //
-// LXC would empty a full file. Its rotation is of no use: it makes files that a container can't read, and ends the log if LXC is built with
-// Landlock. So the file belongs to the container's root while the run lasts, and the launcher's watcher keeps it short.
+// LXC empties the file when it reaches a size limit. LXC's own rotation is no alternative: it creates files that the container cannot read, and
+// it stops logging if LXC is built with Landlock. Instead, the file belongs to the container's root user during the run, and the watcher (a
+// process of the provider's launcher inside the container) keeps it short.
 
-// marker begins the first of the lines.
+// marker is the start of the first line that hookLines generates.
 const marker = "lxc.console.size = "
 
 // The sizes at which LXC empties a log.
 const (
 	unwatchedSize = "4MB"
-	watchedSize   = "256MB" // if its watcher has died. The holes count too.
+	watchedSize   = "256MB" // only reached if the watcher has died; holes in the file count too
 )
 
-// prelude replaces the container's PATH, which hooks get. The last folder is for NixOS.
+// prelude replaces PATH, because hooks inherit the container's value. The last folder is for NixOS.
 const prelude = "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin; umask 022; "
 
-// enter finds the volume, which is in the pool of the root disk. No request tells the server's folder.
-const enter = `
+// enterVolume changes into the folder of the log volume, which is in the same pool as the root disk. The path is derived from the root disk's path,
+// because the Incus API does not report it.
+const enterVolume = `
 	root=${LXC_ROOTFS_PATH#dir:};
 	cd "${root%/containers/*}/custom/VOLUME" || exit;`
 
-// beforeStart creates the file of the run, with a later time than all others. It keeps 20 runs of less than five minutes and 10 longer ones,
-// so a crash loop doesn't displace what came before it. It also keeps the last run of another generation, which may not have ended.
-const beforeStart = `rm -f "$LXC_CONSOLE_LOGPATH";` + enter + `
+// beforeStart creates the log file for the new run and deletes old files. A file's name starts with a Unix time, which is always later than that of
+// all existing files.
+//
+// The script keeps 20 runs of less than five minutes and 10 longer runs, so that a crash loop does not displace the logs from before it. It also
+// keeps the last run of another generation (another instance of the same replica), which may still be running.
+const beforeStart = `rm -f "$LXC_CONSOLE_LOGPATH";` + enterVolume + `
 	chmod 755 .;
 	runs= other= short=0 long=0;
 	for run in [1-9]*.log; do [ -f "$run" ] && runs="$run $runs"; done;
@@ -52,16 +58,18 @@ const beforeStart = `rm -f "$LXC_CONSOLE_LOGPATH";` + enter + `
 		else [ $((long += 1)) -le 10 ] || rm "$run"; fi;
 	done`
 
-// afterStop replaces the file of the run with its last MiB, because LXC is about to overwrite the open file with the unread part of its buffer.
-// It also gives Incus the end of the run, for `incus console --show-log`. Incus deletes the link after two days.
-const afterStop = `[ -h "$LXC_CONSOLE_LOGPATH" ] || [ ! -e "$LXC_CONSOLE_LOGPATH" ] || exit;` + enter + `
+// afterStop replaces the run's file with a copy of its last MiB, because LXC is about to overwrite the open file with the unread part of its buffer.
+// It also replaces the link with the end of the output, for `incus console --show-log`. The link may be missing, because Incus deletes it after two
+// days.
+const afterStop = `[ -h "$LXC_CONSOLE_LOGPATH" ] || [ ! -e "$LXC_CONSOLE_LOGPATH" ] || exit;` + enterVolume + `
 	for run in [1-9]*SUFFIX; do true; done;
 	tail -c 1048576 "$run" >"$run.cut" && touch -r "$run" "$run.cut" && mv "$run.cut" "$run";
 	rm -f "$run.cut" "$LXC_CONSOLE_LOGPATH";
 	tail -c 131072 "$run" >"$LXC_CONSOLE_LOGPATH"`
 
-// lines returns the lines of raw.lxc for an instance. folder is the name of the volume on the server. A failed hook never stops a start.
-func lines(size, folder string, generation int, version string) string {
+// hookLines returns the lines of raw.lxc that set the log's size limit and install both hooks. folder is the name of the volume's folder on the
+// server. The hooks ignore their own failures, so that they never prevent a start.
+func hookLines(size, folder string, generation int, version string) string {
 	values := strings.NewReplacer("VOLUME", folder, "SUFFIX", launcher.RunSuffix(generation, version))
 	hook := func(name, script string) string {
 		return fmt.Sprintf("lxc.hook.%s = /bin/sh -c '(%s) || true'", name, values.Replace(strings.Join(strings.Fields(prelude+script), " ")))
@@ -69,7 +77,7 @@ func lines(size, folder string, generation int, version string) string {
 	return strings.Join([]string{marker + size, hook("pre-start", beforeStart), hook("stop", afterStop)}, "\n")
 }
 
-// Without returns a value of raw.lxc without the lines for the log.
+// Without returns a value of raw.lxc without the three lines that hookLines generates.
 func Without(raw string) string {
 	all := strings.Split(raw, "\n")
 	at := slices.IndexFunc(all, func(line string) bool { return strings.HasPrefix(line, marker) })

@@ -36,7 +36,7 @@ func (s server) must(err error) {
 
 func (s server) hook(name string, generation int) {
 	s.t.Helper()
-	_, rest, _ := strings.Cut(lines(watchedSize, "default_web.log", generation, "it's $(1.0)"), "lxc.hook."+name+" = ")
+	_, rest, _ := strings.Cut(hookLines(watchedSize, "default_web.log", generation, "it's $(1.0)"), "lxc.hook."+name+" = ")
 	line, _, _ := strings.Cut(rest, "\n")
 	command := exec.CommandContext(s.t.Context(), "/bin/sh", "-c", "exec "+line)
 	command.Env = []string{"PATH=/app", "LXC_ROOTFS_PATH=dir:" + s.pool + "/containers/web/rootfs", "LXC_CONSOLE_LOGPATH=" + s.console}
@@ -108,7 +108,7 @@ func TestAnInstanceWithoutItsVolumeKeepsTheLogOfIncus(t *testing.T) {
 }
 
 func TestWithoutRemovesOnlyTheLinesOfTheLog(t *testing.T) {
-	if got := Without("a\n" + lines(watchedSize, "default_web.log", 0, "1") + "\nb"); got != "a\nb" {
+	if got := Without("a\n" + hookLines(watchedSize, "default_web.log", 0, "1") + "\nb"); got != "a\nb" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -1,4 +1,5 @@
-// Package logs gives each replica of a container image a volume with its output, which outlives restarts and instances.
+// Package logs keeps the output of containers that run a container (OCI) image. Each replica gets a log volume with one file per run of the
+// container, so that the output survives restarts and the replacement of the instance. The package also uses these files to detect crash loops.
 package logs
 
 import (
@@ -29,10 +30,10 @@ type Incus interface {
 	OpenTree(ctx context.Context, t incus.FileTree) (incus.Tree, error)
 }
 
-// Volume is the log of a replica. The zero value is no log.
+// Volume identifies the log volume of a replica. The zero value means that the replica has none.
 type Volume struct{ Pool, Name string }
 
-// In returns the log among the devices of an instance.
+// In returns the log volume among the devices of an instance, or the zero value if there is none.
 func In(devices map[string]map[string]string) Volume {
 	device := devices[app.LogDevice]
 	return Volume{device["pool"], device["source"]}
@@ -40,51 +41,59 @@ func In(devices map[string]map[string]string) Volume {
 
 func (v Volume) tree() incus.FileTree { return incus.FileTree{Pool: v.Pool, Volume: v.Name} }
 
+// plainName matches the project names that can be used in the hooks' shell scripts without quoting.
 var plainName = regexp.MustCompile(`^[\w.-]+$`)
 
-// Attach makes a new container write to the log of its replica, if it can have one. config has the tags and raw.lxc. version is for
-// the mark of each start.
+// Attach adds the log volume to the devices of a new container, and the LXC hooks that write the log to its config. It changes nothing if the
+// container cannot have a log. config must already contain the provider's tags and raw.lxc (renderer.SignalKey). version becomes part of the name of
+// each run's file.
 //
-// In a cluster, each node has its own log. Such a volume would make an evacuation fail, unless that only stops the instance.
-func Attach(at site.Site, config map[string]string, devices map[string]map[string]string, version string) {
+// In a cluster, a replica has a separate log volume on each node. Such a local volume would make the evacuation of the node fail, so it is only added
+// if an evacuation just stops the instance.
+func Attach(target site.Site, config map[string]string, devices map[string]map[string]string, version string) {
 	tags, _, _ := app.ParseTags(config)
-	v := Volume{rootPool(at, devices), app.LogVolume(tags.App, tags.Replica)}
-	takesHooks := !strings.Contains(config[renderer.SignalKey], "lxc.console.") && plainName.MatchString(at.Project)
+	v := Volume{rootPool(target, devices), app.LogVolume(tags.App, tags.Replica)}
+	canUseHooks := !strings.Contains(config[renderer.SignalKey], "lxc.console.") && plainName.MatchString(target.Project)
 	staysOnNode := true
-	if at.Mode == fleet.Cluster {
+	if target.Mode == fleet.Cluster {
 		node := config["environment.HOMELABOPS_NODE"]
 		v.Name = app.LogVolumeOn(node, tags.App, tags.Replica)
 		staysOnNode = node != "" && config["cluster.evacuate"] == "stop"
 	}
-	takesVolume := staysOnNode && at.Server.HasExtension("custom_volume_sftp") && at.Rules.AllowsAnyVolume() && v.Pool != ""
-	if !takesHooks || !takesVolume {
+	canUseVolume := staysOnNode && target.Server.HasExtension("custom_volume_sftp") && target.Rules.AllowsAnyVolume() && v.Pool != ""
+	if !canUseHooks || !canUseVolume {
 		return
 	}
+
+	// Incus prefixes the volume's folder with the project that the volume belongs to.
 	project := "default"
-	if app.IsTrue(at.Rules.Config["features.storage.volumes"]) {
-		project = at.Project
+	if app.IsTrue(target.Rules.Config["features.storage.volumes"]) {
+		project = target.Project
 	}
 
 	size := watchedSize
 	devices[app.LogDevice] = map[string]string{"type": "disk", "pool": v.Pool, "source": v.Name, "path": launcher.LogFolder}
-	if !mayRotate(at, config) {
+	if !mayRotate(target, config) {
 		size = unwatchedSize
 		devices[app.LogDevice]["readonly"] = "true"
 	}
 
-	first, rest, _ := strings.Cut(config[renderer.SignalKey], "\n") // package renderer knows the value by its first line
-	config[renderer.SignalKey] = first + "\n" + lines(size, project+"_"+v.Name, tags.Generation, version) + "\n" + rest
+	// Insert the hooks after the first line, by which package renderer recognizes the value.
+	first, rest, _ := strings.Cut(config[renderer.SignalKey], "\n")
+	config[renderer.SignalKey] = first + "\n" + hookLines(size, project+"_"+v.Name, tags.Generation, version) + "\n" + rest
 }
 
-// mayRotate reports whether an instance may write to its log. The root of a privileged one would own the folder in which the hooks work.
-func mayRotate(at site.Site, config map[string]string) bool {
-	expanded, _ := at.Expand(renderer.Spec{Config: config})
+// mayRotate reports whether an instance may write to its log volume, which the launcher's watcher process needs to keep the log short. A privileged
+// container may not, because its root user would own the folder in which the hooks work as root of the server.
+func mayRotate(target site.Site, config map[string]string) bool {
+	expanded, _ := target.Expand(renderer.Spec{Config: config})
 	settings, _ := launcher.Parse(config[launcher.Key])
 	return settings.Watched && !app.IsTrue(expanded["security.privileged"])
 }
 
-func rootPool(at site.Site, own map[string]map[string]string) string {
-	_, devices := at.Expand(renderer.Spec{Devices: own})
+// rootPool returns the storage pool of an instance's root disk, which may come from a profile.
+func rootPool(target site.Site, own map[string]map[string]string) string {
+	_, devices := target.Expand(renderer.Spec{Devices: own})
 	for _, device := range devices {
 		if device["type"] == "disk" && device["path"] == "/" {
 			return device["pool"]
@@ -93,20 +102,22 @@ func rootPool(at site.Site, own map[string]map[string]string) string {
 	return ""
 }
 
-// Provide creates the volume that a new instance needs, unless an earlier instance has left it. It belongs to the server's root, so no
-// container can add, replace or remove a file that the hooks use.
+// Provide creates the log volume for a new instance, unless it still exists from an earlier instance. The volume belongs to the server's root user,
+// so that no container can add, replace or remove a file that the hooks use.
 func Provide(ctx context.Context, server Incus, post incus.InstancesPost) error {
 	v, owner := In(post.Devices), post.Config[app.KeyApp]
 	if v == (Volume{}) {
 		return nil
 	}
-	have, _, err := server.GetStoragePoolVolume(ctx, v.Pool, v.Name)
+
+	existing, _, err := server.GetStoragePoolVolume(ctx, v.Pool, v.Name)
 	switch {
-	case err == nil && (have.Config[app.KeyLog] == "" || have.Config[app.KeyApp] != owner):
+	case err == nil && (existing.Config[app.KeyLog] == "" || existing.Config[app.KeyApp] != owner):
 		return fmt.Errorf("%w: volume %s in pool %s has the name that the log needs. Rename that volume", inventory.ErrExists, v.Name, v.Pool)
 	case !errors.Is(err, incus.ErrNotFound):
 		return err
 	}
+
 	pool, err := server.GetStoragePool(ctx, v.Pool)
 	if err != nil {
 		return err
@@ -115,7 +126,7 @@ func Provide(ctx context.Context, server Incus, post incus.InstancesPost) error 
 		app.KeyFormat: app.FormatTag, app.KeyLog: "true", app.KeyApp: owner, app.KeyRetain: "false", "security.unmapped": "true", "security.shifted": "false",
 	}
 	if !slices.Contains([]string{"dir", "btrfs", "zfs"}, pool.Driver) {
-		config["size"] = "320MiB" // instead of 10 GiB. XFS needs 300 MB.
+		config["size"] = "320MiB" // instead of the default of 10 GiB; XFS needs at least 300 MB
 	}
 	volume := incus.StorageVolume{Name: v.Name, ContentType: incus.ContentFilesystem, Description: "Output of " + owner, Config: config}
 	if err := server.CreateStoragePoolVolume(ctx, v.Pool, volume); !errors.Is(err, incus.ErrAlreadyExists) {
@@ -124,10 +135,11 @@ func Provide(ctx context.Context, server Incus, post incus.InstancesPost) error 
 	return nil
 }
 
-// DeleteUnused deletes those of the volumes that no instance of an App has. Destroy deletes what an error leaves.
-func DeleteUnused(ctx context.Context, server Incus, volumes []Volume, now inventory.App) error {
-	done := map[Volume]bool{{}: true}
-	for _, i := range now.Instances() {
+// DeleteUnused deletes the given log volumes, except for those that an instance of the App still uses. Volumes that are left behind after an error
+// are deleted when the App is destroyed.
+func DeleteUnused(ctx context.Context, server Incus, volumes []Volume, current inventory.App) error {
+	done := map[Volume]bool{{}: true} // volumes to skip, starting with the zero Volume
+	for _, i := range current.Instances() {
 		done[In(i.Devices)] = true
 	}
 	var errs []error
