@@ -1,4 +1,5 @@
-// Package lxc writes the lines of raw.lxc that make a container run as its image says. It follows the parsers of LXC 6.0 and 7.0.
+// Package lxc generates lines for raw.lxc, the Incus setting that passes configuration directly to LXC. They set a container's command and stop
+// signal, and mount network shares. The quoting follows the parsers of LXC 6.0 and 7.0.
 package lxc
 
 import (
@@ -8,28 +9,29 @@ import (
 
 const spaces = " \t\n\v\f\r"
 
-// CanPass reports whether LXC can pass a command unchanged. It reads a command from one line, and knows quotes around whole words,
-// but no escapes.
+// CanPass reports whether a command can be passed through LXC unchanged. LXC reads the command from a single line, and supports quotes around whole
+// words, but no escape sequences.
 func CanPass(command []string) bool {
 	return !slices.ContainsFunc(command, func(argument string) bool {
 		bothQuotes := strings.Contains(argument, `"`) && strings.Contains(argument, "'")
-		return strings.ContainsAny(argument, "\r\n") || (bothQuotes && !isBare(argument))
+		return strings.ContainsAny(argument, "\r\n") || (bothQuotes && !needsNoQuotes(argument))
 	})
 }
 
-func isBare(argument string) bool {
+// needsNoQuotes reports whether LXC reads an argument correctly without quotes around it.
+func needsNoQuotes(argument string) bool {
 	return argument != "" && !strings.ContainsAny(argument, spaces) && argument[0] != '"' && argument[0] != '\''
 }
 
-// mainProcess begins the lines of MainProcess. The first line turns off LXC's init.
-const mainProcess = "lxc.execute.cmd =\nlxc.init.cmd = "
+// mainProcessPrefix is the start of the lines that MainProcess generates. The first line turns off LXC's own init process.
+const mainProcessPrefix = "lxc.execute.cmd =\nlxc.init.cmd = "
 
-// MainProcess returns the lines that run a command as process 1; see CanPass.
+// MainProcess returns the lines that run a command as process 1. The command must satisfy CanPass.
 func MainProcess(command []string) string {
 	var words []string
 	for _, argument := range command {
 		switch {
-		case isBare(argument):
+		case needsNoQuotes(argument):
 			words = append(words, argument)
 		case strings.Contains(argument, `"`):
 			words = append(words, "'"+argument+"'")
@@ -37,12 +39,12 @@ func MainProcess(command []string) string {
 			words = append(words, `"`+argument+`"`)
 		}
 	}
-	return mainProcess + `"` + strings.Join(words, " ") + `"` // LXC removes one pair of quotes around a value
+	return mainProcessPrefix + `"` + strings.Join(words, " ") + `"` // LXC removes one pair of quotes around a value
 }
 
-// WithCommand returns a value of raw.lxc with another command in the lines of MainProcess. It changes nothing if these lines are missing.
+// WithCommand replaces the command in a value of raw.lxc. It returns raw unchanged if raw does not contain the lines from MainProcess.
 func WithCommand(raw string, command []string) string {
-	before, rest, found := strings.Cut(raw, mainProcess)
+	before, rest, found := strings.Cut(raw, mainProcessPrefix)
 	if !found {
 		return raw
 	}
@@ -52,7 +54,7 @@ func WithCommand(raw string, command []string) string {
 	return before + MainProcess(command)
 }
 
-// SetsCommand reports whether a value of raw.lxc says how to start the container.
+// SetsCommand reports whether a value of raw.lxc sets the container's command.
 func SetsCommand(raw string) bool {
 	for line := range strings.Lines(raw) {
 		key, _, _ := strings.Cut(line, "=")

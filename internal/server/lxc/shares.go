@@ -10,16 +10,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// An unprivileged container can't mount a share. So a hook on the server mounts it into the container, as Docker does with mount(2). The
-// server needs no programs for NFS or SMB.
+// This file mounts NFS and SMB shares. An unprivileged container cannot mount a share itself, so an LXC hook on the server mounts it into the
+// container. As with Docker, the kernel does the mounting (mount(2)), so the server needs no NFS or SMB client programs.
+//
+// Each share is described by a comment line in raw.lxc, which the hook's shell script reads from LXC's configuration file.
 
-// shareMark begins a comment in raw.lxc that describes one share. Its fields are separated by tabs, and no shell ever parses them.
+// shareMark starts the comment line that describes a share. The fields are separated by tabs, and are never interpreted as shell code.
 const shareMark = "#share"
 
-const hookPath = "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin; export LC_ALL=C;"
+// hookEnv sets the environment of the hooks. The last folder in PATH is for NixOS.
+const hookEnv = "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin; export LC_ALL=C;"
 
-// shareTools has functions for the hooks. describe writes a share as a line of fstab to a deleted file, because all users can read a command line.
-const shareTools = hookPath + `
+// shellFunctions defines the functions that the hook scripts use. alive tests whether the container still runs, resolved looks up the share's host,
+// and shifted converts a user or group ID of the container to the server's ID. describe writes the share as an fstab line to a deleted file on
+// descriptor 4. This keeps credentials off the command line, which all users can read.
+const shellFunctions = hookEnv + `
 	own=$(readlink /proc/$LXC_PID/ns/mnt);
 	alive() { [ "$(readlink /proc/$LXC_PID/ns/mnt)" = "$own" ]; };
 	resolved() { { getent ahostsv4 -- "$host" || getent ahosts -- "$host"; } | head -n 1 | cut -d " " -f 1; };
@@ -34,27 +39,29 @@ const shareTools = hookPath + `
 		printf "%s\t%s\t%s\t%s\n" "$device" "$target" "$kind" "$options,addr=${address:-$host}" | sed "s/[\\]/&134/g; s/ /\\\\040/g" >&4;
 	};`
 
-// mountDescribed follows describe. With its mode, "ro" wins over -w, which only keeps mount from falling back to read-only.
-const mountDescribed = `-n -c -i -w -T /proc/self/fd/4 --options-mode append --target "$target"`
+// mountArguments makes mount(8) mount the share that describe has written. The option -w only keeps mount from falling back to read-only: with
+// --options-mode append, the share's "ro" option still wins.
+const mountArguments = `-n -c -i -w -T /proc/self/fd/4 --options-mode append --target "$target"`
 
-// eachShare begins a loop.
-const eachShare = `
+// forEachShare opens a shell loop over the shares. The script that uses it must close the loop with "done".
+const forEachShare = `
 	grep "^` + shareMark + `" "$LXC_CONFIG_FILE" | while IFS=$(printf "\t") read -r _ kind host device target uid gid options; do
 		[ $uid = - ] || options=$options,uid=$(shifted uid $uid),gid=$(shifted gid $gid);`
 
-// mountShares runs beside the start, and tries until a share is there or the container is gone. It ends an attempt in time, because that
-// keeps the root disk of a stopped container busy. After a refusal it waits five minutes, because a NAS may lock out those who keep trying.
-const mountShares = shareTools + `
+// mountShares runs in the background while the container starts, and retries each share until it is mounted or the container is gone. Each attempt
+// has a timeout, because a hanging mount keeps the root disk of a stopped container busy. If access is denied, the script waits five minutes, because
+// a NAS may lock out clients that keep trying.
+const mountShares = shellFunctions + `
 	attempt() {
 		describe || return;
-		mount -N $LXC_PID ` + mountDescribed + ` &
+		mount -N $LXC_PID ` + mountArguments + ` &
 		left=100;
 		while kill -0 $! 2>/dev/null; do
 			alive && [ $((left -= 1)) -gt 0 ] || { kill -9 $!; echo "$host does not answer"; return 1; };
 			sleep 0.2;
 		done;
 		wait $!;
-	};` + eachShare + `
+	};` + forEachShare + `
 		while alive && ! said=$(attempt 2>&1); do
 			[ "$said" = "$before" ] || printf "share %s: %s\n" "$device" "$said" >>"$LXC_CONSOLE_LOGPATH";
 			before=$said;
@@ -63,7 +70,7 @@ const mountShares = shareTools + `
 		done;
 	done`
 
-// ShareLines returns the lines of raw.lxc that mount some shares.
+// ShareLines returns the lines of raw.lxc that mount the given shares in the container.
 func ShareLines(shares []launcher.Share) (lines []string) {
 	if len(shares) == 0 {
 		return nil
@@ -74,27 +81,28 @@ func ShareLines(shares []launcher.Share) (lines []string) {
 	return append(lines, BackgroundHook(mountShares))
 }
 
-// BackgroundHook returns the line of raw.lxc that runs a script on the server, beside the container.
+// BackgroundHook returns the line of raw.lxc that starts a script in the background on the server when the container starts.
 func BackgroundHook(script string) string {
 	return StartHook("(" + strings.TrimSpace(script) + ") </dev/null >/dev/null 2>&1 &")
 }
 
-// StartHook is BackgroundHook for a script that ends before the container starts.
+// StartHook returns the line of raw.lxc that runs a script on the server. The container only starts after the script has finished.
 func StartHook(script string) string { return hook("start-host", script) }
 
 func hook(event, script string) string {
 	return "lxc.hook." + event + " = /bin/sh -c '" + strings.Join(strings.Fields(script), " ") + "'"
 }
 
+// shareComment returns the comment line that describes a share to the hook.
 func shareComment(share launcher.Share) string {
 	uid, gid := "-", "-"
 	options := slices.Clone(share.Options)
-	if !share.IsNFS() { // the hook converts them to IDs of the server
+	if !share.IsNFS() { // uid and gid get their own fields, so that the hook can convert them to IDs of the server
 		uid, gid = cmp.Or(share.Option("uid"), "0"), cmp.Or(share.Option("gid"), "0")
 		options = slices.DeleteFunc(options, func(option string) bool {
 			return strings.HasPrefix(option, "uid=") || strings.HasPrefix(option, "gid=")
 		})
-		options = slices.Insert(options, 0, ownersAsWritten(share)...)
+		options = slices.Insert(options, 0, noForceOptions(share)...)
 	}
 
 	options = append(options, "nosuid", "nodev")
@@ -104,8 +112,9 @@ func shareComment(share launcher.Share) string {
 	return strings.Join([]string{shareMark, share.Kind, share.Host, share.Device, share.Path, uid, gid, strings.Join(options, ",")}, "\t")
 }
 
-// ownersAsWritten returns the options that keep the hook's uid and gid from overriding the owners that an SMB server tells.
-func ownersAsWritten(share launcher.Share) (options []string) {
+// noForceOptions returns the options that keep the hook's uid and gid from overriding the file owners that an SMB server reports. They are only added
+// for IDs that the user has not set.
+func noForceOptions(share launcher.Share) (options []string) {
 	for _, id := range []string{"uid", "gid"} {
 		if share.Option(id) == "" {
 			options = append(options, "noforce"+id)
@@ -114,18 +123,19 @@ func ownersAsWritten(share launcher.Share) (options []string) {
 	return options
 }
 
-// LendLines returns the lines of raw.lxc with which the server itself has a share while the container runs. Share.Path is a new folder of the
-// server, in one that only root can enter. If the mount fails, so does the start, and the console has the cause.
+// LendLines returns the lines of raw.lxc that mount a share on the server itself, rather than in the container, for as long as the container runs.
+// share.Path must be a new folder on the server. Its parent is created so that only root can enter it. If the mount fails, the container fails to
+// start, and its console shows the cause.
 func LendLines(share launcher.Share) []string {
-	const mount = shareTools + eachShare + `
+	const mount = shellFunctions + forEachShare + `
 			mkdir -p -m 700 "${target%/*}" "$target";
-			describe && timeout -s KILL 30 mount ` + mountDescribed + ` || exit 1;
+			describe && timeout -s KILL 30 mount ` + mountArguments + ` || exit 1;
 		done >>"$LXC_CONSOLE_LOGPATH" 2>&1`
-	unmount := fmt.Sprintf("%s umount -n -c -i -l %s; rmdir %[2]s; true", hookPath, share.Path)
+	unmount := fmt.Sprintf("%s umount -n -c -i -l %s; rmdir %[2]s; true", hookEnv, share.Path)
 	return []string{shareComment(share), StartHook(mount), hook("post-stop", unmount)}
 }
 
-// SharesIn returns the shares that a value of raw.lxc mounts, with their logins. They are writable, and have no owner.
+// SharesIn returns the shares that a value of raw.lxc mounts, including their credentials. The options "ro", "uid" and "gid" are not included.
 func SharesIn(lines string) (all []launcher.Share) {
 	for line := range strings.SplitSeq(lines, "\n") {
 		fields := strings.Split(line, "\t")
@@ -139,7 +149,8 @@ func SharesIn(lines string) (all []launcher.Share) {
 	return all
 }
 
-// HasPlainOptions reports whether each option of a share stays one option in one line. A secret may be any text.
+// HasPlainOptions reports whether the options of a share are free of commas, double quotes and control characters, which would break the option list
+// or the comment line. An option can contain a secret, which may be any text.
 func HasPlainOptions(share launcher.Share) bool {
 	breaksOut := func(c rune) bool { return c == ',' || c == '"' || unicode.IsControl(c) }
 	return !strings.ContainsFunc(strings.Join(share.Options, ""), breaksOut)
