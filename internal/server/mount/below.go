@@ -12,24 +12,27 @@ import (
 
 // Point is a mounted file system.
 type Point struct {
-	Path string // begins at the folder that was asked for, which is "/"
-	Kind string
+	Path string // relative to the folder that was passed to Below, which is "/"
+	Kind string // file system type
 }
 
-// Below returns the file system that has a folder of a running container, and then the visible ones below it, each after its parent.
+// Below lists the file systems that make up a folder of a running container: first the file system that contains the folder, and then the visible
+// mounts below the folder, parents before children. It skips ZFS snapshots.
 func Below(ctx context.Context, server Incus, instance, folder string) ([]Point, error) {
-	inside, err := server.OpenInstanceFiles(ctx, instance)
+	container, err := server.OpenInstanceFiles(ctx, instance)
 	if err != nil {
 		return nil, err
 	}
-	defer inside.Close()
-	mounts, err := readTable(inside)
+	defer container.Close()
+	mounts, err := readTable(container)
 	if err != nil {
 		return nil, err
 	}
-	all := []Point{{"/", mounts.at(folder).kind}}
+
+	all := []Point{{"/", mounts.mountAt(folder).kind}}
 	for _, e := range mounts.entries {
-		if rest, below := strings.CutPrefix(e.point, folder+"/"); below && mounts.at(e.point) == e && !strings.Contains(e.point, "/.zfs/") {
+		rest, isBelow := strings.CutPrefix(e.point, folder+"/")
+		if isBelow && mounts.isVisible(e) && !strings.Contains(e.point, "/.zfs/") {
 			all = append(all, Point{path.Join("/", rest), e.kind})
 		}
 	}
@@ -37,8 +40,9 @@ func Below(ctx context.Context, server Incus, instance, folder string) ([]Point,
 	return all, nil
 }
 
-func readTable(inside *incus.InstanceFiles) (table, error) {
-	text, err := inside.Read(tablePath)
+// readTable reads the mount table of a running container.
+func readTable(container *incus.InstanceFiles) (table, error) {
+	text, err := container.Read(tablePath)
 	if err != nil {
 		return table{}, fmt.Errorf("could not read %s: %w", tablePath, err)
 	}

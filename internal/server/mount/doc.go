@@ -1,3 +1,3 @@
-// Package mount checks that a container's processes see its volumes, disks and files. A mount hides everything below its path, and
-// Incus, LXC and the container's init all add mounts of their own.
+// Package mount inspects the mounts of containers. Mainly, it checks that a container's processes can see its volumes, disks and files: a mount hides
+// everything below its path, and Incus, LXC and the container's init all add mounts of their own. It also measures the free space of mounts.
 package mount

@@ -13,11 +13,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// ImageWarnings returns a warning if an image has VOLUME folders that would be on the root disk. image is nil if its configuration is unknown.
+// ImageWarnings returns a warning if the image declares VOLUME folders that no disk covers, because their data is lost with each update. image is nil
+// if the image's configuration is unknown.
 func ImageWarnings(kind renderer.Type, spec renderer.Spec, profiles []incus.Profile, image *app.ImageConfig) []inventory.Problem {
 	if image == nil {
 		return nil
 	}
+
 	devices := map[string]map[string]string{}
 	for _, profile := range profiles { // later profiles override earlier ones
 		maps.Copy(devices, profile.Devices)
@@ -29,6 +31,7 @@ func ImageWarnings(kind renderer.Type, spec renderer.Spec, profiles []incus.Prof
 			mounts = append(mounts, at)
 		}
 	}
+
 	lost := slices.DeleteFunc(slices.Clone(image.Volumes), func(folder string) bool {
 		return slices.Contains(kind.UnusedVolumes, folder) || slices.ContainsFunc(mounts, func(at string) bool { return app.Within(folder, at) })
 	})

@@ -12,15 +12,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// ownedByIncus has the files that Incus mounts in each container of a container image, after all devices. The values are advice.
+// ownedByIncus lists the files that Incus mounts, on top of all devices, in every container that runs a container image. Each value is the advice for
+// a user who has configured a file or disk at that path.
 var ownedByIncus = map[string]string{
 	"/etc/hosts":       "Remove it, and set extra_hosts",
 	"/etc/hostname":    "Remove it: the host name is the name of the instance",
 	"/etc/resolv.conf": `Remove it, and set "oci.dns.nameservers" and "oci.dns.search" in config`,
 }
 
-// Predict returns the files and disks of a spec that are certain to be hidden. Mounts of the image or of its init are not known before
-// the start: Find reports them.
+// Predict returns, at plan time, the files and disks of a spec that are certain to be hidden by another mount. The mounts that the image or its init
+// process adds are only known after the start, and are reported by Find.
 func Predict(spec renderer.Spec, profiles []incus.Profile, containerImage bool) []Hidden {
 	var all []Hidden
 	checkOwned := func(what, at string) {
@@ -28,22 +29,26 @@ func Predict(spec renderer.Spec, profiles []incus.Profile, containerImage bool) 
 			all = append(all, Hidden{Problem: "in a container image, Incus mounts its own file over " + what, Advice: advice})
 		}
 	}
-	for _, d := range disks(spec.Devices) {
+	for _, d := range requiredDisks(spec.Devices) {
 		checkOwned(d.String(), d.path)
 	}
+
 	devices := map[string]map[string]string{}
 	for _, profile := range profiles { // later profiles override earlier ones
 		maps.Copy(devices, profile.Devices)
 	}
 	maps.Copy(devices, spec.Devices)
-	maps.DeleteFunc(devices, func(_ string, d map[string]string) bool { return d["source"] == "tmpfs-overlay:" }) // shows the files below it
-	covers := append(disks(devices), deviceFiles(devices)...)
+	// An overlay hides nothing, because the files below it stay visible.
+	maps.DeleteFunc(devices, func(_ string, d map[string]string) bool { return d["source"] == "tmpfs-overlay:" })
+	mounts := append(requiredDisks(devices), deviceFiles(devices)...)
+
 	for _, f := range spec.NeededFiles() {
 		checkOwned("the file "+f.Path, f.Path)
 		own := path.Join("/", spec.Devices[f.Volume]["path"]) // where the file's own disk is mounted
-		if n := slices.IndexFunc(covers, func(d disk) bool { return app.Within(f.Path, d.path) && !app.Within(own, d.path) }); n >= 0 {
-			what := covers[n].String()
-			if spec.Devices[covers[n].name] == nil {
+		hidesFile := func(d disk) bool { return app.Within(f.Path, d.path) && !app.Within(own, d.path) }
+		if n := slices.IndexFunc(mounts, hidesFile); n >= 0 {
+			what := mounts[n].String()
+			if spec.Devices[mounts[n].name] == nil {
 				what += ", from a profile,"
 			}
 			all = append(all, Hidden{Problem: fmt.Sprintf("%s would hide the file %s", what, f.Path), Advice: "Change one of the two paths"})
@@ -52,7 +57,7 @@ func Predict(spec renderer.Spec, profiles []incus.Profile, containerImage bool) 
 	return all
 }
 
-// deviceFiles returns the character and block devices that must exist. Incus mounts each on its path.
+// deviceFiles returns the required character and block devices. They can hide files too, because Incus mounts each device on its path.
 func deviceFiles(devices map[string]map[string]string) []disk {
 	var all []disk
 	for _, name := range slices.Sorted(maps.Keys(devices)) {

@@ -12,7 +12,7 @@ import (
 // Unchecked is the title of the warning that the mounts of an instance could not be read.
 const Unchecked = "Mounts not checked"
 
-// FindWithRetries is Find with a time limit and retries.
+// FindWithRetries calls Find with a timeout, and tries up to three times.
 func FindWithRetries(ctx context.Context, server Incus, clock retry.Clock, i *inventory.Instance, files []renderer.File) ([]Hidden, error) {
 	const tries = 3
 	for try := 1; ; try++ {
@@ -25,7 +25,7 @@ func FindWithRetries(ctx context.Context, server Incus, clock retry.Clock, i *in
 	}
 }
 
-// Join returns one error for hidden disks and files.
+// Join combines the hidden disks and files into one error, which reports at most ten of them.
 func Join(hidden []Hidden) error {
 	const shown = 10 // one mount can hide all files of a website
 	var all []error

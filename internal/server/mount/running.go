@@ -17,12 +17,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
+// This file finds hidden disks and files in a running container, by comparing its configuration with its mount table.
+
 // Incus is the part of Incus's API that the package uses.
 type Incus interface {
 	OpenInstanceFiles(ctx context.Context, instance string) (*incus.InstanceFiles, error)
 }
 
-// Hidden is a disk or file that the processes of a container don't see, or see only in part.
+// Hidden describes a disk or file that the processes of a container cannot see, or can only see in part, because another mount covers it.
 type Hidden struct {
 	Problem  string
 	Advice   string
@@ -33,66 +35,75 @@ func (h Hidden) Error() string { return h.Problem + ". " + h.Advice }
 
 // Find returns the disks and files that are hidden in a running container. It ignores the disks of profiles.
 func Find(ctx context.Context, server Incus, i *inventory.Instance, files []renderer.File) ([]Hidden, error) {
-	own := disks(i.OwnDevices)
-	files = renderer.OnRootDisk(files) // the others are visible if their volume is
+	own := requiredDisks(i.OwnDevices)
+	files = renderer.OnRootDisk(files) // a file on a volume is visible if the volume is
 	if i.VM || (len(own) == 0 && len(files) == 0) {
 		return nil, nil
 	}
-	inside, err := server.OpenInstanceFiles(ctx, i.Name)
+
+	container, err := server.OpenInstanceFiles(ctx, i.Name)
 	if err != nil {
 		return nil, err
 	}
-	defer inside.Close()
-	mounts, err := readTable(inside)
+	defer container.Close()
+	mounts, err := readTable(container)
 	if err != nil {
 		return nil, err
 	}
+
 	var all []Hidden
 	for _, d := range own {
-		if mounts.at(d.path).point != d.path { // Incus follows links if it adds a disk to a running container
-			d.path = inside.Resolve(d.path)
+		if mounts.mountAt(d.path).point != d.path { // Incus follows symbolic links when it adds a disk to a running container
+			d.path = container.Resolve(d.path)
 		}
-		all = append(all, mounts.hides(d, i)...)
+		all = append(all, mounts.checkDisk(d, i)...)
 	}
+
 	for _, f := range files {
-		over := mounts.at(path.Join(inside.Resolve(path.Dir(f.Path)), path.Base(f.Path)))
-		if over.point == "/" {
+		covering := mounts.mountAt(path.Join(container.Resolve(path.Dir(f.Path)), path.Base(f.Path)))
+		if covering.point == "/" {
 			continue
 		}
-		// A mount may show the same file, for example an overlay.
-		content, err := inside.Read(f.Path)
+		// The file is below a mount, but that mount may still show it, as an overlay does.
+		content, err := container.Read(f.Path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("could not read %s: %w", f.Path, err)
 		}
 		if err != nil || content != f.Content {
 			all = append(all, Hidden{
-				Problem: fmt.Sprintf("a mount of type %s at %s hides the file %s", over.kind, over.point, f.Path),
-				Advice:  "Choose a path outside " + over.point,
+				Problem: fmt.Sprintf("a mount of type %s at %s hides the file %s", covering.kind, covering.point, f.Path),
+				Advice:  "Choose a path outside " + covering.point,
 			})
 		}
 	}
-	return all, ctx.Err() // Resolve ignores errors
+	return all, ctx.Err() // Resolve ignores errors, including a canceled context
 }
 
-// hides returns the mounts that hide a disk of an instance, or a folder in it.
-func (t table) hides(d disk, i *inventory.Instance) []Hidden {
-	top := t.at(d.path)
+// checkDisk returns a problem for each mount that hides a disk of an instance, or a folder in that disk.
+func (t table) checkDisk(d disk, i *inventory.Instance) []Hidden {
+	covering := t.mountAt(d.path)
 	switch {
-	case top.inMemory() && (top.point != d.path || d.volume):
-		problem := fmt.Sprintf("a tmpfs at %s hides %s, so its data is only in memory", top.point, d)
-		advice := "Choose a path outside " + top.point
-		if i.IsContainerImage() && top.point != d.path && top.source == volumeSource && top.point != runPath {
-			advice = volumeAdvice(top.point)
+	case covering.inMemory() && (covering.point != d.path || d.volume):
+		problem := fmt.Sprintf("a tmpfs at %s hides %s, so its data is only in memory", covering.point, d)
+		advice := "Choose a path outside " + covering.point
+		isImageVolume := i.IsContainerImage() && covering.point != d.path && covering.source == volumeSource && covering.point != runPath
+		if isImageVolume {
+			advice = volumeAdvice(covering.point)
 		}
-		return []Hidden{{Problem: problem, Advice: advice, InMemory: !d.readOnly && (d.volume || top.point != runPath)}}
-	case top.point == "/":
+		losesData := !d.readOnly && (d.volume || covering.point != runPath)
+		return []Hidden{{Problem: problem, Advice: advice, InMemory: losesData}}
+	case covering.point == "/":
 		return []Hidden{{Problem: fmt.Sprintf("%s is not mounted", d), Advice: "Check that the software doesn't unmount it"}}
-	case top.point != d.path:
-		return []Hidden{{Problem: fmt.Sprintf("a mount of type %s at %s hides %s", top.kind, top.point, d), Advice: "Choose a path outside " + top.point}}
+	case covering.point != d.path:
+		problem := fmt.Sprintf("a mount of type %s at %s hides %s", covering.kind, covering.point, d)
+		return []Hidden{{Problem: problem, Advice: "Choose a path outside " + covering.point}}
 	}
+
+	// The disk itself is visible, but Incus may have mounted a tmpfs on a folder in it.
 	var all []Hidden
-	for _, e := range t.on(top) {
-		if i.IsContainerImage() && e.inMemory() && e.source == volumeSource && t.at(e.point) == e && !declares(i, e.point) {
+	for _, e := range t.children(covering) {
+		isImageVolume := i.IsContainerImage() && e.inMemory() && e.source == volumeSource
+		if isImageVolume && t.isVisible(e) && !hasConfiguredMount(i, e.point) {
 			problem := fmt.Sprintf("a tmpfs covers %s in %s, so the data in that folder is only in memory", e.point, d)
 			all = append(all, Hidden{Problem: problem, Advice: volumeAdvice(e.point), InMemory: true})
 		}
@@ -100,11 +111,12 @@ func (t table) hides(d disk, i *inventory.Instance) []Hidden {
 	return all
 }
 
-// volumeSource is the source of the tmpfs that Incus 6.4 to 7.0.1, and 7.1 to 7.3, mount on each VOLUME of an image unless a disk has exactly
-// that path. Software that mounts a tmpfs in its own data, such as Docker or the kubelet, uses other sources.
+// volumeSource is the mount source that identifies a tmpfs which Incus has mounted on a VOLUME of an image. Incus 6.4 to 7.0.1, and 7.1 to 7.3, do
+// that unless a disk has exactly the path of the VOLUME. Software that mounts a tmpfs in its own data, such as Docker or the kubelet, uses other
+// sources.
 const volumeSource = "none"
 
-// runPath gets a tmpfs if it is empty in the image. Disks below it hold sockets of the host, rather than data.
+// runPath gets a tmpfs if it is empty in the image. Host paths that are mounted below it are sockets rather than data, so hiding them loses nothing.
 const runPath = "/run"
 
 func volumeAdvice(point string) string {
@@ -112,8 +124,8 @@ func volumeAdvice(point string) string {
 		"Alternatively, upgrade Incus and delete the image with `incus image delete`, so that it is downloaded again", point)
 }
 
-// declares reports whether the user has asked for a mount at a path, with a device or in raw.lxc.
-func declares(i *inventory.Instance, point string) bool {
+// hasConfiguredMount reports whether the user has configured a mount at a path, with a device or in raw.lxc.
+func hasConfiguredMount(i *inventory.Instance, point string) bool {
 	for _, device := range i.Devices {
 		if device["type"] == "disk" && pathOf(device) == point {
 			return true
@@ -142,8 +154,8 @@ func (d disk) String() string {
 	return fmt.Sprintf("device %q at %s", d.name, d.path)
 }
 
-// disks returns the disks that must be mounted, sorted by name. The root disk is not among them.
-func disks(devices map[string]map[string]string) []disk {
+// requiredDisks returns the disks that are not optional, sorted by name, except for the root disk.
+func requiredDisks(devices map[string]map[string]string) []disk {
 	var all []disk
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := devices[name]
@@ -156,7 +168,7 @@ func disks(devices map[string]map[string]string) []disk {
 	return all
 }
 
-// pathOf returns where the software finds a disk.
+// pathOf returns the path at which the software sees a disk. For a nested disk, this differs from the device's path; see launcher.Nested.
 func pathOf(device map[string]string) string {
 	return launcher.FinalPath(path.Join("/", device["path"]))
 }

@@ -18,15 +18,15 @@ type entry struct {
 	point      string // where it is mounted
 	kind       string // type of the file system
 	source     string
-	device     string // the number of the file system
+	device     string // major:minor number of the file system
 	isReadOnly bool
-	options    string // of the file system
+	options    string // options of the file system, rather than of this mount
 }
 
 // inMemory reports whether the mount is a whole tmpfs, rather than a folder that is stored on one.
 func (e entry) inMemory() bool { return e.kind == "tmpfs" && e.root == "/" }
 
-// table has the mounts of a container, oldest first.
+// table is the mount table of a container. Its entries are ordered oldest first.
 type table struct {
 	root    entry
 	entries []entry
@@ -34,6 +34,7 @@ type table struct {
 
 var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
+// parseTable parses the contents of tablePath.
 func parseTable(text string) (table, error) {
 	var t table
 	for line := range strings.Lines(text) {
@@ -55,12 +56,13 @@ func parseTable(text string) (table, error) {
 	return t, nil
 }
 
-// at returns the mount in which a process finds a path. As in the kernel, a mount on a parent folder hides older mounts below it.
-func (t table) at(path string) entry {
+// mountAt returns the mount through which a process accesses a path. Like the kernel, it descends from the root mount, so that a mount on a parent
+// folder hides older mounts below that folder.
+func (t table) mountAt(path string) entry {
 	current := t.root
 	for range t.entries {
 		next := current
-		for _, e := range t.on(current) {
+		for _, e := range t.children(current) {
 			if app.Within(path, e.point) && (next == current || len(e.point) <= len(next.point)) {
 				next = e
 			}
@@ -73,8 +75,11 @@ func (t table) at(path string) entry {
 	return current
 }
 
-// on returns the mounts whose mount points are in the file system of parent.
-func (t table) on(parent entry) []entry {
+// isVisible reports whether no other mount hides e.
+func (t table) isVisible(e entry) bool { return t.mountAt(e.point) == e }
+
+// children returns the mounts whose mount points are in the file system of parent.
+func (t table) children(parent entry) []entry {
 	var all []entry
 	for _, e := range t.entries {
 		if e.parent == parent.id && e.id != parent.id {

@@ -37,7 +37,7 @@ func TestMountsThatHideAVolume(t *testing.T) {
 			Config:  map[string]string{"image.type": "oci"},
 			Devices: map[string]map[string]string{"cache": {"type": "disk", "source": "tmpfs:", "path": "/srv/my data/cache/"}},
 		}
-		got := mounts.hides(disk{name: "data", path: "/srv/my data", volume: true}, i)
+		got := mounts.checkDisk(disk{name: "data", path: "/srv/my data", volume: true}, i)
 		if (tc.want == "" && len(got) > 0) || (tc.want != "" && (len(got) != 1 || !strings.Contains(got[0].Problem, tc.want))) {
 			t.Errorf("%s: got %v, want %q", name, got, tc.want)
 		}
@@ -46,7 +46,7 @@ func TestMountsThatHideAVolume(t *testing.T) {
 
 func TestVolumeThatIsNotMounted(t *testing.T) {
 	mounts, _ := parseTable(withVolume)
-	got := mounts.hides(disk{name: "logs", path: "/logs", volume: true}, &inventory.Instance{})
+	got := mounts.checkDisk(disk{name: "logs", path: "/logs", volume: true}, &inventory.Instance{})
 	if len(got) != 1 || got[0].Problem != `volume "logs" at /logs is not mounted` {
 		t.Errorf("got %v", got)
 	}
@@ -62,7 +62,7 @@ func TestTableWithoutRootIsInvalid(t *testing.T) {
 
 func TestHiddenSocketsOfTheHostAreNoData(t *testing.T) {
 	mounts, _ := parseTable(withVolume + "821 812 0:2 /dbus /run/dbus ro - ext4 /dev/a rw\n830 812 0:80 / /run rw - tmpfs none rw")
-	got := mounts.hides(disk{name: "dbus", path: "/run/dbus"}, &inventory.Instance{Config: map[string]string{"image.type": "oci"}})
+	got := mounts.checkDisk(disk{name: "dbus", path: "/run/dbus"}, &inventory.Instance{Config: map[string]string{"image.type": "oci"}})
 	if len(got) != 1 || got[0].InMemory || got[0].Advice != "Choose a path outside /run" {
 		t.Errorf("got %+v", got)
 	}
