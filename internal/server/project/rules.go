@@ -1,5 +1,5 @@
-// Package project predicts what the restrictions and limits of an Incus project refuse. It sends no requests. It knows only the rules that
-// Incus 6.0 and 7.0 have in common, so Incus may still refuse more.
+// Package project predicts which requests the restrictions and limits of an Incus project would reject, so that a plan can report them. It sends no
+// requests. It only knows the rules that Incus 6.0 and 7.0 have in common, so Incus may still reject more.
 package project
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Rules are the settings of a project. The zero value allows everything.
+// Rules checks planned changes against the settings of a project. The zero value allows everything.
 type Rules incus.Project
 
 // Restricted reports whether the project's restricted.* keys apply.
@@ -29,7 +29,7 @@ func (r Rules) Limited() bool {
 	return false
 }
 
-// AllowsAnyVolume reports whether a small volume can't break a rule: the project allows such disks, and counts no space.
+// AllowsAnyVolume reports whether a small volume can be added without violating a rule: the project allows such disks and has no disk limit.
 func (r Rules) AllowsAnyVolume() bool {
 	for key := range r.Config {
 		if strings.HasPrefix(key, "limits.disk") {
@@ -39,11 +39,11 @@ func (r Rules) AllowsAnyVolume() bool {
 	return !r.Restricted() || r.Config["restricted.devices.disk"] != "block"
 }
 
-// blocks reports whether a restriction that blocks by default is in force.
+// blocks reports whether a restriction is in force, for keys whose default is "block".
 func (r Rules) blocks(key string) bool { return r.Restricted() && r.Config[key] != "allow" }
 
-// list returns the entries of a comma-separated restriction; nil if it doesn't apply.
-func (r Rules) list(key string) []string {
+// allowList returns the entries of a comma-separated restriction, or nil if the restriction does not apply.
+func (r Rules) allowList(key string) []string {
 	if !r.Restricted() || r.Config[key] == "" {
 		return nil
 	}
@@ -54,14 +54,14 @@ func (r Rules) list(key string) []string {
 	return entries
 }
 
-// lists reports whether a comma-separated restriction allows a value.
-func (r Rules) lists(key, value string) bool {
-	entries := r.list(key)
+// allows reports whether a comma-separated restriction allows a value.
+func (r Rules) allows(key, value string) bool {
+	entries := r.allowList(key)
 	return entries == nil || slices.Contains(entries, value)
 }
 
-// forbid returns the error for something that a key of the project forbids.
-func (r Rules) forbid(what, key string) error {
+// forbiddenError returns an error that names the forbidden thing and the project key that forbids it.
+func (r Rules) forbiddenError(what, key string) error {
 	return fmt.Errorf("project %q forbids %s. To allow this, change %s on the project", r.Name, what, key)
 }
 
@@ -77,7 +77,7 @@ func (r Rules) CheckSnapshots() error {
 	return fmt.Errorf("project %q forbids snapshots. To allow them, run `incus project set %[1]s restricted.snapshots=allow`", r.Name)
 }
 
-// LowLevelKey returns the restriction of low-level settings for an instance type.
+// LowLevelKey returns the project key that restricts the low-level settings of virtual machines or of containers.
 func LowLevelKey(vm bool) string {
 	if vm {
 		return "restricted.virtual-machines.lowlevel"
@@ -85,7 +85,7 @@ func LowLevelKey(vm bool) string {
 	return "restricted.containers.lowlevel"
 }
 
-// ProtectsVolatileKeys reports whether Incus refuses changes to volatile.* keys. A limit is enough for that, even without `restricted`.
+// ProtectsVolatileKeys reports whether Incus rejects changes to volatile.* keys. Any limits.* key has this effect, even without `restricted`.
 func (r Rules) ProtectsVolatileKeys(vm bool) bool {
 	return (r.Restricted() || r.Limited()) && r.Config[LowLevelKey(vm)] != "allow"
 }
@@ -94,17 +94,18 @@ const imageServersKey = "restricted.images.servers"
 
 // CheckImageServer returns an error if the project may not download images from the server at a URL.
 func (r Rules) CheckImageServer(server string) error {
-	if u, err := url.Parse(server); err == nil && server != "" && !r.lists(imageServersKey, u.Host) {
-		return r.forbid("images from "+u.Host, imageServersKey)
+	if u, err := url.Parse(server); err == nil && server != "" && !r.allows(imageServersKey, u.Host) {
+		return r.forbiddenError("images from "+u.Host, imageServersKey)
 	}
 	return nil
 }
 
-// CheckDownloadedImages returns an error if a release of Incus may refuse to create instances from an image that it already has. Incus 7.0.1
-// and 7.3 to 7.5.1 compare the empty server name of such an image with the allowed servers. Incus 7.0.2 doesn't, but no extension tells that.
+// CheckDownloadedImages returns an error if the server may refuse to create instances from an image that it has already downloaded. Such an image has
+// an empty server name, which Incus 7.0.1 and 7.3 to 7.5.1 compare with the allowed image servers. Incus 7.0.2 does not, but no API extension
+// indicates that fix.
 func (r Rules) CheckDownloadedImages(server *incus.Server) error {
 	isFixed := server.HasExtension(incus.RecommendedExtension) && !server.IsPastLTS()
-	if r.lists(imageServersKey, "") || isFixed {
+	if r.allows(imageServersKey, "") || isFixed {
 		return nil
 	}
 
@@ -121,25 +122,25 @@ func (r Rules) CheckTargeting() error {
 	if !r.blocks("restricted.cluster.target") {
 		return nil
 	}
-	return r.forbid("this client to choose the node of an instance", "restricted.cluster.target")
+	return r.forbiddenError("this client to choose the node of an instance", "restricted.cluster.target")
 }
 
-// CheckNode returns an error if the project may not use a node, which is in the given cluster groups.
+// CheckNode returns an error if the project may not use a node. groups lists the cluster groups of that node.
 func (r Rules) CheckNode(name string, groups []string) error {
 	const key = "restricted.cluster.groups"
-	if r.list(key) == nil || slices.ContainsFunc(groups, func(group string) bool { return r.lists(key, group) }) {
+	if r.allowList(key) == nil || slices.ContainsFunc(groups, func(group string) bool { return r.allows(key, group) }) {
 		return nil
 	}
-	return r.forbid("node "+name, key)
+	return r.forbiddenError("node "+name, key)
 }
 
 // CheckPool returns an error if the project may not use a storage pool.
 func (r Rules) CheckPool(pool string) error {
 	const key = "restricted.storage-pools.access"
-	if r.lists(key, pool) {
+	if r.allows(key, pool) {
 		return nil
 	}
-	return r.forbid(fmt.Sprintf("storage pool %q", pool), key)
+	return r.forbiddenError(fmt.Sprintf("storage pool %q", pool), key)
 }
 
 // value returns the value of a restriction, or its default.
