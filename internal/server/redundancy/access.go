@@ -10,19 +10,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// access passes the requests of a check on, and notes if one didn't reach its instance. Such a failure is about Incus or about this client,
+// accessTracker records whether any request of a health check failed to reach its instance. Such a failure is a problem of Incus or of this client,
 // so it must not count against the instance.
-type access struct {
+type accessTracker struct {
 	failed atomic.Bool
 }
 
-type notingLook struct {
+// trackingProber wraps a Prober and records unreachable instances.
+type trackingProber struct {
 	renderer.Prober
-	*access
+	*accessTracker
 }
 
 // Dial implements renderer.Dialer.
-func (l notingLook) Dial(ctx context.Context, t renderer.Target, port int) (net.Conn, error) {
+func (l trackingProber) Dial(ctx context.Context, t renderer.Target, port int) (net.Conn, error) {
 	conn, err := l.Prober.Dial(ctx, t, port)
 	if errors.Is(err, renderer.ErrUnreachable) {
 		l.failed.Store(true)
@@ -30,13 +31,14 @@ func (l notingLook) Dial(ctx context.Context, t renderer.Target, port int) (net.
 	return conn, err
 }
 
-type notingMachine struct {
+// trackingMachine wraps a Machine and records failed requests.
+type trackingMachine struct {
 	renderer.Machine
-	*access
+	*accessTracker
 }
 
 // Exec implements renderer.Machine.
-func (m notingMachine) Exec(ctx context.Context, instance string, post incus.ExecPost) (incus.ExecResult, error) {
+func (m trackingMachine) Exec(ctx context.Context, instance string, post incus.ExecPost) (incus.ExecResult, error) {
 	result, err := m.Machine.Exec(ctx, instance, post)
 	if err != nil && !errors.Is(err, incus.ErrCommandNotFound) {
 		m.failed.Store(true)
@@ -45,7 +47,7 @@ func (m notingMachine) Exec(ctx context.Context, instance string, post incus.Exe
 }
 
 // ReadFile implements renderer.Machine.
-func (m notingMachine) ReadFile(ctx context.Context, instance, path string) (string, []string, error) {
+func (m trackingMachine) ReadFile(ctx context.Context, instance, path string) (string, []string, error) {
 	content, names, err := m.Machine.ReadFile(ctx, instance, path)
 	if err != nil {
 		m.failed.Store(true)

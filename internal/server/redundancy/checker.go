@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// StartTime is how long an instance may fail its checks after its start, for example while its node boots.
+	// StartTime is the grace period after an instance's start in which it may fail its checks, for example while its node boots.
 	StartTime = time.Minute
-	// inspectLimit is the time for one inspection. It lets a few members time out.
-	inspectLimit = 35 * time.Second
+	// inspectTimeout is the timeout of one inspection. It is long enough for the checks of a few members to time out.
+	inspectTimeout = 35 * time.Second
 
 	// A member that seems broken is watched for confirmTime before a plan rebuilds it. With default settings, a PostgreSQL standby follows a
 	// new primary within two rounds of Patroni, which take 10 seconds each.
-	confirmTime  = 30 * time.Second
-	confirmPause = 5 * time.Second
+	confirmTime     = 30 * time.Second
+	confirmInterval = 5 * time.Second
 )
 
 // Types finds App types by name.
@@ -36,81 +36,85 @@ type Checker struct {
 	Clock   retry.Clock
 }
 
-// Findings is what a Checker has found in the cluster of an App.
+// Findings is the result of inspecting the cluster that an App's instances form.
 type Findings struct {
-	// IsUnknown is set if the checks say nothing, because they didn't reach an instance, or because the cluster has only just started.
+	// IsUnknown is set if the checks were inconclusive, because they did not reach an instance or because the cluster has only just started.
 	IsUnknown bool
 
-	Outage   error
+	Outage   error             // set if the cluster as a whole is not healthy
 	Members  map[string]Member // by instance name
-	Risks    map[string]string
+	Risks    map[string]string // see renderer.Inspection.Risks
 	Warnings app.Warnings
 }
 
-// Member is the state of one member.
+// Member is the state of one cluster member.
 type Member struct {
 	renderer.Member
-	// IsStarting is set if it is not healthy yet, but has run for less than StartTime.
+	// IsStarting is set if the member is not healthy yet, but has been running for less than StartTime.
 	IsStarting bool
 }
 
-// Inspects reports whether Inspect has anything to do for an App.
+// Inspects reports whether Inspect checks an App. The App's type must support inspections, and the App must not be stopped on purpose, or in the
+// middle of its creation, a major upgrade or a restore.
 func (c Checker) Inspects(a inventory.App) bool {
 	_, isInspector := c.typeOf(a).(renderer.Inspector)
 	return isInspector && !a.Halted() && !a.Unfinished() && a.Upgraded() == nil && len(a.Returning()) == 0
 }
 
+// typeOf returns the type of an App, or nil if the App has no instances or the type is unknown.
 func (c Checker) typeOf(a inventory.App) renderer.Renderer {
 	if a.First() == nil {
 		return nil
 	}
-	kind, _ := c.Types.Get(a.First().Tags.Type) // the monitor has only the types that it can inspect
+	kind, _ := c.Types.Get(a.First().Tags.Type) // the monitor only includes the types that it can inspect
 	return kind
 }
 
-// Inspect checks the cluster of an App once. The instances must have their addresses. before has the previous findings, if there are any.
+// Inspect checks the cluster of an App once. The addresses of the instances must already have been read. before holds the previous findings, if any,
+// which show whether a member is making progress.
 func (c Checker) Inspect(ctx context.Context, a inventory.App, before Findings) Findings {
 	if !c.Inspects(a) {
 		return Findings{}
 	}
 	kind := c.typeOf(a)
-	ctx, stop := context.WithTimeout(ctx, inspectLimit)
+	ctx, stop := context.WithTimeout(ctx, inspectTimeout)
 	defer stop()
 
-	access := &access{}
+	tracker := &accessTracker{}
 	cluster := clusterOf(kind, a)
-	cluster.Look = notingLook{c.Look, access}
-	cluster.Machine = notingMachine{c.Machine, access}
-	if len(cluster.Running()) == 0 { // a stopped instance is reported as such
+	cluster.Look = trackingProber{c.Look, tracker}
+	cluster.Machine = trackingMachine{c.Machine, tracker}
+	if len(cluster.Running()) == 0 { // stopped instances are reported elsewhere
 		return Findings{IsUnknown: true}
 	}
 
-	seen := kind.(renderer.Inspector).Inspect(ctx, cluster)
-	if access.failed.Load() || ctx.Err() != nil {
+	inspection := kind.(renderer.Inspector).Inspect(ctx, cluster)
+	if tracker.failed.Load() || ctx.Err() != nil {
 		return Findings{IsUnknown: true}
 	}
 
-	e := evidence{app: a, class: kind.Type().Class, seen: seen, before: before, now: c.Clock.Now()}
+	e := evidence{app: a, class: kind.Type().Class, inspection: inspection, before: before, now: c.Clock.Now()}
 	if seeder, ok := kind.(renderer.Seeder); ok {
 		e.dataPath = seeder.Source(cluster.App).Path
 	}
-	return e.weigh()
+	return e.findings()
 }
 
-// Confirm is Inspect for a plan, which has no earlier findings. It watches a member that seems broken until that is certain, or no longer true.
+// Confirm is like Inspect, but for a plan, which has no earlier findings. If a member seems broken, Confirm repeats the inspection until the member
+// recovers or confirmTime has passed.
 func (c Checker) Confirm(ctx context.Context, a inventory.App) Findings {
 	found := c.inspectBetweenCrashes(ctx, a, Findings{})
-	suspects := found.broken()
+	suspects := found.brokenMembers()
 	for end := c.Clock.Now().Add(confirmTime); len(suspects) > 0 && c.Clock.Now().Before(end); {
-		if c.Clock.Sleep(ctx, confirmPause) != nil {
+		if c.Clock.Sleep(ctx, confirmInterval) != nil {
 			return Findings{IsUnknown: true}
 		}
 		found = c.inspectBetweenCrashes(ctx, a, found)
-		suspects = slices.DeleteFunc(suspects, func(name string) bool { return !slices.Contains(found.broken(), name) })
+		suspects = slices.DeleteFunc(suspects, func(name string) bool { return !slices.Contains(found.brokenMembers(), name) })
 	}
 
-	for _, name := range found.broken() {
-		if !slices.Contains(suspects, name) { // it has only just failed, and the next plan decides
+	for _, name := range found.brokenMembers() {
+		if !slices.Contains(suspects, name) { // the member has only just failed, so leave the decision to the next plan
 			m := found.Members[name]
 			m.Condition = renderer.CatchingUp
 			found.Members[name] = m
@@ -119,17 +123,19 @@ func (c Checker) Confirm(ctx context.Context, a inventory.App) Findings {
 	return found
 }
 
-// inspectBetweenCrashes tries again if the result is unknown and a member keeps crashing, because no check reaches it between two runs.
+// inspectBetweenCrashes calls Inspect, and retries once if the result is unknown and a member is in a crash loop. No check can reach such a member
+// while it is restarting.
 func (c Checker) inspectBetweenCrashes(ctx context.Context, a inventory.App, before Findings) Findings {
 	found := c.Inspect(ctx, a, before)
 	hasCrashes := slices.ContainsFunc(a.Instances(), func(i *inventory.Instance) bool { return i.Crashing })
-	if found.IsUnknown && hasCrashes && c.Clock.Sleep(ctx, confirmPause) == nil {
+	if found.IsUnknown && hasCrashes && c.Clock.Sleep(ctx, confirmInterval) == nil {
 		return c.Inspect(ctx, a, before)
 	}
 	return found
 }
 
-func (f Findings) broken() (names []string) {
+// brokenMembers returns the names of the members that are broken and past their grace period.
+func (f Findings) brokenMembers() (names []string) {
 	for name, m := range f.Members {
 		if m.Condition == renderer.Broken && !m.IsStarting {
 			names = append(names, name)
@@ -140,17 +146,17 @@ func (f Findings) broken() (names []string) {
 
 // MarkFaults sets the Fault of each instance that an apply should rebuild.
 func (f Findings) MarkFaults(a inventory.App) {
-	for _, name := range f.broken() {
+	for _, name := range f.brokenMembers() {
 		if _, i := a.Find(name); i != nil {
 			i.Fault = &inventory.Fault{KeepsVolumes: !f.Members[name].Expendable}
 		}
 	}
 }
 
-// clusterOf rebuilds what an App type needs to know from the tags of the instances.
+// clusterOf reconstructs the description of the cluster, which the App type needs for an inspection, from the tags of the instances.
 func clusterOf(kind renderer.Renderer, a inventory.App) (c renderer.Cluster) {
 	config := a.First().Config
-	c.App, _ = renderer.ParseBinding(kind.Type(), config[app.KeyBinding]) // an App without upstreams has none
+	c.App, _ = renderer.ParseBinding(kind.Type(), config[app.KeyBinding]) // an App without upstreams has no binding
 	c.App.Name = a.Name
 	c.App.Config = config
 	c.App.Replicas = replicasOf(a)

@@ -11,31 +11,34 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// evidence is an inspection together with what the App type can't know, such as how long each instance has run.
+// This file decides which cluster members count as broken. An apply rebuilds a Broken member, so a member only keeps that condition if rebuilding it
+// is safe and it is not just slow. A Failing member is only reported.
+
+// evidence combines the inspection by the App type with facts that the App type cannot know, such as how long each instance has been running.
 type evidence struct {
-	app      inventory.App
-	class    app.Class
-	dataPath string // the folder with a member's data
-	seen     renderer.Inspection
-	before   Findings
-	now      time.Time
+	app        inventory.App
+	class      app.Class
+	dataPath   string // the folder with a member's data
+	inspection renderer.Inspection
+	before     Findings // result of the previous inspection
+	now        time.Time
 }
 
-// weigh returns the findings. Only a member that is Broken in them, and is not starting, is rebuilt.
-func (e evidence) weigh() Findings {
+// findings evaluates the evidence. A member is only rebuilt if the result marks it as Broken and not as starting.
+func (e evidence) findings() Findings {
 	switch {
-	case e.seen.Outage != nil && slices.ContainsFunc(e.app.Instances(), e.isStarting):
+	case e.inspection.Outage != nil && slices.ContainsFunc(e.app.Instances(), e.isStarting):
 		return Findings{IsUnknown: true}
-	case e.seen.Outage != nil:
-		return Findings{Outage: e.seen.Outage}
-	case len(e.seen.Members) == 0:
+	case e.inspection.Outage != nil:
+		return Findings{Outage: e.inspection.Outage}
+	case len(e.inspection.Members) == 0:
 		return Findings{}
 	}
 
-	found := Findings{Members: map[string]Member{}, Risks: e.seen.Risks, Warnings: e.seen.Warnings}
+	found := Findings{Members: map[string]Member{}, Risks: e.inspection.Risks, Warnings: e.inspection.Warnings}
 	for _, r := range e.app.Replicas {
-		if i := r.Active; i != nil && (i.Running() || i.Crashing) { // an apply only has to start a stopped one
-			m := e.weighMember(i)
+		if i := r.Active; i != nil && (i.Running() || i.Crashing) { // skip stopped instances, which an apply only has to start
+			m := e.evaluateMember(i)
 			found.Members[i.Name] = Member{Member: m, IsStarting: m.Condition != renderer.Healthy && e.isStarting(i)}
 		}
 	}
@@ -51,8 +54,9 @@ var (
 	errNoAddress = errors.New("the instance has no address")
 )
 
-func (e evidence) weighMember(i *inventory.Instance) renderer.Member {
-	m := e.seen.Members[i.Name]
+// evaluateMember returns the state of a member, and corrects the condition that the App type has reported where necessary.
+func (e evidence) evaluateMember(i *inventory.Instance) renderer.Member {
+	m := e.inspection.Members[i.Name]
 	switch {
 	case m.Condition == renderer.Healthy:
 		return m
@@ -62,11 +66,12 @@ func (e evidence) weighMember(i *inventory.Instance) renderer.Member {
 		m.Condition, m.Cause = renderer.Failing, errNoAddress
 	}
 
-	earlier := e.before.Members[i.Name].Progress
+	// Downgrade a Broken member if it is making progress, or if it cannot be rebuilt safely.
+	previousProgress := e.before.Members[i.Name].Progress
 	wouldLoseData := !m.Expendable && !e.hasDataVolume(i)
 	switch {
 	case m.Condition != renderer.Broken:
-	case earlier > 0 && m.Progress > earlier:
+	case previousProgress > 0 && m.Progress > previousProgress:
 		m.Condition = renderer.CatchingUp
 	case wouldLoseData, !e.acceptsNewMember():
 		m.Condition = renderer.Failing
@@ -74,6 +79,7 @@ func (e evidence) weighMember(i *inventory.Instance) renderer.Member {
 	return m
 }
 
+// hasDataVolume reports whether the member's data is on a volume, and so would survive a rebuild.
 func (e evidence) hasDataVolume(i *inventory.Instance) bool {
 	for device := range i.Mounts {
 		if strings.HasPrefix(e.dataPath+"/", strings.TrimSuffix(i.Devices[device]["path"], "/")+"/") {
@@ -83,10 +89,10 @@ func (e evidence) hasDataVolume(i *inventory.Instance) bool {
 	return false
 }
 
-// acceptsNewMember reports whether one member can be replaced. etcd and Galera need all others for that.
+// acceptsNewMember reports whether one member can be replaced. In etcd and Galera, that requires all other members to be healthy.
 func (e evidence) acceptsNewMember() bool {
 	healthy := 0
-	for _, m := range e.seen.Members {
+	for _, m := range e.inspection.Members {
 		if m.Condition == renderer.Healthy {
 			healthy++
 		}

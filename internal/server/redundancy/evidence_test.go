@@ -36,7 +36,7 @@ func deployed(nodes ...string) inventory.App {
 func TestOnlyAMemberThatStaysBrokenIsRebuilt(t *testing.T) {
 	t.Parallel()
 	const suspect = "db-2-g0"
-	set := func(e *evidence, name string, m renderer.Member) { e.seen.Members[name] = m }
+	set := func(e *evidence, name string, m renderer.Member) { e.inspection.Members[name] = m }
 	withoutVolume := func(i *inventory.Instance) { i.Devices["data"]["path"] = "/dat" }
 
 	for name, row := range map[string]struct {
@@ -79,7 +79,7 @@ func TestOnlyAMemberThatStaysBrokenIsRebuilt(t *testing.T) {
 		}, "rebuilt, volumes kept"},
 		"given up after crashes": {func(e *evidence, i *inventory.Instance) {
 			i.Crashing, i.State = true, inventory.Stopped
-			delete(e.seen.Members, suspect)
+			delete(e.inspection.Members, suspect)
 		}, "rebuilt, volumes kept"},
 		"replays": {func(e *evidence, _ *inventory.Instance) {
 			e.before.Members = map[string]Member{suspect: {Member: renderer.Member{Progress: 9}}}
@@ -98,27 +98,27 @@ func TestOnlyAMemberThatStaysBrokenIsRebuilt(t *testing.T) {
 		"a voter beside a missing one": {func(e *evidence, _ *inventory.Instance) {
 			e.class = app.QuorumMember
 			e.app.Replicas["1"].Active = nil
-			delete(e.seen.Members, "db-1-g0")
+			delete(e.inspection.Members, "db-1-g0")
 		}, "failing"},
-		"no leader": {func(e *evidence, _ *inventory.Instance) { e.seen.Outage = errors.New("no leader") }, "outage"},
+		"no leader": {func(e *evidence, _ *inventory.Instance) { e.inspection.Outage = errors.New("no leader") }, "outage"},
 		"no leader, and one has just been stopped": {func(e *evidence, i *inventory.Instance) {
-			e.seen.Outage = errors.New("no leader")
+			e.inspection.Outage = errors.New("no leader")
 			i.LastStart, i.State = noon, inventory.Stopped
 		}, "outage"},
 		"no leader after a power cut": {func(e *evidence, i *inventory.Instance) {
-			e.seen.Outage = errors.New("no leader")
+			e.inspection.Outage = errors.New("no leader")
 			i.LastStart = noon
 		}, "unknown"},
-		"no cluster": {func(e *evidence, _ *inventory.Instance) { e.seen.Members = nil }, "not judged"},
+		"no cluster": {func(e *evidence, _ *inventory.Instance) { e.inspection.Members = nil }, "not judged"},
 	} {
 		e := evidence{app: deployed("m1", "m2", "m3"), class: app.Asymmetric, dataPath: "/data/db", now: noon}
-		e.seen.Members = map[string]renderer.Member{
+		e.inspection.Members = map[string]renderer.Member{
 			"db-0-g0": {Condition: renderer.Healthy}, "db-1-g0": {Condition: renderer.Healthy}, suspect: {Condition: renderer.Broken, Progress: 10},
 		}
 		i := e.app.Replicas["2"].Active
 		row.change(&e, i)
 
-		found := e.weigh()
+		found := e.findings()
 		found.MarkFaults(e.app)
 		if got := describe(found, i); got != row.want {
 			t.Errorf("%s: got %q, want %q", name, got, row.want)

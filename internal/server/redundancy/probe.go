@@ -13,9 +13,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Check is the health check of an instance that can't run it itself. Its JSON is the value of app.KeyCheck, so the names are part of app.Format.
+// Check is the health check of an instance that cannot run the check itself. It is stored as JSON in the tag app.KeyCheck, so its JSON names are part
+// of app.Format.
 type Check struct {
-	Probes      []launcher.Probe `json:"probes,omitempty"` // empty if the instance only has to run
+	Probes      []launcher.Probe `json:"probes,omitempty"` // empty if the instance only has to be running
 	Timeout     time.Duration    `json:"timeout,omitempty"`
 	StartPeriod time.Duration    `json:"start_period,omitempty"`
 }
@@ -35,7 +36,8 @@ func (c Check) Text() string {
 	return string(text)
 }
 
-// Probe runs the health check of an instance that can't check itself, such as one with a system image. The instance must have its addresses.
+// Probe runs the health check from outside, for an instance that cannot check itself, such as an instance of a system image. The addresses of the
+// instance must already have been read.
 func (c Checker) Probe(ctx context.Context, i *inventory.Instance) launcher.Health {
 	check := CheckOf(i.Config)
 	if len(check.Probes) == 0 {
@@ -48,10 +50,10 @@ func (c Checker) Probe(ctx context.Context, i *inventory.Instance) launcher.Heal
 	}
 
 	for _, p := range check.Probes {
-		var ofIncus *incus.Error
+		var incusErr *incus.Error
 		switch err := healthOf(p).Probe(ctx, c.Look, targetOf(i)); {
 		case err == nil:
-		case errors.Is(err, renderer.ErrUnreachable), errors.As(err, &ofIncus) && !errors.Is(err, incus.ErrCommandNotFound):
+		case errors.Is(err, renderer.ErrUnreachable), errors.As(err, &incusErr) && !errors.Is(err, incus.ErrCommandNotFound):
 			return launcher.Health{Status: launcher.Unknown}
 		case c.Clock.Now().Sub(i.LastStart) < max(check.StartPeriod, StartTime):
 			return launcher.Health{Status: launcher.Starting}
@@ -62,6 +64,7 @@ func (c Checker) Probe(ctx context.Context, i *inventory.Instance) launcher.Heal
 	return launcher.Health{Status: launcher.Healthy}
 }
 
+// healthOf converts a stored probe into a health check that can be run from outside the instance.
 func healthOf(p launcher.Probe) renderer.Health {
 	switch {
 	case p.Get != nil:

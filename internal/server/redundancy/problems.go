@@ -1,7 +1,7 @@
-// Package redundancy judges an App between two applies: whether it has all its replicas, and whether its cluster would survive the next fault.
-// The plan, `homelabops status` and the monitor all use this verdict, so they agree.
+// Package redundancy checks a deployed App between applies: whether it has all its replicas, and whether its cluster (such as PostgreSQL, etcd or
+// Galera) would survive the next failure. The plan, `homelabops status` and the monitor all use this package, so that they agree.
 //
-// A Checker asks the instances, and Evaluate turns the answers into problems without I/O.
+// A Checker queries the instances and returns Findings. Evaluate turns those into a list of problems, without any I/O.
 package redundancy
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Kind is the kind of a Problem. The monitor stores these texts.
+// Kind classifies a Problem. The monitor stores these values.
 type Kind string
 
 // The kinds of problems.
@@ -25,18 +25,19 @@ const (
 	Outage   Kind = "outage"   // the cluster as a whole fails its health check
 	Failing  Kind = "member"   // a member doesn't work
 	Behind   Kind = "behind"   // a member is catching up, which is a problem only if it lasts
-	AtRisk   Kind = "risk"     // see renderer.Inspection.Risks
+	AtRisk   Kind = "risk"     // the cluster works, but is in danger; see renderer.Inspection.Risks
 	Missing  Kind = "missing"  // a replica has no instance
 	Outdated Kind = "outdated" // a replica has missed an update
-	Crowded  Kind = "crowded"  // one node has most members
+	Crowded  Kind = "crowded"  // more than half of the members are on one node
 )
 
 // Problem is one way in which an App has lost its redundancy.
 type Problem struct {
 	Kind     Kind
-	Subject  string // identifies the problem over time
-	Instance string // empty if it is about no single instance
-	// Text and Advice are sentences without the final period. They have no output of programs, so that the monitor can send them out.
+	Subject  string // a stable key that identifies the problem across checks
+	Instance string // empty if the problem is not about a single instance
+	// Text and Advice are sentences without the final period. They never contain program output, so the monitor can safely send them in
+	// notifications.
 	Text, Advice string
 	Cause        error // the error of the failed check; may be nil
 }
@@ -49,35 +50,37 @@ func (p Problem) Brief() string {
 	return p.Text + ". " + p.Advice
 }
 
-// causeLimit is the length to which a cause is cut, in characters.
-const causeLimit = 400
+// maxCauseLength is the length to which a cause is truncated, in characters.
+const maxCauseLength = 400
 
 // String returns the problem with its cause, in one line.
 func (p Problem) String() string {
 	if p.Cause != nil {
 		cause := strings.Join(strings.Fields(strings.ReplaceAll(mask.Plain(p.Cause.Error()), "\n", "; ")), " ")
-		p.Text += fmt.Sprintf(": %.*s", causeLimit, strings.TrimSuffix(cause, "."))
+		p.Text += fmt.Sprintf(": %.*s", maxCauseLength, strings.TrimSuffix(cause, "."))
 	}
 	return p.Brief()
 }
 
-// Evaluate returns the problems of an App, which must have its nodes. found is the zero value if the App's instances form no cluster.
+// Evaluate returns the problems of an App. a.Nodes must be set. found is the zero value if the App's instances do not form a cluster. An App that is
+// stopped on purpose, or is still being created, has no problems.
 func Evaluate(a inventory.App, found Findings) []Problem {
 	if a.Halted() || a.Unfinished() {
 		return nil
 	}
 
 	layout := a.Layout()
-	return slices.Concat(missing(a, layout), outdated(a, layout), crowded(a, layout), ofCluster(a, found))
+	return slices.Concat(missingReplicas(a, layout), outdatedReplicas(a, layout), crowdedNode(a, layout), clusterProblems(a, found))
 }
 
 const runApply = "Run `terraform apply`"
 
-func missing(a inventory.App, layout app.Layout) (problems []Problem) {
+// missingReplicas reports the replicas that should exist according to the App's layout, but have no instance.
+func missingReplicas(a inventory.App, layout app.Layout) (problems []Problem) {
 	nodes := slices.Collect(maps.Keys(a.Nodes))
 	for _, name := range a.Hidden {
 		if known, _ := a.Find(name); known == "" && app.MayBeInstance(a.Name, name, nodes) {
-			return nil // an offline node may have them
+			return nil // the missing instances may be on an offline node
 		}
 	}
 
@@ -91,7 +94,8 @@ func missing(a inventory.App, layout app.Layout) (problems []Problem) {
 	return problems
 }
 
-func outdated(a inventory.App, layout app.Layout) (problems []Problem) {
+// outdatedReplicas reports the replicas that have missed an update of their own App or of an upstream (an App that they depend on).
+func outdatedReplicas(a inventory.App, layout app.Layout) (problems []Problem) {
 	for _, key := range a.Keys() {
 		r := a.Replicas[key]
 		if r.Active == nil || r.Offline != "" {
@@ -117,9 +121,10 @@ func outdated(a inventory.App, layout app.Layout) (problems []Problem) {
 	return problems
 }
 
-// replacedUpstream returns an App of which an instance uses a replica that has been replaced since; empty for none.
+// replacedUpstream returns the name of an upstream App if the instance still refers to an instance of that App which has since been replaced.
+// Otherwise it returns "".
 func replacedUpstream(project inventory.Project, i *inventory.Instance) string {
-	upstreams, _ := inventory.UpstreamsOf(i.Config) // a plan reports a tag that can't be read
+	upstreams, _ := inventory.UpstreamsOf(i.Config) // if the tag is invalid, the plan reports that
 	for _, name := range slices.Sorted(maps.Keys(upstreams)) {
 		u := upstreams[name]
 		for _, used := range u.Replicas {
@@ -133,8 +138,9 @@ func replacedUpstream(project inventory.Project, i *inventory.Instance) string {
 	return ""
 }
 
-// crowded leaves out an App that the user has confined to one node, or has pinned to several.
-func crowded(a inventory.App, layout app.Layout) []Problem {
+// crowdedNode reports a cluster that has more than half of its members on one node. It skips Apps that can only run on one node, and Apps whose
+// replicas the user has pinned to nodes.
+func crowdedNode(a inventory.App, layout app.Layout) []Problem {
 	counts := map[string]int{}
 	for node := range a.Nodes {
 		if layout.Group == "" || slices.Contains(a.Groups[node], layout.Group) {
@@ -164,7 +170,8 @@ func crowded(a inventory.App, layout app.Layout) []Problem {
 	return []Problem{{Kind: Crowded, Subject: "placement of " + a.Name, Text: text, Advice: advice}}
 }
 
-func ofCluster(a inventory.App, found Findings) (problems []Problem) {
+// clusterProblems converts the findings of a Checker into problems.
+func clusterProblems(a inventory.App, found Findings) (problems []Problem) {
 	if found.Outage != nil {
 		text := fmt.Sprintf("the cluster %s is not healthy", a.Name)
 		advice := "See " + app.Manual + "guides/operate-site.md#if-a-cluster-is-down"
