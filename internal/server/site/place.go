@@ -10,7 +10,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Candidates returns the nodes that may get an instance of a cluster group, or of any group if group is empty.
+// This file chooses the cluster node of each replica. A plan has one task (plan.Task) per replica, in which Current is the existing instance and
+// Candidate is a new instance that has already been created but is not promoted yet.
+
+// Candidates returns the nodes in a cluster group that the project is allowed to use. An empty group means all nodes.
 func (s Site) Candidates(group string) []fleet.Node {
 	nodes := s.Nodes
 	if group != "" {
@@ -19,11 +22,12 @@ func (s Site) Candidates(group string) []fleet.Node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n fleet.Node) bool { return s.Rules.CheckNode(n.Name, n.Groups) != nil })
 }
 
-func (s Site) usable(group, node string) bool {
+// isUsable reports whether a node is online and is among the Candidates of the group.
+func (s Site) isUsable(group, node string) bool {
 	return slices.ContainsFunc(s.Candidates(group), func(n fleet.Node) bool { return n.Name == node && n.Online() })
 }
 
-// NodeOf returns the node of a replica's instance after a task; empty if Place has to choose it.
+// NodeOf returns the node on which a replica will run after a task, or "" if Place has to choose the node.
 func (s Site) NodeOf(t plan.Task) string {
 	switch {
 	case s.Mode != fleet.Cluster:
@@ -36,58 +40,63 @@ func (s Site) NodeOf(t plan.Task) string {
 	return t.Replica.Node
 }
 
-func (s Site) unplaced(t plan.Task) bool {
+// needsPlacement reports whether a task creates an instance whose node is not determined yet.
+func (s Site) needsPlacement(t plan.Task) bool {
 	return s.Mode == fleet.Cluster && t.Creates() && t.Candidate == nil && t.Replica.Node == ""
 }
 
-func (s Site) stays(group string, t plan.Task) bool {
-	return t.Current != nil && !t.Leaves && s.usable(group, t.Current.Node)
+// staysOnNode reports whether the new instance of a replica can run on the node of its current instance.
+func (s Site) staysOnNode(group string, t plan.Task) bool {
+	return t.Current != nil && !t.Leaves && s.isUsable(group, t.Current.Node)
 }
 
-// FollowsData reports whether Place needs to know which node has the data of a task's replica. A new instance must run on that node. Only
-// a recreate update copies data to another node.
+// FollowsData reports whether a task's new instance must run on the node that has the replica's data, in which case Place needs to know that node.
+// The exception is a recreate update (class app.ExclusiveHolder), which can copy the data to another node.
 func (s Site) FollowsData(group string, p plan.Plan, t plan.Task) bool {
-	return s.unplaced(t) && !s.stays(group, t) && (t.Current == nil || p.Class != app.ExclusiveHolder)
+	return s.needsPlacement(t) && !s.staysOnNode(group, t) && (t.Current == nil || p.Class != app.ExclusiveHolder)
 }
 
-// Place returns the node of each replica, by replica key. An existing replica stays on its node if possible. Other replicas go to the node
-// that has their data, or else to the node of the cluster group with the fewest instances of the App. dataNodes has the nodes with local
-// volumes of the replicas for which FollowsData is true.
+// Place returns the node of each replica, keyed by replica key. An existing replica stays on its node if possible. Other replicas go to the node that
+// has their data, or else to the node in the cluster group with the fewest instances of the App.
+//
+// For the replicas for which FollowsData is true, dataNodes maps the replica key to the node that has its local volumes.
 func (s Site) Place(group string, p plan.Plan, dataNodes map[string]string) (map[string]string, error) {
-	taken := map[string]int{}
+	instanceCounts := map[string]int{}
 	for _, t := range p.Tasks {
 		if t.Current != nil && t.Action != plan.Remove {
-			taken[t.Current.Node]++
+			instanceCounts[t.Current.Node]++
 		} else if t.Candidate != nil {
-			taken[t.Candidate.Node]++
+			instanceCounts[t.Candidate.Node]++
 		}
 	}
+
 	nodes := map[string]string{}
 	for _, t := range p.Tasks {
-		switch key, data := t.Replica.Key, dataNodes[t.Replica.Key]; {
-		case !s.unplaced(t):
+		switch key, dataNode := t.Replica.Key, dataNodes[t.Replica.Key]; {
+		case !s.needsPlacement(t):
 			nodes[key] = s.NodeOf(t)
-		case s.stays(group, t):
+		case s.staysOnNode(group, t):
 			nodes[key] = t.Current.Node
-		case data != "" && !s.usable(group, data):
+		case dataNode != "" && !s.isUsable(group, dataNode):
 			return nil, fmt.Errorf("the data of replica %q is in a local volume on node %s, which is offline or not in the App's cluster group. "+
-				"Bring the node back, or add it to the group", key, data)
+				"Bring the node back, or add it to the group", key, dataNode)
 		default:
-			nodes[key] = cmp.Or(data, s.spread(group, t, taken))
+			nodes[key] = cmp.Or(dataNode, s.leastUsedNode(group, t, instanceCounts))
 			if nodes[key] == "" {
 				return nil, fmt.Errorf("no node for replica %q is online", key)
 			}
-			taken[nodes[key]]++
+			instanceCounts[nodes[key]]++
 		}
 	}
 	return nodes, nil
 }
 
-// spread returns the node for a new instance. That is a drained one only if a new replica has no other.
-func (s Site) spread(group string, t plan.Task, taken map[string]int) string {
-	open := slices.DeleteFunc(s.Candidates(group), func(n fleet.Node) bool { return slices.Contains(s.Drained, n.Name) })
-	if node := fleet.Spread(open, taken); node != "" || t.Leaves {
+// leastUsedNode returns the online node with the fewest instances of the App, or "" if there is none. It only picks a drained node if no other node
+// is available, and never for a replica that has to leave its node.
+func (s Site) leastUsedNode(group string, t plan.Task, instanceCounts map[string]int) string {
+	undrained := slices.DeleteFunc(s.Candidates(group), func(n fleet.Node) bool { return slices.Contains(s.Drained, n.Name) })
+	if node := fleet.Spread(undrained, instanceCounts); node != "" || t.Leaves {
 		return node
 	}
-	return fleet.Spread(s.Candidates(group), taken)
+	return fleet.Spread(s.Candidates(group), instanceCounts)
 }

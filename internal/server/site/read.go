@@ -27,19 +27,23 @@ type Incus interface {
 	GetNetwork(ctx context.Context, name string) (*incus.Network, error)
 }
 
-// Read reads the parts of an App's site that a plan needs.
-func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, seen inventory.App) (Site, error) {
+// Read reads the environment of an App from the server. It only reads the parts that the plan p needs.
+func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, current inventory.App) (Site, error) {
 	s, err := readServer(ctx, server)
 	if err != nil {
 		return Site{}, err
 	}
 	s.Drained = want.Drained
+
 	a := want.App
-	creates, boots := p.Has(plan.Create, plan.Replace), p.Has(plan.Create, plan.Replace, plan.Update, plan.Start)
-	s.Attaches, s.KnownPools = creates || want.Endpoint != nil || len(a.Volumes)+len(a.Ports) > 0, seen.MountedPools()
-	if !boots && !s.Attaches {
+	creates := p.Has(plan.Create, plan.Replace)
+	needsBootKeys := p.Has(plan.Create, plan.Replace, plan.Update, plan.Start)
+	s.Attaches = creates || want.Endpoint != nil || len(a.Volumes)+len(a.Ports) > 0
+	s.KnownPools = current.MountedPools()
+	if !needsBootKeys && !s.Attaches {
 		return s, nil
 	}
+
 	profiles, missing, err := readProfiles(ctx, server, a.Profiles)
 	if err != nil {
 		return Site{}, err
@@ -56,18 +60,21 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, see
 			return Site{}, err
 		}
 	}
-	stopTimeout := boots && a.Lifecycle.StopTimeout != 0
-	if stopTimeout || ((creates || len(a.Ports) > 0) && len(s.Missing) == 0) {
+
+	setsStopTimeout := needsBootKeys && a.Lifecycle.StopTimeout != 0
+	needsRules := setsStopTimeout || ((creates || len(a.Ports) > 0) && len(s.Missing) == 0)
+	if needsRules {
 		read, err := server.GetProject(ctx, s.Project)
 		if err != nil {
 			return Site{}, fmt.Errorf("could not read project %s: %w", s.Project, err)
 		}
 		s.Rules = project.Rules(*read)
 	}
-	if boots {
+
+	if needsBootKeys {
 		s.Boot = boot.Defaults{
 			Restarts:        s.Server.HasExtension("instance_auto_restart"),
-			ShutdownTimeout: stopTimeout && (!s.Rules.Restricted() || s.Rules.Config[project.LowLevelKey(a.VM)] == "allow"),
+			ShutdownTimeout: setsStopTimeout && (!s.Rules.Restricted() || s.Rules.Config[project.LowLevelKey(a.VM)] == "allow"),
 			Profiles:        map[string]string{},
 		}
 		for _, profile := range profiles { // later profiles override earlier ones
@@ -105,6 +112,7 @@ func readServer(ctx context.Context, server Incus) (Site, error) {
 	return s, nil
 }
 
+// readProfiles returns the named profiles that exist, and an error in missing for each profile that does not.
 func readProfiles(ctx context.Context, server Incus, names []string) (found []incus.Profile, missing []error, err error) {
 	for _, name := range names {
 		switch profile, _, err := server.GetProfile(ctx, name); {
@@ -119,14 +127,14 @@ func readProfiles(ctx context.Context, server Incus, names []string) (found []in
 	return found, missing, nil
 }
 
-// MissingNetwork is the error in Site.Missing for the network with this name.
+// MissingNetwork is the error in Site.Missing for a network that does not exist. Its value is the network's name.
 type MissingNetwork string
 
 func (name MissingNetwork) Error() string {
 	return fmt.Sprintf("network %q does not exist", string(name))
 }
 
-// readNetworkAndPools finds the network and the storage pools of the instances.
+// readNetworkAndPools determines the network and the storage pools of the instances. The App's own arguments override its profiles.
 func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer.App) (err error) {
 	for _, profile := range s.Profiles { // later profiles override earlier ones
 		for _, device := range profile.Devices {
@@ -136,6 +144,7 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 		}
 		s.Network = cmp.Or(inventory.ManagedNetwork(profile.Devices), s.Network)
 	}
+
 	if a.Network != "" {
 		s.Network = a.Network
 		network, err := server.GetNetwork(ctx, a.Network)
@@ -146,6 +155,7 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 			return err
 		}
 	}
+
 	if a.StoragePool != "" {
 		s.DefaultPool = a.StoragePool
 		if _, err := server.GetStoragePool(ctx, a.StoragePool); errors.Is(err, incus.ErrNotFound) {
@@ -154,6 +164,7 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 			return err
 		}
 	}
+
 	s.KnownPools = append(s.KnownPools, s.DefaultPool)
 	for _, v := range a.Volumes {
 		s.KnownPools = append(s.KnownPools, v.Pool)

@@ -1,5 +1,5 @@
-// Package site describes where an App runs: the server and its nodes, the project, and the profiles, network and pools of the App. It also
-// chooses the nodes of new instances.
+// Package site describes the environment that an App is deployed to: the Incus server and its nodes, the project, and the App's profiles, network and
+// storage pools. It also chooses the nodes for new instances.
 package site
 
 import (
@@ -13,44 +13,45 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/project"
 )
 
-// Site is where an App runs. It is complete when Read returns it, and never changes. Parts that the plan doesn't need are zero.
+// Site is the environment that an App is deployed to. It does not change after Read returns it. To save requests, Read leaves the fields that the
+// plan does not need at their zero values.
 type Site struct {
 	fleet.Fleet
 	Server        *incus.Server
 	Node          string   // name of a standalone server; empty for a cluster
-	Version       string   // of Incus
-	Architectures []string // of all nodes; first those of the node that answers
-	Drained       []string // see plan.DesiredState
+	Version       string   // Incus version
+	Architectures []string // architectures of all nodes, starting with those of the node that serves the API requests
+	Drained       []string // nodes that replicas must leave; see plan.DesiredState
 
 	StartsOnCreate      bool // the server can create and start an instance in one request
 	RunsContainerImages bool
 	ProtectsStart       bool // the server supports security.protection.start
 
 	Project string
-	Rules   project.Rules // read if the plan creates instances, or applies a stop timeout
+	Rules   project.Rules // read if the plan creates instances or applies a stop timeout, or the App has ports
 	Boot    boot.Defaults // read if the plan creates, updates or starts instances
 
-	// Attaches reports whether the plan creates instances, or the App has an endpoint or volumes. Only then are the next fields read.
+	// Attaches is set if the plan creates instances, or the App has an endpoint, volumes or ports. The following fields are only read in that case.
 	Attaches    bool
-	Profiles    []incus.Profile // those that exist, in the App's order
-	Network     string          // managed network of the instances; empty for none
-	Attached    *incus.Network  // the network named Network; read if the App names it or has an endpoint
-	DefaultPool string          // for volumes without a configured pool
+	Profiles    []incus.Profile // the App's profiles that exist, in the configured order
+	Network     string          // managed network of the instances; empty if there is none
+	Attached    *incus.Network  // details of Network; read if the App names a network or has an endpoint
+	DefaultPool string          // pool for volumes that do not name one
 	Pools       []fleet.Pool    // read if the App has volumes
-	// Missing has an error for each profile, network or pool that the App names and the server lacks. If there is one, Pools and Rules
+	// Missing holds an error for each profile, network or pool that the App names but the server does not have. If it is not empty, Pools and Rules
 	// may not have been read.
 	Missing []error
 
 	KnownPools []string // pools to search if the client isn't allowed to list all pools
 }
 
-// AtLeast reports whether the server has the given release of Incus, or a later one.
+// AtLeast reports whether the server runs the given release of Incus, or a later one.
 func (s Site) AtLeast(major, minor int64) bool {
 	v, err := version.Parse(s.Version)
 	return err == nil && (v.Number(0) > major || (v.Number(0) == major && v.Number(1) >= minor))
 }
 
-// Architecture returns that of the node that answers; empty if the server doesn't tell.
+// Architecture returns the architecture of the node that serves the API requests, or "" if the server does not report it.
 func (s Site) Architecture() string {
 	if len(s.Architectures) == 0 {
 		return ""
