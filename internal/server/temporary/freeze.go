@@ -15,11 +15,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
+// This file makes sure that frozen instances are thawed even if the process that froze them is killed. Before a freeze, that process writes a record
+// with a deadline into a tag of a backup agent's instance. The agent keeps running on the server, and thaws the instances at the deadline.
+
 const (
-	// freezePrefix and an owner are the key of a Freeze.
+	// freezePrefix, followed by the owner's name, is the key of the tag that holds a Freeze.
 	freezePrefix = app.TagPrefix + "freeze."
-	// formerKey is where the agent of b3915cf7 has the comma-separated instances of its own freeze.
-	formerKey = app.TagPrefix + "freezes"
+	// legacyFreezeKey is the tag in which an agent of release b3915cf7 lists the instances that it has frozen, separated by commas.
+	legacyFreezeKey = app.TagPrefix + "freezes"
 )
 
 // The values of Freeze.Purpose.
@@ -28,15 +31,15 @@ const (
 	ForRehearsal = "rehearsal"
 )
 
-// Freeze is the record of a pause. It is a tag of the agent that ends the pause if nothing else does. Its JSON names are part of app.Format.
+// Freeze is the record of a set of frozen instances. Its JSON names are part of app.Format.
 type Freeze struct {
 	Owner     string    `json:"owner"`
 	Purpose   string    `json:"purpose"`
 	Instances []string  `json:"instances"`
-	Deadline  time.Time `json:"deadline"` // zero for the agent of b3915cf7
+	Deadline  time.Time `json:"deadline"` // zero if the record comes from legacyFreezeKey
 }
 
-// FreezesOn returns the freezes that an agent has to end, by their keys.
+// FreezesOn returns the freezes that are recorded on an agent, keyed by the name of their tag.
 func FreezesOn(agent incus.Instance) map[string]Freeze {
 	all := map[string]Freeze{}
 	for key, text := range agent.Config {
@@ -45,13 +48,13 @@ func FreezesOn(agent incus.Instance) map[string]Freeze {
 			all[key] = f
 		}
 	}
-	if names := agent.Config[formerKey]; names != "" {
-		all[formerKey] = Freeze{Purpose: ForBackup, Instances: strings.Split(names, ",")}
+	if names := agent.Config[legacyFreezeKey]; names != "" {
+		all[legacyFreezeKey] = Freeze{Purpose: ForBackup, Instances: strings.Split(names, ",")}
 	}
 	return all
 }
 
-// FreezeOf returns the freeze of an instance that an agent has to end. It reports false if there is none.
+// FreezeOf returns the freeze on an agent that includes the named instance. It reports false if there is none.
 func FreezeOf(agent incus.Instance, name string) (Freeze, bool) {
 	for _, f := range FreezesOn(agent) {
 		if slices.Contains(f.Instances, name) {
@@ -61,7 +64,7 @@ func FreezeOf(agent incus.Instance, name string) (Freeze, bool) {
 	return Freeze{}, false
 }
 
-// Thawer returns a running agent that ends a freeze at its deadline. It reports false if the project has none.
+// Thawer returns a running agent that can thaw instances at a deadline. It reports false if the project has none.
 func Thawer(project inventory.Project) (incus.Instance, bool) {
 	agents := project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyThaws] != "" && raw.Running() })
 	if len(agents) == 0 {
@@ -70,30 +73,30 @@ func Thawer(project inventory.Project) (incus.Instance, bool) {
 	return agents[0], true
 }
 
-// FreezeRecord writes a Freeze on an agent. It is a restore.PauseRecord.
+// FreezeRecord writes and removes the record of a Freeze on an agent. It implements restore.PauseRecord.
 type FreezeRecord struct {
 	Instances      *instance.Client
 	Agent          incus.Instance
 	Owner, Purpose string
 }
 
-// writeMargin is the time for writing the record. The agent must not end it before the freeze has begun.
+// writeMargin extends the deadline by the time needed to write the record, so that the record does not expire before the freeze has begun.
 const writeMargin = 5 * time.Second
 
 // Write implements restore.PauseRecord.
 func (r FreezeRecord) Write(ctx context.Context, instances []string, limit time.Duration) error {
 	f := Freeze{Owner: r.Owner, Purpose: r.Purpose, Instances: instances, Deadline: r.Instances.Clock.Now().Add(writeMargin + limit)}
-	text, _ := json.Marshal(f) // can't fail for strings and a time of these days
-	return tag(ctx, r.Instances, r.Agent, freezePrefix+r.Owner, string(text))
+	text, _ := json.Marshal(f) // can't fail for strings and a current time
+	return setTag(ctx, r.Instances, r.Agent, freezePrefix+r.Owner, string(text))
 }
 
 // Remove implements restore.PauseRecord.
 func (r FreezeRecord) Remove(ctx context.Context) error {
-	_, err := retry.Gone(tag(ctx, r.Instances, r.Agent, freezePrefix+r.Owner, "")) // another apply may have replaced the agent
+	_, err := retry.Gone(setTag(ctx, r.Instances, r.Agent, freezePrefix+r.Owner, "")) // another apply may have replaced the agent
 	return err
 }
 
-// Thaw ends those freezes on an agent that match.
+// Thaw thaws the instances of each freeze on an agent for which matches returns true, and removes its record.
 func Thaw(ctx context.Context, instances *instance.Client, agent incus.Instance, matches func(Freeze) bool) error {
 	var errs []error
 	for key, f := range FreezesOn(agent) {
@@ -102,14 +105,15 @@ func Thaw(ctx context.Context, instances *instance.Client, agent incus.Instance,
 		}
 		err := instances.Thaw(ctx, f.Instances)
 		if err == nil {
-			err = tag(ctx, instances, agent, key, "")
+			err = setTag(ctx, instances, agent, key, "")
 		}
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
-func tag(ctx context.Context, instances *instance.Client, agent incus.Instance, key, value string) error {
+// setTag sets a tag on an agent, and retries after temporary errors. An empty value removes the tag.
+func setTag(ctx context.Context, instances *instance.Client, agent incus.Instance, key, value string) error {
 	return retry.WhileTemporary(ctx, instances.Clock, func() error {
 		return instances.Tag(ctx, agent.Name, agent.Description, map[string]string{key: value})
 	})

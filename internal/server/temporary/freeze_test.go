@@ -30,7 +30,7 @@ func TestOnlyMatchingFreezesEnd(t *testing.T) {
 	}{
 		{"that of a backup", freezePrefix + "shop", `{"purpose":"backup","instances":["shop-db"]}`, true},
 		{"that of a rehearsal", freezePrefix + "shop", `{"purpose":"rehearsal","instances":["shop-db"]}`, false},
-		{"that of an earlier agent", formerKey, "shop-web,shop-db", true},
+		{"that of an earlier agent", legacyFreezeKey, "shop-web,shop-db", true},
 		{"another tag", "user.note", `{"purpose":"backup","instances":["shop-db"]}`, false},
 	} {
 		server := incustest.New()

@@ -1,8 +1,10 @@
-// Package temporary knows all that an apply or a backup makes only for a while, and has the one sweeper that ends it.
+// Package temporary tracks the things that an apply or a backup creates only for a while, and cleans them up after an interruption (see Sweeper).
+// Each of them belongs to an owner, such as an App or a stack. They are sandboxes (isolated copies of a workload, for example for rehearsing an
+// update), toolboxes (helper containers without an image), partially filled volumes, and freezes of instances.
 //
-// A thing is recorded before it exists, or in the same request. The name of an instance, a volume or a network is its record: it says whose
-// it is and what it is for, and it is overdue when nothing has that owner's lock. A freeze has no name and can't wait that long, so it has a
-// record with a deadline.
+// Everything is recorded before it exists, or in the same request. For an instance, a volume or a network, the name is the record: it identifies the
+// owner and the purpose, and the object is a leftover if nobody holds that owner's lock. A freeze has no name and must end sooner, so it gets an
+// explicit record with a deadline.
 package temporary
 
 import (
@@ -16,26 +18,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// SandboxName returns the name of an owner's sandbox. No user would choose it. The names of its instances and volumes begin with it.
+// SandboxName returns the name of an owner's sandbox, which is also the prefix of the names of its instances and volumes. It contains a hash, so that
+// it does not collide with a name that a user has chosen.
 func SandboxName(owner string) string {
 	return fmt.Sprintf("sandbox-%.4x", sha256.Sum256([]byte(owner)))
 }
 
-// SandboxNetwork returns the network of an owner's sandbox. Its ACL is created first and deleted last, so one request finds what is left.
+// SandboxNetwork returns the network of an owner's sandbox. The network's ACL is created first and deleted last, so a single request for the ACL
+// shows whether anything is left of the sandbox.
 func SandboxNetwork(project, owner string) network.Network {
 	return network.Network{Project: cmp.Or(project, "default"), Owner: SandboxName(owner), Bridge: network.Bridge{Generation: 1}}
 }
 
-// ToolboxName returns the name of an owner's toolbox.
+// ToolboxName returns the name of an owner's helper container; see Toolbox.
 func ToolboxName(owner string) string { return "homelab-ops-toolbox-" + owner }
 
-// IsInstanceOf reports whether an instance is a temporary one of an owner.
+// IsInstanceOf reports whether name is a temporary instance of an owner.
 func IsInstanceOf(owner, name string) bool {
 	sandbox := SandboxName(owner)
 	return strings.HasPrefix(name, sandbox) || name == ToolboxName(owner) || name == ToolboxName(sandbox)
 }
 
-// IsVolumeOf reports whether a volume is a temporary one of an owner. A complete import is not: its source may be gone.
+// IsVolumeOf reports whether name is a temporary volume of an owner. A completely imported volume does not count as temporary, because its source may
+// no longer exist.
 func IsVolumeOf(owner, name string) bool {
 	sandbox := SandboxName(owner)
 	return strings.HasPrefix(name, sandbox) || volume.IsPartialOf(owner, name) || volume.IsPartialOf(sandbox, name)
@@ -43,5 +48,5 @@ func IsVolumeOf(owner, name string) bool {
 
 var anyInstance = regexp.MustCompile(`^(sandbox-[0-9a-f]{8}|` + ToolboxName("") + `)`)
 
-// IsInstance is IsInstanceOf for any owner.
+// IsInstance reports whether name is a temporary instance of any owner.
 func IsInstance(name string) bool { return anyInstance.MatchString(name) }

@@ -12,15 +12,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Sweeper ends what is temporary.
+// Sweeper deletes temporary instances, volumes and networks, and thaws instances that were left frozen.
 type Sweeper struct {
-	Points *restore.Store
-	// Networks is nil for an agent, which may not change networks. It leaves the bridge of a sandbox to the next apply.
+	Points *restore.Store // also provides the clients for instances and volumes
+	// Networks is nil in an agent, which is not allowed to change networks. The bridge of a sandbox is then left for the next apply to delete.
 	Networks     network.Incus
 	LockNetworks network.Lock
 }
 
-// Sweep ends all that is temporary of an owner. The caller must have the owner's lock.
+// Sweep cleans up everything temporary that belongs to an owner. The caller must hold the owner's lock.
 func (s Sweeper) Sweep(ctx context.Context, owner string) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
@@ -32,19 +32,21 @@ func (s Sweeper) Sweep(ctx context.Context, owner string) error {
 		if err := s.sweepInstances(ctx, project, owner); err != nil {
 			return err
 		}
+
 		s.Points.Volumes.KnownPools = append(project.Pools(), s.Points.Volumes.KnownPools...)
 		if err := s.Points.Volumes.DiscardNamed(ctx, func(name string) bool { return IsVolumeOf(owner, name) }); err != nil {
 			return err
 		}
+
 		if !s.HasSandbox(ctx, owner) {
 			return nil
 		}
-		s.deleteMoment(ctx, owner)
-		return s.networkOf(owner).Connect(ctx, s.Networks, s.LockNetworks, nil, true)
+		s.deleteSandboxSnapshots(ctx, owner)
+		return s.networkOf(owner).Connect(ctx, s.Networks, s.LockNetworks, nil, true) // an empty, final layout deletes the network
 	})
 }
 
-// SweepInstances is the part of Sweep that is about instances.
+// SweepInstances is like Sweep, but only thaws instances and deletes temporary instances.
 func (s Sweeper) SweepInstances(ctx context.Context, owner string) error {
 	return retry.WhileTemporary(ctx, s.Points.Instances.Clock, func() error {
 		project, err := inventory.ReadProject(ctx, s.Points.Reader.Incus, inventory.NoStates)
@@ -56,7 +58,7 @@ func (s Sweeper) SweepInstances(ctx context.Context, owner string) error {
 }
 
 func (s Sweeper) sweepInstances(ctx context.Context, project inventory.Project, owner string) (err error) {
-	for _, raw := range project.Instances { // first, because the application waits
+	for _, raw := range project.Instances { // thaw first, because a frozen application is not serving
 		err = errors.Join(err, Thaw(ctx, s.Points.Instances, raw, func(f Freeze) bool { return f.Owner == owner }))
 	}
 	for _, raw := range project.Where(func(raw incus.Instance) bool { return IsInstanceOf(owner, raw.Name) }) {
@@ -65,8 +67,9 @@ func (s Sweeper) sweepInstances(ctx context.Context, project inventory.Project, 
 	return err
 }
 
-// deleteMoment deletes the snapshots from which a rehearsal clones. If that fails, as on an offline node, the next pruning deletes them.
-func (s Sweeper) deleteMoment(ctx context.Context, owner string) {
+// deleteSandboxSnapshots deletes the snapshots from which the volumes of a sandbox were cloned. It ignores errors, for example from an offline node,
+// because the next pruning of restore points deletes the snapshots too.
+func (s Sweeper) deleteSandboxSnapshots(ctx context.Context, owner string) {
 	managed, err := s.Points.Volumes.Where(ctx, nil, incus.AllNames, func(v volume.Stored) bool { return v.Identity().Holder() != "" })
 	if err == nil {
 		_ = s.Points.DeleteMoment(ctx, restore.Moment{Live: restore.Live{Volumes: managed}, Purpose: SandboxName(owner)})

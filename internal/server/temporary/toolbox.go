@@ -5,8 +5,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Toolbox returns the request for a container without an image or a network. config and devices come from an instance that the project allows.
-// It takes their root disk, and what a project may require.
+// Toolbox returns the request to create a helper container without an image or a network. config and devices must come from an instance that the
+// project allows. The helper container copies that instance's root disk, and the limits and ID map settings that a project may require.
 func Toolbox(name, owner string, config map[string]string, devices map[string]map[string]string) incus.InstancesPost {
 	post := incus.InstancesPost{Name: name, Type: "container", Source: incus.InstanceSource{Type: "none"}}
 	post.Description = "temporary container of " + owner
