@@ -5,27 +5,30 @@ import (
 	"strings"
 )
 
-// adoptedPath is where an instance has the folders that its volumes have taken the place of. Only through an instance can a plan see them.
+// A volume "adopts" a folder of the server when it replaces that folder in a mount and starts with a copy of its files. The old folder stays mounted
+// in the instance, read-only, so that a plan can check whether something still writes to it.
+
+// adoptedPath is the directory below which an instance mounts the adopted folders. A plan can read the server's folders only through an instance.
 const adoptedPath = "/.adopted"
 
-// AdoptedPath returns where an instance has the folder of the volume with a name in Incus.
+// AdoptedPath returns the path at which an instance mounts the folder that a volume has adopted. volume is the volume's name in Incus.
 func AdoptedPath(volume string) string { return path.Join(adoptedPath, volume) }
 
-// AdoptedDevice returns the device for AdoptedPath, and its name. of is the device of the volume. The owners are not mapped, so the instance
-// reads only what any user of the server can.
-func AdoptedDevice(folder, volume, of string) (name string, device map[string]string) {
-	return "adopted." + of, map[string]string{
-		"type": "disk", "source": folder, "path": AdoptedPath(volume), "readonly": "true", "required": "false", KeyPartOf: of,
+// AdoptedDevice returns the name and the settings of the disk device that mounts folder at AdoptedPath. volumeDevice is the name of the volume's own
+// device. File owners are not mapped, so the instance can read only the files that every user of the server can read.
+func AdoptedDevice(folder, volume, volumeDevice string) (name string, device map[string]string) {
+	return "adopted." + volumeDevice, map[string]string{
+		"type": "disk", "source": folder, "path": AdoptedPath(volume), "readonly": "true", "required": "false", KeyPartOf: volumeDevice,
 	}
 }
 
-// FolderUse is a folder of the server that a stack, an App or an instance mounts, or has adopted.
+// FolderUse records that Owner (a stack, an App or an instance) mounts the server folder Path, or has adopted it.
 type FolderUse struct {
 	Owner, Path string
 	Adopted     bool
 }
 
-// FolderUses returns those among some devices.
+// FolderUses returns the server folders that the given devices mount or have adopted. It leaves out system paths; see ServerData.
 func FolderUses(owner string, devices map[string]map[string]string) (all []FolderUse) {
 	for _, device := range devices {
 		if folder, isData := ServerData(device); isData {

@@ -1,12 +1,14 @@
 package app
 
-// The tags with the settings of an agent, as JSON. A backup's agent has KeyAgent.
+// An agent is a helper instance that the provider runs to take backups, to monitor the workloads, or to serve the Docker API.
+
+// Keys of the tags that hold an agent's settings, as JSON. A backup agent stores its settings in KeyAgent.
 const (
 	KeyMonitor      = TagPrefix + "monitor"
 	KeyDockerSocket = TagPrefix + "docker-socket"
 )
 
-// IsAgent reports whether a configuration belongs to the agent of a backup or of a Docker socket, or to a monitor.
+// IsAgent reports whether an instance configuration belongs to a backup agent, a monitor or the agent of a homelabops_docker_socket.
 func IsAgent(config map[string]string) bool {
 	return config[KeyAgent] != "" || config[KeyMonitor] != "" || config[KeyDockerSocket] != ""
 }

@@ -9,10 +9,14 @@ import (
 	"strings"
 )
 
-// PackedFormat is the prefix of KeyArguments for an App or an instance. It names the Format that last changed it; format 0 has the same prefix.
+// The provider stores a resource's Terraform arguments in the instance tag KeyArguments, so that an import or a data source can read them from the
+// server. The tag's value is PackedFormat, followed by gzipped JSON in Base64.
+
+// PackedFormat is the prefix of the value of KeyArguments for an App or an instance. The number is the Format in which the encoding last changed.
+// Format 0 used the same prefix.
 const PackedFormat = "1:"
 
-// UnpackArguments returns the JSON in KeyArguments. That is an object with the fields "type" and "value", as in Terraform's protocol.
+// UnpackArguments decodes the value of KeyArguments. The result is a JSON object with the fields "type" and "value", as in Terraform's protocol.
 func UnpackArguments(text string) ([]byte, error) {
 	encoded, ok := strings.CutPrefix(text, PackedFormat)
 	if !ok {

@@ -7,46 +7,56 @@ import (
 	"time"
 )
 
-// Keys of the tags about backups.
+// This file defines the backup settings of an App and the tags that store them. Backups are taken by an agent: a helper instance that has no access
+// to the Terraform configuration, and finds out from these tags what to back up.
+
+// Keys of the tags that concern backups.
 const (
-	KeyBackup    = TagPrefix + "backup"    // a BackupTag, as JSON
-	KeyAgent     = TagPrefix + "agent"     // for the agent of a backup: its settings, as JSON
-	KeyThaws     = TagPrefix + "thaws"     // for such an agent: it ends each temporary.Freeze at its deadline
-	KeyRestoring = TagPrefix + "restoring" // for volumes: the backup that has filled it, until an apply succeeds
-	KeyDownload  = TagPrefix + "download"  // for volumes that hold a backup as a restore point: whose backup it is
-	KeyInBackup  = TagPrefix + "in-backup" // for volumes of an upstream: the App with which it is backed up. No restore takes it for a new volume.
+	// KeyBackup holds an instance's BackupTag, as JSON.
+	KeyBackup = TagPrefix + "backup"
+	// KeyAgent is set on a backup agent and holds its settings, as JSON.
+	KeyAgent = TagPrefix + "agent"
+	// KeyThaws is set on a backup agent that resumes paused instances when the deadline of the pause has passed; see temporary.Freeze.
+	KeyThaws = TagPrefix + "thaws"
+	// KeyRestoring is set on a volume from its restore until an apply succeeds. It names the backup that was restored.
+	KeyRestoring = TagPrefix + "restoring"
+	// KeyDownload is set on a volume that holds a downloaded backup for use as a restore point. It names the App or stack that was backed up.
+	KeyDownload = TagPrefix + "download"
+	// KeyInBackup is set on a volume of an upstream (an App that another App depends on), and names the App whose backups include the volume. The tag
+	// keeps a restore from mistaking the volume for a new one.
+	KeyInBackup = TagPrefix + "in-backup"
 )
 
-// KeyHaltedBackup counts in place of KeyBackup, from a change of the backup during `running = false` until an apply has started the instance.
-// KeyBackup is a part of the instance's hashes, which only a rollout changes.
+// KeyHaltedBackup overrides KeyBackup if the backup settings change while the App has `running = false`, until an apply starts the instance again.
+// KeyBackup itself can't be updated then, because it is part of the instance's hashes, which only a rollout changes.
 const KeyHaltedBackup = TagPrefix + "halted-backup"
 
-// BackupPoint returns the name that a backup has as a restore point.
+// BackupPoint returns the restore point name for the backup with the given ID.
 func BackupPoint(id string) string { return "backup." + id }
 
-// BackupID undoes BackupPoint. It returns "" for other restore points: the name of an App has no dot.
+// BackupID is the inverse of BackupPoint. It returns "" for any other restore point. The names can't be confused, because App names have no dot.
 func BackupID(point string) string {
-	if id, is := strings.CutPrefix(point, BackupPoint("")); is {
+	if id, ok := strings.CutPrefix(point, BackupPoint("")); ok {
 		return id
 	}
 	return ""
 }
 
-// Backup says how an App is backed up. The zero value is no backup.
+// Backup holds the backup settings of an App. The zero value means that the App is not backed up.
 type Backup struct {
-	To       string        `json:"to"`
-	MaxPause time.Duration `json:"max_pause,omitempty"` // 0 for the default
+	To       string        `json:"to"`                  // name of a homelabops_backup resource
+	MaxPause time.Duration `json:"max_pause,omitempty"` // how long a backup may pause the App; 0 for the default
 	Scope
 }
 
-// BackupTag tells an agent what it can't see on an instance. Its JSON names are part of Format.
+// BackupTag holds the information that a backup agent needs and can't read from the instance itself. Its JSON names are part of Format.
 type BackupTag struct {
 	Backup
 	Image  string  `json:"image"`            // as the user wrote it
 	Source *Source `json:"source,omitempty"` // nil unless the instances form a cluster
 }
 
-// Destinations returns the names of all its homelabops_backup.
+// Destinations returns the names of all homelabops_backup resources that the App is backed up to.
 func (b Backup) Destinations() []string {
 	if b.To == "" {
 		return nil
@@ -60,7 +70,8 @@ func (t BackupTag) Text() string {
 	return string(text)
 }
 
-// BackupOf reads KeyHaltedBackup or KeyBackup. It returns the zero value if an instance has no backup.
+// BackupOf returns the BackupTag in an instance's configuration, preferring KeyHaltedBackup to KeyBackup. It returns the zero value if the instance
+// is not backed up.
 func BackupOf(config map[string]string) (t BackupTag) {
 	_ = json.Unmarshal([]byte(cmp.Or(config[KeyHaltedBackup], config[KeyBackup])), &t)
 	return t

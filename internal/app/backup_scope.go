@@ -7,17 +7,21 @@ import (
 	"strings"
 )
 
-// Scope lists the extra folders of a backup, its exclusions, and its further repositories. Its JSON names are part of Format.
+// A backup covers the volumes of an App or a stack by default. This file defines how the user adds folders to that and excludes files from it. A
+// volume's "key" is its name in the configuration (see KeyVolume), and a "share" is an NFS or SMB export.
+
+// Scope lists the additional repositories, the additional folders and the exclusions of a backup. Its JSON names are part of Format.
 type Scope struct {
-	AlsoTo        []string `json:"also_to,omitempty"`
-	Folders       []string `json:"folders,omitempty"` // of the server, or of a share
-	Exclude       []string `json:"exclude,omitempty"` // each is a key of a volume, or a pattern that begins with such a key or with a folder
+	AlsoTo  []string `json:"also_to,omitempty"` // names of additional homelabops_backup resources
+	Folders []string `json:"folders,omitempty"` // folders on the server or on a share
+	// Each entry of Exclude is either a volume key, or a pattern that begins with a volume key or with one of Folders.
+	Exclude       []string `json:"exclude,omitempty"`
 	ExcludeCaches bool     `json:"exclude_caches,omitempty"`
-	// Shared is the one of Folders that has the volumes in shared storage, each under its key.
+	// Shared is the stack's folder in shared storage, which has a subfolder for each volume key. It is also listed in Folders.
 	Shared string `json:"shared,omitempty"`
 }
 
-// WithShared returns the backup with the folder of a stack in shared storage, if there are both.
+// WithShared returns a copy of b that also covers folder, a stack's folder in shared storage. It returns b unchanged if backups are off or folder is empty.
 func (b Backup) WithShared(folder string) Backup {
 	if b.To == "" || folder == "" {
 		return b
@@ -30,30 +34,30 @@ func (b Backup) WithShared(folder string) Backup {
 	return b
 }
 
-// IsShared reports whether a path or a share is in Shared.
+// IsShared reports whether source, a path or the name of a share, lies within s.Shared.
 func (s Scope) IsShared(source string) bool { return s.Shared != "" && Within(source, s.Shared) }
 
-// HasShare reports whether the backup has the share with a name, or a folder of it.
+// HasShare reports whether the backup covers the named share, or at least one folder on it.
 func (s Scope) HasShare(name string) bool {
 	return s.IsShared(name) || slices.ContainsFunc(s.Folders, func(folder string) bool { return Within(folder, name) })
 }
 
-// Excludes reports whether a whole volume is left out, given its KeyVolume.
+// Excludes reports whether the volume with the given key is excluded entirely.
 func (s Scope) Excludes(key string) bool { return slices.Contains(s.Exclude, key) }
 
-// ExcludedIn returns the patterns that are left out of a folder, or of the volume with a key. They are relative to it.
+// ExcludedIn returns the exclusion patterns that apply below root, which is a folder or a volume key. The patterns are relative to root.
 func (s Scope) ExcludedIn(root string) (patterns []string) {
 	for _, entry := range s.Exclude {
-		if pattern, is := strings.CutPrefix(entry, root+"/"); is {
+		if pattern, ok := strings.CutPrefix(entry, root+"/"); ok {
 			patterns = append(patterns, pattern)
-		} else if root == s.Shared && s.FolderOf(entry) == "" { // it begins with a key
+		} else if root == s.Shared && s.FolderOf(entry) == "" { // the entry begins with a volume key, which is a subfolder of Shared
 			patterns = append(patterns, entry)
 		}
 	}
 	return patterns
 }
 
-// FolderOf returns the one of Folders that has a path of the server; empty for none.
+// FolderOf returns the entry of s.Folders that contains the server path source, or "" if there is none.
 func (s Scope) FolderOf(source string) string {
 	for _, folder := range s.Folders {
 		if Within(source, folder) {
@@ -63,12 +67,13 @@ func (s Scope) FolderOf(source string) string {
 	return ""
 }
 
-// ofSystem matches the paths that a new server brings along.
-var ofSystem = regexp.MustCompile(`^/(dev|etc|lib|proc|run|sys|usr|var/run)(/|$)`)
+// systemPath matches the paths that belong to the operating system, and so exist on a newly installed server too.
+var systemPath = regexp.MustCompile(`^/(dev|etc|lib|proc|run|sys|usr|var/run)(/|$)`)
 
-// ServerData returns the path of the server that a device mounts, unless each server has it.
-func ServerData(device map[string]string) (source string, is bool) {
-	if !IsHostPath(device) || device[KeyPartOf] != "" || ofSystem.MatchString(device["source"]) {
+// ServerData returns the server path that a device mounts, if that path may hold the user's data. It returns false for system paths, for devices that
+// the provider has added (see KeyPartOf), and for devices that don't mount a server path.
+func ServerData(device map[string]string) (source string, ok bool) {
+	if !IsHostPath(device) || device[KeyPartOf] != "" || systemPath.MatchString(device["source"]) {
 		return "", false
 	}
 	return path.Clean(device["source"]), true

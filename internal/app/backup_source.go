@@ -1,9 +1,12 @@
 package app
 
-// Source tells an agent how to back up an App whose instances form a cluster, so that the agent needn't know the App types.
-// Its JSON names are part of Format.
+// Source tells a backup agent how to back up an App whose instances form a cluster, such as PostgreSQL. With this description, the agent needs no
+// knowledge of the App types. Its JSON names are part of Format.
 type Source struct {
-	Command []string `json:"command"`        // exits with 0 in a member that has all acknowledged writes
-	Volume  string   `json:"volume"`         // the KeyVolume of the volume with the data
-	Logs    string   `json:"logs,omitempty"` // the folder of a write-ahead log in that volume; one element may be "*"
+	// Command finds a member to back up: it exits with status 0 in a member that has all acknowledged writes.
+	Command []string `json:"command"`
+	// Volume is the key (see KeyVolume) of the volume that holds the data.
+	Volume string `json:"volume"`
+	// Logs is the folder of the write-ahead log within that volume, if there is one. One path element may be "*".
+	Logs string `json:"logs,omitempty"`
 }

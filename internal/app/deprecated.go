@@ -7,14 +7,16 @@ import (
 	"strings"
 )
 
-// This file has the names of format 0, and is the only code that reads its tags.
+// This file keeps the provider compatible with instances and volumes whose tags were written in format 0 (see Format). It is the only code that reads
+// such tags: Current converts them in memory, so that all other code sees the current format.
 
 // DeprecatedReplicaVariable is the former name of the variable HOMELABOPS_REPLICA. Instances get both.
 const DeprecatedReplicaVariable = "HOMELABOPS_MEMBER"
 
-// Format0Hash is the prefix that marks a hash of format 0 in the present format. Such a hash can't be converted without the configuration.
+// Format0Hash is the prefix with which Current marks a hash from format 0. Such a hash can't be converted without the App's configuration.
 const Format0Hash = "0:"
 
+// Keys of the tags that exist only in format 0.
 const (
 	keyMember       = TagPrefix + "member"
 	keyHot          = TagPrefix + "hot"
@@ -26,34 +28,37 @@ func IsFormat0(config map[string]string) bool {
 	return !isCount(config[KeyFormat]) && config[KeyInPlace] == "" && (config[keyMember] != "" || config[keyHot] != "")
 }
 
-// Current returns the configuration of an instance or a volume with its tags in the present format. It never changes config, and returns it
-// if there is nothing to convert. A tag that can't be parsed is kept, so that its reader reports it.
+// Current returns the configuration of an instance or a volume with its tags converted to the current format. It never modifies config, and returns
+// the same map if there is nothing to convert. A tag that can't be parsed is kept, so that the code that reads it can report the error.
 func Current(config map[string]string) map[string]string {
 	if !IsFormat0(config) {
 		return config
 	}
-	now := maps.Clone(config)
+
+	converted := maps.Clone(config)
 	for _, key := range []string{keyMember, keyHot, keyHealthySince} {
-		delete(now, key)
+		delete(converted, key)
 	}
-	now[KeyFormat], now[KeyReplica] = FormatTag, cmp.Or(config[KeyReplica], config[keyMember])
+	converted[KeyFormat], converted[KeyReplica] = FormatTag, cmp.Or(config[KeyReplica], config[keyMember])
 	for key, hash := range map[string]string{KeySpec: config[KeySpec], KeyInPlace: config[keyHot]} {
 		if hash != "" {
-			now[key] = Format0Hash + strings.TrimPrefix(hash, Format0Hash)
+			converted[key] = Format0Hash + strings.TrimPrefix(hash, Format0Hash)
 		}
 	}
-	convert(now, KeyUpstreams, upstreamsOfFormat0)
-	convert(now, KeyLoading, upstreamsOfFormat0)
-	convert(now, KeyHeld, func(held map[string]any) { suspensionOfFormat0(held, config) })
+
+	convertJSONTag(converted, KeyUpstreams, convertUpstreams)
+	convertJSONTag(converted, KeyLoading, convertUpstreams)
+	convertJSONTag(converted, KeyHeld, func(held map[string]any) { convertSuspension(held, config) })
+
 	var binding struct{ Upstreams map[string]string }
 	if json.Unmarshal([]byte(config[KeyBinding]), &binding) == nil && len(binding.Upstreams) > 0 {
-		now[KeyUses] = UsesTag(binding.Upstreams)
+		converted[KeyUses] = UsesTag(binding.Upstreams)
 	}
-	return now
+	return converted
 }
 
-// convert applies change to a tag that contains JSON.
-func convert[T any](config map[string]string, key string, change func(T)) {
+// convertJSONTag decodes the JSON in config[key], lets change modify the value, and stores the result. It leaves invalid JSON untouched.
+func convertJSONTag[T any](config map[string]string, key string, change func(T)) {
 	var value T
 	if json.Unmarshal([]byte(config[key]), &value) != nil {
 		return
@@ -64,24 +69,27 @@ func convert[T any](config map[string]string, key string, change func(T)) {
 	}
 }
 
-// upstreamsOfFormat0 also accepts the present format, because the apply of an upstream writes this tag without converting the other tags.
-func upstreamsOfFormat0(upstreams map[string]map[string]any) {
+// convertUpstreams renames the format 0 fields in the value of KeyUpstreams or KeyLoading. It also accepts a value in the current format, because
+// applying an upstream App rewrites this tag on the instances that use it, without converting their other tags.
+func convertUpstreams(upstreams map[string]map[string]any) {
 	for _, upstream := range upstreams {
-		rename(upstream, "members", "replicas")
+		renameField(upstream, "members", "replicas")
 		replicas, _ := upstream["replicas"].([]any)
 		for _, replica := range replicas {
 			fields, _ := replica.(map[string]any)
-			rename(fields, "member", "replica")
+			renameField(fields, "member", "replica")
 		}
 	}
 }
 
-// suspensionOfFormat0 also saves the MAC addresses. Format 0 left them on the suspended instance, but a resumed update changes them.
-func suspensionOfFormat0(held map[string]any, config map[string]string) {
-	autostart, there := held["autostart"]
-	if !there {
+// convertSuspension converts the value of KeyHeld, which holds the settings to restore on a suspended instance. It adds the instance's MAC addresses
+// to these settings: format 0 left them on the suspended instance, but a resumed update changes them.
+func convertSuspension(held map[string]any, config map[string]string) {
+	autostart, ok := held["autostart"]
+	if !ok {
 		return
 	}
+
 	saved := map[string]any{"boot.autostart": autostart}
 	for key, value := range config {
 		if strings.HasPrefix(key, "volatile.") && strings.HasSuffix(key, ".hwaddr") {
@@ -92,8 +100,8 @@ func suspensionOfFormat0(held map[string]any, config map[string]string) {
 	delete(held, "autostart")
 }
 
-func rename(fields map[string]any, from, to string) {
-	if value, there := fields[from]; there {
+func renameField(fields map[string]any, from, to string) {
+	if value, ok := fields[from]; ok {
 		fields[to] = value
 		delete(fields, from)
 	}

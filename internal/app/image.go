@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// ImageConfig describes how the software of a container image runs.
-// The names of its fields are part of Format; see KeyImageConfig.
+// ImageConfig is the configuration of an OCI container image, which describes how its software runs. It is stored as JSON in the tag KeyImageConfig,
+// so its field names are part of Format.
 type ImageConfig struct {
-	Digest     string // of the manifest or index that the image's name referred to, "sha256:…"
+	Digest     string // digest of the manifest or index that the image's name referred to, "sha256:…"
 	Entrypoint []string
 	Command    []string
 	Env        map[string]string
@@ -19,11 +19,11 @@ type ImageConfig struct {
 	TCPPorts   []int        // exposed ports, lowest first
 	Volumes    []string     // clean, absolute paths, sorted
 	Labels     map[string]string
-	Layers     []string // digests of the layers, lowest first
+	Layers     []string // digests of the layers, base layer first
 
-	// Created is the date that the image claims; zero for none. It is not in the JSON, whose hash identifies a build.
+	// Created is the creation date that the image declares, or zero. It is left out of the JSON, because the hash of the JSON identifies a build.
 	Created time.Time `json:"-"`
-	// OddVariables has the entries of its ENV that Docker accepts and Incus doesn't: those with a line break, or without "=". Each is cut to its name.
+	// OddVariables names the ENV entries that Docker accepts but Incus rejects: those that contain a line break or lack "=".
 	OddVariables []string `json:"-"`
 	// HasOddZstd is set if a layer has Docker's unofficial media type for zstd.
 	HasOddZstd bool `json:"-"`
@@ -36,8 +36,8 @@ type ImageHealth struct {
 	Timing
 }
 
-// Timing says how often an instance checks itself between two applies, and when it is unhealthy. Each field is 0 for the default.
-// Its JSON names are part of Format.
+// Timing holds the schedule of the health checks that an instance runs on itself between applies, and the point at which it counts as unhealthy. The
+// fields correspond to the options of Docker's HEALTHCHECK, and 0 selects the default. Its JSON names are part of Format.
 type Timing struct {
 	Interval      time.Duration `json:"interval,omitempty"`
 	Retries       int           `json:"retries,omitempty"`
@@ -45,7 +45,7 @@ type Timing struct {
 	StartInterval time.Duration `json:"start_interval,omitempty"`
 }
 
-// Or fills the empty fields of t from another Timing.
+// Or returns t with each zero field replaced by the value from other.
 func (t Timing) Or(other Timing) Timing {
 	return Timing{
 		Interval: cmp.Or(t.Interval, other.Interval), Retries: cmp.Or(t.Retries, other.Retries),

@@ -5,10 +5,11 @@ import (
 	"encoding/json"
 )
 
-// maxImageConfig limits the size of KeyImageConfig, which is in each list of instances.
+// maxImageConfig is the maximum size in bytes of the JSON in the tag KeyImageConfig. It is limited because Incus returns the tag with every list of
+// instances.
 const maxImageConfig = 32 << 10
 
-// PackImageConfig returns the value of KeyImageConfig; empty for nil, and for a configuration that is too large.
+// PackImageConfig encodes config as the value of KeyImageConfig. It returns "" if config is nil or too large.
 func PackImageConfig(config *ImageConfig) string {
 	text, err := json.Marshal(config)
 	if config == nil || err != nil || len(text) > maxImageConfig {
@@ -17,7 +18,7 @@ func PackImageConfig(config *ImageConfig) string {
 	return base64.RawStdEncoding.EncodeToString(text)
 }
 
-// UnpackImageConfig returns nil unless a text is from PackImageConfig.
+// UnpackImageConfig is the inverse of PackImageConfig. It returns nil if packed is empty or invalid.
 func UnpackImageConfig(packed string) *ImageConfig {
 	var config ImageConfig
 	text, err := base64.RawStdEncoding.DecodeString(packed)

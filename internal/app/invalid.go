@@ -6,13 +6,15 @@ import (
 	"strconv"
 )
 
-// InvalidTag is a tag of an instance that was changed outside Terraform.
+// This file detects instance tags (the provider's own configuration keys) that were edited or removed by hand, and proposes a repair for each.
+
+// InvalidTag is an instance tag with a value that the provider can't have written.
 type InvalidTag struct {
 	Key, Value string
 	Right      string // the value that repairs the tag; empty if the tag must be removed
 }
 
-// Explain names the tag, its value, and the command that repairs it.
+// Explain returns a message for the user that names the tag, its value, and the command that repairs it.
 func (t InvalidTag) Explain(project, instance string) string {
 	command := fmt.Sprintf("incus config unset %s %s", instance, t.Key)
 	if t.Right != "" {
@@ -26,27 +28,31 @@ func (t InvalidTag) Explain(project, instance string) string {
 func InvalidTags(config map[string]string) []InvalidTag {
 	config = Current(config)
 	var all []InvalidTag
-	check := func(key string, valid bool, right string) {
+	check := func(key string, valid bool, repaired string) {
 		if !valid {
-			all = append(all, InvalidTag{key, config[key], right})
+			all = append(all, InvalidTag{key, config[key], repaired})
 		}
 	}
-	born := IdentityOf(config)
+
+	// The instance's environment variables have a second copy of the replica and the generation.
+	identity := IdentityOf(config)
 	check(KeyFormat, config[KeyFormat] == "" || isCount(config[KeyFormat]), "")
-	check(KeyReplica, config[KeyReplica] != "", cmp.Or(born.Replica, "0"))
-	check(KeyGeneration, isCount(config[KeyGeneration]), strconv.Itoa(born.Generation))
-	// A candidate would be deleted, and its data restored. Active is the choice that loses nothing.
+	check(KeyReplica, config[KeyReplica] != "", cmp.Or(identity.Replica, "0"))
+	check(KeyGeneration, isCount(config[KeyGeneration]), strconv.Itoa(identity.Generation))
+	// Repair an invalid phase as Active, which loses nothing. A candidate would be deleted, and its data would be rolled back.
 	check(KeyPhase, config[KeyPhase] == string(Candidate) || config[KeyPhase] == string(Active), string(Active))
 	check(KeyTerm, config[KeyTerm] == "" || isCount(config[KeyTerm]), "")
 	return all
 }
 
+// isCount reports whether text is a non-negative integer.
 func isCount(text string) bool {
 	n, err := strconv.Atoi(text)
 	return err == nil && n >= 0
 }
 
-// IdentityOf returns the App, the replica and the generation from an instance's environment. They are empty for an imported instance.
+// IdentityOf reads the App, the replica and the generation from the environment variables in an instance's configuration. They are empty for an
+// imported instance.
 func IdentityOf(config map[string]string) Identity {
 	generation, _ := strconv.Atoi(config["environment.HOMELABOPS_GENERATION"])
 	replica := cmp.Or(config["environment.HOMELABOPS_REPLICA"], config["environment."+DeprecatedReplicaVariable])

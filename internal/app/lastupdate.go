@@ -5,20 +5,22 @@ import (
 	"time"
 )
 
-// KeyLastUpdate is a LastUpdate, as JSON. A new instance doesn't inherit it.
+// KeyLastUpdate is the instance tag that holds a LastUpdate, as JSON. A new instance doesn't inherit the tag.
 const KeyLastUpdate = TagPrefix + "last-update"
 
-// LastUpdate tells `status` and `outdated` about an update that has not simply succeeded. Its JSON names are part of Format.
+// LastUpdate records that the most recent update was rolled back, or passed with a warning, so that `homelabops status` and `homelabops outdated` can
+// report it later. Its JSON names are part of Format.
 type LastUpdate struct {
 	Time time.Time `json:"time"`
-	// Image and Digest name the build that was rolled back, or left for a restore point. Only a followed tag has a digest.
+	// Image and Digest identify the build that was rolled back, or that was given up by returning to a restore point. Digest is set only if the
+	// workload follows its image tag, that is, updates whenever the tag points to a new build.
 	Image  string `json:"image,omitempty"`
 	Digest string `json:"digest,omitempty"`
-	// Doubt says why an update that has passed may be broken.
+	// Doubt explains why the new version may be broken although the update has passed its checks.
 	Doubt string `json:"doubt,omitempty"`
 }
 
-// LastUpdateOf reads the tags of an instance. It returns zero if they have none.
+// LastUpdateOf returns the LastUpdate in an instance's configuration, or the zero value if there is none.
 func LastUpdateOf(config map[string]string) (u LastUpdate) {
 	if json.Unmarshal([]byte(config[KeyLastUpdate]), &u) != nil {
 		return LastUpdate{}
@@ -26,8 +28,8 @@ func LastUpdateOf(config map[string]string) (u LastUpdate) {
 	return u
 }
 
-// String returns the value of the tag.
+// String returns the value of KeyLastUpdate.
 func (u LastUpdate) String() string {
-	text, _ := json.Marshal(u) // can't fail for strings and a time of today
+	text, _ := json.Marshal(u) // can't fail for strings and a current time
 	return string(text)
 }

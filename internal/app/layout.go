@@ -2,25 +2,26 @@ package app
 
 import "encoding/json"
 
-// Keys of the tags with which `homelabops status` and the monitor judge an App without its configuration. They are in no hash.
+// Keys of the instance tags that let `homelabops status` and the monitor evaluate an App without its Terraform configuration. These tags are not part
+// of the hashes that trigger a rollout.
 const (
 	KeyLayout = TagPrefix + "layout" // a Layout as JSON, on the instances of an App that has or had several replicas
-	KeyCheck  = TagPrefix + "check"  // for an instance that can't check itself: its health check; see redundancy.Check
+	KeyCheck  = TagPrefix + "check"  // the health check of an instance that can't run the check itself; see redundancy.Check
 )
 
-// KeyRebuilds is on the successor of a broken member whose volumes must be kept. It has the name of that member.
+// KeyRebuilds is set on an instance that replaces a broken cluster member whose volumes must be kept. It holds the name of the broken member.
 const KeyRebuilds = TagPrefix + "rebuilds"
 
-// AnyNode in KeyAvoids marks an instance that shares a node with another replica only because no other node was available.
+// AnyNode is a special entry in the tag KeyAvoids. It marks an instance that shares its node with another replica only because no other node was available.
 const AnyNode = "*"
 
-// Layout says which replicas an App should have. Each instance has a copy, so that it survives the loss of any node. Its JSON names are part
-// of Format.
+// Layout lists the replicas that an App should have, so that missing ones can be detected. Every instance stores a copy, so the information survives
+// the loss of any node. Its JSON names are part of Format.
 type Layout struct {
-	// Revision grows with each change. The copy with the highest one is right, because an instance on an offline node keeps its old copy.
+	// Revision increases with each change. An instance on an offline node keeps its old copy, so the copy with the highest revision is authoritative.
 	Revision int      `json:"revision"`
 	Replicas []string `json:"replicas"`
-	// Outdated has the replicas that the last apply would have changed, but had to skip.
+	// Outdated lists the replicas that the last apply should have changed, but had to skip.
 	Outdated []string `json:"outdated,omitempty"`
 	// IsCluster is set if the replicas are members of a cluster that replicates data; see Class.Peers.
 	IsCluster bool   `json:"cluster,omitempty"`

@@ -1,5 +1,8 @@
 package app
 
-// KeyOwners is a tag of network forwards and load balancers. It maps each port, such as "tcp/80", to "<project>/<App>", as JSON. A forward
-// of one App has KeyApp and KeyProject instead. Earlier providers know only those, so they leave a shared forward alone.
+// KeyOwners is the tag of a network forward or load balancer that several Apps share. It maps each port, such as "tcp/80", to the "<project>/<App>"
+// that owns the port, as JSON.
+//
+// A forward that belongs to a single App has the tags KeyApp and KeyProject instead. Earlier versions of the provider know only those two tags, so
+// they leave a shared forward alone.
 const KeyOwners = TagPrefix + "owners"

@@ -1,4 +1,4 @@
 package app
 
-// OwnerOf returns the group of Apps to which an instance, a volume or a network belongs; empty for none.
+// OwnerOf returns the name of the stack that an instance, a volume or a network belongs to, given its configuration. It returns "" if there is none.
 func OwnerOf(config map[string]string) string { return config[KeyStack] }

@@ -11,51 +11,57 @@ import (
 	"strings"
 )
 
-// KeyPorts lists the ports that an instance publishes if it is the one that its node's ports route to; see PortsTag.
+// This file parses, formats and compares published ports: ports of the server that are forwarded to an instance, as with `ports` in Compose.
+
+// KeyPorts is the tag that lists the App's published ports; see PortsTag. An instance has the tag even if the ports of its node are currently
+// forwarded to another instance.
 const KeyPorts = TagPrefix + "ports"
 
-// MaxRelayed is the length of the longest range that is published on a loopback address. Incus opens a socket for each of its ports.
+// MaxRelayed is the maximum number of ports in a range that is published on a loopback address. Incus opens a socket for each port of such a range.
 const MaxRelayed = 256
 
-// Published is a range of ports of a server that routes to ports of an instance.
+// Published is a range of server ports that is forwarded to an equally long range of instance ports.
 type Published struct {
-	Address  netip.Addr // zero for all addresses; unspecified for all addresses of one IP version
+	Address  netip.Addr // the zero value means all addresses; 0.0.0.0 or :: means all addresses of that IP version
 	Protocol string     // "tcp" or "udp"
-	Listen   int        // first port of the server
-	Target   int        // first port of the instance
-	Count    int
+	Listen   int        // first port on the server
+	Target   int        // first port in the instance
+	Count    int        // number of ports in the range
 }
 
-// ParsePublished reads the short syntax of Compose: [ADDRESS:]SERVER_PORT:INSTANCE_PORT[/PROTOCOL], where both ports may be ranges.
+// ParsePublished parses Compose's short syntax: [ADDRESS:]SERVER_PORT:INSTANCE_PORT[/PROTOCOL]. Both ports may be ranges.
 func ParsePublished(text string) (Published, error) {
-	rest, protocol, given := strings.Cut(text, "/")
+	rest, protocol, hasProtocol := strings.Cut(text, "/")
 	p := Published{Protocol: "tcp"}
-	if given {
+	if hasProtocol {
 		p.Protocol = strings.ToLower(protocol)
 	}
 	if p.Protocol != "tcp" && p.Protocol != "udp" {
 		return Published{}, fmt.Errorf("the protocol must be tcp or udp, not %q", protocol)
 	}
-	rest, target := cutLast(rest)
-	address, listen := cutLast(rest)
+
+	rest, target := cutLastColon(rest)
+	address, listen := cutLastColon(rest)
 	if listen == "" {
 		return Published{}, errors.New("it needs a port of the server and a port of the instance, as in \"8080:80\"")
 	}
+
 	var (
-		err     error
-		targets int
+		err         error
+		targetCount int
 	)
 	p.Listen, p.Count, err = parseRange(listen)
 	if err != nil {
 		return Published{}, err
 	}
-	p.Target, targets, err = parseRange(target)
+	p.Target, targetCount, err = parseRange(target)
 	if err != nil {
 		return Published{}, err
 	}
-	if targets != p.Count {
+	if targetCount != p.Count {
 		return Published{}, fmt.Errorf("the ranges %s and %s have different lengths", listen, target)
 	}
+
 	if address == "" {
 		return p, nil
 	}
@@ -75,19 +81,21 @@ func ParsePublished(text string) (Published, error) {
 	return p, nil
 }
 
-func cutLast(text string) (before, after string) {
+// cutLastColon splits text at its last colon. If there is none, before is empty.
+func cutLastColon(text string) (before, after string) {
 	at := strings.LastIndex(text, ":")
 	return text[:max(at, 0)], text[at+1:]
 }
 
+// parseRange parses a single port, or a range such as "8000-8010".
 func parseRange(text string) (first, count int, err error) {
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
 		to = from
 	}
-	low, wrong := strconv.ParseUint(from, 10, 16)
+	low, lowErr := strconv.ParseUint(from, 10, 16)
 	high, err := strconv.ParseUint(to, 10, 16)
-	if wrong != nil || err != nil || low == 0 || high < low {
+	if lowErr != nil || err != nil || low == 0 || high < low {
 		return 0, 0, fmt.Errorf("%q is neither a port from 1 to 65535 nor a range such as 8000-8010", text)
 	}
 	return int(low), int(high-low) + 1, nil
@@ -100,13 +108,13 @@ func rangeText(first, count int) string {
 	return fmt.Sprintf("%d-%d", first, first+count-1)
 }
 
-// ListenText returns the ports of the server, such as "80" or "8000-8010".
+// ListenText formats the server's ports, such as "80" or "8000-8010".
 func (p Published) ListenText() string { return rangeText(p.Listen, p.Count) }
 
-// TargetText returns the ports of the instance.
+// TargetText formats the instance's ports in the same way.
 func (p Published) TargetText() string { return rangeText(p.Target, p.Count) }
 
-// String returns the shortest text from which ParsePublished reads p.
+// String formats p in the shortest form that ParsePublished accepts.
 func (p Published) String() string {
 	text := p.ListenText() + ":" + p.TargetText()
 	if p.Address.IsValid() {
@@ -118,26 +126,29 @@ func (p Published) String() string {
 	return text
 }
 
-// Wildcard reports whether p is on all addresses, of one IP version or of both.
+// Wildcard reports whether p listens on all addresses of one IP version, or of both.
 func (p Published) Wildcard() bool { return !p.Address.IsValid() || p.Address.IsUnspecified() }
 
-// Has reports whether a port of the server is in p's range.
+// Has reports whether p's range includes the given server port.
 func (p Published) Has(protocol string, port int) bool {
 	return p.Protocol == protocol && p.Listen <= port && port < p.Listen+p.Count
 }
 
-// Overlaps reports whether p and q need the same port of an address.
+// Overlaps reports whether p and q conflict, because they need the same port on the same address.
 func (p Published) Overlaps(q Published) bool {
 	if !p.Has(q.Protocol, q.Listen) && !q.Has(p.Protocol, p.Listen) {
 		return false
 	}
-	return !p.Address.IsValid() || !q.Address.IsValid() || p.Address == q.Address || ((p.Wildcard() || q.Wildcard()) && p.Address.Is4() == q.Address.Is4())
+
+	eitherOnAllAddresses := !p.Address.IsValid() || !q.Address.IsValid()
+	wildcardCoversOther := (p.Wildcard() || q.Wildcard()) && p.Address.Is4() == q.Address.Is4()
+	return eitherOnAllAddresses || p.Address == q.Address || wildcardCoversOther
 }
 
-// HasDHCP reports whether p has a port on which the DHCP servers of managed bridges listen. They bind it on all addresses.
+// HasDHCP reports whether p includes a DHCP server port. The DHCP servers of Incus's managed bridges bind these ports on all addresses.
 func (p Published) HasDHCP() bool { return p.Has("udp", 67) || p.Has("udp", 547) }
 
-// Loopback returns the loopback address on which a container publishes p, and whether there is one.
+// Loopback returns the server's loopback address on which p is published for a container. It returns false if p isn't published on loopback.
 func (p Published) Loopback() (netip.Addr, bool) {
 	switch {
 	case p.Address.IsLoopback():
@@ -150,7 +161,7 @@ func (p Published) Loopback() (netip.Addr, bool) {
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1}), true
 }
 
-// PublishedTargets returns the TCP ports of the instance to which ports lead. Of a range, it returns at most MaxRelayed.
+// PublishedTargets returns the instance's TCP ports that the published ports are forwarded to. It returns at most MaxRelayed ports of each range.
 func PublishedTargets(ports []Published) []int {
 	var all []int
 	for _, p := range ports {
@@ -171,7 +182,7 @@ func PortsTag(ports []Published) string {
 	return strings.Join(texts, ",")
 }
 
-// PortsOf reads KeyPorts. It leaves out what it can't read.
+// PortsOf parses the tag KeyPorts in an instance's configuration. It skips invalid entries.
 func PortsOf(config map[string]string) []Published {
 	var all []Published
 	for text := range strings.SplitSeq(config[KeyPorts], ",") {
@@ -182,10 +193,11 @@ func PortsOf(config map[string]string) []Published {
 	return all
 }
 
-// PortDevicePrefix begins the names of the proxy devices that publish ports.
+// PortDevicePrefix is the name prefix of the proxy devices with which the provider publishes ports.
 const PortDevicePrefix = "homelab-ops-port-"
 
-// Listeners returns the ports of the server that a device takes, whoever has made it. Target is 0 unless the device maps range to range.
+// Listeners returns the server ports that a proxy device listens on, whether or not the provider has created the device. Target is set only if the
+// device has one target range for each listen range.
 func Listeners(device map[string]string) []Published {
 	if device["type"] != "proxy" || cmp.Or(device["bind"], "host") != "host" {
 		return nil
@@ -193,8 +205,9 @@ func Listeners(device map[string]string) []Published {
 	protocol, address, ranges := ProxyAddress(device["listen"])
 	_, _, targets := ProxyAddress(device["connect"])
 	if address.IsUnspecified() && !IsTrue(device["nat"]) {
-		address = netip.Addr{} // such a socket accepts both IP versions
+		address = netip.Addr{} // without NAT, the proxy's wildcard socket accepts both IP versions
 	}
+
 	var all []Published
 	for n, text := range ranges {
 		first, count, err := parseRange(text)

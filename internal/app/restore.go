@@ -2,17 +2,27 @@ package app
 
 import "strings"
 
-// Keys of the tags about restore points.
+// A restore point holds the images and data of one or several Apps at one moment. The user "returns" to it by setting the argument restore_point. An
+// upstream is an App that another App depends on, such as its database.
+
+// Keys of the tags that concern restore points.
 const (
-	KeyRestores    = TagPrefix + "restores"     // comma-separated upstream Apps whose data is part of the App's restore points
-	KeyRestored    = TagPrefix + "restored"     // the restore point on whose data the instance first started, while restore_point names it
-	KeyJournal     = TagPrefix + "journal"      // what a rollback of several Apps has to restore, as JSON; see package restore
-	KeyJournalApps = TagPrefix + "journal-apps" // comma-separated Apps that KeyJournal concerns
-	KeyReturn      = TagPrefix + "return"       // for the new cluster of an unfinished return: the restore point that the old one becomes
-	KeyPoint       = TagPrefix + "point"        // for volumes: the restore point of a cluster to which the volume belongs
+	// KeyRestores lists the upstream Apps whose data is included in the App's restore points, separated by commas.
+	KeyRestores = TagPrefix + "restores"
+	// KeyRestored names the restore point whose data the instance first started on. It is kept as long as restore_point names that point.
+	KeyRestored = TagPrefix + "restored"
+	// KeyJournal records what a rollback of several Apps has to restore, as JSON; see package restore.
+	KeyJournal = TagPrefix + "journal"
+	// KeyJournalApps lists the Apps that KeyJournal concerns, separated by commas.
+	KeyJournalApps = TagPrefix + "journal-apps"
+	// KeyReturn is set on the new members of a cluster while its return to a restore point is unfinished. It names the restore point that will
+	// preserve the old cluster's data.
+	KeyReturn = TagPrefix + "return"
+	// KeyPoint is set on a volume that is part of a cluster's restore point, and describes that restore point.
+	KeyPoint = TagPrefix + "point"
 )
 
-// Restores returns the upstream Apps whose data is part of the restore points of an instance's App.
+// Restores returns the names of the upstream Apps in an instance's tag KeyRestores.
 func Restores(config map[string]string) []string {
 	return strings.FieldsFunc(config[KeyRestores], func(r rune) bool { return r == ',' })
 }

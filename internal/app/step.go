@@ -1,16 +1,19 @@
 package app
 
-// The log of an apply has many lines. With one of these fields, a line is also a step that `homelabops apply` shows.
+// An apply writes many log lines, and `homelabops apply` shows only a few of them to the user, as steps. The provider selects these lines with the
+// structured log fields in this file.
+
+// Names of the log fields.
 const (
-	LogStep     = "step"     // the words for the user; empty for the message itself
-	LogProgress = "progress" // it repeats while something takes long
+	LogStep     = "step"     // marks a step; the value is the text to show, or empty to show the log message itself
+	LogProgress = "progress" // marks a step that is logged repeatedly during a long operation
 )
 
-// IsStep returns the fields of a line that a user sees as it is.
+// IsStep returns the log fields for a step that is shown with its log message.
 func IsStep() map[string]any { return Step("") }
 
-// Step returns the fields of a line that a user sees in other words.
-func Step(words string) map[string]any { return map[string]any{LogStep: words} }
+// Step returns the log fields for a step that is shown with the given text instead of its log message.
+func Step(text string) map[string]any { return map[string]any{LogStep: text} }
 
-// IsProgress returns the fields of a line that a user sees only after a silence.
+// IsProgress returns the log fields for a progress message, which is shown only if no other step has been shown for a while.
 func IsProgress() map[string]any { return map[string]any{LogStep: "", LogProgress: true} }

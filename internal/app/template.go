@@ -5,21 +5,24 @@ import (
 	"strconv"
 )
 
-// template matches the placeholders that Docker Swarm fills in. Any other text in braces is the application's own.
-var template = regexp.MustCompile(`\{\{\s*\.(Node\.(?:ID|Hostname)|Service\.(?:ID|Name)|Task\.(?:ID|Name|Slot))\s*\}\}`)
+// swarmPlaceholder matches the placeholders that Docker Swarm expands, such as {{.Task.Slot}}. Any other text in braces belongs to the application.
+var swarmPlaceholder = regexp.MustCompile(`\{\{\s*\.(Node\.(?:ID|Hostname)|Service\.(?:ID|Name)|Task\.(?:ID|Name|Slot))\s*\}\}`)
 
-// HasTemplate reports whether FillTemplates would change a text.
-func HasTemplate(text string) bool { return template.MatchString(text) }
+// HasTemplate reports whether text contains a placeholder that FillTemplates would expand.
+func HasTemplate(text string) bool { return swarmPlaceholder.MatchString(text) }
 
-// FillTemplates fills in what Docker Swarm would for an instance. service is its name there, such as shop_web.
+// FillTemplates expands the Docker Swarm placeholders in text with the values for the instance id. service is the name that the service would have in
+// Swarm, such as "shop_web".
 func (id Identity) FillTemplates(text, service string) string {
-	slot := id.Replica // of a global service, it is the node
+	// Swarm numbers its slots from 1, whereas ordinals start at 0. For a global service, both the replica key and the slot are the node.
+	slot := id.Replica
 	if n, err := strconv.Atoi(slot); err == nil {
 		slot = strconv.Itoa(n + 1)
 	}
+
 	values := map[string]string{
 		"Node.ID": id.Node, "Node.Hostname": id.Node, "Service.ID": id.App, "Service.Name": service,
 		"Task.ID": id.Instance, "Task.Name": service + "." + slot + "." + id.Instance, "Task.Slot": slot,
 	}
-	return template.ReplaceAllStringFunc(text, func(found string) string { return values[template.FindStringSubmatch(found)[1]] })
+	return swarmPlaceholder.ReplaceAllStringFunc(text, func(found string) string { return values[swarmPlaceholder.FindStringSubmatch(found)[1]] })
 }

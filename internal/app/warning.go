@@ -7,40 +7,47 @@ import (
 	"strings"
 )
 
-// Warning is a message to the user that doesn't make the run fail. Code decides by its other fields, never by Title or Text.
+// Warning is a message to the user that doesn't make the plan or apply fail. Code that treats some warnings specially should use Kind and the fields
+// after it, and not match on Title or Text.
 type Warning struct {
-	Title string   // the same for all warnings of a kind
+	Title string   // the same for all warnings about the same kind of problem
 	About []string // the services or Apps whose names are shown before Text
 	Text  string
-	Brief string // what a monitor says in place of Text, such as "has failed"
+	Brief string // a short form of Text for the monitor's alerts, such as "has failed"
 	Kind  WarningKind
 
-	Limits           string // the service whose updates it limits, each of which shows it again
-	OfImage          bool   // it is about what the image says or lacks. A caller that reads the image itself has its own words for that
-	WithoutEffect    bool   // it explains why an edit plans no change
-	UnlessRolledBack bool   // it is about a change that a rollback undoes
+	// Limits names a service if the warning describes a limitation of its updates. Each plan that replaces that service shows the warning again.
+	Limits string
+	// OfImage marks a warning about the image's metadata. A caller that reads the image itself drops the warning and reports its own.
+	OfImage bool
+	// WithoutEffect marks a warning that explains why an edit of the configuration results in no planned change.
+	WithoutEffect bool
+	// UnlessRolledBack marks a warning about a change that a rollback undoes. The warning is dropped after a rollback.
+	UnlessRolledBack bool
 }
 
-// WarningKind says how a plan shows a warning.
+// WarningKind determines when and how a plan shows a warning.
 type WarningKind int
 
-// The kinds of warnings.
+// Values of WarningKind.
 const (
-	Always   WarningKind = iota // each plan shows it by itself
-	Once                        // it is about a configuration that may be right as it is, and later plans leave it out
-	Downtime                    // it says what will be down, or that nothing will
-	Routine                     // it describes an ordinary update, and is a paragraph of the warning about Downtime if there is one
+	Always   WarningKind = iota // shown by every plan, as a separate warning
+	Once                        // concerns a configuration that may well be intended, so plans stop showing it after an apply
+	Downtime                    // announces the downtime of an update, or that there will be none
+	Routine                     // describes an ordinary update; becomes a paragraph of the Downtime warning if there is one
 )
 
-// These parts of titles and texts are what the command homelabops knows a warning by.
+// The homelabops command sees warnings only as text in Terraform's output. It recognizes them by these titles and phrases, so the provider must use
+// the same constants.
 const (
-	// WillBeDown stands between a subject and a duration. The first paragraph of such a warning only describes the update.
+	// WillBeDown is part of the title of a downtime warning, between the workload and the duration. The first paragraph of such a warning only
+	// describes the update.
 	WillBeDown = " will be down for "
-	// ClientsWait is a sentence of that paragraph.
+	// ClientsWait is a sentence in that paragraph if clients are made to wait during the downtime.
 	ClientsWait = "Clients wait."
-	// UnlessReplaced begins it. With -replace, Terraform shows the warnings of the update that it doesn't make.
+	// UnlessReplaced begins that paragraph. It is needed because with -replace, Terraform shows the warnings of an update that it won't perform.
 	UnlessReplaced = "unless Terraform replaces it, "
-	// ForRestorePoint is in that paragraph if the update takes one.
+	// ForRestorePoint appears in that paragraph if the update creates a restore point.
 	ForRestorePoint = " for a restore point"
 
 	GoneTitle        = "Volume is gone"
@@ -57,7 +64,7 @@ func Warningf(title, format string, args ...any) Warning {
 	return Warning{Title: title, Text: fmt.Sprintf(format, args...)}
 }
 
-// Body returns what the user reads below the title.
+// Body returns the text that is shown below the title.
 func (w Warning) Body() string {
 	if len(w.About) == 0 {
 		return w.Text
@@ -70,7 +77,7 @@ func (w Warning) String() string { return w.Title + ": " + w.Body() }
 // Warnings is a list of warnings, in the order in which the user reads them.
 type Warnings []Warning
 
-// Add adds the warnings that the list lacks.
+// Add appends the given warnings, skipping those that are already in the list.
 func (all *Warnings) Add(more ...Warning) {
 	for _, w := range more {
 		if !slices.ContainsFunc(*all, func(other Warning) bool { return reflect.DeepEqual(other, w) }) {
@@ -79,12 +86,12 @@ func (all *Warnings) Add(more ...Warning) {
 	}
 }
 
-// Addf is Add for a Warningf.
+// Addf creates a warning with Warningf and adds it.
 func (all *Warnings) Addf(title, format string, args ...any) {
 	all.Add(Warningf(title, format, args...))
 }
 
-// GoneVolumes returns the warning about volumes that were deleted outside Terraform; none for no names.
+// GoneVolumes returns a warning that the named volumes were deleted outside Terraform. It returns nil if names is empty.
 func GoneVolumes(names []string) Warnings {
 	if len(names) == 0 {
 		return nil
