@@ -1,42 +1,43 @@
-// Package dataloss decides whether a changed mount would leave data behind, and whether a volume has the right data. It does no I/O: its
-// callers read the files, and word the messages.
+// Package dataloss protects against configuration changes that would separate a workload from its data. Evaluate decides whether a changed mount
+// would leave data behind, and EvaluateStart whether a volume in shared storage holds the expected data. The package does no I/O: its callers read
+// the files and write the messages.
 //
-// Reading files is slow. So a verdict may ask for one more piece of evidence; see Resolve.
+// Reading files is slow, so Evaluate starts without evidence, and returns a verdict such as ReadOld if it needs more; see Resolve.
 package dataloss
 
 // Kind is the type of storage behind a path.
 type Kind int
 
-// The kinds.
+// Values of Kind.
 const (
-	RootDisk Kind = iota // no mount
-	Volume               // that the provider manages
+	RootDisk Kind = iota // nothing is mounted at the path
+	Volume               // a volume that the provider manages
 	External             // a volume that the user manages
-	Folder               // of the server
-	Share                // NFS or SMB
-	Shared               // a folder in shared_storage
+	Folder               // a folder of the server
+	Share                // an NFS or SMB share
+	Shared               // a folder in the stack's shared_storage
 )
 
-// Change is a path at which a workload gets other files.
+// Change describes a path in a workload whose storage is about to change, so that the workload will see different files there.
 type Change struct {
-	IsOfApp  bool // and not of a service of a stack
+	IsOfApp  bool // the workload is an App, and not a service of a stack
 	From, To Kind
 
-	WasReadOnly  bool
-	IsWholeMount bool // the old and the new mount are both at the path itself
-	IsSetAside   bool // the old volume gets another path
+	WasReadOnly  bool // the old mount was read-only
+	IsWholeMount bool // both the old and the new mount are at the path itself, and not at a parent folder
+	IsSetAside   bool // the old volume stays mounted, at a different path
 	Import       Import
 	Target       Target
 }
 
-// Import reports whether import_from fills the new volume.
+// Import describes whether the argument import_from copies the old data into the new volume.
 type Import int
 
 // The values of Import.
 const (
 	NoImport Import = iota
 	Imported
-	Misplaced // it copies the old folder, but its files arrive at another path
+	Misplaced // the old folder is copied, but its files would end up at a different path
 )
 
 // Target is the state of the new volume or folder.
@@ -44,66 +45,70 @@ type Target int
 
 // The values of Target.
 const (
-	InUse      Target = iota // nothing suggests stale data, or it doesn't exist yet
-	Unused                   // no instance mounts it
-	Outdated                 // its data is known to be older than that of the old mount
-	Unfinished               // it has only what the import of a failed update has left
+	InUse      Target = iota // nothing suggests stale data, or the target doesn't exist yet
+	Unused                   // no instance mounts the target
+	Outdated                 // the target's data is known to be older than the old mount's
+	Unfinished               // the target contains only the leftovers of an import by a failed update
 )
 
 // Evidence holds the results of the caller's reads so far.
 type Evidence struct {
-	Old, New Content
-	// Copy is HasFiles if the Compose project puts an identical copy of the file that was found in the old mount into the new one.
+	Old, New Content // the content of the old and the new mount
+	// Copy is HasFiles if the file that was found in the old mount is not lost, because the Compose project puts an identical copy into the new mount.
 	Copy Content
 }
 
-// Content reports whether there are files.
+// Content describes whether a mount contains files.
 type Content int
 
 // The values of Content.
 const (
-	Unread Content = iota
+	Unread Content = iota // not read yet
 	Empty
 	HasFiles
-	Unreadable // Incus 6.0 can't look into a volume
+	Unreadable // Incus 6.0 can't list the files of a volume
 )
 
-// Verdict is the result of Evaluate.
+// Verdict is the result of Evaluate and EvaluateStart.
 type Verdict int
 
-// The verdicts.
+// Values of Verdict.
 const (
 	Safe Verdict = iota
 
+	// These verdicts ask the caller to fill in a field of Evidence and to evaluate again.
 	ReadOld
 	ReadNew
 	ReadCopy
 
-	WarnFolderLeft // the new volume doesn't get the files of a folder that was only read
-	WarnOtherFiles // the new volume has files, which may be no current copy
-	WarnExisting   // the services start on files that they have not run on before
-	WarnEmpty      // the services start without the data that they have had
-	WarnToCopy     // nothing checks that the user copies the data
-	CheckInApply   // the user must copy the data, and the apply refuses an empty folder
+	// These verdicts allow the change, with a warning.
+	WarnFolderLeft // the files of a read-only folder are not copied to the new volume
+	WarnOtherFiles // the new volume has files, but they may not be a current copy
+	WarnExisting   // the services will start on files that they have not used before
+	WarnEmpty      // the services will start without their previous data
+	WarnToCopy     // the user must copy the data, and nothing verifies that
+	CheckInApply   // the user must copy the data, and the apply fails if the new folder is empty
 
-	RefuseEmpty
-	RefuseOutdated
-	RefuseMisplaced
-	RefuseDropped  // the data would have no mount
-	RefuseForeign  // it has the mark of another volume
-	RefuseUnmarked // it has files, but has lost its mark
+	// These verdicts reject the change.
+	RefuseEmpty     // the new storage is empty, although there was data
+	RefuseOutdated  // the new storage has an older version of the data
+	RefuseMisplaced // the import would put the files at the wrong path
+	RefuseDropped   // the data would no longer be mounted
+	RefuseForeign   // the folder has the Mark of a different volume
+	RefuseUnmarked  // the folder has files, but lacks the expected Mark
 )
 
-// Evaluate returns the verdict on a change.
+// Evaluate returns the verdict on a change, given the evidence that has been read so far.
 func Evaluate(c Change, e Evidence) Verdict {
 	if c.IsOfApp {
-		return judgeApp(c, e)
+		return evaluateApp(c, e)
 	}
-	return judgeService(c, e)
+	return evaluateService(c, e)
 }
 
-// judgeApp has fewer ways to check, because an App has no import_from and no project files, and its apply looks at no folder.
-func judgeApp(c Change, e Evidence) Verdict {
+// evaluateApp is Evaluate for an App. It has fewer cases than evaluateService, because an App has neither import_from nor project files, and its
+// apply doesn't inspect the server's folders.
+func evaluateApp(c Change, e Evidence) Verdict {
 	switch {
 	case c.WasReadOnly, c.IsSetAside:
 		return Safe
@@ -125,8 +130,9 @@ func judgeApp(c Change, e Evidence) Verdict {
 	return Safe
 }
 
-func judgeService(c Change, e Evidence) Verdict {
-	if verdict, isDecided := withoutReading(c); isDecided {
+// evaluateService is Evaluate for a service of a stack.
+func evaluateService(c Change, e Evidence) Verdict {
+	if verdict, isDecided := evaluateWithoutEvidence(c); isDecided {
 		return verdict
 	}
 
@@ -139,15 +145,15 @@ func judgeService(c Change, e Evidence) Verdict {
 		return RefuseDropped
 	case c.Target == Outdated:
 		return RefuseOutdated
-	case c.To != Volume: // a plan can't look at the server's folders
+	case c.To != Volume: // a plan can't read the server's folders
 		return CheckInApply
 	}
-	return judgeNewVolume(c, e)
+	return evaluateNewVolume(c, e)
 }
 
-// withoutReading has the changes of a service whose verdict doesn't depend on any files.
-func withoutReading(c Change) (_ Verdict, isDecided bool) {
-	// Another service may write the folder in shared storage that this one only reads.
+// evaluateWithoutEvidence decides those changes of a service whose verdict doesn't depend on any files.
+func evaluateWithoutEvidence(c Change) (_ Verdict, isDecided bool) {
+	// A read-only mount holds no data that the service has written. Shared storage is the exception, because another service may write to it.
 	hasNoOwnData := c.WasReadOnly && c.From != Shared && c.To != Shared
 	switch {
 	case hasNoOwnData && c.From == Folder && c.To == Volume && c.Import == NoImport:
@@ -162,8 +168,8 @@ func withoutReading(c Change) (_ Verdict, isDecided bool) {
 	return Safe, false
 }
 
-// judgeNewVolume decides about a service whose old mount has files.
-func judgeNewVolume(c Change, e Evidence) Verdict {
+// evaluateNewVolume decides a change in which a service's old mount has files, and the new mount is a managed volume.
+func evaluateNewVolume(c Change, e Evidence) Verdict {
 	isFilled := e.New == HasFiles && c.Target != Unfinished
 	switch {
 	case e.New == Unread:

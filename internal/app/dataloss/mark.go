@@ -9,14 +9,17 @@ import (
 	"strings"
 )
 
-// Mark says whose data a folder in shared storage has. A volume of Incus has tags for that. Its text is part of app.Format.
+// A volume in shared storage is a plain folder, so unlike an Incus volume it has no tags that identify it. The provider writes a mark into the folder
+// instead. The mark reveals whether a folder holds a volume's current data, an outdated copy, or the data of a different volume.
+
+// Mark identifies the data in a folder in shared storage. Its text form is part of app.Format.
 type Mark struct {
-	ID     string // stays with a volume for life
-	Serial int    // grows each time that its data gets another folder, or starts over
+	ID     string // identifies the volume, and never changes
+	Serial int    // increases whenever the data moves to another folder, or the volume starts over
 }
 
-// FirstMark returns the mark that precedes all marks of a new volume. It isn't random, so that an apply knows what a killed one has written.
-// server is the fingerprint of the cluster's certificate.
+// FirstMark returns the initial mark of a new volume, with serial 0. The ID is a hash rather than random, so that an apply recognizes the mark that
+// an interrupted apply has written. server is the fingerprint of the cluster's certificate.
 func FirstMark(server, folder string) Mark {
 	sum := sha256.Sum256([]byte(server + " " + folder))
 	return Mark{ID: fmt.Sprintf("%x", sum[:5])}
@@ -32,7 +35,7 @@ func ParseMark(text string) Mark {
 	return Mark{ID: id, Serial: serial}
 }
 
-// Unmarked is the text for the lack of a mark.
+// Unmarked is the text form of the zero Mark, which means that a folder has no mark.
 const Unmarked = "unmarked"
 
 func (m Mark) String() string {
@@ -42,7 +45,8 @@ func (m Mark) String() string {
 	return fmt.Sprint(m.ID, "-", m.Serial)
 }
 
-// Among returns the mark that counts in a folder with several: the latest one of this volume, or else of any other. Copies bring their marks along.
+// Among selects the relevant mark from those found in a folder. There can be several, because copying data also copies its marks. It returns the
+// newest mark with m's ID, or else the newest mark of any volume, or the zero value if found is empty.
 func (m Mark) Among(found []Mark) Mark {
 	own := slices.DeleteFunc(slices.Clone(found), func(other Mark) bool { return other.ID != m.ID })
 	if len(own) > 0 {
@@ -54,10 +58,11 @@ func (m Mark) Among(found []Mark) Mark {
 	return slices.MaxFunc(found, func(a, b Mark) int { return cmp.Or(cmp.Compare(a.Serial, b.Serial), cmp.Compare(a.ID, b.ID)) })
 }
 
-// Vouches reports whether the mark of a folder proves that it has the data for which another mark stands.
+// Vouches reports whether a folder with the mark m holds the data that wanted identifies: the same volume, in the same or a later version.
 func (m Mark) Vouches(wanted Mark) bool { return m.ID == wanted.ID && m.Serial >= wanted.Serial }
 
-// Next returns the mark that makes a folder the only current one of a volume. found is the result of Among.
+// Next returns the mark to write into a folder so that all other copies of the volume become outdated. m is the volume's last known mark, and found
+// is the result of Among for the folder.
 func (m Mark) Next(found Mark) Mark {
 	if found.Vouches(m) {
 		m = found

@@ -1,35 +1,39 @@
 package dataloss
 
-// Start is what a stack knows about a volume on which its services are to run. Judge asks what a change leaves behind, and EvaluateStart what it finds.
+// This file decides whether a stack's services may start on a volume in shared storage. Whereas Evaluate looks at the data that a change leaves
+// behind, EvaluateStart looks at the data that the services will find. It compares the Mark in the volume's folder with the expected one.
+
+// Start holds a stack's expectations of a volume that its services are about to run on.
 type Start struct {
-	Mark      Mark // of its latest data
-	WasUsed   bool // the stack has run on this very volume or folder
-	WasMarked bool // and has given it Mark
-	WasLeft   bool // the stack has moved on from this folder
-	GetsCopy  bool // the user was told to bring the data of another mount
+	Mark      Mark // the mark of the volume's latest data
+	WasUsed   bool // the stack has already run on this same volume or folder
+	WasMarked bool // in addition to WasUsed, the stack has written Mark there
+	WasLeft   bool // the stack used this folder in the past, and then moved to another one
+	GetsCopy  bool // the user was told to copy the data of another mount here
 
-	CopyIsMarked bool // that data is a whole folder with a mark, so its copy has one too
+	CopyIsMarked bool // the data to copy is a whole folder with a mark, so the copy must have the mark too
 
-	MayBeEmpty bool   // start_empty
-	Restores   bool   // a backup fills it, and the cluster may be a new one
-	Accepts    string // accept_data
+	MayBeEmpty bool   // the user has set start_empty
+	Restores   bool   // a backup will be restored into the volume, possibly on a new cluster
+	Accepts    string // the value of accept_data: a mark that the user accepts although it is not the expected one
 }
 
-// Found is what the volume has now.
+// Found describes the current state of the volume's folder.
 type Found struct {
 	Content   Content
-	IsMissing bool
-	Mark      Mark // zero for none
+	IsMissing bool // the folder doesn't exist
+	Mark      Mark // zero if the folder has no mark
 }
 
-// EvaluateStart returns Safe, WarnExisting, WarnEmpty, RefuseEmpty, RefuseOutdated, RefuseForeign or RefuseUnmarked.
+// EvaluateStart decides whether the services may start on the data that was found. It returns Safe, WarnExisting, WarnEmpty, RefuseEmpty,
+// RefuseOutdated, RefuseForeign or RefuseUnmarked.
 func EvaluateStart(s Start, found Found) Verdict {
-	isOwn := found.Mark.Vouches(s.Mark)
-	isOutdated := !isOwn && (found.Mark.ID == s.Mark.ID || s.WasLeft)
+	hasExpectedMark := found.Mark.Vouches(s.Mark)
+	isOutdated := !hasExpectedMark && (found.Mark.ID == s.Mark.ID || s.WasLeft)
 	isForeign := found.Mark.ID != "" && found.Mark.ID != s.Mark.ID
 	isAccepted := s.Accepts == found.Mark.String()
-	hasLostMark := s.WasMarked && !isOwn
-	isNoCopy := s.CopyIsMarked && !isOwn
+	hasLostMark := s.WasMarked && !hasExpectedMark
+	copyLacksMark := s.CopyIsMarked && !hasExpectedMark
 	mayStartOver := s.MayBeEmpty || s.Restores
 
 	switch {
@@ -39,24 +43,25 @@ func EvaluateStart(s Start, found Found) Verdict {
 		return RefuseForeign
 	case found.Content == Empty:
 		isLost := hasLostMark || (s.WasUsed && found.IsMissing)
-		return judgeEmpty(s, isLost && !isForeign)
+		return evaluateEmpty(s, isLost && !isForeign)
 	case isAccepted:
 		return Safe
 	case isOutdated:
 		return RefuseOutdated
-	case (hasLostMark || isNoCopy) && !mayStartOver:
+	case (hasLostMark || copyLacksMark) && !mayStartOver:
 		return RefuseUnmarked
-	case hasLostMark, isNoCopy, !s.WasUsed && !s.GetsCopy:
+	case hasLostMark, copyLacksMark, !s.WasUsed && !s.GetsCopy:
 		return WarnExisting
 	}
 	return Safe
 }
 
-func judgeEmpty(s Start, isLost bool) Verdict {
+// evaluateEmpty returns the verdict on an empty folder. isLost is set if the folder should have contained the stack's data.
+func evaluateEmpty(s Start, isLost bool) Verdict {
 	switch {
 	case !isLost, s.Restores:
 		return Safe
-	case s.MayBeEmpty: // the line may be left from an earlier change
+	case s.MayBeEmpty: // still warn, because start_empty may be left over from an earlier change
 		return WarnEmpty
 	}
 	return RefuseEmpty

@@ -1,11 +1,12 @@
 package dataloss
 
-// Readers find the pieces of Evidence. None may return Unread without an error.
+// Readers holds a function for each field of Evidence, which reads the files and returns the field's value. A function must not return Unread without
+// an error, or Resolve would call it forever.
 type Readers struct {
 	Old, New, Copy func() (Content, error)
 }
 
-// Resolve returns the final verdict on a change. It reads only the evidence that Evaluate asks for.
+// Resolve returns the final verdict on a change. It calls Evaluate repeatedly, and reads only the evidence that Evaluate asks for.
 func Resolve(c Change, read Readers) (v Verdict, err error) {
 	var e Evidence
 	for err == nil {
@@ -23,7 +24,7 @@ func Resolve(c Change, read Readers) (v Verdict, err error) {
 	return Safe, err
 }
 
-// ContentIf returns HasFiles or Empty.
+// ContentIf returns HasFiles if hasFiles is true, and Empty otherwise.
 func ContentIf(hasFiles bool) Content {
 	if hasFiles {
 		return HasFiles
