@@ -7,7 +7,9 @@ import (
 	"strings"
 )
 
-// Account is a user of an image.
+// This file resolves the user and the groups that a container's program runs as, from the image's /etc/passwd and /etc/group.
+
+// Account is a user of a container image, resolved to numeric IDs.
 type Account struct {
 	UID, GID int
 	Groups   []int  // supplementary groups
@@ -18,13 +20,14 @@ type Account struct {
 type entry struct {
 	name string
 	id   int
-	rest []string // the fields after the ID; at least four, which may be empty
+	rest []string // the fields after the ID, padded to at least four
 }
 
-func entries(file string) []entry {
+// parseEntries parses the content of /etc/passwd or /etc/group. It skips comments and invalid lines.
+func parseEntries(file string) []entry {
 	var all []entry
 	for line := range strings.Lines(file) {
-		fields := append(strings.Split(strings.TrimSpace(line), ":"), make([]string, 6)...)
+		fields := append(strings.Split(strings.TrimSpace(line), ":"), make([]string, 6)...) // padded, so that short lines need no length check
 		if id, ok := ParseID(fields[2]); ok && !strings.HasPrefix(fields[0], "#") {
 			all = append(all, entry{fields[0], id, fields[3:]})
 		}
@@ -32,61 +35,68 @@ func entries(file string) []entry {
 	return all
 }
 
-// ParseID parses the number of a user or a group.
+// ParseID parses a numeric user or group ID.
 func ParseID(text string) (int, bool) {
 	id, err := strconv.ParseUint(text, 10, 32)
 	return int(id), err == nil
 }
 
-// lookUp finds a name or a number in the entries of a file. A number needs no entry.
-func lookUp(all []entry, kind, wanted string) (entry, error) {
+// findEntry returns the entry for wanted, which is a name or a numeric ID. A numeric ID is valid even if the file doesn't list it. kind is "user" or
+// "group", for the error message.
+func findEntry(all []entry, kind, wanted string) (entry, error) {
 	id, numeric := ParseID(wanted)
-	if n := slices.IndexFunc(all, func(e entry) bool { return (numeric && e.id == id) || (!numeric && e.name == wanted) }); n >= 0 {
+	isWanted := func(e entry) bool { return (numeric && e.id == id) || (!numeric && e.name == wanted) }
+	if n := slices.IndexFunc(all, isWanted); n >= 0 {
 		return all[n], nil
 	}
 	if numeric {
 		return entry{id: id, rest: make([]string, 4)}, nil
 	}
+
 	var names []string
 	for _, e := range all {
 		names = append(names, e.name)
 	}
-	has := "none"
+	available := "none"
 	if len(names) > 0 {
-		has = fmt.Sprintf("%q", names)
+		available = fmt.Sprintf("%q", names)
 	}
 	return entry{}, fmt.Errorf("the image has no %s %q (it has %s). "+
-		"Use a name from the image, or numbers such as \"1000:1000\"", kind, wanted, has)
+		"Use a name from the image, or numbers such as \"1000:1000\"", kind, wanted, available)
 }
 
-// FindAccount resolves "USER" or "USER:GROUP", and further groups, with the content of /etc/passwd and /etc/group. As in Docker, the user has
-// the supplementary groups of the image only if no group is given.
-func FindAccount(text string, further []string, passwd, group string) (*Account, error) {
+// FindAccount resolves text, which is "USER" or "USER:GROUP", and a list of additional groups. passwd and group are the contents of /etc/passwd and
+// /etc/group. As in Docker, the user gets the supplementary groups that the image lists only if text names no group.
+func FindAccount(text string, extraGroups []string, passwd, group string) (*Account, error) {
 	userName, groupName, hasGroup := strings.Cut(text, ":")
-	user, err := lookUp(entries(passwd), "user", userName)
+	user, err := findEntry(parseEntries(passwd), "user", userName)
 	if err != nil {
 		return nil, err
 	}
-	a := &Account{UID: user.id, Home: user.rest[2]}
-	a.GID, _ = ParseID(user.rest[0])
+
+	// In /etc/passwd, the fields after the ID are the primary group, the comment and the home folder.
+	account := &Account{UID: user.id, Home: user.rest[2]}
+	account.GID, _ = ParseID(user.rest[0])
 	if hasGroup {
-		found, err := lookUp(entries(group), "group", groupName)
+		found, err := findEntry(parseEntries(group), "group", groupName)
 		if err != nil {
 			return nil, err
 		}
-		a.GID = found.id
+		account.GID = found.id
 	}
-	for _, e := range entries(group) {
+
+	// In /etc/group, the field after the ID lists the members.
+	for _, e := range parseEntries(group) {
 		if !hasGroup && user.name != "" && slices.Contains(strings.Split(e.rest[0], ","), user.name) {
-			a.Groups = append(a.Groups, e.id)
+			account.Groups = append(account.Groups, e.id)
 		}
 	}
-	for _, name := range further {
-		found, err := lookUp(entries(group), "group", name)
+	for _, name := range extraGroups {
+		found, err := findEntry(parseEntries(group), "group", name)
 		if err != nil {
 			return nil, err
 		}
-		a.Groups = append(a.Groups, found.id)
+		account.Groups = append(account.Groups, found.id)
 	}
-	return a, nil
+	return account, nil
 }

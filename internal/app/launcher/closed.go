@@ -7,26 +7,28 @@ import (
 	"strings"
 )
 
-// ClosedKey is the tag with the ClosedPorts of an instance. The NATCleaner reads it like WaitKey. The provider removes the tag before it opens
-// the ports.
+// ClosedKey is the instance tag that holds a ClosedPorts. The launcher's helper process on the server (see NATCleaner) reads it in the same way as
+// WaitKey. The provider removes the tag before it opens the ports.
 const ClosedKey = "user.homelab-ops.closed-ports"
 
-// ClosedPorts describes the published ports of an instance while an update keeps them closed to clients. Software often needs such a port to
-// start, so the server still forwards it for gated instances: those that any update on the server has started, and that have no clients yet.
+// ClosedPorts describes the published ports of an instance while an update keeps them closed to clients.
+//
+// Software often has to reach such a port in order to start. The server therefore still forwards the ports for "gated" instances: new instances of
+// any update on the server that are still in their health gate, and so have no clients yet.
 type ClosedPorts struct {
-	Address netip.Addr   // of the instance
-	Gated   []netip.Addr // the instances that count as gated until these ports open
+	Address netip.Addr   // address of the instance that publishes the ports
+	Gated   []netip.Addr // addresses of the instances that count as gated until these ports are opened
 	Ports   []ClosedPort
 }
 
-// ClosedPort is one IPv4 port of the server.
+// ClosedPort is one published IPv4 port.
 type ClosedPort struct {
-	Protocol string
-	Listen   netip.AddrPort
-	Target   uint16
+	Protocol string         // "tcp" or "udp"
+	Listen   netip.AddrPort // address and port on the server
+	Target   uint16         // port in the instance
 }
 
-// Text returns the value of the tag. It has no spaces, at which YAML would break the line.
+// Text returns the value of ClosedKey. It contains no spaces, because the value is read from a YAML file, in which Incus could wrap the line at a space.
 func (c ClosedPorts) Text() string {
 	words := []string{c.Address.String()}
 	for _, address := range c.Gated {
@@ -38,7 +40,7 @@ func (c ClosedPorts) Text() string {
 	return strings.Join(words, ",")
 }
 
-// ParseClosedPorts reports false for a text that ClosedPorts.Text has not returned.
+// ParseClosedPorts is the inverse of ClosedPorts.Text. It returns false if text is malformed.
 func ParseClosedPorts(text string) (c ClosedPorts, isValid bool) {
 	words := strings.Split(text, ",")
 	c.Address, _ = netip.ParseAddr(words[0])
@@ -60,6 +62,7 @@ func ParseClosedPorts(text string) (c ClosedPorts, isValid bool) {
 	return c, true
 }
 
+// parseClosedPort parses an entry such as "tcp/192.0.2.1:8080/80".
 func parseClosedPort(word string) (_ ClosedPort, isValid bool) {
 	parts := strings.Split(word, "/")
 	if len(parts) != 3 || (parts[0] != "tcp" && parts[0] != "udp") {

@@ -6,43 +6,52 @@ import (
 	"strings"
 )
 
-// Restartable exists if the launcher of a service with Options.OnFailure wants Incus to restart it. Releases up to 27526c9d want that only if
-// the image has its own init.
+// For some settings, the launcher stays process 1 of the container and runs the image's program as its child. This file inspects the program's
+// command to find the exceptions: an init system that has to be process 1 itself, and a command that must not be process 1.
+
+// Restartable is a file that the launcher creates if a service has Options.OnFailure and Incus should restart it when it exits. Releases up to
+// 27526c9d create the file only if the image has its own init system, hence the name.
 const Restartable = Folder + "/own-init"
 
-// Completed is the name that process 1 takes to ask the server for a stop, after its program has ended with status 0.
+// Completed is the process name that the launcher takes, as process 1, after its program has exited with status 0. A hook on the server sees the name
+// and stops the instance, so that Incus doesn't restart it.
 const Completed = "job-completed"
 
-// inits are the programs that work only as process 1: s6-overlay, systemd, runit, OpenRC and busybox.
-var inits = []string{
+// initPaths lists the init systems that work only as process 1: s6-overlay, systemd, runit, OpenRC and busybox.
+var initPaths = []string{
 	"/init", "/s6-init", "/sbin/init", "/usr/sbin/init", "/usr/bin/init", "/lib/systemd/systemd", "/usr/lib/systemd/systemd",
 	"/sbin/runit-init", "/usr/sbin/runit-init", "/sbin/openrc-init", "/usr/sbin/openrc-init",
 }
 
-// Lookup returns the path and the beginning of the file for which a word of a command stands. The path is empty if there is none. first is set
-// for the word that a shell would look for in PATH.
+// Lookup resolves a word of a command line to a file in the image, and returns the file's path and the beginning of its content. The path is empty if
+// the word names no file. first is set if the word is in command position, where a shell would search PATH.
 type Lookup func(word string, first bool) (path, head string)
 
-// NeedsProcess1 reports whether a command runs an init, also at the end of scripts.
+// NeedsProcess1 reports whether command starts an init system, either directly or through scripts that end with `exec`.
 func NeedsProcess1(command []string, find Lookup) bool {
 	return runsInit(strings.Join(command, " "), find, map[string]bool{})
 }
 
-func runsInit(line string, find Lookup, seen map[string]bool) bool {
+// runsInit searches a command line for an init system, and follows the `exec` lines of the scripts that it names. visited holds the paths of the
+// scripts that have been searched already.
+func runsInit(line string, find Lookup, visited map[string]bool) bool {
 	words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r\n\"';&", r) })
 	for n, word := range words {
 		path, head := find(word, n == 0 || words[n-1] == "exec")
 		isScript := strings.HasPrefix(head, "#!")
-		if slices.Contains(inits, path) && (!isScript || strings.Contains(head, "s6")) { // any job may have a script /init
+		// Any image may call its start script /init, so a script counts only if it belongs to s6-overlay.
+		isInit := slices.Contains(initPaths, path) && (!isScript || strings.Contains(head, "s6"))
+		if isInit {
 			return true
 		}
-		if !isScript || seen[path] {
+
+		if !isScript || visited[path] {
 			continue
 		}
-		seen[path] = true
-		for next := range strings.Lines(head) {
-			code, _, _ := strings.Cut(next, "#")
-			if _, command, is := strings.Cut(code, "exec "); is && runsInit(command, find, seen) {
+		visited[path] = true
+		for scriptLine := range strings.Lines(head) {
+			code, _, _ := strings.Cut(scriptLine, "#")
+			if _, command, hasExec := strings.Cut(code, "exec "); hasExec && runsInit(command, find, visited) {
 				return true
 			}
 		}
@@ -50,11 +59,11 @@ func runsInit(line string, find Lookup, seen map[string]bool) bool {
 	return false
 }
 
-// dropsBoundingSet matches the options with which setpriv and capsh take capabilities from a process for good.
+// dropsBoundingSet matches the options with which setpriv and capsh permanently remove capabilities from a process.
 var dropsBoundingSet = regexp.MustCompile(`--bounding-set|capsh\b.*--drop`)
 
-// DropsCapabilities reports whether a command, or a script among its words, takes capabilities from its own process. LXC 6.0 gives each later
-// `exec` only those that process 1 has left, so such a command must not be process 1.
+// DropsCapabilities reports whether command, or a script that it names, removes capabilities from its own process. Such a command must not run as
+// process 1, because LXC 6.0 gives every later `incus exec` only the capabilities that process 1 has left.
 func DropsCapabilities(command []string, find Lookup) bool {
 	line := strings.Join(command, " ")
 	for n, word := range strings.Fields(line) {

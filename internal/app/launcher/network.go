@@ -1,36 +1,43 @@
 package launcher
 
-// Network says what takes the place of Compose's network_mode. The JSON names in this file are part of app.Format.
+// Network holds the settings with which the launcher emulates Compose's network_mode. With `network_mode: service:NAME`, a service "joins" the
+// network namespace of another service, which "lends" it. The JSON names in this file are part of app.Format.
 type Network struct {
-	LAN   *LAN           `json:"home,omitempty"`
-	Local []LocalPort    `json:"local,omitempty"`
+	// LAN is set if the service has its own interface on the local network.
+	LAN *LAN `json:"home,omitempty"`
+	// Local lists the loopback ports that are forwarded to other services.
+	Local []LocalPort `json:"local,omitempty"`
+	// Lends is set if other services join this service's network namespace.
 	Lends NetworkSharing `json:"lends,omitempty"`
-	// Joins is the instance whose network this one shares.
+	// Joins is the name of the instance whose network namespace this service joins.
 	Joins string `json:"joins,omitempty"`
-	// Return is the socket at which a proxy device connects to the LenderSocket of Joins, also from a network that this has left.
+	// Return is a socket that a proxy device forwards to the LenderSocket of that instance. Unlike LenderSocket itself, it still works after the
+	// lender has restarted with a new network namespace.
 	Return string `json:"return,omitempty"`
 }
 
-// Special reports whether a service can't start without the launcher, and may have to wait for its network.
+// Special reports whether the launcher has to set up the service's network. Such a service can't start without the launcher, and may have to wait for
+// its network.
 func (n Network) Special() bool {
 	return n.LAN != nil || len(n.Local) > 0 || n.Lends != "" || n.Joins != ""
 }
 
-// WaitsForNetwork is the content of Waiting until the network is there.
+// WaitsForNetwork is the content of the file Waiting while the launcher waits for the network.
 const WaitsForNetwork = "network\n"
 
-// LANDevice is the name of the device and the interface on the home network.
+// LANDevice is the name of both the Incus device and the network interface on the local network.
 const LANDevice = "eth1"
 
-// LAN describes a service's interface on the home network.
+// LAN describes a service's interface on the local network, that is, the physical network that the server is connected to.
 type LAN struct {
-	Address string `json:"address,omitempty"` // with the length of its subnet; empty for DHCP
-	Gateway string `json:"gateway,omitempty"` // with Address; empty to leave through the server
-	// Publishes keeps the device off a bridge. Incus 7.0 could choose such a device for the NAT of ports.
+	Address string `json:"address,omitempty"` // in CIDR notation; empty for DHCP
+	Gateway string `json:"gateway,omitempty"` // only with Address; if empty, outgoing traffic is routed through the server
+	// Publishes is set if the service also publishes ports. The device is then never attached to a bridge, because Incus 7.0 could choose a bridged
+	// device as the NAT target for these ports.
 	Publishes bool `json:"publishes,omitempty"`
 }
 
-// LocalPort is a range of ports on the loopback interface that routes to another service.
+// LocalPort is a range of Count ports on the loopback interface, starting at Listen. It is forwarded to the ports of the service Host that start at Target.
 type LocalPort struct {
 	Protocol string `json:"protocol"`
 	Address  string `json:"address,omitempty"` // empty for localhost
@@ -40,7 +47,7 @@ type LocalPort struct {
 	Count    int    `json:"count"`
 }
 
-// NetworkSharing says when the services that share the network of an instance may start.
+// NetworkSharing determines when the services that join an instance's network namespace may start.
 type NetworkSharing string
 
 // The values of NetworkSharing.
@@ -49,5 +56,6 @@ const (
 	LendsWhenHealthy NetworkSharing = "when healthy"
 )
 
-// LenderSocket answers once an instance lends its network. As an abstract socket, it exists only in that network.
+// LenderSocket is the socket on which a lender accepts connections once the joining services may start. It is an abstract Unix socket, so it exists
+// only in the lender's network namespace.
 const LenderSocket = "@homelabops/network"

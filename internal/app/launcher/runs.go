@@ -7,16 +7,20 @@ import (
 	"time"
 )
 
+// A replica's output is stored in a log volume, with one file for each run: the time from one start of an instance until it stops. This file defines
+// the names of these files.
+
 const (
-	// Logs is the command that prints the output of a replica.
+	// Logs is the launcher subcommand that prints the output of a replica.
 	Logs = "logs"
-	// LogFolder is where an instance sees the log of its replica. It has one file for each Run.
+	// LogFolder is the path at which an instance mounts its replica's log volume.
 	LogFolder = "/.launcher-logs"
-	// LogKept is how many bytes a run that goes on keeps at least. What comes before them becomes a hole in its file.
+	// LogKept is the minimum number of bytes that is kept of the current run's output. Older output is discarded by punching a hole in the file.
 	LogKept = 4 << 20
 )
 
-// Run is the time from one start of an instance to its end. The name of its file is "SECONDS_gGENERATION_VERSION.log", and never changes.
+// Run describes the log file of one run. The file is named "SECONDS_gGENERATION_VERSION.log", where SECONDS is the Unix time of the start, and is
+// never renamed.
 type Run struct {
 	File       string
 	Start      time.Time
@@ -25,18 +29,18 @@ type Run struct {
 }
 
 var (
-	runFile   = regexp.MustCompile(`^(\d+)_g(\d+)_(.*)\.log$`)
-	notInName = regexp.MustCompile(`[^\w.+@-]+`)
+	runFileName      = regexp.MustCompile(`^(\d+)_g(\d+)_(.*)\.log$`)
+	unsafeInFileName = regexp.MustCompile(`[^\w.+@-]+`)
 )
 
-// RunSuffix returns what follows the seconds in the name of a Run's file. It needs no quotes in a shell.
+// RunSuffix returns the part of a log file's name that follows the start time. The result is safe to use in a shell without quotes.
 func RunSuffix(generation int, version string) string {
-	return fmt.Sprintf("_g%d_%.100s.log", generation, notInName.ReplaceAllString(version, "-"))
+	return fmt.Sprintf("_g%d_%.100s.log", generation, unsafeInFileName.ReplaceAllString(version, "-"))
 }
 
-// ParseRun reads the name of a file. It reports false if the file is no Run.
+// ParseRun parses the name of a log file. It returns false if the name has a different form.
 func ParseRun(file string) (Run, bool) {
-	match := runFile.FindStringSubmatch(file)
+	match := runFileName.FindStringSubmatch(file)
 	if match == nil {
 		return Run{}, false
 	}
@@ -45,7 +49,7 @@ func ParseRun(file string) (Run, bool) {
 	return Run{File: file, Start: time.Unix(seconds, 0).UTC(), Generation: generation, Version: match[3]}, true
 }
 
-// Mark returns the line that precedes the output of the run.
+// Mark returns the heading that is printed before the output of the run.
 func (r Run) Mark() string {
 	return fmt.Sprintf("--- %s UTC: start of %s (generation %d)", r.Start.Format(time.DateTime), r.Version, r.Generation)
 }

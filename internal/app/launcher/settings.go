@@ -1,5 +1,9 @@
-// Package launcher has what the provider and the launcher share. The launcher is a small static program that the provider puts into each
-// instance of a container image. It prepares what Docker would, and then becomes the image's program.
+// Package launcher contains the definitions that the provider and the launcher share. The launcher is a small static program that the provider
+// installs as the entry point of each instance of a container image. It sets up the environment that Docker would provide, and then executes the
+// image's program.
+//
+// The launcher has further roles: a second process, the watcher, runs the instance's health checks (see Watch), and a copy runs on the server to look
+// after published ports (see NATCleaner). Types that are "part of app.Format" are stored on the server, and must stay compatible.
 package launcher
 
 import (
@@ -10,105 +14,117 @@ import (
 
 // Paths in an instance.
 const (
+	// Path is the launcher's executable.
 	Path = "/.launcher"
-	// Folder is in memory, so each start finds it empty.
+	// Folder holds the launcher's runtime state. It is in memory, so it is empty after each start.
 	Folder = "/dev/.launcher"
-	// Waiting exists while the launcher delays a restart.
+	// Waiting is a file that exists while the launcher delays the start of the program. Its content tells what the launcher is waiting for.
 	Waiting = Folder + "/waiting"
-	// Staging is the folder below which the provider writes Options.Staged.
+	// Staging is the folder below which the provider writes the files of Options.Staged.
 	Staging = "/.launcher-files"
 )
 
 const (
-	// Variable has the Settings as JSON. Unlike a file, it is written with the instance, and the software can't change it.
+	// Variable is the environment variable that holds the Settings, as JSON. Unlike a file, it is written together with the instance's configuration,
+	// and the software in the instance can't change it.
 	Variable = "HOMELABOPS_LAUNCH"
-	// Key is the Incus key of Variable.
+	// Key is the Incus configuration key that sets Variable.
 	Key = "environment." + Variable
-	// FenceVariable is set for an instance that its stack has given up. The launcher then starts nothing, and waits for its stop.
+	// FenceVariable is set on an instance that its stack has abandoned on an offline node; see app.FenceName. The launcher then doesn't start the
+	// program, and waits until the instance is stopped.
 	FenceVariable = "HOMELABOPS_GIVEN_UP"
-	// MaxText is the size in bytes that Linux allows for one variable with its name, or for one argument.
+	// MaxText is the maximum size in bytes that Linux allows for one argument, or for one environment variable including its name.
 	MaxText = 128<<10 - 1
 )
 
-// Settings say how the main process of an instance runs. The JSON names in this file are part of app.Format.
+// Settings tell the launcher how to run the main process of an instance. The JSON names in this file are part of app.Format.
 type Settings struct {
 	Command []string `json:"command"`
-	User    string   `json:"user,omitempty"` // "USER" or "USER:GROUP", by name or number; empty to stay who LXC has chosen
+	User    string   `json:"user,omitempty"` // "USER" or "USER:GROUP", by name or ID; empty to keep the user that LXC has chosen
 	Dir     string   `json:"dir,omitempty"`
-	// Variables holds the variables that Incus can't pass: empty ones, those with a line break, and the image's HOME.
+	// Variables holds the environment variables that Incus can't pass: empty ones, those with a line break, and the image's HOME.
 	Variables map[string]string `json:"variables,omitempty"`
-	// Derived names the variables that neither the image nor the user sets, of HOME, HOSTNAME and TERM.
+	// Derived lists which of HOME, HOSTNAME and TERM the launcher has to set, because neither the image nor the user sets them.
 	Derived  []string `json:"derived,omitempty"`
-	Hosts    []string `json:"hosts,omitempty"`     // further lines of /etc/hosts
-	ReadOnly []string `json:"read_only,omitempty"` // paths of files
-	Init     bool     `json:"init,omitempty"`      // the launcher stays process 1, passes signals on, and reaps orphans
+	Hosts    []string `json:"hosts,omitempty"`     // additional lines for /etc/hosts
+	ReadOnly []string `json:"read_only,omitempty"` // paths of the files to make read-only
+	Init     bool     `json:"init,omitempty"`      // the launcher stays process 1, forwards signals, and reaps orphans
 	Daemon   bool     `json:"daemon,omitempty"`    // with Init: the program may move itself to the background
-	// StopSignal is set with OnFailure, which restarts nothing after it, and with Joins if Incus restarts the instance.
+
+	// StopSignal is the signal that stops the program. It is set with OnFailure, so that an exit after this signal causes no restart, and with
+	// Network.Joins if Incus restarts the instance.
 	StopSignal string `json:"stop_signal,omitempty"`
-	// StopSeconds is how long the program may take to end after StopSignal. It is set with Joins.
+	// StopSeconds is how long the program may take to exit after StopSignal. It is set with Network.Joins.
 	StopSeconds int `json:"stop_seconds,omitempty"`
-	// Bridge is the address of the server on eth0. It is set with Network.LAN.
+
+	// Bridge is the server's address on the bridge that eth0 is attached to. It is set with Network.LAN.
 	Bridge string `json:"bridge,omitempty"`
-	// Server has the server's own addresses, which it reaches only over the bridge. It is set with Network.LAN.
+	// Server lists the server's own addresses, which the instance can reach only through the bridge. It is set with Network.LAN.
 	Server []string `json:"server,omitempty"`
-	// DockerDNS gives the service Docker's name server 127.0.0.11 in /etc/resolv.conf. Releases up to bb7b1b59 gave it the address of its bridge.
+	// DockerDNS puts Docker's name server address 127.0.0.11 into /etc/resolv.conf. Releases up to bb7b1b59 used the address of the bridge instead.
 	DockerDNS bool `json:"docker_dns,omitempty"`
-	// FormerDNS has the addresses of such bridges. The service may have stored one, so they go on answering.
+	// FormerDNS lists the bridge addresses that the service had as its name server under those releases. The service may have stored one of them, so
+	// they must keep answering.
 	FormerDNS []netip.Addr `json:"former_dns,omitempty"`
-	// AwaitsAddress is set if Incus starts the instance before DHCP has answered.
+	// AwaitsAddress makes the launcher wait for an IP address. It is set if Incus starts the instance before DHCP has responded.
 	AwaitsAddress bool `json:"awaits_address,omitempty"`
-	// AwaitsDevices is set if the instance has devices with AwaitedKey.
+	// AwaitsDevices makes the launcher wait for the devices that have the tag AwaitedKey.
 	AwaitsDevices bool `json:"awaits_devices,omitempty"`
-	// Check is the command of the health check. It is set with LendsWhenHealthy.
+	// Check is the health check command that must pass before other services may join the network. It is set with LendsWhenHealthy.
 	Check []string `json:"check,omitempty"`
-	// Watched gives the instance a second process, which follows its Watch and keeps its log short. The next two are for that.
+
+	// Watched starts the watcher, which runs the checks in the instance's Watch and trims its log. The next three fields configure the watcher.
 	Watched bool `json:"watched,omitempty"`
-	// Healthcheck is the command in a service's file. It may have a secret, so it is in no tag.
+	// Healthcheck is the health check command from the Compose file. It may contain a secret, so it is stored here and not in a tag.
 	Healthcheck []string `json:"healthcheck,omitempty"`
 	// HaltSignal is the signal with which Incus stops the program.
 	HaltSignal string `json:"halt_signal,omitempty"`
-	// HidesReady keeps the watcher from telling Incus that the instance is ready. `incus cluster restore` would take it for stopped, and fail
-	// to move it back.
+	// HidesReady keeps the watcher from reporting the instance to Incus as ready. `incus cluster restore` would mistake a ready instance for a
+	// stopped one, and fail to move it back.
 	HidesReady bool `json:"hides_ready,omitempty"`
-	// TakesTurns tells that the launcher of the instance has the command Check.
+
+	// An instance keeps its launcher when the provider is upgraded, so the next three fields record which features that launcher supports.
+	//
+	// TakesTurns is set if the launcher has the subcommand Check.
 	TakesTurns bool `json:"takes_turns,omitempty"`
-	// HeedsFence tells that the launcher of the instance knows FenceVariable.
+	// HeedsFence is set if the launcher obeys FenceVariable.
 	HeedsFence bool `json:"heeds_fence,omitempty"`
-	// HoldsRelays tells that the NATCleaner of the instance also makes the clients of a relay wait, and knows ClosedKey.
+	// HoldsRelays is set if the instance's NATCleaner supports ClosedKey, and applies a Wait also to ports that a proxy relays without NAT.
 	HoldsRelays bool `json:"holds_relays,omitempty"`
 	Options
 }
 
-// Options are the settings of the user that only the launcher can honour.
+// Options are the user's settings that Incus can't provide, so that the launcher has to implement them.
 type Options struct {
-	Groups          []string `json:"groups,omitempty"`  // further groups, by name or number
-	Dropped         uint64   `json:"dropped,omitempty"` // a bit for each capability that no process gets
+	Groups          []string `json:"groups,omitempty"`  // additional groups, by name or ID
+	Dropped         uint64   `json:"dropped,omitempty"` // bit mask of the capabilities that no process may have
 	NoNewPrivileges bool     `json:"no_new_privileges,omitempty"`
 	Umask           *int     `json:"umask,omitempty"`
-	Stdin           bool     `json:"stdin,omitempty"` // the input is the console instead of empty
-	Unset           []string `json:"unset,omitempty"` // names of variables that the image may have
-	// OnFailure restarts the instance unless the program ends with status 0. Incus can't tell the two apart.
+	Stdin           bool     `json:"stdin,omitempty"` // connect standard input to the console instead of leaving it empty
+	Unset           []string `json:"unset,omitempty"` // environment variables to remove, in case the image sets them
+	// OnFailure restarts the instance unless the program exits with status 0. Incus alone can't distinguish success from failure.
 	OnFailure bool   `json:"on_failure,omitempty"`
 	PostStart []Hook `json:"post_start,omitempty"`
 	PreStop   []Hook `json:"pre_stop,omitempty"`
-	// Shares are in the order of their paths.
+	// Shares lists the NFS and SMB mounts, sorted by path.
 	Shares []Share `json:"shares,omitempty"`
-	// Shared has the volumes that are in shared storage.
+	// Shared lists the volumes that are in shared storage.
 	Shared []SharedVolume `json:"shared,omitempty"`
-	// Staged has the paths of the files that belong into a tmpfs, a share or a folder of the server.
+	// Staged lists the files whose destination is on a tmpfs, a share or a folder of the server. The provider writes them below Staging, and the
+	// launcher puts them in place.
 	Staged []string `json:"staged,omitempty"`
-	// Locked has the paths of the tmpfs that are read-only, which Incus 7.0 can't mount.
+	// Locked lists the tmpfs mounts that the launcher makes read-only, because Incus 7.0 can't mount a read-only tmpfs.
 	Locked []string `json:"locked,omitempty"`
-	// Templates makes the provider fill in the templates of Docker Swarm, in the variables and in Hostname.
+	// Templates makes the provider expand Docker Swarm's placeholders in the environment variables and in Hostname.
 	Templates bool   `json:"templates,omitempty"`
 	Hostname  string `json:"hostname,omitempty"`
-	// Network is set if the service has more than its device on the stack's bridge, or less.
+	// Network is set if the service's network is anything other than a single device on the stack's bridge.
 	Network Network `json:"network,omitzero"`
 	// Docker is set if the service mounts Docker's socket.
 	Docker Docker `json:"docker,omitzero"`
 }
 
-// Hook is a command that runs beside the main process. Its empty fields default to the Settings.
+// Hook is a command that runs next to the main process, after its start or before its stop. Empty fields default to the values in Settings.
 type Hook struct {
 	Command   []string          `json:"command"`
 	User      string            `json:"user,omitempty"`
@@ -116,14 +132,14 @@ type Hook struct {
 	Variables map[string]string `json:"variables,omitempty"`
 }
 
-// The commands of the launcher. Without one, it starts the main process.
+// Subcommands of the launcher. Without a subcommand, the launcher starts the main process.
 const (
-	Exec      = "exec" // runs its arguments like the main process
+	Exec      = "exec" // runs its arguments in the same way as the main process
 	PostStart = "post_start"
 	PreStop   = "pre_stop"
 	Connect   = "connect" // tries a TCP connection to ADDRESS:PORT
-	// Drain waits up to some seconds for the open requests of a Watched instance, and prints how many are left. Meanwhile, it makes clients give up
-	// the connections that they keep alive.
+	// Drain waits up to the given number of seconds for the open requests of a Watched instance to finish, and prints how many are left. Meanwhile,
+	// it makes clients close their keep-alive connections.
 	Drain = "drain"
 )
 
@@ -147,7 +163,7 @@ func (s Settings) Text() string {
 	return strings.TrimSpace(text.String())
 }
 
-// Parse reads the value of Variable. It reports false for an instance without a launcher.
+// Parse parses the value of Variable. It returns false for an instance without a launcher.
 func Parse(text string) (Settings, bool) {
 	var s Settings
 	err := json.Unmarshal([]byte(text), &s)

@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// Share is a folder of a NAS. A container can't mount one, so the server does that, and the launcher waits for it. The JSON names are part of
-// app.Format.
+// Share is an NFS or SMB mount, typically from a NAS. A container can't mount one itself, so the server mounts it, and the launcher waits for it
+// before starting the program. The JSON names are part of app.Format.
 type Share struct {
 	Kind     string `json:"kind"` // NFS, NFS4, CIFS or SMB3
 	Host     string `json:"host"`
-	Device   string `json:"device"` // as mount(2) takes it
-	Path     string `json:"path"`   // in the instance
+	Device   string `json:"device"` // the source argument of mount(2)
+	Path     string `json:"path"`   // mount point in the instance
 	ReadOnly bool   `json:"read_only,omitempty"`
-	// Options may have a password, so the Settings lack them.
+	// Options are the mount options. They may contain a password, so they are left out when the Share is stored in the Settings.
 	Options []string `json:"options,omitempty"`
 }
 
@@ -25,13 +25,13 @@ const (
 	SMB3 = "smb3"
 )
 
-// IsShareKind reports whether a file system is one of these.
+// IsShareKind reports whether kind is a valid value of Share.Kind.
 func IsShareKind(kind string) bool { return slices.Contains([]string{NFS, NFS4, CIFS, SMB3}, kind) }
 
-// WaitsForShare begins the content of Waiting until the shares are there. The name of the missing one follows.
+// WaitsForShare is written to the file Waiting while a share is not mounted yet, followed by the name of that share.
 const WaitsForShare = "share "
 
-// IsNFS reports whether the share has owners of its own. With SMB, the options choose them.
+// IsNFS reports whether the share uses NFS. Files on NFS have their own owners, whereas with SMB the mount options determine the owner.
 func (s Share) IsNFS() bool { return s.Kind == NFS || s.Kind == NFS4 }
 
 // String returns the name of the share, such as "nas:/export" or "//nas/media".
@@ -42,17 +42,17 @@ func (s Share) String() string {
 	return s.Device
 }
 
-// Option returns the value of an option; empty if it has none.
+// Option returns the value of the mount option name, or "" if the option is missing or has no value.
 func (s Share) Option(name string) string {
 	for _, option := range s.Options {
-		if value, is := strings.CutPrefix(option, name+"="); is {
+		if value, ok := strings.CutPrefix(option, name+"="); ok {
 			return value
 		}
 	}
 	return ""
 }
 
-// WrittenShares describes the shares to which the program can write.
+// WrittenShares returns a phrase for messages, such as "the share nas:/export", for each share that the program can write to.
 func (o Options) WrittenShares() (all []string) {
 	for _, s := range o.Shares {
 		if !s.ReadOnly {

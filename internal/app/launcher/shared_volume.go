@@ -5,19 +5,23 @@ import (
 	"strings"
 )
 
-// SharedVolume is the mount of a volume in the argument shared_storage. A Share or a device brings it. The JSON names are part of app.Format.
+// A stack's argument shared_storage names storage that all nodes can reach: an NFS export, or a path that is mounted on every node. A volume in
+// shared storage is a plain folder there, and not an Incus volume.
+
+// SharedVolume describes a service's mount of a volume in shared storage. The mount itself is made by a Share or by a disk device. The JSON names are
+// part of app.Format.
 type SharedVolume struct {
 	Folder   string `json:"folder"` // such as "/mnt/shared/default/shop/uploads", or "nas:/export/default/shop/uploads"
 	Subpath  string `json:"subpath,omitempty"`
-	Path     string `json:"path"` // in the instance
+	Path     string `json:"path"` // mount point in the instance
 	ReadOnly bool   `json:"read_only,omitempty"`
-	NoCopy   bool   `json:"no_copy,omitempty"` // it doesn't start with the files of the image
+	NoCopy   bool   `json:"no_copy,omitempty"` // don't initialize the volume with the image's files
 }
 
-// Key returns that of the volume in its stack.
+// Key returns the volume's name in the Compose file, which is the last element of Folder.
 func (v SharedVolume) Key() string { return path.Base(v.Folder) }
 
-// Source returns the folder that is mounted.
+// Source returns the folder that is mounted, including the subpath.
 func (v SharedVolume) Source() string { return v.Folder + v.Subpath }
 
 // SharedFolders returns the Folder of each shared volume.
@@ -28,14 +32,14 @@ func (o Options) SharedFolders() (all []string) {
 	return all
 }
 
-// SharedFoldersOf is Options.SharedFolders for the configuration of an instance.
+// SharedFoldersOf is like Options.SharedFolders, but reads the Options from an instance's configuration.
 func SharedFoldersOf(config map[string]string) []string {
 	settings, _ := Parse(config[Key])
 	return settings.SharedFolders()
 }
 
-// Export returns the share for a folder of shared_storage. It reports false for a path of the nodes.
-// Version 3 of NFS would need a program on the server for its locks.
+// Export returns the NFS share for a folder in shared storage, such as "nas:/export/shop". It returns false if folder is a local path on the nodes.
+// The share uses NFS 4.1, because version 3 would need an additional program on the server for file locks.
 func Export(folder string) (Share, bool) {
 	host, _, hasHost := strings.Cut(folder, ":/")
 	share := Share{Kind: NFS, Host: strings.Trim(host, "[]"), Device: folder, Options: []string{"nfsvers=4.1"}}

@@ -8,21 +8,24 @@ import (
 	"time"
 )
 
-// WaitKey is the tag with a Wait. Each new value makes the NATCleaner of a running instance carry it out. That program reads it from the file
-// in which Incus keeps a copy of the configuration, which no container can write.
+// While an update has a service stopped, clients of its published ports would get "connection refused". To make them wait instead, the provider asks
+// the server to drop these rejections for a while. A client that gets no response retransmits its SYN, and so connects once the port is open again.
+
+// WaitKey is the instance tag that holds a Wait. Whenever its value changes, the launcher's helper process on the server (see NATCleaner) carries out
+// the new request. That process reads the tag from Incus's own copy of the configuration on disk, which no container can write to.
 const WaitKey = "user.homelab-ops.wait"
 
-// MaxWait is about the time after which a client on Linux gives up.
+// MaxWait is the longest duration of a Wait. A Linux client gives up on connecting after about this time.
 const MaxWait = 2 * time.Minute
 
-// Wait asks the server to drop the refusals of some TCP ports for a time, so that their clients try again.
+// Wait is a request to drop the connection rejections of some TCP ports for the duration For.
 type Wait struct {
 	ID    string
 	For   time.Duration
-	Ports []netip.AddrPort // an unspecified address stands for all of the server that have its version
+	Ports []netip.AddrPort // 0.0.0.0 or :: means all of the server's addresses of that IP version
 }
 
-// Text returns the value of the tag. It has no spaces, at which YAML would break the line.
+// Text returns the value of WaitKey. It contains no spaces, because the value is read from a YAML file, in which Incus could wrap the line at a space.
 func (w Wait) Text() string {
 	text := fmt.Sprint(w.ID, ",", w.For.Milliseconds())
 	for _, port := range w.Ports {
@@ -31,7 +34,7 @@ func (w Wait) Text() string {
 	return text
 }
 
-// ParseWait reports false for a text that Wait.Text has not returned.
+// ParseWait is the inverse of Wait.Text. It returns false if text is malformed.
 func ParseWait(text string) (w Wait, isValid bool) {
 	words := strings.Split(text, ",")
 	if len(words) < 3 {

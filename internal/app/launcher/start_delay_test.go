@@ -15,7 +15,7 @@ func TestIncusNeverSeesElevenRestartsInAMinute(t *testing.T) {
 		)
 		for n := range 100 {
 			var wait time.Duration
-			if wait, due = StartDelay(due, now); wait > restartPause || (n < 3 && wait > 0) {
+			if wait, due = StartDelay(due, now); wait > restartInterval || (n < 3 && wait > 0) {
 				t.Fatalf("seed %d: start %d waits for %s", seed, n, wait)
 			}
 			if now = now.Add(wait); random.Uint64N(seed%20+1) == 1 {
@@ -29,7 +29,7 @@ func TestIncusNeverSeesElevenRestartsInAMinute(t *testing.T) {
 }
 
 func TestClockThatIsSetBackDelaysAStartOnlyBriefly(t *testing.T) {
-	if wait, _ := StartDelay(time.Unix(2e9, 0), time.Unix(0, 0)); wait > restartPause {
+	if wait, _ := StartDelay(time.Unix(2e9, 0), time.Unix(0, 0)); wait > restartInterval {
 		t.Errorf("the start waits for %s", wait)
 	}
 }
