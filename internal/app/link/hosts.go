@@ -8,20 +8,22 @@ import (
 	"strings"
 )
 
-// Hosts has the name that the instance at each address had last. The links of a homelabops_network learn these, and tell each other. A name
-// outlasts its instance, because many programs end if the name of a stopped database doesn't resolve. Hosts is not safe for concurrent use.
+// Hosts maps instance names to their last known addresses. The links of a homelabops_network learn these names and send them to each other.
+//
+// A name stays in the map after its instance has stopped, because many programs exit if the name of their database doesn't resolve. Hosts is not safe
+// for concurrent use.
 type Hosts map[string]netip.Addr
 
-// Record records that an instance has a name and an address. Their earlier holders lose them.
+// Record assigns an address to a name. It removes any other name that had the same address.
 func (h Hosts) Record(name string, address netip.Addr) {
-	maps.DeleteFunc(h, func(_ string, had netip.Addr) bool { return had == address })
+	maps.DeleteFunc(h, func(_ string, recorded netip.Addr) bool { return recorded == address })
 	h[strings.ToLower(name)] = address
 }
 
-// hostsInDatagram keeps a datagram within the smallest MTU of a tunnel.
-const hostsInDatagram = 10
+// hostsPerDatagram is small enough that a datagram fits into the smallest MTU of a tunnel.
+const hostsPerDatagram = 10
 
-// Datagrams returns the names of some addresses, as lines such as "db 10.0.0.32".
+// Datagrams encodes the entries for the given addresses, to be sent to other links. Each entry is a line such as "db 10.0.0.32".
 func (h Hosts) Datagrams(addresses []netip.Addr) (all [][]byte) {
 	var lines []string
 	for _, name := range slices.Sorted(maps.Keys(h)) {
@@ -30,13 +32,13 @@ func (h Hosts) Datagrams(addresses []netip.Addr) (all [][]byte) {
 		}
 	}
 
-	for some := range slices.Chunk(lines, hostsInDatagram) {
-		all = append(all, []byte(strings.Join(some, "")))
+	for chunk := range slices.Chunk(lines, hostsPerDatagram) {
+		all = append(all, []byte(strings.Join(chunk, "")))
 	}
 	return all
 }
 
-// RecordDatagram records the lines of a datagram whose addresses are among some.
+// RecordDatagram records the entries of a datagram from another link. It ignores entries whose address is not in addresses.
 func (h Hosts) RecordDatagram(datagram []byte, addresses []netip.Addr) {
 	for line := range strings.Lines(string(datagram)) {
 		name, text, _ := strings.Cut(strings.TrimSpace(line), " ")

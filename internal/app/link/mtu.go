@@ -3,30 +3,33 @@ package link
 import "slices"
 
 const (
-	// Overhead counts the bytes that WireGuard adds to a packet, with IPv4 and UDP.
+	// Overhead is the number of bytes that WireGuard adds to a packet, including the IPv4 and UDP headers.
 	Overhead = 60
-	// lostProbes is how many probes in a row show that the wire drops them. A peer that has died is silent before that.
-	lostProbes = 8
+	// maxLostProbes is the number of consecutive lost probes after which the MTU is lowered. It is high enough that a dead peer is recognized as
+	// silent first, and so isn't mistaken for an MTU problem.
+	maxLostProbes = 8
 )
 
-// mtus lists the packet sizes that a link tries. They fit Ethernet, VXLAN, another WireGuard, mobile networks and Tailscale.
+// mtus lists the tunnel MTUs that a link tries, in order. They fit a path over Ethernet, VXLAN, another WireGuard tunnel, a mobile network and Tailscale.
 var mtus = []int{1420, 1380, 1340, 1220, 1000}
 
-// MTUDiscovery finds the MTU of a tunnel. It only ever lowers that, because each try of a larger one would stall the traffic.
+// MTUDiscovery finds the largest packet size that passes through the tunnel to all peers. It only ever lowers the MTU, because each attempt with a
+// larger one would stall traffic.
 type MTUDiscovery struct {
 	MTU  int
-	lost map[string]int // by node
+	lost map[string]int // number of consecutive lost probes, by node
 }
 
-// NewMTUDiscovery begins with the MTU for Ethernet.
+// NewMTUDiscovery returns an MTUDiscovery that starts with the MTU for Ethernet.
 func NewMTUDiscovery() *MTUDiscovery { return &MTUDiscovery{MTU: mtus[0], lost: map[string]int{}} }
 
-// RecordWire records the MTU that the kernel has found on the way to a peer.
+// RecordWire lowers the MTU to fit the path MTU that the kernel has discovered for a peer.
 func (f *MTUDiscovery) RecordWire(mtu int) {
 	f.MTU = min(f.MTU, max(mtu-Overhead, slices.Min(mtus)))
 }
 
-// RecordProbe records whether a packet of the full size has passed. Some wires drop it without a word. isHeard is set if small packets pass.
+// RecordProbe records whether a full-size probe packet has reached the peer on node. Probes are needed because some networks drop large packets
+// without an ICMP error. A lost probe counts only if isHeard is set, which means that small packets do get through.
 func (f *MTUDiscovery) RecordProbe(node string, isHeard, passed bool) {
 	if passed || !isHeard {
 		f.lost[node] = 0
@@ -35,7 +38,7 @@ func (f *MTUDiscovery) RecordProbe(node string, isHeard, passed bool) {
 
 	f.lost[node]++
 	next := slices.IndexFunc(mtus, func(mtu int) bool { return mtu < f.MTU })
-	if f.lost[node] >= lostProbes && next >= 0 {
+	if f.lost[node] >= maxLostProbes && next >= 0 {
 		f.MTU = mtus[next]
 		clear(f.lost)
 	}

@@ -27,7 +27,7 @@ func TestANameResolvesToTheReadyReplicasOrElseToAll(t *testing.T) {
 		"all are sick":                   {[]func(Readiness){sick(first), sick(second)}, 0, both},
 		"its watcher has died":           {[]func(Readiness){sick(first)}, time.Minute, both},
 		"one has just started":           {[]func(Readiness){arrives}, time.Second, both[1:]},
-		"it never says anything":         {[]func(Readiness){arrives}, firstWord, both},
+		"it never says anything":         {[]func(Readiness){arrives}, firstBeaconTimeout, both},
 		"its beacon came first":          {[]func(Readiness){well, arrives}, 0, both},
 	} {
 		r := Readiness{}

@@ -6,30 +6,31 @@ import (
 	"slices"
 )
 
-// Report tells the other links which addresses are on a node.
+// Report is the message with which a link tells its peers which addresses are on its node.
 type Report struct {
 	Present []netip.Addr
-	Unready []netip.Addr // some of Present
+	Unready []netip.Addr // the subset of Present that should receive no requests
 }
 
-// Bytes returns four bytes for each address, with 0.0.0.0 between the lists. A link of an earlier release, on a node that was offline
-// during the upgrade, takes them all as present.
-func (r Report) Bytes() (text []byte) {
+// Bytes encodes the report as a sequence of 4-byte IPv4 addresses: Present, then 0.0.0.0 as a separator, then Unready.
+//
+// A link from an earlier release, on a node that was offline during the upgrade, can still read this format. It treats all addresses as present.
+func (r Report) Bytes() (data []byte) {
 	for _, address := range slices.Concat(r.Present, []netip.Addr{netip.IPv4Unspecified()}, r.Unready) {
-		text = append(text, address.AsSlice()...)
+		data = append(data, address.AsSlice()...)
 	}
-	return text
+	return data
 }
 
-// ParseReport reports false for anything else than the result of Bytes.
-func ParseReport(text []byte) (r Report, ok bool) {
-	if len(text)%net.IPv4len != 0 {
+// ParseReport is the inverse of Report.Bytes. It returns false if the data is malformed.
+func ParseReport(data []byte) (r Report, ok bool) {
+	if len(data)%net.IPv4len != 0 {
 		return r, false
 	}
 
 	list := &r.Present
-	for four := range slices.Chunk(text, net.IPv4len) {
-		if address := netip.AddrFrom4([4]byte(four)); address.IsUnspecified() {
+	for chunk := range slices.Chunk(data, net.IPv4len) {
+		if address := netip.AddrFrom4([4]byte(chunk)); address.IsUnspecified() {
 			list = &r.Unready
 		} else {
 			*list = append(*list, address)
