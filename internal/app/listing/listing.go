@@ -1,4 +1,6 @@
-// Package listing has what the provider tells the agent of a homelabops_docker_socket about a service, and where that agent listens.
+// Package listing contains the definitions that the provider shares with the agent of a homelabops_docker_socket. That agent is a helper instance
+// that emulates the Docker API, so that reverse proxies and dashboards can discover services by their labels. The provider describes each service to
+// the agent in an instance tag, the service's Listing.
 package listing
 
 import (
@@ -10,32 +12,33 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// Key is the tag with a Listing as JSON. It is in no hash, so a change restarts nothing.
+// Key is the instance tag that holds a Listing, as JSON. It is not part of the hashes that trigger a rollout, so changing it restarts nothing.
 const Key = app.TagPrefix + "listing"
 
-// LabelFile stands for the labels in a label_file, which a stack doesn't read.
+// LabelFile is a placeholder in Listing.Secret for the labels of Compose's label_file, which the provider doesn't read.
 const LabelFile = "label_file"
 
-// Listing describes a service as Docker would. Each client of the socket can read it. Its JSON names are part of app.Format.
+// Listing describes a service as the Docker API would. Every client of the socket can read it. Its JSON names are part of app.Format.
 type Listing struct {
 	Name     string              `json:"name,omitempty"` // container_name
 	Hostname string              `json:"hostname,omitempty"`
-	Image    string              `json:"image"` // as the file writes it
+	Image    string              `json:"image"` // as written in the Compose file
 	Labels   map[string]string   `json:"labels,omitempty"`
 	Exposed  []string            `json:"exposed,omitempty"`  // such as "80/tcp" or "7000-7010/udp"
-	Networks map[string][]string `json:"networks,omitempty"` // its names on each
-	Joins    string              `json:"joins,omitempty"`    // the App whose network it shares
-	// Secret names the labels that have a secret. Labels lacks them.
+	Networks map[string][]string `json:"networks,omitempty"` // the service's host names, by network
+	Joins    string              `json:"joins,omitempty"`    // the App whose network namespace the service shares
+	// Secret lists the names of the labels that contain a secret. These labels are left out of Labels.
 	Secret []string `json:"secret,omitempty"`
-	// Hidden keeps the service out of all answers, because a route could lose its login without one of those labels.
+	// Hidden leaves the service out of all API responses, because a route could lose its authentication without one of the Secret labels.
 	Hidden bool `json:"hidden,omitempty"`
-	// Closed lists the service with its labels, but at an address that no proxy can reach; see closed.go.
+	// Closed lists the service with its labels, but with an address that no proxy can reach. It is set during some updates; see closed.go.
 	Closed bool `json:"closed,omitempty"`
-	// Unrevealed is the Digest that the listing had before Reveal. It is empty unless a label has a value from secrets_wo.
+	// Unrevealed is the Digest of the listing before Reveal. It is empty unless a label contains a value from the write-only argument secrets_wo.
 	Unrevealed string `json:"unrevealed,omitempty"`
 }
 
-// Reveal returns the listing with the values of secrets_wo in its labels, in place of their placeholders.
+// Reveal returns a copy of the listing in which the placeholders in the labels are replaced with the values from secrets_wo. The function reveal
+// performs that replacement on each of its arguments.
 func (l Listing) Reveal(reveal func(texts ...string) []string) Listing {
 	labels := map[string]string{}
 	for name, value := range l.Labels {
@@ -49,7 +52,7 @@ func (l Listing) Reveal(reveal func(texts ...string) []string) Listing {
 	return l
 }
 
-// Digest identifies a value of Key. It doesn't depend on the values of secrets_wo, so the state may have it.
+// Digest returns a fingerprint of an encoded Listing. It doesn't depend on the values of secrets_wo, so it may be stored in Terraform's state.
 func Digest(text string) string {
 	switch l, _ := Parse(text); {
 	case l.Closed:
@@ -66,10 +69,10 @@ func (l Listing) Text() string {
 	return string(text)
 }
 
-// Of reads the tag of an instance. It reports false for an App, and for a service that only an earlier release has applied.
-func Of(config map[string]string) (l Listing, has bool) { return Parse(config[Key]) }
+// Of returns the Listing in an instance's configuration. It returns false for an App, and for a service that was last applied by a release without listings.
+func Of(config map[string]string) (l Listing, ok bool) { return Parse(config[Key]) }
 
-// Parse reads a value of Key.
+// Parse parses a value of Key.
 func Parse(text string) (l Listing, isValid bool) {
 	err := json.Unmarshal([]byte(text), &l)
 	return l, err == nil
@@ -77,16 +80,17 @@ func Parse(text string) (l Listing, isValid bool) {
 
 // Paths in the agent's instance.
 const (
-	// Program is the path of the agent's program. Under this name, it serves Docker's API.
+	// Program is the path of the agent's executable. The executable serves the Docker API when it is started under this name.
 	Program = "/usr/local/bin/docker-api"
-	// Address is where it listens. An abstract socket needs no folder, and leaves no file behind.
+	// Address is the socket on which the agent listens. It is an abstract Unix socket, which needs no folder and leaves no file behind.
 	Address = "@docker"
 )
 
-// AgentDevice is the device with which the agent listens on ServerFile.
+// AgentDevice is the name of the proxy device that forwards ServerFile to the agent.
 const AgentDevice = "socket"
 
-// ServerFile returns the file of each node through which services reach the socket with an ID. Only root can open it.
+// ServerFile returns the path of the socket file, on every node, through which services reach the homelabops_docker_socket with the given ID. Only
+// root can open the file.
 func ServerFile(id string) string {
 	return fmt.Sprintf("/run/homelabops-docker-%.8x.sock", sha256.Sum256([]byte(id)))
 }

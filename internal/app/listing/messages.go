@@ -8,20 +8,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// This file has the messages about labels with secrets, and about a missing socket.
+// This file contains the warnings about labels that the Docker socket withholds because they contain secrets, and about a missing socket.
 
-// HiddenTitle is the title of the warning about a service that no answer has.
+// HiddenTitle is the title of the warning about a service that is left out of all API responses; see Listing.Hidden.
 const HiddenTitle = "Docker's socket hides a service"
 
-// ShareLine is the argument of a stack that lets the clients of a socket read its secret labels.
+// ShareLine is the line to add to a stack so that the socket's clients can read the stack's secret labels.
 const ShareLine = "share_secret_labels = true"
 
 const (
-	manual      = app.Manual + "guides/docker-socket.md#labels-with-secrets"
-	shareAdvice = "Add `" + ShareLine + "` to the stack. Each client of the socket can then read these labels, as in Docker. See " + manual
+	guideURL    = app.Manual + "guides/docker-socket.md#labels-with-secrets"
+	shareAdvice = "Add `" + ShareLine + "` to the stack. Each client of the socket can then read these labels, as in Docker. See " + guideURL
 )
 
-// WhyHidden says why a hidden service is missing from the socket, what that risks, and how to list it.
+// WhyHidden returns a message that explains why a hidden service is not listed, what the risk is, and how to fix it.
 func (l Listing) WhyHidden(service string) string {
 	const risk = "A proxy then lacks its routes and middlewares, and may serve a path that needs a login through a route without one."
 	if slices.Contains(l.Secret, LabelFile) {
@@ -30,7 +30,7 @@ func (l Listing) WhyHidden(service string) string {
 	return fmt.Sprintf("%s has a secret in the label %s, so Docker's socket doesn't list it. %s %s", service, strings.Join(l.Secret, ", "), risk, shareAdvice)
 }
 
-// Warnings says what the clients of a socket miss of a service, and what to do about it.
+// Warnings returns a warning if the socket withholds the service or some of its labels from its clients.
 func (l Listing) Warnings(service string) app.Warnings {
 	switch {
 	case l.Hidden:
@@ -42,15 +42,16 @@ func (l Listing) Warnings(service string) app.Warnings {
 	return nil
 }
 
-// HiddenWarning returns the warning for a result of WhyHidden.
+// HiddenWarning wraps a message from WhyHidden in a warning.
 func HiddenWarning(why string) app.Warning {
 	return app.Warningf(HiddenTitle, "paths may be open: %s", why)
 }
 
-// MissingTitle is the title of the warning with MissingText.
+// MissingTitle is the title of the warning whose text is MissingText.
 const MissingTitle = "Docker's socket is missing"
 
-// MissingText says what it means that the service with some configuration lacks its socket, without a period.
+// MissingText explains that the Docker socket that a service uses doesn't exist. config is the configuration of the service's instance. The text has
+// no final period.
 func MissingText(config map[string]string) string {
 	return "the docker_socket of stack " + app.OwnerOf(config) + " doesn't exist, so service " + config[app.KeyService] +
 		" finds no containers. A proxy loses its routes at its next restart. Apply a homelabops_docker_socket of that name, or correct the argument"
