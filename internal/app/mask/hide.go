@@ -8,30 +8,35 @@ import (
 	"unicode"
 )
 
-// span is the place of a secret in a text.
+// This file finds secrets in a text and replaces them with ${NAME}. Besides exact matches, it finds secrets that were cut off by Shorten or wrapped
+// over several lines.
+
+// span is the byte range of a secret in a text, together with the secret's name.
 type span struct {
 	from, to int
 	name     string
 }
 
-// hide replaces each spelling in a text with its name.
+// hide replaces every occurrence of a secret in text with ${NAME}. The keys of spellings are the strings to search for.
 func hide(text string, spellings map[string]spelling) string {
 	if len(spellings) == 0 {
 		return text
 	}
 
 	var spans []span
-	cuts := places(text, ellipsis)
+	ellipses := indexAll(text, ellipsis)
 	lines := joinLines(text)
 	for value, s := range spellings {
 		if s.isCommon {
-			spans = append(spans, assigned(text, value, s.name)...)
+			spans = append(spans, findAsValue(text, value, s.name)...)
 			continue
 		}
-		spans = append(spans, whole(text, value, s)...)
-		spans = append(spans, cutOff(text, cuts, value, s.name)...)
-		spans = append(spans, lines.wrapped(value, s.name)...)
+		spans = append(spans, findComplete(text, value, s)...)
+		spans = append(spans, findTruncated(text, ellipses, value, s.name)...)
+		spans = append(spans, lines.findWrapped(value, s.name)...)
 	}
+
+	// Sort by position, with the longest match first. Overlapping matches are merged into a single replacement.
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Or(a.from-b.from, b.to-a.to, cmp.Compare(a.name, b.name)) })
 
 	var out strings.Builder
@@ -45,24 +50,25 @@ func hide(text string, spellings map[string]spelling) string {
 	return out.String() + text[done:]
 }
 
-func whole(text, value string, s spelling) (all []span) {
-	inWord := func(at int) bool {
+// findComplete returns the complete occurrences of value. Unless s.inWords is set, it skips those that are part of a longer word.
+func findComplete(text, value string, s spelling) (all []span) {
+	isWordCharAt := func(at int) bool {
 		return at >= 0 && at < len(text) && (unicode.IsLetter(rune(text[at])) || unicode.IsDigit(rune(text[at])))
 	}
-	for _, from := range places(text, value) {
-		if to := from + len(value); s.inWords || (!inWord(from-1) && !inWord(to)) {
+	for _, from := range indexAll(text, value) {
+		if to := from + len(value); s.inWords || (!isWordCharAt(from-1) && !isWordCharAt(to)) {
 			all = append(all, span{from, to, s.name})
 		}
 	}
 	return all
 }
 
-// beforeValue matches the end of a text after which a program prints a value, such as PASSWORD=, password:, --password or a quote.
+// beforeValue matches text that typically precedes a value in a program's output, such as PASSWORD=, password:, --password or a quote.
 var beforeValue = regexp.MustCompile(`(?i)([=:"']|(\s-+\w+|pass\w*['"]?:?|[\w"]\s?=)\s+)$`)
 
-// assigned finds a word where it is a value.
-func assigned(text, word, name string) (all []span) {
-	for _, s := range whole(text, word, spelling{name: name}) {
+// findAsValue returns the occurrences of word that look like the value of a setting. It is used for secrets that are also common words.
+func findAsValue(text, word, name string) (all []span) {
+	for _, s := range findComplete(text, word, spelling{name: name}) {
 		if beforeValue.MatchString(text[max(s.from-40, 0):s.from]) {
 			all = append(all, s)
 		}
@@ -70,11 +76,12 @@ func assigned(text, word, name string) (all []span) {
 	return all
 }
 
-// cutOff finds the start of a value before an ellipsis, and its end after one.
-func cutOff(text string, cuts []int, value, name string) (all []span) {
-	for _, at := range cuts {
+// findTruncated returns the remains of value in a shortened text: its beginning just before an ellipsis, or its end just after one. ellipses holds
+// the positions of the ellipses in text.
+func findTruncated(text string, ellipses []int, value, name string) (all []span) {
+	for _, at := range ellipses {
 		after := at + len(ellipsis)
-		for n := minValue; n < len(value) && n <= len(text); n++ {
+		for n := minSecretLength; n < len(value) && n <= len(text); n++ {
 			if strings.HasSuffix(text[:at], value[:n]) {
 				all = append(all, span{at - n, at, name})
 			}
@@ -86,23 +93,24 @@ func cutOff(text string, cuts []int, value, name string) (all []span) {
 	return all
 }
 
-// joined is a text without its line breaks.
-type joined struct {
+// joinedLines is a text from which the line breaks have been removed.
+type joinedLines struct {
 	text   string
-	breaks []int // where they were, as positions in text
+	breaks []int // the positions in text at which the line breaks were
 }
 
-func joinLines(text string) joined {
-	j := joined{text: strings.ReplaceAll(text, "\n", "")}
-	for earlier, at := range places(text, "\n") {
+func joinLines(text string) joinedLines {
+	j := joinedLines{text: strings.ReplaceAll(text, "\n", "")}
+	for earlier, at := range indexAll(text, "\n") {
 		j.breaks = append(j.breaks, at-earlier)
 	}
 	return j
 }
 
-// wrapped finds a value that goes on in the next line, as the command base64 prints it after 76 columns.
-func (j joined) wrapped(value, name string) (all []span) {
-	if len(j.breaks) == 0 || len(value) < minPart {
+// findWrapped returns the occurrences of value even if they continue on the next line, as in the output of base64, which wraps at 76 columns. The
+// spans refer to the original text.
+func (j joinedLines) findWrapped(value, name string) (all []span) {
+	if len(j.breaks) == 0 || len(value) < minPartLength {
 		return nil
 	}
 
@@ -110,13 +118,14 @@ func (j joined) wrapped(value, name string) (all []span) {
 		breaksBefore, _ := slices.BinarySearch(j.breaks, at+1)
 		return at + breaksBefore
 	}
-	for _, from := range places(j.text, value) {
+	for _, from := range indexAll(j.text, value) {
 		all = append(all, span{original(from), original(from+len(value)-1) + 1, name})
 	}
 	return all
 }
 
-func places(text, part string) (all []int) {
+// indexAll returns the positions of all occurrences of part in text, including overlapping ones.
+func indexAll(text, part string) (all []int) {
 	for from := 0; ; from++ {
 		at := strings.Index(text[from:], part)
 		if at < 0 {

@@ -1,5 +1,6 @@
-// Package mask prepares a message for its reader: without secrets, as plain text, and short. A message may quote whatever an instance has
-// printed. The provider and the agent of a backup each call Mask.Message where their messages leave them.
+// Package mask makes messages safe to show: it hides secrets, removes terminal control sequences, and limits the length. This is necessary because a
+// message may quote anything that an instance has printed. The provider and the backup agent each call Mask.Message at the point where their messages
+// leave the program.
 package mask
 
 import (
@@ -13,36 +14,37 @@ import (
 	"sync"
 )
 
-// Mask replaces each of its values with ${NAME}. The zero Mask hides nothing yet, and nil never does.
+// Mask collects secrets, and replaces each of them with ${NAME} in messages. The zero value is ready to use, and a nil *Mask hides nothing.
 type Mask struct {
 	mu        sync.Mutex
-	public    string
-	spellings map[string]spelling
-	learn     Learn
-	known     map[string]bool // the instances whose secrets it has
+	public    string              // all text that was passed to Public
+	spellings map[string]spelling // the strings to hide: every form in which a secret may be printed
+	learn     Learn               // see LearnWith
+	known     map[string]bool     // by instance name: whether the Mask has all secrets of that instance
 }
 
+// Minimum lengths, in bytes, from which a string is hidden.
 const (
-	minPart  = 8 // the length from which a line of a secret, or a value with a harmless name, is hidden
-	minValue = 4 // the same for a value whose name suggests a secret, and for the rest of one that was cut off
-	minLoose = 6 // a shorter value is hidden only as a whole word
+	minPartLength   = 8 // for one line of a secret, and for a private value whose name doesn't suggest a secret
+	minSecretLength = 4 // for a value whose name suggests a secret, and for the remains of a truncated secret
+	minInWordLength = 6 // for matches inside a longer word; a shorter value is hidden only as a whole word
 )
 
 type contextKey struct{}
 
-// In returns a context that has the Mask.
+// In returns a copy of ctx that carries the Mask.
 func (m *Mask) In(ctx context.Context) context.Context {
 	return context.WithValue(ctx, contextKey{}, m)
 }
 
-// Of returns the Mask for the messages of a call; nil if there is none.
+// Of returns the Mask that ctx carries, or nil if there is none.
 func Of(ctx context.Context) *Mask {
 	m, _ := ctx.Value(contextKey{}).(*Mask)
 	return m
 }
 
-// locked calls do, unless m is nil.
-func (m *Mask) locked(do func()) {
+// withLock calls do while holding the mutex. It does nothing if m is nil.
+func (m *Mask) withLock(do func()) {
 	if m == nil {
 		return
 	}
@@ -52,30 +54,32 @@ func (m *Mask) locked(do func()) {
 	do()
 }
 
-// Public adds what plans show anyway, such as names and paths. From then on, Variable leaves out a value that is part of them.
+// Public registers text that plans show anyway, such as names and paths. Later calls to Variable don't hide a value that occurs in this text.
 func (m *Mask) Public(shown ...any) {
-	m.locked(func() { m.public += fmt.Sprintln(shown...) })
+	m.withLock(func() { m.public += fmt.Sprintln(shown...) })
 }
 
-// Secret hides a value that the user has declared a secret.
+// Secret registers a value that the user has declared to be a secret.
 func (m *Mask) Secret(name, value string) {
-	m.locked(func() { m.addSecret(name, value) })
+	m.withLock(func() { m.addSecret(name, value) })
 }
 
+// addSecret registers value as a whole. A program may print only a part of it, so addSecret also registers each line, and the right-hand side of each
+// line such as KEY=VALUE.
 func (m *Mask) addSecret(name, value string) {
-	m.add(name, strings.TrimSpace(value))
+	m.addSpellings(name, strings.TrimSpace(value))
 	for line := range strings.Lines(value) {
-		assigned := line[strings.IndexAny(line, "=:")+1:]
-		for _, part := range []string{strings.TrimSpace(line), strings.Trim(assigned, "\"' \t\r\n")} {
-			if len(part) >= minPart {
-				m.add(name, part)
+		rightSide := line[strings.IndexAny(line, "=:")+1:]
+		for _, part := range []string{strings.TrimSpace(line), strings.Trim(rightSide, "\"' \t\r\n")} {
+			if len(part) >= minPartLength {
+				m.addSpellings(name, part)
 			}
 		}
 	}
 }
 
-// add adds a value as programs print it. The first name of a value counts.
-func (m *Mask) add(name, value string) {
+// addSpellings registers all forms in which a program may print value. If a value is registered under several names, the first name is kept.
+func (m *Mask) addSpellings(name, value string) {
 	if m.spellings == nil {
 		m.spellings = map[string]spelling{}
 	}
@@ -86,56 +90,57 @@ func (m *Mask) add(name, value string) {
 }
 
 var (
-	secretName = regexp.MustCompile(`(?i)pass|pwd|(^|_)pw($|_)|secret|token|key|salt|credential|auth|licen[cs]e`)
-	noSecret   = regexp.MustCompile(`(?i)^(true|false|none|(en|dis)abled)$`)
-	likePath   = regexp.MustCompile(`^\.?/[\w./-]*$`)
-	pathName   = regexp.MustCompile(`(?i)(file|path|dir)$`)
-	inURL      = regexp.MustCompile(`://[^/:@\s]*:([^@\s]+)@`)
+	secretName    = regexp.MustCompile(`(?i)pass|pwd|(^|_)pw($|_)|secret|token|key|salt|credential|auth|licen[cs]e`)
+	harmlessValue = regexp.MustCompile(`(?i)^(true|false|none|(en|dis)abled)$`)
+	pathValue     = regexp.MustCompile(`^\.?/[\w./-]*$`)
+	pathName      = regexp.MustCompile(`(?i)(file|path|dir)$`)
+	passwordInURL = regexp.MustCompile(`://[^/:@\s]*:([^@\s]+)@`)
 )
 
-// Variable hides the value of a variable if its name suggests a secret, and the password in a URL. If the value is private, as in an env file,
-// it also hides any long one.
+// Variable registers the value of an environment variable if the variable's name suggests a secret. It also registers the password of any URL in the
+// value. If private is set, as for the entries of an env file, it registers every long value regardless of the name. File paths and values such as
+// "true" are not registered.
 func (m *Mask) Variable(name, value string, private bool) {
-	for _, match := range inURL.FindAllStringSubmatch(value, -1) {
+	for _, match := range passwordInURL.FindAllStringSubmatch(value, -1) {
 		m.Variable(name+"_PASSWORD", match[1], false)
 	}
 
-	hides := (len(value) >= minValue && secretName.MatchString(name)) || (len(value) >= minPart && private)
-	isPath := likePath.MatchString(value) && (pathName.MatchString(name) || !secretName.MatchString(name))
-	if !hides || isPath || noSecret.MatchString(value) {
+	looksSecret := (len(value) >= minSecretLength && secretName.MatchString(name)) || (len(value) >= minPartLength && private)
+	isPath := pathValue.MatchString(value) && (pathName.MatchString(name) || !secretName.MatchString(name))
+	if !looksSecret || isPath || harmlessValue.MatchString(value) {
 		return
 	}
 
-	m.locked(func() {
+	m.withLock(func() {
 		if !strings.Contains(m.public, value) {
 			m.addSecret(name, value)
 		}
 	})
 }
 
-// Variables is Variable for each of some variables that are not private.
+// Variables calls Variable for each entry, with private set to false.
 func (m *Mask) Variables(all map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		m.Variable(name, all[name], false)
 	}
 }
 
-// Secrets is Secret for each of some secrets.
+// Secrets calls Secret for each entry.
 func (m *Mask) Secrets(all map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		m.Secret(name, all[name])
 	}
 }
 
-// The limits of a message, in bytes. They are far above what the provider itself has to say.
+// Size limits for a message, in bytes. They are far above the length of the provider's own messages.
 const (
 	maxMessage     = 32 << 10
 	maxMessageLine = 4 << 10
 )
 
-// Message returns a text as it may leave the program.
+// Message returns text in a form that is safe to show: without control sequences, with the secrets hidden, and limited in length.
 func (m *Mask) Message(text string) string {
 	text = Plain(text)
-	m.locked(func() { text = hide(text, m.spellings) })
+	m.withLock(func() { text = hide(text, m.spellings) })
 	return Shorten(shortenLines(text, maxMessageLine), maxMessage)
 }

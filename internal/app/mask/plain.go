@@ -7,10 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// escapes matches the control sequences of ECMA-48: those with parameters, those with a text such as a window's title, and all others.
+// escapes matches the terminal escape sequences of ECMA-48. The three alternatives are sequences with parameters (such as colors), sequences with a
+// string (such as a window title), and all others.
 var escapes = regexp.MustCompile(`(\x1b\[|\x{9b})[0-?]*[ -/]*[@-~]|(\x1b[\]PX^_]|[\x{90}\x{98}\x{9d}-\x{9f}])[^\a\x1b\x{9c}\n]*|\x1b[ -/]*[0-~]`)
 
-// Plain returns a text without anything that a terminal would obey, except line breaks and tabs.
+// Plain returns text as valid UTF-8 without escape sequences and control characters, except for line breaks and tabs.
 func Plain(text string) string {
 	text = strings.ToValidUTF8(text, "�")
 	if !strings.ContainsFunc(text, isControl) {
@@ -25,6 +26,7 @@ func Plain(text string) string {
 	}, escapes.ReplaceAllString(text, ""))
 }
 
+// isControl reports whether Plain removes r. That includes the Unicode characters that change the text direction or separate lines.
 func isControl(r rune) bool {
 	if r < utf8.RuneSelf {
 		return unicode.IsControl(r) && r != '\n' && r != '\t'
@@ -35,7 +37,7 @@ func isControl(r rune) bool {
 // ellipsis marks where a text was shortened.
 const ellipsis = "…"
 
-// Shorten leaves out the middle of a text that has more bytes than the limit.
+// Shorten limits text to limit bytes by replacing its middle with an ellipsis.
 func Shorten(text string, limit int) string {
 	if len(text) <= limit {
 		return text

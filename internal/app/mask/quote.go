@@ -5,37 +5,39 @@ import (
 	"strings"
 )
 
-// The limits of a quote, in bytes.
+// This file decides whether a message may quote the output of an instance. That is safe only if the Mask knows all secrets of that instance.
+
+// Size limits for quoted output, in bytes.
 const (
 	maxQuote     = 3000
 	maxQuoteLine = 500
 )
 
-// Withheld takes the place of an output that may have a secret which the Mask lacks.
+// Withheld is shown instead of output that may contain a secret that the Mask doesn't know.
 const Withheld = "(not shown: the instance may have a secret that this run doesn't know)"
 
-// Learn gives a Mask the secrets of an existing instance, and reports whether it has them all. The configuration alone doesn't tell: a destroy
-// has none, and the user may have edited a secret since the instance got it.
+// Learn is a callback that registers the secrets of an existing instance with the Mask, and reports whether it found all of them. The Terraform
+// configuration is not enough for that: it is unavailable during a destroy, and the user may have changed a secret since the instance received it.
 type Learn func(ctx context.Context, instance string) bool
 
-// LearnWith sets how the Mask finds out about existing instances. Without it, Quote withholds their output.
+// LearnWith sets the callback for existing instances. Without a callback, Quote withholds their output.
 func (m *Mask) LearnWith(learn Learn) {
-	m.locked(func() { m.learn = learn })
+	m.withLock(func() { m.learn = learn })
 }
 
-// Created records that an instance has got its secrets from the present configuration.
+// Created records that an instance was created from the current configuration, so that the Mask already knows its secrets.
 func (m *Mask) Created(instance string) { m.setKnown(instance, true) }
 
-// Renamed records that an instance has another name.
+// Renamed records that an instance was renamed.
 func (m *Mask) Renamed(from, to string) {
 	known := false
-	m.locked(func() { known = m.known[from] })
+	m.withLock(func() { known = m.known[from] })
 	m.setKnown(from, false)
 	m.setKnown(to, known)
 }
 
 func (m *Mask) setKnown(instance string, known bool) {
-	m.locked(func() {
+	m.withLock(func() {
 		if m.known == nil {
 			m.known = map[string]bool{}
 		}
@@ -43,13 +45,13 @@ func (m *Mask) setKnown(instance string, known bool) {
 	})
 }
 
-// knows reports whether the Mask has the secrets of an instance.
-func (m *Mask) knows(ctx context.Context, instance string) bool {
+// knowsSecretsOf reports whether the Mask has all secrets of an instance. It calls the Learn callback if necessary.
+func (m *Mask) knowsSecretsOf(ctx context.Context, instance string) bool {
 	var (
 		known bool
 		learn Learn
 	)
-	m.locked(func() { known, learn = m.known[instance], m.learn })
+	m.withLock(func() { known, learn = m.known[instance], m.learn })
 
 	if !known && learn != nil {
 		known = learn(ctx, instance)
@@ -58,10 +60,11 @@ func (m *Mask) knows(ctx context.Context, instance string) bool {
 	return known
 }
 
-// Quote returns what a message may say of the output of an instance. The instance must still exist.
+// Quote prepares the output of an instance for use in a message, or returns Withheld if the Mask in ctx may lack one of the instance's secrets. The
+// secrets themselves are hidden later, by Mask.Message. The instance must still exist, so that its secrets can be read.
 func Quote(ctx context.Context, instance, output string) string {
 	output = strings.TrimSpace(Plain(output))
-	if m := Of(ctx); m != nil && output != "" && !m.knows(ctx, instance) {
+	if m := Of(ctx); m != nil && output != "" && !m.knowsSecretsOf(ctx, instance) {
 		return Withheld
 	}
 	return Shorten(shortenLines(output, maxQuoteLine), maxQuote)

@@ -10,17 +10,21 @@ import (
 	"strings"
 )
 
-// spelling describes one way to print a secret.
+// Programs often print a secret in an escaped or encoded form, for example inside JSON, a URL or Base64. This file generates these forms, called
+// spellings, so that all of them can be hidden.
+
+// spelling holds the rules for hiding one form of a secret.
 type spelling struct {
-	name    string
-	inWords bool // it also counts as a part of a word
-	// isCommon is set for a word of the provider's own sentences. Hiding it there would make them unreadable, and reveal the secret.
+	name    string // the name of the secret, which is shown in its place
+	inWords bool   // also hide the string if it is part of a longer word
+	// isCommon is set if the secret is a word that the provider's own messages use, such as "password". It is then hidden only where it looks like a
+	// value. Hiding it everywhere would make the messages unreadable, and would let the reader guess the secret.
 	isCommon bool
 }
 
 var commonWords = strings.Fields("secret secrets password token key default database service stack server backup")
 
-// spellingsOf returns the ways in which programs print a value, without a name.
+// spellingsOf returns the forms in which programs may print value. The caller fills in the name.
 func spellingsOf(value string) map[string]spelling {
 	inJSON, _ := json.Marshal(value) // can't fail for a string
 	unquoted := func(text string) string { return text[1 : len(text)-1] }
@@ -31,9 +35,9 @@ func spellingsOf(value string) map[string]spelling {
 
 	all := map[string]spelling{}
 	for _, text := range escaped {
-		all[text] = spelling{inWords: len(text) >= minLoose, isCommon: slices.Contains(commonWords, text)}
+		all[text] = spelling{inWords: len(text) >= minInWordLength, isCommon: slices.Contains(commonWords, text)}
 	}
-	if len(value) >= minValue {
+	if len(value) >= minSecretLength {
 		for _, text := range encodingsOf(value) {
 			all[text] = spelling{inWords: true}
 		}
@@ -42,17 +46,19 @@ func spellingsOf(value string) map[string]spelling {
 	return all
 }
 
-// encodingsOf returns a value in hexadecimal digits and in Base64, also as a part of a longer text such as "user:password".
+// encodingsOf returns the hexadecimal and Base64 encodings of value. The Base64 forms also match if value was encoded as part of a longer text, such
+// as "user:password".
 func encodingsOf(value string) []string {
 	digits := hex.EncodeToString([]byte(value))
 	all := []string{digits, strings.ToUpper(digits)}
 
-	// Base64 encodes three bytes at a time, so there are three ways to begin. A character at either end also depends on its neighbour.
+	// Base64 encodes groups of three bytes, so value can start at three different offsets within a group. The characters at either end also depend on
+	// the neighboring bytes, so they are cut off. The last character is kept in a second form, for a value at the end of the text.
 	for _, alphabet := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
-		for before := range 3 {
-			text := alphabet.EncodeToString(append(make([]byte, before), value...))
-			first := (before*8 + 5) / 6
-			end := (before + len(value)) * 8 / 6
+		for offset := range 3 {
+			text := alphabet.EncodeToString(append(make([]byte, offset), value...))
+			first := (offset*8 + 5) / 6
+			end := (offset + len(value)) * 8 / 6
 			all = append(all, text[first:end], text[first:])
 		}
 	}
