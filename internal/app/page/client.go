@@ -16,28 +16,29 @@ import (
 	"time"
 )
 
-// client sends requests to one port, whatever their addresses say. It keeps its connection if it can, because Incus starts a process for each.
+// client is a minimal HTTP client that sends every request to one port of an instance, regardless of the host and port in the URL. It reuses its
+// connection if possible, because Incus starts a process for each new connection.
 type client struct {
 	dial     Dial
 	port     int
 	protocol Protocol
-	conn     net.Conn // nil between two connections
+	conn     net.Conn // nil while there is no connection
 }
 
-// These take the place of the errors of net/http, which quote what the service has sent.
+// These errors replace those of net/http, which would quote the data that the service has sent.
 var (
-	errNotHTTP = errors.New("the port sent no HTTP response")
-	errSilent  = errors.New("the connection ended without a response")
-	errNoTLS   = errors.New("the port doesn't answer a TLS handshake")
+	errNotHTTP    = errors.New("the port sent no HTTP response")
+	errNoResponse = errors.New("the connection ended without a response")
+	errNoTLS      = errors.New("the port doesn't answer a TLS handshake")
 )
 
-// answer is the response to one request.
-type answer struct {
-	status int
-	next   *url.URL // where it redirects to; nil for nowhere
-	body   string
-	isHTML bool
-	isCut  bool
+// reply holds the parts of an HTTP response that the page check uses.
+type reply struct {
+	status      int
+	redirect    *url.URL // target of a redirect; nil if the response is not a redirect
+	body        string
+	isHTML      bool
+	isTruncated bool // the body could not be read to its end
 }
 
 var (
@@ -46,86 +47,90 @@ var (
 	errorTitle = regexp.MustCompile(`(?i)<title\b[^>]*>[^<]*\b(error|exception|fatal|failed|failure|unavailable|not found|went wrong|w?h?oops)\b`)
 )
 
-func (a answer) hasErrorTitle() bool { return a.isHTML && errorTitle.MatchString(a.body) }
+func (r reply) hasErrorTitle() bool { return r.isHTML && errorTitle.MatchString(r.body) }
 
-// words returns what a visitor would read.
-func (a answer) words() string {
-	if !a.isHTML {
-		return a.body
+// visibleText returns the body without HTML markup, roughly as a browser would show it.
+func (r reply) visibleText() string {
+	if !r.isHTML {
+		return r.body
 	}
-	text := markup.ReplaceAllString(a.body, " ")
+	text := markup.ReplaceAllString(r.body, " ")
 	return html.UnescapeString(lineBreaks.ReplaceAllString(text, "\n"))
 }
 
-func (c *client) get(ctx context.Context, at *url.URL) (answer, error) {
+// get sends a GET request. It retries once if a reused connection turns out to be closed, which a server may do without notice.
+func (c *client) get(ctx context.Context, address *url.URL) (reply, error) {
 	wasOpen := c.conn != nil
-	a, err := c.exchange(ctx, at)
-	if errors.Is(err, errSilent) && wasOpen { // a server may close a connection without notice
-		return c.exchange(ctx, at)
+	response, err := c.roundTrip(ctx, address)
+	if errors.Is(err, errNoResponse) && wasOpen {
+		return c.roundTrip(ctx, address)
 	}
-	return a, err
+	return response, err
 }
 
-func (c *client) exchange(ctx context.Context, at *url.URL) (answer, error) {
-	if err := c.connect(ctx, at.Hostname()); err != nil {
-		return answer{}, err
+// roundTrip sends one GET request and reads the response. It connects first if necessary.
+func (c *client) roundTrip(ctx context.Context, address *url.URL) (reply, error) {
+	if err := c.connect(ctx, address.Hostname()); err != nil {
+		return reply{}, err
 	}
 	conn := c.conn
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
 
-	if err := shakeHands(ctx, conn); err != nil {
-		return answer{}, err
+	if err := handshake(ctx, conn); err != nil {
+		return reply{}, err
 	}
 
-	request := &http.Request{Method: http.MethodGet, URL: at, Header: http.Header{"User-Agent": {Agent}, "Accept": {"text/html,*/*"}}}
-	if at.Scheme == string(HTTPS) { // the application may expect a proxy in front of it
-		request.Header.Set("X-Forwarded-Proto", at.Scheme)
+	request := &http.Request{Method: http.MethodGet, URL: address, Header: http.Header{"User-Agent": {Agent}, "Accept": {"text/html,*/*"}}}
+	if address.Scheme == string(HTTPS) { // the application may expect to be behind a proxy that terminates TLS
+		request.Header.Set("X-Forwarded-Proto", address.Scheme)
 	}
-	_ = request.Write(conn) // there is no response then
+	_ = request.Write(conn) // a failed write shows up below as a missing response
 
 	input := bufio.NewReader(io.LimitReader(conn, maxBytes))
 	if _, err := input.Peek(1); err != nil {
 		c.close()
-		return answer{}, cmp.Or(ctx.Err(), errSilent)
+		return reply{}, cmp.Or(ctx.Err(), errNoResponse)
 	}
 	for {
 		response, err := http.ReadResponse(input, request)
 		if err != nil {
 			c.close()
-			return answer{}, cmp.Or(ctx.Err(), errNotHTTP)
+			return reply{}, cmp.Or(ctx.Err(), errNotHTTP)
 		}
 		if response.StatusCode < http.StatusOK { // an interim response
 			continue
 		}
 
-		_ = conn.SetReadDeadline(time.Now().Add(bodyLimit))
+		_ = conn.SetReadDeadline(time.Now().Add(bodyTimeout))
 		body, err := io.ReadAll(response.Body)
 		if errors.Join(err, response.Body.Close()) != nil || response.Close {
 			c.close()
 		}
 		_ = conn.SetReadDeadline(time.Time{})
 		isHTML := strings.Contains(response.Header.Get("Content-Type"), "html")
-		return answer{status: response.StatusCode, next: redirectOf(response), body: string(body), isHTML: isHTML, isCut: err != nil}, nil
+		return reply{status: response.StatusCode, redirect: redirectTarget(response), body: string(body), isHTML: isHTML, isTruncated: err != nil}, nil
 	}
 }
 
-// shakeHands never returns a timeout, because that would stand for a request that is still open.
-func shakeHands(ctx context.Context, conn net.Conn) error {
-	secured, is := conn.(*tls.Conn)
-	if !is {
+// handshake performs the TLS handshake if conn is a TLS connection. It reports a timeout as errNoTLS, because callers interpret a timeout error as a
+// request that the server is still working on.
+func handshake(ctx context.Context, conn net.Conn) error {
+	tlsConn, isTLS := conn.(*tls.Conn)
+	if !isTLS {
 		return nil
 	}
 
-	ctx, stop := context.WithTimeout(ctx, dialLimit)
+	ctx, stop := context.WithTimeout(ctx, dialTimeout)
 	defer stop()
-	err := secured.HandshakeContext(ctx)
+	err := tlsConn.HandshakeContext(ctx)
 	if err != nil && ctx.Err() != nil {
 		return errNoTLS
 	}
 	return err
 }
 
-func redirectOf(response *http.Response) *url.URL {
+// redirectTarget returns the URL that a response redirects to, or nil if it is not a redirect to an HTTP or HTTPS URL.
+func redirectTarget(response *http.Response) *url.URL {
 	next, err := response.Location()
 	if err != nil || response.StatusCode/100 != 3 {
 		return nil
@@ -136,12 +141,13 @@ func redirectOf(response *http.Response) *url.URL {
 	return next
 }
 
-func (c *client) connect(ctx context.Context, name string) error {
+// connect opens a connection unless the client has one. serverName is the host name to send in the TLS handshake.
+func (c *client) connect(ctx context.Context, serverName string) error {
 	if c.conn != nil {
 		return nil
 	}
 
-	ctx, stop := context.WithTimeout(ctx, dialLimit)
+	ctx, stop := context.WithTimeout(ctx, dialTimeout)
 	defer stop()
 	conn, err := c.dial(ctx, c.port)
 	if err != nil {
@@ -149,15 +155,17 @@ func (c *client) connect(ctx context.Context, name string) error {
 	}
 
 	c.conn = conn
-	if c.protocol == HTTPS { // most certificates in containers are self-signed. Dial has chosen the instance, and the request has no secret.
-		c.conn = tls.Client(conn, &tls.Config{ServerName: name, InsecureSkipVerify: true})
+	// The certificate is not verified, because most certificates in containers are self-signed. This is safe: Dial has already selected the instance,
+	// and the request contains no secret.
+	if c.protocol == HTTPS {
+		c.conn = tls.Client(conn, &tls.Config{ServerName: serverName, InsecureSkipVerify: true})
 	}
 	return nil
 }
 
 func (c *client) close() {
-	if secured, is := c.conn.(*tls.Conn); is { // its own Close would wait for a server that doesn't read
-		c.conn = secured.NetConn()
+	if tlsConn, isTLS := c.conn.(*tls.Conn); isTLS { // tls.Conn.Close would block if the server doesn't read
+		c.conn = tlsConn.NetConn()
 	}
 	if c.conn != nil {
 		_ = c.conn.Close()

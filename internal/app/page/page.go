@@ -1,7 +1,8 @@
-// Package page asks an instance what a visitor would ask.
+// Package page implements the requests of the page check, which fetches a page from each web port of an instance as a browser would.
 //
-// A web application usually fails behind a server that goes on listening. So an update first surveys the old version, and package verdict holds
-// the new one against that. ports.go chooses what to ask, survey.go and ask.go send the requests, and this file has the answers.
+// A broken web application usually keeps its port open, so a TCP check doesn't detect the failure. An update therefore first records the old
+// version's responses as a baseline, and package verdict compares the new version's responses with it. ports.go chooses the pages, probe.go and
+// request.go send the requests, and page.go defines the results.
 package page
 
 import (
@@ -14,58 +15,62 @@ import (
 	"strings"
 )
 
-// Protocol names the protocol of a port. It is empty until the port has answered.
+// Protocol is the protocol that was detected on a port. It is empty until the port has been probed.
 type Protocol string
 
-// The protocols.
+// Values of Protocol.
 const (
 	HTTP   Protocol = "http"
 	HTTPS  Protocol = "https"
-	Silent Protocol = "silent" // it has sent nothing once, as a web server may while it starts
-	Other  Protocol = "other"  // the port is not asked again
+	Silent Protocol = "silent" // the port has sent nothing at one probe, which can happen while a web server starts
+	Other  Protocol = "other"  // the port doesn't speak HTTP, and is not probed again
 )
 
-// Proxy is how certain it is that a service passes requests on. The values are part of app.Format.
+// Proxy indicates whether a service forwards requests to a backend in another stack or App. If so, a failing page may not be the service's own fault.
+// The values are part of app.Format.
 type Proxy int
 
 // The values of Proxy.
 const (
 	NoProxy Proxy = iota
-	Gateway       // it may do so, and would then answer 502 to 504 without its backend
-	Relay         // it does nothing else, so any answer may be that of a backend
+	Gateway       // the service may forward requests, and would respond with 502 to 504 if its backend is down
+	Relay         // the service only forwards requests, so any response may come from a backend
 )
 
-// Page is a question to one port, with its latest answer. The JSON names are part of app.Format.
+// Page describes the request for one port, and the latest response to it. The JSON names are part of app.Format.
 type Page struct {
 	Port int    `json:"port"`
 	Path string `json:"path"`
-	Host string `json:"host,omitempty"` // from the configuration
-	// Proxy says which of its answers may be those of another stack or App.
+	Host string `json:"host,omitempty"` // Host header from the configuration
+	// Proxy determines which responses may come from another stack or App.
 	Proxy Proxy `json:"proxy,omitempty"`
 
 	Protocol Protocol `json:"protocol,omitempty"`
-	Alias    string   `json:"alias,omitempty"`  // the service's own name, if it redirects there
-	Status   int      `json:"status,omitempty"` // after the redirects; 0 for no answer
-	Target   string   `json:"target,omitempty"` // the path to which the redirects lead, after the host if that is another one; empty for a loop
+	Alias    string   `json:"alias,omitempty"`  // the service's own host name, if it redirects to that name
+	Status   int      `json:"status,omitempty"` // status after following redirects; 0 if there was no response
+	// Target is the path at which the redirects end, preceded by the host if that is a different one. It is empty for a redirect loop.
+	Target string `json:"target,omitempty"`
 
-	Size          int  `json:"size,omitempty"` // of the body, rounded to two digits
-	IsCut         bool `json:"-"`              // the body is larger than that
-	HasErrorTitle bool `json:"error_title,omitempty"`
+	Size          int  `json:"size,omitempty"`        // size of the body, rounded to two significant digits
+	IsCut         bool `json:"-"`                     // the body was not read completely, so it is larger than Size
+	HasErrorTitle bool `json:"error_title,omitempty"` // the HTML title has a word such as "error"
 
-	// These are set if the port must stay open; see Pages.Requiring. A port that is only that has no Path.
+	// NeedsTCP and NeedsUDP are set if the new version must keep the port open; see Pages.Requiring. Path is empty if that is the only requirement
+	// for the port.
 	NeedsTCP bool `json:"tcp,omitempty"`
 	NeedsUDP bool `json:"udp,omitempty"`
 
-	// Complaint is the text of an error page. It may be the only place with the cause, and may have a secret.
+	// Complaint is the text of an error page. It may be the only place where the cause of a failure is shown, but it may also contain a secret.
 	Complaint string `json:"-"`
-	// Failure says why there is no answer.
+	// Failure is the reason why there is no response.
 	Failure error `json:"-"`
 
-	isLate bool // the survey has ended before the answer came
-	isDue  bool // see Pages.Afresh
+	isUnfinished bool // the probe ended before there was a response for this page
+	forceRequest bool // request the page even if it is guarded; see Pages.WithRetry
 }
 
-// IsGuarded reports whether the service may count a request as a failed login. Such a page only gets connections; see Pages.Afresh.
+// IsGuarded reports whether the response denied access, so that the service may count further requests as failed logins. For such a page, later
+// probes only open a connection; see Pages.WithRetry for the exception.
 func (p Page) IsGuarded() bool {
 	return p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden || p.Status == http.StatusTooManyRequests
 }
@@ -78,12 +83,12 @@ func (p Page) MayBeOfBackend() bool {
 	return p.Proxy == Gateway && p.Status >= http.StatusBadGateway && p.Status <= http.StatusGatewayTimeout
 }
 
-// IsOpen reports whether a web server has got the request, and has not answered yet.
+// IsOpen reports whether the request is still pending: a web server has received it, but has not responded within the timeout.
 func (p Page) IsOpen() bool {
 	return p.isWeb() && errors.Is(p.Failure, context.DeadlineExceeded) && !errors.As(p.Failure, new(dialError))
 }
 
-// Works reports whether the answer was no server error. That includes a refusal, such as a request to log in.
+// Works reports whether there was a response other than a server error. A 4xx status, such as a demand to log in, counts as working.
 func (p Page) Works() bool { return p.Status > 0 && p.Status < http.StatusInternalServerError }
 
 // String names the page in a message. It leaves out the host and the query, which may be private.
@@ -92,7 +97,7 @@ func (p Page) String() string {
 	return fmt.Sprintf("page %s on port %d", path, p.Port)
 }
 
-// ResponseText describes the answer, such as "answers 502 Bad Gateway".
+// ResponseText describes the response for a message, such as "answers 502 Bad Gateway".
 func (p Page) ResponseText() string {
 	if p.Status == 0 {
 		return "doesn't answer"
@@ -100,7 +105,7 @@ func (p Page) ResponseText() string {
 	return strings.TrimSpace(fmt.Sprintf("answers %d %s", p.Status, http.StatusText(p.Status)))
 }
 
-// Result is Answer with the cause of a missing one.
+// Result is like ResponseText, but adds the reason if there was no response.
 func (p Page) Result() string {
 	switch {
 	case p.IsOpen():
@@ -116,7 +121,7 @@ func (p Page) isWeb() bool { return p.Protocol == HTTP || p.Protocol == HTTPS }
 // Pages has one Page for each port of an instance.
 type Pages []Page
 
-// Parse reads the result of Pages.Text. It returns nil for any other text.
+// Parse is the inverse of Pages.Text. It returns nil if text is empty or malformed.
 func Parse(text string) Pages {
 	var all Pages
 	if json.Unmarshal([]byte(text), &all) != nil {
@@ -125,7 +130,7 @@ func Parse(text string) Pages {
 	return all
 }
 
-// Text returns the value of app.KeyPages; empty for no pages.
+// Text returns the pages as JSON for the instance tag app.KeyPages, or "" if there are none.
 func (all Pages) Text() string {
 	if len(all) == 0 {
 		return ""
@@ -134,38 +139,38 @@ func (all Pages) Text() string {
 	return string(text)
 }
 
-// WithRetry returns the pages so that each guarded one gets one more request.
+// WithRetry returns a copy in which each guarded page (see Page.IsGuarded) is requested once more by the next probe.
 func (all Pages) WithRetry() Pages {
 	all = slices.Clone(all)
 	for n := range all {
-		all[n].isDue = true
+		all[n].forceRequest = true
 	}
 	return all
 }
 
-// HaveSameResponses compares the statuses, and the texts of error pages.
+// HaveSameResponses reports whether both lists have the same statuses and the same error texts.
 func (all Pages) HaveSameResponses(other Pages) bool {
 	return slices.EqualFunc(all, other, func(a, b Page) bool { return a.Status == b.Status && a.Complaint == b.Complaint })
 }
 
-// Updated returns the pages with each answer of newer that works.
+// Updated returns a copy in which each page is replaced by the page of newer for the same port, if that page works.
 func (all Pages) Updated(newer Pages) Pages {
 	all = slices.Clone(all)
 	for n, p := range all {
-		if now := newer.On(p.Port); now.Works() {
-			all[n] = now
+		if page := newer.On(p.Port); page.Works() {
+			all[n] = page
 		}
 	}
 	return all
 }
 
-// RequirementsText says for a plan what the pages ask of a new version.
+// RequirementsText describes, for a plan, the conditions that a new version must meet if these pages are the baseline.
 func (all Pages) RequirementsText() (texts []string) {
 	for _, p := range all {
 		switch {
 		case p.Works():
-			texts = append(texts, p.demand())
-		case p.isLate:
+			texts = append(texts, p.requirementText())
+		case p.isUnfinished:
 			texts = append(texts, fmt.Sprintf("its %s works (if it does before the update)", p))
 		}
 
@@ -179,7 +184,8 @@ func (all Pages) RequirementsText() (texts []string) {
 	return texts
 }
 
-func (p Page) demand() string {
+// requirementText describes the condition that follows from a working page.
+func (p Page) requirementText() string {
 	text := fmt.Sprintf("its %s answers below 500 (now %d)", p, p.Status)
 	if p.IsSuccess() {
 		text = fmt.Sprintf("its %s still works (now %d)", p, p.Status)
@@ -190,17 +196,17 @@ func (p Page) demand() string {
 	return text
 }
 
-// HaveRequirements reports whether the pages ask anything of a new version.
+// HaveRequirements reports whether these pages, as a baseline, impose any condition on a new version.
 func (all Pages) HaveRequirements() bool {
 	return slices.ContainsFunc(all, func(p Page) bool { return p.Works() || p.NeedsTCP || p.NeedsUDP })
 }
 
-// Working returns the pages that a new version must answer. A page that was broken before proves nothing.
+// Working returns the pages that work. Only these are required of a new version, because a page that was already broken proves nothing.
 func (all Pages) Working() Pages {
 	return slices.DeleteFunc(slices.Clone(all), func(p Page) bool { return !p.Works() })
 }
 
-// Broken returns the pages of the ports that speak HTTP, and don't work.
+// Broken returns the pages that don't work although their port speaks HTTP or HTTPS.
 func (all Pages) Broken() Pages {
 	return slices.DeleteFunc(slices.Clone(all), func(p Page) bool { return p.Works() || !p.isWeb() })
 }
@@ -216,13 +222,13 @@ func (all Pages) On(port int) Page {
 // ChangedTitle is the title of the warning about a page that may be broken, although the update has passed.
 const ChangedTitle = "Page has changed"
 
-// IsSuccess reports whether a visitor gets the page without a login.
+// IsSuccess reports whether the status is 2xx, so that a user gets the page without logging in.
 func (p Page) IsSuccess() bool { return p.Status/100 == 2 }
 
-// IsMissing reports whether the service says that it has no such page.
+// IsMissing reports whether the service responded that the page doesn't exist.
 func (p Page) IsMissing() bool { return p.Status == http.StatusNotFound || p.Status == http.StatusGone }
 
-// IsAvailable reports whether a visitor gets the page, maybe after a login.
+// IsAvailable reports whether a user can get the page, possibly after logging in.
 func (p Page) IsAvailable() bool {
 	return p.IsGuarded() || (p.Works() && p.Status < http.StatusBadRequest)
 }

@@ -7,32 +7,34 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 )
 
+// This file chooses the ports on which the page check requests a page, and the ports that a new version must keep open.
+
 // Mode turns the page check of a workload on or off.
 type Mode int
 
-// The modes.
+// Values of Mode.
 const (
 	Off       Mode = iota
-	Automatic      // the user has said nothing
-	Requested      // the user has written the argument page, so no port is remembered as Other
+	Automatic      // the default, if the user has not configured the check
+	Requested      // the user has set the argument page, so even ports that were detected as Other are probed again
 )
 
-// Settings configure the page check of a workload. They are in no hash.
+// Settings configure the page check of a workload. They are not part of the hashes that trigger a rollout.
 type Settings struct {
 	Mode  Mode
 	Path  string // empty for "/"
-	Host  string // empty if the configuration names none
-	Ports []int  // TCP ports on which it may serve, the most likely one first
-	// Named has the ports that the configuration exposes, or to which it sends visitors.
+	Host  string // Host header; empty if the configuration specifies none
+	Ports []int  // TCP ports on which the workload may serve pages, the most likely one first
+	// Named lists the ports that the configuration exposes, or routes clients to.
 	Named sockets.Ports
 
 	Proxy Proxy
 }
 
-// maxPorts keeps an image that exposes a range from being scanned.
+// maxPorts limits the number of probed ports, so that the check doesn't turn into a port scan if an image exposes a large range.
 const maxPorts = 6
 
-// Pages returns what to ask, with the answers that are known already.
+// Pages returns the pages to probe. It carries over the results of an earlier probe from known, as far as they still apply.
 func (s Settings) Pages(known Pages) (all Pages) {
 	if s.Mode == Off {
 		return nil
@@ -48,7 +50,8 @@ func (s Settings) Pages(known Pages) (all Pages) {
 	return all.Requiring(s.Named, known.Required())
 }
 
-// Requiring notes the ports that a new version must open: those that the configuration names, and that are open now.
+// Requiring returns a copy that marks the ports that a new version must keep open: those that the configuration names, and that are open now. If such
+// a port has no page, it gets an entry without a Path.
 func (all Pages) Requiring(named, open sockets.Ports) Pages {
 	all = slices.Clone(all)
 	for _, port := range slices.Concat(named.TCP, named.UDP) {
@@ -64,7 +67,7 @@ func (all Pages) Requiring(named, open sockets.Ports) Pages {
 	return slices.DeleteFunc(all, func(p Page) bool { return p.Path == "" && !p.NeedsTCP && !p.NeedsUDP })
 }
 
-// Required returns the ports that Requiring has noted.
+// Required returns the ports that Requiring has marked.
 func (all Pages) Required() (ports sockets.Ports) {
 	for _, p := range all {
 		if p.NeedsTCP {
@@ -77,13 +80,16 @@ func (all Pages) Required() (ports sockets.Ports) {
 	return ports
 }
 
-// Cover reports whether working pages show that all of some ports are open.
+// Cover reports whether each of the given ports has a working page, which proves that it is open. A page proves nothing about a UDP port.
 func (all Pages) Cover(ports sockets.Ports) bool {
 	return len(ports.UDP) == 0 && !slices.ContainsFunc(ports.TCP, func(port int) bool { return !all.On(port).Works() })
 }
 
+// pageOn returns the page to probe on a port. known is the earlier result for that port, or the zero value.
 func (s Settings) pageOn(port int, known Page) Page {
 	p := Page{Port: port, Path: cmp.Or(s.Path, "/"), Host: s.Host, Proxy: s.Proxy}
+
+	// Detect the protocol again if the user has asked for the check, or if Requiring has added the port without probing it.
 	if known.Protocol == Other && (s.Mode == Requested || known.Path == "") {
 		return p
 	}
@@ -103,7 +109,8 @@ func (s Settings) pageOn(port int, known Page) Page {
 	return p
 }
 
-// IsForOtherProtocol reports whether a port is known for something else than web pages. A request might be logged as an attack there, or printed.
+// IsForOtherProtocol reports whether a port is well known for a protocol other than HTTP. Such ports are not probed, because the request could be
+// logged as an attack, or come out of a printer.
 func IsForOtherProtocol(port int) bool { return slices.Contains(otherPorts, port) }
 
 var otherPorts = slices.Concat(
