@@ -1,4 +1,5 @@
-// Package ping calls a ping_url: a check at Healthchecks, or a monitor of the type Push in Uptime Kuma. The URL is a secret, so no error has it.
+// Package ping reports success or failure to the monitoring service at a ping_url, which is either a Healthchecks check or an Uptime Kuma monitor of
+// the type Push. The URL is a secret, so it never appears in an error.
 package ping
 
 import (
@@ -16,25 +17,25 @@ import (
 )
 
 const (
-	requestLimit = 15 * time.Second
-	tries        = 3
-	// maxQuery limits the text that Uptime Kuma gets in its URL.
-	maxQuery = 1500
+	requestTimeout = 15 * time.Second
+	maxAttempts    = 3
+	// maxKumaMessage is the maximum length in bytes of the text for Uptime Kuma, which receives it in the URL.
+	maxKumaMessage = 1500
 )
 
-// ErrDenied means that the receiver has refused the login.
+// ErrDenied means that the monitoring service has rejected the credentials.
 var ErrDenied = errors.New("it refuses the user, the password or the token")
 
-// Report is a message to a receiver. Without a text, it is a heartbeat.
+// Report is a message to the monitoring service. A Report without a text is a heartbeat.
 type Report struct {
-	IsWell bool
+	IsWell bool // true for success, false for a failure
 	Text   string
 }
 
-// Request returns the request in the form that the receiver at an address expects.
+// Request builds the HTTP request for the report. It recognizes Uptime Kuma by the path of address, and otherwise assumes Healthchecks.
 func (r Report) Request(address *url.URL) *http.Request {
 	if strings.Contains(address.Path, "/api/push/") {
-		return r.toUptimeKuma(*address)
+		return r.uptimeKumaRequest(*address)
 	}
 	if r.IsWell {
 		return NewRequest(address, r.Text)
@@ -42,21 +43,21 @@ func (r Report) Request(address *url.URL) *http.Request {
 	return NewRequest(address.JoinPath("fail"), r.Text)
 }
 
-// toUptimeKuma uses GET, because release 1 takes nothing else.
-func (r Report) toUptimeKuma(address url.URL) *http.Request {
+// uptimeKumaRequest sends the report in the query of a GET request, because Uptime Kuma 1 accepts no other method.
+func (r Report) uptimeKumaRequest(address url.URL) *http.Request {
 	status, text := "up", cmp.Or(r.Text, "OK")
 	if !r.IsWell {
 		status, text = "down", cmp.Or(r.Text, "A problem is still open.")
 	}
 
-	query := address.Query() // the URL that it shows has both keys already
+	query := address.Query() // the URL that Uptime Kuma displays already has both parameters, so they must be replaced
 	query.Set("status", status)
-	query.Set("msg", mask.Shorten(text, maxQuery))
+	query.Set("msg", mask.Shorten(text, maxKumaMessage))
 	address.RawQuery = query.Encode()
 	return NewRequest(&address, "")
 }
 
-// NewRequest returns a POST with a text, or a GET if that is empty.
+// NewRequest returns a POST request with text as its body, or a GET request if text is empty.
 func NewRequest(address *url.URL, text string) *http.Request {
 	r := &http.Request{Method: http.MethodGet, URL: address, Header: http.Header{"User-Agent": {"homelabops-monitor"}}}
 	if text == "" {
@@ -71,40 +72,40 @@ func NewRequest(address *url.URL, text string) *http.Request {
 	return r
 }
 
-// Send returns an error unless the receiver has taken a request. web is nil for the default transport.
-func Send(ctx context.Context, web http.RoundTripper, request *http.Request) error {
-	response, err := (&http.Client{Transport: web, Timeout: requestLimit}).Do(request.WithContext(ctx))
-	if failed, hasURL := errors.AsType[*url.Error](err); hasURL {
-		return failed.Err
+// Send sends the request, and returns an error unless the monitoring service has accepted it. transport may be nil for the default.
+func Send(ctx context.Context, transport http.RoundTripper, request *http.Request) error {
+	response, err := (&http.Client{Transport: transport, Timeout: requestTimeout}).Do(request.WithContext(ctx))
+	if urlErr, hasURL := errors.AsType[*url.Error](err); hasURL {
+		return urlErr.Err // strip the URL
 	}
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
 
-	answer, _ := io.ReadAll(io.LimitReader(response.Body, 64)) // a status without an answer is a confirmation too
+	body, _ := io.ReadAll(io.LimitReader(response.Body, 64)) // if the body can't be read, the status alone decides
 	switch {
-	case strings.HasPrefix(string(answer), "OK ("): // as in "OK (not found)" and "OK (rate limited)" of Healthchecks
-		return fmt.Errorf("it has answered %q", answer)
+	case strings.HasPrefix(string(body), "OK ("): // Healthchecks ignored the ping: "OK (not found)" or "OK (rate limited)"
+		return fmt.Errorf("it has answered %q", body)
 	case response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden:
 		return fmt.Errorf("%w (status %d)", ErrDenied, response.StatusCode)
 	case response.StatusCode >= http.StatusMultipleChoices:
 		return fmt.Errorf("it has answered with the status %d", response.StatusCode)
-	case response.Request != nil && response.Request.Method != request.Method: // the redirect has dropped the text
+	case response.Request != nil && response.Request.Method != request.Method: // a redirect has turned the POST into a GET, without the text
 		return errors.New("it redirects to another URL. Use that one")
 	}
 	return nil
 }
 
-// Deliver sends the report of a job that has ended, with a few tries. The last one leaves out the text of a good report, because the receiver may
-// take only GET.
-func (r Report) Deliver(ctx context.Context, web http.RoundTripper, address *url.URL, sleep func(time.Duration)) (err error) {
-	for try := range tries {
-		sleep(time.Duration(try) * time.Second)
-		if r.IsWell && try == tries-1 {
+// Deliver sends the report of a finished job, and retries a few times. The last attempt at a success report omits the text, because the monitoring
+// service may accept only GET requests.
+func (r Report) Deliver(ctx context.Context, transport http.RoundTripper, address *url.URL, sleep func(time.Duration)) (err error) {
+	for attempt := range maxAttempts {
+		sleep(time.Duration(attempt) * time.Second)
+		if r.IsWell && attempt == maxAttempts-1 {
 			r.Text = ""
 		}
-		if err = Send(ctx, web, r.Request(address)); err == nil {
+		if err = Send(ctx, transport, r.Request(address)); err == nil {
 			return nil
 		}
 	}
