@@ -1,4 +1,5 @@
-// Package sockets reads the kernel's tables of the sockets of an instance; see proc_net_tcp.rst in its documentation.
+// Package sockets lists the sockets of an instance by parsing the kernel's tables in /proc/net. The format is described in proc_net_tcp.rst in the
+// Linux documentation.
 package sockets
 
 import (
@@ -16,14 +17,14 @@ import (
 // State is a socket's state in the notation of the tables.
 type State string
 
-// Some states.
+// The values of State that callers need.
 const (
 	Established State = "01"
-	Bound       State = "07" // UDP without a peer
+	Bound       State = "07" // a UDP socket that is not connected to a peer
 	Listening   State = "0A"
 )
 
-// Socket is a line of a table.
+// Socket is one line of a socket table.
 type Socket struct {
 	Local, Remote netip.AddrPort
 	State         State
@@ -34,10 +35,10 @@ type Files interface {
 	ReadInstanceFiles(ctx context.Context, instance string, paths ...string) ([]byte, error)
 }
 
-// ReadTables returns the tables for TCP, followed by further files of /proc/1/net.
-func ReadTables(ctx context.Context, files Files, instance string, further ...string) ([]byte, error) {
+// ReadTables returns the instance's TCP tables for IPv4 and IPv6, followed by the content of the extra files, which are names in /proc/1/net.
+func ReadTables(ctx context.Context, files Files, instance string, extra ...string) ([]byte, error) {
 	var paths []string
-	for _, name := range append([]string{"tcp", "tcp6"}, further...) {
+	for _, name := range append([]string{"tcp", "tcp6"}, extra...) {
 		paths = append(paths, "/proc/1/net/"+name)
 	}
 
@@ -48,7 +49,7 @@ func ReadTables(ctx context.Context, files Files, instance string, further ...st
 	return tables, err
 }
 
-// Parse skips each line that is no socket.
+// Parse returns the sockets in the result of ReadTables. It skips headers, and any other lines that don't describe a socket.
 func Parse(tables []byte) (all []Socket) {
 	for line := range strings.Lines(string(tables)) {
 		fields := strings.Fields(line)
@@ -56,8 +57,8 @@ func Parse(tables []byte) (all []Socket) {
 			continue
 		}
 
-		local, isSocket := parseEnd(fields[1])
-		remote, _ := parseEnd(fields[2])
+		local, isSocket := parseEndpoint(fields[1])
+		remote, _ := parseEndpoint(fields[2])
 		if isSocket {
 			all = append(all, Socket{Local: local, Remote: remote, State: State(fields[3])})
 		}
@@ -65,12 +66,13 @@ func Parse(tables []byte) (all []Socket) {
 	return all
 }
 
-// parseEnd reads "0100007F:0050" as 127.0.0.1:80. The kernel prints 4-byte words in host byte order, which is assumed to be little-endian.
-func parseEnd(text string) (netip.AddrPort, bool) {
+// parseEndpoint parses an address such as "0100007F:0050", which means 127.0.0.1:80. The kernel prints the address as 4-byte words in host byte
+// order, which is assumed to be little-endian.
+func parseEndpoint(text string) (netip.AddrPort, bool) {
 	address, port, _ := strings.Cut(text, ":")
 	raw, err := hex.DecodeString(address)
-	number, wrong := strconv.ParseUint(port, 16, 16)
-	if err != nil || wrong != nil || len(raw)%4 != 0 {
+	number, portErr := strconv.ParseUint(port, 16, 16)
+	if err != nil || portErr != nil || len(raw)%4 != 0 {
 		return netip.AddrPort{}, false
 	}
 
@@ -81,10 +83,10 @@ func parseEnd(text string) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(ip.Unmap(), uint16(number)), ok
 }
 
-// Ports are numbers by protocol.
+// Ports holds port numbers for each protocol.
 type Ports struct{ TCP, UDP []int }
 
-// Open returns the sorted ports at which other machines reach an instance.
+// Open returns the ports on which an instance listens, sorted. It leaves out ports on loopback addresses, which other hosts can't reach.
 func Open(ctx context.Context, files Files, instance string) (Ports, error) {
 	tables, err := ReadTables(ctx, files, instance, "udp", "udp6")
 	if err != nil {
@@ -92,10 +94,10 @@ func Open(ctx context.Context, files Files, instance string) (Ports, error) {
 	}
 
 	all := Parse(tables)
-	return Ports{TCP: portsIn(Listening, all), UDP: portsIn(Bound, all)}, nil
+	return Ports{TCP: nonLoopbackPorts(Listening, all), UDP: nonLoopbackPorts(Bound, all)}, nil
 }
 
-func portsIn(state State, all []Socket) (ports []int) {
+func nonLoopbackPorts(state State, all []Socket) (ports []int) {
 	for _, s := range all {
 		if s.State == state && !s.Local.Addr().IsLoopback() {
 			ports = append(ports, int(s.Local.Port()))
