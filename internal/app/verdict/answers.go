@@ -11,56 +11,63 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 )
 
-// judgePort leaves the TCP port of a page to judgePage.
-func (v *Verdict) judgePort(e Evidence, was page.Page) {
+// This file contains the rules that compare one port of the new version with the baseline. A clear failure is a fault, which blocks the update. A
+// change that could be intended is only a doubt, which results in a warning.
+
+// checkPortOpen adds a fault if the new version has closed a port that it must keep open. It skips a TCP port whose page was requested, because
+// comparePage covers that case.
+func (v *Verdict) checkPortOpen(e Evidence, before page.Page) {
 	if e.Open == nil {
 		return
 	}
 
-	closed := func(name string) {
-		v.Faults = append(v.Faults, Finding{Port: was.Port, Text: "it doesn't listen on port " + name + " any more", IsClosed: true})
+	addClosedFault := func(name string) {
+		v.Faults = append(v.Faults, Finding{Port: before.Port, Text: "it doesn't listen on port " + name + " any more", IsClosed: true})
 	}
-	isAsked := was.Works() && e.Answers.On(was.Port).Port != 0
-	if was.NeedsTCP && !isAsked && !slices.Contains(e.Open.TCP, was.Port) {
-		closed(fmt.Sprint(was.Port))
+	wasRequested := before.Works() && e.Answers.On(before.Port).Port != 0
+	if before.NeedsTCP && !wasRequested && !slices.Contains(e.Open.TCP, before.Port) {
+		addClosedFault(fmt.Sprint(before.Port))
 	}
-	if was.NeedsUDP && !slices.Contains(e.Open.UDP, was.Port) {
-		closed(fmt.Sprint(was.Port, "/udp"))
+	if before.NeedsUDP && !slices.Contains(e.Open.UDP, before.Port) {
+		addClosedFault(fmt.Sprint(before.Port, "/udp"))
 	}
 }
 
-func (v *Verdict) judgePage(e Evidence, was, now page.Page) {
-	isClosed := errors.Is(now.Failure, page.ErrClosed)
-	note := func(list *[]Finding, format string, args ...any) {
-		text := fmt.Sprintf("its %s ", now) + fmt.Sprintf(format, args...)
-		*list = append(*list, Finding{Port: now.Port, Text: text, IsClosed: isClosed, Complaint: now.Complaint})
+// comparePage compares the new version's response with the working page of the baseline, and adds at most one finding.
+func (v *Verdict) comparePage(e Evidence, before, after page.Page) {
+	isClosed := errors.Is(after.Failure, page.ErrClosed)
+	addFinding := func(list *[]Finding, format string, args ...any) {
+		text := fmt.Sprintf("its %s ", after) + fmt.Sprintf(format, args...)
+		*list = append(*list, Finding{Port: after.Port, Text: text, IsClosed: isClosed, Complaint: after.Complaint})
 	}
 
+	// Don't blame the new version for a failure that may come from a backend that is down.
 	faults := &v.Faults
-	if now.MayBeOfBackend() && len(e.Down) > 0 {
+	if after.MayBeOfBackend() && len(e.Down) > 0 {
 		faults = &v.Unjudged
 	}
 
 	switch {
-	case isClosed && !was.NeedsTCP && e.servesElsewhere():
-		note(&v.Doubts, "is gone, because the new version has closed that port")
-	case !now.Works():
-		note(faults, "%s", now.Result())
-	case !was.IsAvailable(), hasMovedToLogin(was, now):
-	case was.IsSuccess() && now.IsMissing():
-		note(faults, "%s, but the old version answered %d", now.ResponseText(), was.Status)
-	case !now.IsAvailable(), now.Status == http.StatusForbidden && !was.IsGuarded():
-		note(&v.Doubts, "%s, but the old version answered %d", now.ResponseText(), was.Status)
-	case hasCollapsed(was, now) && now.HasErrorTitle && !was.HasErrorTitle:
-		note(faults, "is an error page, and has shrunk from about %d to %d bytes", was.Size, now.Size)
-	case now.Target != was.Target:
+	case isClosed && !before.NeedsTCP && e.servesElsewhere():
+		addFinding(&v.Doubts, "is gone, because the new version has closed that port")
+	case !after.Works():
+		addFinding(faults, "%s", after.Result())
+	case !before.IsAvailable(), hasMovedToLogin(before, after): // no finding: there is nothing to compare with, or the page now requires a login
+	case before.IsSuccess() && after.IsMissing():
+		addFinding(faults, "%s, but the old version answered %d", after.ResponseText(), before.Status)
+	case !after.IsAvailable(), after.Status == http.StatusForbidden && !before.IsGuarded():
+		addFinding(&v.Doubts, "%s, but the old version answered %d", after.ResponseText(), before.Status)
+	case hasShrunk(before, after) && after.HasErrorTitle && !before.HasErrorTitle:
+		addFinding(faults, "is an error page, and has shrunk from about %d to %d bytes", before.Size, after.Size)
+	case after.Target != before.Target:
 		const loop = "a loop of redirects"
-		note(&v.Doubts, "ends at %s instead of %s", cmp.Or(now.Target, loop), cmp.Or(was.Target, loop))
-	case hasCollapsed(was, now):
-		note(&v.Doubts, "has shrunk from about %d to %d bytes", was.Size, now.Size)
+		addFinding(&v.Doubts, "ends at %s instead of %s", cmp.Or(after.Target, loop), cmp.Or(before.Target, loop))
+	case hasShrunk(before, after):
+		addFinding(&v.Doubts, "has shrunk from about %d to %d bytes", before.Size, after.Size)
 	}
 }
 
+// servesElsewhere reports whether there is another sign that the new version works: it has its own health check, or some open TCP port.
 func (e Evidence) servesElsewhere() bool {
 	return e.IsChecked || (e.Open != nil && len(e.Open.TCP) > 0)
 }
@@ -70,13 +77,15 @@ var (
 	setupPage = regexp.MustCompile(`(?i)install|setup|register|sign[-_]?up|onboard`)
 )
 
-// hasMovedToLogin includes a login that only a proxy in front of the service would serve.
-func hasMovedToLogin(was, now page.Page) bool {
-	return now.Target != was.Target && loginPage.MatchString(now.Target) && !setupPage.MatchString(now.Target)
+// hasMovedToLogin reports whether the page now redirects to a login page, as opposed to a setup wizard. The login page need not work here, because it
+// may be served only by a proxy in front of the service.
+func hasMovedToLogin(before, after page.Page) bool {
+	return after.Target != before.Target && loginPage.MatchString(after.Target) && !setupPage.MatchString(after.Target)
 }
 
-// hasCollapsed reports whether at most a quarter of a page is left. A small page, such as the shell of a program in JavaScript, tells nothing.
-func hasCollapsed(was, now page.Page) bool {
-	const small = 1000
-	return was.IsSuccess() && now.IsSuccess() && !now.IsCut && was.Size >= small && now.Size <= was.Size/4
+// hasShrunk reports whether a page has shrunk to a quarter of its size or less. It ignores pages that were small before, such as the shell of a
+// JavaScript application, because their size means nothing.
+func hasShrunk(before, after page.Page) bool {
+	const minSize = 1000
+	return before.IsSuccess() && after.IsSuccess() && !after.IsCut && before.Size >= minSize && after.Size <= before.Size/4
 }

@@ -6,20 +6,27 @@ import (
 	"time"
 )
 
+// This file determines how long a failing new version may take to become healthy. Unless the user has set healthy_deadline, the deadline adapts: it
+// is extended while the stack appears to be migrating its data, and it ends early if the stack is idle and keeps returning the same error.
+
 const (
-	// IdleLimit is how long a stack must be quiet, and its error unchanged, for an early end.
+	// IdleLimit is how long a stack must be idle, with an unchanged error, before the wait ends early.
 	IdleLimit = time.Minute
-	// WritingLimit is how long an instance may fail while its stack makes progress.
+	// WritingLimit is the longest time for which an instance may keep failing while its stack makes progress.
 	WritingLimit = 30 * time.Minute
-	// afterWriting is the time for a start that follows a migration.
-	afterWriting = time.Minute
+	// startupAfterProgress is the time that the software gets to start up after the last sign of progress, such as the end of a migration.
+	startupAfterProgress = time.Minute
 )
 
-// Work sums up the counters of a whole stack. The zero value stands for counters that can't be read.
+// Work summarizes the activity of all instances of a stack. The zero value means that their resource counters can't be read.
 type Work struct {
-	IsQuiet    bool      // no instance has done much more than before the update, within IdleLimit
-	ReachesOut bool      // it may wait for a database outside of it
-	Advanced   time.Time // when it last wrote megabytes more than before the update, or logged a further step; zero for never
+	// IsQuiet is set if no instance has been much busier during the last IdleLimit than it was before the update.
+	IsQuiet bool
+	// ReachesOut is set if the stack may be waiting for a database outside the stack.
+	ReachesOut bool
+	// Advanced is the time of the last sign of progress, or zero if there was none. Progress means that the stack wrote megabytes more than it did
+	// before the update, or logged a new step.
+	Advanced time.Time
 }
 
 // Timing is the reason for a deadline.
@@ -27,39 +34,42 @@ type Timing int
 
 // The values of Timing.
 const (
-	AsSet   Timing = iota
-	Idle           // the time is up early
-	Writing        // there is more time
+	AsSet   Timing = iota // the configured or default deadline applies
+	Idle                  // the wait ends early, because the stack is idle
+	Writing               // the deadline is extended, because the stack makes progress
 )
 
+// deadlineOf returns the time at which to give up on the new version, and the reason for that time.
 func deadlineOf(e Evidence, faults []Finding) (time.Time, Timing) {
-	asSet := e.Wait.Began.Add(e.Wait.Limit)
+	configured := e.Wait.Began.Add(e.Wait.Limit)
 	if !e.Wait.FollowsWork {
-		return asSet, AsSet
+		return configured, AsSet
 	}
 	if isIdle(e, faults) {
 		return e.Wait.Now, Idle
 	}
 
-	extended := e.Work.Advanced.Add(afterWriting + e.Wait.MinHealthy)
-	if last := e.Wait.Began.Add(WritingLimit); extended.After(last) {
-		extended = last
+	extended := e.Work.Advanced.Add(startupAfterProgress + e.Wait.MinHealthy)
+	if latest := e.Wait.Began.Add(WritingLimit); extended.After(latest) {
+		extended = latest
 	}
-	if extended.After(asSet) {
+	if extended.After(configured) {
 		return extended, Writing
 	}
-	return asSet, AsSet
+	return configured, AsSet
 }
 
-// isIdle reports whether nothing will change the errors. Software that starts or migrates answers 502, 503 or not at all.
+// isIdle reports whether further waiting is pointless, because every fault is the application's own status 500 and nothing is happening in the stack.
+// Other failures may still resolve: software that is starting or migrating responds with 502 or 503, or not at all.
 func isIdle(e Evidence, faults []Finding) bool {
-	mayPass := func(f Finding) bool {
-		answer := e.Answers.On(f.Port)
-		return f.IsClosed || answer.Status != http.StatusInternalServerError || answer.MayBeOfBackend()
+	mayResolve := func(f Finding) bool {
+		response := e.Answers.On(f.Port)
+		return f.IsClosed || response.Status != http.StatusInternalServerError || response.MayBeOfBackend()
 	}
-	if e.IsUnhealthy || len(faults) == 0 || slices.ContainsFunc(faults, mayPass) {
+	if e.IsUnhealthy || len(faults) == 0 || slices.ContainsFunc(faults, mayResolve) {
 		return false
 	}
+
 	isUnchanged := e.Wait.Now.Sub(e.Wait.Changed) >= IdleLimit && e.Wait.Now.Sub(e.Work.Advanced) >= IdleLimit
 	return e.Work.IsQuiet && !e.Work.ReachesOut && isUnchanged
 }

@@ -1,4 +1,6 @@
-// Package verdict holds a new version against the old one, and decides how long it may fail. It does no I/O.
+// Package verdict decides the page check of an update. It compares the new version's HTTP responses and open ports with the baseline that was
+// recorded from the old version (see package page), and determines how long the new version may keep failing before it is rolled back. It does no
+// I/O.
 package verdict
 
 import (
@@ -10,54 +12,54 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 )
 
-// Evidence is all that is known about one instance at one moment.
+// Evidence is everything that is known about an instance of the new version at one moment.
 type Evidence struct {
-	Before page.Pages // what the old version did
+	Before page.Pages // the baseline: the old version's responses and required ports
 
-	Answers     page.Pages     // of the new version
-	Open        *sockets.Ports // of the new version; nil if they are unknown
-	IsChecked   bool           // its own check asks for more than that it runs
-	IsUnhealthy bool           // it fails that check
-	Down        []string       // the stacks and Apps behind it that are down or in a rollout
+	Answers     page.Pages     // the new version's responses
+	Open        *sockets.Ports // the new version's open ports; nil if unknown
+	IsChecked   bool           // the instance has its own health check, which tests more than that it is running
+	IsUnhealthy bool           // the instance fails that health check
+	Down        []string       // the instance's backends (other stacks and Apps) that are down or in a rollout
 
 	Wait Wait
 	Work Work
 }
 
-// Wait is the time that an instance has had.
+// Wait describes how long the health gate has been waiting for the instance, and how long it may wait.
 type Wait struct {
 	Began, Now  time.Time
-	Changed     time.Time     // when an answer was last different from the one before it
-	Limit       time.Duration // healthy_deadline
-	MinHealthy  time.Duration
-	FollowsWork bool // the user has not written Limit
+	Changed     time.Time     // when a response last differed from the previous one
+	Limit       time.Duration // the argument healthy_deadline
+	MinHealthy  time.Duration // how long the instance must stay healthy to pass
+	FollowsWork bool          // the user has not set Limit, so the deadline adapts to the stack's activity; see Work
 }
 
 // Verdict is the result of Of.
 type Verdict struct {
-	Faults   []Finding // the version fails while it has any
-	Doubts   []Finding // a good version may do that too
-	Unjudged []Finding // faults that may be those of Evidence.Down
+	Faults   []Finding // failures; the new version doesn't pass as long as there are any
+	Doubts   []Finding // suspicious changes that a working version could also show
+	Unjudged []Finding // failures that don't count, because a backend in Evidence.Down may have caused them
 
-	Deadline time.Time
-	Timing   Timing
+	Deadline time.Time // when to give up on the new version
+	Timing   Timing    // the reason for Deadline
 }
 
-// Finding is about one port.
+// Finding describes a difference from the baseline on one port.
 type Finding struct {
 	Port      int
 	Text      string // such as "its page / on port 80 answers 500"
-	IsClosed  bool
-	Complaint string // see page.Page
+	IsClosed  bool   // the port is closed
+	Complaint string // the text of the error page, if any; see page.Page
 }
 
-// Of returns the verdict on an instance.
+// Of compares the evidence with its baseline, and returns the findings and the deadline.
 func Of(e Evidence) Verdict {
 	var v Verdict
-	for _, was := range e.Before {
-		v.judgePort(e, was)
-		if now := e.Answers.On(was.Port); was.Works() && now.Port != 0 {
-			v.judgePage(e, was, now)
+	for _, before := range e.Before {
+		v.checkPortOpen(e, before)
+		if after := e.Answers.On(before.Port); before.Works() && after.Port != 0 {
+			v.comparePage(e, before, after)
 		}
 	}
 
@@ -69,7 +71,7 @@ func Of(e Evidence) Verdict {
 	return v
 }
 
-// NeedsDown reports whether the verdict depends on Down, which is slow to find out.
+// NeedsDown reports whether the verdict depends on e.Down. That field is slow to determine, so callers fill it in only if necessary.
 func (e Evidence) NeedsDown() bool {
 	return slices.ContainsFunc(Of(e).Faults, func(f Finding) bool { return e.Answers.On(f.Port).MayBeOfBackend() })
 }
