@@ -1,6 +1,7 @@
 package version
 
-// SameMajor reports whether two versions can belong to the same major release. That is also true if one is unknown, or too short to tell.
+// SameMajor reports whether the versions a and b may belong to the same major release under the policy p. It also returns true if a version can't be
+// parsed, or has too few numbers to tell.
 func SameMajor(p *Policy, a, b string) bool {
 	first, err := ParseFor(p, a)
 	if err != nil {
@@ -10,10 +11,12 @@ func SameMajor(p *Policy, a, b string) bool {
 	if err != nil {
 		return true
 	}
-	s := p.orDefault()
-	for i := range s.major(first) {
-		// A missing number is 0: MariaDB's tag "11" contains 11.8.
-		if first.Number(i) != second.Number(i) && (i == 0 || (first.Number(i) != 0 && second.Number(i) != 0)) {
+
+	policy := p.orDefault()
+	for i := range policy.major(first) {
+		// Number returns 0 for a missing number. After the first position, 0 therefore matches anything: MariaDB's tag "11" may be 11.8.
+		bothGiven := i == 0 || (first.Number(i) != 0 && second.Number(i) != 0)
+		if first.Number(i) != second.Number(i) && bothGiven {
 			return false
 		}
 	}

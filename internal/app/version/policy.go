@@ -2,12 +2,12 @@ package version
 
 import "cmp"
 
-// Policy describes how a piece of software numbers its releases, and which version changes it supports. Nil is semantic versioning.
+// Policy describes how a piece of software numbers its releases, and which version changes it supports. A nil *Policy means semantic versioning.
 type Policy struct {
 	major func(Version) int // how many leading numbers identify the major release: 2 for MariaDB 10.11.6
 	minor int               // how many leading numbers identify the minor release; the others are the patch release
 	noun  string            // what the software calls a major release, such as "release series"
-	// strictPre treats pre-releases as major changes.
+	// strictPre makes a change to or from a pre-release count as a major change.
 	strictPre bool
 	// oneWay means that an upgrade is final as soon as one cluster member runs the new version.
 	oneWay bool
@@ -27,10 +27,10 @@ func (p *Policy) orDefault() *Policy { return cmp.Or(p, semantic) }
 // leading returns a Policy.major function for software whose first n numbers always identify the major release.
 func leading(n int) func(Version) int { return func(Version) int { return n } }
 
-// ParseFor is like Parse, but also knows how the images of the software name their versions.
+// ParseFor is like Parse, but also understands the version formats that are specific to the policy's software and its images.
 func ParseFor(p *Policy, text string) (Version, error) {
-	if s := p.orDefault(); s.parse != nil {
-		return s.parse(text)
+	if policy := p.orDefault(); policy.parse != nil {
+		return policy.parse(text)
 	}
 	return Parse(text)
 }
