@@ -8,46 +8,51 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Addressing is the fixed addresses of a bridge; see Access.Addressed. Its JSON names are part of app.Format.
+// This file describes the fixed IP addresses of a bridge. They are stored in the bridge's tags, and allocate.go assigns them.
+
+// Addressing holds the fixed addresses on a bridge; see Access.Addressed. Its JSON names are part of app.Format.
 type Addressing struct {
-	Slots map[string]Slot   `json:"slots,omitempty"` // by the name of the replica
-	Pools map[string]string `json:"pools,omitempty"` // the App for each name that all its replicas have
-	Link  *Link             `json:"link,omitempty"`  // nil unless the bridge has pools or spans the nodes; see package link
-	// Reserved are the names that replicas may get later. They already resolve to the link, so a change of the replicas doesn't restart dnsmasq.
+	// Slots holds the addresses of each replica, keyed by replica name.
+	Slots map[string]Slot `json:"slots,omitempty"`
+	// Pools maps each DNS name that resolves to all replicas of an App to the name of that App.
+	Pools map[string]string `json:"pools,omitempty"`
+	// Link is nil unless the bridge has Pools or spans several nodes.
+	Link *Link `json:"link,omitempty"`
+	// Reserved lists names that future replicas may get. dnsmasq forwards them to the link in advance, so that scaling doesn't restart dnsmasq.
 	Reserved []string `json:"reserved,omitempty"`
 }
 
-// Slot is the addresses of a replica: one, or two with Access.Spare.
+// Slot holds the fixed addresses of one replica: one address, or two with Access.Spare.
 type Slot struct {
 	App       string       `json:"app"`
 	Addresses []netip.Addr `json:"addresses"`
 }
 
-// Link holds the settings that the links of a bridge share. Without Nodes, they have no tunnel.
+// Link holds the settings that the link containers of a bridge share. If Nodes is empty, there is no tunnel between nodes.
 type Link struct {
 	Address netip.Addr          `json:"address"`
 	Port    uint16              `json:"port,omitempty"`
-	Plain   bool                `json:"plain,omitempty"`
-	MAC     string              `json:"mac,omitempty"`    // empty for any
+	Plain   bool                `json:"plain,omitempty"`  // the tunnel is not encrypted
+	MAC     string              `json:"mac,omitempty"`    // empty if any MAC address will do
 	Learns  bool                `json:"learns,omitempty"` // see link.Settings
 	Nodes   map[string]LinkNode `json:"nodes,omitempty"`
 }
 
 // LinkNode is a node's end of the tunnel.
 type LinkNode struct {
-	Own      netip.Addr `json:"own"`      // in the subnet of the bridge
-	Endpoint netip.Addr `json:"endpoint"` // of the node
+	Own      netip.Addr `json:"own"`      // the link's own address in the bridge's subnet
+	Endpoint netip.Addr `json:"endpoint"` // the address at which the other nodes reach this node
 }
 
-// Each bridge that spans the nodes has one of these UDP ports. The first follows WireGuard's usual one.
+// The range of UDP ports for tunnels. Each bridge that spans several nodes uses one port. The range starts just above WireGuard's default port.
 const (
 	FirstPort = 51821
 	LastPort  = 51999
 )
 
-// Spans reports whether all nodes reach the instances on a bridge.
+// Spans reports whether a bridge has a tunnel, so that its instances can be reached from every node.
 func Spans(bridge incus.Network) bool {
-	link := segmentOf(bridge).Link
+	link := parseBridge(bridge).Link
 	return link != nil && len(link.Nodes) > 0
 }
 
@@ -62,14 +67,14 @@ func (a Addressing) AddressesOf(name string) (all []netip.Addr) {
 	return slices.Compact(all)
 }
 
-// LinkedNames returns the names that the link answers for, each with the addresses that it may have.
+// LinkedNames returns the DNS names that the link resolves, each with the addresses that the name can resolve to.
 func (a Addressing) LinkedNames() map[string][]netip.Addr {
 	if a.Link == nil {
 		return nil
 	}
 	all := map[string][]netip.Addr{}
-	for name, of := range a.Pools {
-		all[name] = a.AddressesOf(of)
+	for name, appName := range a.Pools {
+		all[name] = a.AddressesOf(appName)
 	}
 	for name, slot := range a.Slots {
 		if len(slot.Addresses) > 1 {
@@ -79,8 +84,8 @@ func (a Addressing) LinkedNames() map[string][]netip.Addr {
 	return all
 }
 
-// taken returns the addresses that DHCP must give to no other instance.
-func (a Addressing) taken() []netip.Addr {
+// assignedAddresses returns the addresses of all replicas and links. DHCP must not give them to other instances.
+func (a Addressing) assignedAddresses() []netip.Addr {
 	all := a.AddressesOf("")
 	if a.Link != nil {
 		all = append(all, a.Link.Address)
@@ -91,34 +96,36 @@ func (a Addressing) taken() []netip.Addr {
 	return all
 }
 
-// reservedAddresses returns those that later replicas get. Unless DHCP leaves them out from the start, each new one restarts dnsmasq.
+// reservedAddresses returns the addresses that are set aside for future replicas. They are excluded from DHCP in advance, because otherwise each new
+// replica would change the DHCP ranges and restart dnsmasq.
 func (a Addressing) reservedAddresses(gateway netip.Prefix) (all []netip.Addr) {
 	if len(a.Reserved) == 0 || !gateway.Addr().Is4() {
 		return nil
 	}
 
-	const mostBits = 9
-	count := 1 << min(max(31-gateway.Bits(), 0), mostBits) // the lower half of the subnet
+	const maxBits = 9
+	count := 1 << min(max(31-gateway.Bits(), 0), maxBits) // the lower half of the subnet
 	for address := gateway.Masked().Addr(); len(all) < count; address = address.Next() {
 		all = append(all, address)
 	}
 	return all
 }
 
-// Addressed is a bridge with fixed addresses, as the server has it.
+// Addressed describes an existing bridge that has fixed addresses.
 type Addressed struct {
 	Name     string
 	Gateway  netip.Prefix
-	IsShared bool // other stacks may join one of its networks
+	IsShared bool // other stacks may join one of its Compose networks
 	Addressing
 }
 
-// ReadAddressed returns those bridges of the stack that have fixed addresses, by name.
+// ReadAddressed returns the stack's bridges that have fixed addresses, keyed by bridge name.
 func (n Network) ReadAddressed(ctx context.Context, server Incus) (map[string]Addressed, error) {
-	found, err := n.survey(ctx, server)
+	found, err := n.readStackBridges(ctx, server)
 	if err != nil {
 		return nil, err
 	}
+
 	all := map[string]Addressed{}
 	for _, s := range found.present {
 		if len(s.Slots) > 0 {

@@ -60,11 +60,11 @@ func TestFirewallIsNotWrittenFromAnOutdatedRead(t *testing.T) {
 	}
 
 	withoutServices := firewall{shop, client, inventory.Project{}}
-	must(withoutServices.update(own, shop.openTo(nil)))
+	must(withoutServices.update(own, shop.allowPeers(nil)))
 	_, _, err := client.GetNetworkACL(own, shop.Name)
 	must(err)
 	admit(other, "blog", "shop-cache")
-	must(withoutServices.update(own, shop.openTo(nil)))
+	must(withoutServices.update(own, shop.allowPeers(nil)))
 	if blogReachesCache() {
 		t.Error("the rule for a removed service has stayed, because it is newer than the stack's read")
 	}

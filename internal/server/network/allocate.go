@@ -15,49 +15,55 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// allocator gives out the fixed addresses of one bridge. What has an address keeps it.
+// This file assigns the fixed addresses of a bridge: a slot of one or two addresses for each replica, and the addresses and tunnel port of the links.
+// Existing assignments are kept wherever possible.
+
+// allocator assigns the fixed addresses of one bridge. Its methods don't return errors, but record them in err.
 type allocator struct {
 	bridge incus.Network
-	before Addressing
+	before Addressing // the assignments that the bridge has now
 	nodes  fleet.Fleet
-	ports  []uint16     // of other bridges
-	used   []netip.Addr // by any instance
-	start  netip.Addr   // free prefers the addresses after it; zero for none
+	ports  []uint16     // tunnel ports that other bridges use
+	used   []netip.Addr // addresses that are not available
+	start  netip.Addr   // takeFreeAddress prefers addresses after this one; zero for no preference
 	err    error
 }
 
-// allocate returns the Addressing for the members of a bridge.
-func (v view) allocate(ctx context.Context, have segment, on Layout) (Addressing, error) {
-	if !slices.ContainsFunc(on, func(m Member) bool { return m.Addressed }) {
+// allocate returns the fixed addresses for the members of a bridge. It returns the zero value if no member needs any.
+func (v stackView) allocate(ctx context.Context, current bridgeState, members Layout) (Addressing, error) {
+	if !slices.ContainsFunc(members, func(m Member) bool { return m.Addressed }) {
 		return Addressing{}, nil
 	}
-	a := &allocator{bridge: have.Network, before: have.Addressing, nodes: v.nodes, used: have.taken()}
-	for _, raw := range v.list.Where(have.attached) {
+
+	a := &allocator{bridge: current.Network, before: current.Addressing, nodes: v.nodes, used: current.assignedAddresses()}
+	for _, raw := range v.instances.Where(current.isAttached) {
 		a.used = append(a.used, inventory.FixedAddress(raw.ExpandedDevices))
 		a.used = append(a.used, runningAddresses(raw)...)
 	}
-	for _, m := range on {
+	for _, m := range members {
 		a.used = append(a.used, m.Address)
 	}
 
-	hasOwnSubnet := on[0].Bridge.Gateway.IsValid() && !slices.ContainsFunc(on, func(m Member) bool { return len(m.Reserved) > 0 })
-	if hasOwnSubnet { // users choose low numbers for a later ipv4_address
-		a.start = middleOf(gatewayOf(have.Network))
+	hasOwnSubnet := members[0].Bridge.Gateway.IsValid() && !slices.ContainsFunc(members, func(m Member) bool { return len(m.Reserved) > 0 })
+	// In a subnet that the user chose, start in the upper half. Users pick low addresses when they add an ipv4_address later.
+	if hasOwnSubnet {
+		a.start = middleOf(gatewayOf(current.Network))
 	}
 
-	hasPort := have.Link != nil && have.Link.Port != 0
-	if !hasPort && slices.ContainsFunc(on, func(m Member) bool { return m.Spans }) {
-		a.ports, a.err = readPorts(ctx, v.server, v.own)
+	hasPort := current.Link != nil && current.Link.Port != 0
+	if !hasPort && slices.ContainsFunc(members, func(m Member) bool { return m.Spans }) {
+		a.ports, a.err = readTunnelPorts(ctx, v.server, v.own)
 	}
-	next := Addressing{Slots: a.slots(on), Pools: poolsOf(on), Link: a.link(on)}
-	for _, m := range on {
-		next.Reserved = set(next.Reserved, m.Reserved)
+
+	next := Addressing{Slots: a.assignSlots(members), Pools: pooledNames(members), Link: a.assignLink(members)}
+	for _, m := range members {
+		next.Reserved = sortedUnion(next.Reserved, m.Reserved)
 	}
 	return next, a.err
 }
 
-// readPorts returns the ports of the links of all projects, and those that some bridges may just have got.
-func readPorts(ctx context.Context, server Incus, own []segment) (ports []uint16, err error) {
+// readTunnelPorts returns the tunnel ports in use in all projects. It includes the ports of the bridges in own, which may not be stored yet.
+func readTunnelPorts(ctx context.Context, server Incus, own []bridgeState) (ports []uint16, err error) {
 	networks, err := server.GetNetworks(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("could not list the networks: %w", err)
@@ -65,7 +71,7 @@ func readPorts(ctx context.Context, server Incus, own []segment) (ports []uint16
 
 	others := slices.Clone(own)
 	for _, other := range networks {
-		others = append(others, segmentOf(other))
+		others = append(others, parseBridge(other))
 	}
 	for _, other := range others {
 		if other.Link != nil {
@@ -75,10 +81,11 @@ func readPorts(ctx context.Context, server Incus, own []segment) (ports []uint16
 	return ports, nil
 }
 
-// poolsOf lets the new member of an update win over the former one.
-func poolsOf(on Layout) map[string]string {
+// pooledNames returns the value of Addressing.Pools. During an update, the layout lists the new members before the previous ones, so iterating
+// backward lets the new members take precedence.
+func pooledNames(members Layout) map[string]string {
 	pools := map[string]string{}
-	for _, m := range slices.Backward(on) {
+	for _, m := range slices.Backward(members) {
 		for name := range m.Names {
 			delete(pools, name)
 			if _, isReplica := m.Replicas[name]; m.Pooled && !isReplica {
@@ -89,73 +96,78 @@ func poolsOf(on Layout) map[string]string {
 	return pools
 }
 
-func (a *allocator) slots(on Layout) map[string]Slot {
+// assignSlots returns the slot of each replica. A replica loses its previous slot if another service now asks for one of the slot's addresses.
+func (a *allocator) assignSlots(members Layout) map[string]Slot {
 	a.before.Slots = maps.Clone(a.before.Slots)
-	maps.DeleteFunc(a.before.Slots, func(_ string, had Slot) bool { return on.claims(had) })
+	maps.DeleteFunc(a.before.Slots, func(_ string, previous Slot) bool { return members.claimsSlot(previous) })
 
 	all := map[string]Slot{}
-	if len(a.nodes.Offline()) > 0 { // the bridge can't change, and a slot too many does no harm
+	if len(a.nodes.Offline()) > 0 { // Incus can't change the bridge while a node is offline, and a surplus slot does no harm
 		maps.Copy(all, a.before.Slots)
 	}
-	for _, m := range on {
+	for _, m := range members {
 		for _, name := range slices.Sorted(maps.Keys(m.Replicas)) {
 			addresses := slices.Clone(all[name].Addresses)
 			if len(addresses) == 0 {
-				addresses = a.first(m, name)
+				addresses = a.initialAddresses(m, name)
 			}
 			if m.Spare && len(addresses) == 1 {
-				addresses = append(addresses, a.spare(name, addresses[0]))
+				addresses = append(addresses, a.spareAddress(name, addresses[0]))
 			}
 			all[name] = Slot{m.App, addresses}
 		}
 	}
 
-	for name, had := range a.before.Slots {
-		if _, isUsed := all[name]; !isUsed && a.keepsVacant(on, name, had) {
-			all[name] = had
+	for name, previous := range a.before.Slots {
+		if _, isUsed := all[name]; !isUsed && a.keepsVacantSlot(members, name, previous) {
+			all[name] = previous
 		}
 	}
 	return all
 }
 
-// keepsVacant reports whether a slot stays without its replica. Those of a global service do, or a drain would restart dnsmasq on each node.
-func (a *allocator) keepsVacant(on Layout, name string, had Slot) bool {
-	isGlobal := slices.ContainsFunc(on, func(m Member) bool { return m.App == had.App && m.PerNode })
-	hasNode := slices.ContainsFunc(a.nodes.Nodes, func(n fleet.Node) bool { return name == app.StableName(had.App, false, n.Name) })
+// keepsVacantSlot reports whether to keep a slot whose replica is gone. A global service (one replica per node) keeps the slot of every node in the
+// cluster, because otherwise draining a node would restart dnsmasq on all nodes.
+func (a *allocator) keepsVacantSlot(members Layout, name string, previous Slot) bool {
+	isGlobal := slices.ContainsFunc(members, func(m Member) bool { return m.App == previous.App && m.PerNode })
+	hasNode := slices.ContainsFunc(a.nodes.Nodes, func(n fleet.Node) bool { return name == app.StableName(previous.App, false, n.Name) })
 	return isGlobal && hasNode
 }
 
-// claims reports whether the ipv4_address of another service is in a slot.
-func (l Layout) claims(had Slot) bool {
-	return slices.ContainsFunc(l, func(m Member) bool { return m.App != had.App && slices.Contains(had.Addresses, m.Address) })
+// claimsSlot reports whether a service other than the slot's owner has one of the slot's addresses as its ipv4_address.
+func (l Layout) claimsSlot(previous Slot) bool {
+	return slices.ContainsFunc(l, func(m Member) bool { return m.App != previous.App && slices.Contains(previous.Addresses, m.Address) })
 }
 
-// first returns the addresses that a replica has already, or else a new one.
-func (a *allocator) first(m Member, name string) []netip.Addr {
-	had, present := a.before.Slots[name].Addresses, m.Replicas[name]
+// initialAddresses returns the addresses that a replica's slot starts with. It prefers the configured ipv4_address, then the previous slot or the
+// address that the instance has now, and otherwise takes a free address.
+func (a *allocator) initialAddresses(m Member, name string) []netip.Addr {
+	previous, present := a.before.Slots[name].Addresses, m.Replicas[name]
 	switch {
 	case m.Address.IsValid():
 		return []netip.Addr{m.Address}
-	case m.Spare && len(had) > 0:
-		return slices.Clone(had)
-	case len(had) > 0 && !slices.Contains(had, present):
-		return []netip.Addr{had[0]}
+	case m.Spare && len(previous) > 0:
+		return slices.Clone(previous)
+	case len(previous) > 0 && !slices.Contains(previous, present):
+		return []netip.Addr{previous[0]}
 	case gatewayOf(a.bridge).Contains(present):
 		return []netip.Addr{present}
 	}
-	return []netip.Addr{a.free()}
+	return []netip.Addr{a.takeFreeAddress()}
 }
 
-func (a *allocator) spare(name string, beside netip.Addr) netip.Addr {
-	for _, had := range a.before.Slots[name].Addresses {
-		if had != beside {
-			return had
+// spareAddress returns a replica's second address, reusing one from its previous slot if possible.
+func (a *allocator) spareAddress(name string, beside netip.Addr) netip.Addr {
+	for _, previous := range a.before.Slots[name].Addresses {
+		if previous != beside {
+			return previous
 		}
 	}
-	return a.free()
+	return a.takeFreeAddress()
 }
 
-func (a *allocator) free() netip.Addr {
+// takeFreeAddress returns an unused address, other than the gateway and broadcast addresses, and marks it as used.
+func (a *allocator) takeFreeAddress() netip.Addr {
 	subnet := gatewayOf(a.bridge)
 	for _, start := range []netip.Addr{a.start, subnet.Masked().Addr()} {
 		for address := start.Next(); subnet.Contains(address.Next()); address = address.Next() {
@@ -170,6 +182,7 @@ func (a *allocator) free() netip.Addr {
 	return netip.Addr{}
 }
 
+// middleOf returns the first address of the upper half of a subnet, or the zero value if the subnet is not IPv4 or is too small.
 func middleOf(subnet netip.Prefix) netip.Addr {
 	if !subnet.Addr().Is4() || subnet.Bits() > 30 {
 		return netip.Addr{}
@@ -180,31 +193,32 @@ func middleOf(subnet netip.Prefix) netip.Addr {
 	return netip.AddrFrom4(bytes)
 }
 
-// orFree returns an address that was given out before, or else a new one.
-func (a *allocator) orFree(had netip.Addr) netip.Addr {
-	if had.IsValid() {
-		return had
+// keepOrTakeFree returns previous if it is valid, and otherwise takes a free address.
+func (a *allocator) keepOrTakeFree(previous netip.Addr) netip.Addr {
+	if previous.IsValid() {
+		return previous
 	}
-	return a.free()
+	return a.takeFreeAddress()
 }
 
-func (a *allocator) link(on Layout) *Link {
-	spanning := slices.IndexFunc(on, func(m Member) bool { return m.Spans })
-	if spanning < 0 && !slices.ContainsFunc(on, func(m Member) bool { return m.Pooled }) {
+// assignLink returns the link settings of the bridge, or nil if no member needs a link.
+func (a *allocator) assignLink(members Layout) *Link {
+	spanning := slices.IndexFunc(members, func(m Member) bool { return m.Spans })
+	if spanning < 0 && !slices.ContainsFunc(members, func(m Member) bool { return m.Pooled }) {
 		return nil
 	}
-	had := cmp.Or(a.before.Link, &Link{})
-	link := &Link{Address: a.orFree(had.Address)}
+	previous := cmp.Or(a.before.Link, &Link{})
+	link := &Link{Address: a.keepOrTakeFree(previous.Address)}
 	if spanning >= 0 {
-		link.Plain = on[spanning].Plain
-		a.addTunnel(link, had)
+		link.Plain = members[spanning].Plain
+		a.addTunnel(link, previous)
 	}
 	return link
 }
 
-// addTunnel gives a link its port, and an end on each node. It keeps those that it had.
-func (a *allocator) addTunnel(link, had *Link) {
-	link.Port = had.Port
+// addTunnel gives link a port and a tunnel end on each node. It reuses the port and addresses in previous.
+func (a *allocator) addTunnel(link, previous *Link) {
+	link.Port = previous.Port
 	if link.Port == 0 {
 		link.Port = a.freePort()
 	}
@@ -214,11 +228,12 @@ func (a *allocator) addTunnel(link, had *Link) {
 		if err != nil {
 			a.err = fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 		}
-		link.Nodes[node.Name] = LinkNode{Own: a.orFree(had.Nodes[node.Name].Own), Endpoint: endpoint}
+		link.Nodes[node.Name] = LinkNode{Own: a.keepOrTakeFree(previous.Nodes[node.Name].Own), Endpoint: endpoint}
 	}
 }
 
-// freePort begins at a port of the bridge's own, because the applies of two projects don't wait for each other.
+// freePort returns an unused tunnel port. Applies in different projects share no lock, so the search starts at a port derived from the bridge's name,
+// which makes a collision less likely.
 func (a *allocator) freePort() uint16 {
 	const count = LastPort - FirstPort + 1
 	start := int(sha256.Sum256([]byte(a.bridge.Name))[0])

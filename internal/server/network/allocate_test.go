@@ -43,7 +43,7 @@ func TestWhichReplicaKeepsItsAddress(t *testing.T) {
 			before: Addressing{Slots: map[string]Slot{name: {"shop-agent", []netip.Addr{had}}}},
 			nodes:  fleet.Fleet{Nodes: []fleet.Node{{Name: "m1", Status: app.NodeOnline}}},
 		}
-		if keeps := slices.Contains(a.slots(c.on)[name].Addresses, had); keeps != c.keeps {
+		if keeps := slices.Contains(a.assignSlots(c.on)[name].Addresses, had); keeps != c.keeps {
 			t.Errorf("%s: it keeps the address: %t", c.what, keeps)
 		}
 	}
@@ -57,7 +57,7 @@ func TestASubnetOfTheUserKeepsItsLowAddressesFree(t *testing.T) {
 	} {
 		a := allocator{bridge: incus.Network{Config: map[string]string{"ipv4.address": gateway}}, start: middleOf(netip.MustParsePrefix(gateway))}
 		for _, address := range want {
-			if got := a.free(); got.String() != address {
+			if got := a.takeFreeAddress(); got.String() != address {
 				t.Errorf("%s: got %s, want %s", gateway, got, address)
 			}
 		}

@@ -17,15 +17,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// ForApps is the bridge of a homelabops_network. Its settings depend on the nodes alone, so no rollout changes it.
+// This file manages the bridge of a homelabops_network resource, which Apps outside of stacks can join. Package addresses assigns the addresses of
+// their instances.
+
+// ForApps is the desired state of a homelabops_network's bridge. The bridge's settings depend on the cluster's nodes but not on any App, so a rollout
+// never changes the bridge.
 type ForApps struct {
 	Project, Name string
-	Subnet        addresses.Subnet // invalid for any
-	Plain         bool             // without encryption
-	Former        string           // in a plan, the network that is destroyed first
+	Subnet        addresses.Subnet // the zero value chooses a free subnet
+	Plain         bool             // the tunnel between nodes is not encrypted
+	Former        string           // when planning: the network that Terraform destroys before it creates this one
 }
 
-// AppBridge is a ForApps as the server has it.
+// AppBridge is the bridge of a homelabops_network as read from the server.
 type AppBridge struct {
 	ForApps
 	Addressed Addressed
@@ -34,9 +38,10 @@ type AppBridge struct {
 	config map[string]string
 }
 
-// Read returns nil if the bridge is missing, or if its creation was interrupted. It returns inventory.ErrExists for another network of that name.
+// Read reads the bridge from the server. It returns nil if the bridge is missing or its creation was interrupted, and inventory.ErrExists if an
+// unrelated network has the same name.
 func (a ForApps) Read(ctx context.Context, server Incus) (*AppBridge, error) {
-	have, err := server.GetNetwork(ctx, a.Name)
+	current, err := server.GetNetwork(ctx, a.Name)
 	if errors.Is(err, incus.ErrNotFound) {
 		return nil, nil
 	}
@@ -44,57 +49,61 @@ func (a ForApps) Read(ctx context.Context, server Incus) (*AppBridge, error) {
 		return nil, fmt.Errorf("could not read network %s: %w", a.Name, err)
 	}
 
-	switch isOurs := have.Config[app.KeyNetwork] != ""; {
-	case have.Type == "bridge" && incomplete(*have) && len(have.Config) == 0: // a pending one can't have tags yet
+	switch isOurs := current.Config[app.KeyNetwork] != ""; {
+	case current.Type == "bridge" && isIncomplete(*current) && len(current.Config) == 0: // a pending network has no tags yet
 		return nil, nil
 	case !isOurs:
 		return nil, fmt.Errorf("%w: the server has a network or an interface %q that is no homelabops_network. Choose another name",
 			inventory.ErrExists, a.Name)
-	case have.Config[app.KeyProject] != a.Project:
-		return nil, fmt.Errorf("%w: network %s belongs to project %s. Choose another name", inventory.ErrExists, a.Name, have.Config[app.KeyProject])
-	case incomplete(*have):
+	case current.Config[app.KeyProject] != a.Project:
+		return nil, fmt.Errorf("%w: network %s belongs to project %s. Choose another name", inventory.ErrExists, a.Name, current.Config[app.KeyProject])
+	case isIncomplete(*current):
 		return nil, nil
 	}
-	return a.found(*have)
+	return a.parse(*current)
 }
 
-func (a ForApps) found(have incus.Network) (_ *AppBridge, err error) {
-	if err := app.CheckFormatTag("network "+a.Name, have.Config); err != nil {
+// parse converts the Incus network to an AppBridge.
+func (a ForApps) parse(current incus.Network) (_ *AppBridge, err error) {
+	if err := app.CheckFormatTag("network "+a.Name, current.Config); err != nil {
 		return nil, err
 	}
-	a.Subnet, err = addresses.ParseSubnet(gatewayOf(have).Masked().String())
+	a.Subnet, err = addresses.ParseSubnet(gatewayOf(current).Masked().String())
 	if err != nil {
 		return nil, inventory.Refusal("network %s has ipv4.address = %q, which the provider has not set. Restore its earlier value",
-			a.Name, have.Config["ipv4.address"]).Err
+			a.Name, current.Config["ipv4.address"]).Err
 	}
 
-	link := cmp.Or(segmentOf(have).Link, &Link{})
+	link := cmp.Or(parseBridge(current).Link, &Link{})
 	a.Plain = link.Plain
 	addressed := Addressed{Name: a.Name, Gateway: a.Subnet.Gateway(), Addressing: Addressing{Link: link}}
-	return &AppBridge{ForApps: a, Addressed: addressed, UsedBy: have.UsedBy, config: have.Config}, nil
+	return &AppBridge{ForApps: a, Addressed: addressed, UsedBy: current.UsedBy, config: current.Config}, nil
 }
 
-// ChooseSubnet returns the subnet for a new bridge. It returns inventory.ErrRefused if that is taken, or if the project allows no bridge.
+// ChooseSubnet returns the subnet for a new bridge. It returns inventory.ErrRefused if the configured subnet is in use, or if the project allows no
+// bridges.
 func (a ForApps) ChooseSubnet(ctx context.Context, server Incus) (addresses.Subnet, error) {
 	project, err := server.GetProject(ctx, a.Project)
 	if err != nil {
 		return a.Subnet, err
 	}
-	if hasOwnNetworks(*project) {
+	if allowsOnlyOVN(*project) {
 		return a.Subnet, inventory.Refusal("project %s has features.networks, so Incus allows no bridge in it. Use a project without that feature",
 			a.Project).Err
 	}
 
 	n := Network{Project: a.Project, Owner: app.NetworkOwner(a.Name)}
-	known, _ := readRoster(ctx, server, a.Project) // it only saves requests
-	used, err := n.readUses(ctx, server, known)
+	known, _ := readRoster(ctx, server, a.Project) // the roster only saves requests, so an error doesn't matter
+	used, err := n.readUsedSubnets(ctx, server, known)
 	if err != nil {
 		return a.Subnet, fmt.Errorf("could not find a subnet: %w", err)
 	}
-	used = slices.DeleteFunc(used, func(u use) bool { return u.by == "network "+a.Name || u.by == "network "+a.Former }) // they make way
+
+	// The network itself and its predecessor are deleted before the bridge is created, so their subnets count as free.
+	used = slices.DeleteFunc(used, func(u usedSubnet) bool { return u.by == "network "+a.Name || u.by == "network "+a.Former })
 
 	if !a.Subnet.IsValid() {
-		gateway, err := n.free(used)
+		gateway, err := n.freeSubnet(used)
 		return addresses.Subnet{Prefix: gateway.Masked()}, err
 	}
 	if err := used.conflict(a.Subnet.Prefix); err != nil {
@@ -103,16 +112,16 @@ func (a ForApps) ChooseSubnet(ctx context.Context, server Incus) (addresses.Subn
 	return a.Subnet, nil
 }
 
-// Create creates the bridge. It needs the Lock, and that Read has returned nil.
+// Create creates the bridge. The caller must hold the Lock, and Read must have returned nil.
 func (a ForApps) Create(ctx context.Context, server Incus, nodes fleet.Fleet) (err error) {
-	if err := a.Delete(ctx, server); err != nil { // what an interrupted creation has left
+	if err := a.Delete(ctx, server); err != nil { // removes the remains of an interrupted creation
 		return err
 	}
 	a.Subnet, err = a.ChooseSubnet(ctx, server)
 	if err != nil {
 		return err
 	}
-	config, err := a.configOn(ctx, server, nodes, &Link{})
+	config, err := a.desiredConfig(ctx, server, nodes, &Link{})
 	if err != nil {
 		return err
 	}
@@ -125,54 +134,57 @@ func (a ForApps) Create(ctx context.Context, server Incus, nodes fleet.Fleet) (e
 	return nil
 }
 
-// Changes returns the keys of a bridge that don't fit the nodes or the encryption.
-func (a ForApps) Changes(ctx context.Context, server Incus, nodes fleet.Fleet, have AppBridge) (map[string]string, error) {
-	a.Subnet = have.Subnet
-	config, err := a.configOn(ctx, server, nodes, have.Addressed.Link)
-	maps.DeleteFunc(config, func(key, value string) bool { return have.config[key] == value })
+// Changes returns the config keys to update on an existing bridge, for example after a node was added or the encryption setting changed.
+func (a ForApps) Changes(ctx context.Context, server Incus, nodes fleet.Fleet, current AppBridge) (map[string]string, error) {
+	a.Subnet = current.Subnet
+	config, err := a.desiredConfig(ctx, server, nodes, current.Addressed.Link)
+	maps.DeleteFunc(config, func(key, value string) bool { return current.config[key] == value })
 	return config, err
 }
 
-// linkMAC is the MAC address of each link. Instances remember it for all addresses on other nodes, and would need half a minute to learn another one.
+// linkMAC is the MAC address of every link container. Instances cache it for all addresses on other nodes, and would need half a minute to learn a
+// different MAC address.
 const linkMAC = "02:68:6c:00:00:02"
 
-// configOn returns the keys that the provider keeps up to date.
-func (a ForApps) configOn(ctx context.Context, server Incus, nodes fleet.Fleet, had *Link) (map[string]string, error) {
+// desiredConfig returns the config keys that the provider keeps up to date. previous holds the link settings that the bridge has now.
+func (a ForApps) desiredConfig(ctx context.Context, server Incus, nodes fleet.Fleet, previous *Link) (map[string]string, error) {
 	config := map[string]string{
 		app.KeyFormat: app.FormatTag, app.KeyProject: a.Project, app.KeyNetwork: a.Name,
 		"ipv4.address": a.Subnet.Gateway().String(), "ipv4.dhcp.ranges": addresses.Span(a.Subnet.Dynamic()),
-		"ipv4.dhcp.expiry": "15m", // a node keeps the lease of an instance that has left it, and answers for its name
+		// Leases are short, because a node keeps the lease of an instance that has moved away, and keeps resolving its name.
+		"ipv4.dhcp.expiry": "15m",
 	}
 	link := &Link{Address: a.Subnet.Gateway().Addr().Next(), MAC: linkMAC, Plain: a.Plain, Learns: true}
 
 	if nodes.Mode == fleet.Cluster {
-		if err := a.addTunnel(ctx, server, nodes, link, had); err != nil {
+		if err := a.addTunnel(ctx, server, nodes, link, previous); err != nil {
 			return nil, err
 		}
-		config["raw.dnsmasq"] = fmt.Sprintf("server=/incus/%[1]s\nserver=//%[1]s", link.Address) // "//" stands for names without a dot
+		config["raw.dnsmasq"] = fmt.Sprintf("server=/incus/%[1]s\nserver=//%[1]s", link.Address) // "//" matches names without a dot
 	}
 
-	text, _ := json.Marshal(members{Addressing: Addressing{Link: link}}) // can't fail for strings and addresses
+	text, _ := json.Marshal(memberSummary{Addressing: Addressing{Link: link}}) // can't fail for strings and addresses
 	config[keyMembers] = string(text)
 	return config, nil
 }
 
-func (a ForApps) addTunnel(ctx context.Context, server Incus, nodes fleet.Fleet, link, had *Link) error {
+// addTunnel gives link a port and a tunnel end on each node. The ends get addresses outside the ranges for instances.
+func (a ForApps) addTunnel(ctx context.Context, server Incus, nodes fleet.Fleet, link, previous *Link) error {
 	bridge := incus.Network{Name: a.Name, Config: map[string]string{"ipv4.address": a.Subnet.Gateway().String()}}
 	used := slices.Concat([]netip.Addr{link.Address}, a.Subnet.Pool(), a.Subnet.Dynamic())
 	for _, node := range nodes.Nodes {
-		used = append(used, had.Nodes[node.Name].Own)
+		used = append(used, previous.Nodes[node.Name].Own)
 	}
 
 	ends := &allocator{bridge: bridge, nodes: nodes, used: used}
-	if had.Port == 0 {
-		ends.ports, ends.err = readPorts(ctx, server, nil)
+	if previous.Port == 0 {
+		ends.ports, ends.err = readTunnelPorts(ctx, server, nil)
 	}
-	ends.addTunnel(link, had)
+	ends.addTunnel(link, previous)
 	return ends.err
 }
 
-// Delete deletes the bridge, if it exists. Call Read first.
+// Delete deletes the bridge if it exists. Call Read first, which checks that the network belongs to this resource.
 func (a ForApps) Delete(ctx context.Context, server Incus) error {
 	if err := server.DeleteNetwork(ctx, a.Name); err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return fmt.Errorf("could not delete network %s: %w", a.Name, err)

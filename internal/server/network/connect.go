@@ -13,68 +13,73 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Lock calls write while no other apply changes the bridges of the project.
+// This file reconciles a stack's bridges with its layout. Connect is the entry point: it reads a stackView, which holds the current and the desired
+// state, and writes the differences to the bridges, their ACLs, the hubs and the roster.
+
+// Lock calls write while holding the lock that keeps other applies from changing the project's bridges.
 type Lock func(ctx context.Context, write func(context.Context) error) error
 
-// hubBridges has the bridges of hubs, by name.
+// hubBridges holds the Incus networks of hubs, keyed by name.
 type hubBridges map[string]incus.Network
 
-// neighboursOf returns the peers that a bridge lists, and its hub.
-func (v view) neighboursOf(s segment, hubs hubBridges) neighbours {
-	if s.listsOtherStacks() {
-		return neighbours{peers: s.peers(v.next.segments())}
+// neighboursOf returns the hub of a bridge and the peers that the bridge lists itself. These are the peers in its own stack, or all peers for a
+// legacy bridge.
+func (v stackView) neighboursOf(s bridgeState, hubs hubBridges) neighbours {
+	if s.isLegacy() {
+		return neighbours{peers: s.peers(v.next.bridges())}
 	}
-	ofItsStack := v.next.where(func(e entry) bool { return e.Stack == s.owner() })
-	return neighbours{peers: s.peers(ofItsStack.segments()), hub: hubs[v.next[s.Name].hub(v.Project).name()]}
+	ofItsStack := v.next.where(func(e rosterEntry) bool { return e.Stack == s.owner() })
+	return neighbours{peers: s.peers(ofItsStack.bridges()), hub: hubs[v.next[s.Name].hub(v.Project).name()]}
 }
 
-// changes returns the keys of a bridge that are not as they should be.
-func (v view) changes(s segment, hubs hubBridges) map[string]string {
-	if s.Type != "bridge" { // OVN has no aliases, so the instances get them in /etc/hosts
+// configChanges returns the config keys of a bridge that differ from the desired state, with their new values.
+func (v stackView) configChanges(s bridgeState, hubs hubBridges) map[string]string {
+	if s.Type != "bridge" { // OVN has no DNS aliases, so the instances get them in /etc/hosts
 		return nil
 	}
-	config := s.config(v.neighboursOf(s, hubs))
+	config := s.desiredConfig(v.neighboursOf(s, hubs))
 	maps.DeleteFunc(config, func(key, value string) bool { return s.Config[key] == value })
 	return config
 }
 
-// isConnected reports whether the stack's bridges, their entries and their hubs are as they should be. The rules of its own ACLs don't count.
-func (v view) isConnected(ctx context.Context) (bool, error) {
-	isOwn := func(e entry) bool { return e.Stack == v.Owner }
+// isUpToDate reports whether the stack's bridges, their roster entries and their hubs match the desired state. It doesn't check the rules in the
+// bridges' own ACLs.
+func (v stackView) isUpToDate(ctx context.Context) (bool, error) {
+	isOwn := func(e rosterEntry) bool { return e.Stack == v.Owner }
 	own, stored := v.next.where(isOwn), v.stored.where(isOwn)
 	for name, e := range own {
-		if e.listsOtherStacks {
+		if e.isLegacy {
 			delete(own, name)
 			delete(stored, name)
 		}
 	}
-	if len(v.missing) > 0 || own.text() != stored.text() {
+	if len(v.missing) > 0 || own.encode() != stored.encode() {
 		return false, nil
 	}
 
 	hubs := hubBridges{}
 	for name, h := range own.hubs(v.Project) {
-		have, err := h.read(ctx, v.server)
-		if all := v.next.segments(); err != nil || !have.hasNames(all) || !have.hasRules(all) {
+		current, err := h.read(ctx, v.server)
+		if all := v.next.bridges(); err != nil || !current.hasCurrentNames(all) || !current.hasCurrentRules(all) {
 			return false, err
 		}
-		hubs[name] = *have.bridge
+		hubs[name] = *current.bridge
 	}
-	return !slices.ContainsFunc(v.own, func(s segment) bool { return len(v.changes(s, hubs)) > 0 }), nil
+	return !slices.ContainsFunc(v.own, func(s bridgeState) bool { return len(v.configChanges(s, hubs)) > 0 }), nil
 }
 
-// Matches reports whether the bridges of a layout exist, with their names and firewalls.
+// Matches reports whether all bridges of a layout exist, with up-to-date DNS names and firewall rules.
 func (n Network) Matches(ctx context.Context, server Incus, l Layout) (bool, error) {
-	v, err := n.read(ctx, server, l, reading{purpose: toCompare})
+	v, err := n.readView(ctx, server, l, viewOptions{purpose: toCompare})
 	if err != nil || len(l) == 0 {
 		return false, err
 	}
-	if connected, err := v.isConnected(ctx); !connected || n.Uplink != "" {
-		return connected, err
+	if upToDate, err := v.isUpToDate(ctx); !upToDate || n.Uplink != "" {
+		return upToDate, err
 	}
 
 	for _, s := range v.own {
-		acl, _, err := firewall{s, server, v.list}.next(ctx, v.editOf(s, false))
+		acl, _, err := firewall{s, server, v.instances}.updatedACL(ctx, v.aclEdit(s, false))
 		if err != nil || acl != nil {
 			return false, err
 		}
@@ -82,10 +87,10 @@ func (n Network) Matches(ctx context.Context, server Incus, l Layout) (bool, err
 	return true, nil
 }
 
-// Peers returns the other stacks that share a network with a layout, or with the present bridges.
+// Peers returns the other stacks that share a Compose network with this stack, either now or once the layout is applied.
 func (n Network) Peers(ctx context.Context, server Incus, l Layout) (stacks []string, err error) {
-	v, err := n.read(ctx, server, l, reading{purpose: toChangeAll})
-	others := v.next.where(func(e entry) bool { return e.Stack != n.Owner }).segments()
+	v, err := n.readView(ctx, server, l, viewOptions{purpose: toChangeAll})
+	others := v.next.where(func(e rosterEntry) bool { return e.Stack != n.Owner }).bridges()
 	for _, s := range slices.Concat(v.present, v.own) {
 		for _, peer := range s.peers(others) {
 			stacks = append(stacks, peer.owner())
@@ -94,23 +99,25 @@ func (n Network) Peers(ctx context.Context, server Incus, l Layout) (stacks []st
 	return stacks, err
 }
 
-// Exists reports whether a destroy has anything left to do in the networks.
+// Exists reports whether a destroy still has something to delete: a bridge or roster entry of the stack, or an unused hub.
 func (n Network) Exists(ctx context.Context, server Incus) (bool, error) {
-	s, err := n.survey(ctx, server)
-	entries := s.stored.where(func(e entry) bool { return e.Stack == n.Owner })
+	s, err := n.readStackBridges(ctx, server)
+	entries := s.stored.where(func(e rosterEntry) bool { return e.Stack == n.Owner })
 	return len(s.present)+len(entries)+len(s.unusedHubs(s.stored)) > 0, err
 }
 
-// Connect creates the missing bridges of a layout, and updates their names, their firewalls and their hubs. If the layout is final, it deletes
-// the stack's other bridges.
+// Connect creates the missing bridges of a layout, and updates their DNS names, firewalls and hubs. If final is set, it also deletes the stack's
+// bridges that are not in the layout.
 func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout, final bool) error {
-	v, err := n.read(ctx, server, l, reading{purpose: toChangeOwn, final: final})
+	v, err := n.readView(ctx, server, l, viewOptions{purpose: toChangeOwn, final: final})
 	if err != nil {
 		return err
 	}
-	locked := func(p viewPurpose, write func(view, context.Context) error) error {
+
+	// withLock reads the state again under the lock, because another apply may have changed it in the meantime.
+	withLock := func(p viewPurpose, write func(stackView, context.Context) error) error {
 		return lock(ctx, func(ctx context.Context) error {
-			v, err := n.read(ctx, server, l, reading{purpose: p, final: final})
+			v, err := n.readView(ctx, server, l, viewOptions{purpose: p, final: final})
 			if err != nil {
 				return err
 			}
@@ -118,25 +125,27 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 		})
 	}
 
-	// It gives up the lock after this, so that the stacks that wait for it join their hub with one write.
+	// The lock is released after this step. Other stacks that wait for it can then create their bridges too, and a single write adds all of them to
+	// the hub.
 	if len(v.missing) > 0 {
-		if err := locked(toChangeOwn, view.createMissing); err != nil {
+		if err := withLock(toChangeOwn, stackView.createMissing); err != nil {
 			return err
 		}
 	}
 
-	connected, err := v.isConnected(ctx)
+	upToDate, err := v.isUpToDate(ctx)
 	if err != nil {
 		return err
 	}
-	isTidy := len(v.unusedHubs(v.stored)) == 0 || len(v.nodes.Offline()) > 0
-	if connected && isTidy {
+	noHubsToDelete := len(v.unusedHubs(v.stored)) == 0 || len(v.nodes.Offline()) > 0
+	if upToDate && noHubsToDelete {
 		return v.writeOwnRules(ctx)
 	}
-	return locked(toChangeAll, view.writeAll)
+	return withLock(toChangeAll, stackView.writeAll)
 }
 
-func (v view) writeOwnRules(ctx context.Context) error {
+// writeOwnRules updates the ACLs of the stack's bridges and deletes its unused bridges. It doesn't need the Lock.
+func (v stackView) writeOwnRules(ctx context.Context) error {
 	for _, s := range v.own {
 		if err := v.writeRules(ctx, s); err != nil {
 			return err
@@ -145,10 +154,12 @@ func (v view) writeOwnRules(ctx context.Context) error {
 	return v.deleteUnused(ctx)
 }
 
-// writeAll writes the roster after the bridges of other stacks, so that the apply after a kill finds them again. It deletes a bridge only when no
-// hub admits its subnet any more.
-func (v view) writeAll(ctx context.Context) error {
-	others, err := v.readRerouted(ctx)
+// writeAll updates the hubs, the bridges and the roster, and then deletes unused bridges and hubs. The caller must hold the Lock.
+//
+// The order matters. The roster is written after the bridges of other stacks, so that if this apply is killed, the next one still sees that they need
+// an update. A bridge is deleted only after the hubs have stopped admitting its subnet.
+func (v stackView) writeAll(ctx context.Context) error {
+	others, err := v.readBridgesChangingHub(ctx)
 	if err != nil {
 		return err
 	}
@@ -177,10 +188,11 @@ func (v view) writeAll(ctx context.Context) error {
 	return nil
 }
 
-// readRerouted reads the bridges that get another hub, and that the layout lacks. Most are the first on a network that gets its second stack.
-func (v *view) readRerouted(ctx context.Context) ([]segment, error) {
+// readBridgesChangingHub reads the bridges outside the layout that must switch to a different hub. Typically, such a bridge was alone on a Compose
+// network that this stack now joins.
+func (v *stackView) readBridgesChangingHub(ctx context.Context) ([]bridgeState, error) {
 	all, err := v.readWhere(ctx, func(name string) bool {
-		isOwn := slices.ContainsFunc(v.own, func(s segment) bool { return s.Name == name })
+		isOwn := slices.ContainsFunc(v.own, func(s bridgeState) bool { return s.Name == name })
 		return !isOwn && len(v.next[name].Shared) > 0 && !slices.Equal(v.next[name].Shared, v.before[name].Shared)
 	})
 	if err != nil {
@@ -190,36 +202,37 @@ func (v *view) readRerouted(ctx context.Context) ([]segment, error) {
 	for n := range all {
 		all[n].UsesHubs = true
 	}
-	v.list, err = v.list.WithStates(ctx, v.server, func(raw incus.Instance) bool {
-		return slices.ContainsFunc(all, func(s segment) bool { return s.attached(raw) })
+	v.instances, err = v.instances.WithStates(ctx, v.server, func(raw incus.Instance) bool {
+		return slices.ContainsFunc(all, func(s bridgeState) bool { return s.isAttached(raw) })
 	})
 	return all, err
 }
 
-// writeHubs updates the hubs that the stack's bridges or some others use, and those for which the roster changes.
-func (v view) writeHubs(ctx context.Context, others []segment) (hubBridges, error) {
+// writeHubs updates the hubs that are used by the stack's bridges or by the bridges in others, and the hubs that the new roster affects. It returns
+// these hubs.
+func (v stackView) writeHubs(ctx context.Context, others []bridgeState) (hubBridges, error) {
 	isNeeded := map[string]bool{}
 	for _, s := range slices.Concat(others, v.own) {
 		isNeeded[v.next[s.Name].hub(v.Project).name()] = true
 	}
 	var (
 		all          = v.next.hubs(v.Project)
-		before, next = v.stored.segments(), v.next.segments()
+		before, next = v.stored.bridges(), v.next.bridges()
 		written      = hubBridges{}
 	)
 
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		h := all[name]
-		isSame := h.dnsmasq(before) == h.dnsmasq(next) && slices.Equal(h.acl(before).Ingress, h.acl(next).Ingress)
+		isSame := h.dnsmasqConfig(before) == h.dnsmasqConfig(next) && slices.Equal(h.acl(before).Ingress, h.acl(next).Ingress)
 		if isSame && !isNeeded[name] {
 			continue
 		}
 
-		have, err := h.read(ctx, v.server)
+		current, err := h.read(ctx, v.server)
 		if err != nil {
 			return nil, err
 		}
-		written[name], err = v.writeHub(ctx, have)
+		written[name], err = v.writeHub(ctx, current)
 		if err != nil {
 			return nil, err
 		}
@@ -227,15 +240,15 @@ func (v view) writeHubs(ctx context.Context, others []segment) (hubBridges, erro
 	return written, nil
 }
 
-// writeBridge changes the bridge before its rules, so that it admits its peers all the time while it changes over to a hub.
-func (v view) writeBridge(ctx context.Context, s segment, hubs hubBridges) error {
+// writeBridge updates the config of a bridge and then its ACL. In this order, a bridge that switches to a hub admits its peers without a gap.
+func (v stackView) writeBridge(ctx context.Context, s bridgeState, hubs hubBridges) error {
 	if err := app.CheckFormatTag("network "+s.Name, s.Config); err != nil {
 		return err
 	}
 
-	changes := v.changes(s, hubs)
+	changes := v.configChanges(s, hubs)
 	if _, found := changes["security.acls"]; found {
-		if err := v.provideACL(ctx, s); err != nil {
+		if err := v.ensureACL(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -247,7 +260,8 @@ func (v view) writeBridge(ctx context.Context, s segment, hubs hubBridges) error
 	return v.writeRules(ctx, s)
 }
 
-func (v view) writeRules(ctx context.Context, s segment) error {
+// writeRules updates the rules in a bridge's own ACL.
+func (v stackView) writeRules(ctx context.Context, s bridgeState) error {
 	if s.Type != "bridge" {
 		return nil
 	}
@@ -256,22 +270,23 @@ func (v view) writeRules(ctx context.Context, s segment) error {
 	if err != nil {
 		return err
 	}
-	upgrades := s.owner() == v.Owner && len(nodes.Offline()) == 0 // Incus changes no ACL while a node is offline
-	return firewall{s, v.server, v.list}.update(ctx, v.editOf(s, upgrades))
+	addAntiSpoofing := s.owner() == v.Owner && len(nodes.Offline()) == 0 // Incus can't change an ACL while a node is offline
+	return firewall{s, v.server, v.instances}.update(ctx, v.aclEdit(s, addAntiSpoofing))
 }
 
-// editOf returns the edit of a bridge's own ACL. One of an earlier release doesn't check senders, and is right as it is unless upgrades is set.
-func (v view) editOf(s segment, upgrades bool) func(*incus.NetworkACL) {
+// aclEdit returns a function that updates the peer rules and the anti-spoofing rule in a bridge's own ACL. An ACL from an earlier release has no
+// anti-spoofing rule, and gets one only if addAntiSpoofing is set.
+func (v stackView) aclEdit(s bridgeState, addAntiSpoofing bool) func(*incus.NetworkACL) {
 	return func(acl *incus.NetworkACL) {
-		s.openTo(v.neighboursOf(s, nil).peers)(acl)
-		if upgrades || slices.ContainsFunc(acl.Egress, isSendersRule) {
-			s.checkSenders(acl)
+		s.allowPeers(v.neighboursOf(s, nil).peers)(acl)
+		if addAntiSpoofing || slices.ContainsFunc(acl.Egress, isAntiSpoofingRule) {
+			s.setAntiSpoofingRule(acl)
 		}
 	}
 }
 
-// deleteUnused also deletes the ACLs that an interrupted apply has left without a bridge.
-func (v view) deleteUnused(ctx context.Context) error {
+// deleteUnused deletes the stack's unused bridges and their ACLs, including ACLs that an interrupted apply left without a bridge.
+func (v stackView) deleteUnused(ctx context.Context) error {
 	if len(v.unused) == 0 && len(v.layout) > 0 {
 		return nil
 	}
@@ -286,16 +301,17 @@ func (v view) deleteUnused(ctx context.Context) error {
 		return fmt.Errorf("could not list the ACLs: %w", err)
 	}
 	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !v.mayBeOwn(name) }) {
-		if err := v.deleteACL(ctx, name); err != nil && !errors.Is(err, incus.ErrNotFound) {
+		if err := v.deleteACLIfOrphaned(ctx, name); err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return fmt.Errorf("could not delete ACL %s: %w", name, err)
 		}
 	}
 	return nil
 }
 
-func (v view) deleteACL(ctx context.Context, name string) error {
+// deleteACLIfOrphaned deletes an ACL of the stack whose bridge is gone, together with any half-created bridge of the same name.
+func (v stackView) deleteACLIfOrphaned(ctx context.Context, name string) error {
 	acl, _, err := v.server.GetNetworkACL(ctx, name)
-	if err != nil || !v.guardsNothing(*acl) {
+	if err != nil || !v.isOrphanedACL(*acl) {
 		return err
 	}
 	if err := v.deleteIncomplete(ctx, v.server, name); err != nil && !errors.Is(err, inventory.ErrExists) {

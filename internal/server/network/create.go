@@ -11,32 +11,37 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Incus needs a second for each write to a bridge, so a new one gets its addresses, its peers, its hub and its rules when it is created.
+// This file creates the bridges that a stack's layout needs and the server lacks. Each write to a bridge takes Incus about a second, so a new bridge
+// is created with its complete configuration: addresses, peers, hub and firewall rules.
 
-// hubsOfMissing returns the hubs that the missing bridges will use, by name.
-func (v view) hubsOfMissing() map[string]hub {
+// hubsOfMissing returns the hubs that the missing bridges will use, keyed by name.
+func (v stackView) hubsOfMissing() map[string]hub {
 	v.own = slices.Clone(v.own)
 	for _, b := range v.missing {
-		v.own = append(v.own, v.newSegment(b, netip.Prefix{}))
+		v.own = append(v.own, v.newBridge(b, netip.Prefix{}))
 	}
-	return v.withOwn(v.next).where(func(e entry) bool { return e.Stack == v.Owner && !e.Gateway.IsValid() }).hubs(v.Project)
+
+	// The placeholders that were just added are the stack's only bridges without a subnet.
+	isMissing := func(e rosterEntry) bool { return e.Stack == v.Owner && !e.Gateway.IsValid() }
+	return v.withOwn(v.next).where(isMissing).hubs(v.Project)
 }
 
-// provideHubs creates the hubs that the missing bridges lack. A hub admits a subnet only later, when its bridge exists.
-func (v view) provideHubs(ctx context.Context) (hubBridges, error) {
+// ensureHubs returns the hubs for the missing bridges, and creates those that don't exist. The subnets of the new bridges are added to the hubs
+// later, once the bridges exist.
+func (v stackView) ensureHubs(ctx context.Context) (hubBridges, error) {
 	hubs := hubBridges{}
 	needed := v.hubsOfMissing()
 	for _, name := range slices.Sorted(maps.Keys(needed)) {
-		have, err := needed[name].read(ctx, v.server)
+		current, err := needed[name].read(ctx, v.server)
 		if err != nil {
 			return nil, err
 		}
-		if have.hasBridge() && have.rules != nil {
-			hubs[name] = *have.bridge
+		if current.hasBridge() && current.rules != nil {
+			hubs[name] = *current.bridge
 			continue
 		}
 
-		hubs[name], err = v.writeHub(ctx, have)
+		hubs[name], err = v.writeHub(ctx, current)
 		if err != nil {
 			return nil, err
 		}
@@ -44,14 +49,15 @@ func (v view) provideHubs(ctx context.Context) (hubBridges, error) {
 	return hubs, nil
 }
 
-// createMissing needs the Lock.
-func (v view) createMissing(ctx context.Context) error {
-	if len(v.hubsOfMissing()) == 0 && v.layout.IsShared(v.Owner) { // the roster may still lack the first stack of a network
-		if err := v.readOthers(ctx, true); err != nil {
+// createMissing creates the missing bridges and their hubs. The caller must hold the Lock.
+func (v stackView) createMissing(ctx context.Context) error {
+	// Another stack may already be on a shared Compose network without being in the roster yet, so look for bridges that the roster lacks.
+	if len(v.hubsOfMissing()) == 0 && v.layout.IsShared(v.Owner) {
+		if err := v.computeRosters(ctx, true); err != nil {
 			return err
 		}
 	}
-	hubs, err := v.provideHubs(ctx)
+	hubs, err := v.ensureHubs(ctx)
 	if err != nil {
 		return err
 	}
@@ -62,14 +68,14 @@ func (v view) createMissing(ctx context.Context) error {
 		}
 	}
 
-	return v.withSubnets(ctx, func(used uses) (incus.Network, error) {
+	return v.createWithRetry(ctx, func(used usedSubnets) (incus.Network, error) {
 		planned, err := v.withMissing(ctx, used)
 		if err != nil {
 			return incus.Network{}, err
 		}
 
 		for _, s := range planned.own[len(v.own):] {
-			if err := planned.create(ctx, s, hubs); err != nil {
+			if err := planned.createBridge(ctx, s, hubs); err != nil {
 				return s.Network, fmt.Errorf("could not set up network %s: %w", s.Name, err)
 			}
 			v.own = append(slices.Clip(v.own), s)
@@ -79,17 +85,17 @@ func (v view) createMissing(ctx context.Context) error {
 	})
 }
 
-// withMissing returns the view as it will be with the missing bridges.
-func (v view) withMissing(ctx context.Context, used uses) (view, error) {
+// withMissing returns a copy of the view that includes the missing bridges, each with a subnet and its fixed addresses. It writes nothing.
+func (v stackView) withMissing(ctx context.Context, used usedSubnets) (stackView, error) {
 	for _, b := range v.missing {
-		subnet, err := v.On(b).choose(used, v.layout)
+		subnet, err := v.On(b).chooseSubnet(used, v.layout)
 		if err != nil {
 			return v, fmt.Errorf("could not set up network %s: %w", v.On(b).Name(), err)
 		}
-		s := v.newSegment(b, subnet)
-		used = append(slices.Clip(used), use{subnet, "network " + s.Name})
+		s := v.newBridge(b, subnet)
+		used = append(slices.Clip(used), usedSubnet{subnet, "network " + s.Name})
 
-		s.Addressing, err = v.allocate(ctx, s, v.layout.only(b))
+		s.Addressing, err = v.allocate(ctx, s, v.layout.membersOn(b))
 		if err != nil {
 			return v, err
 		}
@@ -100,7 +106,8 @@ func (v view) withMissing(ctx context.Context, used uses) (view, error) {
 	return v, nil
 }
 
-func (v view) newSegment(b Bridge, subnet netip.Prefix) segment {
+// newBridge returns the initial state of a bridge, or of an OVN overlay if the stack has an uplink.
+func (v stackView) newBridge(b Bridge, subnet netip.Prefix) bridgeState {
 	n := incus.Network{Name: v.On(b).Name(), Type: "bridge", Config: v.tags()}
 	n.Config["ipv4.address"] = subnet.String()
 	n.Config["ipv4.nat"] = "true"
@@ -109,35 +116,36 @@ func (v view) newSegment(b Bridge, subnet netip.Prefix) segment {
 		n.Type = "ovn"
 		n.Config["network"] = v.Uplink
 	}
-	return segment{n, v.layout.on(b)}
+	return bridgeState{n, v.layout.summarize(b)}
 }
 
-func (v view) create(ctx context.Context, s segment, hubs hubBridges) error {
+// createBridge creates a bridge. It creates the ACL first, because the bridge's config refers to it.
+func (v stackView) createBridge(ctx context.Context, s bridgeState, hubs hubBridges) error {
 	if s.Type == "bridge" {
-		if err := v.provideACL(ctx, s); err != nil {
+		if err := v.ensureACL(ctx, s); err != nil {
 			return err
 		}
 	}
 
 	config := maps.Clone(s.Config)
-	maps.Copy(config, v.changes(s, hubs))
+	maps.Copy(config, v.configChanges(s, hubs))
 	return v.server.CreateNetwork(ctx, s.Name, s.Type, config)
 }
 
-// provideACL leaves the rules of an existing ACL to writeRules.
-func (v view) provideACL(ctx context.Context, s segment) error {
+// ensureACL creates the ACL of a bridge if it is missing. For an existing ACL, it only checks the owner; writeRules updates the rules.
+func (v stackView) ensureACL(ctx context.Context, s bridgeState) error {
 	owner := Network{Project: v.Project, Owner: s.owner()}
-	have, _, err := v.server.GetNetworkACL(ctx, s.Name)
+	current, _, err := v.server.GetNetworkACL(ctx, s.Name)
 	if err == nil {
-		return owner.check("ACL "+s.Name, have.Config)
+		return owner.checkOwnership("ACL "+s.Name, current.Config)
 	}
 	if !errors.Is(err, incus.ErrNotFound) {
 		return fmt.Errorf("could not read ACL %s: %w", s.Name, err)
 	}
 
 	acl := incus.NetworkACL{Name: s.Name, Config: owner.tags()}
-	v.editOf(s, s.owner() == v.Owner)(&acl)
-	acl.Ingress, err = firewall{s, v.server, v.list}.rules(ctx, acl.Ingress)
+	v.aclEdit(s, s.owner() == v.Owner)(&acl)
+	acl.Ingress, err = firewall{s, v.server, v.instances}.ingressRules(ctx, acl.Ingress)
 	if err == nil {
 		err = v.server.CreateNetworkACL(ctx, acl)
 	}

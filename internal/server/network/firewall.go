@@ -17,24 +17,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 )
 
-// Bridges reach each other through the server, so a stack's bridge has an ACL. It admits the bridge's own subnet, which includes the server,
-// its peers, the published ports, and the Apps that have a service as their upstream.
+// This file computes and writes the firewall of a stack's bridge. The server routes between all its bridges, so each bridge needs an Incus ACL to
+// isolate it. The ACL admits the bridge's own subnet (which includes the server), its peers, traffic to published ports, and Apps that name one of
+// the bridge's services as an upstream. A rule's description records why the rule exists, and is used to find the rule again.
 
-// upstreamRule is the description of the rule that admits an App to a service's App.
+// upstreamRule is the format of the description of a rule that lets a client App (first name) reach its upstream service (second name).
 const upstreamRule = "upstream: %s uses %s"
 
-// The descriptions of the rules that follow from the members of a bridge.
+// The descriptions of the rules that are derived from the layout, as opposed to the instances.
 const (
-	peerRule = "shares a network"
-	linkRule = "tunnel to other nodes"
+	peerRule   = "shares a network"
+	tunnelRule = "tunnel to other nodes"
 )
 
-func isOfMembers(rule incus.NetworkACLRule) bool {
-	return rule.Description == peerRule || rule.Description == linkRule
+func isPeerOrTunnelRule(rule incus.NetworkACLRule) bool {
+	return rule.Description == peerRule || rule.Description == tunnelRule
 }
 
-// writing serializes this process's changes of ACLs, because Incus doesn't check their ETags atomically.
-var writing sync.Mutex
+// aclMutex serializes the ACL updates of this process, because Incus doesn't check their ETags atomically.
+var aclMutex sync.Mutex
 
 func allow(rule incus.NetworkACLRule) incus.NetworkACLRule {
 	rule.Action, rule.State = "allow", "enabled"
@@ -45,11 +46,12 @@ func subnetOf(network incus.Network) string {
 	return string(gatewayOf(network).Masked().AppendTo(nil))
 }
 
-// openTo returns the edit that admits the peers of a bridge. From an internal bridge, it opens the way to them, but not to the server.
-func (s segment) openTo(peers []segment) func(*incus.NetworkACL) {
+// allowPeers returns a function that replaces the peer and tunnel rules in the bridge's ACL. An internal bridge rejects outgoing traffic by default,
+// so it also gets egress rules. These cover the peers' instances, but not the server's address on their bridges.
+func (s bridgeState) allowPeers(peers []bridgeState) func(*incus.NetworkACL) {
 	return func(acl *incus.NetworkACL) {
-		acl.Ingress, acl.Egress = slices.DeleteFunc(acl.Ingress, isOfMembers), slices.DeleteFunc(acl.Egress, isOfMembers)
-		s.openTunnel(acl)
+		acl.Ingress, acl.Egress = slices.DeleteFunc(acl.Ingress, isPeerOrTunnelRule), slices.DeleteFunc(acl.Egress, isPeerOrTunnelRule)
+		s.allowTunnel(acl)
 		if s.Sealed { // with br_netfilter, the firewall also sees the traffic within a bridge
 			acl.Egress = append(acl.Egress, allow(incus.NetworkACLRule{Description: peerRule, Destination: rangesWithout(gatewayOf(s.Network), nil)}))
 		}
@@ -62,8 +64,8 @@ func (s segment) openTo(peers []segment) func(*incus.NetworkACL) {
 	}
 }
 
-// openTunnel lets the link talk to those of the other nodes, also from an internal bridge.
-func (s segment) openTunnel(acl *incus.NetworkACL) {
+// allowTunnel adds the rules that let the bridge's link exchange packets with the links on other nodes, even if the bridge is internal.
+func (s bridgeState) allowTunnel(acl *incus.NetworkACL) {
 	if s.Link == nil || len(s.Link.Nodes) == 0 {
 		return
 	}
@@ -71,17 +73,18 @@ func (s segment) openTunnel(acl *incus.NetworkACL) {
 	for _, node := range s.Link.Nodes {
 		nodes = append(nodes, node.Endpoint)
 	}
+
 	link, port := s.Link.Address.String(), fmt.Sprint(s.Link.Port)
-	in := incus.NetworkACLRule{Description: linkRule, Source: listOf(nodes), Destination: link, Protocol: "udp", DestinationPort: port}
+	in := incus.NetworkACLRule{Description: tunnelRule, Source: joinAddresses(nodes), Destination: link, Protocol: "udp", DestinationPort: port}
 	acl.Ingress = append(acl.Ingress, in)
 	if s.Internal {
-		out := incus.NetworkACLRule{Description: linkRule, Source: link, Destination: in.Source, Protocol: "udp", DestinationPort: port}
+		out := incus.NetworkACLRule{Description: tunnelRule, Source: link, Destination: in.Source, Protocol: "udp", DestinationPort: port}
 		acl.Egress = append(acl.Egress, allow(out))
 	}
 }
 
-// listOf returns addresses as a rule has them.
-func listOf(addresses []netip.Addr) string {
+// joinAddresses formats addresses for an ACL rule: sorted, and separated by commas.
+func joinAddresses(addresses []netip.Addr) string {
 	var all []string
 	for _, address := range addresses {
 		all = append(all, address.String())
@@ -90,60 +93,68 @@ func listOf(addresses []netip.Addr) string {
 	return strings.Join(all, ",")
 }
 
-// attached reports whether an instance has a device on the bridge.
-func (s segment) attached(raw incus.Instance) bool {
+// isAttached reports whether an instance has a device on the bridge.
+func (s bridgeState) isAttached(raw incus.Instance) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(raw.ExpandedDevices)), func(device map[string]string) bool { return device["network"] == s.Name })
 }
 
 // firewall computes the rules of one bridge.
 type firewall struct {
-	segment
-	server Incus
-	list   inventory.Project // with the states of the instances on the bridge
+	bridgeState
+	server    Incus
+	instances inventory.Project // all instances; those on the bridge include their runtime state
 }
 
-// addressesOf returns the fixed addresses of an App, or else those of its running instances, separated by commas. An App that is about to move
-// to the bridge may get any address.
-func (f firewall) addressesOf(name string) string {
+// appDestination returns the destination for a rule that admits traffic to an App: its fixed addresses, or else the addresses of its running
+// instances. If the App has no instance on the bridge yet, it may get any address, so the result is the whole subnet.
+func (f firewall) appDestination(name string) string {
 	if fixed := f.AddressesOf(name); len(fixed) > 0 {
-		return listOf(fixed)
+		return joinAddresses(fixed)
 	}
-	if !slices.ContainsFunc(f.list.OfApp(name), f.attached) {
+	if !slices.ContainsFunc(f.instances.OfApp(name), f.isAttached) {
 		return subnetOf(f.Network)
 	}
+
 	var all []netip.Addr
-	for _, raw := range f.list.OfApp(name) {
-		if f.attached(raw) {
+	for _, raw := range f.instances.OfApp(name) {
+		if f.isAttached(raw) {
 			all = append(all, runningAddresses(raw)...)
 		}
 	}
-	return listOf(all)
+	return joinAddresses(all)
 }
 
-// hasHidden reports whether a service may have an instance on an offline node. That has no tags, from which its rules would follow.
-func (f firewall) hasHidden() bool {
-	return slices.ContainsFunc(slices.Concat(f.list.Instances, f.list.Abandoned), func(raw incus.Instance) bool {
+// mayHaveOfflineInstance reports whether one of the bridge's services may have an instance on an offline node. Incus doesn't show the tags of such an
+// instance, so its rules can't be computed.
+func (f firewall) mayHaveOfflineInstance() bool {
+	return slices.ContainsFunc(slices.Concat(f.instances.Instances, f.instances.Abandoned), func(raw incus.Instance) bool {
 		return raw.Unreachable() && slices.ContainsFunc(f.Apps, func(name string) bool { return strings.HasPrefix(raw.Name+"-", name+"-") })
 	})
 }
 
-// guards reports whether an instance is behind the firewall, or its successor will be.
-func (f firewall) guards(raw incus.Instance) bool {
-	return app.OwnerOf(raw.Config) != "" && (f.attached(raw) || slices.Contains(f.Apps, raw.Config[app.KeyApp]))
+// protectsInstance reports whether a stack's instance is behind this firewall, or its replacement will be.
+func (f firewall) protectsInstance(raw incus.Instance) bool {
+	return app.OwnerOf(raw.Config) != "" && (f.isAttached(raw) || slices.Contains(f.Apps, raw.Config[app.KeyApp]))
 }
 
-func (f firewall) has(name string) bool { return slices.ContainsFunc(f.list.OfApp(name), f.guards) }
+// protectsApp reports whether protectsInstance is true for any instance of the App.
+func (f firewall) protectsApp(name string) bool {
+	return slices.ContainsFunc(f.instances.OfApp(name), f.protectsInstance)
+}
 
-// admit returns the rules for the upstreams of an App on a network. It has none for an App that comes from no bridge of the server.
-func (f firewall) admit(ctx context.Context, name, network string, upstreams []string) ([]incus.NetworkACLRule, error) {
-	upstreams = slices.DeleteFunc(slices.Clone(upstreams), func(other string) bool { return !f.has(other) })
+// upstreamRules returns the rules that let the App name, which is on the given network, reach its upstreams on this bridge. The rules have no
+// destination yet; ingressRules sets it. There are no rules unless the App's network is another bridge of the server.
+func (f firewall) upstreamRules(ctx context.Context, name, network string, upstreams []string) ([]incus.NetworkACLRule, error) {
+	upstreams = slices.DeleteFunc(slices.Clone(upstreams), func(other string) bool { return !f.protectsApp(other) })
 	if len(upstreams) == 0 || network == "" || network == f.Name {
 		return nil, nil
 	}
+
 	from, err := f.server.GetNetwork(ctx, network)
 	if err != nil || from.Type != "bridge" || subnetOf(*from) == "" {
 		return nil, err
 	}
+
 	var all []incus.NetworkACLRule
 	for _, other := range upstreams {
 		all = append(all, incus.NetworkACLRule{Description: fmt.Sprintf(upstreamRule, name, other), Source: subnetOf(*from)})
@@ -151,45 +162,55 @@ func (f firewall) admit(ctx context.Context, name, network string, upstreams []s
 	return all, nil
 }
 
-// rules returns the rules that follow from the instances. Of the present ones, it keeps those for upstreams, because their Apps may not have
-// an instance yet, those of stopped and hidden services, and those for peers and links.
-func (f firewall) rules(ctx context.Context, present []incus.NetworkACLRule) ([]incus.NetworkACLRule, error) {
+// ingressRules computes the ingress rules from the project's instances. It also keeps some of the present rules:
+//   - rules for upstreams, because the client App may not have an instance yet
+//   - rules for services that are stopped or on an offline node, whose addresses are unknown
+//   - rules for peers and tunnels, which allowPeers maintains
+func (f firewall) ingressRules(ctx context.Context, present []incus.NetworkACLRule) ([]incus.NetworkACLRule, error) {
 	all := []incus.NetworkACLRule{{Description: "the stack and the server", Source: subnetOf(f.Network)}}
 	pending := slices.Clone(present)
-	for _, raw := range f.list.Instances {
+
+	// Collect the upstream rules of client Apps, and add the rules for published ports.
+	for _, raw := range f.instances.Instances {
 		name := raw.Config[app.KeyApp]
-		if app.OwnerOf(raw.Config) == "" { // the upstreams of a service only give the order of start
-			found, err := f.admit(ctx, name, inventory.ManagedNetwork(raw.ExpandedDevices), slices.Sorted(maps.Values(app.Uses(raw.Config))))
+		if app.OwnerOf(raw.Config) == "" { // within a stack, upstreams only determine the start order
+			found, err := f.upstreamRules(ctx, name, inventory.ManagedNetwork(raw.ExpandedDevices), slices.Sorted(maps.Values(app.Uses(raw.Config))))
 			if err != nil {
 				return nil, err
 			}
 			pending = append(pending, found...)
 		}
-		if !f.guards(raw) {
+		if !f.protectsInstance(raw) {
 			continue
 		}
+
 		description := "published by " + name
 		for _, p := range app.PortsOf(raw.Config) {
-			to := cmp.Or(f.addressesOf(name), destinationOf(present, description))
+			to := cmp.Or(f.appDestination(name), destinationOf(present, description))
 			if to != "" && !p.Address.IsLoopback() {
 				all = append(all, incus.NetworkACLRule{Description: description, Destination: to, Protocol: p.Protocol, DestinationPort: p.TargetText()})
 			}
 		}
 	}
+
+	// Keep the peer and tunnel rules, and point each upstream rule at the current addresses of its service.
 	for _, rule := range pending {
 		var client, service string
-		if isOfMembers(rule) {
+		if isPeerOrTunnelRule(rule) {
 			all = append(all, rule)
-		} else if _, err := fmt.Sscanf(rule.Description, upstreamRule, &client, &service); err == nil && f.has(service) {
-			rule.Destination = cmp.Or(f.addressesOf(service), destinationOf(present, rule.Description))
+		} else if _, err := fmt.Sscanf(rule.Description, upstreamRule, &client, &service); err == nil && f.protectsApp(service) {
+			rule.Destination = cmp.Or(f.appDestination(service), destinationOf(present, rule.Description))
 			if rule.Destination != "" {
 				all = append(all, rule)
 			}
 		}
 	}
-	if f.hasHidden() {
+
+	// The rules for an offline instance can't be computed, so keep all stored rules. Rules that were only just added have no action yet.
+	if f.mayHaveOfflineInstance() {
 		all = append(all, slices.DeleteFunc(slices.Clone(present), func(rule incus.NetworkACLRule) bool { return rule.Action == "" })...)
 	}
+
 	for n := range all {
 		all[n] = allow(all[n])
 	}
@@ -197,6 +218,7 @@ func (f firewall) rules(ctx context.Context, present []incus.NetworkACLRule) ([]
 	return slices.Compact(all), nil
 }
 
+// destinationOf returns the destination of the first rule with this description, or "" if there is none.
 func destinationOf(rules []incus.NetworkACLRule, description string) string {
 	for _, rule := range rules {
 		if rule.Description == description {
@@ -206,28 +228,31 @@ func destinationOf(rules []incus.NetworkACLRule, description string) string {
 	return ""
 }
 
-// next returns the ACL as it should be, with its ETag; nil if it is so already. edit changes the present rules first.
-func (f firewall) next(ctx context.Context, edit func(*incus.NetworkACL)) (*incus.NetworkACL, string, error) {
+// updatedACL reads the ACL, applies edit and recomputes the ingress rules. It returns the result and the ETag, or nil if no rule changes.
+func (f firewall) updatedACL(ctx context.Context, edit func(*incus.NetworkACL)) (*incus.NetworkACL, string, error) {
 	acl, etag, err := f.server.GetNetworkACL(ctx, f.Name)
 	if err != nil {
 		return nil, "", fmt.Errorf("could not read ACL %s: %w", f.Name, err)
 	}
+
 	ingress, egress := slices.Clone(acl.Ingress), slices.Clone(acl.Egress)
 	edit(acl)
-	acl.Ingress, err = f.rules(ctx, acl.Ingress)
+	acl.Ingress, err = f.ingressRules(ctx, acl.Ingress)
 	if err != nil || (slices.Equal(ingress, acl.Ingress) && slices.Equal(egress, acl.Egress)) {
 		return nil, "", err
 	}
 	return acl, etag, nil
 }
 
-// update writes the ACL that next returns.
+// update writes the result of updatedACL. It makes up to three attempts if the ACL is modified concurrently.
 func (f firewall) update(ctx context.Context, edit func(*incus.NetworkACL)) error {
-	writing.Lock()
-	defer writing.Unlock()
-	incus.ForgetACL(ctx, f.Name) // Admit writes it without the lock of its stack
+	aclMutex.Lock()
+	defer aclMutex.Unlock()
+
+	// Drop the cached ACL, because Admit in another apply can write it without holding the stack's lock.
+	incus.ForgetACL(ctx, f.Name)
 	for try := 1; ; try++ {
-		acl, etag, err := f.next(ctx, edit)
+		acl, etag, err := f.updatedACL(ctx, edit)
 		if acl == nil {
 			return err
 		}
@@ -240,7 +265,7 @@ func (f firewall) update(ctx context.Context, edit func(*incus.NetworkACL)) erro
 	}
 }
 
-// AdmitPorts writes the rules for the published ports of some services, whose new instances must exist.
+// AdmitPorts writes the firewall rules for the published ports of the given services. Their new instances must already exist.
 func AdmitPorts(ctx context.Context, server Incus, project string, services []string) error {
 	list, err := inventory.ReadProject(ctx, server, inventory.NoStates)
 	if err != nil {
@@ -249,10 +274,10 @@ func AdmitPorts(ctx context.Context, server Incus, project string, services []st
 	return Admit(ctx, server, list, project, "", "", nil, services)
 }
 
-// Admit lets an App on a network reach those of its upstreams that are behind a firewall. former are its earlier upstreams. Their rules are
-// removed, unless an instance of the App still has them.
+// Admit updates the firewalls of stacks so that the App name, which is on the given network, can reach the services in upstreams. former lists the
+// App's previous upstreams. Their rules are removed, unless an instance of the App still uses them.
 func Admit(ctx context.Context, server Incus, seen inventory.Project, project, name, network string, upstreams, former []string) error {
-	owners := map[string]string{} // by bridge
+	owners := map[string]string{} // the stack of each bridge that has one of the upstreams
 	for _, other := range slices.Concat(upstreams, former) {
 		for _, raw := range seen.OfApp(other) {
 			if owner := app.OwnerOf(raw.Config); owner != "" {
@@ -263,7 +288,9 @@ func Admit(ctx context.Context, server Incus, seen inventory.Project, project, n
 	if delete(owners, ""); len(owners) == 0 {
 		return nil
 	}
-	incus.Forget(ctx) // the caller has no lock of these stacks
+
+	// Drop cached responses and read the instances again, because the caller doesn't hold the locks of these stacks.
+	incus.Forget(ctx)
 	list, err := inventory.ReadProject(ctx, server, inventory.NoStates)
 	if err != nil {
 		return err
@@ -272,19 +299,21 @@ func Admit(ctx context.Context, server Incus, seen inventory.Project, project, n
 	if err != nil {
 		return err
 	}
+
 	for bridge, owner := range owners {
-		have, err := server.GetNetwork(ctx, bridge)
+		current, err := server.GetNetwork(ctx, bridge)
 		if err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return fmt.Errorf("could not read network %s: %w", bridge, err)
 		}
-		if err != nil || have.Type != "bridge" || !(Network{Project: project, Owner: owner}).owns(have.Config) {
+		if err != nil || current.Type != "bridge" || !(Network{Project: project, Owner: owner}).owns(current.Config) {
 			continue
 		}
-		if err := app.CheckFormatTag("network "+bridge, have.Config); err != nil {
+		if err := app.CheckFormatTag("network "+bridge, current.Config); err != nil {
 			return err
 		}
-		f := firewall{segmentOf(*have), server, list}
-		added, err := f.admit(ctx, name, network, upstreams)
+
+		f := firewall{parseBridge(*current), server, list}
+		added, err := f.upstreamRules(ctx, name, network, upstreams)
 		if err != nil {
 			return err
 		}

@@ -15,14 +15,14 @@ import (
 )
 
 // bridge returns a bridge with the subnet 10.0.N.0/24, and with one service that is on some networks.
-func bridge(n int, stack, service string, access Access, networks ...string) segment {
+func bridge(n int, stack, service string, access Access, networks ...string) bridgeState {
 	access.Networks = map[string][]string{}
 	for _, name := range networks {
 		access.Networks[name] = []string{service}
 	}
 	config := map[string]string{app.KeyStack: stack, "ipv4.address": fmt.Sprintf("10.0.%d.1/24", n)}
 	have := incus.Network{Name: fmt.Sprint("hl-", n), Type: "bridge", Config: config}
-	return segment{have, Layout{{App: stack + "-" + service, Access: access}}.on(Bridge{})}
+	return bridgeState{have, Layout{{App: stack + "-" + service, Access: access}}.summarize(Bridge{})}
 }
 
 // has reports whether the source or the destination of a rule includes an address.
@@ -49,7 +49,7 @@ func admits(rules []incus.NetworkACLRule, packet string) bool {
 	})
 }
 
-// otherNetworks is a server with the bridge incusbr0 in 10.0.7.0/24, and with networks from which no packet arrives unchanged.
+// otherNetworks is a fake server with the bridge incusbr0 in 10.0.7.0/24, and with other networks whose packets never arrive unchanged.
 type otherNetworks struct{ Incus }
 
 func (otherNetworks) GetNetwork(_ context.Context, name string) (*incus.Network, error) {
@@ -65,17 +65,17 @@ func (otherNetworks) GetNetwork(_ context.Context, name string) (*incus.Network,
 }
 
 // viewOf returns the view of a server with some bridges.
-func viewOf(all ...segment) view {
-	v := view{next: roster{}}
+func viewOf(all ...bridgeState) stackView {
+	v := stackView{next: roster{}}
 	for _, s := range all {
-		v.next[s.Name] = entryOf("", s)
+		v.next[s.Name] = newRosterEntry("", s)
 	}
 	v.next.assignHubs(nil)
 	return v
 }
 
 // hubsOf gives each hub a bridge with the address 10.9.9.1.
-func hubsOf(v view) hubBridges {
+func hubsOf(v stackView) hubBridges {
 	all := hubBridges{}
 	for name := range v.next.hubs("") {
 		all[name] = incus.Network{Name: name, Config: map[string]string{"ipv4.address": "10.9.9.1/24"}}
@@ -84,39 +84,39 @@ func hubsOf(v view) hubBridges {
 }
 
 // aclOf returns the rules of all ACLs that a bridge has after an apply.
-func aclOf(t *testing.T, s segment, others []segment, instances []incus.Instance, present []incus.NetworkACLRule) incus.NetworkACL {
+func aclOf(t *testing.T, s bridgeState, others []bridgeState, instances []incus.Instance, present []incus.NetworkACLRule) incus.NetworkACL {
 	t.Helper()
 	v := viewOf(append(others, s)...)
 	known := v.neighboursOf(s, hubsOf(v))
 	acl := incus.NetworkACL{Ingress: slices.Clone(present)}
-	s.openTo(known.peers)(&acl)
-	s.checkSenders(&acl)
+	s.allowPeers(known.peers)(&acl)
+	s.setAntiSpoofingRule(&acl)
 
 	var err error
-	acl.Ingress, err = firewall{s, otherNetworks{}, inventory.Project{Instances: instances}}.rules(t.Context(), acl.Ingress)
+	acl.Ingress, err = firewall{s, otherNetworks{}, inventory.Project{Instances: instances}}.ingressRules(t.Context(), acl.Ingress)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, name := range strings.Split(s.config(known)["security.acls"], ",")[1:] {
+	for _, name := range strings.Split(s.desiredConfig(known)["security.acls"], ",")[1:] {
 		h, exists := v.next.hubs("")[name]
 		if !exists {
 			t.Fatalf("the bridge has the ACL %q", name)
 		}
-		acl.Ingress = append(acl.Ingress, h.acl(v.next.segments()).Ingress...)
-		acl.Egress = append(acl.Egress, h.acl(v.next.segments()).Egress...)
+		acl.Ingress = append(acl.Ingress, h.acl(v.next.bridges()).Ingress...)
+		acl.Egress = append(acl.Egress, h.acl(v.next.bridges()).Egress...)
 	}
 	return acl
 }
 
-// ofEarlierRelease returns a bridge as 22a7f2de has written it.
-func ofEarlierRelease(s segment) segment {
+// ofEarlierRelease returns a legacy bridge, as written by commit 22a7f2de.
+func ofEarlierRelease(s bridgeState) bridgeState {
 	s.UsesHubs = false
 	return s
 }
 
-func leaves(s segment, acl incus.NetworkACL, packet string) bool {
-	return s.config(neighbours{})["security.acls.default.egress.action"] == "allow" || admits(acl.Egress, packet)
+func leaves(s bridgeState, acl incus.NetworkACL, packet string) bool {
+	return s.desiredConfig(neighbours{})["security.acls.default.egress.action"] == "allow" || admits(acl.Egress, packet)
 }
 
 func TestWhichBridgesReachEachOther(t *testing.T) {
@@ -135,7 +135,7 @@ func TestWhichBridgesReachEachOther(t *testing.T) {
 
 	for _, c := range []struct {
 		what          string
-		own, other    segment
+		own, other    bridgeState
 		enters, exits bool
 	}{
 		{"another stack", bridge(1, "shop", "db", open, "shop_default"), bridge(2, "blog", "web", open, "blog_default"), false, true},
@@ -155,21 +155,21 @@ func TestWhichBridgesReachEachOther(t *testing.T) {
 		{"another stack beside an internal bridge", bridge(1, "shop", "db", internal, "proxy"), bridge(2, "blog", "web", open, "proxy"), true, true},
 		{"a peer of an internal bridge's peer", bridge(1, "shop", "db", internal, "proxy"), bridge(2, "blog", "web", open, "mail"), false, false},
 	} {
-		for form, own := range map[string]segment{"now": c.own, "in an earlier release": ofEarlierRelease(c.own)} {
-			acl := aclOf(t, own, []segment{c.other, wiki}, nil, nil)
+		for form, own := range map[string]bridgeState{"now": c.own, "in an earlier release": ofEarlierRelease(c.own)} {
+			acl := aclOf(t, own, []bridgeState{c.other, wiki}, nil, nil)
 			enters, exits := admits(acl.Ingress, "10.0.2.9 10.0.1.9 tcp 80"), leaves(own, acl, "10.0.1.9 10.0.2.9 tcp 80")
 			if enters != c.enters || exits != c.exits {
 				t.Errorf("%s, %s: its packets enter: %t; packets to it leave: %t", c.what, form, enters, exits)
 			}
 
-			if admits(acl.Ingress, "192.0.2.9 10.0.1.9 tcp 80") || own.config(neighbours{})["security.acls.default.ingress.action"] != "reject" {
+			if admits(acl.Ingress, "192.0.2.9 10.0.1.9 tcp 80") || own.desiredConfig(neighbours{})["security.acls.default.ingress.action"] != "reject" {
 				t.Errorf("%s, %s: a packet from outside enters", c.what, form)
 			}
 			if own.Internal && (leaves(own, acl, "10.0.1.9 192.0.2.9 tcp 80") || leaves(own, acl, "10.0.1.9 10.0.2.1 tcp 22")) {
 				t.Errorf("%s, %s: a packet leaves for the internet or the server", c.what, form)
 			}
 		}
-		if peers := c.own.peers([]segment{c.own}); len(peers) > 0 {
+		if peers := c.own.peers([]bridgeState{c.own}); len(peers) > 0 {
 			t.Errorf("%s: the bridge is its own peer", c.what)
 		}
 	}
@@ -178,7 +178,7 @@ func TestWhichBridgesReachEachOther(t *testing.T) {
 func TestOpenBridgeNeedsNoRulesToReachItsPeers(t *testing.T) {
 	s := bridge(1, "shop", "db", Access{}, "proxy")
 	s.Link = &Link{Nodes: map[string]LinkNode{"m2": {Endpoint: netip.MustParseAddr("192.0.2.2")}}}
-	peers := []segment{bridge(2, "proxy", "caddy", Access{}, "proxy"), bridge(3, "shop", "web", Access{}, "proxy")}
+	peers := []bridgeState{bridge(2, "proxy", "caddy", Access{}, "proxy"), bridge(3, "shop", "web", Access{}, "proxy")}
 	if acl := aclOf(t, s, peers, nil, nil); len(acl.Egress) != 1 || acl.Egress[0].Action != "drop" {
 		t.Errorf("got %+v", acl.Egress)
 	}
@@ -201,9 +201,9 @@ func TestABridgeLetsOutOnlyItsOwnAddresses(t *testing.T) {
 	} {
 		s := bridge(1, "shop", "db", Access{})
 		var acl incus.NetworkACL
-		viewOf(s).editOf(s, true)(&acl)
+		viewOf(s).aclEdit(s, true)(&acl)
 		s.Config["ipv4.routes"] = c.routes
-		viewOf(s).editOf(s, false)(&acl)
+		viewOf(s).aclEdit(s, false)(&acl)
 
 		isDropped := slices.ContainsFunc(acl.Egress, func(rule incus.NetworkACLRule) bool {
 			return rule.Action == "drop" && has(rule.Source, netip.MustParseAddr(c.from)) && has(rule.Destination, netip.MustParseAddr(c.to))
@@ -215,9 +215,9 @@ func TestABridgeLetsOutOnlyItsOwnAddresses(t *testing.T) {
 
 	var acl incus.NetworkACL
 	s := bridge(1, "shop", "db", Access{})
-	viewOf(s).editOf(s, false)(&acl)
+	viewOf(s).aclEdit(s, false)(&acl)
 	s.Config["ipv4.address"] = "none"
-	viewOf(s).editOf(s, true)(&acl)
+	viewOf(s).aclEdit(s, true)(&acl)
 	if len(acl.Egress) > 0 {
 		t.Errorf("a bridge of an earlier release, or one without addresses, gets %+v", acl.Egress)
 	}
@@ -228,8 +228,8 @@ func TestTagsOfABridgeSayWhoItsPeersAre(t *testing.T) {
 	proxy := bridge(2, "proxy", "caddy", Access{}, "proxy")
 	for _, networks := range [][]string{{"proxy"}, nil} {
 		s := bridge(1, "shop", "db", Access{}, networks...)
-		maps.Copy(s.Config, s.config(neighbours{}))
-		if peers := proxy.peers([]segment{segmentOf(s.Network)}); len(peers) != len(networks) || (s.Config[keyMembers] == "") != (networks == nil) {
+		maps.Copy(s.Config, s.desiredConfig(neighbours{}))
+		if peers := proxy.peers([]bridgeState{parseBridge(s.Network)}); len(peers) != len(networks) || (s.Config[keyMembers] == "") != (networks == nil) {
 			t.Errorf("on the networks %q, it has %d peers and the tag %s", networks, len(peers), s.Config[keyMembers])
 		}
 	}
@@ -237,7 +237,7 @@ func TestTagsOfABridgeSayWhoItsPeersAre(t *testing.T) {
 
 func TestWhatLeavesASandbox(t *testing.T) {
 	sealed := bridge(1, "sandbox", "db", Access{Internal: true, Sealed: true})
-	acl := aclOf(t, sealed, []segment{bridge(2, "shop", "db", Access{}, "shop_default")}, nil, nil)
+	acl := aclOf(t, sealed, []bridgeState{bridge(2, "shop", "db", Access{}, "shop_default")}, nil, nil)
 	for to, want := range map[string]bool{"10.0.1.9": true, "10.0.1.1": false, "10.0.2.9": false, "10.0.2.1": false, "192.0.2.9": false} {
 		if got := leaves(sealed, acl, "10.0.1.8 "+to+" tcp 80"); got != want {
 			t.Errorf("a packet to %s passes: %t", to, got)
@@ -252,7 +252,7 @@ func TestWhatLeavesASandbox(t *testing.T) {
 		{Access{Internal: true}, `router "", NAT "", leases "", names "no-resolv"`},
 		{Access{}, `router "", NAT "", leases "", names ""`},
 	} {
-		config := bridge(1, "sandbox", "db", c.access).config(neighbours{})
+		config := bridge(1, "sandbox", "db", c.access).desiredConfig(neighbours{})
 		got := fmt.Sprintf("router %q, NAT %q, leases %q, names %q",
 			config["ipv4.dhcp.gateway"], config["ipv4.nat"], config["ipv4.dhcp.ranges"], config["raw.dnsmasq"])
 		if got != c.want {
@@ -380,7 +380,7 @@ func TestWhoReachesAService(t *testing.T) {
 }
 
 func TestSandboxKeepsNoRosterAlive(t *testing.T) {
-	if text := viewOf(bridge(1, "sandbox", "db", Access{Internal: true, Sealed: true})).next.text(); text != "" {
+	if text := viewOf(bridge(1, "sandbox", "db", Access{Internal: true, Sealed: true})).next.encode(); text != "" {
 		t.Errorf("the roster is %s", text)
 	}
 }
@@ -392,25 +392,25 @@ func TestHubWithoutBridgesAdmitsNobody(t *testing.T) {
 }
 
 func TestWhichNetworksGetAHub(t *testing.T) {
-	on := func(n int, stack string, networks ...string) segment {
+	on := func(n int, stack string, networks ...string) bridgeState {
 		return bridge(n, stack, "web", Access{}, networks...)
 	}
-	old := func(n int, stack string, networks ...string) segment {
+	old := func(n int, stack string, networks ...string) bridgeState {
 		return ofEarlierRelease(on(n, stack, networks...))
 	}
 	for _, c := range []struct {
 		what    string
-		bridges []segment
+		bridges []bridgeState
 		before  []string // shared
 		want    string   // for each bridge
 	}{
-		{"one stack", []segment{on(1, "shop", "edge"), on(2, "shop", "edge", "back")}, nil, "[] []"},
-		{"two stacks", []segment{on(1, "shop", "edge", "back"), on(2, "shop", "back"), on(3, "door", "edge")}, nil, "[edge] [] [edge]"},
-		{"the last stack", []segment{on(1, "door", "edge", "back")}, []string{"edge"}, "[edge]"},
-		{"a stranger to earlier stacks", []segment{old(1, "shop", "edge"), old(2, "door", "edge"), on(3, "blog", "back")}, nil, "[] [] []"},
+		{"one stack", []bridgeState{on(1, "shop", "edge"), on(2, "shop", "edge", "back")}, nil, "[] []"},
+		{"two stacks", []bridgeState{on(1, "shop", "edge", "back"), on(2, "shop", "back"), on(3, "door", "edge")}, nil, "[edge] [] [edge]"},
+		{"the last stack", []bridgeState{on(1, "door", "edge", "back")}, []string{"edge"}, "[edge]"},
+		{"a stranger to earlier stacks", []bridgeState{old(1, "shop", "edge"), old(2, "door", "edge"), on(3, "blog", "back")}, nil, "[] [] []"},
 		{
 			"a peer of earlier stacks, and their peers",
-			[]segment{old(1, "a", "x"), old(2, "b", "x", "y"), old(3, "c", "y", "z"), old(4, "d", "z", "edge"), on(5, "blog", "edge")}, nil,
+			[]bridgeState{old(1, "a", "x"), old(2, "b", "x", "y"), old(3, "c", "y", "z"), old(4, "d", "z", "edge"), on(5, "blog", "edge")}, nil,
 			"[x] [x y] [y z] [edge z] [edge]",
 		},
 	} {

@@ -17,28 +17,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 )
 
-// A hub is a bridge without instances, and an ACL of the same name. The bridges that have the same shared networks use one hub: they also have
-// its ACL, which admits their peers, and they pass names on to its name server. So a stack that joins changes the hub, and none of its peers.
+// This file manages hubs, which connect the bridges of different stacks that share a Compose network. A hub is a bridge without instances, plus an
+// ACL of the same name. All bridges with the same set of shared networks use the same hub: they attach its ACL, which admits their peers, and they
+// forward unknown DNS names to its name server. When a stack joins a network, only the hub changes, and none of the peers.
 //
-// Address sets would be no quicker than the ACL: Incus 7.0 applies either once for each bridge that uses it, and up to 7.0.1 it empties a set
-// meanwhile. One real bridge for all would restart its name server for each alias, and a running instance can't change over to it.
+// Two alternatives don't work better. Incus address sets are no faster than an ACL: Incus 7.0 applies either once for each bridge that uses it, and
+// up to 7.0.1 it empties the set while doing so. A single real bridge for all stacks would restart its name server for each new alias, and a running
+// instance can't be moved to it.
 
-// keyHub is the tag of a hub's bridge and ACL. It has the names of the networks.
+// keyHub is the tag that marks a hub's bridge and ACL. Its value lists the shared Compose networks.
 const keyHub = app.TagPrefix + "hub"
 
-// hub is the identity of a hub.
+// hub identifies a hub.
 type hub struct {
 	project  string
-	networks []string // empty for none
-	internal bool
+	networks []string // the shared Compose networks; empty means that there is no hub
+	internal bool     // the hub serves internal bridges; see Access.Internal
 }
 
-// hubPrefix begins the names of a project's hubs. The name of a stack can't begin with a dash.
+// hubPrefix returns the prefix of the names of a project's hubs. It can't match a stack's bridge, because a stack's name never begins with a dash.
 func hubPrefix(project string) string {
 	return fmt.Sprintf("%s-%.2x-", Prefix, sha256.Sum256([]byte(project)))
 }
 
-// name is empty for no hub.
+// name returns the name of the hub's bridge and ACL, or "" if h has no networks.
 func (h hub) name() string {
 	if len(h.networks) == 0 {
 		return ""
@@ -54,88 +56,91 @@ func isHubOf(project string, config map[string]string) bool {
 	return config[keyHub] != "" && config[app.KeyProject] == project
 }
 
-// check returns an error unless a network or an ACL is a hub of the project.
-func (h hub) check(what string, config map[string]string) error {
+// checkOwnership returns an error unless a network or ACL is a hub of the project and has a supported format.
+func (h hub) checkOwnership(what string, config map[string]string) error {
 	if !isHubOf(h.project, config) {
 		return fmt.Errorf("%w: the %s has the name that the shared network %s needs. Rename it", inventory.ErrExists, what, h.networks[0])
 	}
 	return app.CheckFormatTag(what, config)
 }
 
-// asSegment returns a bridge that is on the hub's networks, and has no names of its own.
-func (h hub) asSegment() segment {
-	s := segment{members: members{Networks: map[string][]string{}, Internal: h.internal}}
+// asBridge represents the hub as a bridge that is on the shared networks and has no services, so that its peers can be computed as for any bridge.
+func (h hub) asBridge() bridgeState {
+	s := bridgeState{memberSummary: memberSummary{Networks: map[string][]string{}, Internal: h.internal}}
 	for _, name := range h.networks {
 		s.Networks[name] = nil
 	}
 	return s
 }
 
-// dnsmasq passes each name of the hub's networks on to the bridge that has it.
-func (h hub) dnsmasq(all []segment) string {
-	s := h.asSegment()
-	return "dns-forward-max=1000\n" + s.dnsmasq(neighbours{peers: s.peers(all)}) // the default, 150 open questions, is meant for one bridge
+// dnsmasqConfig returns the hub's raw.dnsmasq, which forwards each name on the shared networks to the bridge that has the service.
+func (h hub) dnsmasqConfig(all []bridgeState) string {
+	s := h.asBridge()
+	// The default limit of 150 concurrent queries is meant for a single bridge.
+	return "dns-forward-max=1000\n" + s.dnsmasqConfig(neighbours{peers: s.peers(all)})
 }
 
-// acl admits the bridges of the hub's networks. From an internal bridge, it opens the way to them, but not to the server.
-func (h hub) acl(all []segment) incus.NetworkACL {
+// acl returns the hub's ACL, which admits all bridges on the shared networks. For internal bridges, it also allows outgoing traffic to the instances
+// on those bridges, but not to the server.
+func (h hub) acl(all []bridgeState) incus.NetworkACL {
 	var subnets, instances []string
-	for _, peer := range h.asSegment().peers(all) {
+	for _, peer := range h.asBridge().peers(all) {
 		subnets = append(subnets, subnetOf(peer.Network))
 		instances = append(instances, rangesWithout(gatewayOf(peer.Network), nil))
 	}
 
 	acl := incus.NetworkACL{Name: h.name(), Config: h.tags()}
-	if len(subnets) == 0 { // a rule without addresses would admit all
+	if len(subnets) == 0 { // a rule without addresses would admit everything
 		return acl
 	}
-	acl.Ingress = []incus.NetworkACLRule{allow(incus.NetworkACLRule{Description: peerRule, Source: strings.Join(set(subnets), ",")})}
+	acl.Ingress = []incus.NetworkACLRule{allow(incus.NetworkACLRule{Description: peerRule, Source: strings.Join(sortedUnion(subnets), ",")})}
 	if h.internal {
-		acl.Egress = []incus.NetworkACLRule{allow(incus.NetworkACLRule{Description: peerRule, Destination: strings.Join(set(instances), ",")})}
+		acl.Egress = []incus.NetworkACLRule{allow(incus.NetworkACLRule{Description: peerRule, Destination: strings.Join(sortedUnion(instances), ",")})}
 	}
 	return acl
 }
 
-// hubState is a hub as the server has it.
+// hubState is a hub as read from the server.
 type hubState struct {
 	hub
-	bridge *incus.Network    // nil if it is missing
-	rules  *incus.NetworkACL // likewise
+	bridge *incus.Network    // nil if the bridge is missing
+	rules  *incus.NetworkACL // nil if the ACL is missing
 }
 
-func (h hub) read(ctx context.Context, server Incus) (have hubState, err error) {
-	have.hub = h
-	have.bridge, err = server.GetNetwork(ctx, h.name())
-	if err == nil && !incomplete(*have.bridge) {
-		err = h.check("network "+h.name(), have.bridge.Config)
+func (h hub) read(ctx context.Context, server Incus) (current hubState, err error) {
+	current.hub = h
+	current.bridge, err = server.GetNetwork(ctx, h.name())
+	if err == nil && !isIncomplete(*current.bridge) {
+		err = h.checkOwnership("network "+h.name(), current.bridge.Config)
 	}
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
-		return have, fmt.Errorf("could not read network %s: %w", h.name(), err)
+		return current, fmt.Errorf("could not read network %s: %w", h.name(), err)
 	}
 
-	have.rules, _, err = server.GetNetworkACL(ctx, h.name())
+	current.rules, _, err = server.GetNetworkACL(ctx, h.name())
 	if err == nil {
-		err = h.check("ACL "+h.name(), have.rules.Config)
+		err = h.checkOwnership("ACL "+h.name(), current.rules.Config)
 	}
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
-		return have, fmt.Errorf("could not read ACL %s: %w", h.name(), err)
+		return current, fmt.Errorf("could not read ACL %s: %w", h.name(), err)
 	}
-	return have, nil
+	return current, nil
 }
 
-func (h hubState) hasBridge() bool { return h.bridge != nil && !incomplete(*h.bridge) }
+func (h hubState) hasBridge() bool { return h.bridge != nil && !isIncomplete(*h.bridge) }
 
-func (h hubState) hasNames(all []segment) bool {
-	return h.hasBridge() && h.bridge.Config["raw.dnsmasq"] == h.dnsmasq(all)
+func (h hubState) hasCurrentNames(all []bridgeState) bool {
+	return h.hasBridge() && h.bridge.Config["raw.dnsmasq"] == h.dnsmasqConfig(all)
 }
 
-func (h hubState) hasRules(all []segment) bool {
+func (h hubState) hasCurrentRules(all []bridgeState) bool {
 	want := h.acl(all)
 	return h.rules != nil && slices.Equal(h.rules.Ingress, want.Ingress) && slices.Equal(h.rules.Egress, want.Egress)
 }
 
-// writeHub brings a hub up to date, and returns its bridge. The bridge is made first and deleted last, so that no ACL is left without it.
-func (v view) writeHub(ctx context.Context, h hubState) (_ incus.Network, err error) {
+// writeHub creates or updates a hub, and returns its bridge. The bridge is created before the ACL and deleted after it, so that an interrupted apply
+// never leaves the ACL without its bridge.
+func (v stackView) writeHub(ctx context.Context, h hubState) (_ incus.Network, err error) {
 	if !h.hasBridge() {
 		h.bridge, err = v.createHub(ctx, h)
 		if err != nil {
@@ -143,27 +148,27 @@ func (v view) writeHub(ctx context.Context, h hubState) (_ incus.Network, err er
 		}
 	}
 
-	var writes errgroup.Group // each takes seconds in a large home
-	writes.Go(func() error { return h.writeNames(ctx, v.server, v.next.segments()) })
-	writes.Go(func() error { return h.writeRules(ctx, v.server, v.next.segments()) })
+	var writes errgroup.Group // in a large installation, each write takes seconds
+	writes.Go(func() error { return h.writeNames(ctx, v.server, v.next.bridges()) })
+	writes.Go(func() error { return h.writeRules(ctx, v.server, v.next.bridges()) })
 	return *h.bridge, writes.Wait()
 }
 
-func (h hubState) writeNames(ctx context.Context, server Incus, all []segment) error {
-	if h.hasNames(all) {
+func (h hubState) writeNames(ctx context.Context, server Incus, all []bridgeState) error {
+	if h.hasCurrentNames(all) {
 		return nil
 	}
-	if err := server.PatchNetwork(ctx, h.name(), map[string]string{"raw.dnsmasq": h.dnsmasq(all)}); err != nil {
+	if err := server.PatchNetwork(ctx, h.name(), map[string]string{"raw.dnsmasq": h.dnsmasqConfig(all)}); err != nil {
 		return fmt.Errorf("could not set up network %s: %w", h.name(), err)
 	}
 	return nil
 }
 
-func (h hubState) writeRules(ctx context.Context, server Incus, all []segment) (err error) {
+func (h hubState) writeRules(ctx context.Context, server Incus, all []bridgeState) (err error) {
 	switch {
 	case h.rules == nil:
 		err = server.CreateNetworkACL(ctx, h.acl(all))
-	case !h.hasRules(all):
+	case !h.hasCurrentRules(all):
 		err = nftables.UpdateACL(ctx, server, h.acl(all), "")
 	}
 	if err != nil {
@@ -172,17 +177,18 @@ func (h hubState) writeRules(ctx context.Context, server Incus, all []segment) (
 	return nil
 }
 
-func (v view) createHub(ctx context.Context, h hubState) (*incus.Network, error) {
+// createHub creates the hub's bridge in a free subnet, replacing the remains of an interrupted creation.
+func (v stackView) createHub(ctx context.Context, h hubState) (*incus.Network, error) {
 	if h.bridge != nil {
 		if err := v.server.DeleteNetwork(ctx, h.name()); err != nil {
 			return nil, err
 		}
 	}
 
-	config := map[string]string{"ipv4.dhcp": "false", "ipv6.address": "none", "raw.dnsmasq": h.dnsmasq(v.next.segments())}
+	config := map[string]string{"ipv4.dhcp": "false", "ipv6.address": "none", "raw.dnsmasq": h.dnsmasqConfig(v.next.bridges())}
 	maps.Copy(config, h.tags())
-	err := v.withSubnets(ctx, func(used uses) (incus.Network, error) {
-		subnet, err := Network{Project: h.project, Owner: h.name()}.choose(used, v.layout)
+	err := v.createWithRetry(ctx, func(used usedSubnets) (incus.Network, error) {
+		subnet, err := Network{Project: h.project, Owner: h.name()}.chooseSubnet(used, v.layout)
 		if err != nil {
 			return incus.Network{}, err
 		}
@@ -195,10 +201,10 @@ func (v view) createHub(ctx context.Context, h hubState) (*incus.Network, error)
 	return v.server.GetNetwork(ctx, h.name())
 }
 
-// deleteHub leaves a hub as it is while a bridge has its ACL. The next apply of that bridge's stack deletes it.
-func (v view) deleteHub(ctx context.Context, name string) error {
-	have, err := v.server.GetNetwork(ctx, name)
-	if err == nil && !incomplete(*have) && !isHubOf(v.Project, have.Config) {
+// deleteHub deletes a hub, unless a bridge still uses the hub's ACL. In that case, the next apply of that bridge's stack deletes the hub.
+func (v stackView) deleteHub(ctx context.Context, name string) error {
+	current, err := v.server.GetNetwork(ctx, name)
+	if err == nil && !isIncomplete(*current) && !isHubOf(v.Project, current.Config) {
 		return nil
 	}
 	if err == nil {

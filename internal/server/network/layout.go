@@ -7,49 +7,56 @@ import (
 	"strings"
 )
 
-// Bridge identifies one of a stack's bridges. The zero value is an overlay, or the only bridge of a stack that 4a513180 has created.
-// The JSON names in this file are part of app.Format.
+// This file defines the input of the package: which service is on which bridge, and what it may reach. The JSON names in this file are part of app.Format.
+
+// Bridge identifies one of a stack's bridges. The zero value means an OVN overlay, or the single bridge of a stack that was created by commit 4a513180.
 type Bridge struct {
-	Generation int          `json:"generation,omitempty"` // see Assign
+	Generation int          `json:"generation,omitempty"` // increases when services move between bridges; see Assign
 	Index      int          `json:"index,omitempty"`
-	Gateway    netip.Prefix `json:"gateway,omitzero"` // the server's address and the subnet, if the user has chosen them
+	Gateway    netip.Prefix `json:"gateway,omitzero"` // the server's address and the subnet, if the user chose them
 }
 
-// Compare sorts the newest generation first, and in it the stack's main bridge.
+// Compare orders bridges by generation, newest first. Within a generation, the stack's main bridge comes first.
 func (b Bridge) Compare(other Bridge) int {
 	return cmp.Or(cmp.Compare(other.Generation, b.Generation), cmp.Compare(b.Index, other.Index))
 }
 
-// Access says whom a service reaches.
+// Access describes how a service is connected: what it can reach, and how others find it.
 type Access struct {
-	Networks map[string][]string `json:"networks,omitempty"` // its names on each network. All stacks of a project share the names of networks.
-	Internal bool                `json:"internal,omitempty"` // it reaches nothing else
-	Sealed   bool                `json:"-"`                  // with Internal: not even the name servers of other bridges, which Incus exempts from an ACL
-	Address  netip.Addr          `json:"address,omitzero"`   // if it is fixed
-	Exact    bool                `json:"exact,omitempty"`    // it can't do with another subnet than that of Bridge.Gateway
+	// Networks lists the service's DNS names on each of its Compose networks. Stacks of a project that use the same network name share that network.
+	Networks map[string][]string `json:"networks,omitempty"`
+	// Internal restricts the service to those networks.
+	Internal bool `json:"internal,omitempty"`
+	// Sealed, together with Internal, also cuts off the name servers of other bridges, which Incus exempts from an ACL.
+	Sealed bool `json:"-"`
+	// Address is the service's ipv4_address, if it has one.
+	Address netip.Addr `json:"address,omitzero"`
+	// Exact means that the service needs the subnet of Bridge.Gateway. Otherwise, a free subnet is used if that one is taken.
+	Exact bool `json:"exact,omitempty"`
 
-	// Addressed gives each replica a fixed address, so that its names and its firewall don't depend on its instance or its node.
+	// Addressed gives each replica a fixed address, so that DNS and firewall rules don't depend on its instance or node. The remaining fields require
+	// Addressed.
 	Addressed bool `json:"addressed,omitempty"`
-	// The rest need Addressed.
-	Pooled bool `json:"pooled,omitempty"` // its names resolve to all replicas that serve
-	Spare  bool `json:"spare,omitempty"`  // each replica has a second address, for an instance that starts beside the old one
-	Spans  bool `json:"spans,omitempty"`  // all nodes reach it
-	Plain  bool `json:"plain,omitempty"`  // without encryption
+	Pooled    bool `json:"pooled,omitempty"` // the service's names resolve to all replicas that are serving
+	Spare     bool `json:"spare,omitempty"`  // each replica has a second address, for a new instance that runs alongside the old one
+	Spans     bool `json:"spans,omitempty"`  // the service is reachable from all nodes, through a tunnel
+	Plain     bool `json:"plain,omitempty"`  // the tunnel is not encrypted
 }
 
 // Member is a service on its bridge.
 type Member struct {
 	App    string
 	Bridge Bridge
-	Names  map[string]string // the instance for each name; with Access.Pooled, the name itself
-	// Replicas has the name of each replica that needs an address, with the address that its instance has now, if any.
+	// Names maps each DNS name of the service to an instance name. With Access.Pooled, each name maps to itself.
+	Names map[string]string
+	// Replicas maps the name of each replica that needs a fixed address to the current address of its instance, or to the zero value.
 	Replicas map[string]netip.Addr
 	Reserved []string // see Addressing.Reserved
-	PerNode  bool     // its replicas have the names of their nodes
+	PerNode  bool     // there is one replica per node, named after the node
 	Access
 }
 
-// Layout is the members of a stack. During an update, it has the new ones and then the former ones.
+// Layout lists the services of a stack with their bridges. During an update, it lists the new members first, followed by the previous ones.
 type Layout []Member
 
 // Bridges returns the bridges in the order of Bridge.Compare.
@@ -63,55 +70,64 @@ func (l Layout) Bridges() (all []Bridge) {
 	return all
 }
 
-// only returns the members of a bridge.
-func (l Layout) only(b Bridge) Layout {
+// membersOn returns the members that are on bridge b.
+func (l Layout) membersOn(b Bridge) Layout {
 	return slices.DeleteFunc(slices.Clone(l), func(m Member) bool { return m.Bridge != b })
 }
 
-// Group is the Apps that have the same networks, and so share a bridge.
+// Group is a set of Apps that are on the same Compose networks, and therefore share a bridge.
 type Group struct {
 	Apps    []string
 	Gateway netip.Prefix
 }
 
-// Assign returns the bridge of each App. former has those of the existing Apps.
+// Assign returns the bridge for each App, keyed by App name. former holds the current bridges of the Apps that already exist.
 //
-// If one App has to move, all move to a new generation of bridges. The former ones then stay as they are for a rollback, and no name server
-// is left with the lease of an instance that has moved.
+// If any App has to move to another bridge, all Apps move to a new generation of bridges. The former bridges then stay unchanged for a rollback, and
+// no name server keeps a stale DHCP lease for an instance that has moved.
 func Assign(groups []Group, former map[string]Bridge) map[string]Bridge {
 	var old []Bridge
 	for _, b := range former {
 		old = append(old, b)
 	}
 	slices.SortFunc(old, Bridge.Compare)
+
+	// next is the bridge to add if one is needed: in the newest generation, with an unused index.
 	var next Bridge
 	for _, b := range old {
 		next = Bridge{Generation: old[0].Generation, Index: max(next.Index, b.Index+1)}
 	}
-	owners := map[Bridge]int{}
-	kept := map[int]Bridge{}
-	moves := len(old) == 0 || old[len(old)-1].Generation != next.Generation
+
+	// Each group keeps the bridge of its existing Apps. All Apps must move if they are in different generations, if two groups claim one bridge, if
+	// one group is spread over two bridges, or if a subnet changes.
+	groupByBridge := map[Bridge]int{}
+	kept := map[int]Bridge{} // keyed by the index of the group
+	mustMove := len(old) == 0 || old[len(old)-1].Generation != next.Generation
 	for n, g := range groups {
 		for _, name := range g.Apps {
 			if b, exists := former[name]; exists {
-				owner, taken := owners[b]
+				owner, taken := groupByBridge[b]
 				other, has := kept[n]
-				moves = moves || (taken && owner != n) || (has && other != b) || b.Gateway != g.Gateway
-				owners[b], kept[n] = n, b
+				bridgeIsContested := taken && owner != n
+				groupIsSplit := has && other != b
+				mustMove = mustMove || bridgeIsContested || groupIsSplit || b.Gateway != g.Gateway
+				groupByBridge[b], kept[n] = n, b
 			}
 		}
 	}
-	if moves {
+	if mustMove {
 		next = Bridge{Generation: next.Generation + 1}
 		kept = nil
 		old = nil
 	}
+
+	// A group without a bridge reuses a vacant bridge with the right subnet, or else gets a new one.
 	all := map[string]Bridge{}
 	for n, g := range groups {
 		b, has := kept[n]
-		vacant := slices.IndexFunc(old, func(b Bridge) bool { _, taken := owners[b]; return !taken && b.Gateway == g.Gateway })
+		vacant := slices.IndexFunc(old, func(b Bridge) bool { _, taken := groupByBridge[b]; return !taken && b.Gateway == g.Gateway })
 		if !has && vacant >= 0 {
-			b, owners[old[vacant]] = old[vacant], n
+			b, groupByBridge[old[vacant]] = old[vacant], n
 		} else if !has {
 			b = Bridge{next.Generation, next.Index, g.Gateway}
 			next.Index++
@@ -123,12 +139,13 @@ func Assign(groups []Group, former map[string]Bridge) map[string]Bridge {
 	return all
 }
 
-// IsShared reports whether a member is on a network that other stacks may join.
+// IsShared reports whether any member is on a Compose network that other stacks may join.
 func (l Layout) IsShared(stack string) bool {
 	return slices.ContainsFunc(l, func(m Member) bool { return AnyIsShared(stack, m.Networks) })
 }
 
-// AnyIsShared reports whether any of some networks lacks the name that Docker gives to those of a stack.
+// AnyIsShared reports whether other stacks may join any of the networks. A network counts as private if its name has the prefix "STACK_", which
+// Docker Compose gives to a stack's own networks.
 func AnyIsShared(stack string, networks map[string][]string) bool {
 	for name := range networks {
 		if !strings.HasPrefix(name, stack+"_") {

@@ -1,12 +1,15 @@
-// Package network manages the networks of stacks: bridges with their own names and firewalls, or an OVN overlay. apps.go has the bridge of a
-// homelabops_network.
+// Package network manages the Incus networks of stacks: either bridges, each with its own DNS names (dnsmasq) and firewall (an Incus ACL), or an OVN
+// overlay. It also manages the bridge of a homelabops_network resource (apps.go).
 //
-// An instance has one network device, because Incus would choose any of several for NAT, and a resolver can't combine name servers. So the
-// services that have the same Compose networks share a bridge. Two bridges with a network in common are peers: their firewalls admit each
-// other, and their name servers know each other's names.
-//
-// A bridge lists its peers in its own stack. Those in other stacks it leaves to a hub (hub.go), so that it doesn't change when they come
-// and go. An apply learns of other stacks from the roster (roster.go), because Incus is slow to read many bridges.
+// An instance has only one network device, because Incus would choose any of several for NAT, and a resolver can't combine name servers. Services
+// that are on the same set of Compose networks therefore share one bridge. The package uses these terms:
+//   - A member is a service on a bridge, and the layout of a stack lists all its members.
+//   - Peers are bridges that have a Compose network in common. Their firewalls admit each other, and their name servers resolve each other's names.
+//   - A hub holds the firewall rules and DNS names for peers in other stacks, so that a bridge doesn't change when those stacks come and go (hub.go).
+//   - The roster is an index of the project's bridges, stored in a profile because Incus is slow to read many bridges (roster.go).
+//   - A link is a small container on each node that answers DNS queries for replicas and tunnels packets to the other nodes (package link).
+//   - A legacy bridge was last written by a release without hubs, and lists its peers in other stacks itself.
+//   - Tags are the config keys in which the provider stores its own metadata on Incus objects.
 package network
 
 import (
@@ -48,14 +51,14 @@ type Incus interface {
 	DeleteProfile(ctx context.Context, name string) error
 }
 
-// Network is a network of the group of Apps that owns it; see app.OwnerOf.
+// Network identifies one Incus network of a stack. Owner is the name of the stack; see app.OwnerOf.
 type Network struct {
 	Project, Owner string
-	Uplink         string // of an overlay; empty for a bridge
+	Uplink         string // the uplink network of an OVN overlay; empty for a bridge
 	Bridge
 }
 
-// On returns the network of the same owner for a bridge.
+// On returns the Network for bridge b of the same stack.
 func (n Network) On(b Bridge) Network {
 	n.Bridge = b
 	return n
@@ -69,10 +72,11 @@ func (n Network) hash() [sha256.Size]byte {
 	return sha256.Sum256(id)
 }
 
-// Prefix begins the names of bridges, so that one rule of a firewall matches them all.
+// Prefix starts the name of every stack bridge, so that a single firewall rule can match them all.
 const Prefix = app.BridgePrefix
 
-// Name returns the name of the network and of its ACL. Projects usually share their networks, and Linux allows 15 characters.
+// Name returns the name of the network and of its ACL. The name ends in a hash, because projects usually share one namespace for networks and Linux
+// limits interface names to 15 characters.
 func (n Network) Name() string {
 	name := n.Owner
 	if n.Bridge != (Bridge{}) {
@@ -81,22 +85,25 @@ func (n Network) Name() string {
 	return fmt.Sprintf("%s-%.3x", strings.TrimRight(name[:min(len(name), 8)], "-"), n.hash())
 }
 
-// nameEnd matches the hash at the end of a Name.
-var nameEnd = regexp.MustCompile(`-[0-9a-f]{6}$`)
+// hashSuffix matches the hash at the end of a network's name.
+var hashSuffix = regexp.MustCompile(`-[0-9a-f]{6}$`)
 
-// mayOwn judges a network or an ACL by its name, which has only the beginning of its stack's.
+// mayOwn reports whether a network or ACL with this name could belong to the stack. The name contains only the first characters of the stack's name,
+// so the caller must still check the tags.
 func (n Network) mayOwn(name string) bool {
-	stem := func(name string) string { return nameEnd.ReplaceAllString(name, "") }
+	stem := func(name string) string { return hashSuffix.ReplaceAllString(name, "") }
 	return name == n.On(Bridge{}).Name() || stem(name) == stem(n.On(Bridge{Generation: 1}).Name())
 }
 
-// Subnet returns the subnet of an overlay. Its router hides it, so it only has to differ from what the services connect to.
+// Subnet returns the subnet of an OVN overlay. The overlay's router hides this subnet from the outside, so it only has to differ from the subnets
+// that the services connect to.
 func (n Network) Subnet() netip.Prefix {
 	sum := n.hash()
 	return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 192 + sum[3]%32, sum[4], 1}), 24)
 }
 
-// Addresses returns the address of each service on an overlay. An address depends on the other services only if two would get the same.
+// Addresses returns the address of each service on an OVN overlay. The address is derived from the service's name, so adding or removing other
+// services changes it only if two names collide.
 func (n Network) Addresses(services []string) map[string]string {
 	all, taken := map[string]string{}, map[byte]bool{0: true, 1: true, 255: true}
 	for _, name := range slices.Sorted(slices.Values(services)) {
@@ -113,31 +120,34 @@ func (n Network) tags() map[string]string {
 	return map[string]string{app.KeyFormat: app.FormatTag, app.KeyProject: n.Project, app.KeyStack: n.Owner}
 }
 
+// owns reports whether the tags in config mark a network or ACL as the stack's.
 func (n Network) owns(config map[string]string) bool {
 	return app.OwnerOf(config) == n.Owner && config[app.KeyProject] == n.Project
 }
 
-// check returns an error unless a network or an ACL belongs to the stack.
-func (n Network) check(what string, config map[string]string) error {
+// checkOwnership returns an error unless a network or ACL belongs to the stack and has a supported format. what names the object in the error.
+func (n Network) checkOwnership(what string, config map[string]string) error {
 	if !n.owns(config) {
 		return fmt.Errorf("%w: the %s doesn't belong to the stack. Rename it, or choose another name for the stack", inventory.ErrExists, what)
 	}
 	return app.CheckFormatTag(what, config)
 }
 
-// incomplete reports whether the creation of a network in a cluster was interrupted, or has failed on a node.
-func incomplete(have incus.Network) bool { return have.Status == "Pending" || have.Status == "Errored" }
+// isIncomplete reports whether the creation of a network in a cluster was interrupted or failed on a node.
+func isIncomplete(current incus.Network) bool {
+	return current.Status == "Pending" || current.Status == "Errored"
+}
 
-// deleteIncomplete returns inventory.ErrExists if the network is not the stack's.
+// deleteIncomplete deletes the named network if its creation did not finish. It returns inventory.ErrExists if the network is not the stack's.
 func (n Network) deleteIncomplete(ctx context.Context, server Incus, name string) error {
-	have, err := server.GetNetwork(ctx, name)
+	current, err := server.GetNetwork(ctx, name)
 	if errors.Is(err, incus.ErrNotFound) {
 		return nil
 	}
-	if err == nil && (!incomplete(*have) || len(have.Config) > 0) { // a pending one can't have tags yet
-		err = n.check("network "+name, have.Config)
+	if err == nil && (!isIncomplete(*current) || len(current.Config) > 0) { // a pending network has no tags to check yet
+		err = n.checkOwnership("network "+name, current.Config)
 	}
-	if err != nil || !incomplete(*have) {
+	if err != nil || !isIncomplete(*current) {
 		return err
 	}
 	return server.DeleteNetwork(ctx, name)

@@ -41,12 +41,12 @@ func TestNamesOfBridgesNeverChange(t *testing.T) {
 }
 
 func TestFreeSubnetAvoidsTheNetworksOfTheServer(t *testing.T) {
-	n, used := Network{Owner: "shop"}, uses{{Prefix: netip.MustParsePrefix("172.16.0.9/32")}}
+	n, used := Network{Owner: "shop"}, usedSubnets{{Prefix: netip.MustParsePrefix("172.16.0.9/32")}}
 	for range 2 {
-		subnet, err := n.free(used)
+		subnet, err := n.freeSubnet(used)
 		if err != nil || used.conflict(subnet) != nil || !strings.HasPrefix(subnet.String(), "172.31.") {
 			t.Fatalf("got %s beside %v: %v", subnet, used, err)
 		}
-		used = append(used, use{Prefix: subnet})
+		used = append(used, usedSubnet{Prefix: subnet})
 	}
 }

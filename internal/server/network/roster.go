@@ -14,49 +14,52 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// keyRoster is the tag of the profile that has the roster of a project.
+// This file maintains the roster: an index of the project's bridges, stored as JSON in an Incus profile. It lets an apply find its peers in other
+// stacks with one request, instead of reading every bridge.
+
+// keyRoster is the config key of the profile under which the roster is stored.
 const keyRoster = app.TagPrefix + "bridges"
 
-// roster repeats what the tags of bridges say, by the name of the bridge. An apply that finds a bridge which it lacks reads that bridge, so a
-// lost roster comes back. Only the holder of the Lock writes it.
-type roster map[string]entry
+// roster holds an entry for each bridge, keyed by bridge name. The entries duplicate the tags of the bridges. An apply reads any bridge that is
+// missing from the roster, so a lost roster is rebuilt. Only the holder of the Lock writes the roster.
+type roster map[string]rosterEntry
 
-// entry describes a bridge for other stacks. It is empty for one that can't be a peer. Its JSON names are part of app.Format.
-type entry struct {
+// rosterEntry describes a bridge to other stacks. It is empty for a bridge that can't be a peer. Its JSON names are part of app.Format.
+type rosterEntry struct {
 	Stack      string              `json:"stack,omitempty"`
 	Generation int                 `json:"generation,omitempty"`
 	Gateway    netip.Prefix        `json:"gateway,omitzero"`
 	Networks   map[string][]string `json:"networks,omitempty"`
 	Internal   bool                `json:"internal,omitempty"`
-	Shared     []string            `json:"shared,omitempty"` // the networks of its hub
+	Shared     []string            `json:"shared,omitempty"` // the subset of Networks that its hub serves
 
-	listsOtherStacks bool
+	isLegacy bool // not stored; see bridgeState.isLegacy
 }
 
-func entryOf(project string, s segment) entry {
+func newRosterEntry(project string, s bridgeState) rosterEntry {
 	if s.Config[app.KeyProject] != project || s.Type != "bridge" || len(s.Networks) == 0 {
-		return entry{}
+		return rosterEntry{}
 	}
 
-	return entry{
+	return rosterEntry{
 		Stack: s.owner(), Generation: s.Generation, Gateway: gatewayOf(s.Network), Networks: s.Networks, Internal: s.Internal,
-		listsOtherStacks: s.listsOtherStacks(),
+		isLegacy: s.isLegacy(),
 	}
 }
 
-func (e entry) hub(project string) hub { return hub{project, e.Shared, e.Internal} }
+func (e rosterEntry) hub(project string) hub { return hub{project, e.Shared, e.Internal} }
 
-// segments returns the bridges with as much as their peers need.
-func (r roster) segments() (all []segment) {
+// bridges converts the entries to bridgeStates, filling in only the fields that peers need.
+func (r roster) bridges() (all []bridgeState) {
 	for _, name := range slices.Sorted(maps.Keys(r)) {
 		e := r[name]
 		config := map[string]string{app.KeyStack: e.Stack, "ipv4.address": e.Gateway.String()}
-		all = append(all, segment{incus.Network{Name: name, Config: config}, members{Generation: e.Generation, Networks: e.Networks}})
+		all = append(all, bridgeState{incus.Network{Name: name, Config: config}, memberSummary{Generation: e.Generation, Networks: e.Networks}})
 	}
 	return all
 }
 
-// assignHubs sets entry.Shared.
+// assignHubs sets the Shared field of every entry, which determines the bridge's hub. before is the previous roster.
 func (r roster) assignHubs(before roster) {
 	isShared := r.sharedNetworks(before)
 	for name, e := range r {
@@ -65,8 +68,9 @@ func (r roster) assignHubs(before roster) {
 	}
 }
 
-// sharedNetworks returns the networks that need a hub: those with two stacks. A network keeps its hub for the last stack, whose bridge would
-// otherwise change. Bridges of an earlier release stay as they are, until one of their peers uses hubs.
+// sharedNetworks returns the Compose networks that need a hub, because at least two stacks are on them. There are two exceptions:
+//   - A network that had a hub in before keeps it when only one stack is left, so that this stack's bridge doesn't have to change.
+//   - A network with only legacy bridges gets no hub until one of those bridges is also on a network that has a hub.
 func (r roster) sharedNetworks(before roster) map[string]bool {
 	isShared := map[string]bool{}
 	for _, e := range before {
@@ -74,18 +78,20 @@ func (r roster) sharedNetworks(before roster) map[string]bool {
 			isShared[network] = true
 		}
 	}
-	stacks := map[string][]string{} // by network
+
+	stacks := map[string][]string{} // the stacks on each network
 	for _, e := range r {
 		for network := range e.Networks {
-			stacks[network] = set(stacks[network], []string{e.Stack})
+			stacks[network] = sortedUnion(stacks[network], []string{e.Stack})
 		}
 	}
 
+	// A network that gets a hub can make further legacy bridges switch to hubs, so repeat until the set stops growing.
 	for count := -1; count < len(isShared); {
 		count = len(isShared)
 		for _, e := range r {
 			networks := slices.Collect(maps.Keys(e.Networks))
-			usesHubs := !e.listsOtherStacks || slices.ContainsFunc(networks, func(network string) bool { return isShared[network] })
+			usesHubs := !e.isLegacy || slices.ContainsFunc(networks, func(network string) bool { return isShared[network] })
 			for _, network := range networks {
 				if usesHubs && len(stacks[network]) > 1 {
 					isShared[network] = true
@@ -96,7 +102,7 @@ func (r roster) sharedNetworks(before roster) map[string]bool {
 	return isShared
 }
 
-// hubs returns the hubs that the bridges use, by name.
+// hubs returns the hubs that the bridges use, keyed by name.
 func (r roster) hubs(project string) map[string]hub {
 	all := map[string]hub{}
 	for _, e := range r {
@@ -107,28 +113,29 @@ func (r roster) hubs(project string) map[string]hub {
 	return all
 }
 
-func (r roster) where(matches func(entry) bool) roster {
+func (r roster) where(matches func(rosterEntry) bool) roster {
 	found := maps.Clone(r)
-	maps.DeleteFunc(found, func(_ string, e entry) bool { return !matches(e) })
+	maps.DeleteFunc(found, func(_ string, e rosterEntry) bool { return !matches(e) })
 	return found
 }
 
-// text returns the value of keyRoster; empty if the project needs no roster. It lacks the bridges that an earlier release may still change.
-func (r roster) text() string {
-	kept := r.where(func(e entry) bool { return !e.listsOtherStacks || len(e.Shared) > 0 })
-	if len(kept.where(func(e entry) bool { return e.Stack != "" })) == 0 {
+// encode returns the value for keyRoster, or "" if the project needs no roster. It leaves out legacy bridges without a hub, because an earlier
+// release may still change them without updating the roster.
+func (r roster) encode() string {
+	kept := r.where(func(e rosterEntry) bool { return !e.isLegacy || len(e.Shared) > 0 })
+	if len(kept.where(func(e rosterEntry) bool { return e.Stack != "" })) == 0 {
 		return ""
 	}
 	text, _ := json.Marshal(kept) // can't fail for strings and addresses
 	return string(text)
 }
 
-// rosterName returns the name of the profile. Projects may share their profiles.
+// rosterName returns the name of the roster's profile. It depends on the project, because projects may share their profiles.
 func rosterName(project string) string {
 	return fmt.Sprintf("homelabops-bridges-%.4x", sha256.Sum256([]byte(project)))
 }
 
-// readRoster returns nil if the profile is missing, and an empty roster if it is damaged.
+// readRoster reads the stored roster. It returns nil if the profile is missing, and an empty roster if the content is damaged.
 func readRoster(ctx context.Context, server Incus, project string) (roster, error) {
 	profile, _, err := server.GetProfile(ctx, rosterName(project))
 	if errors.Is(err, incus.ErrNotFound) {
@@ -148,21 +155,21 @@ func readRoster(ctx context.Context, server Incus, project string) (roster, erro
 	return r, nil
 }
 
-// write replaces the stored roster. The profile has a device on each hub, so that Incus shows the hub as used, and refuses to delete it.
+// write replaces the stored roster with r. The profile gets a network device on each hub, so that Incus shows the hub as in use and refuses to delete it.
 func (r roster) write(ctx context.Context, server Incus, project string, stored roster) (err error) {
 	profile := incus.Profile{
 		Name: rosterName(project), Description: "homelabops: the bridges of stacks, and their shared networks. Give it to no instance.",
-		Config:  map[string]string{app.KeyFormat: app.FormatTag, keyRoster: r.text()},
+		Config:  map[string]string{app.KeyFormat: app.FormatTag, keyRoster: r.encode()},
 		Devices: map[string]map[string]string{},
 	}
 	for name := range r.hubs(project) {
 		profile.Devices[name] = map[string]string{"type": "nic", "network": name}
 	}
 
-	switch text := r.text(); {
+	switch text := r.encode(); {
 	case text == "" && stored != nil:
 		err = server.DeleteProfile(ctx, profile.Name)
-	case text == stored.text():
+	case text == stored.encode(): // nothing has changed
 	case stored == nil:
 		err = server.CreateProfile(ctx, profile)
 	default:

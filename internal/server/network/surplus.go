@@ -7,41 +7,42 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// This file decides which bridges and ACLs of a stack are deleted.
+// This file decides what happens to a stack's surplus bridges, which exist but are no longer in its layout, and to their ACLs.
 
-// surplusAction reports whether a bridge stays if the layout of its stack lacks it.
+// surplusAction is what to do with a surplus bridge.
 type surplusAction int
 
 const (
-	keepAsItIs    surplusAction = iota
-	keepForOthers               // without the names and the peers of the stack
+	keepUnchanged surplusAction = iota
+	keepForOthers               // keep it for the instances that still use it, but remove the stack's DNS names and peers
 	deleteBridge
 )
 
-// surplusOf decides on a bridge with some instances. See Connect for final.
-func (n Network) surplusOf(users []incus.Instance, l Layout, final bool) surplusAction {
+// surplusActionFor decides what to do with a surplus bridge. users are the instances attached to it. Unless final is set, the bridge stays unchanged;
+// see Connect.
+func (n Network) surplusActionFor(users []incus.Instance, l Layout, final bool) surplusAction {
 	if !final {
-		return keepAsItIs
+		return keepUnchanged
 	}
 
-	// A rollback that has failed may leave a service there.
+	// A failed rollback may have left one of the stack's services running on the bridge.
 	if slices.ContainsFunc(users, func(raw incus.Instance) bool { return raw.Running() && app.OwnerOf(raw.Config) == n.Owner }) {
-		return keepAsItIs
+		return keepUnchanged
 	}
 
-	// A destroy tries in any case, so that the error of Incus names the other instances.
+	// An empty layout means a destroy. It tries to delete even a bridge that is in use, so that the error from Incus names the remaining instances.
 	if len(users) == 0 || len(l) == 0 {
 		return deleteBridge
 	}
 	return keepForOthers
 }
 
-// guardsNothing reports whether an ACL is one of the stack whose bridge is gone.
-func (v view) guardsNothing(acl incus.NetworkACL) bool {
+// isOrphanedACL reports whether an ACL belongs to the stack and its bridge is gone or is being deleted.
+func (v stackView) isOrphanedACL(acl incus.NetworkACL) bool {
 	if !v.owns(acl.Config) {
 		return false
 	}
 
-	hadBridge := slices.ContainsFunc(v.present, func(s segment) bool { return s.Name == acl.Name })
+	hadBridge := slices.ContainsFunc(v.present, func(s bridgeState) bool { return s.Name == acl.Name })
 	return !hadBridge || slices.Contains(v.unused, acl.Name)
 }

@@ -20,21 +20,21 @@ func TestWhichBridgeIsDeleted(t *testing.T) {
 		want   surplusAction
 	}{
 		{"an empty one", nil, other, true, deleteBridge},
-		{"during an update", nil, other, false, keepAsItIs},
-		{"one on which a service runs", of("shop", incus.StatusRunning), other, true, keepAsItIs},
+		{"during an update", nil, other, false, keepUnchanged},
+		{"one on which a service runs", of("shop", incus.StatusRunning), other, true, keepUnchanged},
 		{"one with a stopped service", of("shop", incus.StatusStopped), other, true, keepForOthers},
 		{"one with another instance", of("", incus.StatusRunning), other, true, keepForOthers},
 		{"that one in a destroy", of("", incus.StatusRunning), nil, true, deleteBridge},
 	} {
-		if got := (Network{Owner: "shop"}).surplusOf(c.users, c.layout, c.final); got != c.want {
+		if got := (Network{Owner: "shop"}).surplusActionFor(c.users, c.layout, c.final); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.what, got, c.want)
 		}
 	}
 }
 
 func TestWhichACLIsDeleted(t *testing.T) {
-	v := view{survey: survey{Network: Network{Project: "default", Owner: "shop"}}, unused: []string{"hl-2"}}
-	v.present = []segment{bridge(1, "shop", "web", Access{}), bridge(2, "shop", "db", Access{})}
+	v := stackView{stackBridges: stackBridges{Network: Network{Project: "default", Owner: "shop"}}, unused: []string{"hl-2"}}
+	v.present = []bridgeState{bridge(1, "shop", "web", Access{}), bridge(2, "shop", "db", Access{})}
 	for _, c := range []struct {
 		what, name, stack string
 		deleted           bool
@@ -45,7 +45,7 @@ func TestWhichACLIsDeleted(t *testing.T) {
 		{"that of another stack which is being created", "hl-3", "door", false},
 	} {
 		acl := incus.NetworkACL{Name: c.name, Config: map[string]string{app.KeyProject: "default", app.KeyStack: c.stack}}
-		if got := v.guardsNothing(acl); got != c.deleted {
+		if got := v.isOrphanedACL(acl); got != c.deleted {
 			t.Errorf("%s: it is deleted: %t", c.what, got)
 		}
 	}

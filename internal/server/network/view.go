@@ -14,18 +14,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// survey is the bridges of one stack, and what is known of the others without a request for each.
-type survey struct {
+// This file reads the state that an apply works with. stackBridges is the current state of a stack's bridges. stackView adds the desired state: which
+// bridges to create, update or delete for a layout, and what the roster should contain afterwards.
+
+// stackBridges holds the existing bridges of one stack, and the information on other bridges that is available without reading each of them.
+type stackBridges struct {
 	Network
 	server  Incus
-	names   []string // of all networks
-	stored  roster
-	present []segment // the stack's own, as the server has them
+	names   []string      // the names of all networks on the server
+	stored  roster        // the roster as read from the server
+	present []bridgeState // the stack's own bridges as read from the server
 }
 
-func (n Network) survey(ctx context.Context, server Incus) (s survey, err error) {
-	s = survey{Network: n, server: server}
-	s.stored, err = readRoster(ctx, server, n.Project) // first, so that no bridge of it is too new for the names
+func (n Network) readStackBridges(ctx context.Context, server Incus) (s stackBridges, err error) {
+	s = stackBridges{Network: n, server: server}
+
+	// Read the roster before the names. Otherwise, a bridge that was just created could be in the roster but not among the names, and look deleted.
+	s.stored, err = readRoster(ctx, server, n.Project)
 	if err != nil {
 		return s, err
 	}
@@ -35,35 +40,36 @@ func (n Network) survey(ctx context.Context, server Incus) (s survey, err error)
 	}
 
 	candidates, err := s.readWhere(ctx, s.mayBeOwn)
-	s.present = slices.DeleteFunc(candidates, func(have segment) bool { return !n.owns(have.Config) })
+	s.present = slices.DeleteFunc(candidates, func(current bridgeState) bool { return !n.owns(current.Config) })
 	return s, err
 }
 
-func (s survey) mayBeOwn(name string) bool {
+// mayBeOwn reports whether a network could belong to the stack, judging by its name and the roster.
+func (s stackBridges) mayBeOwn(name string) bool {
 	stack := s.stored[name].Stack
 	return s.mayOwn(name) && (stack == "" || stack == s.Owner)
 }
 
-// readWhere reads the networks whose names match, unless they have been deleted since.
-func (s survey) readWhere(ctx context.Context, matches func(name string) bool) (all []segment, err error) {
+// readWhere reads the networks whose names match. It skips networks that were deleted after the names were listed.
+func (s stackBridges) readWhere(ctx context.Context, matches func(name string) bool) (all []bridgeState, err error) {
 	for _, name := range s.names {
 		if !matches(name) {
 			continue
 		}
-		have, err := s.server.GetNetwork(ctx, name)
+		current, err := s.server.GetNetwork(ctx, name)
 		if errors.Is(err, incus.ErrNotFound) {
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("could not read network %s: %w", name, err)
 		}
-		all = append(all, segmentOf(*have))
+		all = append(all, parseBridge(*current))
 	}
 	return all, nil
 }
 
-// unusedHubs returns the hubs that exist, and that a roster lacks.
-func (s survey) unusedHubs(r roster) []string {
+// unusedHubs returns the names of the project's existing hubs that no bridge in r uses.
+func (s stackBridges) unusedHubs(r roster) []string {
 	used := r.hubs(s.Project)
 	return slices.DeleteFunc(slices.Clone(s.names), func(name string) bool {
 		_, isUsed := used[name]
@@ -71,37 +77,38 @@ func (s survey) unusedHubs(r roster) []string {
 	})
 }
 
-// viewPurpose says why a view is read.
+// viewPurpose is the reason for reading a stackView. It determines how much is read, and whether legacy bridges switch to hubs.
 type viewPurpose int
 
 const (
-	toCompare   viewPurpose = iota // a bridge of an earlier release is right as it is
-	toChangeOwn                    // it needs the Lock for more than the rules of its ACLs
-	toChangeAll                    // with the Lock
+	toCompare   viewPurpose = iota // only compare; a legacy bridge counts as up to date
+	toChangeOwn                    // change the stack's own bridges; anything but their ACL rules needs the Lock
+	toChangeAll                    // also change hubs, the roster and the bridges of other stacks, under the Lock
 )
 
-// reading is how a view is read.
-type reading struct {
+// viewOptions holds the options of readView.
+type viewOptions struct {
 	purpose viewPurpose
-	final   bool // otherwise the bridges that the layout lacks stay as they are
+	final   bool // bridges that are not in the layout may be deleted; see Connect
 }
 
-// view is the bridges of a stack with the members that a layout gives them.
-type view struct {
-	survey
-	layout  Layout
-	list    inventory.Project // with the states of the instances on the stack's bridges
-	nodes   fleet.Fleet       // only if it matters
-	own     []segment         // those of the layout, and those that it has left to other instances
-	missing []Bridge
-	unused  []string
-	before  roster // what still holds of the stored one
-	next    roster
+// stackView is the current state of a stack's bridges together with their desired state for a layout.
+type stackView struct {
+	stackBridges
+	layout    Layout
+	instances inventory.Project // all instances; those on the stack's bridges include their runtime state
+	nodes     fleet.Fleet       // read only if there are fixed addresses or legacy bridges
+	own       []bridgeState     // existing bridges with their desired members, including those that are kept only for other instances
+	missing   []Bridge          // bridges to create
+	unused    []string          // names of the bridges to delete
+	before    roster            // the entries of the stored roster that are still valid
+	next      roster            // the desired roster
 }
 
-func (n Network) read(ctx context.Context, server Incus, l Layout, how reading) (v view, err error) {
-	v = view{layout: l, missing: l.Bridges()}
-	v.survey, err = n.survey(ctx, server)
+// readView reads the stack's bridges and instances, and computes the desired state for a layout.
+func (n Network) readView(ctx context.Context, server Incus, l Layout, options viewOptions) (v stackView, err error) {
+	v = stackView{layout: l, missing: l.Bridges()}
+	v.stackBridges, err = n.readStackBridges(ctx, server)
 	if err != nil {
 		return v, err
 	}
@@ -109,71 +116,72 @@ func (n Network) read(ctx context.Context, server Incus, l Layout, how reading) 
 		return v, err
 	}
 
-	isOld := slices.ContainsFunc(v.present, segment.listsOtherStacks)
-	if isOld || slices.ContainsFunc(l, func(m Member) bool { return m.Addressed }) {
+	hasLegacyBridge := slices.ContainsFunc(v.present, bridgeState.isLegacy)
+	if hasLegacyBridge || slices.ContainsFunc(l, func(m Member) bool { return m.Addressed }) {
 		v.nodes, err = fleet.Read(ctx, server)
 		if err != nil {
 			return v, err
 		}
 	}
 
-	changesOver := how.purpose != toCompare && len(v.nodes.Offline()) == 0 // Incus changes no bridge while a node is offline
-	for _, have := range v.present {
-		if err := v.add(ctx, have, how.final, changesOver); err != nil {
+	switchToHubs := options.purpose != toCompare && len(v.nodes.Offline()) == 0 // Incus can't change a bridge while a node is offline
+	for _, current := range v.present {
+		if err := v.classifyBridge(ctx, current, options.final, switchToHubs); err != nil {
 			return v, err
 		}
 	}
-	return v, v.readOthers(ctx, how.purpose == toChangeAll || slices.ContainsFunc(v.own, segment.listsOtherStacks))
+	return v, v.computeRosters(ctx, options.purpose == toChangeAll || slices.ContainsFunc(v.own, bridgeState.isLegacy))
 }
 
-func (v *view) readInstances(ctx context.Context) (err error) {
-	v.list, err = inventory.ReadProject(ctx, v.server, inventory.NoStates)
+func (v *stackView) readInstances(ctx context.Context) (err error) {
+	v.instances, err = inventory.ReadProject(ctx, v.server, inventory.NoStates)
 	if err != nil {
 		return err
 	}
 
-	v.list, err = v.list.WithStates(ctx, v.server, func(raw incus.Instance) bool {
-		return slices.ContainsFunc(v.present, func(s segment) bool { return s.attached(raw) })
+	v.instances, err = v.instances.WithStates(ctx, v.server, func(raw incus.Instance) bool {
+		return slices.ContainsFunc(v.present, func(s bridgeState) bool { return s.isAttached(raw) })
 	})
 	return err
 }
 
-// add sorts a bridge of the stack into the view.
-func (v *view) add(ctx context.Context, have segment, final, changesOver bool) (err error) {
-	if err := app.CheckFormatTag("network "+have.Name, have.Config); err != nil {
+// classifyBridge compares an existing bridge with the layout, and updates own, missing and unused accordingly. If switchToHubs is set, a legacy
+// bridge starts to use hubs.
+func (v *stackView) classifyBridge(ctx context.Context, current bridgeState, final, switchToHubs bool) (err error) {
+	if err := app.CheckFormatTag("network "+current.Name, current.Config); err != nil {
 		return err
 	}
 
-	at := slices.IndexFunc(v.missing, func(b Bridge) bool { return v.On(b).Name() == have.Name })
+	at := slices.IndexFunc(v.missing, func(b Bridge) bool { return v.On(b).Name() == current.Name })
 	if at < 0 {
-		switch v.surplusOf(v.list.Where(have.attached), v.layout, final) {
+		switch v.surplusActionFor(v.instances.Where(current.isAttached), v.layout, final) {
 		case deleteBridge:
-			v.unused = append(v.unused, have.Name)
+			v.unused = append(v.unused, current.Name)
 		case keepForOthers:
-			v.own = append(v.own, segment{Network: have.Network})
-		case keepAsItIs:
+			v.own = append(v.own, bridgeState{Network: current.Network})
+		case keepUnchanged:
 		}
 		return nil
 	}
 
-	if have.Config["network"] != v.Uplink {
+	if current.Config["network"] != v.Uplink {
 		return fmt.Errorf("%w: network %s has the uplink %q. To change uplink, destroy the stack first",
-			inventory.ErrRefused, have.Name, have.Config["network"])
+			inventory.ErrRefused, current.Name, current.Config["network"])
 	}
-	if incomplete(have.Network) {
+	if isIncomplete(current.Network) { // it stays in missing, and is created again
 		return nil
 	}
 
-	s := segment{have.Network, v.layout.on(v.missing[at])}
-	s.UsesHubs = changesOver || !have.listsOtherStacks()
-	s.Addressing, err = v.allocate(ctx, have, v.layout.only(v.missing[at]))
+	s := bridgeState{current.Network, v.layout.summarize(v.missing[at])}
+	s.UsesHubs = switchToHubs || !current.isLegacy()
+	s.Addressing, err = v.allocate(ctx, current, v.layout.membersOn(v.missing[at]))
 	v.own = append(v.own, s)
 	v.missing = slices.Delete(v.missing, at, at+1)
 	return err
 }
 
-// readOthers sets the rosters. If whole is true, it also reads the bridges that the stored one lacks.
-func (v *view) readOthers(ctx context.Context, whole bool) error {
+// computeRosters sets v.before and v.next. If readUnlisted is set, it also reads the bridges of other stacks that the stored roster lacks.
+func (v *stackView) computeRosters(ctx context.Context, readUnlisted bool) error {
 	v.before = roster{}
 	for _, name := range v.names {
 		if e, found := v.stored[name]; found {
@@ -181,7 +189,7 @@ func (v *view) readOthers(ctx context.Context, whole bool) error {
 		}
 	}
 	v.next = v.withOwn(v.before)
-	if !whole {
+	if !readUnlisted {
 		return nil
 	}
 
@@ -194,25 +202,25 @@ func (v *view) readOthers(ctx context.Context, whole bool) error {
 	}
 	found, err := v.readWhere(ctx, func(name string) bool {
 		_, isKnown := v.before[name]
-		isOwn := slices.ContainsFunc(v.present, func(s segment) bool { return s.Name == name })
-		return !isKnown && !isOwn && nameEnd.MatchString(name) && !strings.HasPrefix(name, Prefix+"-")
+		isOwn := slices.ContainsFunc(v.present, func(s bridgeState) bool { return s.Name == name })
+		return !isKnown && !isOwn && hashSuffix.MatchString(name) && !strings.HasPrefix(name, Prefix+"-")
 	})
 
 	known := maps.Clone(v.before)
 	for _, s := range found {
-		if !incomplete(s.Network) {
-			known[s.Name] = entryOf(v.Project, s)
+		if !isIncomplete(s.Network) {
+			known[s.Name] = newRosterEntry(v.Project, s)
 		}
 	}
 	v.next = v.withOwn(known)
 	return err
 }
 
-// withOwn returns a roster with the stack's bridges as they will be.
-func (v view) withOwn(others roster) roster {
+// withOwn returns a copy of a roster in which the stack's own bridges have their desired state, and all bridges are assigned to their hubs.
+func (v stackView) withOwn(others roster) roster {
 	next := maps.Clone(others)
 	for _, s := range slices.Concat(v.present, v.own) {
-		next[s.Name] = entryOf(v.Project, s)
+		next[s.Name] = newRosterEntry(v.Project, s)
 		if slices.Contains(v.unused, s.Name) || len(s.Networks) == 0 {
 			delete(next, s.Name)
 		}
@@ -221,23 +229,23 @@ func (v view) withOwn(others roster) roster {
 	return next
 }
 
-// rosterIsOutdated reports whether an earlier release has changed bridges that the roster has. That release rewrites all bridges of a shared
-// network, so one of each tells.
-func (v view) rosterIsOutdated(ctx context.Context) (bool, error) {
-	witnesses := map[string]string{} // by network
+// rosterIsOutdated reports whether a release without hubs has rewritten bridges that are in the roster. Such a release rewrites all bridges of a
+// shared Compose network, so it is enough to check one peer on each network.
+func (v stackView) rosterIsOutdated(ctx context.Context) (bool, error) {
+	samples := map[string]string{} // one peer for each Compose network
 	for _, s := range slices.Concat(v.present, v.own) {
-		for _, peer := range s.peers(v.before.where(func(e entry) bool { return e.Stack != v.Owner }).segments()) {
+		for _, peer := range s.peers(v.before.where(func(e rosterEntry) bool { return e.Stack != v.Owner }).bridges()) {
 			for network := range s.Networks {
 				if _, isOn := peer.Networks[network]; isOn {
-					witnesses[network] = peer.Name
+					samples[network] = peer.Name
 				}
 			}
 		}
 	}
 
-	names := slices.Collect(maps.Values(witnesses))
+	names := slices.Collect(maps.Values(samples))
 	found, err := v.readWhere(ctx, func(name string) bool { return slices.Contains(names, name) })
-	return slices.ContainsFunc(slices.Concat(found, v.present), func(s segment) bool {
-		return v.before[s.Name].Stack != "" && s.listsOtherStacks()
+	return slices.ContainsFunc(slices.Concat(found, v.present), func(s bridgeState) bool {
+		return v.before[s.Name].Stack != "" && s.isLegacy()
 	}), err
 }

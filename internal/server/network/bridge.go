@@ -1,0 +1,151 @@
+package network
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// This file defines bridgeState, which combines an Incus network with a summary of the services on it. The peers of a bridge and its desired Incus
+// configuration are derived from that summary.
+
+// keyMembers is the tag in which a bridge stores its memberSummary as JSON. With it, the apply of any stack can connect the bridge to its peers.
+const keyMembers = app.TagPrefix + "members"
+
+// memberSummary merges all Members of one bridge. Its JSON names are part of app.Format.
+type memberSummary struct {
+	Generation int                 `json:"generation"`
+	Apps       []string            `json:"apps"`
+	Names      map[string]string   `json:"names"`           // see Member.Names
+	Networks   map[string][]string `json:"networks"`        // the DNS names on each Compose network
+	Fixed      []netip.Addr        `json:"fixed,omitempty"` // the ipv4_address of each service that has one
+	Internal   bool                `json:"internal,omitempty"`
+	Sealed     bool                `json:"-"`
+	// UsesHubs is false for a legacy bridge. Releases up to commit 22a7f2de don't know this field, and drop it when they write the bridge.
+	UsesHubs bool `json:"hubs,omitempty"`
+	Addressing
+}
+
+// sortedUnion returns the strings of all lists, sorted and without duplicates.
+func sortedUnion(texts ...[]string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(texts...))))
+}
+
+// summarize merges the members that are on bridge b. It iterates backward, so that during an update the new members override the previous ones.
+func (l Layout) summarize(b Bridge) memberSummary {
+	all := memberSummary{Generation: b.Generation, Names: map[string]string{}, Networks: map[string][]string{}, UsesHubs: true}
+	for _, m := range slices.Backward(l.membersOn(b)) {
+		all.Apps = sortedUnion(all.Apps, []string{m.App})
+		all.Internal = m.Internal
+		all.Sealed = m.Sealed
+		maps.Copy(all.Names, m.Names)
+		for network, names := range m.Networks {
+			all.Networks[network] = sortedUnion(all.Networks[network], names, m.Reserved, slices.Collect(maps.Values(m.Names)))
+		}
+		if m.Address.IsValid() && !slices.Contains(all.Fixed, m.Address) {
+			all.Fixed = append(all.Fixed, m.Address)
+		}
+	}
+	slices.SortFunc(all.Fixed, netip.Addr.Compare)
+	return all
+}
+
+// bridgeState is an Incus network together with its members: either those stored in its tags, or those that the layout gives it.
+type bridgeState struct {
+	incus.Network
+	memberSummary
+}
+
+// parseBridge reads the members from a network's tags. A missing or invalid tag yields no members.
+func parseBridge(current incus.Network) bridgeState {
+	s := bridgeState{Network: current}
+	if json.Unmarshal([]byte(current.Config[keyMembers]), &s.memberSummary) != nil {
+		s.memberSummary = memberSummary{}
+	}
+	return s
+}
+
+func (s bridgeState) owner() string { return app.OwnerOf(s.Config) }
+
+// isLegacy reports whether the bridge was last written by a release without hubs, and so lists its peers in other stacks itself.
+func (s bridgeState) isLegacy() bool { return len(s.Networks) > 0 && !s.UsesHubs }
+
+// gatewayOf returns the server's address on a network with the prefix length of the subnet, or the zero value if there is none.
+func gatewayOf(network incus.Network) netip.Prefix {
+	prefix, _ := netip.ParsePrefix(network.Config["ipv4.address"])
+	return prefix
+}
+
+// namesVisibleTo returns the DNS names on this bridge that services on other can resolve: the names on the Compose networks that both are on.
+// Different generations of a stack's bridges don't see each other.
+func (s bridgeState) namesVisibleTo(other bridgeState) (names []string) {
+	if s.Name == other.Name || (s.owner() == other.owner() && s.Generation != other.Generation) {
+		return nil
+	}
+	for network := range other.Networks {
+		names = sortedUnion(names, s.Networks[network])
+	}
+	return names
+}
+
+// peers returns the bridges in all that share a Compose network with this bridge. Bridges of the same stack come first.
+func (s bridgeState) peers(all []bridgeState) []bridgeState {
+	isUnrelated := func(other bridgeState) bool {
+		return len(other.namesVisibleTo(s)) == 0 || !gatewayOf(other.Network).IsValid()
+	}
+	peers := slices.DeleteFunc(slices.Clone(all), isUnrelated)
+
+	rank := func(other bridgeState) string {
+		if other.owner() == s.owner() {
+			return ""
+		}
+		return other.owner()
+	}
+	slices.SortFunc(peers, func(a, b bridgeState) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Name, b.Name))
+	})
+	return peers
+}
+
+// neighbours holds the other bridges that a bridge's configuration refers to.
+type neighbours struct {
+	peers []bridgeState
+	hub   incus.Network // the zero value if the bridge uses no hub
+}
+
+// desiredConfig returns the config keys that the provider keeps up to date. Any change makes Incus set the bridge up again, so no value depends on
+// the current instances.
+func (s bridgeState) desiredConfig(known neighbours) map[string]string {
+	config := map[string]string{
+		"raw.dnsmasq":      s.dnsmasqConfig(known),
+		"ipv4.dhcp.expiry": "8760h", // firewall rules contain the leased addresses, so leases must outlast a long shutdown
+		"security.acls":    s.Name, "security.acls.default.ingress.action": "reject", "security.acls.default.egress.action": "allow", keyMembers: "",
+	}
+	if len(s.Networks)+len(s.Slots) > 0 {
+		text, _ := json.Marshal(s.memberSummary) // can't fail for strings and addresses
+		config[keyMembers] = string(text)
+	}
+	if known.hub.Name != "" {
+		config["security.acls"] += "," + known.hub.Name
+	}
+	if s.Internal {
+		config["security.acls.default.egress.action"] = "reject"
+	}
+
+	// A sealed bridge must have no route out. The DHCP client of Incus 7.0 requires a router, so DHCP announces an address that nothing uses.
+	if gateway := gatewayOf(s.Network); s.Sealed && gateway.IsValid() {
+		s.Fixed = []netip.Addr{gateway.Addr().Next()}
+		config["ipv4.dhcp.gateway"], config["ipv4.nat"] = s.Fixed[0].String(), "false"
+	}
+
+	// Keep DHCP from handing out the fixed addresses.
+	if fixed := slices.Concat(s.assignedAddresses(), s.Fixed, s.reservedAddresses(gatewayOf(s.Network))); len(fixed) > 0 {
+		config["ipv4.dhcp.ranges"] = rangesWithout(gatewayOf(s.Network), fixed)
+	}
+	return config
+}
