@@ -1,6 +1,7 @@
-// Package addresses gives each instance on a homelabops_network an address that no other instance has, on any node.
+// Package addresses assigns each instance on a homelabops_network an IP address that is unique across all nodes of the cluster.
 //
-// Incus accepts one address on two nodes, and an offline node hides the devices of its instances. So a ledger in a profile is the only guard.
+// Incus doesn't guarantee that: it accepts the same address on two nodes, and it hides the devices of instances on an offline node. The package
+// therefore keeps its own allocation table (type Allocations, called the ledger in stored names and errors) in an Incus profile.
 package addresses
 
 import (
@@ -8,17 +9,18 @@ import (
 	"net/netip"
 )
 
-// A link asks for each address of the pool twice a second, which limits the size of a subnet.
+// The allowed prefix lengths of a subnet. The size is limited because the link container on each node (see package link) probes every address of the
+// pool twice a second.
 const (
 	largestBits  = 23
 	smallestBits = 26
 )
 
-// Subnet divides the addresses of a network. Its first eighth is for the gateway and the links, its last sixteenth for DHCP, and the rest is the pool.
-// These parts belong to app.Format.
+// Subnet is the address range of a network. The first eighth is reserved for the gateway and the link containers, and the last sixteenth for DHCP.
+// The rest is the pool from which Apps get their addresses. This division is part of app.Format.
 type Subnet struct{ netip.Prefix }
 
-// ParseSubnet returns an error unless a network can have a subnet.
+// ParseSubnet parses a subnet in CIDR notation. It returns an error if the subnet is not suitable for a homelabops_network.
 func ParseSubnet(text string) (Subnet, error) {
 	prefix, err := netip.ParsePrefix(text)
 	switch {
@@ -34,27 +36,27 @@ func ParseSubnet(text string) (Subnet, error) {
 	return Subnet{prefix}, nil
 }
 
-func (s Subnet) all() (all []netip.Addr) {
+func (s Subnet) allAddresses() (all []netip.Addr) {
 	for address := s.Addr(); s.Contains(address); address = address.Next() {
 		all = append(all, address)
 	}
 	return all
 }
 
-// Gateway returns the address that each node has.
+// Gateway returns the bridge's own address, which is the same on every node.
 func (s Subnet) Gateway() netip.Prefix { return netip.PrefixFrom(s.Addr().Next(), s.Bits()) }
 
-// Pool returns the addresses that instances get from the ledger, in ascending order.
+// Pool returns the addresses that can be allocated to Apps, in ascending order.
 func (s Subnet) Pool() []netip.Addr {
-	all := s.all()
+	all := s.allAddresses()
 	return all[len(all)/8 : len(all)-len(all)/16]
 }
 
-// Dynamic returns the addresses that DHCP gives to all other instances. Those stay on their node.
+// Dynamic returns the addresses that DHCP gives to instances without an allocated address. Traffic for these addresses stays on its node.
 func (s Subnet) Dynamic() []netip.Addr {
-	all := s.all()
+	all := s.allAddresses()
 	return all[len(all)-len(all)/16 : len(all)-1]
 }
 
-// Span returns the first and the last of some addresses, as Incus writes a range.
+// Span formats a sorted, non-empty list of addresses as an Incus range, "FIRST-LAST".
 func Span(all []netip.Addr) string { return fmt.Sprintf("%s-%s", all[0], all[len(all)-1]) }

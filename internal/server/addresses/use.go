@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Use is how full the pool of a network is. Its JSON is part of the output of `homelabops status`.
+// Use describes how much of a network's address pool is in use. Its JSON is part of the output of `homelabops status`.
 type Use struct {
 	Name   string `json:"name"`
 	Subnet Subnet `json:"subnet"`
@@ -20,10 +20,10 @@ func (u Use) String() string {
 	return fmt.Sprintf("%s, %d of %d addresses used", u.Subnet, u.Used, u.Size)
 }
 
-// Percent returns the used part.
+// Percent returns the share of the pool that is in use, rounded down.
 func (u Use) Percent() int { return 100 * u.Used / u.Size }
 
-// ReadUses returns the networks of a project, whose instances are given.
+// ReadUses returns the address usage of each homelabops_network in the client's project. instances must be all instances of that project.
 func ReadUses(ctx context.Context, server *incus.Client, instances []incus.Instance) (all []Use, err error) {
 	profiles, err := server.GetProfiles(ctx)
 	if err != nil {
@@ -31,12 +31,13 @@ func ReadUses(ctx context.Context, server *incus.Client, instances []incus.Insta
 	}
 
 	for _, profile := range profiles {
-		l := In(profile)
-		if l == nil || l.Project != cmp.Or(server.Project(), "default") {
+		table := In(profile)
+		if table == nil || table.Project != cmp.Or(server.Project(), "default") {
 			continue
 		}
-		seen := l.Observe(instances)
-		all = append(all, Use{l.Network, l.Subnet, len(l.Reconcile(seen, l.Unseen(seen)).Holders), len(l.Subnet.Pool())})
+		inUse := table.Observe(instances)
+		current := table.Reconcile(inUse, table.Unseen(inUse)) // don't count allocations that no instance uses
+		all = append(all, Use{table.Network, table.Subnet, len(current.Holders), len(table.Subnet.Pool())})
 	}
 	return all, nil
 }
