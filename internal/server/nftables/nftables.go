@@ -1,8 +1,8 @@
-// Package nftables notices that the firewall of a node has lost the rules of Incus, and brings them back. That happens after
-// `nft flush ruleset`, with which Debian's default nftables.conf begins. Stacks are then no longer isolated, and bridges have no NAT.
+// Package nftables detects that a node's firewall has lost the rules that Incus installed, and restores them. The rules are lost after `nft flush
+// ruleset`, which is the first command in Debian's default nftables.conf. Stacks are then no longer isolated, and bridges have no NAT.
 //
-// Incus has no request that reads its rules. So the launcher, which runs on the server beside each instance that has clients, lists them in
-// a log; see launcher.ChainsFile. One such instance speaks for its whole node.
+// The Incus API can't list these rules. Instead, the provider's launcher, which runs on the host alongside each instance that has clients, writes the
+// names of the nftables chains to one of the instance's log files; see launcher.ChainsFile. One such instance is enough to check its whole node.
 package nftables
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// LogFolder is the argument with which a hook of LXC tells the launcher where to list the chains.
+// LogFolder is the argument with which an LXC hook tells the launcher in which directory to write the list of chains.
 const LogFolder = `"${LXC_CONSOLE_LOGPATH%/*}"`
 
 // Incus is the part of the client that Find needs.
@@ -30,30 +30,30 @@ type Incus interface {
 	GetInstanceLog(ctx context.Context, name, file string) (string, error)
 }
 
-// Loss is a bridge or a published port whose rules a node lacks.
+// Loss is a bridge or a published port whose firewall rules are missing on a node.
 type Loss struct {
 	Node  string // empty on a standalone server
-	Owner string // the stack, App or network whose apply repairs it; empty for a bridge of the user
+	Owner string // the stack, App or network whose apply repairs the loss; empty for a bridge that the provider doesn't manage
 
-	// Either Bridge or the other two are set.
+	// For a bridge, Bridge is set. For a published port, Instance and Device identify its proxy device.
 	Bridge           *incus.Network
 	Instance, Device string
 }
 
-// Losses are in the order of the instances.
+// Losses is a list of losses, grouped by node.
 type Losses []Loss
 
-// Of returns the losses that the apply of an owner repairs.
+// Of returns the losses that an apply of the given owner repairs.
 func (all Losses) Of(owner string) Losses {
 	return slices.DeleteFunc(slices.Clone(all), func(l Loss) bool { return l.Owner != owner })
 }
 
-// OfBridges leaves out the ports.
+// OfBridges returns the losses of bridges, without those of published ports.
 func (all Losses) OfBridges() Losses {
 	return slices.DeleteFunc(slices.Clone(all), func(l Loss) bool { return l.Bridge == nil })
 }
 
-// Find returns the rules that the instances and their bridges lack. It knows nothing of a node on which no instance lists the chains.
+// Find returns the missing rules of the given instances and of their bridges. It skips nodes on which no instance reports the chains.
 func Find(ctx context.Context, server Incus, instances []incus.Instance) (all Losses, err error) {
 	byNode := map[string][]incus.Instance{}
 	for _, raw := range instances {
@@ -80,10 +80,11 @@ func Find(ctx context.Context, server Incus, instances []incus.Instance) (all Lo
 	return all, nil
 }
 
-// maxAsked limits the requests for one node.
-const maxAsked = 3
+// maxLogReads limits how many instances per node are asked for the list of chains.
+const maxLogReads = 3
 
-// readChains first asks the instance that has started last, whose list is the least likely to be outdated.
+// readChains returns the names of the nftables chains on the node of the given instances. isKnown is false if no instance reports them. It tries the
+// most recently started instance first, because that instance's list is the least likely to be outdated.
 func readChains(ctx context.Context, server Incus, instances []incus.Instance) (chains []string, isKnown bool, err error) {
 	reporters := slices.DeleteFunc(slices.Clone(instances), func(raw incus.Instance) bool {
 		return !raw.Running() || !strings.Contains(raw.Config[renderer.SignalKey], LogFolder)
@@ -97,15 +98,16 @@ func readChains(ctx context.Context, server Incus, instances []incus.Instance) (
 	}
 
 	slices.SortFunc(reporters, func(a, b incus.Instance) int { return b.LastUsedAt.Compare(a.LastUsedAt) })
-	for _, raw := range reporters[:min(len(reporters), maxAsked)] {
+	for _, raw := range reporters[:min(len(reporters), maxLogReads)] {
 		text, err := server.GetInstanceLog(ctx, raw.Name, launcher.ChainsFile)
-		if !errors.Is(err, incus.ErrNotFound) { // it may have only just started
+		if !errors.Is(err, incus.ErrNotFound) { // an instance that has only just started may not have the file yet
 			return strings.Fields(text), err == nil, err
 		}
 	}
 	return nil, false, nil
 }
 
+// nodeOf returns the node of an instance, or "" on a standalone server.
 func nodeOf(raw incus.Instance) string {
 	if raw.Location == "none" {
 		return ""
@@ -113,6 +115,7 @@ func nodeOf(raw incus.Instance) string {
 	return raw.Location
 }
 
+// lostPorts returns the NAT proxy devices of running instances whose chain is missing.
 func lostPorts(project string, instances []incus.Instance, chains []string) (all Losses) {
 	prefix := launcher.PortChain
 	if project != "default" {
@@ -131,6 +134,7 @@ func lostPorts(project string, instances []incus.Instance, chains []string) (all
 	return all
 }
 
+// lostBridges returns the bridges whose chain is missing, among those that the instances of one node use.
 func lostBridges(ctx context.Context, server Incus, instances []incus.Instance, chains []string) (all Losses, err error) {
 	suspects := map[string]bool{}
 	for _, raw := range instances {
@@ -146,15 +150,15 @@ func lostBridges(ctx context.Context, server Incus, instances []incus.Instance, 
 		if err != nil {
 			return nil, err
 		}
-		if hasRules(*network) {
+		if shouldHaveChain(*network) {
 			all = append(all, Loss{Node: nodeOf(instances[0]), Owner: ownerOf(*network), Bridge: network})
 		}
 	}
 	return all, nil
 }
 
-// hasRules reports whether Incus gives a network the chain launcher.BridgeChain.
-func hasRules(network incus.Network) bool {
+// shouldHaveChain reports whether Incus creates the chain launcher.BridgeChain for a network.
+func shouldHaveChain(network incus.Network) bool {
 	address := network.Config["ipv4.address"]
 	return network.Type == "bridge" && address != "" && address != "none" && app.IsTrue(cmp.Or(network.Config[firewallKey], "true"))
 }

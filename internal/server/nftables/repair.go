@@ -15,12 +15,13 @@ import (
 
 const firewallKey = "ipv4.firewall"
 
-// Title is that of the warnings about losses.
+// Title is the title of warnings about lost firewall rules.
 const Title = "Firewall rules are lost"
 
 const advice = "See " + app.Manual + "guides/install.md#keep-the-rules-of-incus"
 
-// nextFirewallValue returns a value of firewallKey that differs from the present one, but means the same.
+// nextFirewallValue returns a value for firewallKey that differs from the current value but has the same meaning, because unset means true. Writing
+// it makes Incus reload the bridge without changing its behaviour.
 func nextFirewallValue(bridge incus.Network) string {
 	if bridge.Config[firewallKey] == "" {
 		return "true"
@@ -35,7 +36,7 @@ type Networks interface {
 	PatchNetwork(ctx context.Context, name string, config map[string]string) error
 }
 
-// reloadBridge makes Incus write the NAT, the ACL and the forwards of a bridge again, on all nodes. Incus does that after any change.
+// reloadBridge makes Incus reinstall the NAT, ACL and forward rules of a bridge on all nodes. Incus does so after any change to the bridge's config.
 func reloadBridge(ctx context.Context, server Networks, bridge incus.Network) error {
 	if err := server.PatchNetwork(ctx, bridge.Name, map[string]string{firewallKey: nextFirewallValue(bridge)}); err != nil {
 		return fmt.Errorf("could not restore the firewall rules of %s: %w", bridge.Name, err)
@@ -43,11 +44,11 @@ func reloadBridge(ctx context.Context, server Networks, bridge incus.Network) er
 	return nil
 }
 
-// missingChain matches the error with which Incus fails to change the ACL of a bridge whose rules were flushed.
+// missingChain matches the error that Incus returns for an ACL update if a bridge's rules were flushed. It captures the name of the bridge.
 var missingChain = regexp.MustCompile(`No such file or directory\s+flush chain inet incus acl\.(\S+)`)
 
-// UpdateACL writes an ACL, and first restores the rules of each bridge that makes that fail. That covers a flush during an apply, on a node
-// where nothing lists the chains, and in other stacks with the same ACL.
+// UpdateACL writes an ACL. If the write fails because a bridge has lost its rules, UpdateACL reloads that bridge and tries again. This handles the
+// cases that Find misses: a flush during an apply, a node on which no instance reports the chains, and bridges of other stacks that use the same ACL.
 func UpdateACL(ctx context.Context, server Networks, acl incus.NetworkACL, etag string) error {
 	reloaded := map[string]bool{}
 	for {
@@ -68,11 +69,11 @@ func UpdateACL(ctx context.Context, server Networks, acl incus.NetworkACL, etag 
 	}
 }
 
-// Repair brings the rules back, and restarts nothing.
+// Repair restores the lost rules without restarting any instance.
 func (all Losses) Repair(ctx context.Context, server Networks, instances *instance.Client) error {
 	var errs []error
 	reloaded := map[string]bool{}
-	for _, l := range all.OfBridges() { // isolation first
+	for _, l := range all.OfBridges() { // bridges come first, to restore isolation
 		if !reloaded[l.Bridge.Name] {
 			reloaded[l.Bridge.Name] = true
 			errs = append(errs, reloadBridge(ctx, server, *l.Bridge))
@@ -93,7 +94,7 @@ func (all Losses) Repair(ctx context.Context, server Networks, instances *instan
 	return errors.Join(errs...)
 }
 
-// Describe says what some losses mean and how to repair them, in sentences without the last period.
+// Describe returns a message that explains the effect of the losses and how to repair them. The message has no final period.
 func (all Losses) Describe() string {
 	var nodes, owners, commands []string
 	for _, l := range all {
@@ -106,20 +107,20 @@ func (all Losses) Describe() string {
 	}
 
 	place := "the server"
-	if names := listOf(nodes); names != "" {
+	if names := joinUnique(nodes); names != "" {
 		place = "node " + names
 	}
 	text := "the firewall of " + place + " has lost rules of Incus, probably by a reload of nftables. " +
 		"Isolation, NAT and published ports don't work without them"
 	if len(owners) > 0 {
-		text += ". `terraform apply` restores those of " + listOf(owners)
+		text += ". `terraform apply` restores those of " + joinUnique(owners)
 	}
 	if len(commands) > 0 {
-		text += ". For your own bridges, run " + listOf(commands)
+		text += ". For your own bridges, run " + joinUnique(commands)
 	}
 	return text + ". " + advice
 }
 
-func listOf(texts []string) string {
+func joinUnique(texts []string) string {
 	return strings.Join(slices.Compact(slices.Sorted(slices.Values(texts))), ", ")
 }
