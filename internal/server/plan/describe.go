@@ -5,14 +5,15 @@ import (
 	"slices"
 )
 
-// Steps describes what the plan does.
+// Steps describes the plan for the user, with one line of text for each step.
 func (p Plan) Steps() []string {
 	if p.Strategy == MajorUpgrade && p.Downtime != "" {
 		return p.upgradeTexts()
 	}
 	if p.Reforms() {
-		return p.reformTexts()
+		return p.describeClusterRestore()
 	}
+
 	var all []string
 	for _, t := range p.Tasks {
 		for _, i := range t.Discard {
@@ -20,15 +21,15 @@ func (p Plan) Steps() []string {
 		}
 		switch t.Action {
 		case Create, Replace:
-			if !p.Joint {
-				all = append(all, p.texts(t)...)
+			if !p.Joint { // a joint rollout is described as a whole, below
+				all = append(all, p.describeTask(t)...)
 			}
 		case Update:
 			all = append(all, fmt.Sprintf("update %s in place", t.Instance))
 		case Start:
 			if t.Restores() {
 				newer := "a snapshot keeps newer data"
-				if len(t.Discard) == 0 { // the candidate is gone
+				if len(t.Discard) == 0 { // the candidate of the interrupted update no longer exists
 					newer = "data written since then is lost"
 				}
 				all = append(all, fmt.Sprintf("restore the volumes of %s to their state before the interrupted update (%s)", t.Current.Name, newer))
@@ -40,29 +41,31 @@ func (p Plan) Steps() []string {
 			}
 		}
 	}
+
 	if p.Joint {
-		return append(all, p.jointTexts()...)
+		return append(all, p.describeJointRollout()...)
 	}
 	return all
 }
 
-// TakesPoint reports whether the update takes a restore point.
+// TakesPoint reports whether the update takes a restore point, which records the current images and data.
 func (p Plan) TakesPoint() bool {
 	return p.Joint || (p.volumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) }))
 }
 
-// texts describes a task for the plan: step by step for an update with downtime, otherwise in one line.
-func (p Plan) texts(t Task) []string {
+// describeTask describes the creation or replacement of one instance: step by step for an update with downtime, and otherwise in one line.
+func (p Plan) describeTask(t Task) []string {
 	if t.Action == Create {
 		return []string{"create " + t.Instance}
 	}
 	if p.Downtime == "" {
 		return []string{fmt.Sprintf("replace %s with %s", t.Current.Name, t.Instance)}
 	}
+
 	var all []string
 	for _, s := range t.Steps.All() {
 		switch {
-		case s.detail, s == SnapshotOld && !p.volumes, s == CopyOld && len(t.Data) == 0:
+		case s.detail, s == SnapshotOld && !p.volumes, s == CopyOld && len(t.Data) == 0: // too detailed for a plan, or nothing to do
 		case s == CopyOld:
 			for _, data := range t.Data {
 				all = append(all, "copy "+data.String())

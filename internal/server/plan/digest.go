@@ -6,7 +6,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// hasImage reports whether an instance runs the expected digest. The fingerprint decides for an instance that has no digest in its tags.
+// hasImage reports whether an instance runs the image digest that Terraform's plan promised. Any image matches if no digest was promised. If the
+// instance has no recorded digest, the Incus image fingerprints are compared instead.
 func (e Expected) hasImage(i *inventory.Instance) bool {
 	return e.Digest == "" || i.Tags.Digest == e.Digest || (i.Tags.Digest == "" && i.Tags.Image == e.Fingerprint)
 }

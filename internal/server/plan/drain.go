@@ -9,50 +9,56 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// StaysOnDrained is the title of a warning.
+// This file decides which replicas move to another cluster node: away from a node that the user has marked as drained, or to an emptier node to even
+// out the distribution. A replica moves by getting a new instance on the other node.
+
+// StaysOnDrained is the title of the warning about a replica that can't leave a drained node.
 const StaysOnDrained = "Stays on a drained node"
 
-// removeNodeAdvice is for a replica that can't be replaced while its node is offline.
+// removeNodeAdvice tells the user what to do if a replica can't be replaced because its node is offline.
 const removeNodeAdvice = "If the node is lost for good, run `incus cluster remove --force` with its name, and apply"
 
-// leavers returns why each replica of an App has to leave its node: that is drained, a better node has become available, or the node has most
-// members of a cluster. It warns of those that can't leave a drained node. exclusive is from ClassOf.
-func (r Request) leavers(seen inventory.App, class app.Class, exclusive []string) (reasons map[string]string, staying app.Warnings) {
-	counts := r.replicasOnOpenNodes(seen)
+// replicasToMove returns the reason for each replica that must leave its node, keyed by replica key. It also returns a warning for each replica that
+// can't leave a drained node. exclusive lists the volumes and devices that only one instance can use at a time; see ClassOf.
+func (r Request) replicasToMove(seen inventory.App, class app.Class, exclusive []string) (reasons map[string]string, staying app.Warnings) {
+	counts := r.replicasOnEligibleNodes(seen)
 	reasons = map[string]string{}
 	var movable []*inventory.Instance
 	for _, replica := range r.ReplicaList() {
-		now := seen.Replicas[replica.Key]
-		if now == nil || now.Active == nil || len(seen.Nodes) == 0 {
+		current := seen.Replicas[replica.Key]
+		if current == nil || current.Active == nil || len(seen.Nodes) == 0 {
 			continue
 		}
-		i := now.Active
+		instance := current.Active
 
-		why := r.whyStays(replica, now, class, exclusive)
+		why := r.whyCannotMove(replica, current, class, exclusive)
 		if why == "" && len(counts) == 0 {
 			why = "no other node is left for it"
 		}
-		switch isDrained := slices.Contains(r.Drained, i.Node); {
+		switch isDrained := slices.Contains(r.Drained, instance.Node); {
 		case isDrained && why != "":
-			staying = append(staying, app.Warningf(StaysOnDrained, "%s stays on node %s, because %s.", i.Name, i.Node, why))
-		case isDrained && now.Offline != "" && seen.Nodes[i.Node] == app.NodeOnline: // another node holds it up
+			staying = append(staying, app.Warningf(StaysOnDrained, "%s stays on node %s, because %s.", instance.Name, instance.Node, why))
+		case isDrained && current.Offline != "" && seen.Nodes[instance.Node] == app.NodeOnline: // the move has to wait for another node, which is offline
 		case isDrained:
-			reasons[replica.Key] = "node " + i.Node + " is drained"
-		case why == "" && class != app.ExclusiveHolder && now.Offline == "":
-			movable = append(movable, i)
+			reasons[replica.Key] = "node " + instance.Node + " is drained"
+		case why == "" && class != app.ExclusiveHolder && current.Offline == "":
+			movable = append(movable, instance)
 		}
 	}
 
 	waitsForNode := class.Peers() && slices.ContainsFunc(seen.Keys(), func(key string) bool { return seen.Replicas[key].Offline != "" })
-	if !waitsForNode { // a cluster accepts a new member only while it has all others
-		maps.Copy(reasons, spread(movable, counts, class.Peers(), len(r.ReplicaList())))
+	if !waitsForNode { // a cluster accepts a new member only while all other members are available
+		maps.Copy(reasons, rebalance(movable, counts, class.Peers(), len(r.ReplicaList())))
 	}
 	return reasons, staying
 }
 
-// spread returns why some of the movable instances go to an emptier node, by replica. An instance that the user may have placed on purpose
-// stays, unless its node has most members of a cluster.
-func spread(movable []*inventory.Instance, counts map[string]int, isCluster bool, replicas int) map[string]string {
+// rebalance chooses instances to move to an emptier node, and returns the reasons keyed by replica. It updates counts, the number of replicas on each
+// node. The user may have placed an instance on purpose, so an instance moves only in these cases:
+//   - The emptier node was drained when the instance was created.
+//   - The App is a cluster, and most of its members are on the instance's node.
+//   - The instance shares its node with another replica only because no other node was available.
+func rebalance(movable []*inventory.Instance, counts map[string]int, isCluster bool, replicas int) map[string]string {
 	reasons := map[string]string{}
 	move := func(i *inventory.Instance, to, why string) {
 		reasons[i.Tags.Replica] = why
@@ -78,8 +84,8 @@ func spread(movable []*inventory.Instance, counts map[string]int, isCluster bool
 	return reasons
 }
 
-// replicasOnOpenNodes returns the number of replicas on each node that can get new ones.
-func (r Request) replicasOnOpenNodes(seen inventory.App) map[string]int {
+// replicasOnEligibleNodes returns the number of replicas on each node that can take new ones: online, not drained, and allowed for the App.
+func (r Request) replicasOnEligibleNodes(seen inventory.App) map[string]int {
 	counts := map[string]int{}
 	for node, status := range seen.Nodes {
 		if status == app.NodeOnline && !slices.Contains(r.Drained, node) && r.Allows(seen, "", node) {
@@ -90,27 +96,27 @@ func (r Request) replicasOnOpenNodes(seen inventory.App) map[string]int {
 		if replica.Active == nil {
 			continue
 		}
-		if _, isOpen := counts[replica.Active.Node]; isOpen {
+		if _, isEligible := counts[replica.Active.Node]; isEligible {
 			counts[replica.Active.Node]++
 		}
 	}
 	return counts
 }
 
-// emptierNode returns the first of some nodes on which an instance would make the spread more even; empty for none.
+// emptierNode returns the first of nodes to which moving the instance would make the distribution more even, or "" if there is none.
 func emptierNode(i *inventory.Instance, counts map[string]int, nodes []string) string {
 	for _, node := range nodes {
-		if count, isOpen := counts[node]; isOpen && count+1 < counts[i.Node] {
+		if count, isEligible := counts[node]; isEligible && count+1 < counts[i.Node] {
 			return node
 		}
 	}
 	return ""
 }
 
-// whyStays says why a replica can't get a new instance on another node; empty if it can.
-func (r Request) whyStays(replica app.Replica, now *inventory.Replica, class app.Class, exclusive []string) string {
+// whyCannotMove returns the reason why a replica can't move to another node, or "" if it can.
+func (r Request) whyCannotMove(replica app.Replica, current *inventory.Replica, class app.Class, exclusive []string) string {
 	hasLocalVolume := slices.ContainsFunc(r.App.Volumes, func(v renderer.Volume) bool {
-		return (v.Shared || v.Existing != "") && now.Active.Mounts[v.Name].Local
+		return (v.Shared || v.Existing != "") && current.Active.Mounts[v.Name].Local
 	})
 	usesHost := slices.ContainsFunc(slices.Collect(maps.Values(r.App.Devices)), app.IsHostPath)
 	isDisposable := class == app.Stateless && len(r.App.Volumes) == 0
@@ -126,8 +132,8 @@ func (r Request) whyStays(replica app.Replica, now *inventory.Replica, class app
 		return "it uses a shared or existing volume of that node"
 	case len(exclusive) > 0 && !r.Rollout.AllowDowntime:
 		return "a move would stop it. To allow that, set rollout.allow_downtime = true"
-	case now.Offline != "" && !isDisposable:
-		return now.Offline + ", and its replacement needs it. " + removeNodeAdvice
+	case current.Offline != "" && !isDisposable:
+		return current.Offline + ", and its replacement needs it. " + removeNodeAdvice
 	}
 	return ""
 }

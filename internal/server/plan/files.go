@@ -7,9 +7,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// leftFiles returns a warning for each file that is no longer configured, but stays in a volume. The provider never deletes from a volume,
-// because the software may have changed the file.
-func (r Rendered) leftFiles() app.Warnings {
+// leftoverFileWarnings returns a warning for each file that was removed from the configuration but stays in a volume. The provider never deletes
+// files from a volume, because the application may have changed them.
+func (r Rendered) leftoverFileWarnings() app.Warnings {
 	if r.Previous == nil {
 		return nil
 	}

@@ -25,7 +25,7 @@ func TestRemovedFileStaysInItsVolume(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := rendered["0"].leftFiles(); len(got) != 1 || !strings.Contains(got[0].Text, "/data/removed") {
+	if got := rendered["0"].leftoverFileWarnings(); len(got) != 1 || !strings.Contains(got[0].Text, "/data/removed") {
 		t.Error(got)
 	}
 }

@@ -12,25 +12,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Build records an image that has run on some data, with its mounts. Its JSON names are part of app.Format.
+// This file defines the history of a workload's data: which images (builds) last ran on it. The history is stored as JSON in a tag of the volumes, so
+// it outlives the instances. A workload that is created on existing data uses it to find out which version wrote that data.
+
+// Build records the exact image that ran on a workload's data, and how the data was mounted. Its JSON names are part of app.Format.
 type Build struct {
 	Service     string `json:"service,omitempty"` // empty outside a stack
-	Image       string `json:"image,omitempty"`   // as the user wrote it; empty if unknown
+	Image       string `json:"image,omitempty"`   // the image name as the user wrote it; empty if unknown
 	Fingerprint string `json:"fingerprint"`
 	Digest      string `json:"digest,omitempty"`
 	Version     string `json:"version,omitempty"`
 	Downloaded  bool   `json:"downloaded,omitempty"`
-	Pages       string `json:"pages,omitempty"`    // see app.KeyPages
-	Rejected    string `json:"rejected,omitempty"` // see app.KeyRejected
-	// Mounts has the source of each writable volume, such as "shop-db" or "shop-db/sub", by its path.
+	Pages       string `json:"pages,omitempty"`    // the last HTTP responses of the instance; see app.KeyPages
+	Rejected    string `json:"rejected,omitempty"` // the digest that was left behind by going back to a restore point; see app.KeyRejected
+	// Mounts maps the mount path of each writable volume to its source, such as "shop-db" or "shop-db/sub".
 	Mounts map[string]string `json:"mounts,omitempty"`
-	// Shared has its volumes in shared storage.
+	// Shared lists the volumes that are folders in shared storage.
 	Shared []launcher.SharedVolume `json:"shared,omitempty"`
-	// Removed is set once an apply has left the stack without the service.
+	// Removed is set once an apply has removed the service from the stack.
 	Removed bool `json:"removed,omitempty"`
 }
 
-// BuildOf returns the build of an instance. image is the name of its image.
+// BuildOf returns the build that an instance runs. image is the name of the instance's image.
 func BuildOf(i *inventory.Instance, image string) Build {
 	settings, _ := launcher.Parse(i.Config[launcher.Key])
 	b := Build{
@@ -46,7 +49,8 @@ func BuildOf(i *inventory.Instance, image string) Build {
 	return b
 }
 
-// Is reports whether an image is this build. Releases of Incus compute different fingerprints, so the digest comes first.
+// Is reports whether the image with this fingerprint and digest is the same build. It prefers the digest, because different releases of Incus compute
+// different fingerprints for the same image.
 func (b Build) Is(fingerprint, digest string) bool {
 	if b.Digest != "" && digest != "" {
 		return b.Digest == digest
@@ -54,27 +58,27 @@ func (b Build) Is(fingerprint, digest string) bool {
 	return b.Fingerprint == fingerprint
 }
 
-// History is the value of app.KeyHistory. A volume of a stack has the builds of all services, because each can convert the data of the others.
-// Its JSON names are part of app.Format.
+// History is the value of the tag app.KeyHistory. In a stack, each volume records the builds of all services, because any service can migrate the
+// data of the others. Its JSON names are part of app.Format.
 type History struct {
-	Serial int     `json:"serial"` // a volume that is no longer mounted falls behind
+	Serial int     `json:"serial"` // higher is newer; a volume that is no longer mounted keeps an old number
 	Builds []Build `json:"builds"` // sorted by service
-	// Tried has the builds that the creation of a service has left on the data without promoting them, because it was killed or kept its failed instances.
-	// They may have served for days, or may be broken.
+	// Tried lists builds that ran on the data during the creation of a service but were never promoted, because the apply was killed or kept its
+	// failed instances. Such a build may have served for days, or may be broken.
 	Tried []Build `json:"tried,omitempty"`
-	// Folders has each volume that a stack has had in shared storage, by the name of its folder.
+	// Folders records every volume that the stack has had in shared storage, keyed by the base name of its folder.
 	Folders map[string]SharedFolder `json:"folders,omitempty"`
 }
 
-// SharedFolder is where a volume in shared storage has last been. Its JSON names are part of app.Format.
+// SharedFolder is the last known location of a volume in shared storage. Its JSON names are part of app.Format.
 type SharedFolder struct {
 	Path  string   `json:"path"`
-	Mark  string   `json:"mark"`            // see dataloss.Mark
+	Mark  string   `json:"mark"`            // identifies the owner of the folder's data; see dataloss.Mark
 	Named string   `json:"named,omitempty"` // the name of the volume in Docker
-	Left  []string `json:"left,omitempty"`  // its earlier folders, which may have no mark
+	Left  []string `json:"left,omitempty"`  // the volume's earlier folders, which may have no mark
 }
 
-// WithFolders returns the history after an apply has used some folders.
+// WithFolders returns a copy of the history that records the folders that an apply has used.
 func (h History) WithFolders(used []SharedFolder) History {
 	folders := map[string]SharedFolder{}
 	maps.Copy(folders, h.Folders)
@@ -86,7 +90,7 @@ func (h History) WithFolders(used []SharedFolder) History {
 	return h
 }
 
-// SharedPaths returns the folders in shared storage that the history knows of, sorted.
+// SharedPaths returns the sorted paths of all folders in shared storage that the history mentions.
 func (h History) SharedPaths() (all []string) {
 	for _, folder := range h.Folders {
 		all = append(all, folder.Path)
@@ -97,7 +101,7 @@ func (h History) SharedPaths() (all []string) {
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
-// ParseHistory reads the tags of a volume. A volume without a valid history has an empty one.
+// ParseHistory reads the history from the config of a volume. It returns an empty history if the tag is missing or invalid.
 func ParseHistory(config map[string]string) History {
 	var h History
 	if json.Unmarshal([]byte(config[app.KeyHistory]), &h) != nil {
@@ -106,58 +110,61 @@ func ParseHistory(config map[string]string) History {
 	return h
 }
 
-// String returns the value of the tag.
+// String encodes the history as the value of app.KeyHistory.
 func (h History) String() string {
 	text, _ := json.Marshal(h) // can't fail for strings and numbers
 	return string(text)
 }
 
-// OwnBuild returns the build of a service.
+// OwnBuild returns the build that is recorded under the name of a service.
 func (h History) OwnBuild(service string) (Build, bool) {
-	return h.first(func(b Build) bool { return b.Service == service })
+	return h.findBuild(func(b Build) bool { return b.Service == service })
 }
 
-// FollowedBuild returns the build that a service with an image follows. A renamed service follows another one with that image.
+// FollowedBuild returns the predecessor of a service that is configured with image. That is normally the service's own build. To support renaming,
+// the build of another service with the same image is used if the own build is missing, was removed or has a different image.
 func (h History) FollowedBuild(service, image string) (Build, bool) {
 	own, has := h.OwnBuild(service)
 	if has && own.Image == image && !own.Removed {
 		return own, true
 	}
-	if other, found := h.first(func(b Build) bool { return b.Image == image && !b.Removed }); found {
+	if other, found := h.findBuild(func(b Build) bool { return b.Image == image && !b.Removed }); found {
 		return other, true
 	}
-	if other, found := h.first(func(b Build) bool { return b.Image == image }); found && own.Image != image {
+	if other, found := h.findBuild(func(b Build) bool { return b.Image == image }); found && own.Image != image {
 		return other, true
 	}
 	return own, has
 }
 
-func (h History) first(matches func(Build) bool) (Build, bool) {
+func (h History) findBuild(matches func(Build) bool) (Build, bool) {
 	if at := slices.IndexFunc(h.Builds, matches); at >= 0 {
 		return h.Builds[at], true
 	}
 	return Build{}, false
 }
 
-// With returns the history after a build has run. A build whose image has no name keeps the name that it had.
+// With returns a copy of the history in which b is the latest build of its service. If b has no image name but the same fingerprint as the previous
+// build, it keeps the previous name.
 func (h History) With(b Build) History {
 	if before, _ := h.OwnBuild(b.Service); before.Fingerprint == b.Fingerprint {
 		b.Image = cmp.Or(b.Image, before.Image)
 	}
 
-	h.Builds = replacing(h.Builds, b)
-	h.Tried = without(h.Tried, b.Service)
+	h.Builds = withBuildReplaced(h.Builds, b)
+	h.Tried = withoutService(h.Tried, b.Service)
 	return h
 }
 
-// WithTried returns the history after a creation has left a candidate on the data.
+// WithTried returns a copy of the history that records a candidate which ran on the data without being promoted; see History.Tried.
 func (h History) WithTried(candidate *inventory.Instance) History {
-	h.Tried = replacing(h.Tried, BuildOf(candidate, candidate.Config[app.KeyFirstImage]))
+	h.Tried = withBuildReplaced(h.Tried, BuildOf(candidate, candidate.Config[app.KeyFirstImage]))
 	return h
 }
 
-// LastBuildOnData returns the build that has last run on the data of a service that starts with an image. A tried build counts only under the same
-// name of the image: with another name, the user corrects the creation.
+// LastBuildOnData returns the build that last ran on the data of a service that is about to start with image. tried reports whether the build comes
+// from History.Tried, and known whether any build was found. A tried build counts only if it has the same image name, because a different name means
+// that the user is correcting the failed creation.
 func (h History) LastBuildOnData(service, image string) (last Build, tried, known bool) {
 	last, known = h.FollowedBuild(service, image)
 	if last.Image == image {
@@ -170,17 +177,18 @@ func (h History) LastBuildOnData(service, image string) (last Build, tried, know
 	return last, false, known
 }
 
-func without(all []Build, service string) []Build {
+func withoutService(all []Build, service string) []Build {
 	return slices.DeleteFunc(slices.Clone(all), func(b Build) bool { return b.Service == service })
 }
 
-func replacing(all []Build, b Build) []Build {
-	all = append(without(all, b.Service), b)
+// withBuildReplaced returns a sorted copy of all in which b is the only build of its service.
+func withBuildReplaced(all []Build, b Build) []Build {
+	all = append(withoutService(all, b.Service), b)
 	slices.SortFunc(all, func(x, y Build) int { return cmp.Compare(x.Service, y.Service) })
 	return all
 }
 
-// AllRemoved returns the history with Removed set for each service.
+// AllRemoved returns a copy of the history in which every build is marked as Removed.
 func (h History) AllRemoved() History {
 	h.Builds = slices.Clone(h.Builds)
 	for n := range h.Builds {
@@ -189,7 +197,7 @@ func (h History) AllRemoved() History {
 	return h
 }
 
-// OrNewer returns the later one of two histories of a workload. Its volumes and its other data count together.
+// OrNewer returns the newer of two histories of a workload. The histories on its volumes and for its other data share one sequence of serial numbers.
 func (h History) OrNewer(other History) History {
 	if other.Serial > h.Serial {
 		return other

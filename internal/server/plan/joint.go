@@ -6,17 +6,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// In a joint rollout, all instances that belong together stop, one restore point is taken, and they start again. It is used if an App
-// shares its restore points with other Apps, and to return to a restore point.
+// This file plans joint rollouts. In a joint rollout, all instances that belong together are stopped, a single restore point is taken of their data,
+// and then they are started again. It is used if an App shares its restore points with other Apps, and to go back to a restore point.
 
-// GoesBackTo returns the restore point that the request returns to; empty for none. The argument acts once: when it has changed, and the
-// instances are not from an apply that has done that but could not save Terraform's state.
+// GoesBackTo returns the restore point that this apply must restore, or "" if there is none. The restore_point argument takes effect only once, when
+// its value changes. It also has no effect if all active instances already started from that restore point, which happens if an earlier apply
+// restored it but could not save Terraform's state.
 func (r Request) GoesBackTo(seen inventory.App) string {
 	if r.RestorePoint == "" || r.Prior.New || r.RestorePoint == r.Prior.RestorePoint {
 		return ""
 	}
 	for _, replica := range seen.Replicas {
-		if replica.Active == nil && len(replica.Retired) > 0 && seen.First() != nil { // only the cluster from before the return has had it
+		// Skip a replica that existed only in the cluster that the restore has replaced.
+		if replica.Active == nil && len(replica.Retired) > 0 && seen.First() != nil {
 			continue
 		}
 		if replica.Active == nil || replica.Active.Tags.Restored != r.RestorePoint {
@@ -34,40 +36,43 @@ func (r Request) isJoint(seen inventory.App) bool {
 	return !r.StartsFirst() && (r.App.SharesRestorePoints() || r.GoesBackTo(seen) != "")
 }
 
-// joint returns the steps of a replica in a joint rollout, whose stages protect the data of all replicas at once.
-func (s Steps) joint() Steps {
-	own := func(step Step) bool { return step == SnapshotOld || step == SnapshotFound || step == KeepData }
-	s.Forward, s.Back = slices.DeleteFunc(slices.Clone(s.Forward), own), slices.DeleteFunc(slices.Clone(s.Back), own)
+// forJointRollout adapts a replica's steps to a joint rollout. It removes the steps that protect the replica's own data, because the joint rollout
+// does that for all replicas at once.
+func (s Steps) forJointRollout() Steps {
+	protectsOwnData := func(step Step) bool { return step == SnapshotOld || step == SnapshotFound || step == KeepData }
+	s.Forward, s.Back = slices.DeleteFunc(slices.Clone(s.Forward), protectsOwnData), slices.DeleteFunc(slices.Clone(s.Back), protectsOwnData)
 	if at := slices.Index(s.Forward, RouteAway); at >= 0 {
-		s.Forward[at] = WithdrawOld // no other replica keeps serving
+		s.Forward[at] = WithdrawOld // there is no other replica to send the traffic to
 	}
 	return s
 }
 
-// jointTexts describes the new instances of a joint rollout.
-func (p Plan) jointTexts() []string {
-	var before, after []string
+// describeJointRollout describes the steps of a joint rollout in order: stop everything, take the restore point, and start everything.
+func (p Plan) describeJointRollout() []string {
+	var before, after []string // the steps before and after the restore point
 	for _, t := range p.Tasks {
 		switch t.Action {
 		case Create:
-			after = append(after, p.texts(t)...)
+			after = append(after, p.describeTask(t)...)
 		case Replace:
 			steps := t.Steps.All()
 			at := slices.Index(steps, SuspendOld)
 			t.Steps = Steps{Forward: steps[:at]}
-			before = append(before, p.texts(t)...)
+			before = append(before, p.describeTask(t)...)
 			t.Steps = Steps{Forward: steps[at:]}
-			after = append(after, p.texts(t)...)
+			after = append(after, p.describeTask(t)...)
 		}
 	}
+
 	var starts []string
 	for _, name := range p.Owned {
 		before, starts = append(before, "stop upstream App "+name), append(starts, "start upstream App "+name)
 	}
-	whose := inventory.Joined(append([]string{p.App}, p.Owned...))
-	before = append(before, "take a restore point of the volumes of "+whose)
+
+	appNames := inventory.Joined(append([]string{p.App}, p.Owned...))
+	before = append(before, "take a restore point of the volumes of "+appNames)
 	if p.RestorePoint != "" {
-		before = append(before, "restore the data of "+whose+" from restore point "+p.RestorePoint)
+		before = append(before, "restore the data of "+appNames+" from restore point "+p.RestorePoint)
 	}
 	return slices.Concat(before, starts, after)
 }

@@ -4,7 +4,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// InitialName returns the name of a replica's instance before a run renames it. For example, the replacement for an instance with the
+// InitialName returns the name that a replica's instance has until the rollout renames it. For example, the replacement for an instance with the
 // stable name "db" is created as "db-g1", and becomes "db" only after the old instance has stopped.
 func (p Plan) InitialName(t Task) string {
 	switch {
@@ -20,7 +20,8 @@ func (p Plan) InitialName(t Task) string {
 	return t.Current.Name
 }
 
-// NewNames returns the names that a task gives to new or renamed instances.
+// NewNames returns the names that a task gives to new or renamed instances. With stable names, this includes the name to which the old instance is
+// renamed to make way for the new one.
 func (p Plan) NewNames(t Task) []string {
 	if !t.Creates() {
 		return nil

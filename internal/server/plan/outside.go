@@ -8,10 +8,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
+// blockDevice matches the host paths of disks and partitions.
 var blockDevice = regexp.MustCompile(`^/dev/(sd|vd|md|nvme|disk/|mapper/|zvol/)`)
 
-// OutsideRestorePoints describes the data to which the instances can write, and which no rollback restores. joint is Plan.Joint.
+// OutsideRestorePoints lists the data that the App's instances can write but a rollback doesn't restore, such as host folders, block devices and
+// external volumes. The entries are phrases for messages to the user. joint is Plan.Joint: only a joint rollout restores the shared volumes of an App
+// outside a stack.
 func (s DesiredState) OutsideRestorePoints(joint bool) []string {
+	// Ignore host paths that are neither data folders nor block devices.
 	devices := maps.Clone(s.App.Devices)
 	maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
 		_, isData := app.ServerData(device)
@@ -22,7 +26,7 @@ func (s DesiredState) OutsideRestorePoints(joint bool) []string {
 	ofStack := s.App.IsService()
 	for _, v := range s.App.Volumes {
 		switch {
-		case v.ReadOnly:
+		case v.ReadOnly: // the App can't change it
 		case ofStack && v.Existing != "":
 			all = append(all, "the external volume "+v.Existing)
 		case !ofStack && v.Shared && !joint:

@@ -9,10 +9,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// maxPageRange tells neighbours such as 80 and 81 from a range, of which software uses only a part.
+// This file derives the inputs of the page check from an App's configuration. The page check sends HTTP requests to the ports of the old and the new
+// instance, and compares the responses, which are called pages; see package page.
+
+// maxPageRange is the size of the largest published port range that is checked. It separates a few adjacent ports, such as 80 and 81, from a real
+// range, of which the software uses only a part.
 const maxPageRange = 3
 
-// NamedPorts returns the ports of an instance that the configuration publishes or exposes, or to which it sends visitors.
+// NamedPorts returns the ports inside the instance that the configuration mentions: those that it publishes, exposes or routes visitors to.
 func (s DesiredState) NamedPorts() (all sockets.Ports) {
 	for _, p := range s.publishedPorts("tcp") {
 		all.TCP = append(all.TCP, p.Target)
@@ -27,14 +31,15 @@ func (s DesiredState) NamedPorts() (all sockets.Ports) {
 }
 
 func (s DesiredState) publishedPorts(protocol string) []app.Port {
-	all := singlePorts(s.App.Ports)
+	all := expandPortRanges(s.App.Ports)
 	if s.Endpoint != nil {
 		all = append(all, s.Endpoint.Ports...)
 	}
 	return slices.DeleteFunc(all, func(p app.Port) bool { return p.Protocol != protocol })
 }
 
-func singlePorts(published []app.Published) (all []app.Port) {
+// expandPortRanges returns the individual ports of the published ranges. It skips ranges that are larger than maxPageRange.
+func expandPortRanges(published []app.Published) (all []app.Port) {
 	for _, p := range published {
 		for n := 0; n < p.Count && p.Count <= maxPageRange; n++ {
 			all = append(all, app.Port{Protocol: p.Protocol, Listen: p.Listen + n, Target: p.Target + n})
@@ -43,26 +48,27 @@ func singlePorts(published []app.Published) (all []app.Port) {
 	return all
 }
 
-// FollowPorts returns the pages of an old instance on the ports of its successor. They differ if 8080:80 becomes 8080:3000.
+// FollowPorts moves the pages of an old instance to the ports on which its replacement should serve them. For example, if the mapping 8080:80 becomes
+// 8080:3000, the page of port 80 is expected on port 3000.
 func (s DesiredState) FollowPorts(pages page.Pages, old *inventory.Instance) page.Pages {
 	pages = slices.Clone(pages)
-	for _, was := range singlePorts(app.PortsOf(old.Config)) {
-		moved := pages.On(was.Target)
-		at := slices.IndexFunc(s.publishedPorts("tcp"), func(now app.Port) bool { return now.Listen == was.Listen })
-		if at < 0 || !moved.Works() || slices.Contains(s.NamedPorts().TCP, was.Target) {
+	for _, oldPort := range expandPortRanges(app.PortsOf(old.Config)) {
+		moved := pages.On(oldPort.Target)
+		at := slices.IndexFunc(s.publishedPorts("tcp"), func(now app.Port) bool { return now.Listen == oldPort.Listen })
+		if at < 0 || !moved.Works() || slices.Contains(s.NamedPorts().TCP, oldPort.Target) {
 			continue
 		}
 
 		moved.Port = s.publishedPorts("tcp")[at].Target
 		moved.NeedsTCP = true
 		moved.NeedsUDP = pages.On(moved.Port).NeedsUDP
-		pages = slices.DeleteFunc(pages, func(p page.Page) bool { return p.Port == was.Target || p.Port == moved.Port })
+		pages = slices.DeleteFunc(pages, func(p page.Page) bool { return p.Port == oldPort.Target || p.Port == moved.Port })
 		pages = append(pages, moved)
 	}
 	return pages
 }
 
-// Backends returns the names of the Apps outside its stack whose failure may show on the page of an App.
+// Backends returns the names of the Apps, outside the App's own stack, whose failure could show up in the App's HTTP responses.
 func (r Request) Backends() []string {
 	if r.App.IsService() {
 		return r.Neighbours.Backends
@@ -70,7 +76,8 @@ func (r Request) Backends() []string {
 	return slices.DeleteFunc(r.App.Named(), func(name string) bool { return r.App.Restore[name] })
 }
 
-// Proxy says which answers of the App may be those of its Backends. An App with data is more than a proxy.
+// Proxy returns how likely the App is to be a reverse proxy, whose error responses may be caused by its Backends. An App outside a stack is assumed
+// to be a proxy if it has backends and no volumes.
 func (r Request) Proxy() page.Proxy {
 	if !r.App.IsService() && len(r.App.Volumes) == 0 && len(r.Backends()) > 0 {
 		return page.Gateway
@@ -78,7 +85,7 @@ func (r Request) Proxy() page.Proxy {
 	return max(r.Page.Proxy, r.Neighbours.Proxy)
 }
 
-// UsesOutsideData reports whether the configuration names a database that is not in the App's restore points.
+// UsesOutsideData reports whether the configuration refers to a database or other data that the App's restore points don't include.
 func (r Request) UsesOutsideData() bool {
 	if r.App.IsService() {
 		return len(r.Neighbours.Stores) > 0 || r.Neighbours.NamesDatabase

@@ -85,11 +85,11 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.startsFirst = want.StartsFirst()
 	p.ReadsVersion = want.FollowTag && p.Versions == nil && !namesOneRelease(want.App.Image)
 	if _, seeds := kind.(renderer.Seeder); seeds && class.Rolls() && p.RestorePoint != "" && seen.First() != nil {
-		p.reform(kind, want, seen)
+		p.planClusterRestore(kind, want, seen)
 		return p
 	}
 
-	leavers, staying := want.leavers(seen, class, exclusive)
+	leavers, staying := want.replicasToMove(seen, class, exclusive)
 	p.staying = staying
 	wanted := map[string]bool{}
 	for _, r := range want.ReplicaList() {
@@ -122,7 +122,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 		t := &p.Tasks[n]
 		t.Steps = p.stepsOf(*t)
 		if p.Joint {
-			t.Steps = t.Steps.joint()
+			t.Steps = t.Steps.forJointRollout()
 		}
 	}
 	if p.StableNames && p.Strategy == BlueGreen && p.Has(Replace) {

@@ -8,52 +8,55 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Request holds the configuration of an App, and Terraform's further knowledge of it.
+// Request is the input for planning one App: its desired configuration, and what Terraform's state and plan know about it. Each service of a stack is
+// planned as an App too. A group is a set of Apps that are updated together, such as the services of a stack.
 type Request struct {
 	DesiredState
 	Prior    Prior
 	Expected Expected
 	Others   Others
-	// Ended is set if the main processes have ended as app.KeyEnds allows. The instances then stay stopped.
+	// Ended is set if the main processes have exited and are allowed to (see app.KeyEnds). The instances then stay stopped.
 	Ended bool
-	// Stopped is for a service with running = false. It needs Ended. No instance is created or started, also if the others of its group are.
+	// Stopped is set for a service with running = false, and requires Ended. No instance is created or started, even if the rest of the group is.
 	Stopped bool
-	// Stack is how the stack of a service is changed. It is empty for an App.
+	// Stack is the update strategy of the service's stack. It is empty for an App outside a stack.
 	Stack StackStrategy
-	// KeepsRunning is set for a service whose instances go on while others of its group stop. A rollback that restores data stops them too.
-	// If it has volumes, it is frozen for the restore point.
+	// KeepsRunning is set for a service whose instances keep running while others in its group stop. If the service has volumes, it is frozen while
+	// the restore point is taken. A rollback that restores data does stop it.
 	KeepsRunning bool
-	// StaysOpen is set if such a service also keeps its published ports.
+	// StaysOpen is set if a service with KeepsRunning also keeps its published ports open.
 	StaysOpen  bool
 	RootDisk   RootDisk
 	Neighbours Neighbours
 	Start      Startup
-	// LastRan has the build that has last run on the data of each replica. It counts for a replica without an instance.
+	// LastRan holds the build that last ran on the data of each replica, keyed by replica key. It is used for replicas that have no instance.
 	LastRan map[string]Build
 }
 
-// Startup is how an App starts among the others of its group. The zero value waits for each upstream until that is healthy.
+// Startup controls how the new instances of an App start. With the zero value, the App waits until all its upstream Apps are healthy.
 type Startup struct {
-	// Loose names the upstream Apps that may be healthy only when this App runs.
+	// Loose lists the upstream Apps not to wait for, because they may become healthy only once this App runs.
 	Loose []string
-	// Retry is set if a failed program is started again, although Incus doesn't restart its instance.
+	// Retry is set if a program that fails should be started again, even though Incus doesn't restart its instance.
 	Retry bool
-	// Tries is how often a program may start on data that comes from an instance elsewhere; 0 if there is none. See TriesAfter.
+	// Tries is the number of start attempts on data that was taken from another instance, or 0 if there is no such instance. See TriesAfter.
 	Tries int
-	// Listens is set if the port of the image is no guess.
+	// Listens is set if the instance must listen on the image's port. Otherwise, that port is only a guess, and the health gate can pass without it.
 	Listens bool
-	// Patience is how long the checks of a new instance may fail before the first one passes; 0 for until the deadline.
+	// Patience is how long the health checks of a new instance may fail before the first success. 0 means until the deadline.
 	Patience time.Duration
-	// Empty has the paths at which a service may start without its data, and Accepts the version of a database that the user has accepted.
-	Empty   []string
+	// Empty lists the paths at which the service is allowed to start without its data.
+	Empty []string
+	// Accepts is the database version that the user has accepted with accept_data.
 	Accepts string
-	// Pages is the yardstick of the first replica in a sandbox: the answers of the instance from which its data comes.
+	// Pages is the baseline for the HTTP responses of the first replica in a sandbox: the responses of the instance whose data it starts on.
 	Pages page.Pages
-	// IsSandboxed is set if the instances reach nothing outside their group.
+	// IsSandboxed is set if the instances can't reach anything outside their group.
 	IsSandboxed bool
 }
 
-// TriesAfter returns how often a program may start on existing data. retried is app.KeyRetried of the instance that has had the data.
+// TriesAfter returns the number of start attempts that a program gets on existing data. Normally it gets one, because a failed migration may look
+// complete at the second start. retried reports whether the previous instance on that data also needed several; see app.KeyRetried.
 func TriesAfter(retried bool) int {
 	if retried {
 		return 3
@@ -61,49 +64,50 @@ func TriesAfter(retried bool) int {
 	return 1
 }
 
-// Prior describes an App as Terraform's state has it.
+// Prior describes an App as recorded in Terraform's state.
 type Prior struct {
 	// New is set if the App is not in the state.
 	New bool
-	// Replaced is set during an apply that has destroyed the predecessor of a new App, also in the plan that Terraform then repeats.
+	// Replaced is set for a new App whose predecessor was destroyed in the same apply. This includes the plan that Terraform repeats during that apply.
 	Replaced bool
 	// Config is the configuration of the previous apply; nil if it is unknown or no longer valid. A failed reload rolls back to it.
 	Config *DesiredState
 	// App is the App as the last refresh found it.
 	App inventory.App
-	// Generations has the generation of each replica, so that numbering continues after an instance is deleted by hand.
+	// Generations holds the generation of each replica, so that numbering continues after an instance is deleted by hand.
 	Generations map[string]int
 	// Version is the previous version; empty if unknown.
 	Version string
 	// Node is the previous value of DesiredState.Node. It is known even if Config is nil.
 	Node string
-	// RestorePoint is the previous value of DesiredState.RestorePoint. If the argument must not act, as after an import, it is the new value.
+	// RestorePoint is the previous value of DesiredState.RestorePoint. If the argument must have no effect, as after an import, it is the new value.
 	RestorePoint string
 }
 
-// Expected holds the promises of Terraform's plan.
+// Expected holds what Terraform's plan showed to the user. The apply must arrive at the same result.
 type Expected struct {
-	// Instances has the instance name of each replica. If the run arrives at a different name, the plan is stale. Nil skips the check.
+	// Instances holds the instance name of each replica. If the apply arrives at a different name, the plan is stale. Nil skips the check.
 	Instances map[string]string
-	// Generations is like Instances. It detects a stale plan even if instance names are stable.
+	// Generations holds the generation of each replica. It detects a stale plan even if instance names are stable.
 	Generations map[string]int
 	// Fingerprint pins the image, in case the alias in App.Image has moved. If it is empty, App.Image is resolved.
 	Fingerprint string
-	// Digest is the build of a followed tag that all instances must run. If it is empty, any build will do.
+	// Digest is the image digest that all instances must run if the App follows a tag. If it is empty, any digest is accepted.
 	Digest string
 }
 
-// Others describes the other Apps, by their names.
+// Others describes other Apps. The maps are keyed by App name.
 type Others struct {
-	// Upstreams has the configuration of each upstream App, if known. It is used to run their health checks.
+	// Upstreams holds the configuration of each upstream App, if known. It is used to run their health checks.
 	Upstreams map[string]DesiredState
-	// Versions has the versions of the Apps in the same Terraform plan. It is nil during an apply.
+	// Versions holds the versions of the Apps in the same Terraform plan. It is nil during an apply.
 	Versions map[string]string
-	// Uses has the Apps that each App in the same Terraform plan will use. It is nil during an apply.
+	// Uses lists the upstream Apps that each App in the same Terraform plan will use. It is nil during an apply.
 	Uses map[string][]string
-	// Placed has the Apps in the same Terraform plan, or nil for an App whose network or nodes are unknown. It is nil during an apply.
+	// Placed holds the desired state of the Apps in the same Terraform plan, or nil for an App whose network or nodes are unknown. The map is nil
+	// during an apply.
 	Placed map[string]*DesiredState
-	// Networks has the name of each homelabops_network in the same Terraform plan.
+	// Networks lists the name of each homelabops_network in the same Terraform plan.
 	Networks []string
 }
 
@@ -113,17 +117,17 @@ func (r Request) Relocates() bool {
 	return !r.Prior.New && r.FixedName && r.Node != "" && r.Node != r.Prior.Node
 }
 
-// OldApp returns the App with its previous settings, if they are known.
+// OldApp returns the App for the replica with this key, with the previous settings if they are known.
 func (r Request) OldApp(key string) renderer.App {
 	a := r.AppOf(key)
 	if r.Prior.Config != nil {
-		was := r.Prior.Config.AppOf(key)
-		a.Params = was.Params
-		a.Environment = was.Environment
-		a.Health = was.Health // secrets are write-only, so their old values are unknown
-		a.Config = was.Config
-		a.IgnoresImageCheck = was.IgnoresImageCheck
-		a.HealthGuessed = was.HealthGuessed
+		previous := r.Prior.Config.AppOf(key)
+		a.Params = previous.Params
+		a.Environment = previous.Environment
+		a.Health = previous.Health // secrets are write-only, so their old values are unknown
+		a.Config = previous.Config
+		a.IgnoresImageCheck = previous.IgnoresImageCheck
+		a.HealthGuessed = previous.HealthGuessed
 	}
 	return a
 }

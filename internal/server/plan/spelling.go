@@ -10,13 +10,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
+// This file handles different spellings of the same image name. The configuration hash on an instance includes the image name as it was written, so
+// without this, rewriting "nginx:1.28" as "docker.io/library/nginx:1.28" would replace the instance.
+
 // SameImage reports whether two names are spellings of the same image, such as "docker:nginx:1.28" and "docker.io/library/nginx:1.28".
 func SameImage(a, b string, remotes map[string]ImageRemote) bool {
-	return a == b || fullName(a, remotes) == fullName(b, remotes)
+	return a == b || canonicalImageName(a, remotes) == canonicalImageName(b, remotes)
 }
 
-// fullName returns the name of a container image with its registry, and with either its tag or its digest. Other names stay as they are.
-func fullName(name string, remotes map[string]ImageRemote) string {
+// canonicalImageName returns the name of a container image with its registry, and with either its digest or its tag. Other names are returned unchanged.
+func canonicalImageName(name string, remotes map[string]ImageRemote) string {
 	ref, repository := repositoryOf(name, remotes)
 	switch {
 	case repository == "":
@@ -27,13 +30,14 @@ func fullName(name string, remotes map[string]ImageRemote) string {
 	return repository + ":" + cmp.Or(ref.Tag, "latest")
 }
 
-// repositoryOf returns the registry and repository of a container image, such as "docker.io/library/nginx"; "" for other images.
+// repositoryOf returns the parsed name of a container image, and its registry and repository, such as "docker.io/library/nginx". The string is empty
+// for other images.
 func repositoryOf(name string, remotes map[string]ImageRemote) (version.Image, string) {
 	ref, remote, err := ResolveImage(name, remotes)
-	if err != nil || remote.Protocol != "oci" || ref.Alias == "" || location(ref.Remote, remote) == "" {
+	if err != nil || remote.Protocol != "oci" || ref.Alias == "" || dockerPrefix(ref.Remote, remote) == "" {
 		return ref, ""
 	}
-	repository := location(ref.Remote, remote) + "/" + ref.Alias
+	repository := dockerPrefix(ref.Remote, remote) + "/" + ref.Alias
 	if strings.HasPrefix(repository, version.DockerHub+"/") {
 		_, path := version.SplitRegistry(repository)
 		repository = version.DockerHub + "/" + path
@@ -41,12 +45,13 @@ func repositoryOf(name string, remotes map[string]ImageRemote) (version.Image, s
 	return ref, repository
 }
 
-// Spellings returns the other names of a container image.
+// Spellings returns the other ways to write the name of a container image.
 func Spellings(name string, remotes map[string]ImageRemote) []string {
 	ref, repository := repositoryOf(name, remotes)
 	if repository == "" {
 		return nil
 	}
+
 	prefixes := []string{"", version.DockerHub + "/", "index.docker.io/", "registry-1.docker.io/"}
 	for _, key := range slices.Sorted(maps.Keys(remotes)) {
 		prefixes = append(prefixes, key+":")
@@ -55,12 +60,14 @@ func Spellings(name string, remotes map[string]ImageRemote) []string {
 	if ref.Digest != "" {
 		suffixes = []string{"@" + ref.Digest, suffixes[1] + "@" + ref.Digest}
 	}
+
+	// Try every combination with ever shorter repository paths, and keep those that resolve to the same image.
 	var all []string
-	full := fullName(name, remotes)
+	full := canonicalImageName(name, remotes)
 	for path := repository; path != ""; _, path, _ = strings.Cut(path, "/") {
 		for _, prefix := range prefixes {
 			for _, suffix := range suffixes {
-				if other := prefix + path + suffix; other != name && fullName(other, remotes) == full {
+				if other := prefix + path + suffix; other != name && canonicalImageName(other, remotes) == full {
 					all = append(all, other)
 				}
 			}
@@ -74,14 +81,16 @@ func (s DesiredState) HasImage(name string) bool {
 	return name == s.App.Image || slices.Contains(s.Spellings, name)
 }
 
-// Recognize replaces the hashes in an App that are of format 0, or for another spelling of the image, with the present hashes of the same
-// configuration, so that the instances need no update. Hashes stay if they match neither the desired nor the previous configuration.
+// Recognize updates outdated configuration hashes on the instances in a, in memory only, so that the instances don't appear to need an update. A hash
+// is outdated if it was computed in storage format 0 or for another spelling of the image. A hash that matches neither the desired nor the previous
+// configuration is left unchanged.
 func Recognize(a inventory.App, rendered map[string]Rendered) {
 	for key, replica := range a.Replicas {
 		want, wanted := rendered[key]
 		if !wanted {
 			continue
 		}
+
 		known := []Rendered{want}
 		if want.Previous != nil {
 			known = append(known, want.Previous.variants[:]...)
@@ -99,8 +108,7 @@ func Recognize(a inventory.App, rendered map[string]Rendered) {
 	}
 }
 
-// recognizeSpelling gives an instance r's hash if the instance has r's configuration with another spelling of the image. The hash contains
-// the name as it was written.
+// recognizeSpelling gives an instance the hash of r if its configuration differs from r only in the spelling of the image.
 func (r Rendered) recognizeSpelling(i *inventory.Instance) {
 	if slices.ContainsFunc(r.spellings, func(name string) bool { return r.Spec.ColdHash(name, "") == i.Tags.Spec }) {
 		i.Tags.Spec = r.Cold

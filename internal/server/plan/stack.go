@@ -2,7 +2,9 @@ package plan
 
 import "github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 
-// StackStrategy says how a stack is changed. The attribute rollout_plan.strategy shows it.
+// This file defines the parts of a Request that apply only to the services of a stack.
+
+// StackStrategy is the way in which an apply changes a stack. Users see it in the attribute rollout_plan.strategy.
 type StackStrategy string
 
 // The strategies of a stack.
@@ -14,30 +16,31 @@ const (
 	StackRecreate StackStrategy = "recreate" // all services stop for one restore point
 )
 
-// StartsFirst reports whether the new instances of a service start beside the old ones. The other services of its stack have StackInPlace.
+// StartsFirst reports whether the service's new instances start while the old ones still run. In such an update, the requests of the stack's other
+// services have StackInPlace.
 func (r Request) StartsFirst() bool { return r.Stack == StackRolling }
 
-// LeavesData reports whether no new instance of the group can touch data.
+// LeavesData reports whether the update leaves the stack's data untouched, because none of the new instances can write to it.
 func (r Request) LeavesData() bool { return r.Stack == StackReplace }
 
-// RootDisk reports whether a rollback resets the root disks of a service that keeps its instances.
+// RootDisk specifies whether a rollback resets the root disks of a service whose instances are not replaced.
 type RootDisk int
 
 // The values of RootDisk.
 const (
-	LeaveDisk        RootDisk = iota
-	ResetDiskIfQuick          // unless its pool would copy the disk in the downtime
-	ResetDisk
+	LeaveDisk        RootDisk = iota // never reset them
+	ResetDiskIfQuick                 // reset them, unless the storage pool would have to copy a disk during the downtime
+	ResetDisk                        // always reset them
 )
 
-// Neighbours describes the ties between a service and other stacks.
+// Neighbours describes how a service is connected to workloads outside its stack.
 type Neighbours struct {
-	Stacks     []string   // those on a network with it
-	Clients    []string   // can write to the stack's data through the service
-	OfDatabase bool       // some of them are other stacks, and the service is a database
-	Stores     []string   // the data of other stacks to which the service can write
-	Backends   []string   // the names of the Apps outside the stack to which it may pass requests on
-	Proxy      page.Proxy // what it is for them
-	// NamesDatabase is set if a variable has the address of a database outside the stack.
+	Stacks     []string   // the other stacks that share a network with the service
+	Clients    []string   // outside clients that can write to the stack's data through the service
+	OfDatabase bool       // the service is a database, and some of its Clients are other stacks
+	Stores     []string   // the data of other stacks that the service can write to
+	Backends   []string   // the Apps outside the stack to which the service may forward requests
+	Proxy      page.Proxy // how certain it is that the service is a proxy for Backends
+	// NamesDatabase is set if an environment variable contains the address of a database outside the stack.
 	NamesDatabase bool
 }

@@ -5,21 +5,24 @@ import (
 	"strings"
 )
 
-// Staleness says how a plan differs from the one that Terraform has shown.
+// Staleness describes how the plan that is computed during an apply differs from the plan that Terraform showed to the user.
 type Staleness struct {
 	Instance string
 	Cause    error
 	Advice   string
 }
 
-// Stale returns the first difference between the instances in p and those that Terraform's plan showed; nil if there is none.
+// Stale returns the first difference between the instances in p and those that Terraform's plan showed, or nil if there is none. A difference means
+// that the App changed on the server between plan and apply.
 func (p Plan) Stale(want Request) *Staleness {
 	if want.Expected.Instances == nil {
 		return nil
 	}
+
 	stale := func(instance, format string, args ...any) *Staleness {
 		return &Staleness{instance, fmt.Errorf(format, args...), "The App changed after this plan was created. Run `terraform plan` again."}
 	}
+
 	for _, t := range p.Tasks {
 		key := t.Replica.Key
 		planned := want.Expected.Instances[key]
@@ -29,7 +32,7 @@ func (p Plan) Stale(want Request) *Staleness {
 		case known && planned == t.Instance && t.Creates() && generation != t.Generation:
 			return stale(t.Instance, "the plan keeps instance %s, but the instance would be replaced if the apply continued (%s)",
 				t.Instance, strings.Join(t.Reasons, "; "))
-		case planned == "" || t.Action == Remove || planned == t.Instance:
+		case planned == "" || t.Action == Remove || planned == t.Instance: // nothing was promised, or the promise holds
 		case t.Action == Skip:
 			s := stale(t.Instance, "for replica %q, the plan shows instance %q, but %s", key, planned, t.Reasons[0])
 			s.Advice = "Run `terraform plan` again to skip this replica, or bring its node back and apply again."

@@ -79,7 +79,7 @@ func (s DesiredState) stableNames(class app.Class) bool {
 // the active instance, or else the candidate, or else nil.
 func (s DesiredState) instanceName(class app.Class, key string, generation int, now *inventory.Instance) string {
 	single := s.Replicas.Single()
-	stable, other := s.usualOrStandIn(key, app.StableName(s.App.Name, single, key)), s.usualOrStandIn(key, app.StableName(s.App.Name, !single, key))
+	stable, other := s.usualOrSubstitute(key, app.StableName(s.App.Name, single, key)), s.usualOrSubstitute(key, app.StableName(s.App.Name, !single, key))
 	if !s.stableNames(class) {
 		if usual := app.InstanceName(s.App.Name, single, key, generation); !slices.Contains(s.Spots[key].Reserved, usual) {
 			return usual

@@ -7,25 +7,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Steps is how a strategy changes one replica.
+// This file lists the steps that each update strategy takes for one replica, and chooses the list for a task. step.go defines the individual steps,
+// and package rollout executes them.
+
+// Steps is the sequence of steps with which a strategy changes one replica.
 type Steps struct {
-	Forward []Step // can be undone
-	Commit  []Step // can't be undone
-	Back    []Step // undoes Forward, however far it has come
+	Forward []Step // run first, and can be rolled back
+	Commit  []Step // run after Forward has succeeded, and can't be rolled back
+	Back    []Step // roll back Forward, no matter how far it got
 }
 
 // All returns the steps of a successful rollout.
 func (s Steps) All() []Step { return slices.Concat(s.Forward, s.Commit) }
 
-// Has reports whether a successful rollout takes a step.
+// Has reports whether a successful rollout includes the step.
 func (s Steps) Has(step Step) bool { return slices.Contains(s.All(), step) }
 
 // The steps of each strategy.
 var (
+	// inPlace updates or starts an existing instance.
 	inPlace = Steps{
 		Forward: []Step{ResizeVolumes, RestoreName, Reload, VerifyReload, Configure, StartStopped},
 		Back:    []Step{ReloadPrevious, ConfigurePrevious},
 	}
+	// creation creates the first instance of a replica.
 	creation = Steps{
 		Forward: []Step{PrepareVolumes, CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote},
 		Back:    []Step{WithdrawNew, DrainNew, HaltNew, KeepData, RestoreFound, DeleteNew},
@@ -37,6 +42,7 @@ var (
 	}
 	// formation is creation for the first members of a cluster.
 	formation = Steps{Forward: creation.Forward, Back: slices.Concat(creation.Back, []Step{DeleteVolumes})}
+	// blueGreen starts the new instance while the old one serves, and switches traffic once the new one is healthy.
 	blueGreen = Steps{
 		Forward: []Step{PrepareVolumes, CreateInstance, StartInstance, GetHealthy, Promote, SwitchTraffic, Settle, DrainOld, StopOld},
 		Commit:  []Step{DeleteOld},
@@ -52,7 +58,7 @@ var (
 		Commit: []Step{DeleteOld},
 		Back:   recreate.Back,
 	}
-	// recreate creates the new instance before the old one stops, which shortens the downtime.
+	// recreate stops the old instance before the new one starts. It creates the new instance beforehand, which shortens the downtime.
 	recreate = Steps{
 		Forward: []Step{
 			PrepareMove, PrepareVolumes, CreateInstance, RouteAway, StopOld, SnapshotOld, SuspendOld, RenameNew, StartInstance, JoinCluster,
@@ -77,14 +83,16 @@ var (
 		Commit:  []Step{DrainOld, RemoveOldMember, DeleteOld, DeleteOldVolumes},
 		Back:    []Step{Demote, HandBack, RouteBack, DrainNew, RemoveMember, HaltNew, RestoreFound, DeleteNew, DeleteVolumes},
 	}
-	// switchover is rolling with a leader. Dependent Apps get the addresses of both instances first, because either can be the leader.
+	// switchover is rolling for a cluster with a leader. Dependent Apps get the addresses of both instances first, because either can be the leader.
 	switchover = Steps{
 		Forward: slices.Insert(slices.Clone(rolling.Forward), slices.Index(rolling.Forward, Promote), AnnounceNew),
 		Commit:  rolling.Commit,
 		Back:    slices.Insert(slices.Clone(rolling.Back), slices.Index(rolling.Back, HandBack), AnnounceOld),
 	}
+	// addition adds a member to an existing cluster.
 	addition = Steps{Forward: rolling.Forward, Back: rolling.Back}
-	// startFirst is blueGreen for a service. A proxy keeps its connections to the old instance, so the new one has traffic only after the drain.
+	// startFirst is blueGreen for a service of a stack. A proxy keeps its connections to the old instance, so the new instance gets traffic only
+	// after DrainOld. That is why Settle, which checks that it stays healthy, comes later than in blueGreen.
 	startFirst = Steps{
 		Forward: []Step{PrepareVolumes, CreateInstance, StartInstance, GetHealthy, Promote, SwitchTraffic, DrainOld, Settle, StopOld},
 		Commit:  blueGreen.Commit,
@@ -92,14 +100,14 @@ var (
 	}
 )
 
-// Order says how the replicas of an App take their steps.
+// Order specifies how the steps of an App's replicas are interleaved.
 type Order int
 
 // The orders.
 const (
-	Together   Order = iota // all replicas go forward before any commits
+	Together   Order = iota // all replicas finish Forward before any of them commits
 	OneAtATime              // each replica commits before the next one stops
-	Members                 // like OneAtATime, in the order that the App's cluster needs
+	Members                 // like OneAtATime, but in the order that the App's cluster requires
 )
 
 func orderOf(class app.Class) Order {
@@ -112,6 +120,7 @@ func orderOf(class app.Class) Order {
 	return OneAtATime
 }
 
+// stepsOf returns the steps for a task. They are empty if the task neither creates, replaces, updates nor starts an instance.
 func (p Plan) stepsOf(t Task) Steps {
 	switch {
 	case t.Action == Update, t.Action == Start:
@@ -123,7 +132,10 @@ func (p Plan) stepsOf(t Task) Steps {
 	case p.Strategy == MajorUpgrade:
 		return p.upgradeSteps()
 	}
-	if _, addresses := app.WithoutAddresses(p.Rendered[t.Replica.Key].Spec.Devices); p.Order == OneAtATime && (addresses || len(t.Data) > 0) {
+
+	_, hasFixedAddresses := app.WithoutAddresses(p.Rendered[t.Replica.Key].Spec.Devices)
+	movesData := len(t.Data) > 0
+	if p.Order == OneAtATime && (hasFixedAddresses || movesData) {
 		return RecreateLate
 	}
 	return p.replacementSteps()
@@ -157,20 +169,20 @@ func (p Plan) replacementSteps() Steps {
 	return blueGreen
 }
 
-// Disposition says in which state Back leaves the old instance of a replica.
+// Disposition specifies what happens to a replica's old instance after a rollback.
 type Disposition int
 
-// The fates. Each needs fewer steps of Back than the one before.
+// The dispositions. Each one needs fewer rollback steps than the one before it.
 const (
-	Serves    Disposition = iota // Back returns it to service
-	Waits                        // a later step of the same apply starts or replaces it
-	Removed                      // the same apply removes its replica
-	Destroyed                    // its App is being destroyed, so only the data matters
+	Serves    Disposition = iota // the rollback returns the instance to service
+	Waits                        // a later step of the same apply starts or replaces the instance
+	Removed                      // the same apply removes the replica
+	Destroyed                    // the App is being destroyed, so only the data matters
 )
 
-// UndoSteps returns the steps that undo what an interrupted apply has left of a replica. old is the replica's active instance; nil for none.
-// That apply may have had another strategy than p, so the state of old comes first. A destroy uses the zero Plan.
-func (p Plan) UndoSteps(old *inventory.Instance, fate Disposition) []Step {
+// UndoSteps returns the steps that roll back a replica after an interrupted apply. old is the replica's active instance, or nil. The interrupted
+// apply may have used a different strategy than p, so the state of old takes precedence over p. A destroy uses the zero Plan.
+func (p Plan) UndoSteps(old *inventory.Instance, disposition Disposition) []Step {
 	steps := p.replacementSteps()
 	switch {
 	case old == nil:
@@ -179,5 +191,5 @@ func (p Plan) UndoSteps(old *inventory.Instance, fate Disposition) []Step {
 	case old.Suspended:
 		steps = recreate
 	}
-	return slices.DeleteFunc(slices.Clone(steps.Back), func(s Step) bool { return fate > s.upTo })
+	return slices.DeleteFunc(slices.Clone(steps.Back), func(s Step) bool { return disposition > s.upTo })
 }

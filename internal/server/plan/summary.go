@@ -9,16 +9,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 )
 
-// maxNamed is how many edits or reasons a line names.
-const maxNamed = 6
+// This file builds the one-line summary of an update that users see in Terraform's plan.
 
-// WithDowntime stands in a summary in place of a duration, which only the server can tell.
+// maxListed is the maximum number of items in a list within a summary.
+const maxListed = 6
+
+// WithDowntime is the placeholder in a summary for the duration of the downtime, which can't be estimated without the server.
 const WithDowntime = "with downtime"
 
-// Summary says in one line what an update is, such as "1.28.0 → 1.28.1 (patch), blue-green, no downtime; changed: image".
-// edits names the arguments that have changed.
+// Summary describes the update in one line, such as "1.28.0 → 1.28.1 (patch), blue-green, no downtime; changed: image". edits lists the names of the
+// arguments that the user has changed.
 func (p Plan) Summary(edits []string) string {
-	change, _ := version.Classify(p.Versions, p.From, p.To) // p.Change ignores an update in place
+	change, _ := version.Classify(p.Versions, p.From, p.To) // p.Change is not computed for an update in place
 	versions := VersionText(p.From, p.To, change)
 
 	downtime := "no downtime"
@@ -32,11 +34,11 @@ func (p Plan) Summary(edits []string) string {
 	case p.floats && p.Has(Replace):
 		downtime = "open connections break when the address moves"
 	}
-	return fmt.Sprintf("%s, %s, %s", versions, p.method(), downtime) + CauseText(edits, p.ReasonsBeside(edits))
+	return fmt.Sprintf("%s, %s, %s", versions, p.describeMethod(), downtime) + CauseText(edits, p.ReasonsBeside(edits))
 }
 
-// method names the strategy, and the replicas that come and go. A strategy says nothing about a plan that has only those.
-func (p Plan) method() string {
+// describeMethod names the strategy and the replicas that are added or removed. It omits the strategy if the plan only adds or removes replicas.
+func (p Plan) describeMethod() string {
 	if p.Reforms() {
 		return "new cluster"
 	}
@@ -62,12 +64,13 @@ func (p Plan) method() string {
 	return strings.Join(parts, ", ")
 }
 
-// FollowsEdit reports whether an existing instance changes because its configuration has.
+// FollowsEdit reports whether the plan changes an existing instance because the user changed its configuration.
 func (p Plan) FollowsEdit() bool {
 	return slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.edits > 0 })
 }
 
-// ReasonsBeside returns the reasons for the plan that the names of some edits don't tell.
+// ReasonsBeside returns the distinct reasons for the plan's tasks. If edits, the list of changed arguments, is not empty, it leaves out the reasons
+// that only say that the configuration changed.
 func (p Plan) ReasonsBeside(edits []string) (all []string) {
 	for _, t := range p.Tasks {
 		if len(edits) > 0 {
@@ -82,7 +85,7 @@ func (p Plan) ReasonsBeside(edits []string) (all []string) {
 	return all
 }
 
-// VersionText describes a change of version, such as "1.28.0 → 1.28.1 (patch)". An unknown version is empty.
+// VersionText describes a change of version, such as "1.28.0 → 1.28.1 (patch)". from and to are empty if unknown.
 func VersionText(from, to string, change version.Change) string {
 	switch {
 	case from != to && change == version.Unknown:
@@ -95,7 +98,7 @@ func VersionText(from, to string, change version.Change) string {
 	return to + " (same version)"
 }
 
-// CauseText returns the end of a summary, with its separator.
+// CauseText returns the last part of a summary, which lists the changed arguments and other reasons. It includes the leading separator.
 func CauseText(edits, reasons []string) (text string) {
 	if len(edits) > 0 {
 		text += "; changed: " + ShortList(edits)
@@ -106,10 +109,10 @@ func CauseText(edits, reasons []string) (text string) {
 	return text
 }
 
-// ShortList joins the first names, and counts the others.
+// ShortList joins names with commas. It shortens a long list to the first few names, followed by "and N more".
 func ShortList(names []string) string {
-	if len(names) <= maxNamed {
+	if len(names) <= maxListed {
 		return strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
 }

@@ -95,7 +95,7 @@ func nodeOffline(seen inventory.App, node string) string {
 	return ""
 }
 
-// taskOf decides what a run does with one replica. leaves says why it has to leave its node; see Request.leavers.
+// taskOf decides what a run does with one replica. leaves says why it has to leave its node; see Request.replicasToMove.
 func taskOf(seen inventory.App, s Request, want Rendered, class app.Class, leaves string) Task {
 	key, node := want.Replica.Key, want.Replica.Node
 	r := seen.Replicas[key]
@@ -110,7 +110,7 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class, leave
 		return skip(t, why)
 	}
 	t.Leaves = leaves != ""
-	relocates := t.Leaves || s.leavesNode(r.Active, want.Replica)
+	relocates := t.Leaves || s.mustChangeNode(r.Active, want.Replica)
 	fault := s.faultOf(r.Active, class)
 	switch {
 	case t.Leaves && r.Offline != "": // if the node is offline, a later apply deletes what it has there
@@ -233,7 +233,7 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 	promised := len(s.Prior.Generations) == 0 && s.Expected.Instances[t.Replica.Key] == name
 	// A service that ran during the plan keeps its name, also if the rollback of an interrupted apply has stopped it since.
 	kept := s.App.IsService() && s.Expected.Instances[t.Replica.Key] == now.Name
-	if s.stableNames(class) && !s.hasLastingName(now, name) && !kept && (s.FixedName || !now.Running() || promised) {
+	if s.stableNames(class) && !s.hasStableName(now, name) && !kept && (s.FixedName || !now.Running() || promised) {
 		t.Instance = name
 		because(Start, "the instance is still named "+now.Name)
 	}

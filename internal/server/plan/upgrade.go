@@ -111,5 +111,5 @@ func (p Plan) upgradeTexts() []string {
 		t.role = "primary"
 		standbys = []string{"create new standbys from the new primary"}
 	}
-	return slices.Concat(p.texts(t), standbys, []string{"delete all old instances, but keep the old data for " + retry.Text(p.policy.KeepOldFor)})
+	return slices.Concat(p.describeTask(t), standbys, []string{"delete all old instances, but keep the old data for " + retry.Text(p.policy.KeepOldFor)})
 }

@@ -14,16 +14,17 @@ var udpAdvice = map[bool]string{
 	false: "Restart such clients after the update.",
 }
 
-// Warnings returns warnings about replicas that are skipped because their node is offline, about candidates that keep the secrets of an
-// earlier apply, and about UDP clients that the update cuts off.
+// Warnings returns the warnings that accompany a plan. They cover replicas that stay on a drained node or are skipped because their node is offline,
+// UDP clients that the update cuts off, files that stay in a volume, candidates with old secrets, and cluster members that are rebuilt.
 func (p Plan) Warnings() app.Warnings {
 	all := slices.Clone(p.staying)
-	if p.udp && slices.ContainsFunc(p.Tasks, Task.strandsFlows) && !p.StableNames {
+	if p.udp && slices.ContainsFunc(p.Tasks, Task.leavesStaleNAT) && !p.StableNames {
 		all = append(all, app.Warning{Title: "UDP clients are cut off", Text: "the new instances get new addresses. A UDP client that keeps its socket " +
 			"gets no more answers, until it opens a new socket or is silent for two minutes. " + udpAdvice[p.Class.Atomic()]})
 	}
+
 	for _, t := range p.Tasks {
-		all.Add(p.Rendered[t.Replica.Key].leftFiles()...) // most replicas have the same files
+		all.Add(p.Rendered[t.Replica.Key].leftoverFileWarnings()...) // most replicas have the same files
 		if t.Kept {
 			all = append(all, app.Warningf("Secrets kept", "instance %s was created by an earlier apply that did not finish, "+
 				"and still has the secrets from that apply. If the secrets have changed since, increase secrets_wo_version.", t.Candidate.Name))
@@ -43,7 +44,7 @@ func (p Plan) Warnings() app.Warnings {
 	return all
 }
 
-// ManualChanges returns warnings that the plan will undo changes made outside Terraform.
+// ManualChanges returns a warning for each instance on which the plan undoes changes that were made outside Terraform or by an interrupted apply.
 func (p Plan) ManualChanges() app.Warnings {
 	const title = "Manual changes"
 	var all app.Warnings
@@ -66,12 +67,13 @@ func (p Plan) ManualChanges() app.Warnings {
 	return all
 }
 
-// strandsFlows reports whether the server's NAT may go on sending packets to an instance that is replaced. The successor of a watched one
-// has a launcher.NATCleaner.
-func (t Task) strandsFlows() bool {
+// leavesStaleNAT reports whether the server's NAT may keep sending the packets of existing UDP flows to the replaced instance. This doesn't happen
+// for an instance with Watched set, because its replacement runs a launcher.NATCleaner.
+func (t Task) leavesStaleNAT() bool {
 	return t.Action == Replace && t.Current != nil && !t.Current.Watched
 }
 
+// rebuildWarning explains what happens to the data of a broken cluster member that the task replaces.
 func (t Task) rebuildWarning() app.Warning {
 	data := "Its own data is deleted, because the other members have all of it."
 	if t.Fault.KeepsVolumes {

@@ -8,14 +8,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// A cluster can't return to earlier data in place, because the members with newer data would overwrite it. So a new cluster forms on the earlier
-// data while the old one still serves. The clients then move over, and the volumes of the old cluster become a restore point.
+// This file plans how a clustered App, such as etcd, goes back to a restore point. Its data can't be restored in place, because members with newer
+// data would overwrite it. Instead, a new cluster is formed from the restore point while the old cluster still serves. Traffic then switches to the
+// new cluster, and the volumes of the old cluster are kept as a restore point.
 
-// Reforms reports whether the plan replaces a cluster as a whole.
+// Reforms reports whether the plan replaces a whole cluster with a new one that is formed from a restore point.
 func (p Plan) Reforms() bool { return len(p.Former) > 0 }
 
-// reform makes p the plan for the return of a cluster.
-func (p *Plan) reform(kind renderer.Renderer, want Request, seen inventory.App) {
+// planClusterRestore fills in p with the tasks that form the new cluster, or marks p as Refused if that is not possible now.
+func (p *Plan) planClusterRestore(kind renderer.Renderer, want Request, seen inventory.App) {
 	p.Forming = true
 	p.Strategy = BlueGreen
 	p.Downtime = "the time to stop the old cluster and to switch traffic"
@@ -27,7 +28,7 @@ func (p *Plan) reform(kind renderer.Renderer, want Request, seen inventory.App) 
 		}
 	}
 
-	generation := seen.NewestGeneration() + 1 // the same for all, so that it tells the two clusters apart
+	generation := seen.NewestGeneration() + 1 // all new members get the same generation, which tells the two clusters apart
 	for _, known := range want.Prior.Generations {
 		generation = max(generation, known+1)
 	}
@@ -38,13 +39,13 @@ func (p *Plan) reform(kind renderer.Renderer, want Request, seen inventory.App) 
 		})
 	}
 
-	if why := reformRefusal(kind, want, seen); why != "" {
+	if why := whyCannotRestoreCluster(kind, want, seen); why != "" {
 		p.Strategy, p.Reason = Refused, why
 	}
 }
 
-// reformRefusal returns why a cluster can't return to a restore point now; empty if it can.
-func reformRefusal(kind renderer.Renderer, want Request, seen inventory.App) string {
+// whyCannotRestoreCluster returns the reason why a cluster can't go back to a restore point now, or "" if it can.
+func whyCannotRestoreCluster(kind renderer.Renderer, want Request, seen inventory.App) string {
 	const allStop = "a return stops all members of the cluster, but %s. Bring the node back, or remove it from the Incus cluster"
 	for _, key := range seen.Keys() {
 		if why := seen.Replicas[key].Offline; why != "" {
@@ -68,8 +69,8 @@ func reformRefusal(kind renderer.Renderer, want Request, seen inventory.App) str
 	return ""
 }
 
-// reformTexts describes the return of a cluster.
-func (p Plan) reformTexts() []string {
+// describeClusterRestore describes the steps of the plan for the user.
+func (p Plan) describeClusterRestore() []string {
 	var old, next []string
 	for _, i := range p.Former {
 		old = append(old, i.Name)
