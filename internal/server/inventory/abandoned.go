@@ -13,16 +13,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Abandoned is the copy of a stack on a node that was offline when an apply started the stack elsewhere. No reader of instances or volumes
-// sees it, also after the node has returned: so no agent backs it up, and no apply takes it for the stack.
-// Its JSON names are part of app.Format.
+// This file handles stacks that were moved off an offline node. The instances and volumes that stay behind on that node are an abandoned copy of the
+// stack. They can't be changed while the node is offline, but a profile can. Each instance of a stack therefore has a profile for its node, the
+// fence, which is used to record the copy and to keep it from running when the node returns.
+
+// Abandoned records the copy of a stack on a node that was offline when an apply started the stack elsewhere. Its instances and volumes are left out
+// of all listings, even after the node has returned, so that no agent backs them up and no apply mistakes them for the stack. Its JSON names are part
+// of app.Format.
 type Abandoned struct {
 	Project   string   `json:"project"`
 	Stack     string   `json:"stack"`
 	Node      string   `json:"node"`
 	Instances []string `json:"instances"`
 	Volumes   []string `json:"volumes"`
-	// Idles is set if the launchers of all instances heed the fence. Incus may then start them, which `incus cluster restore` insists on.
+	// Idles is set if the launcher in every instance obeys the fence by idling instead of running the program. The fence can then let Incus start the
+	// instances, which `incus cluster restore` requires.
 	Idles bool      `json:"idles,omitempty"`
 	Since time.Time `json:"since,omitzero"`
 }
@@ -49,7 +54,7 @@ func ReadAbandoned(ctx context.Context, server Profiles) (all []Abandoned, err e
 	return all, nil
 }
 
-// Fence returns the profile that has this record, and keeps the instances from starting.
+// Fence returns the closed fence: the profile that stores this record and keeps the copy from running.
 func (a Abandoned) Fence() incus.Profile {
 	fence := OpenFence(a.Project, a.Stack, a.Node)
 	text, _ := json.Marshal(a) // can't fail for strings
@@ -57,7 +62,7 @@ func (a Abandoned) Fence() incus.Profile {
 	return fence
 }
 
-// FenceKey returns the key of the fence that keeps the programs from running if their instances are started.
+// FenceKey returns the config key with which the fence keeps the programs from running if someone starts their instances.
 func (a Abandoned) FenceKey() string {
 	if a.Idles {
 		return "environment." + launcher.FenceVariable
@@ -65,13 +70,13 @@ func (a Abandoned) FenceKey() string {
 	return NoStartKey
 }
 
-// StillServes reports whether an instance of the copy runs its program, because its node was only cut off.
+// StillServes reports whether an instance of the copy is still running its program, which happens if its node was only disconnected.
 func (a Abandoned) StillServes(raw incus.Instance) bool {
 	idles := a.Idles && raw.LastUsedAt.After(a.Since)
 	return raw.Running() && slices.Contains(a.Instances, raw.Name) && !idles
 }
 
-// OpenFence returns the profile as it is while the stack may run on the node.
+// OpenFence returns the fence in its normal state, in which the stack may run on the node.
 func OpenFence(project, stack, node string) incus.Profile {
 	return incus.Profile{
 		Name: app.FenceName(project, stack, node), Description: fmt.Sprintf("homelabops: can keep stack %s from starting on node %s", stack, node),
@@ -84,16 +89,19 @@ func (a Abandoned) HasVolume(name, node string) bool {
 	return a.Node == node && slices.Contains(a.Volumes, name)
 }
 
-// withoutAbandoned sorts the instances. It sends a request only if a node is offline.
-func withoutAbandoned(ctx context.Context, server Profiles, instances []incus.Instance) (p Project, err error) {
+// splitAbandoned separates the abandoned instances from the others. The config of an instance shows whether its fence is closed, so the profiles are
+// read only if a node is offline.
+func splitAbandoned(ctx context.Context, server Profiles, instances []incus.Instance) (p Project, err error) {
 	var copies []Abandoned
 	if slices.ContainsFunc(instances, func(raw incus.Instance) bool { return raw.Unreachable() && raw.Location != "none" }) {
 		copies, err = ReadAbandoned(ctx, server)
 	}
+
 	isAbandoned := func(raw incus.Instance) bool {
 		listed := slices.ContainsFunc(copies, func(a Abandoned) bool { return a.Node == raw.Location && slices.Contains(a.Instances, raw.Name) })
 		return listed || raw.ExpandedConfig[app.KeyAbandoned] != ""
 	}
+
 	p.Instances = instances
 	p.Abandoned = p.Where(isAbandoned)
 	if len(p.Abandoned) > 0 {

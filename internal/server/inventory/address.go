@@ -10,15 +10,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// SilentBridge returns the bridge whose DHCP server has given no address to a running container image. It is empty if the instance has an
-// address, or may have none: then the bridge has no DHCP, or the client may not read it. A system image has a DHCP client of its own.
+// This file deals with the IPv4 addresses of instances: it detects a failed DHCP request, and reads and sets fixed addresses.
+
+// SilentBridge returns the name of the bridge whose DHCP server has failed to give a running instance an address. It returns "" if the instance has
+// an address, if none of its bridges offers DHCP, or if the client may not read the bridge. Only instances from container images are checked, because
+// a system image runs its own DHCP client.
 func (r Reader) SilentBridge(ctx context.Context, i *Instance) string {
 	if !i.Running() || i.IPv4 != "" || len(i.NICs) == 0 || !i.IsContainerImage() {
 		return ""
 	}
+
 	for _, name := range sortedKeys(i.Devices) {
 		nic := i.Devices[name]
-		if !asksForAddress(nic) {
+		if !expectsAddress(nic) {
 			continue
 		}
 		network, err := r.Incus.GetNetwork(ctx, nic["network"])
@@ -32,16 +36,17 @@ func (r Reader) SilentBridge(ctx context.Context, i *Instance) string {
 	return ""
 }
 
-func asksForAddress(nic map[string]string) bool {
+// expectsAddress reports whether a device is a connected NIC on a managed network that has IPv4 enabled.
+func expectsAddress(nic map[string]string) bool {
 	unplugged := slices.ContainsFunc([]string{nic["attached"], nic["connected"]}, isOff)
 	return nic["type"] == "nic" && nic["network"] != "" && nic["ipv4.address"] != "none" && !unplugged
 }
 
-// isOff reports whether a key that is true by default is false.
+// isOff reports whether a boolean setting that defaults to true is turned off.
 func isOff(value string) bool { return value != "" && !app.IsTrue(value) }
 
-// readLeases sets Instance.Unaddressed.
-func (r Reader) readLeases(ctx context.Context, a App) {
+// detectDHCPFailures sets Instance.Unaddressed on the App's active instances.
+func (r Reader) detectDHCPFailures(ctx context.Context, a App) {
 	for _, replica := range a.Replicas {
 		if i := replica.Active; i != nil {
 			i.Unaddressed = r.SilentBridge(ctx, i) != ""
@@ -49,25 +54,28 @@ func (r Reader) readLeases(ctx context.Context, a App) {
 	}
 }
 
-// FixedAddress returns the address that the device eth0 asks for; an invalid one if DHCP chooses.
+// FixedAddress returns the static IPv4 address of the device eth0, or the zero value if DHCP chooses the address.
 func FixedAddress(devices map[string]map[string]string) netip.Addr {
 	address, _ := netip.ParseAddr(devices["eth0"]["ipv4.address"])
 	return address
 }
 
-// WithAddress returns devices whose eth0 has a fixed address that is no part of the configuration, and so no drift.
+// WithAddress returns a copy of devices in which eth0 has a fixed address. The address is marked as added by the provider, so that it doesn't count
+// as drift from the configuration.
 func WithAddress(devices map[string]map[string]string, address netip.Addr) map[string]map[string]string {
 	devices = maps.Clone(devices)
 	devices["eth0"] = app.Adapted(app.AsWritten(devices["eth0"]), map[string]string{"ipv4.address": address.String()})
 	return devices
 }
 
-// MissedAddress returns the address of WithAddress if the instance has got another one in its place.
+// MissedAddress returns the address that WithAddress assigned to the instance if the instance has received a different one instead. Otherwise, it
+// returns the zero value.
 func (i *Instance) MissedAddress() netip.Addr {
 	given, have := FixedAddress(i.Devices), i.NICs["eth0"].Addresses
 	hasAny := slices.ContainsFunc(have, func(a incus.InstanceStateAddress) bool { return a.Family == "inet" })
 	hasGiven := slices.ContainsFunc(have, func(a incus.InstanceStateAddress) bool { return a.Address == given.String() })
-	if !hasAny || hasGiven || app.AsWritten(i.Devices["eth0"])["ipv4.address"] != "" {
+	isUserDefined := app.AsWritten(i.Devices["eth0"])["ipv4.address"] != ""
+	if !hasAny || hasGiven || isUserDefined {
 		return netip.Addr{}
 	}
 	return given

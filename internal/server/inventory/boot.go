@@ -10,7 +10,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Incus's keys for the start and the shutdown of the server.
+// This file computes the boot.* config keys with which Incus starts, restarts and stops instances on its own. When the provider overrides such a key
+// temporarily, it saves the previous value in a tag (a config key of its own), so that it can restore the value later.
+
+// The Incus config keys that control how instances start and stop when the server boots or shuts down.
 const (
 	StartPriorityKey   = "boot.autostart.priority"    // instances with a higher number start earlier
 	StartDelayKey      = "boot.autostart.delay"       // seconds to wait after this instance has started, before the next one starts
@@ -18,20 +21,21 @@ const (
 	ShutdownTimeoutKey = "boot.host_shutdown_timeout" // seconds for a clean stop
 )
 
-// unset is the value of app.KeyPaused and app.KeyHalted if the instance itself had no value for their key.
+// unset is saved in app.KeyPaused or app.KeyHalted if the overridden key had no value on the instance itself.
 const unset = "unset"
 
-// PauseRestarts returns the keys that turn off the automatic restarts of an instance with this configuration, and record its setting.
+// PauseRestarts returns the config changes that turn off an instance's automatic restarts and save the previous setting.
 func PauseRestarts(config map[string]string) map[string]string {
 	return map[string]string{renderer.RestartKey: "false", app.KeyPaused: cmp.Or(config[renderer.RestartKey], unset)}
 }
 
-// Halt returns the keys that keep an instance from starting when the server boots, and record its setting. config is the result of Given.
+// Halt returns the config changes that keep an instance from starting when the server boots, and save the previous setting. config must come from
+// Given, which returns the configuration without the provider's temporary overrides.
 func Halt(config map[string]string) map[string]string {
 	return map[string]string{BootKey: NoBoot, app.KeyHalted: cmp.Or(config[BootKey], unset)}
 }
 
-// ResumeRestarts returns the keys that undo PauseRestarts and Halt, or nil if there is nothing to undo. An empty value removes its key.
+// ResumeRestarts returns the config changes that undo PauseRestarts and Halt, or nil if there is nothing to undo. An empty value removes its key.
 func ResumeRestarts(config map[string]string) (keys map[string]string) {
 	for tag, key := range map[string]string{app.KeyPaused: renderer.RestartKey, app.KeyHalted: BootKey} {
 		if config[tag] == "" {
@@ -48,7 +52,7 @@ func ResumeRestarts(config map[string]string) (keys map[string]string) {
 	return keys
 }
 
-// Patched returns a copy of config with the given keys. An empty value removes its key, as in Incus.
+// Patched returns a copy of config with the changes in keys applied. An empty value removes its key, as in Incus.
 func Patched(config, keys map[string]string) map[string]string {
 	config = maps.Clone(config)
 	for key, value := range keys {
@@ -60,7 +64,8 @@ func Patched(config, keys map[string]string) map[string]string {
 	return config
 }
 
-// SpecFor returns a spec as it applies to the instance with a configuration; see app.KeyRestartable.
+// SpecFor adapts a spec to the instance with the given config. If the instance is tagged with app.KeyRestartable and the spec sets automatic restarts
+// at all, they are turned on.
 func SpecFor(spec renderer.Spec, config map[string]string) renderer.Spec {
 	if config[app.KeyRestartable] != "" && spec.InPlace.Config[renderer.RestartKey] != "" {
 		spec.InPlace.Config = Patched(spec.InPlace.Config, map[string]string{renderer.RestartKey: "true"})
@@ -68,7 +73,8 @@ func SpecFor(spec renderer.Spec, config map[string]string) renderer.Spec {
 	return spec
 }
 
-// OrderOf returns the keys that the provider has derived from upstreams. It leaves out keys that a user has changed since.
+// OrderOf returns the boot order keys that the provider has derived from the App's upstreams and recorded in app.KeyOrder. It leaves out keys that a
+// user has changed since.
 func OrderOf(config map[string]string) map[string]string {
 	keys := map[string]string{}
 	for pair := range strings.SplitSeq(config[app.KeyOrder], ",") {
@@ -79,7 +85,7 @@ func OrderOf(config map[string]string) map[string]string {
 	return keys
 }
 
-// OrderTag formats the value of app.KeyOrder.
+// OrderTag encodes boot order keys as the value of app.KeyOrder.
 func OrderTag(keys map[string]string) string {
 	var pairs []string
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
@@ -88,7 +94,7 @@ func OrderTag(keys map[string]string) string {
 	return strings.Join(pairs, ",")
 }
 
-// IsBootDefault reports whether a key in an instance's configuration has the value that the provider gives it unasked.
+// IsBootDefault reports whether a key in an instance's config has the value that the provider sets by default.
 func IsBootDefault(config map[string]string, key string) bool {
 	switch key {
 	case renderer.RestartKey:

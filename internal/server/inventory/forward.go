@@ -13,21 +13,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Forward is an endpoint on the server: an App's ports of a network forward or a load balancer.
+// This file reads the endpoints of an App. An endpoint is a stable address for clients, implemented as an Incus network forward (one target) or load
+// balancer (several targets). Several Apps can share the address; listener.go describes the shared object.
+
+// Forward is an App's endpoint as read from the server: the ports of a network forward or load balancer that belong to the App.
 type Forward struct {
 	Network       string
 	ListenAddress string
 	Ports         []app.Port
-	Target        string // address; empty if the ports have different targets, and for a load balancer
+	Target        string // the target address; empty if the ports have different targets, and for a load balancer
 
-	Balanced bool     // a load balancer
-	Backends []string // addresses that all ports of a load balancer have as targets
+	Balanced bool     // the endpoint is a load balancer
+	Backends []string // for a load balancer: the addresses that are targets of every port
 }
 
-// Listener identifies the forward or the load balancer of the endpoint.
+// Listener returns the ID of the network forward or load balancer that implements the endpoint.
 func (f Forward) Listener() ListenerID { return ListenerID{f.Network, f.ListenAddress, f.Balanced} }
 
-// Serves reports whether the endpoint works as it should: a forward points to a running replica, and a load balancer to all of them.
+// Serves reports whether the endpoint has the right targets. A forward must point to one running replica, and a load balancer to all of them.
 func (f Forward) Serves(a App) bool {
 	reached, missed := false, false
 	for _, r := range a.Replicas {
@@ -51,8 +54,8 @@ func (r Reader) Forwards(ctx context.Context, network, name string) ([]Forward, 
 	return r.endpoints(ctx, network, name, true)
 }
 
-// mayUseOVN reports false if the instances show that their network has no load balancers, which saves a request in each plan. Incus 6.0
-// and 7.0 record the addresses of a network device when they start it, but only on OVN.
+// mayUseOVN reports whether the App's network may be an OVN network. Only OVN has load balancers, so false saves a request in each plan. Incus 6.0
+// and 7.0 record the addresses of a network device when they start it, but only on OVN, so a running instance without this record rules OVN out.
 func (a App) mayUseOVN() bool {
 	running := false
 	for _, i := range a.Instances() {
@@ -66,10 +69,12 @@ func (a App) mayUseOVN() bool {
 	return !running
 }
 
+// endpoints lists the endpoints of the App name on a network. It looks for load balancers only if the App has no forward, because an App never has
+// both kinds on one network.
 func (r Reader) endpoints(ctx context.Context, network, name string, mayUseOVN bool) ([]Forward, error) {
 	all, err := r.forwards(ctx, network)
 	owner := r.Owner(name)
-	if err == nil && mayUseOVN && !slices.ContainsFunc(all, func(l Listener) bool { return l.Has(owner) }) { // on one network, an App has only one kind
+	if err == nil && mayUseOVN && !slices.ContainsFunc(all, func(l Listener) bool { return l.Has(owner) }) {
 		all, err = r.loadBalancers(ctx, network)
 	}
 	if errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrInvalid) {
@@ -78,6 +83,7 @@ func (r Reader) endpoints(ctx context.Context, network, name string, mayUseOVN b
 	if err != nil {
 		return nil, fmt.Errorf("could not list the forwards of network %q: %w", network, err)
 	}
+
 	var ours []Forward
 	for _, l := range all {
 		if !l.Has(owner) {
@@ -107,10 +113,10 @@ func (r Reader) loadBalancers(ctx context.Context, network string) (all []Listen
 	return all, err
 }
 
-// Forward returns an App's part of the listener.
+// Forward returns the part of the listener that belongs to an App, without the rules for instances that are being drained.
 func (l Listener) Forward(owner Owner) Forward {
 	f := Forward{Network: l.Network, ListenAddress: l.Address, Balanced: l.Balanced}
-	var common []string
+	var common []string // the addresses that are targets of every rule so far
 	for n, rule := range slices.DeleteFunc(l.Of(owner), func(r Rule) bool { return r.Description == Draining }) {
 		var addresses []string
 		for _, t := range rule.Targets {
@@ -126,6 +132,7 @@ func (l Listener) Forward(owner Owner) Forward {
 		}
 		common = slices.DeleteFunc(common, func(address string) bool { return n > 0 && !slices.Contains(addresses, address) })
 	}
+
 	if l.Balanced {
 		f.Backends = slices.Sorted(slices.Values(common))
 	} else if len(common) > 0 {

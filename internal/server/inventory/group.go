@@ -9,10 +9,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// In a rollout of several Apps, each new instance has the tag app.KeyPending. The rollout is committed as soon as any instance has the same
-// value in app.KeyCommitted. Until then, other applies see all new instances as candidates, even the promoted ones.
+// This file reads the commit state of a rollout that updates several Apps as a group. Incus can't change several instances atomically, so each new
+// instance carries the ID of the rollout in the tag app.KeyPending. The rollout counts as committed as soon as any instance has that ID in
+// app.KeyCommitted. Until then, the new instances are undecided, and other applies treat them as candidates even if they were promoted.
 
-// GroupTag returns the value of app.KeyPending for a rollout. first is the instance that gets app.KeyCommitted first.
+// GroupTag returns the ID of a rollout. first is the name of the instance on which the commit will be recorded first.
 func GroupTag(run, first string, generation int) string {
 	return fmt.Sprintf("%s/%d/%s", first, generation, run)
 }
@@ -22,8 +23,9 @@ func CommitTags(group string) map[string]string {
 	return map[string]string{app.KeyPending: "", app.KeyCommitted: group}
 }
 
-// readGroups sets Instance.Undecided and App.Pending.
-func (l List) readGroups(a *App, instances []*Instance) {
+// readCommitState sets Instance.Undecided on the given instances, and App.Pending to the instances that have yet to record a commit. It also records
+// the names of all instances on offline nodes.
+func (l List) readCommitState(a *App, instances []*Instance) {
 	for _, i := range instances {
 		pending, group := i.Config[app.KeyPending], i.Config[app.KeyCommitted]
 		if pending != "" {
@@ -39,6 +41,7 @@ func (l List) readGroups(a *App, instances []*Instance) {
 			}
 		}
 	}
+
 	for _, raw := range l.instances {
 		if raw.Unreachable() {
 			a.unreadable = append(a.unreadable, raw.Name)
@@ -46,7 +49,8 @@ func (l List) readGroups(a *App, instances []*Instance) {
 	}
 }
 
-// demoteUndecided presents undecided instances as candidates. A replica counts as offline if the decision may be on an offline node.
+// demoteUndecided treats undecided instances as candidates, in memory only. If the instance that would record the commit is on an offline node, the
+// outcome is unknown, and the replica is marked as offline instead.
 func (a *App) demoteUndecided() {
 	for _, r := range a.Replicas {
 		for _, i := range r.Instances() {
@@ -63,27 +67,30 @@ func (a *App) demoteUndecided() {
 	}
 }
 
-// WithoutCommit returns a replica as it is once the offline node that may have the commit of its rollout is abandoned.
+// WithoutCommit returns a replica as it would be if its undecided rollout counted as not committed. It is used when the offline node that may hold
+// the commit is abandoned. A replica that is not marked as offline, or has an instance on an offline node itself, is returned unchanged.
 func (a App) WithoutCommit(r *Replica) *Replica {
-	away := func(i *Instance) bool { return a.Nodes[i.Node] != app.NodeOnline }
+	isOffline := func(i *Instance) bool { return a.Nodes[i.Node] != app.NodeOnline }
 	switch {
-	case r.Offline == "" || slices.ContainsFunc(r.Instances(), away):
+	case r.Offline == "" || slices.ContainsFunc(r.Instances(), isOffline):
 		return r
 	case r.Candidate != nil:
 		return Arrange(r.Instances())
 	}
+
 	demoted := *r.Active
 	demoted.Tags.Phase = app.Candidate
 	return Arrange(append(slices.Clone(r.Retired), &demoted))
 }
 
-// Returning returns the members of the new cluster of an unfinished return to a restore point; see app.KeyReturn.
+// Returning returns the members of the new cluster while a clustered App is going back to a restore point; see app.KeyReturn.
 func (a App) Returning() []*Instance {
 	return slices.DeleteFunc(a.Instances(), func(i *Instance) bool { return i.Config[app.KeyReturn] == "" })
 }
 
-// retireFormer presents all members of the old cluster as replaced once a return is committed, also those of replicas that the new one lacks.
-func (a *App) retireFormer() {
+// retireOldCluster treats all members of the old cluster as retired once going back to a restore point is committed. This includes the replicas that
+// have no counterpart in the new cluster.
+func (a *App) retireOldCluster() {
 	members := a.Returning()
 	if len(members) == 0 || members[0].Undecided {
 		return

@@ -12,6 +12,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
+// This file detects tags that were edited by hand. Tags are the config keys in which the provider records an instance's App, replica, generation and
+// phase. A tag is invalid if it can't be parsed, or if it contradicts Terraform's state.
+
 // ErrInvalidTag means that a tag was changed outside Terraform. The App can be refreshed and destroyed, but not changed.
 var ErrInvalidTag = errors.New("invalid tag")
 
@@ -43,35 +46,42 @@ func invalidTags(raw *incus.Instance) []app.InvalidTag {
 
 var hashPattern = regexp.MustCompile(`^([0-9]+:)?[0-9a-f]{32}$`)
 
-// recallTags finds tags that can be parsed, but differ from what an instance was created with. It continues with the values from prior, because
-// a wrong replica, type or hash would make the plan delete or forget the instance.
-func (a *App) recallTags(prior App) {
+// restoreTags finds tags that can be parsed but differ from prior, the App in Terraform's state. It reports them in Instance.Invalid and continues
+// with the values from prior, because a wrong replica, type or hash would make the plan delete or forget the instance.
+func (a *App) restoreTags(prior App) {
 	known := map[string]app.Tags{}
 	for _, i := range prior.Instances() {
 		known[i.Name] = i.Tags
 	}
-	// Another instance can have the same name by now. Its environment shows that.
-	same := func(i *Instance) bool {
-		was, there := known[i.Name]
-		born := app.IdentityOf(i.Config)
-		return there && born.App == was.App && born.Replica == was.Replica && born.Generation == was.Generation
+
+	// A different instance may have the same name by now. The environment variables that an instance got at its creation identify it.
+	isSameInstance := func(i *Instance) bool {
+		previous, isKnown := known[i.Name]
+		identity := app.IdentityOf(i.Config)
+		return isKnown && identity.App == previous.App && identity.Replica == previous.Replica && identity.Generation == previous.Generation
 	}
+
+	// Include the instances that were created for this App, but whose tag now names another App.
 	instances := a.Instances()
 	for _, i := range a.strays {
-		if same(i) {
+		if isSameInstance(i) {
 			instances = append(instances, i)
 			delete(a.Taken, i.Name)
 		}
 	}
 	for _, i := range instances {
-		if same(i) {
-			i.recallTags(known[i.Name])
+		if isSameInstance(i) {
+			i.restoreTags(known[i.Name])
 		}
 	}
-	a.arrange(instances)
+	a.groupByReplica(instances)
+
 	for _, r := range a.Replicas {
-		// An apply would delete the only instance of this replica as a leftover, and with it the volumes that were created for it.
-		if i := r.Candidate; i != nil && len(r.Instances()) == 1 && same(i) && known[i.Name].Phase == app.Active && !i.mayBeCandidate() {
+		// If the only instance of a replica was changed from active to candidate by hand, an apply would delete it as a leftover, together with the
+		// volumes that were created for it.
+		i := r.Candidate
+		isOnlyInstance := i != nil && len(r.Instances()) == 1
+		if isOnlyInstance && isSameInstance(i) && known[i.Name].Phase == app.Active && !i.mayBeCandidate() {
 			i.Invalid = append(i.Invalid, app.InvalidTag{Key: app.KeyPhase, Value: string(i.Tags.Phase), Right: string(app.Active)})
 			i.Tags.Phase = app.Active
 			r.Active = i
@@ -80,37 +90,43 @@ func (a *App) recallTags(prior App) {
 	}
 }
 
-// mayBeCandidate reports whether the provider may have given the phase Candidate to an instance that was last seen active.
+// mayBeCandidate reports whether the provider itself may have set the phase Candidate on an instance that was last seen active.
 func (i *Instance) mayBeCandidate() bool {
 	return i.Config[app.KeyDemoted] == "true" || i.Config[app.KeyCreating] == "true"
 }
 
-func (i *Instance) recallTags(was app.Tags) {
-	restore := func(key string, is *string, right string) {
-		if *is != right {
-			i.Invalid, *is = append(i.Invalid, app.InvalidTag{Key: key, Value: *is, Right: right}), right
+// restoreTags resets the instance's tags to their previous values, in memory only, and records each difference in i.Invalid.
+func (i *Instance) restoreTags(previous app.Tags) {
+	restore := func(key string, actual *string, expected string) {
+		if *actual != expected {
+			i.Invalid, *actual = append(i.Invalid, app.InvalidTag{Key: key, Value: *actual, Right: expected}), expected
 		}
 	}
+
 	generation := strconv.Itoa(i.Tags.Generation)
-	restore(app.KeyGeneration, &generation, strconv.Itoa(was.Generation))
-	restore(app.KeyApp, &i.Tags.App, was.App)
-	restore(app.KeyReplica, &i.Tags.Replica, was.Replica)
-	i.Tags.Generation = was.Generation
-	sameSpec := i.Tags.Spec == was.Spec || strings.HasPrefix(i.Tags.Spec, app.Format0Hash) // was may have the converted hash
-	if sameSpec && i.Tags.Term == was.Term && was.Term != 0 {                              // otherwise another resource may have created the instance
-		restore(app.KeyType, &i.Tags.Type, was.Type)
+	restore(app.KeyGeneration, &generation, strconv.Itoa(previous.Generation))
+	restore(app.KeyApp, &i.Tags.App, previous.App)
+	restore(app.KeyReplica, &i.Tags.Replica, previous.Replica)
+	i.Tags.Generation = previous.Generation
+
+	// Restore the type only if the hash and the lock term are unchanged. Otherwise, another resource may have created the instance. A hash of format
+	// 0 counts as unchanged, because previous may hold its converted form.
+	sameSpec := i.Tags.Spec == previous.Spec || strings.HasPrefix(i.Tags.Spec, app.Format0Hash)
+	if sameSpec && i.Tags.Term == previous.Term && previous.Term != 0 {
+		restore(app.KeyType, &i.Tags.Type, previous.Type)
 	}
-	if hashPattern.MatchString(was.Spec) && !hashPattern.MatchString(i.Tags.Spec) {
-		i.Tags.Spec = strings.TrimPrefix(i.Tags.Spec, app.Format0Hash) // as the server shows it
-		restore(app.KeySpec, &i.Tags.Spec, was.Spec)
+
+	if hashPattern.MatchString(previous.Spec) && !hashPattern.MatchString(i.Tags.Spec) {
+		i.Tags.Spec = strings.TrimPrefix(i.Tags.Spec, app.Format0Hash) // report the value as the server shows it
+		restore(app.KeySpec, &i.Tags.Spec, previous.Spec)
 	}
-	if n := slices.IndexFunc(i.Invalid, func(t app.InvalidTag) bool { return t.Key == app.KeyPhase }); n >= 0 && was.Phase != "" {
-		i.Tags.Phase, i.Invalid[n].Right = was.Phase, string(was.Phase)
+	if n := slices.IndexFunc(i.Invalid, func(t app.InvalidTag) bool { return t.Key == app.KeyPhase }); n >= 0 && previous.Phase != "" {
+		i.Tags.Phase, i.Invalid[n].Right = previous.Phase, string(previous.Phase)
 	}
 }
 
-// arrange sets the App's replicas.
-func (a *App) arrange(instances []*Instance) {
+// groupByReplica rebuilds a.Replicas from the replica tags of the instances.
+func (a *App) groupByReplica(instances []*Instance) {
 	byReplica := map[string][]*Instance{}
 	for _, i := range instances {
 		byReplica[i.Tags.Replica] = append(byReplica[i.Tags.Replica], i)

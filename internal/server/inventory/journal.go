@@ -10,12 +10,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// JournalApps returns the Apps that the journal on an instance concerns.
+// This file detects the traces of an interrupted apply. One of them is the journal: a tag on one instance that records what a rollout of several Apps
+// would have to restore; see package restore.
+
+// JournalApps returns the names of the Apps that are covered by the journal on an instance.
 func JournalApps(raw *incus.Instance) []string {
 	return strings.FieldsFunc(raw.Config[app.KeyJournalApps], func(r rune) bool { return r == ',' })
 }
 
-// journalOf returns the instance, of any App, that has a journal about the named App; nil for none.
+// journalOf returns the instance that holds a journal covering the named App, or nil. The instance may belong to another App.
 func (l List) journalOf(name string) *incus.Instance {
 	for n := range l.instances {
 		if slices.Contains(JournalApps(&l.instances[n]), name) {
@@ -36,22 +39,22 @@ func (a App) NewestGeneration() int {
 	return newest
 }
 
-// ExchangeKey is the tag of an instance from which a volume is detached while package volume replaces it with a clone.
+// ExchangeKey is the tag that records an instance's detached devices while package volume exchanges one of its volumes for a clone.
 const ExchangeKey = app.TagPrefix + "exchange"
 
 // withExchangedVolumes returns the devices of an instance, including those that an interrupted exchange has detached.
 func withExchangedVolumes(raw *incus.Instance, devices map[string]map[string]string) map[string]map[string]string {
-	var x struct {
+	var exchange struct {
 		Devices map[string]map[string]string `json:"devices"`
 	}
-	if text := raw.Config[ExchangeKey]; text == "" || json.Unmarshal([]byte(text), &x) != nil || len(x.Devices) == 0 {
+	if text := raw.Config[ExchangeKey]; text == "" || json.Unmarshal([]byte(text), &exchange) != nil || len(exchange.Devices) == 0 {
 		return devices
 	}
-	maps.Copy(x.Devices, devices)
-	return x.Devices
+	maps.Copy(exchange.Devices, devices)
+	return exchange.Devices
 }
 
-// WasInterrupted reports whether the App has what an apply leaves if it doesn't end. It needs an App that was just read from the server.
+// WasInterrupted reports whether the App shows traces of an apply that did not finish. The App must come from the server, not from Terraform's state.
 func (a App) WasInterrupted() bool {
 	for _, r := range a.Replicas {
 		stopping := r.Active != nil && (r.Active.Suspended || r.Active.RestartsPaused)

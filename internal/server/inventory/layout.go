@@ -8,8 +8,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// Layout returns the latest Layout on the App's active instances. If an earlier release has deployed them, it comes from their arguments, and
-// has the revision 0.
+// Layout returns the App's intended set of replicas and their placement, from the newest record on its active instances. Instances from an earlier
+// release have no such record. Their layout is derived from the resource arguments saved on them, and has revision 0.
 func (a App) Layout() app.Layout {
 	var latest app.Layout
 	for _, r := range a.Replicas {
@@ -22,15 +22,16 @@ func (a App) Layout() app.Layout {
 	}
 
 	if latest.Revision == 0 {
-		return layoutIn(a.Arguments())
+		return layoutFromArguments(a.Arguments())
 	}
 	return latest
 }
 
-// earlierClusterTypes are the App types whose replicas formed a cluster in the releases without app.KeyLayout.
+// earlierClusterTypes are the App types whose replicas formed a cluster in the releases that did not write app.KeyLayout.
 var earlierClusterTypes = []string{"etcd", "galera", "postgres", "k8s-control-plane"}
 
-func layoutIn(arguments string) (l app.Layout) {
+// layoutFromArguments derives a layout from the packed resource arguments; see App.Arguments. It returns the zero value if they are unreadable.
+func layoutFromArguments(arguments string) (l app.Layout) {
 	var packed struct {
 		Value struct {
 			Type     string   `json:"type"`
@@ -55,8 +56,8 @@ func layoutIn(arguments string) (l app.Layout) {
 	return l
 }
 
-// Crowded returns the node that has more than half of the App's replicas, if there is one. With that node, a cluster would lose its quorum, or
-// its primary together with the synchronous standby. counts has the number of replicas on each node.
+// Crowded returns the node that has more than half of an App's replicas, and at least two, or "" if there is none. If that node failed, a cluster
+// would lose its quorum, or its primary together with the synchronous standby. counts holds the number of replicas on each node.
 func Crowded(counts map[string]int, replicas int) string {
 	for node, count := range counts {
 		if count > 1 && 2*count > replicas {
@@ -66,7 +67,7 @@ func Crowded(counts map[string]int, replicas int) string {
 	return ""
 }
 
-// Fault describes a member that an apply has to rebuild. Private state has it, so its JSON names never change.
+// Fault describes a broken cluster member that an apply has to rebuild. It is stored in Terraform's private state, so its JSON names must not change.
 type Fault struct {
 	// KeepsVolumes is set if the member may have the only copy of some writes.
 	KeepsVolumes bool `json:"keeps_volumes,omitempty"`

@@ -128,9 +128,9 @@ func (l List) App(name string) (App, error) {
 		}
 		instances = append(instances, newInstance(raw, tags, l.server))
 	}
-	l.readGroups(&a, instances)
+	l.readCommitState(&a, instances)
 	a.Journal = l.journalOf(name)
-	a.arrange(instances)
+	a.groupByReplica(instances)
 	return a, nil
 }
 

@@ -12,6 +12,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
+// This file defines Listener, a common representation of Incus network forwards and load balancers. Several Apps can share one listen address, so the
+// listener's tags record which App owns which port: app.KeyApp and app.KeyProject if one App owns them all, and otherwise app.KeyOwners.
+
 // ListenerID identifies a Listener.
 type ListenerID struct {
 	Network  string
@@ -27,22 +30,22 @@ type Listener struct {
 	Rules       []Rule
 }
 
-// Rule is a port of a Listener.
+// Rule forwards one port of a Listener to its targets.
 type Rule struct {
 	Owner       Owner // empty if a user has added the rule
 	Protocol    string
 	Port        string // users may also write lists and ranges
 	Description string
-	Targets     []Target // one in a forward; none if the port is only reserved for its owner
+	Targets     []Target // exactly one in a forward; none if the port is only reserved for its owner
 }
 
 // Target is where a Rule sends connections. Only the backends of a load balancer have a name and a description.
 type Target struct{ Name, Description, Address, Port string }
 
-// Owner is "<project>/<App>". Apps of different projects may have the same name and share a network.
+// Owner identifies the App that owns a rule, as "<project>/<App>". Apps in different projects may have the same name and share a network.
 type Owner string
 
-// Owner returns the owner of an App's rules.
+// Owner returns the Owner for the named App in the reader's project.
 func (r Reader) Owner(name string) Owner { return Owner(r.Project() + "/" + name) }
 
 // Split returns the project and the name of the App.
@@ -59,8 +62,8 @@ func (o Owner) Text() string {
 
 func (r Rule) key() string { return r.Protocol + "/" + r.Port }
 
-// Draining is the description of a rule that has the instances which an App is draining, on a port that no client uses. OVN 25.03 translates
-// the replies of an instance only while it is a backend of some port, so removing it at once would cut off its open connections.
+// Draining is the description of a special rule that keeps draining instances as backends, on a port that no client uses. OVN 25.03 translates an
+// instance's replies only while the instance is a backend of some port, so removing it at once would cut off its open connections.
 const Draining = "homelabops: instances that are being drained"
 
 // Covers reports whether the rule applies to a port.
@@ -74,7 +77,7 @@ func (r Rule) Covers(protocol, port string) bool {
 	})
 }
 
-// FreePort returns the highest TCP port that neither the listener nor the given rules have.
+// FreePort returns the highest TCP port that is used by neither the listener's rules nor those in more.
 func (l Listener) FreePort(more []Rule) string {
 	for number := 65535; ; number-- {
 		port := strconv.Itoa(number)
@@ -84,15 +87,15 @@ func (l Listener) FreePort(more []Rule) string {
 	}
 }
 
-// Exists reports whether the server has the listener.
+// Exists reports whether the listener exists on the server.
 func (l Listener) Exists() bool { return l.Config != nil }
 
-// Foreign reports whether the listener exists, and something else than the provider has created it.
+// Foreign reports whether the listener exists and was not created by the provider.
 func (l Listener) Foreign() bool {
 	return l.Exists() && l.Config[app.KeyApp] == "" && l.Config[app.KeyOwners] == ""
 }
 
-// soleOwner returns the owner of all rules if the tags name one.
+// soleOwner returns the App that owns the whole listener according to the tags, or "" if there is none.
 func (l Listener) soleOwner() Owner {
 	if l.Config[app.KeyApp] == "" {
 		return ""
@@ -100,7 +103,7 @@ func (l Listener) soleOwner() Owner {
 	return Owner(l.Config[app.KeyProject] + "/" + l.Config[app.KeyApp])
 }
 
-// Has reports whether the listener is an endpoint of an App.
+// Has reports whether an App owns the listener or any of its rules.
 func (l Listener) Has(owner Owner) bool { return l.soleOwner() == owner || len(l.Of(owner)) > 0 }
 
 // Of returns a copy of an App's rules.
@@ -115,11 +118,12 @@ func (l Listener) Of(owner Owner) []Rule {
 	return ours
 }
 
-// withOwners sets the owners of the rules from the tags.
+// withOwners sets the owners of the rules from the tags. A port that is in the tags but has no rule is reserved, and gets a rule without targets.
 func (l Listener) withOwners() Listener {
 	if l.Config == nil {
 		l.Config = map[string]string{}
 	}
+
 	owners := map[string]Owner{}
 	if l.soleOwner() == "" {
 		_ = json.Unmarshal([]byte(l.Config[app.KeyOwners]), &owners) // if the tag was damaged by hand, no App may change the rules
@@ -128,6 +132,7 @@ func (l Listener) withOwners() Listener {
 		l.Rules[n].Owner = cmp.Or(l.soleOwner(), owners[r.key()])
 		delete(owners, r.key())
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(owners)) {
 		protocol, port, _ := strings.Cut(key, "/")
 		l.Rules = append(l.Rules, Rule{Owner: owners[key], Protocol: protocol, Port: port})
@@ -135,7 +140,7 @@ func (l Listener) withOwners() Listener {
 	return l
 }
 
-// With returns a patch that replaces an App's rules. Its Config has only the tags to change.
+// With returns a patch for the listener that replaces an App's rules. The patch contains all rules, but its Config contains only the tags to change.
 func (l Listener) With(owner Owner, rules []Rule) Listener {
 	next := Listener{ListenerID: l.ListenerID, Description: "endpoint of several Apps", Config: map[string]string{app.KeyFormat: app.FormatTag}}
 	next.Rules = slices.DeleteFunc(slices.Clone(l.Rules), func(r Rule) bool { return r.Owner == owner })
@@ -143,6 +148,8 @@ func (l Listener) With(owner Owner, rules []Rule) Listener {
 		r.Owner = owner
 		next.Rules = append(next.Rules, r)
 	}
+
+	// Clear the ownership tags, and then set those that the new rules need.
 	for _, key := range []string{app.KeyApp, app.KeyProject, app.KeyOwners} {
 		if l.Config[key] != "" {
 			next.Config[key] = ""
@@ -158,14 +165,16 @@ func (l Listener) With(owner Owner, rules []Rule) Listener {
 		next.Description = "" // the remaining rules belong to a user
 		return next
 	}
+
 	if first := next.Rules[0].Owner; len(next.Of(first)) == len(next.Rules) {
 		project, name := first.Split()
 		next.Description = "endpoint of App " + name
-		if !l.Balanced { // a load balancer has reserved ports, which only KeyOwners can list
+		if !l.Balanced { // a load balancer can have reserved ports, which only KeyOwners can list
 			next.Config[app.KeyApp], next.Config[app.KeyProject] = name, project
 			return next
 		}
 	}
+
 	text, _ := json.Marshal(owners) // strings can always be marshaled
 	next.Config[app.KeyOwners] = string(text)
 	return next

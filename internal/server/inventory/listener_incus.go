@@ -6,6 +6,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
+// This file converts between Listener and the two Incus objects that it represents: network forwards and load balancers.
+
 // OfForward converts a network forward to a Listener.
 func OfForward(network string, raw incus.NetworkForward) Listener {
 	l := Listener{ListenerID: ListenerID{Network: network, Address: raw.ListenAddress}, Description: raw.Description, Config: raw.Config}
@@ -16,7 +18,7 @@ func OfForward(network string, raw incus.NetworkForward) Listener {
 	return l.withOwners()
 }
 
-// AsForward is the reverse of OfForward.
+// AsForward converts the listener to a network forward. Rules without targets are left out.
 func (l Listener) AsForward() incus.NetworkForward {
 	raw := incus.NetworkForward{ListenAddress: l.Address, Description: l.Description, Config: l.Config, Ports: []incus.NetworkForwardPort{}}
 	for _, r := range l.Rules {
@@ -44,7 +46,7 @@ func OfLoadBalancer(network string, raw incus.NetworkLoadBalancer) Listener {
 	return l.withOwners()
 }
 
-// AsLoadBalancer is the reverse of OfLoadBalancer.
+// AsLoadBalancer converts the listener to a load balancer. Rules without targets are left out.
 func (l Listener) AsLoadBalancer() incus.NetworkLoadBalancer {
 	raw := incus.NetworkLoadBalancer{ListenAddress: l.Address, Description: l.Description, Config: l.Config}
 	for _, r := range l.Rules {

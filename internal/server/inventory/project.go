@@ -11,10 +11,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Project is the instances of all Apps at one moment. An App has the Project from which it was read, so that no check lists them again.
+// Project holds all instances of an Incus project at one moment. An App keeps the Project that it was read from, so that later checks don't have to
+// list the instances again.
 type Project struct {
 	Instances []incus.Instance
-	Abandoned []incus.Instance // they are not among Instances; see the type Abandoned
+	Abandoned []incus.Instance // left behind on an offline node, and not included in Instances; see type Abandoned
 }
 
 // Lister lists instances.
@@ -23,22 +24,23 @@ type Lister interface {
 	GetInstances(ctx context.Context, filter incus.InstancesFilter) ([]incus.Instance, error)
 }
 
-// ReadProject lists all instances. They have their state only with AllStates.
+// ReadProject lists all instances of the project. Their runtime state, such as IP addresses, is included only if states is AllStates.
 func ReadProject(ctx context.Context, server Lister, states States) (Project, error) {
 	instances, err := server.GetInstances(ctx, incus.InstancesFilter{NoState: states != AllStates})
 	if err != nil {
 		return Project{}, fmt.Errorf("could not list the instances: %w", err)
 	}
-	return withoutAbandoned(ctx, server, instances)
+	return splitAbandoned(ctx, server, instances)
 }
 
-// StateReader reads the states of instances.
+// StateReader can also read the runtime state of a single instance.
 type StateReader interface {
 	Lister
 	GetInstanceFull(ctx context.Context, name string) (*incus.Instance, error)
 }
 
-// WithStates returns the project with the states of the instances that match, unless they are stopped.
+// WithStates returns a copy of the project that includes the runtime state of the matching instances, except for stopped ones. If an instance can't
+// be read, it lists the whole project again with all states.
 func (p Project) WithStates(ctx context.Context, server StateReader, matches func(incus.Instance) bool) (Project, error) {
 	p.Instances = slices.Clone(p.Instances)
 	for n, raw := range p.Instances {
@@ -59,7 +61,8 @@ func (p Project) Where(matches func(incus.Instance) bool) []incus.Instance {
 	return slices.DeleteFunc(slices.Clone(p.Instances), func(raw incus.Instance) bool { return !matches(raw) })
 }
 
-// Pools returns the pools of all mounted volumes. A restricted client may be unable to list the pools.
+// Pools returns the storage pools of all mounted volumes, possibly with duplicates. It is useful for a restricted client, which may not be allowed to
+// list the pools.
 func (p Project) Pools() (pools []string) {
 	for _, raw := range p.Instances {
 		for _, m := range MountsOf(raw.Devices) {
@@ -69,17 +72,18 @@ func (p Project) Pools() (pools []string) {
 	return pools
 }
 
-// OfApp returns the instances of some Apps.
+// OfApp returns the instances of the named Apps.
 func (p Project) OfApp(names ...string) []incus.Instance {
 	return p.Where(func(raw incus.Instance) bool { return slices.Contains(names, raw.Config[app.KeyApp]) })
 }
 
-// OfOwner returns the instances of the Apps that have their restore points together; none if owner is empty.
+// OfOwner returns the instances of a stack, or of another group of Apps with a common owner; see app.OwnerOf. It returns none if owner is empty.
 func (p Project) OfOwner(owner string) []incus.Instance {
 	return p.Where(func(raw incus.Instance) bool { return owner != "" && app.OwnerOf(raw.Config) == owner })
 }
 
-// OfGroup returns the instances of an owner, or of an App and the upstreams that it restores.
+// OfGroup returns the instances that share their restore points. name is either an owner, as for OfOwner, or an App, in which case the result
+// includes the upstream Apps whose data that App restores.
 func (p Project) OfGroup(name string) []incus.Instance {
 	apps := []string{name}
 	for _, raw := range p.OfApp(name) {
@@ -88,17 +92,18 @@ func (p Project) OfGroup(name string) []incus.Instance {
 	return append(p.OfOwner(name), p.OfApp(apps...)...)
 }
 
-// Down names the stacks and Apps of some instances whose replicas are not in service, or have started after a time.
+// Down checks the replicas to which the given instances belong, and returns the sorted names of the stacks and Apps that have a replica down. A
+// replica is down if it has no running active instance, or if that instance started after since. Jobs that are meant to exit are ignored.
 func (p Project) Down(instances []incus.Instance, since time.Time) (names []string) {
-	for _, was := range instances {
-		serves := func(now incus.Instance) bool {
-			isSame := now.Config[app.KeyApp] == was.Config[app.KeyApp] && now.Config[app.KeyReplica] == was.Config[app.KeyReplica]
-			isCommitted := now.Config[app.KeyPhase] == string(app.Active) && now.Config[app.KeyPaused] == ""
-			return isSame && isCommitted && now.Running() && !now.LastUsedAt.After(since)
+	for _, member := range instances {
+		serves := func(current incus.Instance) bool {
+			isSame := current.Config[app.KeyApp] == member.Config[app.KeyApp] && current.Config[app.KeyReplica] == member.Config[app.KeyReplica]
+			isCommitted := current.Config[app.KeyPhase] == string(app.Active) && current.Config[app.KeyPaused] == ""
+			return isSame && isCommitted && current.Running() && !current.LastUsedAt.After(since)
 		}
-		isServer := was.Config[app.KeyApp] != "" && was.Config[app.KeyEnds] != app.MustEnd
-		if isServer && !slices.ContainsFunc(p.Instances, serves) {
-			names = append(names, cmp.Or(app.OwnerOf(was.Config), was.Config[app.KeyApp]))
+		mustKeepRunning := member.Config[app.KeyApp] != "" && member.Config[app.KeyEnds] != app.MustEnd
+		if mustKeepRunning && !slices.ContainsFunc(p.Instances, serves) {
+			names = append(names, cmp.Or(app.OwnerOf(member.Config), member.Config[app.KeyApp]))
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))

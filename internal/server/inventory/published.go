@@ -10,7 +10,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// IsPortDevice reports whether the provider has added a device to publish ports.
+// This file inspects the Incus proxy devices that publish an instance's ports on its node. A device either uses NAT, or is a relay: a device without
+// NAT, for which Incus accepts the connections and opens its own to the instance. Relays serve ports on the node's loopback address.
+
+// IsPortDevice reports whether a device is one that the provider added to publish ports.
 func IsPortDevice(name string, device map[string]string) bool {
 	return strings.HasPrefix(name, app.PortDevicePrefix) && device["type"] == "proxy"
 }
@@ -22,7 +25,7 @@ func (i *Instance) PortDevices() map[string]map[string]string {
 	return all
 }
 
-// WithoutRelays returns the devices of an instance, except those that publish ports without NAT.
+// WithoutRelays returns a copy of an instance's devices without the relays.
 func WithoutRelays(devices map[string]map[string]string) map[string]map[string]string {
 	rest := maps.Clone(devices)
 	maps.DeleteFunc(rest, func(name string, device map[string]string) bool {
@@ -31,16 +34,17 @@ func WithoutRelays(devices map[string]map[string]string) map[string]map[string]s
 	return rest
 }
 
-// HasPorts reports whether ports of its node route to an instance while it runs.
+// HasPorts reports whether an instance has any device that publishes ports.
 func (i *Instance) HasPorts() bool { return len(i.PortDevices()) > 0 }
 
-// SharesPorts reports whether the launcher of an instance hands connections over while it is not ready. It may then have NAT beside other replicas.
+// SharesPorts reports whether the instance's launcher passes connections on to other replicas while the instance is not ready. Several such replicas
+// on a node may have NAT devices for the same ports.
 func (i *Instance) SharesPorts() bool {
 	return len(launcher.ParseWatch(i.Config[launcher.WatchKey]).Ports) > 0
 }
 
-// onlyShares reports whether an instance has no other devices than a replica that shares its ports.
-func (i *Instance) onlyShares() bool {
+// hasOnlySharedPorts reports whether an instance shares its ports and has no relay, so that other replicas may publish the same ports.
+func (i *Instance) hasOnlySharedPorts() bool {
 	for _, device := range i.PortDevices() {
 		if !app.IsTrue(device["nat"]) {
 			return false
@@ -49,8 +53,8 @@ func (i *Instance) onlyShares() bool {
 	return i.SharesPorts()
 }
 
-// RelayTarget returns the address to which Incus connects for the clients of a loopback port. It is the instance's own address, because
-// much software asks for no password if the client is 127.0.0.1. An instance that has no address, as during a restart, keeps its target.
+// RelayTarget returns the address to which a relay should connect. It prefers the instance's own address to 127.0.0.1, because a lot of software asks
+// for no password if the client is 127.0.0.1. An instance that has no address, as during a restart, keeps its current target.
 func (i *Instance) RelayTarget() string {
 	present := ""
 	for _, device := range i.PortDevices() {
@@ -61,8 +65,8 @@ func (i *Instance) RelayTarget() string {
 	return cmp.Or(i.IPv4, i.IPv6, present, "127.0.0.1")
 }
 
-// WithWrongPorts returns an active instance of each node whose ports don't route to one replica as its tags say, or also route to one that
-// doesn't share them.
+// WithWrongPorts returns one active instance for each node on which the App's ports are not published correctly. That is the case if no replica
+// publishes the ports listed in its tag, or if several replicas publish ports that they don't share.
 func (a App) WithWrongPorts() []*Instance {
 	nodes := map[string][]*Instance{}
 	for _, key := range a.Keys() {
@@ -70,23 +74,24 @@ func (a App) WithWrongPorts() []*Instance {
 			nodes[i.Node] = append(nodes[i.Node], i)
 		}
 	}
+
 	var wrong []*Instance
 	for _, all := range nodes {
-		holders := slices.DeleteFunc(slices.Clone(all), func(i *Instance) bool { return !i.HasPorts() })
-		sole := slices.DeleteFunc(slices.Clone(holders), (*Instance).onlyShares)
+		publishers := slices.DeleteFunc(slices.Clone(all), func(i *Instance) bool { return !i.HasPorts() })
+		exclusive := slices.DeleteFunc(slices.Clone(publishers), (*Instance).hasOnlySharedPorts)
 		switch {
-		case len(holders) == 0 && all[0].Config[app.KeyPorts] != "":
+		case len(publishers) == 0 && all[0].Config[app.KeyPorts] != "":
 			wrong = append(wrong, all[0])
-		case len(sole) > 1, len(sole) == 1 && !sole[0].publishesItsPorts():
-			wrong = append(wrong, sole[0])
-		case len(holders) > 0 && !slices.ContainsFunc(holders, (*Instance).publishesItsPorts):
-			wrong = append(wrong, holders[0])
+		case len(exclusive) > 1, len(exclusive) == 1 && !exclusive[0].publishesItsPorts():
+			wrong = append(wrong, exclusive[0])
+		case len(publishers) > 0 && !slices.ContainsFunc(publishers, (*Instance).publishesItsPorts):
+			wrong = append(wrong, publishers[0])
 		}
 	}
 	return wrong
 }
 
-// publishesItsPorts reports whether the devices of an instance publish the ports in its tag, and no others.
+// publishesItsPorts reports whether an instance's devices publish exactly the ports in its tag app.KeyPorts, and its relays point to its address.
 func (i *Instance) publishesItsPorts() bool {
 	var listeners []app.Published
 	for _, device := range i.PortDevices() {
@@ -96,20 +101,28 @@ func (i *Instance) publishesItsPorts() bool {
 		}
 		listeners = append(listeners, app.Listeners(device)...)
 	}
+
 	ports := app.PortsOf(i.Config)
 	serves := func(l, p app.Published) bool {
 		return l.Overlaps(p) && l.Listen == p.Listen && l.Target == p.Target && l.Count == p.Count
 	}
+
+	// Every configured port needs its devices: a relay for loopback clients, and a NAT device for other clients.
 	for _, p := range ports {
-		has := func(onLoopback bool) bool {
+		hasDevice := func(onLoopback bool) bool {
 			return slices.ContainsFunc(listeners, func(l app.Published) bool {
-				return serves(l, p) && (l.Address.IsLoopback() || !l.Address.IsValid()) == onLoopback // only a relay has all addresses
+				return serves(l, p) && (l.Address.IsLoopback() || !l.Address.IsValid()) == onLoopback // only a relay listens on all addresses
 			})
 		}
-		if _, relayed := p.Loopback(); (relayed && !i.VM && !has(true)) || (!p.Address.IsLoopback() && !has(false)) {
+		_, relayed := p.Loopback()
+		needsRelay := relayed && !i.VM
+		needsNAT := !p.Address.IsLoopback()
+		if (needsRelay && !hasDevice(true)) || (needsNAT && !hasDevice(false)) {
 			return false
 		}
 	}
+
+	// No device may publish a port that is not configured.
 	return !slices.ContainsFunc(listeners, func(l app.Published) bool {
 		return !slices.ContainsFunc(ports, func(p app.Published) bool { return serves(l, p) })
 	})

@@ -56,7 +56,7 @@ func (r Reader) Read(ctx context.Context, name string, prior App) (App, error) {
 	if err != nil {
 		return a, err
 	}
-	a.recallTags(prior)
+	a.restoreTags(prior)
 	a.Keep(prior.Type)
 	if len(a.Project.Instances) == 0 {
 		// Check that the project exists: Incus also returns an empty instance list for a missing project.
@@ -69,9 +69,9 @@ func (r Reader) Read(ctx context.Context, name string, prior App) (App, error) {
 	}
 	a.recall(prior, nodes)
 	a.demoteUndecided()
-	a.retireFormer()
+	a.retireOldCluster()
 	a.Locate(nodes)
-	r.readLeases(ctx, a)
+	r.detectDHCPFailures(ctx, a)
 	if err := r.readPools(ctx, &a, nodes); err != nil {
 		return a, err
 	}

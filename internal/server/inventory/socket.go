@@ -9,7 +9,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// HiddenServices returns listing.Listing.WhyHidden for each service that has one of the instances, and that Docker's socket hides.
+// This file supports services that mount Docker's socket. An agent instance on each node serves an emulation of the Docker API on that socket.
+
+// HiddenServices returns an explanation for each service among the instances that the emulated Docker API doesn't list. The result is sorted and has
+// no duplicates.
 func HiddenServices(instances []incus.Instance) (all []string) {
 	for _, raw := range instances {
 		if l, _ := listing.Of(raw.Config); l.Hidden {
@@ -20,7 +23,7 @@ func HiddenServices(instances []incus.Instance) (all []string) {
 	return slices.Compact(all)
 }
 
-// LacksSocket reports whether an instance mounts a Docker socket that has no agent on its node.
+// LacksSocket reports whether an instance mounts the Docker socket although no agent on its node provides that socket.
 func (p Project) LacksSocket(raw incus.Instance) bool {
 	for _, device := range raw.Devices {
 		if device["listen"] != "unix:"+launcher.DockerSocket {

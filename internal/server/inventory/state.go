@@ -2,7 +2,8 @@ package inventory
 
 import "github.com/homelabops/terraform-provider-homelabops/internal/incus"
 
-// State reports whether an instance runs now. Why it doesn't run is in Instance.Suspended and Instance.Halted, which outlast a start by hand.
+// State is the current run state of an instance. The reason for a stop is recorded separately in Instance.Suspended and Instance.Halted, which stay
+// set even if a user starts the instance by hand.
 type State int
 
 // The states.
@@ -10,7 +11,7 @@ const (
 	Stopped State = iota // also while Incus starts, stops or freezes it, and after an error
 	Running
 	Frozen
-	Unreachable // its node is offline, so all else is as it was last seen
+	Unreachable // its node is offline, so the instance's other fields are the last known values
 )
 
 func stateOf(raw *incus.Instance) State {
