@@ -10,5 +10,5 @@ func NameOf(kind string, id ...string) string {
 	return fmt.Sprintf("%s_%.8x", kind, sha256.Sum256(fmt.Appendf(nil, "%q", id)))
 }
 
-// OfOwner returns the name of the lock for what a group of Apps has in common. It is part of app.Format.
+// OfOwner returns the name of the lock for a group of Apps, such as a stack, and the resources that they share. The name is part of app.Format.
 func OfOwner(name string) string { return NameOf("stack", name) }

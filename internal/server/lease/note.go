@@ -10,14 +10,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Note is a text that outlives an App. It is stored beside the locks, because that project stays when the App's is emptied or deleted.
+// This file stores notes, which are records that must outlive an App, such as the history of its data. Like a lock, a note is an Incus profile.
+
+// Note is a persistent record about an App. It is stored in the same project as the locks, because that project remains when the App's own project is
+// emptied or deleted.
 type Note struct {
 	Name        string // see NameOf
 	Description string
 	Text        string
 }
 
-// lockProjectsOf returns the projects that may have the notes of a project's Apps. A restricted client has only the second one, as in open.
+// lockProjectsOf returns the projects in which the locks and notes of a project's Apps may be stored, in order of preference. A restricted client
+// can't access DefaultProject, and falls back to the App's own project, as Leases.open does.
 func (l *Leases) lockProjectsOf(project string) []string {
 	if l.Project != "" {
 		return []string{l.Project}
@@ -25,15 +29,15 @@ func (l *Leases) lockProjectsOf(project string) []string {
 	return []string{DefaultProject, project}
 }
 
-func isOutOfReach(err error) bool {
+func isMissingOrForbidden(err error) bool {
 	return errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrForbidden)
 }
 
-// ReadNote returns the text of a note, and the project that has it. Both are empty if there is none.
+// ReadNote returns the text of a note and the project in which it is stored. Both are empty if the note doesn't exist.
 func (l *Leases) ReadNote(ctx context.Context, project, name string) (text, lockProject string, err error) {
 	for _, lockProject := range l.lockProjectsOf(project) {
 		profile, _, err := l.Profiles(lockProject).GetProfile(ctx, name)
-		if isOutOfReach(err) {
+		if isMissingOrForbidden(err) {
 			continue
 		}
 		if err != nil {
@@ -44,7 +48,7 @@ func (l *Leases) ReadNote(ctx context.Context, project, name string) (text, lock
 	return "", "", nil
 }
 
-// WriteNote stores a note. lockProject is the one that ReadNote has returned.
+// WriteNote stores a note. lockProject must be the project that ReadNote returned. If it is empty, the note is created.
 func (l *Leases) WriteNote(ctx context.Context, project, lockProject string, n Note) (err error) {
 	profile := incus.Profile{Name: n.Name, Description: n.Description, Config: map[string]string{app.KeyHistory: n.Text}}
 	if lockProject != "" {
@@ -53,29 +57,30 @@ func (l *Leases) WriteNote(ctx context.Context, project, lockProject string, n N
 
 	for _, lockProject := range l.lockProjectsOf(project) {
 		err = l.Profiles(lockProject).CreateProfile(ctx, profile)
-		if !isOutOfReach(err) {
+		if !isMissingOrForbidden(err) {
 			break
 		}
 	}
 	return err
 }
 
-// Stored is a profile with a note, or with a term of a lock.
+// Stored is a profile that stores either a note or one term of a lock.
 type Stored struct {
 	incus.Profile
-	Held bool
+	Held bool // the profile is a lock that is neither released nor expired
 }
 
-// List returns the project that has the locks and the notes of a project's Apps, and all of them that it has, also those of other projects.
+// List finds the project that stores the locks and notes of a project's Apps. It returns that project's name and all locks and notes in it, including
+// those of other projects.
 func (l *Leases) List(ctx context.Context, project string) (lockProject string, all []Stored, err error) {
 	for _, lockProject := range l.lockProjectsOf(project) {
 		profiles, now, err := l.Profiles(lockProject).GetProfilesAt(ctx)
-		if isOutOfReach(err) {
+		if isMissingOrForbidden(err) {
 			continue
 		}
 
 		for _, p := range profiles {
-			expires, _ := time.Parse(time.RFC3339, p.Config[keyExpires]) // a note has none
+			expires, _ := time.Parse(time.RFC3339, p.Config[keyExpires]) // a note has no expiry time
 			if p.Config[keyHolder] != "" || p.Config[app.KeyHistory] != "" {
 				all = append(all, Stored{p, p.Config[keyReleased] != "true" && now.Before(expires)})
 			}
