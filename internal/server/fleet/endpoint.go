@@ -8,10 +8,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// KeyEndpoint is the setting of a cluster member that takes the place of the address in its URL.
+// KeyEndpoint is the config key of a cluster member with which the user can override the address that Node.Endpoint returns.
 const KeyEndpoint = app.TagPrefix + "address"
 
-// Endpoint returns the IPv4 address at which the other nodes reach a node.
+// Endpoint returns the IPv4 address at which the other nodes reach this node. It defaults to the host in the node's cluster URL.
 func (n Node) Endpoint() (netip.Addr, error) {
 	text := n.Config[KeyEndpoint]
 	if parsed, err := url.Parse(n.Address); err == nil && text == "" {
