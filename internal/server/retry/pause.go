@@ -6,30 +6,32 @@ import (
 	"time"
 )
 
-// pausable is a timeout whose clock stands still while any work has paused it.
-type pausable struct {
-	mu     sync.Mutex
-	timer  *time.Timer
-	end    time.Time
-	since  time.Time // when the clock stopped
-	pauses int
+// pausableTimeout is a timeout that stops counting while at least one caller has paused it.
+type pausableTimeout struct {
+	mu       sync.Mutex
+	timer    *time.Timer
+	deadline time.Time // the deadline, not counting the current pause
+	pausedAt time.Time // the start of the current pause
+	pauses   int       // the number of callers that have not resumed yet
 }
 
 type pausableKey struct{}
 
-// WithPausableTimeout is like context.WithTimeoutCause, but see PauseTimeout. Only the cause of the context tells that it has timed out.
+// WithPausableTimeout is like context.WithTimeoutCause, except that PauseTimeout can pause the timeout. When the timeout expires, the context's error
+// is context.Canceled, so use context.Cause to recognize a timeout.
 func WithPausableTimeout(ctx context.Context, limit time.Duration, cause error) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	p := &pausable{end: time.Now().Add(limit), timer: time.AfterFunc(limit, func() { cancel(cause) })}
+	p := &pausableTimeout{deadline: time.Now().Add(limit), timer: time.AfterFunc(limit, func() { cancel(cause) })}
 	return context.WithValue(ctx, pausableKey{}, p), func() {
 		p.timer.Stop()
 		cancel(context.Canceled)
 	}
 }
 
-// PauseTimeout stops the clock of WithPausableTimeout until resume is called, but at most for DownloadTimeout. It doesn't affect other timeouts.
+// PauseTimeout pauses the timeout that WithPausableTimeout has set on ctx until resume is called, but at most for DownloadTimeout. It has no effect
+// on other timeouts. Pauses may overlap.
 func PauseTimeout(ctx context.Context) (resume func()) {
-	p, ok := ctx.Value(pausableKey{}).(*pausable)
+	p, ok := ctx.Value(pausableKey{}).(*pausableTimeout)
 	if !ok {
 		return func() {}
 	}
@@ -37,18 +39,18 @@ func PauseTimeout(ctx context.Context) (resume func()) {
 	defer p.mu.Unlock()
 	p.pauses++
 	if p.pauses == 1 {
-		p.since = time.Now()
-		p.timer.Reset(time.Until(p.end) + DownloadTimeout)
+		p.pausedAt = time.Now()
+		p.timer.Reset(time.Until(p.deadline) + DownloadTimeout)
 	}
 	return p.resume
 }
 
-func (p *pausable) resume() {
+func (p *pausableTimeout) resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.pauses--
 	if p.pauses == 0 {
-		p.end = p.end.Add(min(time.Since(p.since), DownloadTimeout))
-		p.timer.Reset(time.Until(p.end))
+		p.deadline = p.deadline.Add(min(time.Since(p.pausedAt), DownloadTimeout))
+		p.timer.Reset(time.Until(p.deadline))
 	}
 }
