@@ -14,33 +14,37 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// withAddresses returns the spots of an App's replicas, with the addresses of their new instances on a homelabops_network. nodes is as for
-// addReplicas.
-func withAddresses(ctx context.Context, r *run, nodes map[string]string) (map[string]plan.Placement, error) {
-	ledger, err := preflight.FindAllocations(ctx, changeOf(r))
-	if err != nil || ledger == nil {
+// This file allocates fixed IP addresses to new instances on a homelabops_network. All Apps on such a network share one stored allocation table
+// (addresses.Allocations), so the table is changed only under the lock of the project's networks.
+
+// allocateAddresses reserves addresses for the App's new instances, and returns them as placements keyed by replica. If the App is not on a
+// homelabops_network, it returns the placements of the request unchanged. nodes maps replica keys to the nodes chosen for their new instances.
+func allocateAddresses(ctx context.Context, r *run, nodes map[string]string) (map[string]plan.Placement, error) {
+	table, err := preflight.FindAllocations(ctx, changeOf(r))
+	if err != nil || table == nil {
 		return r.want.Spots, err
 	}
-	if err := checkLinks(r, ledger.Network, nodes); err != nil {
+	if err := checkLinks(r, table.Network, nodes); err != nil {
 		return nil, err
 	}
 
-	var given map[string]netip.Addr
+	var reserved map[string]netip.Addr
 	err = retry.WhileTemporary(ctx, r.Clock, func() error {
 		return r.LockNetworks(ctx, func(ctx context.Context) (err error) {
-			given, err = takeAddresses(ctx, r)
+			reserved, err = reserveAddresses(ctx, r)
 			return err
 		})
 	})
 
-	spots := map[string]plan.Placement{}
-	for key, address := range given {
-		spots[key] = plan.Placement{Address: address}
+	placements := map[string]plan.Placement{}
+	for key, address := range reserved {
+		placements[key] = plan.Placement{Address: address}
 	}
-	return spots, err
+	return placements, err
 }
 
-// checkLinks returns an error if a new instance would be on a node that has joined since the last apply of its network.
+// checkLinks returns an error if a new instance would run on a cluster node that has no link, the helper App that connects the node to the network.
+// A node lacks its link if it joined the cluster after the homelabops_network was last applied.
 func checkLinks(r *run, network string, nodes map[string]string) error {
 	for _, t := range r.plan.Tasks {
 		node := nodes[t.Replica.Key]
@@ -52,16 +56,18 @@ func checkLinks(r *run, network string, nodes map[string]string) error {
 	return nil
 }
 
-// takeAddresses needs the lock of the networks.
-func takeAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error) {
+// reserveAddresses enters the App's addresses in the allocation table, stores the table, and returns the addresses keyed by replica. The caller must
+// hold the lock of the networks.
+func reserveAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error) {
 	incus.Forget(ctx)
-	ledger, err := preflight.FindAllocations(ctx, changeOf(r))
-	if err != nil || ledger == nil {
+	table, err := preflight.FindAllocations(ctx, changeOf(r))
+	if err != nil || table == nil {
 		return nil, err
 	}
 
-	// The locks come before the list: an apply that ends between the two has its instances by then.
-	idle, err := idleHolders(ctx, r, *ledger)
+	// Check the locks before listing the instances. If another apply ends between the two reads, the list already includes its instances, so their
+	// addresses are not mistaken for unused.
+	idle, err := idleOwners(ctx, r, *table)
 	if err != nil {
 		return nil, err
 	}
@@ -71,22 +77,23 @@ func takeAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error) {
 		return nil, err
 	}
 
-	given, err := preflight.EnterAddresses(changeOf(r), ledger, ledger.Observe(project.Instances), idle)
+	reserved, err := preflight.EnterAddresses(changeOf(r), table, table.Observe(project.Instances), idle)
 	if err != nil {
 		return nil, err
 	}
-	return given, ledger.Write(ctx, r.Incus)
+	return reserved, table.Write(ctx, r.Incus)
 }
 
-// idleHolders returns the Apps that may have free addresses in a ledger, and that no other apply changes.
-func idleHolders(ctx context.Context, r *run, ledger addresses.Allocations) ([]string, error) {
+// idleOwners returns the Apps whose unused addresses may be reclaimed: the App of this run, and each unlocked App that owns an address which no
+// instance uses. A locked App may be about to create that instance.
+func idleOwners(ctx context.Context, r *run, table addresses.Allocations) ([]string, error) {
 	idle := []string{r.name}
-	for _, name := range ledger.Unseen(ledger.Observe(r.seen.Project.Instances)) {
-		holder, err := r.LockStatus(ctx, name)
+	for _, name := range table.Unseen(table.Observe(r.seen.Project.Instances)) {
+		lockHolder, err := r.LockStatus(ctx, name)
 		if err != nil {
 			return nil, err
 		}
-		if holder == nil {
+		if lockHolder == nil {
 			idle = append(idle, name)
 		}
 	}

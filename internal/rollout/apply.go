@@ -10,13 +10,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
+// This file has the entry points of a rollout, and the driver that takes a group of Apps through its phases: prepare, stop, save, start and commit.
+// The work of each phase is defined by the group's strategy; see strategy.go.
+
 // Apply changes an App to its desired state. Errors are of type *Failure.
 func (e *Engine) Apply(ctx context.Context, want plan.Request) (Result, error) {
 	results, err := e.ApplyGroup(ctx, []plan.Request{want})
 	return results[0], err
 }
 
-// ApplyGroup is Roll for a caller that has no locks and no Hooks.
+// ApplyGroup locks the Apps and calls Roll without hooks.
 func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result, error) {
 	locked, ctx, release, err := e.LockGroup(ctx, wants)
 	if err != nil {
@@ -27,162 +30,170 @@ func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result
 	return locked.Roll(ctx, wants, Hooks{})
 }
 
-// Hooks holds the callbacks that run in the course of a rollout. Each may be nil.
+// Hooks are callbacks that run between the phases of a rollout. Each may be nil.
 type Hooks struct {
-	// Prepared is called while the Apps still run. rehearsal has the requests to rehearse, if any. Its error must be a *Failure.
+	// Prepared is called after the preparation, while the Apps still run. rehearsal lists the requests to try first on a copy of the data, and is
+	// nil if there is no rehearsal. A returned error must be a *Failure.
 	Prepared func(ctx context.Context, rehearsal []plan.Request) error
 
-	// The other two are called in the downtime, if there is one. Their errors are from FailedTo, and cause a rollback.
+	// Stopped is called after the stop phase, which begins the downtime if the strategy has one. An error must come from FailedTo, and causes a
+	// rollback.
 	Stopped func(ctx context.Context) error
-	// Saved follows the restore point. The new instances have id in app.KeyCommitted once the rollout is committed.
+
+	// Saved is called after the restore point is taken. Its error is handled like an error of Stopped. id identifies the rollout: once the rollout
+	// is committed, the new instances have id in their tag app.KeyCommitted.
 	Saved func(ctx context.Context, id string) error
 }
 
-// Roll changes Apps that have their restore points together, all or nothing. An App must follow its upstreams, and the engine must have the
-// locks; see LockGroup. After an interrupted apply, it does only what is still missing. It returns one Result for each App. Errors contain a *Failure.
-func (e *Engine) Roll(ctx context.Context, wants []plan.Request, between Hooks) ([]Result, error) {
-	d := &driver{engine: e, wants: wants, between: between, results: make([]Result, len(wants)), began: e.Clock.Now()}
+// Roll applies changes to a group of Apps that share their restore points, so that either all Apps change or none does. After an interrupted apply,
+// it does only the remaining work. It returns one Result for each App, and its error contains a *Failure.
+//
+// In wants, each App must come after its upstreams. The engine must hold the locks of the Apps; see LockGroup.
+func (e *Engine) Roll(ctx context.Context, wants []plan.Request, hooks Hooks) ([]Result, error) {
+	d := &driver{engine: e, wants: wants, hooks: hooks, results: make([]Result, len(wants)), began: e.Clock.Now()}
 
 	err := d.observe(ctx)
 	if err == nil {
-		err = d.group.beforeExpiry(ctx, d.goThrough)
+		err = d.group.withTokenDeadline(ctx, d.runPhases)
 	}
 
 	return d.end(ctx, err)
 }
 
-// driver is a rollout under way.
+// driver holds the state of one call to Roll.
 type driver struct {
 	engine  *Engine
 	wants   []plan.Request
-	between Hooks
+	hooks   Hooks
 	results []Result
 	began   time.Time
 
 	group    *group
-	restored []string // the Apps whose interrupted update it has rolled back
+	restored []string // the Apps whose data was restored to roll back an interrupted update
 	strategy strategy
 }
 
-// goThrough is the order of each rollout.
-func (d *driver) goThrough(ctx context.Context) error {
-	parts := []func(context.Context) error{
-		d.prepare, d.afterPrepare, // the Apps run
+// runPhases runs the phases of the rollout, with the hooks between them.
+func (d *driver) runPhases(ctx context.Context) error {
+	phases := []func(context.Context) error{
+		d.prepare, d.afterPrepare, // the Apps are still running
 		d.stop, d.afterStop,
 		d.save, d.afterSave,
 		d.start, d.commit,
-		d.followNewPlan,
+		d.applyNewPlan,
 	}
-	return inOrder(ctx, parts...)
+	return runInOrder(ctx, phases...)
 }
 
-func inOrder(ctx context.Context, parts ...func(context.Context) error) error {
-	for _, part := range parts {
-		if err := part(ctx); err != nil {
+// runInOrder calls the functions one after another, and stops at the first error.
+func runInOrder(ctx context.Context, phases ...func(context.Context) error) error {
+	for _, phase := range phases {
+		if err := phase(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// observe repairs what an interrupted apply has left, and plans.
+// observe recovers from an interrupted apply, plans the changes, and checks that the client's token is valid for long enough.
 func (d *driver) observe(ctx context.Context) (err error) {
-	d.group, d.restored, err = d.engine.observeResolved(ctx, d.wants, d.results)
+	d.group, d.restored, err = d.engine.recoverAndObserve(ctx, d.wants, d.results)
 	if err != nil {
 		return err
 	}
 	return d.group.checkExpiry()
 }
 
-// prepare checks, and gets the images.
+// prepare runs the stages that all strategies share, such as downloading images, and then the strategy's own preparation.
 func (d *driver) prepare(ctx context.Context) error {
-	if _, err := take(ctx, d.group.runs, preparation...); err != nil {
+	if _, err := runStages(ctx, d.group.runs, preparation...); err != nil {
 		return err
 	}
-	return d.prepareStages(ctx)
+	return d.prepareStrategy(ctx)
 }
 
-func (d *driver) prepareStages(ctx context.Context) error {
+// prepareStrategy chooses the strategy for the current plans, and runs its Prepare stages.
+func (d *driver) prepareStrategy(ctx context.Context) error {
 	d.strategy = strategyOf(d.group)
-	_, err := take(ctx, d.group.runs, d.strategy.Prepare...)
+	_, err := runStages(ctx, d.group.runs, d.strategy.Prepare...)
 	return err
 }
 
 func (d *driver) afterPrepare(ctx context.Context) error {
-	if d.between.Prepared == nil {
+	if d.hooks.Prepared == nil {
 		return nil
 	}
 
-	err := d.between.Prepared(ctx, d.group.rehearsal())
+	err := d.hooks.Prepared(ctx, d.group.rehearsal())
 	if err != nil {
-		for _, one := range d.group.runs {
-			one.begun = false
+		for _, r := range d.group.runs {
+			r.begun = false
 		}
 	}
 	return err
 }
 
-// stop creates the new instances and stops the old ones, if the strategy has a moment in which nothing runs.
-func (d *driver) stop(ctx context.Context) error { return d.goForward(ctx, d.strategy.Stop) }
+// stop creates the new instances and stops the old ones. It does nothing unless the strategy stops the Apps together.
+func (d *driver) stop(ctx context.Context) error { return d.runOrRollBack(ctx, d.strategy.Stop) }
 
 func (d *driver) afterStop(ctx context.Context) error {
-	if d.between.Stopped == nil {
+	if d.hooks.Stopped == nil {
 		return nil
 	}
-	return d.abortIf(ctx, d.between.Stopped(ctx))
+	return d.rollBackOnError(ctx, d.hooks.Stopped(ctx))
 }
 
-// save takes the restore point of the stopped instances, and returns to another one if the request says so.
-func (d *driver) save(ctx context.Context) error { return d.goForward(ctx, d.strategy.Save) }
+// save takes a restore point of the stopped instances. If the request names an earlier restore point, save then restores that data.
+func (d *driver) save(ctx context.Context) error { return d.runOrRollBack(ctx, d.strategy.Save) }
 
 func (d *driver) afterSave(ctx context.Context) error {
-	if d.between.Saved == nil {
+	if d.hooks.Saved == nil {
 		return nil
 	}
-	return d.abortIf(ctx, d.between.Saved(ctx, d.group.pending))
+	return d.rollBackOnError(ctx, d.hooks.Saved(ctx, d.group.pendingTag))
 }
 
 // start brings the new instances into service.
-func (d *driver) start(ctx context.Context) error { return d.goForward(ctx, d.strategy.Start) }
+func (d *driver) start(ctx context.Context) error { return d.runOrRollBack(ctx, d.strategy.Start) }
 
-// commit is the point of no return. A replica that must finish before the next one stops has passed it on its own.
+// commit is the point of no return. Replicas that are replaced strictly one at a time have already committed individually.
 func (d *driver) commit(ctx context.Context) error {
-	_, err := take(ctx, d.group.runs, d.strategy.Commit...)
+	_, err := runStages(ctx, d.group.runs, d.strategy.Commit...)
 	return err
 }
 
-// followNewPlan carries out the plan that the commit of a strategy has left.
-func (d *driver) followNewPlan(ctx context.Context) error {
+// applyNewPlan runs the phases a second time if the strategy's commit has produced a new plan, as a major upgrade does.
+func (d *driver) applyNewPlan(ctx context.Context) error {
 	if !d.strategy.PlansAgain {
 		return nil
 	}
-	return inOrder(ctx, d.prepareStages, d.stop, d.save, d.start, d.commit)
+	return runInOrder(ctx, d.prepareStrategy, d.stop, d.save, d.start, d.commit)
 }
 
-// goForward takes stages that can be undone, and undoes them all after a failure.
-func (d *driver) goForward(ctx context.Context, stages []stage[*run]) error {
-	failed, err := take(ctx, d.group.runs, stages...)
+// runOrRollBack runs stages that can be undone. If one fails, it rolls back the whole rollout.
+func (d *driver) runOrRollBack(ctx context.Context, stages []stage[*run]) error {
+	failed, err := runStages(ctx, d.group.runs, stages...)
 	if err == nil || d.group.skipsSettling(ctx, failed, err) {
 		return nil
 	}
 	return d.group.back(ctx, d.strategy.Back, failed, err)
 }
 
-// abortIf rolls back if an interlude has failed.
-func (d *driver) abortIf(ctx context.Context, err error) error {
+// rollBackOnError rolls back the rollout if err, the result of a hook, is not nil.
+func (d *driver) rollBackOnError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
 	return d.group.back(ctx, d.strategy.Back, d.group.runs[0], err)
 }
 
-// end reads the Apps as they are now.
+// end completes the results with the final state of each App. outcome is the error of the rollout, if any.
 func (d *driver) end(ctx context.Context, outcome error) ([]Result, error) {
-	d.engine.revive(ctx, d.group, d.wants, d.restored, outcome)
+	d.engine.restartRestored(ctx, d.group, d.wants, d.restored, outcome)
 
-	var reads sync.WaitGroup // at the same time, they share their lists
-	for n, one := range d.group.runs {
-		reads.Go(func() { one.finish(one.prefix(ctx), &d.results[n], outcome) })
+	var reads sync.WaitGroup // concurrent reads share their list requests
+	for n, r := range d.group.runs {
+		reads.Go(func() { r.finish(r.logContext(ctx), &d.results[n], outcome) })
 	}
 	reads.Wait()
 
@@ -190,18 +201,21 @@ func (d *driver) end(ctx context.Context, outcome error) ([]Result, error) {
 	return d.results, adviseRetry(ctx, outcome)
 }
 
-// skipsSettling reports whether an error is a cancellation after the last promotion. That only ends the settle time.
+// skipsSettling reports whether err is a cancellation that arrived after the last promotion. Such a cancellation causes no rollback. Instead,
+// skipsSettling drops the remaining settle steps (the monitoring after a promotion) and adds a warning.
 func (g *group) skipsSettling(ctx context.Context, failed *run, err error) bool {
 	unfinished := func(r *run) bool { return r.closed || slices.ContainsFunc(r.replicas, (*replica).unfinished) }
-	if !cancelled(ctx, err) || errors.As(err, new(*Failure)) || g.upgrade != nil || slices.ContainsFunc(g.runs, unfinished) {
+	onlyCancelled := cancelled(ctx, err) && !errors.As(err, new(*Failure))
+	if !onlyCancelled || g.upgrade != nil || slices.ContainsFunc(g.runs, unfinished) {
 		return false
 	}
+
 	for _, r := range g.runs {
 		for _, rep := range r.replicas {
 			rep.todo = slices.DeleteFunc(rep.todo, func(s plan.Step) bool { return s == plan.Settle })
 		}
 	}
-	failed.warn(finished, "the apply stopped after the last replica was promoted. The rollout is complete, "+
+	failed.warn(completedAnywayTitle, "the apply stopped after the last replica was promoted. The rollout is complete, "+
 		"but the new instances were not monitored for the full settle_time.")
 	return true
 }

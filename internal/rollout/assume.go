@@ -8,22 +8,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Assuming returns an engine that reads the server as it will be when some copies are abandoned. It is for plans, and must not write.
+// Assuming returns an engine that reads the server as if the given copies had already been abandoned. A copy is the part of a stack that stays
+// behind on an offline node when an apply starts the stack elsewhere. The engine is meant for planning such an apply, and must not be used to write.
 func (e *Engine) Assuming(copies []inventory.Abandoned) *Engine {
 	if len(copies) == 0 {
 		return e
 	}
 	with := *e
-	with.Incus = assuming{e.Incus, copies}
+	with.Incus = abandonedView{e.Incus, copies}
 	return &with
 }
 
-type assuming struct {
+// abandonedView is an Incus client whose responses include the fence of each copy. A fence is the profile that records a copy as abandoned, and
+// keeps its instances from starting.
+type abandonedView struct {
 	Incus
 	copies []inventory.Abandoned
 }
 
-func (a assuming) GetProfiles(ctx context.Context) ([]incus.Profile, error) {
+// GetProfiles returns the server's profiles and the fences.
+func (a abandonedView) GetProfiles(ctx context.Context) ([]incus.Profile, error) {
 	profiles, err := a.Incus.GetProfiles(ctx)
 	for _, abandoned := range a.copies {
 		profiles = append(slices.Clip(profiles), abandoned.Fence())
@@ -31,8 +35,9 @@ func (a assuming) GetProfiles(ctx context.Context) ([]incus.Profile, error) {
 	return profiles, err
 }
 
-// GetInstances gives the instances on an evacuated node the tag of their fence.
-func (a assuming) GetInstances(ctx context.Context, filter incus.InstancesFilter) ([]incus.Instance, error) {
+// GetInstances returns the server's instances, with the configuration of the fence added to those that belong to a copy. This applies only to
+// instances that Incus can still read, such as those on an evacuated node.
+func (a abandonedView) GetInstances(ctx context.Context, filter incus.InstancesFilter) ([]incus.Instance, error) {
 	instances, err := a.Incus.GetInstances(ctx, filter)
 	for _, abandoned := range a.copies {
 		for n, raw := range instances {

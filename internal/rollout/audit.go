@@ -10,23 +10,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// auditLimit lets a small server start a large program.
-const auditLimit = 15 * time.Second
+// auditTimeout is long enough for a small server to start a large program.
+const auditTimeout = 15 * time.Second
 
-// Audit warns if the replicas of an App have a known weakness; see renderer.Auditor. It asks one instance for each image.
+// Audit warns about known weaknesses of a deployed App with several replicas, such as a software release that can lose data; see renderer.Auditor.
+// It inspects one running instance for each image.
 func (e *Engine) Audit(ctx context.Context, a inventory.App) (warnings app.Warnings) {
 	if len(a.Replicas) < 2 {
 		return nil
 	}
-	ctx, stop := context.WithTimeout(ctx, auditLimit)
+	ctx, stop := context.WithTimeout(ctx, auditTimeout)
 	defer stop()
 
-	asked := map[string]bool{}
+	auditedImages := map[string]bool{}
 	for _, i := range a.Instances() {
 		kind, _ := e.Types.Get(cmp.Or(i.Tags.Type, a.Type))
 		auditor, ok := kind.(renderer.Auditor)
-		if ok && i.Running() && !asked[i.Tags.Image] {
-			asked[i.Tags.Image] = true
+		if ok && i.Running() && !auditedImages[i.Tags.Image] {
+			auditedImages[i.Tags.Image] = true
 			warnings.Add(auditor.Audit(ctx, e.Instances(), i.Name)...)
 		}
 	}

@@ -81,10 +81,10 @@ func (r *run) replaceMembers(ctx context.Context) error {
 		return r.form(ctx)
 	}
 	if err := r.members.RecheckSkew(ctx); err != nil {
-		return r.stopped("create new instances", "", err)
+		return r.aborted("create new instances", "", err)
 	}
 	if key, err := r.members.ForgetDeleted(ctx); err != nil {
-		return r.stopped("remove replica "+key, "", err)
+		return r.aborted("remove replica "+key, "", err)
 	}
 	for _, rep := range r.replicas {
 		if err := r.members.DeleteReplaced(ctx, rep.Discard); err != nil {
@@ -111,11 +111,11 @@ func (r *run) replaceMembers(ctx context.Context) error {
 func (r *run) retireMembers(ctx context.Context) error {
 	for _, rep := range slices.DeleteFunc(slices.Clone(r.replicas), func(rep *replica) bool { return rep.Action != plan.Remove || rep.Current == nil }) {
 		if err := r.members.Remove(r.withReplica(ctx, rep), rep.Current); err != nil {
-			return r.stopped("remove replica "+rep.Replica.Key, rep.Current.Name, err)
+			return r.aborted("remove replica "+rep.Replica.Key, rep.Current.Name, err)
 		}
 	}
 	if err := r.volumes.DeleteUnusedGenerations(ctx); err != nil {
-		return r.stopped("delete unused volumes of earlier applies", "", err)
+		return r.aborted("delete unused volumes of earlier applies", "", err)
 	}
 	return nil
 }

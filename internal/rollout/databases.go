@@ -16,25 +16,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// checkDatabase completes the health gate of a new instance. The App types that copy or convert a database check that themselves.
+// This file guards against database images, such as postgres or mariadb, that don't find their existing data and start with an empty database
+// instead. The checks themselves are in package database.
+
+// checkDatabase is the last part of a new instance's health gate. It returns an error if the instance has initialized a new database instead of
+// opening the existing one. Clusters and major upgrades are skipped, because their App types check this when they copy or convert the data.
 func (r *run) checkDatabase(ctx context.Context, rep *replica) error {
-	now := rep.next.Seen
+	current := rep.next.Seen
 	if r.members != nil || r.plan.Strategy == plan.MajorUpgrade {
 		return nil
 	}
-	if r.image.Config == nil || now == nil || !now.Running() {
+	if r.image.Config == nil || current == nil || !current.Running() {
 		return nil
 	}
 
 	start := database.NewInstance{
-		New: now, Old: rep.planned.Current, Image: r.image.Config.Env,
+		New: current, Old: rep.planned.Current, Image: r.image.Config.Env,
 		Within: r.want.Rollout.HealthyDeadline + time.Minute, Empty: r.want.Start.Empty, Returns: r.plan.RestorePoint != "",
 	}
 	err := retry.WhileTemporary(ctx, r.Clock, func() error { return start.Check(ctx, r.Incus.UseTarget("")) })
 	switch {
 	case errors.Is(err, database.ErrInitialized):
 		return refusedError{err}
-	case err == nil, rep.next.App.Config[app.KeyEnds] != "" && !retry.Temporary(err): // its program may have ended meanwhile
+	case err == nil, rep.next.App.Config[app.KeyEnds] != "" && !retry.Temporary(err): // the program is allowed to exit, and may have done so
 		return nil
 	case ctx.Err() != nil:
 		return retry.ExplainCancel(context.Cause(ctx))
@@ -42,12 +46,14 @@ func (r *run) checkDatabase(ctx context.Context, rep *replica) error {
 		return fmt.Errorf("could not check its database: %w", err)
 	}
 	// For example, the client may not be allowed to use SFTP.
-	r.warn(mount.Unchecked, "could not check that %s has found its database: %s.", now.Name, err)
+	r.warn(mount.Unchecked, "could not check that %s has found its database: %s.", current.Name, err)
 	return nil
 }
 
-// CheckEarlierData is database.CheckEarlier for a build of an App's image; digest is empty for the latest. It leaves an image that it can't read to
-// checkDatabase.
+// CheckEarlierData returns an error if the App's image could not open the database in a restore point or a backup. digest selects a build of the
+// image, and is empty for the latest build. volumes maps each volume's name to the tags that the volume had at that time.
+//
+// If the image's configuration can't be read, CheckEarlierData returns nil. checkDatabase still checks the instance after it has started.
 func (e *Engine) CheckEarlierData(ctx context.Context, want plan.Request, digest string, volumes map[string]map[string]string) error {
 	name, inRegistry := image.RegistryName(want.App.Image, e.Remotes)
 	if !inRegistry || e.Registry == nil || len(want.App.Volumes) == 0 {
@@ -66,19 +72,20 @@ func (e *Engine) CheckEarlierData(ctx context.Context, want plan.Request, digest
 	return database.CheckEarlier(want, config.Env, volumes)
 }
 
-// returnProblems says for a plan that an App would not find the database in its restore point.
-func (r *run) returnProblems(ctx context.Context) ([]inventory.Problem, error) {
+// restorePointProblems returns a problem if the plan restores a restore point in which the App would not find its database.
+func (r *run) restorePointProblems(ctx context.Context) ([]inventory.Problem, error) {
 	if r.plan.RestorePoint == "" || !r.plan.Has(plan.Replace) {
 		return nil, nil
 	}
-	points, err := r.RestorePoints(ctx, restoreChange(r).Owner(), r.name)
+
+	points, err := r.RestorePoints(ctx, plannedAppOf(r).Owner(), r.name)
 	for _, p := range points {
-		then, _ := p.App(r.name)
-		if p.Name != r.plan.RestorePoint || !r.want.HasImage(then.Image) {
+		saved, _ := p.App(r.name)
+		if p.Name != r.plan.RestorePoint || !r.want.HasImage(saved.Image) {
 			continue
 		}
-		if misfit := r.CheckEarlierData(ctx, r.want, then.Digest, p.TagsOf(then, r.want.App.Config[app.KeyService])); misfit != nil {
-			return []inventory.Problem{inventory.Refusal("restore point %s %s", p.Name, misfit)}, nil
+		if incompatible := r.CheckEarlierData(ctx, r.want, saved.Digest, p.TagsOf(saved, r.want.App.Config[app.KeyService])); incompatible != nil {
+			return []inventory.Problem{inventory.Refusal("restore point %s %s", p.Name, incompatible)}, nil
 		}
 	}
 	return nil, err

@@ -174,10 +174,10 @@ func (d *destruction) undoLeftovers(ctx context.Context) error {
 		return err
 	}
 	for _, key := range d.app.Keys() {
-		u := undo{scope: d.scope, set: d.volumes.Of(volume.Replica{Key: key})}
+		u := undo{scope: d.scope, volumeSet: d.volumes.Of(volume.Replica{Key: key})}
 		fate := func(*inventory.Instance) plan.Disposition { return plan.Destroyed }
 		for _, u := range leftoverUndos(u, plan.Plan{}, plan.Removal(key, d.app.Replicas[key]), fate) {
-			if err := u.takeRest(ctx); err != nil {
+			if err := u.runRemaining(ctx); err != nil {
 				return err
 			}
 		}

@@ -86,7 +86,7 @@ func (r Result) Remains(err error) bool {
 
 // Observe reads an App. prior is the last known state of the App; see inventory.Reader.Read.
 func (e *Engine) Observe(ctx context.Context, name string, prior inventory.App) (inventory.App, error) {
-	a, err := e.readThawed(ctx, name, prior)
+	a, err := e.readUnfrozen(ctx, name, prior)
 	if err != nil {
 		return a, err
 	}

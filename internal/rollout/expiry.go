@@ -11,20 +11,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// rollbackReserve is the part of a token's lifetime that is kept for a rollback.
+// A client that authenticates with an OIDC token loses access to the server when the token expires, and could then not even roll back. This file
+// rejects a rollout that can't finish in time, and cancels a slow rollout while there is still time for the rollback.
+
+// rollbackReserve is the part of a token's lifetime that is reserved for a rollback.
 const rollbackReserve = 2 * time.Minute
 
-const renewToken = "Get a new oidc_token and apply again. If its lifetime is too short for the rollout, use a client certificate."
+const renewTokenAdvice = "Get a new oidc_token and apply again. If its lifetime is too short for the rollout, use a client certificate."
 
-// tokenTime returns the rest of the lifetime of the client's token, and the part of it that a rollback needs. Both are 0 if the token is no limit.
-func (g *group) tokenTime() (left, reserve time.Duration) {
+// tokenLifetime returns the remaining lifetime of the client's token, and how much of it to reserve for a rollback. Both are 0 if the expiry can be
+// ignored, for example because the rollout creates no instance.
+func (g *group) tokenLifetime() (left, reserve time.Duration) {
 	first := g.runs[0]
 	left = first.TokenExpiry.Sub(first.Clock.Now())
 	creates := slices.ContainsFunc(g.runs, func(r *run) bool { return r.plan.Has(plan.Create, plan.Replace) })
-	// If the token seems to have expired, the server has just accepted it: the server doesn't check it, or the clocks differ.
+	// A token that appears to have expired is ignored, because the server has just accepted it. Either the server doesn't check the expiry, or the
+	// clocks differ.
 	if left <= 0 || !creates {
 		return 0, 0
 	}
+
 	reserve = rollbackReserve
 	for _, r := range g.runs {
 		reserve += r.want.App.Lifecycle.StopTimeout // a cancellation doesn't interrupt a stop
@@ -32,44 +38,50 @@ func (g *group) tokenTime() (left, reserve time.Duration) {
 	return left, reserve
 }
 
-// checkExpiry refuses to begin a rollout that the client's token can't outlast. Otherwise it sets g.expiry.
+// checkExpiry returns an error if the token expires before even the fastest rollout and its rollback could finish. Otherwise it sets g.expiry to the
+// time at which the rollout must be cancelled.
 func (g *group) checkExpiry() error {
-	left, reserve := g.tokenTime()
+	left, reserve := g.tokenLifetime()
 	if left == 0 {
 		return nil
 	}
-	least := reserve
+
+	needed := reserve
 	for _, r := range g.runs {
-		least += shortestRollout(r.want.DesiredState, r.plan)
+		needed += shortestRollout(r.want.DesiredState, r.plan)
 	}
-	if left <= least {
+	if left <= needed {
 		failure := g.runs[0].unchanged(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
-			"including the time for a rollback", retry.Text(left.Round(time.Second)), retry.Text(least)))
-		failure.Advice = renewToken
+			"including the time for a rollback", retry.Text(left.Round(time.Second)), retry.Text(needed)))
+		failure.Advice = renewTokenAdvice
 		return failure
 	}
-	g.expiry = time.Now().Add(left - reserve) // a context doesn't know the engine's clock
+
+	// Context deadlines use the real clock, not the engine's.
+	g.expiry = time.Now().Add(left - reserve)
 	return nil
 }
 
-// beforeExpiry cancels a part of a rollout early enough, so that it can still roll back before the client's token expires.
-func (g *group) beforeExpiry(ctx context.Context, part func(context.Context) error) error {
+// withTokenDeadline calls do with a context that is cancelled at g.expiry, which leaves time to roll back before the token expires.
+func (g *group) withTokenDeadline(ctx context.Context, do func(context.Context) error) error {
 	if g.expiry.IsZero() {
-		return part(ctx)
+		return do(ctx)
 	}
+
 	expires := fmt.Errorf("the OIDC token expires at %s, and the time until then is kept for a rollback: %w",
 		g.runs[0].TokenExpiry.UTC().Format(time.RFC3339), context.DeadlineExceeded)
 	ctx, stop := context.WithDeadlineCause(ctx, g.expiry, expires)
 	defer stop()
-	err := part(ctx)
+
+	err := do(ctx)
 	var failure *Failure
 	if errors.As(err, &failure) && cancelled(ctx, err) && errors.Is(context.Cause(ctx), expires) {
-		failure.Advice = renewToken
+		failure.Advice = renewTokenAdvice
 	}
 	return err
 }
 
-// shortestRollout returns the time that a plan spends on watching instances that are healthy at once.
+// shortestRollout returns a lower bound for the duration of a plan: the time spent in health gates if each instance is healthy at once.
 func shortestRollout(want plan.DesiredState, p plan.Plan) time.Duration {
 	replaced := len(slices.DeleteFunc(slices.Clone(p.Tasks), func(t plan.Task) bool { return t.Action != plan.Replace }))
 	parallel := want.Rollout.Parallel(want.Replicas, len(p.Tasks))

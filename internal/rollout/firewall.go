@@ -9,8 +9,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 )
 
-// LostRules returns the firewall rules that an apply of an owner would restore, and the warning about them. The warning also covers the
-// user's own bridges, if the owner's instances are on them.
+// A node loses the firewall rules of Incus when something flushes its nftables rule set. Stacks are then no longer isolated, and bridges have no
+// NAT. This file finds and restores the lost rules of one App or stack, called the owner, using package nftables.
+
+// LostRules returns the lost firewall rules that the owner's next apply would restore, and a warning about them. The warning also covers bridges
+// that the user manages, if the owner has instances on them.
 func (e *Engine) LostRules(ctx context.Context, project inventory.Project, owner string) (nftables.Losses, app.Warnings) {
 	all, err := nftables.Find(ctx, e.Incus, project.Instances)
 	if err != nil { // the client may not be allowed to read logs
@@ -19,10 +22,10 @@ func (e *Engine) LostRules(ctx context.Context, project inventory.Project, owner
 
 	own := all.Of(owner)
 	shown := slices.Clone(own)
-	for _, l := range all.Of("") {
+	for _, loss := range all.Of("") {
 		for _, raw := range project.OfApp(owner) {
-			if inventory.ManagedNetwork(raw.ExpandedDevices) == l.Bridge.Name {
-				shown = append(shown, l)
+			if inventory.ManagedNetwork(raw.ExpandedDevices) == loss.Bridge.Name {
+				shown = append(shown, loss)
 			}
 		}
 	}
@@ -32,24 +35,25 @@ func (e *Engine) LostRules(ctx context.Context, project inventory.Project, owner
 	return own, app.Warnings{app.Warningf(nftables.Title, "%s", shown.Describe())}
 }
 
-// RestoreRules brings back the firewall rules of an owner. A failure is only a warning, because Incus changes no bridge while a node is
-// offline, and the apply may be needed to recover from that.
+// RestoreRules restores the owner's lost firewall rules. A failure is only a warning, because Incus can't change a bridge while a node is offline,
+// and the apply may be needed to recover from that outage.
 func (e *Engine) RestoreRules(ctx context.Context, owner string) app.Warnings {
-	return e.restore(ctx, e.readLosses(ctx, owner))
+	return e.repairRules(ctx, e.readLostRules(ctx, owner))
 }
 
-// RestoreIsolation is RestoreRules for the bridges alone. It ends an apply, after which the list of the chains may still lack the new ports.
+// RestoreIsolation is like RestoreRules, but restores only the rules of bridges. It is for the end of an apply, when the node's list of firewall
+// chains may not include newly published ports yet, so that their rules would appear to be lost.
 func (e *Engine) RestoreIsolation(ctx context.Context, owner string) app.Warnings {
-	return e.restore(ctx, e.readLosses(ctx, owner).OfBridges())
+	return e.repairRules(ctx, e.readLostRules(ctx, owner).OfBridges())
 }
 
-func (e *Engine) readLosses(ctx context.Context, owner string) nftables.Losses {
+func (e *Engine) readLostRules(ctx context.Context, owner string) nftables.Losses {
 	project, _ := inventory.ReadProject(ctx, e.Incus, inventory.NoStates) // the caller's other steps report an error
 	lost, _ := e.LostRules(ctx, project, owner)
 	return lost
 }
 
-func (e *Engine) restore(ctx context.Context, lost nftables.Losses) app.Warnings {
+func (e *Engine) repairRules(ctx context.Context, lost nftables.Losses) app.Warnings {
 	if len(lost) == 0 {
 		return nil
 	}

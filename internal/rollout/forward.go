@@ -11,11 +11,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
+// This file updates the replicas of one App in the strategy byReplica. It decides in which order, and how many at a time, the replicas run their
+// Forward steps: the steps up to the commit, which a rollback can still undo.
+
 // createParallel limits how many instances are created, drained or deleted at the same time. A higher limit is no faster, because a
 // server creates only a few instances in parallel.
 const createParallel = 8
 
-// resizeAll updates the volumes of the instances that stay. Apps may share a volume, so they can't do that at the same time.
+// resizeAll updates the volumes of the instances that are not replaced. It must not run for several Apps concurrently, because Apps may share a
+// volume.
 func resizeAll(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if err := through(r, plan.ResizeVolumes)(ctx, rep); err != nil {
@@ -25,7 +29,8 @@ func resizeAll(r *run, ctx context.Context) error {
 	return nil
 }
 
-// forward takes the steps of Forward for all replicas of the App.
+// forward runs the Forward steps of all replicas of the App: first the updates in place, then the additions and replacements. Afterwards it opens
+// the published ports and points the endpoint at a running instance.
 func (r *run) forward(ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if rep.staysInPlace() {
@@ -37,6 +42,7 @@ func (r *run) forward(ctx context.Context) error {
 	if err := r.startStopped(ctx); err != nil {
 		return err
 	}
+
 	replace := r.replaceIndependent
 	if r.plan.Order == plan.Members {
 		replace = r.replaceMembers
@@ -44,12 +50,14 @@ func (r *run) forward(ctx context.Context) error {
 	if err := replace(ctx); err != nil {
 		return err
 	}
+
 	creates := r.plan.Has(plan.Create, plan.Replace)
 	if creates && len(r.replicas) > 1 {
 		if err := r.checkStillRunning(ctx); err != nil {
 			return err
 		}
 	}
+
 	if err := r.router.OpenPorts(ctx); err != nil {
 		return &stepError{doing: "publish the ports", err: err, inPlace: !creates}
 	}
@@ -67,14 +75,16 @@ func (r *run) forward(ctx context.Context) error {
 func (r *run) startStopped(ctx context.Context) error {
 	started := false
 	for _, rep := range r.replicas {
-		if rep.Action == plan.Start && rep.next.Seen != nil && r.plan.Has(plan.Replace) { // it must serve before another replica stops
+		// A replica that this apply has started must serve before another replica is stopped.
+		if rep.Action == plan.Start && rep.next.Seen != nil && r.plan.Has(plan.Replace) {
 			if err := r.router.Rejoin(ctx, rep.next.Seen); err != nil {
-				return r.stopped("add "+rep.next.Name+" to the endpoint", rep.next.Name, err)
+				return r.aborted("add "+rep.next.Name+" to the endpoint", rep.next.Name, err)
 			}
 		}
 		if !rep.WasStopped() {
 			continue
 		}
+
 		now, err := r.restart(ctx, r.want.AppOf(rep.Replica.Key), rep)
 		if err != nil {
 			r.log(ctx, "could not start a stopped instance before its update; the update continues", map[string]any{"instance": rep.Current.Name, "error": err.Error()})
@@ -84,35 +94,39 @@ func (r *run) startStopped(ctx context.Context) error {
 		r.seen.Replicas[rep.Replica.Key].Active = now
 		started = true
 	}
+
 	if !started {
 		return nil
 	}
 	if err := r.router.Repair(ctx, r.seen); err != nil {
-		return r.stopped("switch the endpoint to a running instance", "", err)
+		return r.aborted("switch the endpoint to a running instance", "", err)
 	}
 	return nil
 }
 
 // replaceIndependent adds and replaces instances that don't form a cluster.
 func (r *run) replaceIndependent(ctx context.Context) error {
-	parallel, take := r.want.Rollout.Parallel(r.want.Replicas, len(r.replicas)), r.takeForward
+	parallel, runSteps := r.want.Rollout.Parallel(r.want.Replicas, len(r.replicas)), r.takeForward
 	if r.plan.Order == plan.Together {
 		r.continuePromoted()
 	} else {
-		parallel, take = 1, r.takeAll
+		// Each replica commits before the next one is replaced.
+		parallel, runSteps = 1, r.takeAll
 	}
+
 	if err := r.addCandidates(ctx); err != nil {
 		return err
 	}
-	if err := r.each(ctx, parallel, plan.Replace, take); err != nil {
+	if err := r.each(ctx, parallel, plan.Replace, runSteps); err != nil {
 		return err
 	}
+
 	// Promote added replicas last. Until then they receive no traffic, so it is safe to delete them and their data after an interruption.
 	return r.each(ctx, createParallel, plan.Create, r.takeForward)
 }
 
-// continuePromoted treats instances that an interrupted apply promoted as if this run had promoted them, so that a rollback covers them
-// too. It skips replicas whose old instance is already deleted, and those that a group has committed.
+// continuePromoted treats instances that an interrupted apply promoted as if this run had promoted them, so that a rollback covers them too. It
+// skips a replica whose old instance is already deleted, or whose promotion was committed as part of a group.
 func (r *run) continuePromoted() {
 	for _, rep := range r.replicas {
 		if !r.plan.Has(plan.Replace) || rep.Action != plan.Leave || rep.Current == nil || len(rep.Discard) == 0 {
@@ -148,8 +162,8 @@ func (r *run) addCandidates(ctx context.Context) error {
 	})
 }
 
-// checkStillRunning looks at the replaced replicas again while their old instances still exist. The first replicas have run longest, and
-// nothing has watched them since they have settled.
+// checkStillRunning checks that the new instances of the replaced replicas still run, while a rollback to the old instances is still possible. The
+// replicas that were replaced first have not been monitored since their settle time ended.
 func (r *run) checkStillRunning(ctx context.Context) error {
 	if !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.needsRollback() }) {
 		return nil

@@ -15,12 +15,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
+// This file runs the health gate of a new instance: the instance must pass its health checks for min_healthy_time, see its volumes and files, and
+// find its database before it can be promoted.
+
 func (r *run) gate() gate.Gate {
 	return gate.Gate{Checker: r.checker, Instances: r.instances, Turn: r.turn, Warn: r.warn}
 }
 
-// gateNotices says for a plan how the new instances of an App will be judged. A stack says that for all its services together.
-func (r *run) gateNotices(ctx context.Context, found image.Image) []inventory.Problem {
+// gateWarnings returns the plan's warnings about how the App's new instances will be checked. found is their image. It returns nothing for a
+// service, because a stack reports this for all its services together.
+func (r *run) gateWarnings(ctx context.Context, found image.Image) []inventory.Problem {
 	if r.want.App.IsService() || !r.plan.Has(plan.Create, plan.Replace) {
 		return nil
 	}
@@ -30,53 +34,60 @@ func (r *run) gateNotices(ctx context.Context, found image.Image) []inventory.Pr
 	}.Warnings()
 }
 
-// getHealthy waits until the new instance has passed its health gate.
-func (r *run) getHealthy(ctx context.Context, rep *replica) error {
+// awaitHealthy waits until the new instance has passed its health gate.
+func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 	if rep.stage >= healthy {
 		return nil
 	}
 	if err := r.Clock.Sleep(ctx, retry.FirstCheckDelay); err != nil {
 		return retry.ExplainCancel(err)
 	}
-	s, policy := &rep.next, r.want.Rollout
-	s.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running()) // unless the old instance shows that it has none
-	s.Patience = r.want.Start.Patience
+
+	next, policy := &rep.next, r.want.Rollout
+	// Expect an Incus agent in the new instance, unless the old instance is running without one.
+	next.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running())
+	next.Patience = r.want.Start.Patience
 	if r.guessFor > 0 {
-		s.GuessUntil = r.Clock.Now().Add(r.guessFor)
+		next.GuessUntil = r.Clock.Now().Add(r.guessFor)
 	}
-	limits := gate.Limits{MinHealthy: policy.MinHealthyTime, Limit: policy.HealthyDeadline, Deadline: rep.deadline, Retries: r.retries(rep)}
+	limits := gate.Limits{MinHealthy: policy.MinHealthyTime, Limit: policy.HealthyDeadline, Deadline: rep.deadline, Retries: r.startRetries(rep)}
 	if r.servesEarly() {
 		limits.MinHealthy = 0
 	}
-	passed, err := r.gate().Pass(ctx, s, limits)
+
+	passed, err := r.gate().Pass(ctx, next, limits)
 	if err := r.checkMounts(ctx, rep, err); err != nil {
 		return err
 	}
 	if err := r.checkDatabase(ctx, rep); err != nil {
 		return err
 	}
-	if s.Agentless {
+
+	if next.Agentless {
 		r.warn("Boot not confirmed", "virtual machine %s is running, but no Incus agent responded, so the provider can't check whether its image "+
 			"has booted. Set the argument health to check this.", rep.Instance)
 	}
-	if s.Unanswered != 0 && len(s.Pages.Working()) == 0 {
+	if next.Unanswered != 0 && len(next.Pages.Working()) == 0 {
 		r.warn("Port is unused", "%s doesn't listen on port %d, so it counts as healthy because it keeps running. "+
-			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, s.Unanswered)
+			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, next.Unanswered)
 	}
+
 	rep.stage = healthy
 	rep.healthySince = passed.Since
 	rep.retried = passed.Exits > 0
 	return nil
 }
 
-// servesEarly reports whether min_healthy_time passes after the ports have opened. Clients can then write nothing that a rollback discards.
+// servesEarly reports whether the new instance gets clients after its first passing check, and is monitored for min_healthy_time afterwards. This is
+// safe if the update can't touch any data, because a rollback then discards nothing that clients have written.
 func (r *run) servesEarly() bool {
 	return r.want.LeavesData() && (len(r.want.App.Ports) > 0 || r.want.Endpoint != nil)
 }
 
-// retries returns how often a new instance is started again. On existing data it gets one try, unless its predecessor has needed more: a
-// migration that has failed may look complete at the second start.
-func (r *run) retries(rep *replica) int {
+// startRetries returns how often a new instance is restarted if it exits during its health gate. An instance that starts on existing data gets a
+// single attempt, because a failed migration may look complete at the second start. The exception is an instance whose predecessor also needed a
+// retry.
+func (r *run) startRetries(rep *replica) int {
 	switch old := rep.Current; {
 	case !r.image.Container, r.members != nil, !r.want.Start.Retry && r.site.Boot.Restart(rep.want.Spec) == "false":
 		return 0
@@ -88,21 +99,24 @@ func (r *run) retries(rep *replica) int {
 	return 0
 }
 
-// checkMounts completes the health gate of a new instance: it returns an error if the instance doesn't see its volumes or files.
-// gate is the result of the health checks. If they have failed, a hidden volume or file may be the cause.
-func (r *run) checkMounts(ctx context.Context, rep *replica, gate error) error {
-	if (gate != nil && (!errors.As(gate, new(health.GateError)) || rep.next.Seen == nil)) || (gate == nil && rep.next.App.Config[app.KeyEnds] != "") {
-		return gate
+// checkMounts returns an error if the new instance doesn't see its volumes or files, for example because another mount hides them. gateErr is the
+// result of the health checks. If they have failed, a hidden volume or file may be the cause, so both errors are returned.
+func (r *run) checkMounts(ctx context.Context, rep *replica, gateErr error) error {
+	cannotDiagnose := gateErr != nil && (!errors.As(gateErr, new(health.GateError)) || rep.next.Seen == nil)
+	mayHaveExited := gateErr == nil && rep.next.App.Config[app.KeyEnds] != ""
+	if cannotDiagnose || mayHaveExited {
+		return gateErr
 	}
-	if gate != nil && !rep.next.Seen.Running() {
-		return r.instances.ExplainExit(ctx, rep.next.Name, gate)
+	if gateErr != nil && !rep.next.Seen.Running() {
+		return r.instances.ExplainExit(ctx, rep.next.Name, gateErr)
 	}
+
 	hidden, err := mount.FindWithRetries(ctx, r.Incus, r.Clock, rep.next.Seen, rep.want.Spec.NeededFiles())
 	switch {
 	case len(hidden) > 0:
-		return errors.Join(refusedError{mount.Join(hidden)}, gate)
-	case gate != nil || err == nil:
-		return gate
+		return errors.Join(refusedError{mount.Join(hidden)}, gateErr)
+	case gateErr != nil || err == nil:
+		return gateErr
 	case ctx.Err() != nil:
 		return retry.ExplainCancel(context.Cause(ctx))
 	case retry.Temporary(err):

@@ -17,32 +17,32 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// group is the Apps of one rollout, with what their stages share. One App is a group of one.
+// group is the set of Apps that one rollout changes together, with the state that their stages share. A single App is a group of one.
 type group struct {
 	names   []string
 	runs    []*run
 	pruning restore.Pruning
-	expiry  time.Time // see checkExpiry; zero for never
+	expiry  time.Time // when to cancel the rollout because the client's token expires; zero for never
 
-	meter *work.Meter // nil if the user has fixed all deadlines
+	meter *work.Meter // detects activity that can extend a health deadline; nil if the user has set all deadlines
 
-	hasOpenRequest bool // a page has not answered in time, so no further one is asked
-	hasNewLabels   bool // see noteListing
+	pageTimedOut bool // a page request got no response in time, so recordPages sends no more requests
+	hasNewLabels bool // commitListing has written the new Docker labels of all Apps
 
 	upgrade       *writerUpgrade // the major upgrade that is under way; nil for none
-	undoneUpgrade bool           // the rollout has rolled back an interrupted one
+	undoneUpgrade bool           // this rollout has rolled back an interrupted major upgrade
 
-	// Only the strategy recreate sets the rest.
+	// The remaining fields are for strategies that switch all Apps to their new instances at once, mainly recreate.
 	restore.Rollout
-	pending   string          // value of app.KeyPending for the new instances
-	began     time.Time       // when the downtime began
-	early     *earlySnapshots // nil if the snapshots must wait until all instances have stopped
-	journaled bool            // a rollback restores the data
-	restored  bool            // it has done so
-	disks     []string        // see restore.Journal
-	promised  bool            // see keepIfKilled
-	started   atomic.Bool     // instances may have run since the restore point
-	kept      string          // name of the restore point with the data that the rollback discards; empty for none
+	pendingTag      string          // identifies this rollout; the value of app.KeyPending on the new instances
+	downtimeStart   time.Time       // when the downtime began
+	early           *earlySnapshots // nil if the snapshots must wait until all instances have stopped
+	journaled       bool            // the journal may have been written, so a rollback restores the data
+	dataRestored    bool            // the rollback has restored the data
+	disksToReset    []string        // the instances whose root disks a rollback resets
+	commitSent      bool            // writeCommitTag may have taken effect
+	started         atomic.Bool     // instances may have run since the restore point was taken
+	failedDataPoint string          // name of the restore point with the data that the rollback discards; empty for none
 }
 
 func newGroup(wants []plan.Request) *group {
@@ -62,61 +62,64 @@ func (g *group) isJoint() bool {
 	return slices.ContainsFunc(g.runs, func(r *run) bool { return r.plan.Joint })
 }
 
-// allOrNothing reports whether a failure also undoes the changes in place.
+// allOrNothing reports whether a failure must also undo the updates that were made in place.
 func (g *group) allOrNothing() bool { return len(g.runs) > 1 || g.Point.Joint }
 
-// newcomer is a replica that gets a new instance.
-type newcomer struct {
+// newInstance identifies an instance that the rollout creates, by its App and its replica.
+type newInstance struct {
 	run *run
 	rep *replica
 }
 
-func (g *group) newcomers() (all []newcomer) {
+// newInstances returns the instances that the rollout creates, in the order of the Apps.
+func (g *group) newInstances() (all []newInstance) {
 	for _, r := range g.runs {
 		for _, rep := range r.replicas {
 			if rep.Creates() {
-				all = append(all, newcomer{r, rep})
+				all = append(all, newInstance{r, rep})
 			}
 		}
 	}
 	return all
 }
 
-// tag sets tags of the new instance.
-func (n newcomer) tag(ctx context.Context, tags map[string]string) error {
+// tag sets tags on the instance, and retries temporary errors.
+func (n newInstance) tag(ctx context.Context, tags map[string]string) error {
 	return retry.WhileTemporary(ctx, n.run.Clock, func() error {
 		return n.run.instances.Tag(ctx, n.rep.next.Name, n.rep.want.Spec.InPlace.Description, tags)
 	})
 }
 
-// One write decides what the apply after a kill does with all new instances; see inventory.GroupTag.
+// A group is committed by a single write, which tags its first new instance. If the apply is killed, the next apply keeps all new instances if it
+// finds that tag, and otherwise rolls all of them back. See inventory.GroupTag.
 
-// keepIfKilled makes that write before any traffic is switched, so that a kill never costs what clients write from then on.
-func keepIfKilled(r *run, ctx context.Context) error {
-	first := r.group.newcomers()[0]
-	r.group.promised = true
+// writeCommitTag commits the group by tagging its first new instance. It runs before any traffic is switched, so that the recovery from a killed
+// apply never discards what clients write from then on. The running apply can still roll back; see revokeCommit.
+func writeCommitTag(r *run, ctx context.Context) error {
+	first := r.group.newInstances()[0]
+	r.group.commitSent = true
 	r.log(ctx, "record that the new version stays if this apply is killed", nil)
 	return failedTo("record the commit of the rollout on "+first.rep.next.Name, uninterrupted(ctx, func(ctx context.Context) error {
-		return first.tag(ctx, inventory.CommitTags(r.group.pending))
+		return first.tag(ctx, inventory.CommitTags(r.group.pendingTag))
 	}))
 }
 
-// revokeKeeping undoes keepIfKilled, so that the apply after an interrupted rollback continues to roll back.
-func revokeKeeping(b *rollback, ctx context.Context) error {
-	if !b.group.promised {
+// revokeCommit undoes writeCommitTag at the start of a rollback. If the rollback is interrupted, the next apply then continues to roll back.
+func revokeCommit(b *rollback, ctx context.Context) error {
+	if !b.group.commitSent {
 		return nil
 	}
-	_, err := retry.Gone(b.group.newcomers()[0].tag(ctx, map[string]string{app.KeyPending: b.group.pending, app.KeyCommitted: ""}))
+	_, err := retry.Gone(b.group.newInstances()[0].tag(ctx, map[string]string{app.KeyPending: b.group.pendingTag, app.KeyCommitted: ""}))
 	return b.notBegun(err)
 }
 
-// recordCommit repeats the write of keepIfKilled on the other new instances.
-func recordCommit(r *run, ctx context.Context) error {
-	for _, n := range r.group.newcomers()[1:] {
+// propagateCommit copies the commit tag from the first new instance to the others.
+func propagateCommit(r *run, ctx context.Context) error {
+	for _, n := range r.group.newInstances()[1:] {
 		name := n.rep.next.Name
-		r.log(n.run.withReplica(n.run.prefix(ctx), n.rep), "record the commit of the rollout on "+name, nil)
-		if err := uninterrupted(ctx, func(ctx context.Context) error { return n.tag(ctx, inventory.CommitTags(r.group.pending)) }); err != nil {
-			failure := n.run.stopped("record the commit of the rollout on "+name, name, err)
+		r.log(n.run.withReplica(n.run.logContext(ctx), n.rep), "record the commit of the rollout on "+name, nil)
+		if err := uninterrupted(ctx, func(ctx context.Context) error { return n.tag(ctx, inventory.CommitTags(r.group.pendingTag)) }); err != nil {
+			failure := n.run.aborted("record the commit of the rollout on "+name, name, err)
 			failure.Now = []string{"All Apps run their new versions. The next apply deletes their old instances."}
 			return failure
 		}
@@ -124,8 +127,8 @@ func recordCommit(r *run, ctx context.Context) error {
 	return nil
 }
 
-// finishCommit completes an interrupted recordCommit. It must come before any instance of the App is deleted, because that instance may have
-// the only record. It needs no lock of the other Apps: their applies would write the same.
+// finishCommit completes an interrupted propagateCommit. It must run before any instance of the App is deleted, because that instance may hold the
+// only record of the commit. It tags instances of other Apps without locking them, because their own applies would write the same values.
 func (s *scope) finishCommit(ctx context.Context, seen inventory.App) error {
 	for _, raw := range seen.Pending {
 		err := retry.WhileTemporary(ctx, s.Clock, func() error {

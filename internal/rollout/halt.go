@@ -11,14 +11,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Halt stops an App until an apply starts it, also across reboots. It leaves the rest of an interrupted rollout to that apply. Errors are of
-// type *Failure.
+// Halt stops an App for `running = false`. The App stays stopped, even across reboots, until an apply starts it. Halt leaves the leftovers of an
+// interrupted rollout to that apply. Errors are of type *Failure.
 func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) (app.Warnings, error) {
 	locked, ctx, release, err := e.lock(ctx, name)
 	if err != nil {
 		return nil, adviseRetry(ctx, err)
 	}
 	defer release(false)
+
 	seen, err := locked.Observe(ctx, name, prior)
 	if err != nil {
 		return nil, unchanged(nil, name, "read its instances", err)
@@ -26,24 +27,29 @@ func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) (ap
 	if offline := seen.Unreachable(); len(offline) > 0 {
 		return nil, unchanged(inventory.ErrOffline, name, "stop it", fmt.Errorf("the node of %s can't be reached", inventory.Joined(offline)))
 	}
+
 	s := locked.newScope(name)
 	s.router = traffic.NewRouter(locked.Incus, locked.newUpstreams(), traffic.Route{Before: seen, Ports: s.newPublisher(seen, nil, nil)}, s.warn)
 	defer s.router.Close()
 	s.router.Pause(ctx)
 	for _, i := range slices.Backward(seen.Instances()) {
 		if err := retry.WhileTemporary(ctx, s.Clock, func() error { return s.halt(ctx, i) }); err != nil {
-			return s.warnings, adviseRetry(ctx, s.stopped("stop "+i.Name, i.Name, err))
+			return s.warnings, adviseRetry(ctx, s.aborted("stop "+i.Name, i.Name, err))
 		}
 	}
-	locked.arrangeBoot(ctx, inventory.App{Name: name}, s.warn) // other upstreams may have relied on its delay
+
+	// Recompute the boot order, because other upstreams may have relied on this App's start delay.
+	locked.arrangeBoot(ctx, inventory.App{Name: name}, s.warn)
 	return s.warnings, nil
 }
 
+// halt tags an instance so that it doesn't start at boot, and then stops it.
 func (s *scope) halt(ctx context.Context, i *inventory.Instance) error {
 	hasEnded := !i.Running() && i.Config[app.KeyEnds] != "" && !app.IsTrue(i.Config[inventory.BootKey])
-	if hasEnded || i.Suspended { // nothing starts these
+	if hasEnded || i.Suspended { // already stopped, and not started at boot
 		return nil
 	}
+
 	s.log(ctx, "stop "+i.Name, app.IsStep())
 	if err := s.instances.Tag(ctx, i.Name, i.Description, inventory.Halt(i.Config)); err != nil {
 		return err

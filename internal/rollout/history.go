@@ -12,23 +12,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Data outlives instances and state, so volumes record the builds that have last run on them; see plan.History.
+// This file records which builds (exact versions of an image) have last run on a workload's data. Data outlives both the instances and Terraform's
+// state, so the history is stored in a tag on the volumes; see plan.History. history_outside.go covers data that is not in managed volumes.
 
 // Workload is an App or a stack with its instances.
 type Workload struct {
 	Name    string
 	IsStack bool
-	Apps    []inventory.App // of a stack, also the services without instances
-	Pools   []string        // to search if the client can't list all pools
-	// SharesNetwork is set if a service is on a network of other stacks, which may have its database.
+	Apps    []inventory.App // for a stack, this includes the services that have no instances
+	Pools   []string        // the pools to search if the client can't list all pools
+	// SharesNetwork is set if a service shares a network with other stacks, one of which may host its database.
 	SharesNetwork bool
-	Folders       []plan.SharedFolder // those in shared storage that an apply has just used
-	// ImageOf returns the name of an instance's image; empty if that is unknown.
+	Folders       []plan.SharedFolder // the folders in shared storage that the current apply has used
+	// ImageOf returns the name of an instance's image, or "" if the name is unknown.
 	ImageOf func(*inventory.Instance) string
 }
 
-// serving returns the active instance of each replica that can be read, by App and then by replica.
-func (w Workload) serving() (all []*inventory.Instance) {
+// activeInstances returns the active instance of each replica, ordered by App and then by replica. It skips unreachable instances.
+func (w Workload) activeInstances() (all []*inventory.Instance) {
 	for _, a := range w.Apps {
 		for _, key := range a.Keys() {
 			if i := a.Replicas[key].Active; i != nil && !i.Unreachable() {
@@ -39,9 +40,9 @@ func (w Workload) serving() (all []*inventory.Instance) {
 	return all
 }
 
-// tried returns the candidates of the services that have no active instance. Clients can write to those. The candidate of an App gets no
-// clients, and its new volumes are deleted with it.
-func (w Workload) tried() (all []*inventory.Instance) {
+// writableCandidates returns the candidates of the stack's services that have no active instance, because clients can already write to them. The
+// candidate of a standalone App doesn't count: it gets no clients, and its new volumes are deleted with it.
+func (w Workload) writableCandidates() (all []*inventory.Instance) {
 	for _, a := range w.Apps {
 		for _, key := range a.Keys() {
 			if i := a.Replicas[key].Candidate; w.IsStack && a.First() == nil && i != nil && !i.Unreachable() {
@@ -52,15 +53,17 @@ func (w Workload) tried() (all []*inventory.Instance) {
 	return all
 }
 
-// onData returns the instances whose builds count.
-func (w Workload) onData() []*inventory.Instance { return append(w.serving(), w.tried()...) }
+// instancesOnData returns the instances that may have written to the workload's data.
+func (w Workload) instancesOnData() []*inventory.Instance {
+	return append(w.activeInstances(), w.writableCandidates()...)
+}
 
-// After returns a history with the builds that run now. The first replica of each App counts.
+// After returns h updated with the builds that run now. If the replicas of an App run different builds, the first replica wins.
 func (w Workload) After(h plan.History) plan.History {
-	for _, i := range slices.Backward(w.serving()) {
+	for _, i := range slices.Backward(w.activeInstances()) {
 		h = h.With(plan.BuildOf(i, w.ImageOf(i)))
 	}
-	for _, i := range slices.Backward(w.tried()) {
+	for _, i := range slices.Backward(w.writableCandidates()) {
 		h = h.WithTried(i)
 	}
 	return h
@@ -68,19 +71,20 @@ func (w Workload) After(h plan.History) plan.History {
 
 // DataHistory records the builds that have run on the data of a workload.
 type DataHistory struct {
-	Volumes []volume.Stored // the managed ones with its present data
-	// History joins the histories of the volumes and of the present instances.
+	Volumes []volume.Stored // the managed volumes that hold the workload's current data
+	// History combines the history stored on the volumes with the builds of the current instances.
 	History plan.History
 }
 
-// ReadDataHistory reads the volumes of a workload.
+// ReadDataHistory reads a workload's volumes and their history. It returns an error if a rename of the volumes is unfinished.
 func (e *Engine) ReadDataHistory(ctx context.Context, w Workload) (past DataHistory, err error) {
-	past.Volumes, err = e.dataOf(ctx, w)
+	past.Volumes, err = e.dataVolumes(ctx, w)
 	past.History = w.After(volume.NewestHistory(past.Volumes))
 	return past, cmp.Or(err, checkRenamed(past.Volumes))
 }
 
-func (e *Engine) dataOf(ctx context.Context, w Workload) ([]volume.Stored, error) {
+// dataVolumes returns the managed volumes that hold the workload's current data.
+func (e *Engine) dataVolumes(ctx context.Context, w Workload) ([]volume.Stored, error) {
 	var names []string
 	pools := slices.Clone(w.Pools)
 	for _, a := range w.Apps {
@@ -95,14 +99,15 @@ func (e *Engine) dataOf(ctx context.Context, w Workload) ([]volume.Stored, error
 	return e.Volumes(nil).WithData(ctx, pools, stack, names)
 }
 
-// RecordBuilds records what runs on the data of a workload. complete says that it has no other services than those that run.
+// RecordBuilds stores the builds that run now in the history of the workload's data. If complete is true, the workload has no services other than
+// the running ones, and any other service in the history is marked as removed.
 func (e *Engine) RecordBuilds(ctx context.Context, w Workload, complete bool) error {
-	hasMounts := slices.ContainsFunc(w.onData(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 })
+	hasMounts := slices.ContainsFunc(w.instancesOnData(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 })
 	if !hasMounts && !w.writesOutside(nil) {
 		return nil
 	}
 
-	volumes, err := e.dataOf(ctx, w)
+	volumes, err := e.dataVolumes(ctx, w)
 	if err != nil {
 		return err
 	}
@@ -111,15 +116,16 @@ func (e *Engine) RecordBuilds(ctx context.Context, w Workload, complete bool) er
 		return err
 	}
 
-	now := w.next(volume.NewestHistory(volumes).OrNewer(outside.History), complete)
-	err = e.noteOnVolumes(ctx, w, volumes, now)
+	now := w.nextHistory(volume.NewestHistory(volumes).OrNewer(outside.History), complete)
+	err = e.writeVolumeHistory(ctx, w, volumes, now)
 	if w.writesOutside(volumes) {
-		err = errors.Join(err, e.noteOutside(ctx, w, outside, now))
+		err = errors.Join(err, e.writeOutsideHistory(ctx, w, outside, now))
 	}
 	return err
 }
 
-// rejectedTag returns app.KeyRejected for the new instance of a replica. Terraform's state has the rejection too, but loses it with the server.
+// rejectedTag returns the value of app.KeyRejected for a replica's new instance: the digest of the build that the user has left by going back to a
+// restore point. Terraform's state records this too, but loses it if the server is lost.
 func (r *run) rejectedTag(rep *replica) string {
 	last := r.want.LastRan[rep.Replica.Key]
 	if rep.Current != nil {
@@ -128,15 +134,16 @@ func (r *run) rejectedTag(rep *replica) string {
 
 	switch {
 	case last.Is(r.image.Fingerprint, r.image.Digest):
-		return last.Rejected
+		return last.Rejected // the build stays the same, so an earlier rejection still applies
 	case r.plan.RestorePoint != "" && r.want.FollowTag:
 		return last.Digest
 	}
 	return ""
 }
 
-// next returns the history that follows on another one. See RecordBuilds for complete.
-func (w Workload) next(before plan.History, complete bool) plan.History {
+// nextHistory returns before updated with the current builds and folders, and increments its serial number if anything has changed. See RecordBuilds
+// for complete.
+func (w Workload) nextHistory(before plan.History, complete bool) plan.History {
 	now := before
 	if complete {
 		now = now.AllRemoved()
@@ -149,17 +156,18 @@ func (w Workload) next(before plan.History, complete bool) plan.History {
 	return now
 }
 
-func (e *Engine) noteOnVolumes(ctx context.Context, w Workload, volumes []volume.Stored, now plan.History) (err error) {
-	instances := w.onData()
+// writeVolumeHistory stores the history on each volume that one of the workload's instances mounts.
+func (e *Engine) writeVolumeHistory(ctx context.Context, w Workload, volumes []volume.Stored, now plan.History) (err error) {
+	instances := w.instancesOnData()
 	for _, v := range volumes {
-		at := slices.IndexFunc(instances, func(i *inventory.Instance) bool { return mounts(i, v) })
-		if at < 0 {
+		index := slices.IndexFunc(instances, func(i *inventory.Instance) bool { return mountsVolume(i, v) })
+		if index < 0 {
 			continue
 		}
 
 		h := now
 		if !w.IsStack { // the replicas of an App may run different builds
-			h = plan.ParseHistory(v.Config).With(plan.BuildOf(instances[at], w.ImageOf(instances[at])))
+			h = plan.ParseHistory(v.Config).With(plan.BuildOf(instances[index], w.ImageOf(instances[index])))
 			h.Serial = now.Serial
 		}
 		err = errors.Join(err, e.Volumes(nil).Tag(ctx, v, map[string]string{app.KeyHistory: h.String()}))
@@ -167,7 +175,7 @@ func (e *Engine) noteOnVolumes(ctx context.Context, w Workload, volumes []volume
 	return err
 }
 
-func mounts(i *inventory.Instance, v volume.Stored) bool {
+func mountsVolume(i *inventory.Instance, v volume.Stored) bool {
 	for device, mounted := range i.Mounts {
 		if mounted.Volume == v.Name && i.LocationOf(device) == v.Location {
 			return true

@@ -16,15 +16,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// A folder of the server, a volume of the user and the database of another App can have no tag of ours. So a note has their history.
+// history.go records the builds that have run on a workload's data in tags on its volumes. Some data can't be tagged: a folder on the server, a
+// volume that the user manages, or the database of another App. This file stores the history of such data in an Incus profile instead (a
+// lease.Note).
 
 // OutsideHistory records the builds that have run on the data of a workload outside its managed volumes.
 type OutsideHistory struct {
 	plan.History
-	Project, Profile string // where it is stored; Project is empty if it isn't
+	Project, Profile string // the profile that stores the history; Project is empty if no history is stored
 }
 
-// HowToForget returns the command that deletes it.
+// HowToForget returns the command with which the user can delete the stored history.
 func (h OutsideHistory) HowToForget() string {
 	return fmt.Sprintf("`incus profile delete --project %s %s`", h.Project, h.Profile)
 }
@@ -36,20 +38,22 @@ func (e *Engine) ReadOutsideHistory(ctx context.Context, w Workload) (OutsideHis
 	}
 
 	project := e.reader().Project()
-	name := w.noteName(project)
+	name := w.historyProfile(project)
 	text, lockProject, err := e.Leases.ReadNote(ctx, project, name)
 	return OutsideHistory{History: plan.ParseHistory(map[string]string{app.KeyHistory: text}), Project: lockProject, Profile: name}, err
 }
 
-func (w Workload) noteName(project string) string {
+// historyProfile returns the name of the profile that stores the workload's OutsideHistory.
+func (w Workload) historyProfile(project string) string {
 	return lease.NameOf("history", project, w.noun(), w.Name)
 }
 
-// OwnerOfHistory returns the workload of a project whose OutsideHistory a profile has; empty for none. The name of the profile proves it.
+// OwnerOfHistory returns the name of the workload in project whose OutsideHistory is stored in p, or "" if there is none. It tries each word of the
+// profile's description as the workload's name, and accepts the word that yields the profile's name.
 func OwnerOfHistory(project string, p incus.Profile) string {
 	for word := range strings.FieldsSeq(p.Description) {
 		for _, w := range []Workload{{Name: word}, {Name: word, IsStack: true}} {
-			if w.noteName(project) == p.Name {
+			if w.historyProfile(project) == p.Name {
 				return word
 			}
 		}
@@ -57,7 +61,7 @@ func OwnerOfHistory(project string, p incus.Profile) string {
 	return ""
 }
 
-// noun is part of app.Format.
+// noun returns "stack" or "App". The result is used in stored names, so it is part of app.Format.
 func (w Workload) noun() string {
 	if w.IsStack {
 		return "stack"
@@ -65,30 +69,31 @@ func (w Workload) noun() string {
 	return "App"
 }
 
-// writesOutside reports whether the instances can write to other data than their managed volumes.
+// writesOutside reports whether the workload's instances can write to any data other than the given managed volumes.
 func (w Workload) writesOutside(managed []volume.Stored) bool {
 	if w.SharesNetwork {
 		return true
 	}
 
-	return slices.ContainsFunc(w.onData(), func(i *inventory.Instance) bool {
-		if !w.IsStack && len(app.Uses(i.Config)) > 0 {
+	return slices.ContainsFunc(w.instancesOnData(), func(i *inventory.Instance) bool {
+		if !w.IsStack && len(app.Uses(i.Config)) > 0 { // an upstream may be its database
 			return true
 		}
 
-		others := maps.Clone(i.Devices)
-		delete(others, app.LogDevice)
+		otherDevices := maps.Clone(i.Devices)
+		delete(otherDevices, app.LogDevice)
 		for device, mounted := range i.Mounts {
 			if slices.ContainsFunc(managed, func(v volume.Stored) bool { return v.Name == mounted.Volume }) {
-				delete(others, device)
+				delete(otherDevices, device)
 			}
 		}
 		settings, _ := launcher.Parse(i.Config[launcher.Key])
-		return app.HoldsData(others) || len(settings.WrittenShares())+len(settings.Shared) > 0
+		return app.HoldsData(otherDevices) || len(settings.WrittenShares())+len(settings.Shared) > 0
 	})
 }
 
-func (e *Engine) noteOutside(ctx context.Context, w Workload, before OutsideHistory, now plan.History) error {
+// writeOutsideHistory stores now as the workload's OutsideHistory, unless it equals the stored history, before.
+func (e *Engine) writeOutsideHistory(ctx context.Context, w Workload, before OutsideHistory, now plan.History) error {
 	if e.Leases == nil || now.String() == before.String() {
 		return nil
 	}

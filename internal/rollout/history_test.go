@@ -22,7 +22,7 @@ func TestWhichCandidateCountsAsTried(t *testing.T) {
 		{"no candidate", true, inventory.Replica{}, 0},
 	} {
 		w := Workload{IsStack: c.isStack, Apps: []inventory.App{{Replicas: map[string]*inventory.Replica{"0": &c.replica}}}}
-		if got := len(w.tried()); got != c.want {
+		if got := len(w.writableCandidates()); got != c.want {
 			t.Errorf("%s: %d are tried, want %d", c.what, got, c.want)
 		}
 	}

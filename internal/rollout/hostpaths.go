@@ -19,34 +19,43 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/site"
 )
 
-// HostLike returns the place for a toolbox beside the Apps of a group.
+// This file checks the folders and device files of the server (host paths) that new instances mount. Incus has no API for reading the server's
+// files, so the provider inspects them from a toolbox, a temporary helper container.
+
+// HostLike returns the node, configuration and devices for a toolbox that runs in the same environment as the Apps of a group. It uses the first App
+// that has replicas as the model.
 func (e *Engine) HostLike(ctx context.Context, group []plan.Request) (toolbox.Host, error) {
 	want := group[max(0, slices.IndexFunc(group, func(want plan.Request) bool { return len(want.ReplicaList()) > 0 }))]
-	want.App.Network = "" // it may not exist yet
+	want.App.Network = "" // the network may not exist yet
 	s, err := site.Read(ctx, e.Incus, want, plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}, inventory.App{})
-	return hostOn(s, want.App, renderer.Base(want.App, app.Identity{}), want.Node), errors.Join(append(s.Missing, err)...)
+	return toolboxHost(s, want.App, renderer.Base(want.App, app.Identity{}), want.Node), errors.Join(append(s.Missing, err)...)
 }
 
-func hostOn(s site.Site, a renderer.App, spec renderer.Spec, node string) toolbox.Host {
-	at := toolbox.Host{Owner: cmp.Or(a.Owner, a.Name)}
-	at.Config, at.Devices = s.Expand(spec)
+// toolboxHost returns the settings for a toolbox that resembles an instance of App a on the given node.
+func toolboxHost(s site.Site, a renderer.App, spec renderer.Spec, node string) toolbox.Host {
+	host := toolbox.Host{Owner: cmp.Or(a.Owner, a.Name)}
+	host.Config, host.Devices = s.Expand(spec)
 	if s.Mode == fleet.Cluster {
-		at.Node = node
+		host.Node = node
 	}
-	maps.DeleteFunc(at.Config, func(key, _ string) bool { return app.IsLimit(key) && s.Rules.Config[key] == "" }) // unless the project requires it
-	return at
+
+	// Drop the App's resource limits, except those that the project requires.
+	maps.DeleteFunc(host.Config, func(key, _ string) bool { return app.IsLimit(key) && s.Rules.Config[key] == "" })
+	return host
 }
 
-// fitHostPaths gives the new instances devices that suit what the server has at their paths.
-func fitHostPaths(ctx context.Context, r *run) error {
+// adaptHostPaths inspects the host paths that each new container mounts, and adapts its devices so that the container sees the same files as it
+// would under Docker; see package hostpath.
+func adaptHostPaths(ctx context.Context, r *run) error {
 	for _, rep := range r.replicas {
 		if !rep.Creates() || rep.Candidate != nil || len(r.want.App.HostPaths) == 0 {
 			continue
 		}
-		at := hostOn(r.site, r.want.App, rep.want.Spec, rep.node)
-		c := hostpath.Container{Paths: r.want.App.HostPaths, Devices: maps.Clone(rep.want.Spec.Devices), Config: at.Config, Old: rep.Current, Warn: r.warn}
+
+		host := toolboxHost(r.site, r.want.App, rep.want.Spec, rep.node)
+		c := hostpath.Container{Paths: r.want.App.HostPaths, Devices: maps.Clone(rep.want.Spec.Devices), Config: host.Config, Old: rep.Current, Warn: r.warn}
 		r.log(ctx, "look at its paths on the server", nil)
-		switch err := toolbox.Use(ctx, r.instances, at, func(tools *toolbox.Toolbox) error { return c.Fit(ctx, tools) }); {
+		switch err := toolbox.Use(ctx, r.instances, host, func(tools *toolbox.Toolbox) error { return c.Fit(ctx, tools) }); {
 		case err == nil:
 			rep.want.Spec.Devices = c.Devices
 		case errors.Is(err, toolbox.ErrNoLauncher):
@@ -64,13 +73,15 @@ func fitHostPaths(ctx context.Context, r *run) error {
 	return nil
 }
 
-// checkHostPaths returns an error if an old instance would be stopped for a new one that needs a missing device file or folder of its
-// host. The old instance often needs the same path, and couldn't start again either.
+// checkHostPaths returns an error if the rollout would stop an old instance although a host path that the new instance needs is missing. The old
+// instance often needs the same path, so a rollback couldn't start it either. If only the old instance needs a missing path, checkHostPaths makes
+// that device optional.
 func (r *run) checkHostPaths(ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if r.plan.Downtime == "" || rep.Action != plan.Replace || rep.Candidate != nil {
 			continue
 		}
+
 		node := rep.node
 		if r.site.Mode != fleet.Cluster {
 			node = ""
@@ -82,9 +93,10 @@ func (r *run) checkHostPaths(ctx context.Context) error {
 			f.Advice = "Plug in the device or create the folder, and apply again. To start without it, set required = \"false\" on the device."
 			return f
 		}
+
 		optional, err := r.instances.ExcuseMissingPaths(ctx, node, rep.Current, config, devices)
 		if err != nil {
-			return r.stopped("prepare "+rep.Current.Name+" for a rollback", rep.Current.Name, err)
+			return r.aborted("prepare "+rep.Current.Name+" for a rollback", rep.Current.Name, err)
 		}
 		for _, name := range optional {
 			r.warn("Device is missing", "the path of device %q does not exist on %s. The provider has made the device optional in the old instance %s, "+

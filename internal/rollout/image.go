@@ -60,7 +60,7 @@ func getImages(first *run, ctx context.Context) error {
 	for n, r := range runs {
 		if r.needsImage() {
 			downloads.Go(func() error {
-				failures[n] = getImage(r.prefix(ctx), r, beforePull)
+				failures[n] = getImage(r.logContext(ctx), r, beforePull)
 				return nil
 			})
 		}
@@ -69,7 +69,7 @@ func getImages(first *run, ctx context.Context) error {
 	if err := cmp.Or(portsTaken, cmp.Or(failures...)); err != nil {
 		return err
 	}
-	_, err := take(ctx, runs, stage[*run]{useImage, inTurn})
+	_, err := runStages(ctx, runs, stage[*run]{useImage, sequential})
 	return err
 }
 
@@ -111,7 +111,7 @@ func getImage(ctx context.Context, r *run, beforePull func() error) error {
 	if found.Downloaded() {
 		r.instances.Download = func(ctx context.Context, instanceType string) error { return images.GetAgain(ctx, found, instanceType) }
 	}
-	r.add(warnings...)
+	r.addWarnings(warnings...)
 	return nil
 }
 
@@ -131,7 +131,7 @@ func checkImage(ctx context.Context, r *run) (err error) {
 		return r.unchanged(nil, "prepare its containers", err)
 	}
 	for _, p := range r.containers.Warnings() {
-		r.add(p.Warning())
+		r.addWarnings(p.Warning())
 	}
 	return nil
 }

@@ -13,11 +13,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file has the steps of an update in place, which also starts a stopped instance.
+// This file has the steps of an update in place, which changes a replica's existing instance instead of replacing it. The same steps start a stopped
+// instance. Here, rep.Current and rep.next refer to the same instance.
 
 func (r *run) resizeVolumes(ctx context.Context, rep *replica) error { return rep.volumes.Provide(ctx) }
 
-// restoreStableName renames an instance that an earlier apply has left with a temporary name.
+// restoreStableName gives an instance its permanent name if an earlier apply has left it with a temporary one. It stops the instance first, because
+// Incus can't rename a running instance.
 func (r *run) restoreStableName(ctx context.Context, rep *replica) error {
 	if rep.next.Name == rep.Instance {
 		return nil
@@ -25,6 +27,7 @@ func (r *run) restoreStableName(ctx context.Context, rep *replica) error {
 	if err := r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM); err != nil {
 		return err
 	}
+
 	var err error
 	rep.Current, err = r.withStableName(ctx, rep, rep.Current)
 	rep.Current.State = inventory.Stopped
@@ -32,16 +35,18 @@ func (r *run) restoreStableName(ctx context.Context, rep *replica) error {
 	return err
 }
 
-// reloads reports whether the instance gets changed files and has to reload them.
+// reloads reports whether the update changes files that the software has to reload.
 func (rep *replica) reloads() bool {
 	return rep.InPlace && (len(rep.want.Spec.InPlace.Files) > 0 || rep.hasUpstreams(rep.want))
 }
 
-// hasUpstreams reports whether the instance uses upstreams, or used them before this run.
+// hasUpstreams reports whether the instance's files contain the addresses of upstreams (the Apps that it depends on), either before this run or in
+// want.
 func (rep *replica) hasUpstreams(want plan.Rendered) bool {
 	return want.Spec.InPlace.Binding != "" || (rep.Current != nil && rep.Current.Config[app.KeyBinding] != "")
 }
 
+// reloadFiles installs and reloads the changed files of a running instance. A stopped instance gets them from startInPlace.
 func (r *run) reloadFiles(ctx context.Context, rep *replica) error {
 	if !rep.Current.Running() || !rep.reloads() {
 		return nil
@@ -50,7 +55,7 @@ func (r *run) reloadFiles(ctx context.Context, rep *replica) error {
 	return r.reload(ctx, rep, rep.next.App, rep.want)
 }
 
-// reload has the App type validate an instance's changed files, install them and reload the software.
+// reload asks the App type to validate an instance's changed files, install them and reload the software.
 func (r *run) reload(ctx context.Context, rep *replica, a renderer.App, want plan.Rendered) error {
 	if rep.hasUpstreams(want) {
 		return r.configureUpstreams(ctx, rep, a, want, nil)
@@ -62,14 +67,17 @@ func (r *run) reload(ctx context.Context, rep *replica, a renderer.App, want pla
 	return reloader.Reload(ctx, r.instances, a, rep.next.Name, want.Spec)
 }
 
-// configureUpstreams writes the current upstream addresses to an instance's configuration files. A non-nil keep overrides the addresses.
+// configureUpstreams writes the addresses of the upstreams to an instance's configuration files. It uses the addresses in keep, or the current
+// addresses if keep is nil.
 func (r *run) configureUpstreams(ctx context.Context, rep *replica, a renderer.App, want plan.Rendered, keep inventory.Upstreams) error {
 	_, err := r.newUpstreams().Configure(ctx, a.Name, rep.next.Name, &traffic.Wanted{App: a, Binding: want.Spec.InPlace.Binding, Keep: keep})
 	return err
 }
 
+// verifyReload checks that the instance stays healthy after a reload. It is skipped after a major upgrade, because the health check may need
+// standbys that don't exist yet.
 func (r *run) verifyReload(ctx context.Context, rep *replica) error {
-	if !rep.requested.reload || r.seen.Upgraded() != nil { // after a major upgrade, the check may need standbys, which don't exist yet
+	if !rep.requested.reload || r.seen.Upgraded() != nil {
 		return nil
 	}
 	return r.checker.AwaitReload(ctx, &health.Monitored{Name: rep.next.Name, App: rep.next.App, Started: true}, r.want.Rollout.SettleTime)
@@ -86,7 +94,8 @@ func (r *run) configure(ctx context.Context, rep *replica, want plan.Rendered, v
 	return r.instances.Change(ctx, rep.next.Name, change.Put)
 }
 
-// startInPlace starts a stopped or frozen instance with its new files. It restarts one without an address.
+// startInPlace starts a stopped or frozen instance with its new files. It also restarts a running instance that got no address from DHCP, because
+// Incus repeats the request only at the next start.
 func (r *run) startInPlace(ctx context.Context, rep *replica) error {
 	if rep.Current.Running() && rep.Current.Unaddressed {
 		if err := r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM); err != nil {
@@ -97,18 +106,20 @@ func (r *run) startInPlace(ctx context.Context, rep *replica) error {
 	if rep.Current.Running() || (r.want.Ended && rep.Action != plan.Start) {
 		return nil
 	}
-	afterwards := rep.hasUpstreams(rep.want) && rep.Current.Frozen() // a frozen instance can't reload files
-	if rep.reloads() && !afterwards {
+
+	pushAfterStart := rep.hasUpstreams(rep.want) && rep.Current.Frozen() // a frozen instance can't reload files
+	if rep.reloads() && !pushAfterStart {
 		if err := r.pushInPlace(ctx, rep); err != nil {
 			return err
 		}
 	}
-	now, err := r.restart(ctx, rep.next.App, rep)
+
+	restarted, err := r.restart(ctx, rep.next.App, rep)
 	if err != nil {
 		return err
 	}
-	rep.next.Seen = now
-	if rep.reloads() && afterwards {
+	rep.next.Seen = restarted
+	if rep.reloads() && pushAfterStart {
 		return r.pushInPlace(ctx, rep)
 	}
 	return nil

@@ -31,7 +31,7 @@ type wiki struct {
 	ownOnly bool              // wiki doesn't restore db, and doesn't write to it
 }
 
-// withWiki runs a test on version 1.0.0, which has written the row "a".
+// withWiki runs a test with wiki at version 1.0.0, after it has written the row "a".
 func withWiki(t *testing.T, pool string, test func(t *testing.T, w *wiki)) {
 	t.Helper()
 	bubble(t, 1, func(t *testing.T, s *sim) {

@@ -14,7 +14,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// resolveJournal ends the interrupted joint rollout that an App was part of. It locks the other Apps of that rollout for this time.
+// A joint rollout stops several Apps and takes one restore point of all their data. Before it changes the data, it writes a journal
+// (restore.Journal) to one of the instances. A later apply or destroy that finds a journal knows that the rollout was interrupted. This file
+// recovers from that.
+
+// resolveJournal ends the interrupted joint rollout that the App was part of. Unless that rollout was committed, it stops the rollout's instances
+// and restores their data. It locks the rollout's other Apps while it works. keep says whether the discarded data is saved first.
 func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep restore.Keeping) (restore.Outcome, error) {
 	others := slices.DeleteFunc(inventory.JournalApps(seen.Journal), s.hasLock)
 	locked, whileLocked, release, err := s.lockAll(ctx, others)
@@ -23,12 +28,13 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 		return restore.Outcome{}, f
 	}
 	defer release()
-	ctx, stop := retry.Detached(s.prefix(whileLocked), retry.CleanupTimeout)
+
+	ctx, stop := retry.Detached(s.logContext(whileLocked), retry.CleanupTimeout)
 	defer stop()
 	points := locked.pointsOn(locked.newVolumes(seen, s.warn))
 	done, err := points.Resolve(ctx, s.name, keep)
 	if err != nil {
-		f := s.stopped("roll back an interrupted update", "", err)
+		f := s.aborted("roll back an interrupted update", "", err)
 		f.Now, f.Advice = []string{"The restore point from before that update is kept. Its Apps may be stopped."}, adviceOnRestore(err)
 		if !errors.Is(err, lease.ErrLost) {
 			f.Kind = ErrRollbackFailed
@@ -38,6 +44,7 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 	if len(done.Restored) == 0 {
 		return done, nil
 	}
+
 	if len(done.Reset) > 0 {
 		s.warn("Interrupted update", "its rollback has reset %s to the files from before that update.", inventory.Joined(done.Reset))
 	}
@@ -45,27 +52,31 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 		s.warn("Interrupted update", "the data of %s was restored, because an apply was interrupted while it changed them. Apply %s to bring it back "+
 			"into service.", inventory.Joined(done.Restored), inventory.Joined(others))
 	}
+
 	if err := points.Delete(ctx, done.Point); err != nil {
-		return done, s.stopped("delete restore point "+done.Point.Name, "", err)
+		return done, s.aborted("delete restore point "+done.Point.Name, "", err)
 	}
 	return done, nil
 }
 
-// observeResolved is observe, after it has ended any interrupted joint rollout or return. That changes the Apps, so it plans them again. It also
-// returns the Apps whose data it has restored, and which are now stopped.
-func (e *Engine) observeResolved(ctx context.Context, wants []plan.Request, results []Result) (*group, []string, error) {
+// recoverAndObserve reads and plans the Apps like observe. If it finds an interrupted joint rollout, or an interrupted restore of a cluster, it ends
+// that operation and starts over, because the Apps have changed. It also returns the names of the Apps whose data it has restored, which are now
+// stopped.
+func (e *Engine) recoverAndObserve(ctx context.Context, wants []plan.Request, results []Result) (*group, []string, error) {
 	g, err := e.observe(ctx, wants, results)
 	at := slices.IndexFunc(g.runs, func(r *run) bool { return r.seen.Journal != nil || len(r.seen.Returning()) > 0 })
 	if at < 0 {
 		return g, nil, err
 	}
+
 	r := g.runs[at]
-	done, err := r.resolve(ctx)
+	done, err := r.resolveInterrupted(ctx)
 	if err != nil {
 		results[at].Warnings = r.warnings
 		return &group{}, nil, err
 	}
-	g, restored, err := e.observeResolved(ctx, wants, results)
+
+	g, restored, err := e.recoverAndObserve(ctx, wants, results)
 	if err != nil {
 		results[at].Warnings = append(r.warnings, results[at].Warnings...)
 	} else {
@@ -74,7 +85,8 @@ func (e *Engine) observeResolved(ctx context.Context, wants []plan.Request, resu
 	return g, append(restored, done.Restored...), err
 }
 
-func (r *run) resolve(ctx context.Context) (restore.Outcome, error) {
+// resolveInterrupted ends the App's interrupted joint rollout or, if there is no journal, the interrupted restore of its cluster.
+func (r *run) resolveInterrupted(ctx context.Context) (restore.Outcome, error) {
 	if r.seen.Journal == nil {
 		return restore.Outcome{}, r.continueReturn(ctx)
 	}
@@ -86,23 +98,26 @@ func (r *run) resolve(ctx context.Context) (restore.Outcome, error) {
 	return r.resolveJournal(ctx, r.seen, keep)
 }
 
-// revive starts the old instances again if an apply has restored their data, and then fails before its own first step.
-func (e *Engine) revive(ctx context.Context, g *group, wants []plan.Request, restored []string, cause error) {
+// restartRestored starts the old instances again if recoverAndObserve has stopped them to restore their data, and the apply has then failed before
+// its own first step. It adds the result to the Failure in cause.
+func (e *Engine) restartRestored(ctx context.Context, g *group, wants []plan.Request, restored []string, cause error) {
 	var f *Failure
-	if len(restored) == 0 || !errors.As(cause, &f) || (len(g.runs) > 0 && g.runs[len(g.runs)-1].begun) {
+	hasBegun := len(g.runs) > 0 && g.runs[len(g.runs)-1].begun
+	if len(restored) == 0 || !errors.As(cause, &f) || hasBegun {
 		return
 	}
+
 	f.Now = []string{"An interrupted update was rolled back: the data of " + inventory.Joined(restored) + " is as it was before that update."}
-	f.Now = append(f.Now, g.writerTexts()...)
-	if err := uninterrupted(ctx, func(ctx context.Context) error { return e.startAsBefore(ctx, wants) }); err != nil {
+	f.Now = append(f.Now, g.lostWritesTexts()...)
+	if err := uninterrupted(ctx, func(ctx context.Context) error { return e.startActiveInstances(ctx, wants) }); err != nil {
 		f.Now = append(f.Now, fmt.Sprintf("These Apps may be stopped until an apply succeeds: %s.", strings.SplitN(err.Error(), "\n", 2)[0]))
 		return
 	}
 	f.Now = append(f.Now, "The previous version runs again.")
 }
 
-// startAsBefore brings the active instances of the Apps into service, whatever the requests would change.
-func (e *Engine) startAsBefore(ctx context.Context, wants []plan.Request) error {
+// startActiveInstances returns the active instances of the Apps to service, ignoring the changes that the requests ask for.
+func (e *Engine) startActiveInstances(ctx context.Context, wants []plan.Request) error {
 	g := newGroup(wants)
 	for _, want := range wants {
 		r, err := e.observeApp(ctx, want, &Result{})
@@ -119,6 +134,7 @@ func (e *Engine) startAsBefore(ctx context.Context, wants []plan.Request) error 
 		}
 		g.add(r)
 	}
+
 	serve := func(r *run, ctx context.Context) error {
 		if err := r.resumeStopped(ctx, func(rep *replica) bool { return rep.Action == plan.Start && !rep.Current.Running() }); err != nil {
 			return err
@@ -126,15 +142,17 @@ func (e *Engine) startAsBefore(ctx context.Context, wants []plan.Request) error 
 		r.router.Announce(ctx)
 		return r.router.OpenPorts(ctx)
 	}
-	_, err := take(ctx, g.runs, []stage[*run]{{resumeUpstreams, inTurn}, {undoLeftovers, once}, {serve, alongUpstreams}}...)
+	_, err := runStages(ctx, g.runs, []stage[*run]{{resumeUpstreams, sequential}, {undoLeftovers, once}, {serve, upstreamsFirst}}...)
 	return err
 }
 
-// rollBackJournal ends an interrupted joint rollout before a destroy, so that the volumes that stay have the data of one moment.
+// rollBackJournal ends an interrupted joint rollout before a destroy, so that the retained volumes all hold data from the same moment. It then
+// starts the instances of other Apps that were stopped for this.
 func (d *destruction) rollBackJournal(ctx context.Context) error {
 	if d.app.Journal == nil {
 		return nil
 	}
+
 	done, err := d.resolveJournal(ctx, d.app, restore.KeepAll)
 	if errors.Is(err, restore.ErrMissing) {
 		d.warn("Data not restored", "%s.", d.failure(err).Cause)
@@ -143,6 +161,7 @@ func (d *destruction) rollBackJournal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	others := slices.DeleteFunc(done.Stopped, func(i *inventory.Instance) bool { return i.Tags.App == d.name })
 	if err := d.points().Start(ctx, others); err != nil {
 		return err
@@ -150,7 +169,7 @@ func (d *destruction) rollBackJournal(ctx context.Context) error {
 	return d.readAgain(ctx)
 }
 
-// adviceOnRestore returns Failure.Advice for an error of package restore.
+// adviceOnRestore returns the Failure.Advice for an error from package restore, or "" if there is no specific advice.
 func adviceOnRestore(err error) string {
 	switch {
 	case errors.Is(err, restore.ErrMissing):

@@ -14,13 +14,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// A destroy keeps the images that its data or its successor needs, and the next creation releases them; see image.Kept.
+// This file keeps downloaded images on the server while no instance uses them, so that a workload can be created again without access to the
+// registry. A destroy keeps the images that are needed by the retained data, or by the resource that replaces the destroyed one. The next creation
+// releases them. Each kept image has an alias in Incus; see image.Kept.
 
-func (w Workload) holder() string { return strings.ToLower(w.noun()) + "-" + w.Name }
+// imageOwner returns the name under which the workload's images are kept, such as "stack-docs".
+func (w Workload) imageOwner() string { return strings.ToLower(w.noun()) + "-" + w.Name }
 
 // RunningImages returns the downloaded images of a workload's instances, if the server still has them.
 func (e *Engine) RunningImages(ctx context.Context, w Workload) (all []image.Kept, err error) {
-	for _, i := range w.serving() {
+	for _, i := range w.activeInstances() {
 		name := w.ImageOf(i)
 		isListed := slices.ContainsFunc(all, func(k image.Kept) bool { return k.Fingerprint == i.Tags.Image && k.Image == name })
 		if isListed || i.Config[app.KeyDownloaded] == "" {
@@ -39,13 +42,13 @@ func (e *Engine) RunningImages(ctx context.Context, w Workload) (all []image.Kep
 	return all, nil
 }
 
-// WithKeptImages returns an engine that needs no registry for the images that a workload runs, or that were kept for it.
+// WithKeptImages returns an engine that can use a workload's running and kept images without contacting a registry.
 func (e *Engine) WithKeptImages(ctx context.Context, w Workload) (*Engine, error) {
 	running, err := e.RunningImages(ctx, w)
 	if err != nil {
 		return e, err
 	}
-	kept, err := e.images(nil).KeptFor(ctx, w.holder())
+	kept, err := e.images(nil).KeptFor(ctx, w.imageOwner())
 	if err != nil {
 		return e, fmt.Errorf("could not list the aliases of images: %w", err)
 	}
@@ -58,15 +61,15 @@ func (e *Engine) WithKeptImages(ctx context.Context, w Workload) (*Engine, error
 	return &with, nil
 }
 
-// FetchImages downloads the images of a workload that is yet to be created.
+// FetchImages downloads the images of a workload that has not been created yet.
 func (e *Engine) FetchImages(ctx context.Context, wanted []image.Wanted) (all []image.Kept, err error) {
 	server, err := e.Incus.GetServer(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, one := range wanted {
-		found, err := e.images(server.Environment.Architectures).Fetch(ctx, one)
+	for _, want := range wanted {
+		found, err := e.images(server.Environment.Architectures).Fetch(ctx, want)
 		if err != nil {
 			return nil, err
 		}
@@ -77,26 +80,27 @@ func (e *Engine) FetchImages(ctx context.Context, wanted []image.Wanted) (all []
 	return all, nil
 }
 
-// KeepImages keeps images on the server until a workload is created.
+// KeepImages protects images from deletion until the workload is created and calls ReleaseImages.
 func (e *Engine) KeepImages(ctx context.Context, w Workload, all []image.Kept) error {
 	for _, k := range all {
-		err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.images(nil).Keep(ctx, w.holder(), k) })
-		if err != nil && !errors.Is(err, incus.ErrForbidden) { // such a client can't delete the image either
+		err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.images(nil).Keep(ctx, w.imageOwner(), k) })
+		if err != nil && !errors.Is(err, incus.ErrForbidden) { // a client that may not keep the image can't delete it either
 			return fmt.Errorf("could not keep image %s: %w", k.Image, err)
 		}
 	}
 	return nil
 }
 
-// ReleaseImages undoes KeepImages. The engine is from WithKeptImages.
+// ReleaseImages undoes KeepImages. It must be called on an engine returned by WithKeptImages.
 func (e *Engine) ReleaseImages(ctx context.Context, w Workload) error {
-	return e.images(nil).Release(ctx, w.holder(), e.kept)
+	return e.images(nil).Release(ctx, w.imageOwner(), e.kept)
 }
 
-// LeavesData reports whether any data of a workload outlives its instances.
+// LeavesData reports whether any of the workload's data would remain after its instances are destroyed.
 func (e *Engine) LeavesData(ctx context.Context, w Workload) (bool, error) {
-	volumes, err := e.dataOf(ctx, w)
+	volumes, err := e.dataVolumes(ctx, w)
 	return slices.ContainsFunc(volumes, isRetained) || w.writesOutside(volumes), err
 }
 
+// isRetained reports whether a volume is kept when its App or stack is destroyed.
 func isRetained(v volume.Stored) bool { return v.Config[app.KeyRetain] != "false" }

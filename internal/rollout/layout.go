@@ -16,10 +16,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/redundancy"
 )
 
-// This file has the engine's side of package redundancy: the tags that it goes by, and its verdict for a plan.
+// Package redundancy checks between applies whether an App has all its replicas and would survive the next fault. It works from tags on the
+// instances. This file computes those tags during a rollout, and turns the package's findings into warnings for a plan.
 
-// layoutTag returns the value of app.KeyLayout after this rollout. It is empty for an App that has never had several replicas, and for a
-// service, whose stack replaces the replicas of an offline node.
+// layoutTag returns the value of app.KeyLayout, which lists the replicas that the App should have after this rollout. It is empty for an App that
+// has never had several replicas. It is also empty for a service, because its stack replaces the replicas of an offline node.
 func (r *run) layoutTag() string {
 	before := r.seen.Layout()
 	if r.want.App.IsService() || (before.Revision == 0 && len(r.want.ReplicaList()) < 2) {
@@ -43,43 +44,45 @@ func (r *run) layoutTag() string {
 	return layout.Text()
 }
 
-// checkTag returns the value of app.KeyCheck for an instance with a configuration. It is empty for agents and links, if the instance checks
-// itself, if its cluster is inspected as a whole, or if the check may contain a secret.
+// checkTag returns the value of app.KeyCheck, which describes the health check of an instance that can't run the check itself. config is the
+// instance's configuration. The value is empty for the provider's own helper instances (agents and links), for an instance that checks itself, for a
+// cluster, which is inspected as a whole, and for a service, whose check may contain a secret.
 func (r *run) checkTag(ctx context.Context, rep *replica, config map[string]string) string {
-	isOurs := app.IsAgent(config) || config[app.KeyLinkOf] != ""
-	if isOurs || instance.IsWatched(config) || r.plan.Class.Rolls() || r.want.App.IsService() {
+	isHelper := app.IsAgent(config) || config[app.KeyLinkOf] != ""
+	if isHelper || instance.IsWatched(config) || r.plan.Class.Rolls() || r.want.App.IsService() {
 		return ""
 	}
 	w := health.WatchOf(ctx, r.kind, rep.next.App, config, r.want.Watch.Timing, r.want.Health.Timeout)
 	return redundancy.Check{Probes: w.Probes, Timeout: w.Timeout, StartPeriod: w.StartPeriod}.Text()
 }
 
-// monitoringTags returns the tags that say how a replica's instance is checked between two applies. An empty value means no tag.
+// monitoringTags returns the tags that describe how a replica's instance is checked between applies. An empty value means that the tag is absent.
 func (r *run) monitoringTags(ctx context.Context, rep *replica, config map[string]string, watch launcher.Watch) map[string]string {
 	return map[string]string{launcher.WatchKey: watch.Text(), app.KeyCheck: r.checkTag(ctx, rep, config), app.KeyLayout: r.layoutTag()}
 }
 
-// avoidsTag returns the value of app.KeyAvoids for the new instance of a replica.
+// avoidsTag returns the value of app.KeyAvoids for a replica's new instance. The tag explains why replicas may share a node: it lists the drained
+// nodes, and includes app.AnyNode if the instance shares its node only because no better node was available.
 func (r *run) avoidsTag(rep *replica) string {
 	if r.site.Mode != fleet.Cluster {
 		return ""
 	}
 
-	counts := map[string]int{}
+	replicasPerNode := map[string]int{}
 	for _, node := range r.site.Candidates(r.want.Group) {
 		if node.Online() && !slices.Contains(r.want.Drained, node.Name) {
-			counts[node.Name] = 0
+			replicasPerNode[node.Name] = 0
 		}
 	}
 	for _, other := range r.replicas {
 		if other.Action != plan.Remove && other.Action != plan.Skip {
-			counts[other.node]++
+			replicasPerNode[other.node]++
 		}
 	}
 
 	avoids := slices.Clone(r.want.Drained)
-	hasNoBetterNode := counts[rep.node] <= slices.Min(slices.Collect(maps.Values(counts)))+1
-	if counts[rep.node] > 1 && hasNoBetterNode && rep.Replica.Node == "" {
+	hasNoBetterNode := replicasPerNode[rep.node] <= slices.Min(slices.Collect(maps.Values(replicasPerNode)))+1
+	if replicasPerNode[rep.node] > 1 && hasNoBetterNode && rep.Replica.Node == "" {
 		avoids = append(avoids, app.AnyNode)
 	}
 	return strings.Join(avoids, ",")
@@ -90,20 +93,22 @@ func (e *Engine) Redundancy() redundancy.Checker {
 	return redundancy.Checker{Types: e.Types, Look: e.Look, Machine: e.Instances(), Clock: e.Clock}
 }
 
-// problemTitles has the title of the warning for each kind of problem. A plan shows a missing or an outdated replica as a change instead.
+// problemTitles maps each kind of problem to the title of its warning. Missing and outdated replicas have no entry, because a plan shows them as
+// changes.
 var problemTitles = map[redundancy.Kind]string{
 	redundancy.Outage: "Cluster is not healthy", redundancy.Failing: "Redundancy is lost", redundancy.Crowded: "Redundancy is lost",
 	redundancy.AtRisk: "Cluster is at risk",
 }
 
-// MarkFaults marks each member that the next apply should rebuild, and returns the warnings about the App's cluster. It follows MarkUnhealthy.
+// MarkFaults marks each cluster member in seen that the next apply should rebuild, and returns warnings about the App's redundancy. Call
+// MarkUnhealthy first.
 func (e *Engine) MarkFaults(ctx context.Context, seen inventory.App) (warnings app.Warnings) {
 	found := e.Redundancy().Confirm(ctx, seen)
 	found.MarkFaults(seen)
 
 	for _, p := range redundancy.Evaluate(seen, found) {
 		if _, i := seen.Find(p.Instance); i != nil && i.Fault != nil {
-			p.Advice = "" // the plan says how it is rebuilt
+			p.Advice = "" // the plan already shows how the member is rebuilt
 		}
 		if title := problemTitles[p.Kind]; title != "" {
 			warnings.Addf(title, "%s.", p)

@@ -25,13 +25,15 @@ func undoLeftovers(r *run, ctx context.Context) error {
 			return needed[r] && len(r.leftovers) == 0 && !rep.Current.Running() && (rep.Action == plan.Start || rep.Action == plan.Replace)
 		})
 		if err != nil {
-			return r.stopped("undo what an earlier apply left behind", "", err)
+			return r.aborted("undo what an earlier apply left behind", "", err)
 		}
-		return undoPart((*undo).takeRest)(r, ctx)
+		return undoPart((*undo).runRemaining)(r, ctx)
 	}
-	failed, err := take(ctx, g.runs, []stage[*run]{{undoPart((*undo).takeUpToRestart), backward}, {resume, alongUpstreams}, {(*run).freeNames, inTurn}}...)
+	failed, err := runStages(ctx, g.runs, []stage[*run]{
+		{undoPart((*undo).runUntilRestart), reversed}, {resume, upstreamsFirst}, {(*run).freeNames, sequential},
+	}...)
 	if err != nil && !errors.As(err, new(*Failure)) {
-		return failed.stopped("undo what an earlier apply left behind", "", err)
+		return failed.aborted("undo what an earlier apply left behind", "", err)
 	}
 	return err
 }
@@ -45,7 +47,7 @@ func (r *run) findLeftovers() {
 			return plan.Serves
 		}
 		if rep.Action != plan.Skip {
-			r.leftovers = append(r.leftovers, leftoverUndos(undo{scope: r.scope, run: r, rep: rep, set: rep.volumes}, r.plan, rep.Task, fate)...)
+			r.leftovers = append(r.leftovers, leftoverUndos(undo{scope: r.scope, run: r, rep: rep, volumeSet: rep.volumes}, r.plan, rep.Task, fate)...)
 		}
 	}
 }
@@ -58,7 +60,7 @@ func undoPart(part func(*undo, context.Context) error) func(*run, context.Contex
 			case err != nil && u.undeletable && u.todo[0] == plan.DeleteNew:
 				r.avoid(u.rep, u.new, err)
 			case err != nil:
-				failure := r.stopped("undo what an earlier apply left behind", "", err)
+				failure := r.aborted("undo what an earlier apply left behind", "", err)
 				failure.Advice = adviceOnRestore(err)
 				return failure
 			}
@@ -128,7 +130,7 @@ func (r *run) freeNames(ctx context.Context) error {
 		}
 		i := rep.Discard[at]
 		if err := r.retireInstance(ctx, rep, i); err != nil {
-			return r.stopped("delete "+i.Name+", which an earlier apply has replaced", i.Name, err)
+			return r.aborted("delete "+i.Name+", which an earlier apply has replaced", i.Name, err)
 		}
 		rep.Discard = slices.Delete(slices.Clone(rep.Discard), at, at+1)
 	}

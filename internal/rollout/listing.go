@@ -16,16 +16,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file writes what Docker's socket tells about a service. Package listing says why an update may close its routes.
+// A homelabops_docker_socket emulates the Docker API for reverse proxies such as Traefik, which build their routes from container labels. Its agent
+// reads a service's labels from a tag on each instance, called the listing. This file updates the listing. It also closes a service's routes during
+// an update if the old labels must not apply to the new version; see listing.Update.
 
 const (
-	// closingLimit lets the same apply replace the agent of a socket meanwhile.
-	closingLimit = 2 * time.Minute
-	// proxyPause is how long a proxy needs to act on an event. Traefik reloads its routes at most every 2 seconds.
-	proxyPause = 3 * time.Second
+	// closeRoutesTimeout is how long to wait for the agents to confirm closed routes. It leaves time for the same apply to replace an agent.
+	closeRoutesTimeout = 2 * time.Minute
+	// proxyReloadDelay is how long a proxy needs to act on an event. Traefik reloads its routes at most every 2 seconds.
+	proxyReloadDelay = 3 * time.Second
 )
 
-// closeRoutes closes the services with ClosesRoutes, and waits until the proxies know that.
+// closeRoutes marks the listing of each service with plan.Request.ClosesRoutes as closed, and waits until the proxies have dropped its routes. It
+// runs once for the whole group.
 func closeRoutes(first *run, ctx context.Context) error {
 	var closed []string
 	for _, r := range first.group.runs {
@@ -33,7 +36,7 @@ func closeRoutes(first *run, ctx context.Context) error {
 			continue
 		}
 
-		r.log(r.prefix(ctx), "close its routes in Docker's socket", nil)
+		r.log(r.logContext(ctx), "close its routes in Docker's socket", nil)
 		for _, rep := range r.replicas {
 			if rep.Action == plan.Skip {
 				continue
@@ -48,10 +51,10 @@ func closeRoutes(first *run, ctx context.Context) error {
 		return nil
 	}
 
-	for end := first.Clock.Now().Add(closingLimit); ; {
-		err := first.askSockets(ctx, closed)
+	for end := first.Clock.Now().Add(closeRoutesTimeout); ; {
+		err := first.confirmRoutesClosed(ctx, closed)
 		if err == nil {
-			return failedTo("close the routes", first.Clock.Sleep(ctx, proxyPause))
+			return failedTo("close the routes", first.Clock.Sleep(ctx, proxyReloadDelay))
 		}
 		if !first.Clock.Now().Before(end) || first.Clock.Sleep(ctx, retry.BusyDelay) != nil {
 			return failedTo("close the routes", fmt.Errorf("%w. Apply the homelabops_docker_socket first", err))
@@ -59,6 +62,7 @@ func closeRoutes(first *run, ctx context.Context) error {
 	}
 }
 
+// setClosed sets or clears the closed flag in an instance's listing. It does nothing if i is nil.
 func (r *run) setClosed(ctx context.Context, i *inventory.Instance, closed bool) error {
 	if i == nil {
 		return nil
@@ -72,9 +76,9 @@ func (r *run) writeListing(ctx context.Context, name, description, text string) 
 	})
 }
 
-// askSockets fails unless each agent of the project's sockets lists some replicas as closed. A proxy keeps its last routes while its agent
-// is down, so a stopped agent is an error.
-func (r *run) askSockets(ctx context.Context, replicas []string) error {
+// confirmRoutesClosed returns an error unless every Docker socket agent in the project reports the given replicas as closed. A stopped agent is an
+// error too, because a proxy keeps its last routes while the agent is down.
+func (r *run) confirmRoutesClosed(ctx context.Context, replicas []string) error {
 	project, err := inventory.ReadProject(ctx, r.Incus, inventory.NoStates)
 	if err != nil {
 		return err
@@ -93,7 +97,8 @@ func (r *run) askSockets(ctx context.Context, replicas []string) error {
 	return nil
 }
 
-// reopenRoutes undoes closeRoutes. The old labels must not route to a new version, so the routes stay closed if the rollback has left one.
+// reopenRoutes undoes closeRoutes after a rollback. If the rollback is incomplete, the routes stay closed, because the old labels must not route
+// requests to a remaining instance of the new version.
 func reopenRoutes(ctx context.Context, all []*rollback) {
 	isIncomplete := slices.ContainsFunc(all, func(b *rollback) bool {
 		return slices.ContainsFunc(b.undos, func(u *undo) bool { return u.err != nil })
@@ -116,11 +121,12 @@ func reopenRoutes(ctx context.Context, all []*rollback) {
 	}
 }
 
-// noteListing gives each instance that stays its listing. That also opens closed routes, so all Apps of the group first get their new labels.
-func (r *run) noteListing(ctx context.Context) error {
+// commitListing writes the new listing to the App's instances, which also reopens closed routes. Before the first route reopens, all Apps of the
+// group get their new labels with their routes still closed.
+func (r *run) commitListing(ctx context.Context) error {
 	if g := r.group; r.want.ClosesRoutes && !g.hasNewLabels {
-		for _, one := range g.runs {
-			if err := one.storeListing(ctx, listing.WithClosed(one.want.Listing, one.want.ClosesRoutes)); err != nil {
+		for _, other := range g.runs {
+			if err := other.storeListing(ctx, listing.WithClosed(other.want.Listing, other.want.ClosesRoutes)); err != nil {
 				return err
 			}
 		}
@@ -129,6 +135,7 @@ func (r *run) noteListing(ctx context.Context) error {
 	return r.storeListing(ctx, r.want.Listing)
 }
 
+// storeListing writes text as the listing of each instance that remains after the rollout. It does nothing if text is empty.
 func (r *run) storeListing(ctx context.Context, text string) error {
 	for _, rep := range r.replicas {
 		i := rep.Current

@@ -38,8 +38,8 @@ func bubble(t *testing.T, replicas int, test func(t *testing.T, s *sim), options
 	rollouttest.Bubble(t, replicas, func(t *testing.T, s *rollouttest.Sim) { test(t, &sim{s}) }, options...)
 }
 
-// afterEachWrite runs a story for one in `usual` writes of a run, each time from the present state. The story reports
-// whether its run had that many writes.
+// afterEachWrite runs a scenario for one in every `usual` writes of a run, each time starting from the current state. The scenario reports whether
+// its run made that many writes.
 func (s *sim) afterEachWrite(usual int, story func(write int) (killed bool)) {
 	s.T.Helper()
 	rewind := s.Checkpoint()

@@ -8,8 +8,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// observe reads and plans each App, and checks that its rollout can begin. It changes nothing, and fills in the first parts of the results.
-// After an error, the group has no runs.
+// observe reads and plans each App, and checks that its rollout can begin. It changes nothing on the server. It stores each App's current state and
+// plan in the corresponding element of results. After an error, the returned group is empty.
 func (e *Engine) observe(ctx context.Context, wants []plan.Request, results []Result) (*group, error) {
 	g := newGroup(wants)
 	for n, want := range wants {
@@ -26,18 +26,22 @@ func (e *Engine) observe(ctx context.Context, wants []plan.Request, results []Re
 	return g, nil
 }
 
+// observeApp reads and plans one App, stores its state and plan in result, and returns the run that would carry out the plan. It returns an error if
+// the App's name is taken, or if the App has changed since Terraform created its plan.
 func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Result) (*run, error) {
 	name := want.App.Name
 	kind, err := e.Types.Get(want.App.Type)
 	if err != nil {
 		return nil, unchanged(inventory.ErrRefused, name, "find the App type", err)
 	}
+
 	want.Prior.App.Type = want.App.Type
 	seen, err := e.Observe(ctx, name, want.Prior.App)
 	if err != nil {
 		return nil, unchanged(nil, name, "read its instances", err)
 	}
 	result.App = seen
+
 	if err := seen.CheckTags(e.reader().Project()); err != nil {
 		return nil, unchanged(inventory.ErrInvalidTag, name, "start the rollout", err)
 	}
@@ -45,10 +49,14 @@ func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Resu
 		return nil, unchanged(inventory.ErrExists, name, "start the rollout", fmt.Errorf("%s belongs to another resource that is also named %q. "+
 			"Rename or delete that resource, or choose another name", inventory.Joined(seen.Others), name))
 	}
-	hasOnlyCandidates := want.App.IsService() && seen.First() == nil // its stack has given up the node of the old instances
+
+	// Creating an App that already exists is an error, unless its creation is unfinished. A service may also exist with only candidates, if its
+	// stack has abandoned the node of the old instances.
+	hasOnlyCandidates := want.App.IsService() && seen.First() == nil
 	if want.Prior.New && !seen.Unfinished() && !hasOnlyCandidates {
 		return nil, exists(name, want.FixedName, seen)
 	}
+
 	result.Plan, err = plan.Of(kind, want, seen)
 	if err != nil {
 		return nil, unchanged(inventory.ErrRefused, name, "generate the configuration of its instances", err)
@@ -61,10 +69,13 @@ func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Resu
 		f.Instance, f.Advice = stale.Instance, stale.Advice
 		return nil, f
 	}
-	if want.Stack == plan.StackRecreate && result.Plan.Has(plan.Start) { // such as after the rollback of an interrupted apply
+
+	// A service can't keep running through the update if it has stopped instances, for example after the rollback of an interrupted apply.
+	if want.Stack == plan.StackRecreate && result.Plan.Has(plan.Start) {
 		want.KeepsRunning = false
 		want.StaysOpen = false
 	}
+
 	r, err := e.newRun(ctx, want, kind, result.Plan, seen)
 	if err != nil {
 		return nil, unchanged(nil, name, "check the server", err)

@@ -83,7 +83,7 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
-	rep.point = restoreChange(r).Before(rep.Current, rep.volumes, nextImage(r))
+	rep.point = plannedAppOf(r).Before(rep.Current, rep.volumes, nextImage(r))
 	switch {
 	case len(rep.Current.Mounts) == 0 && len(rep.point.Volumes) == 0:
 		return nil
@@ -114,7 +114,7 @@ func (r *run) suspendOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
 	volumes := rep.point.Awaited(rep.Current)
-	volumes.Detach = rep.travellingVolumes()
+	volumes.Detach = rep.volumesChangingNode()
 	volumes.KeepsMAC = rep.spot.Address.IsValid() && rep.node != rep.Current.Node
 	if err := r.instances.Suspend(ctx, rep.Current.Name, r.site.ProtectsStart, volumes); err != nil {
 		return err

@@ -16,7 +16,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// deleteUnusedLogs deletes the logs of the replicas that the run has removed, or has failed to create.
+// This file reports deployed instances that keep crashing or fail their health checks, with the output from their logs. It also deletes the log
+// volumes that are no longer needed.
+
+// deleteUnusedLogs deletes the log volumes of the replicas that the run has removed or has failed to create. after is the App after the run.
 func (r *run) deleteUnusedLogs(ctx context.Context, after inventory.App) {
 	var all []logs.Volume
 	for _, i := range r.seen.Instances() {
@@ -25,6 +28,7 @@ func (r *run) deleteUnusedLogs(ctx context.Context, after inventory.App) {
 	for _, rep := range r.replicas {
 		all = append(all, rep.log)
 	}
+
 	err := uninterrupted(ctx, func(ctx context.Context) error {
 		return retry.WhileTemporary(ctx, r.Clock, func() error { return logs.DeleteUnused(ctx, r.Incus, all, after) })
 	})
@@ -33,23 +37,24 @@ func (r *run) deleteUnusedLogs(ctx context.Context, after inventory.App) {
 	}
 }
 
-// MarkUnhealthy marks each active instance that keeps crashing or is unhealthy, so that a refresh passes that on to the plan.
+// MarkUnhealthy sets Crashing on each active instance in seen that keeps crashing, and Sick on each one that is unhealthy. A refresh calls it to
+// pass these findings on to the plan.
 func (e *Engine) MarkUnhealthy(ctx context.Context, seen inventory.App) {
 	for _, r := range seen.Replicas {
 		i := r.Active
 		if i == nil {
 			continue
 		}
-		i.Crashing = e.crashesOf(ctx, i) != nil
-		if i.Crashing || !i.Running() { // a plan tells only of the crashes
+		i.Crashing = e.findCrashes(ctx, i) != nil
+		if i.Crashing || !i.Running() { // for a crashing instance, a plan reports only the crashes
 			continue
 		}
 		i.Sick = e.healthOf(ctx, incus.Instance{Name: i.Name, Status: i.Status, Config: i.Config}).Status == launcher.Unhealthy
 	}
 }
 
-// crashesOf returns nil unless the instance exists and keeps crashing.
-func (e *Engine) crashesOf(ctx context.Context, i *inventory.Instance) *logs.Crashes {
+// findCrashes returns the recent crashes of an instance that keeps crashing, and otherwise nil. i may be nil.
+func (e *Engine) findCrashes(ctx context.Context, i *inventory.Instance) *logs.Crashes {
 	if i == nil || i.Halted {
 		return nil
 	}
@@ -64,10 +69,11 @@ func (e *Engine) crashesOf(ctx context.Context, i *inventory.Instance) *logs.Cra
 func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all app.Warnings) {
 	for _, key := range seen.Keys() {
 		i := seen.Replicas[key].Active
-		c := e.crashesOf(ctx, i)
+		c := e.findCrashes(ctx, i)
 		if c == nil {
 			continue
 		}
+
 		text := fmt.Sprintf("%s was restarted at least %d times since %s UTC, last at %s.", i.Name, c.Restarts, c.First.Format(time.DateTime),
 			c.Last.Format(time.TimeOnly))
 		if output := instance.Excerpt(ctx, i.Name, c.Output); output != "" {
@@ -83,16 +89,17 @@ func (e *Engine) logAdvice(instance string) string {
 	return fmt.Sprintf("For more, run `homelabops logs --project %s %s`.", e.reader().Project(), instance)
 }
 
-// notHealthy is the title of a warning.
-const notHealthy = "Not healthy"
+// notHealthyTitle is the title of the warning about a failing health check.
+const notHealthyTitle = "Not healthy"
 
-// Unhealthy returns a warning if the health check of an App fails three times in a row. The members of a cluster are
-// not checked, because each refresh does that; see MarkFaults.
+// Unhealthy runs an App's health check, and returns a warning if it fails three times in a row. It skips clusters, because each refresh already
+// checks their members; see MarkFaults.
 func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) app.Warnings {
 	const tries = 3
 	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() {
 		return nil
 	}
+
 	for try := 1; ; try++ {
 		seen, err := e.Observe(ctx, want.App.Name, inventory.App{})
 		if err == nil {
@@ -102,7 +109,7 @@ func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want pla
 			return nil
 		}
 		if try == tries || e.Clock.Sleep(ctx, want.Health.Interval) != nil {
-			return app.Warnings{app.Warningf(notHealthy, "the health check of %s fails: %s", want.App.Name, err)}
+			return app.Warnings{app.Warningf(notHealthyTitle, "the health check of %s fails: %s", want.App.Name, err)}
 		}
 	}
 }

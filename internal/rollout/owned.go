@@ -16,27 +16,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// An App owns the upstreams for which it sets restore = true. Its applies lock, stop and start them.
+// An upstream is an App that another App depends on, such as its database. An App owns the upstreams for which it sets restore = true: their data is
+// part of its restore points, so its applies must lock, stop and start them too. This file locks and starts owned upstreams.
 
-// lockedApps returns the Apps of a rollout, and the upstreams whose data it may restore.
-func lockedApps(wants []plan.Request) []string {
+// appsToLock returns the names of the Apps of a rollout, and of the upstreams whose data the rollout may restore.
+func appsToLock(wants []plan.Request) []string {
 	var all []string
 	for _, want := range wants {
 		all = append(all, want.App.Name)
 	}
 	for _, want := range wants {
-		if !want.Prior.New || want.App.Backup.To != "" { // a creation may restore a backup
+		if !want.Prior.New || want.App.Backup.To != "" { // a new App touches its upstreams only if it may restore a backup
 			all = append(all, slices.DeleteFunc(want.App.Owned(), func(name string) bool { return slices.Contains(all, name) })...)
 		}
 	}
 	return all
 }
 
-// LockGroup locks Apps, and the upstreams whose data they may restore. If a lock is lost, the returned engine refuses writes and the returned
-// context is cancelled.
+// LockGroup locks the Apps of a rollout and the upstreams whose data they may restore. It returns an engine and a context to use under the locks,
+// and a function that releases the locks. If a lock is lost, the engine rejects writes and the context is cancelled.
 func (e *Engine) LockGroup(ctx context.Context, wants []plan.Request) (*Engine, context.Context, func(), error) {
 	names := newGroup(wants).names
-	locked, whileLocked, release, err := e.lockAll(ctx, lockedApps(wants))
+	locked, whileLocked, release, err := e.lockAll(ctx, appsToLock(wants))
+	// If the lock of an upstream has failed, report the failure under the App that the user is applying.
 	if f := (*Failure)(nil); errors.As(err, &f) && !slices.Contains(names, f.App) {
 		f.Doing, f.App = fmt.Sprintf("take the lock of its upstream App %q", f.App), names[0]
 		if errors.Is(f.Cause, errBusyHere) {
@@ -51,18 +53,19 @@ func resumeUpstreams(r *run, ctx context.Context) error {
 	if r.want.Prior.New || r.plan.Empty() {
 		return nil
 	}
+
 	stopped, err := r.points().Stopped(ctx, slices.DeleteFunc(r.want.App.Owned(), r.group.has))
 	if err == nil {
 		err = r.group.startUpstreams(ctx, stopped)
 	}
 	if err != nil {
 		f := r.failure(err)
-		return r.stopped(f.Doing, "", f.Cause)
+		return r.aborted(f.Doing, "", f.Cause)
 	}
 	return nil
 }
 
-// unlessJoint leaves a stage out if the rollout stops all instances anyway.
+// unlessJoint wraps a stage so that it is skipped in a joint rollout, which stops all instances anyway.
 func unlessJoint(do func(*run, context.Context) error) func(*run, context.Context) error {
 	return func(r *run, ctx context.Context) error {
 		if r.group.isJoint() {
@@ -72,13 +75,13 @@ func unlessJoint(do func(*run, context.Context) error) func(*run, context.Contex
 	}
 }
 
-// startOwned starts the upstreams that takePoint has stopped.
+// startOwned starts the upstreams that takeRestorePoint has stopped.
 func startOwned(r *run, ctx context.Context) error {
 	r.group.started.Store(len(r.group.Upstreams) > 0)
 	return r.group.startUpstreams(ctx, r.group.Upstreams)
 }
 
-// resumeOwned is startOwned for a rollback, which goes on after a failure.
+// resumeOwned starts the owned upstreams during a rollback. It records a failure instead of returning it, so that the rollback continues.
 func resumeOwned(b *rollback, ctx context.Context) error {
 	if err := b.group.startUpstreams(ctx, b.group.Upstreams); err != nil {
 		b.left = append(b.left, fmt.Sprintf("Could not %s.", err))
@@ -86,20 +89,21 @@ func resumeOwned(b *rollback, ctx context.Context) error {
 	return nil
 }
 
-// upstreamPause is the pause between the health checks of an upstream that has just been started. The App is down meanwhile.
-const upstreamPause = 250 * time.Millisecond
+// upstreamCheckInterval is the longest interval between the health checks of an upstream that has just been started. It is short because the App is
+// down until the upstream is healthy.
+const upstreamCheckInterval = 250 * time.Millisecond
 
 // startUpstreams starts owned upstreams, and waits until they are healthy.
 func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) error {
 	for _, a := range upstreams {
 		r := g.runs[slices.IndexFunc(g.runs, func(r *run) bool { return r.want.App.Restore[a.Name] })]
 		r.log(ctx, "start upstream App "+a.Name, app.IsStep())
-		change, limit := changeOf(r), r.want.Rollout.RollbackTimeout()
-		change.Want.Health.Interval = min(change.Want.Health.Interval, upstreamPause)
+		change, timeout := changeOf(r), r.want.Rollout.RollbackTimeout()
+		change.Want.Health.Interval = min(change.Want.Health.Interval, upstreamCheckInterval)
 		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.points().StartApp(ctx, a.Name) })
 		if err == nil {
-			if err = preflight.AwaitUpstream(ctx, change, a.Name, r.Clock.Now().Add(limit)); err != nil && ctx.Err() == nil {
-				err = fmt.Errorf("it did not become healthy within %s: %w", retry.Text(limit), err)
+			if err = preflight.AwaitUpstream(ctx, change, a.Name, r.Clock.Now().Add(timeout)); err != nil && ctx.Err() == nil {
+				err = fmt.Errorf("it did not become healthy within %s: %w", retry.Text(timeout), err)
 			}
 		}
 		if err != nil {
@@ -109,8 +113,8 @@ func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) e
 	return nil
 }
 
-// RestoreOwned returns the upstreams of an App that has no instances to a restore point of spare volumes. Their present volumes become spares.
-// The engine must have their locks.
+// RestoreOwned restores the data of the upstreams of an App that has no instances. p is a restore point that consists of spare volumes (separate
+// volumes that no instance mounts). The upstreams' current volumes are kept as spare volumes. The engine must hold the locks of the upstreams.
 func (e *Engine) RestoreOwned(ctx context.Context, upstreams []string, p restore.Point) (app.Warnings, error) {
 	s := e.newScope(p.Owner)
 	s.volumes = e.newVolumes(inventory.App{}, s.warn)

@@ -17,10 +17,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file finds the yardstick of the page check. pages_gate.go holds the new version against it, and pages_record.go records the next one.
+// A web application can be broken although its server still listens. The page check detects this: it sends an HTTP request to each port (a "page"),
+// and compares the new version's responses with the old version's, the baseline. This file determines the baseline. pages_gate.go does the
+// comparison, and pages_record.go stores the responses for the next update.
 
-// pagesOf returns what to ask an instance of an App, with the answers in known. i is nil if there is no instance.
-func (e *Engine) pagesOf(a Planned, i *inventory.Instance, known page.Pages) page.Pages {
+// pagesToProbe returns the pages to request from an instance of an App, filled in with the earlier responses in known. i is nil if there is no
+// instance.
+func (e *Engine) pagesToProbe(a Planned, i *inventory.Instance, known page.Pages) page.Pages {
 	settings := e.pageSettingsOf(a)
 	if i != nil {
 		settings.Ports = append(settings.Ports, health.ExposedPorts(i)...)
@@ -31,6 +34,8 @@ func (e *Engine) pagesOf(a Planned, i *inventory.Instance, known page.Pages) pag
 	return settings.Pages(known)
 }
 
+// pageSettingsOf returns the App's page check settings, completed with the ports and the host name that its configuration and its reverse proxies
+// use.
 func (e *Engine) pageSettingsOf(a Planned) page.Settings {
 	settings := a.Want.Page
 	if settings.Mode == page.Off || e.PageDial == nil {
@@ -47,7 +52,7 @@ func (e *Engine) pageSettingsOf(a Planned) page.Settings {
 	return settings
 }
 
-// withOpenPorts notes the ports on which an instance listens, and which its successor must open too.
+// withOpenPorts adds to pages the configured ports on which instance i listens. The new version must listen on these ports too.
 func (e *Engine) withOpenPorts(ctx context.Context, a Planned, i *inventory.Instance, pages page.Pages) page.Pages {
 	if !i.Running() {
 		return pages
@@ -61,10 +66,10 @@ func (e *Engine) withOpenPorts(ctx context.Context, a Planned, i *inventory.Inst
 	return pages.Requiring(named, open)
 }
 
-// sitesOf returns the sites under which proxies serve an App.
+// sitesOf returns the web sites under which the project's reverse proxies serve an App.
 func (e *Engine) sitesOf(a inventory.App) (all []renderer.Site) {
 	for _, raw := range a.Project.Instances {
-		kind, _ := e.Types.Get(raw.Config[app.KeyType]) // it may not be ours
+		kind, _ := e.Types.Get(raw.Config[app.KeyType]) // fails for instances that the provider doesn't manage
 		proxy, isProxy := kind.(renderer.Proxy)
 		if !isProxy {
 			continue
@@ -76,25 +81,27 @@ func (e *Engine) sitesOf(a inventory.App) (all []renderer.Site) {
 	return all
 }
 
+// recordedPages returns the responses that an earlier apply has stored in the instance's tags.
 func recordedPages(i *inventory.Instance) page.Pages { return page.Parse(i.Config[app.KeyPages]) }
 
-func (e *Engine) survey(ctx context.Context, i *inventory.Instance, pages page.Pages, limit time.Duration) page.Pages {
+// probePages requests the pages from an instance and returns them with its responses. If the instance is not running, it returns pages unchanged.
+func (e *Engine) probePages(ctx context.Context, i *inventory.Instance, pages page.Pages, timeout time.Duration) page.Pages {
 	if len(pages) == 0 || !i.Running() {
 		return pages
 	}
-	return page.ProbeAll(ctx, e.PageDial(health.TargetOf(i)), pages, limit)
+	return page.ProbeAll(ctx, e.PageDial(health.TargetOf(i)), pages, timeout)
 }
 
-// BaselinePages returns the pages that each App has before an update, by its name.
+// BaselinePages returns the baseline of each App for a plan, keyed by the App's name. It probes the first instance of each App.
 func (e *Engine) BaselinePages(ctx context.Context, apps ...Planned) map[string]page.Pages {
 	found := make([]page.Pages, len(apps))
-	var surveys sync.WaitGroup
+	var probes sync.WaitGroup
 	for n, a := range apps {
 		if i := a.Seen.First(); i != nil && !a.Want.Stopped {
-			surveys.Go(func() { found[n] = e.foreseePagesOf(ctx, a, i, isPartlyDown(apps)) })
+			probes.Go(func() { found[n] = e.baselineForPlan(ctx, a, i, isPartlyDown(apps)) })
 		}
 	}
-	surveys.Wait()
+	probes.Wait()
 
 	all := map[string]page.Pages{}
 	for n, a := range apps {
@@ -103,25 +110,29 @@ func (e *Engine) BaselinePages(ctx context.Context, apps ...Planned) map[string]
 	return all
 }
 
-// foreseePagesOf doesn't wait for a slow page if an answer is recorded.
-func (e *Engine) foreseePagesOf(ctx context.Context, a Planned, i *inventory.Instance, partlyDown bool) page.Pages {
-	limit := retry.PagesTimeout
+// baselineForPlan returns the baseline of one App. If an earlier response is recorded, it uses a shorter timeout, so that a slow page doesn't delay
+// the plan.
+func (e *Engine) baselineForPlan(ctx context.Context, a Planned, i *inventory.Instance, partlyDown bool) page.Pages {
+	timeout := retry.PagesTimeout
 	if slices.ContainsFunc(recordedPages(i), func(p page.Page) bool { return p.Protocol != "" }) {
-		limit = retry.KnownPagesTimeout
+		timeout = retry.KnownPagesTimeout
 	}
 
-	return a.Want.FollowPorts(e.oldPages(ctx, a, i, e.pagesOf(a, i, recordedPages(i)), partlyDown, limit), i)
+	return a.Want.FollowPorts(e.probeOldInstance(ctx, a, i, e.pagesToProbe(a, i, recordedPages(i)), partlyDown, timeout), i)
 }
 
-// oldPages asks the instance of an old version. If a part of its group is down, as after an interrupted update, the recorded answers count.
-func (e *Engine) oldPages(ctx context.Context, a Planned, i *inventory.Instance, recorded page.Pages, partlyDown bool, limit time.Duration) page.Pages {
+// probeOldInstance returns the current responses and open ports of an instance of the old version. If part of its group is down, as after an
+// interrupted update, it prefers the recorded responses.
+func (e *Engine) probeOldInstance(ctx context.Context, a Planned, i *inventory.Instance, recorded page.Pages,
+	partlyDown bool, timeout time.Duration,
+) page.Pages {
 	if partlyDown && recorded.HaveRequirements() {
 		return recorded
 	}
 
-	asking, stop := context.WithTimeout(ctx, limit)
+	probeCtx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
-	return e.withOpenPorts(ctx, a, i, e.survey(asking, i, recorded, page.SurveyLimit))
+	return e.withOpenPorts(ctx, a, i, e.probePages(probeCtx, i, recorded, page.SurveyLimit))
 }
 
 // isPartlyDown reports whether an earlier apply has stopped an instance that will run after the update.
@@ -130,71 +141,77 @@ func isPartlyDown(apps []Planned) bool {
 		return t.Current != nil && !t.Current.Running() && (t.Action == plan.Start || t.Action == plan.Replace)
 	}
 	return slices.ContainsFunc(apps, func(a Planned) bool {
-		byApply := a.Seen.WasInterrupted() || a.Seen.Halted()
-		return byApply && !a.Want.Ended && slices.ContainsFunc(a.Plan.Tasks, isDown)
+		stoppedByApply := a.Seen.WasInterrupted() || a.Seen.Halted()
+		return stoppedByApply && !a.Want.Ended && slices.ContainsFunc(a.Plan.Tasks, isDown)
 	})
 }
 
 func (r *run) planned() Planned { return Planned{Want: r.want, Seen: r.seen, Plan: r.plan} }
 
-// surveyPages gives each replica of a group its yardstick, while the old version still runs.
-func surveyPages(lead *run, ctx context.Context) error {
+// takeBaselines sets the baseline of each replica in the group, while the old version still runs. It runs once for the whole group.
+func takeBaselines(lead *run, ctx context.Context) error {
 	g := lead.group
-	if len(g.newcomers()) == 0 {
+	if len(g.newInstances()) == 0 {
 		return nil
 	}
 
 	var apps []Planned
-	var limit time.Duration // a page may wait for the migration of another service
+	var timeout time.Duration // the longest deadline in the group, because a page may wait for another service's migration
 	for _, r := range g.runs {
 		apps = append(apps, r.planned())
-		limit = max(limit, r.want.Rollout.HealthyDeadline)
+		timeout = max(timeout, r.want.Rollout.HealthyDeadline)
 	}
 
-	var surveys sync.WaitGroup
+	var probes sync.WaitGroup
 	for _, r := range g.runs {
-		r.checker.Visitor.Limit = limit
+		r.checker.Visitor.Limit = timeout
 		r.checker.Visitor.Turn = lead.checker.Visitor.Turn
 		for _, rep := range r.replicas {
-			surveys.Go(func() { rep.next.Pages = r.yardstickOf(ctx, rep, isPartlyDown(apps)) })
+			probes.Go(func() { rep.next.Pages = r.baselineOf(ctx, rep, isPartlyDown(apps)) })
 		}
 	}
-	surveys.Wait()
+	probes.Wait()
 	return nil
 }
 
-func (r *run) yardstickOf(ctx context.Context, rep *replica, partlyDown bool) page.Pages {
+// baselineOf returns the baseline for a replica, and records it on the old instance. It warns about pages that used to work but are already broken
+// before the update.
+func (r *run) baselineOf(ctx context.Context, rep *replica, partlyDown bool) page.Pages {
 	old := rep.Current
 	switch {
 	case rep.Action == plan.Remove, rep.Action == plan.Skip, r.want.Stopped:
 		return nil
 	case old == nil:
-		return r.inheritedPages(rep)
+		return r.inheritedBaseline(rep)
 	}
 
-	found := r.oldPages(ctx, r.planned(), old, r.pagesOf(r.planned(), old, recordedPages(old)).WithRetry(), partlyDown, retry.ReadBackTimeout)
-	for _, p := range found.Broken() {
+	baseline := r.probeOldInstance(ctx, r.planned(), old, r.pagesToProbe(r.planned(), old, recordedPages(old)).WithRetry(), partlyDown, retry.ReadBackTimeout)
+	for _, p := range baseline.Broken() {
 		if recordedPages(old).On(p.Port).Works() {
 			r.warn(health.NoPageTitle, "the %s of %s %s before the update, so it can't judge the new version. Look at it yourself.",
 				p, old.Name, p.ResponseText())
 		}
 	}
 
-	if found.Text() != old.Config[app.KeyPages] { // after a kill, the next apply finds the instance stopped
-		_ = r.instances.Tag(ctx, old.Name, old.Description, map[string]string{app.KeyPages: found.Text()}) // this apply doesn't need it
+	// Record the baseline for the next apply, which would find the instance stopped if this apply is killed.
+	if baseline.Text() != old.Config[app.KeyPages] {
+		_ = r.instances.Tag(ctx, old.Name, old.Description, map[string]string{app.KeyPages: baseline.Text()}) // this apply doesn't need the tag
 	}
-	return r.want.FollowPorts(found, old)
+	return r.want.FollowPorts(baseline, old)
 }
 
-// inheritedPages returns the yardstick of a replica without an instance. If the same builds start on their data again, there is none: a lost
-// server comes back one stack at a time, and a page may need another one.
-func (r *run) inheritedPages(rep *replica) page.Pages {
+// inheritedBaseline returns the baseline for a replica that has no old instance. In a sandbox, the request supplies the baseline. Otherwise it comes
+// from the build that last ran on the replica's data.
+//
+// There is no baseline if all Apps start the same builds on their data again. That happens when a lost server is rebuilt one stack at a time, and a
+// page may then depend on a stack that is not back yet.
+func (r *run) inheritedBaseline(rep *replica) page.Pages {
 	if given := r.want.Start.Pages; given != nil && rep == r.replicas[0] {
-		return r.pagesOf(r.planned(), nil, given)
+		return r.pagesToProbe(r.planned(), nil, given)
 	}
 
-	if !slices.ContainsFunc(r.group.newcomers(), func(n newcomer) bool { return n.run.changesBuild(n.rep) }) {
+	if !slices.ContainsFunc(r.group.newInstances(), func(n newInstance) bool { return n.run.changesBuild(n.rep) }) {
 		return nil
 	}
-	return r.pagesOf(r.planned(), nil, page.Parse(r.want.LastRan[rep.Replica.Key].Pages))
+	return r.pagesToProbe(r.planned(), nil, page.Parse(r.want.LastRan[rep.Replica.Key].Pages))
 }

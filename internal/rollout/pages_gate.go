@@ -16,18 +16,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// A new instance is asked for its pages before its promotion, and while it settles. This file asks the other services of its stack, such as a web
-// server in front of it.
+// The page check compares HTTP responses ("pages") before and after an update; see pages.go. A new instance is checked before its promotion and
+// during its settle time. This file also checks the other services of its stack, such as a web server in front of it, whose pages the new version
+// may have broken. It also explains a failed page check to the user.
 
-func (e *Engine) newVisitor(want plan.Request, seen inventory.App) health.PageSettings {
+// newPageProbeSettings returns the settings with which a health.Checker requests the App's pages.
+func (e *Engine) newPageProbeSettings(want plan.Request, seen inventory.App) health.PageSettings {
 	return health.PageSettings{
 		Dial: e.PageDial, Files: e.Incus, MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline, Turn: make(chan struct{}, 1),
 		Down: func(ctx context.Context, since time.Time) []string { return e.downBackends(ctx, want, seen, since) },
 	}
 }
 
-// downBackends names the stacks and Apps behind a proxy that have not served without a break since a time. If the page of the proxy has worked
-// while one was down, it doesn't depend on that one.
+// downBackends returns the names of the stacks and Apps behind a proxy that have been down at any point since the given time. While the proxy's old
+// instance runs, it ignores backends that were already down before the update: a page that worked then doesn't depend on them.
 func (e *Engine) downBackends(ctx context.Context, want plan.Request, seen inventory.App, since time.Time) []string {
 	if want.Start.IsSandboxed {
 		return []string{"all that is outside the sandbox"}
@@ -38,36 +40,37 @@ func (e *Engine) downBackends(ctx context.Context, want plan.Request, seen inven
 		backends = slices.DeleteFunc(backends, func(raw incus.Instance) bool { return !raw.Running() })
 	}
 	now, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
-	if err != nil { // the next check asks again
+	if err != nil { // the next check tries again
 		return nil
 	}
 	return now.Down(backends, since)
 }
 
-// awaitKeptPages waits for the pages of the instances that stay.
+// awaitKeptPages waits until the App's instances that are not replaced pass their page checks.
 func awaitKeptPages(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if rep.Creates() || !rep.next.Pages.HaveRequirements() {
 			continue
 		}
-		if err := r.awaitPagesOfKept(ctx, rep); err != nil {
+		if err := r.awaitPagesOrRestart(ctx, rep); err != nil {
 			return &stepError{kind: ErrGate, instance: rep.next.Name, doing: "get the page of " + rep.next.Name + " with the new version", err: err}
 		}
 	}
 	return nil
 }
 
-// awaitPagesOfKept restarts an instance once if it has kept running and its page stays broken; see checkKept.
-func (r *run) awaitPagesOfKept(ctx context.Context, rep *replica) error {
+// awaitPagesOrRestart waits for the pages of an instance that is not replaced. If the pages stay broken and the rollout has not restarted the
+// instance yet, it restarts the instance once, because its program may not reconnect to a service that was stopped.
+func (r *run) awaitPagesOrRestart(ctx context.Context, rep *replica) error {
 	await := func(mayRestart bool) error {
-		s := r.subject(rep.next.App, rep.serving())
-		s.Seen = rep.serving()
-		s.Pages = rep.next.Pages
-		s.Visits = rep.next.Visits
-		s.MayRestart = mayRestart
+		target := r.newCheckTarget(rep.next.App, rep.serving())
+		target.Seen = rep.serving()
+		target.Pages = rep.next.Pages
+		target.Visits = rep.next.Visits
+		target.MayRestart = mayRestart
 
-		err := r.checker.AwaitPages(ctx, s)
-		rep.next.Visits = s.Visits
+		err := r.checker.AwaitPages(ctx, target)
+		rep.next.Visits = target.Visits
 		return err
 	}
 
@@ -82,7 +85,8 @@ func (r *run) awaitPagesOfKept(ctx context.Context, rep *replica) error {
 	return await(false)
 }
 
-// awaitRolledPages ends a rolling update. A service that has rolled early may be in front of one that has rolled later.
+// awaitRolledPages checks all pages once more at the end of a rolling update of several Apps. A service that was updated early may depend on a
+// service that was updated later.
 func awaitRolledPages(r *run, ctx context.Context) error {
 	if len(r.group.runs) == 1 {
 		return nil
@@ -102,14 +106,14 @@ func awaitRolledPages(r *run, ctx context.Context) error {
 	return r.checkStillRunning(ctx)
 }
 
-// maxSuspects limits how many outputs of other services an error quotes.
-const maxSuspects = 2
+// maxQuotedOutputs is the maximum number of other services whose output an error quotes.
+const maxQuotedOutputs = 2
 
-// explainPage completes the Failure of a page. The cause may be in the output of another service.
+// explainPage adds advice to the Failure of a page check. It also adds the output of other updated services, which may show the cause.
 func (r *run) explainPage(ctx context.Context, f *Failure, broken health.PageError) {
 	quoted := 0
-	for _, n := range r.group.newcomers() {
-		if n.run == r || n.rep != n.run.replicas[0] || quoted == maxSuspects {
+	for _, n := range r.group.newInstances() {
+		if n.run == r || n.rep != n.run.replicas[0] || quoted == maxQuotedOutputs {
 			continue
 		}
 		if output := r.instances.LastOutput(ctx, n.rep.next.Name, false); output != "" {
@@ -121,7 +125,7 @@ func (r *run) explainPage(ctx context.Context, f *Failure, broken health.PageErr
 	f.Advice = "Fix the cause and apply again, or undo your change. " + r.adviceOnPage(broken)
 }
 
-// adviceOnPage gives the line that turns off each rule which has failed the update.
+// adviceOnPage returns advice for a failed page check, including the setting that turns the check off.
 func (r *run) adviceOnPage(broken health.PageError) string {
 	withoutCheck := fmt.Sprintf("set overrides = { %q = { page = { enabled = false } } }", r.want.App.Config[app.KeyService])
 	switch {
@@ -138,7 +142,7 @@ func (r *run) adviceOnPage(broken health.PageError) string {
 	return r.adviceOnDeadline() + " If you migrate by hand after the update, or the new version has no such page, " + withoutCheck + "."
 }
 
-// adviceOnDeadline suggests a deadline that is longer than the time which the update has had.
+// adviceOnDeadline suggests a healthy_deadline that is longer than the time which the failed update was given.
 func (r *run) adviceOnDeadline() string {
 	longer := max(verdict.WritingLimit, 2*r.want.Rollout.HealthyDeadline)
 	if !r.closedAt.IsZero() && r.Clock.Now().Sub(r.closedAt) >= longer {

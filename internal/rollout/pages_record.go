@@ -14,7 +14,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// recordPages notes what the instances answer at the end of a rollout, for the monitor, for backups, and for an update that finds them stopped.
+// The page check compares an App's HTTP responses ("pages") before and after an update; see pages.go. This file runs at the end of a successful
+// rollout. It stores the final responses on the instances, and warns about results that were suspicious but did not fail the update.
+
+// recordPages stores the responses of each serving instance in its tag app.KeyPages. The tag is read by the monitor, by backups, and by a later
+// update that finds the instance stopped.
 func (r *run) recordPages(ctx context.Context) {
 	for _, rep := range r.replicas {
 		if rep.serving() == nil {
@@ -28,23 +32,27 @@ func (r *run) recordPages(ctx context.Context) {
 	}
 }
 
+// recordPagesOf updates the tag of one replica, unless the tag is known to be up to date.
 func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
 	i := rep.serving()
-	now := r.withOpenPorts(ctx, r.planned(), i, r.finalPages(ctx, rep)).Text()
-	isSurveyed := rep.next.Pages != nil // i lacks the record of that survey
-	if now == i.Config[app.KeyPages] && (!isSurveyed || now == rep.next.Pages.Text()) {
+	final := r.withOpenPorts(ctx, r.planned(), i, r.finalPages(ctx, rep)).Text()
+
+	// If this rollout has taken a baseline, it may have written that baseline to the tag after i.Config was read.
+	hasBaseline := rep.next.Pages != nil
+	if final == i.Config[app.KeyPages] && (!hasBaseline || final == rep.next.Pages.Text()) {
 		return
 	}
 
 	err := retry.WhileTemporary(ctx, r.Clock, func() error {
-		return r.instances.Tag(ctx, i.Name, rep.want.Spec.InPlace.Description, map[string]string{app.KeyPages: now})
+		return r.instances.Tag(ctx, i.Name, rep.want.Spec.InPlace.Description, map[string]string{app.KeyPages: final})
 	})
 	if err != nil {
 		r.warn("Cleanup incomplete", "could not record the pages of %s for the monitor: %s. The next update does.", i.Name, err)
 	}
 }
 
-// finalPages returns the answers that the gate has got, and asks for the others.
+// finalPages returns the responses that the health gate has received, and requests the remaining pages. After a request has timed out, it uses the
+// known responses instead of sending more requests.
 func (r *run) finalPages(ctx context.Context, rep *replica) (all page.Pages) {
 	i := rep.serving()
 	known := rep.next.Pages
@@ -52,37 +60,37 @@ func (r *run) finalPages(ctx context.Context, rep *replica) (all page.Pages) {
 		known = recordedPages(i)
 	}
 
-	for _, p := range r.pagesOf(r.planned(), i, known) {
-		switch answer := rep.next.Visits.Answers.On(p.Port); {
-		case answer.Port != 0:
-			all = append(all, answer)
-		case r.group.hasOpenRequest:
+	for _, p := range r.pagesToProbe(r.planned(), i, known) {
+		switch response := rep.next.Visits.Answers.On(p.Port); {
+		case response.Port != 0:
+			all = append(all, response)
+		case r.group.pageTimedOut:
 			all = append(all, p)
 		default:
-			all = append(all, r.survey(ctx, i, page.Pages{p}, retry.PagesTimeout)...)
-			r.group.hasOpenRequest = all.On(p.Port).IsOpen()
+			all = append(all, r.probePages(ctx, i, page.Pages{p}, retry.PagesTimeout)...)
+			r.group.pageTimedOut = all.On(p.Port).IsOpen()
 		}
 	}
 	return all
 }
 
-// warnOfPages says what the gate has seen, and has let pass.
+// warnOfPages warns about pages that the health gate could not evaluate, and about changed responses that it has accepted.
 func (r *run) warnOfPages(ctx context.Context, rep *replica) {
-	found := rep.next.Visits
-	if len(found.Unjudged) > 0 {
+	results := rep.next.Visits
+	if len(results.Unjudged) > 0 {
 		r.warn(health.NoPageTitle, "%s was judged without a page, because %s. Look at that page yourself.",
-			rep.next.Name, strings.Join(verdict.Texts(found.Unjudged), ", and "))
+			rep.next.Name, strings.Join(verdict.Texts(results.Unjudged), ", and "))
 	}
-	if len(found.Doubts) > 0 {
+	if len(results.Doubts) > 0 {
 		r.warn(page.ChangedTitle, "%s: %s. Check that the application works and has its data. If not, %s. See %s",
-			rep.next.Name, strings.Join(verdict.Texts(found.Doubts), ", and "), r.wayBack(ctx, rep),
+			rep.next.Name, strings.Join(verdict.Texts(results.Doubts), ", and "), r.undoAdvice(ctx, rep),
 			app.Manual+"guides/failed-updates.md#the-update-passed-but-the-application-is-broken")
 	}
 }
 
-// wayBack names the restore point that the rollout has taken, if that stays.
-func (r *run) wayBack(ctx context.Context, rep *replica) string {
-	points, _ := r.points().List(ctx, restoreChange(r).Owner(), r.group.names) // without them, the advice lacks a name
+// undoAdvice tells the user how to undo the update. It names the restore point that the rollout has taken, if that restore point is kept.
+func (r *run) undoAdvice(ctx context.Context, rep *replica) string {
+	points, _ := r.points().List(ctx, plannedAppOf(r).Owner(), r.group.names) // after an error, the advice names no restore point
 	exists := slices.ContainsFunc(points, func(p restore.Point) bool { return p.Name == rep.point.Name })
 	if !exists || r.want.Rollout.KeepSnapshots == 0 {
 		return "undo your change"

@@ -10,6 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
+// This file connects the engine to package restore, which manages restore points: the images and volume snapshots of one or several Apps at one
+// moment. It also prunes the restore points that are no longer kept after a rollout.
+
 // RestorePoints returns the restore points of an App, or of a stack with the given Apps, newest first.
 func (e *Engine) RestorePoints(ctx context.Context, owner string, apps ...string) ([]restore.Point, error) {
 	if len(apps) == 0 {
@@ -18,10 +21,10 @@ func (e *Engine) RestorePoints(ctx context.Context, owner string, apps ...string
 	return e.Points().List(ctx, owner, apps)
 }
 
-// OwnerOf returns the name under which a group has its restore points.
+// OwnerOf returns the name of the App or stack to which a group's restore points belong.
 func OwnerOf(wants []plan.Request) string { return restore.PlannedApp{Want: wants[0]}.Owner() }
 
-// ReadLive reads the instances and the volumes of a group, with those of the upstreams that it owns.
+// ReadLive reads the current instances and volumes of a group, including those of the upstream Apps whose data is part of its restore points.
 func (e *Engine) ReadLive(ctx context.Context, wants []plan.Request) (restore.Live, error) {
 	a := wants[0].App
 	if a.IsService() {
@@ -30,50 +33,55 @@ func (e *Engine) ReadLive(ctx context.Context, wants []plan.Request) (restore.Li
 	return e.Points().ReadLive(ctx, a.Name, append([]string{a.Name}, a.Owned()...)...)
 }
 
-// Points returns the restore points for a caller that changes no App.
+// Points returns the store of restore points, for use outside a rollout.
 func (e *Engine) Points() *restore.Store { return e.pointsOn(e.Volumes(nil)) }
 
-// Sweeper returns the sweeper for an apply or a destroy. pools are searched if the client can't list all pools.
+// Sweeper returns the sweeper with which an apply or a destroy deletes leftover temporary objects. pools are searched if the client can't list all
+// pools.
 func (e *Engine) Sweeper(pools []string) temporary.Sweeper {
 	return temporary.Sweeper{Points: e.pointsOn(e.Volumes(pools)), Networks: e.Incus, LockNetworks: e.LockNetworks}
 }
 
 func (e *Engine) pointsOn(volumes *volume.Store) *restore.Store {
-	instances := e.Instances() // without an App's stop_timeout, because it also stops other Apps
+	// Use a new client without any App's stop_timeout, because the store also stops other Apps.
+	instances := e.Instances()
 	instances.Warn = volumes.Warn
 	return &restore.Store{Incus: e.Incus, Reader: e.reader(), Types: e.Types, Instances: instances, Volumes: volumes}
 }
 
 func (s *scope) points() *restore.Store { return s.pointsOn(s.volumes) }
 
-func restoreChange(r *run) restore.PlannedApp {
+// plannedAppOf describes a run for package restore.
+func plannedAppOf(r *run) restore.PlannedApp {
 	return restore.PlannedApp{Want: r.want, Plan: r.plan, Seen: r.seen, Volumes: r.volumes}
 }
 
-func (g *group) changes() []restore.PlannedApp {
+func (g *group) plannedApps() []restore.PlannedApp {
 	var all []restore.PlannedApp
 	for _, r := range g.runs {
-		all = append(all, restoreChange(r))
+		all = append(all, plannedAppOf(r))
 	}
 	return all
 }
 
+// nextImage describes the image of the run's new instances for package restore.
 func nextImage(r *run) restore.Next {
 	return restore.Next{Version: r.image.Version, Image: r.want.App.Image, Fingerprint: r.image.Fingerprint, Digest: r.image.Digest}
 }
 
-// planPruning finds the restore points that the rollout makes surplus.
+// planPruning determines which restore points to delete when the rollout ends. It runs once for the whole group.
 func planPruning(r *run, ctx context.Context) (err error) {
 	if a := r.want.App; r.plan.Order == plan.Members || (len(a.Volumes) == 0 && !a.SharesRestorePoints()) {
 		return nil
 	}
-	r.group.pruning, err = r.points().PlanPruning(ctx, r.group.changes())
+	r.group.pruning, err = r.points().PlanPruning(ctx, r.group.plannedApps())
 	if err != nil {
 		return r.unchanged(nil, "read its restore points", err)
 	}
 	return nil
 }
 
+// prune is the stage that prunes restore points after a successful rollout.
 func prune(r *run, ctx context.Context) error { return r.prune(ctx, true) }
 
 // prune deletes the restore points that the group no longer keeps, and their images.
@@ -83,9 +91,10 @@ func (r *run) prune(ctx context.Context, succeeded bool) error {
 	images, err := r.points().Prune(ctx, r.group.pruning, succeeded)
 	r.images(nil).DeleteUnused(ctx, images)
 	if err != nil && succeeded && !r.want.Prior.New {
-		return r.stopped("delete old restore points", "", err)
+		return r.aborted("delete old restore points", "", err)
 	}
-	if err != nil { // an error would make Terraform taint a new App, or hide the failure
+	// Only warn: an error would make Terraform taint a new App, or would hide the failure that caused a rollback.
+	if err != nil {
 		r.warn("Cleanup incomplete", "the provider could not delete old restore points: %s.", err)
 	}
 	return nil

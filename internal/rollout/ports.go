@@ -29,8 +29,8 @@ func (s *scope) tryPorts(ctx context.Context) error {
 // tryPortsInToolbox is tryPorts for the new services of a stack, which have no instance to try them with. A toolbox takes some seconds, so it is
 // worth it only before a download. Otherwise, or if the toolbox fails, the check happens when the ports open.
 func (g *group) tryPortsInToolbox(ctx context.Context) error {
-	byNode := map[string][]newcomer{}
-	for _, n := range g.newcomers() {
+	byNode := map[string][]newInstance{}
+	for _, n := range g.newInstances() {
 		if a := n.run.want.App; a.IsService() && len(a.Ports) > 0 && n.rep.Current == nil {
 			byNode[n.rep.node] = append(byNode[n.rep.node], n)
 		}
@@ -39,7 +39,7 @@ func (g *group) tryPortsInToolbox(ctx context.Context) error {
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
 		first := byNode[node][0]
 		var refusal error
-		at := hostOn(first.run.site, first.run.want.App, first.rep.want.Spec, node)
+		at := toolboxHost(first.run.site, first.run.want.App, first.rep.want.Spec, node)
 		err := toolbox.Use(ctx, first.run.instances, at, func(tools *toolbox.Toolbox) error {
 			for _, n := range byNode[node] {
 				_, devices := n.run.site.Expand(n.rep.want.Spec)

@@ -18,16 +18,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// During an update, the published ports are closed to clients until all health gates have passed, because a rollback would discard what clients
-// write. This file closes and opens them, and keeps them open to the update's own instances; see launcher.ClosedPorts.
+// While an update stops Apps together, their published ports stay closed to clients until all health gates have passed, because a rollback would
+// discard what clients write. This file closes and reopens the ports.
+//
+// Software often needs a published port in order to start, so the ports stay reachable from "gated" instances: those that an update has started and
+// that have no clients yet. See launcher.ClosedPorts.
 
-// maxClosedRange is the largest range of ports that gated instances can reach. Each port needs a rule.
+// maxClosedRange is the size of the largest port range that stays reachable from gated instances. It is limited because each port needs a rule.
 const maxClosedRange = 32
 
-// admitNewPorts writes the firewall rules for new ports before their instances start. Otherwise that happens after the rollout.
+// admitNewPorts writes the firewall rules for newly published ports before the new instances start, so that gated instances can reach the ports.
+// Otherwise the rules would be written only after the rollout. It runs once for the whole group.
 func admitNewPorts(lead *run, ctx context.Context) error {
 	var services []string
-	for _, n := range lead.group.newcomers() {
+	for _, n := range lead.group.newInstances() {
 		ports := n.run.want.App.Ports
 		hasRules := n.rep.inheritsAddress() && slices.Equal(app.PortsOf(n.rep.Current.Config), ports)
 		if !hasRules && n.run.closedPortsTag(n.rep) != "" {
@@ -43,11 +47,12 @@ func admitNewPorts(lead *run, ctx context.Context) error {
 	}))
 }
 
+// closePorts closes the App's published ports before its instances stop.
 func closePorts(r *run, ctx context.Context) error {
 	if r.want.StaysOpen {
 		return nil
 	}
-	r.makeClientsWait(ctx, r.instancesThatReturn(func(rep *replica) *inventory.Instance { return rep.Current })...)
+	r.makeClientsWait(ctx, r.continuingInstances(func(rep *replica) *inventory.Instance { return rep.Current })...)
 
 	r.closed = true
 	r.closedAt = r.Clock.Now()
@@ -55,13 +60,15 @@ func closePorts(r *run, ctx context.Context) error {
 	if r.keepsPorts {
 		return failedTo("close its ports", r.router.KeepPorts(ctx))
 	}
-	if r.want.KeepsRunning && len(r.want.App.Volumes) > 0 { // its volumes may get their snapshots before closeKeptPorts
+	// Also cut the open connections, because the App keeps running and its volumes may be snapshotted before closeKeptPorts runs.
+	if r.want.KeepsRunning && len(r.want.App.Volumes) > 0 {
 		return failedTo("close its ports", r.router.ClosePortsAtOnce(ctx))
 	}
 	return failedTo("close its ports", r.router.ClosePorts(ctx))
 }
 
-// closeKeptPorts completes closePorts for the instances that stay, now that the others have stopped.
+// closeKeptPorts completes closePorts for the instances that are not replaced, once the others have stopped. It cuts their remaining connections,
+// and tags them so that gated instances can still reach their ports.
 func closeKeptPorts(r *run, ctx context.Context) error {
 	if !r.closed {
 		return nil
@@ -90,14 +97,15 @@ func closeKeptPorts(r *run, ctx context.Context) error {
 	return nil
 }
 
-// closedPortsTag returns the value of launcher.ClosedKey for the instance that a replica has after the update; empty if it needs none.
+// closedPortsTag returns the value of launcher.ClosedKey, which lists the closed ports and the gated addresses, for the instance that a replica has
+// after the update. It returns "" if the instance needs no such tag.
 func (r *run) closedPortsTag(rep *replica) string {
 	closed := launcher.ClosedPorts{Address: r.addressOf(rep)}
 	if len(r.want.App.Ports) == 0 || !r.want.App.IsService() || !closed.Address.Is4() || r.want.Ended || r.mayKeepPorts() {
 		return ""
 	}
 
-	// An instance with ports names only itself, so that it stops being gated when its own ports open.
+	// An instance that has ports is listed as gated only in its own tag, so that it stops being gated when its own ports open.
 	if r.isGated() {
 		closed.Gated = append(closed.Gated, closed.Address)
 	}
@@ -116,16 +124,18 @@ func (r *run) closedPortsTag(rep *replica) string {
 	return closed.Text()
 }
 
-// addressOf returns the fixed address that a replica has after the update; an invalid one if it has none.
+// addressOf returns the fixed address that a replica has after the update, or the zero value if it has none.
 func (r *run) addressOf(rep *replica) netip.Addr {
 	return cmp.Or(rep.spot.Address, inventory.FixedAddress(r.want.App.Devices))
 }
 
-// isGated reports whether the instances of an App start without clients. Those that keep running may have open connections.
+// isGated reports whether the App's instances start without clients. That is not true of instances that keep running, which may have open
+// connections.
 func (r *run) isGated() bool {
 	return !r.want.KeepsRunning && !r.want.Stopped && r.want.App.Container.Options.Network.LAN == nil
 }
 
+// gatedWithoutPorts returns the IPv4 addresses of the group's gated instances that publish no ports, and so have no tag of their own.
 func (g *group) gatedWithoutPorts() (all []netip.Addr) {
 	for _, r := range g.runs {
 		if !g.isJoint() || !r.isGated() || len(r.want.App.Ports) > 0 {
@@ -140,7 +150,7 @@ func (g *group) gatedWithoutPorts() (all []netip.Addr) {
 	return all
 }
 
-// openPorts switches the traffic of an App to its instances.
+// openPorts switches the App's traffic to its serving instances and opens its published ports. A cancellation doesn't interrupt it.
 func openPorts(r *run, ctx context.Context) error {
 	err := uninterrupted(ctx, func(ctx context.Context) error {
 		if err := r.each(ctx, 1, plan.Replace, through(r, plan.SwitchTraffic)); err != nil {
@@ -159,11 +169,12 @@ func openPorts(r *run, ctx context.Context) error {
 	return err
 }
 
-// closePortsAgain also closes the ports of the instances that stay. rollback.end opens them.
+// closePortsAgain closes the App's ports at the start of a rollback if they may be open, including the ports of instances that are not replaced.
+// rollback.end reopens them.
 func closePortsAgain(b *rollback, ctx context.Context) error {
-	if b.group.promised || b.keepsPorts {
-		b.makeClientsWait(ctx, b.instancesThatReturn(func(rep *replica) *inventory.Instance { return cmp.Or(rep.next.Seen, rep.Current) })...)
-		_ = b.router.ClosePortsAtOnce(ctx) // their instances stop anyway
+	if b.group.commitSent || b.keepsPorts {
+		b.makeClientsWait(ctx, b.continuingInstances(func(rep *replica) *inventory.Instance { return cmp.Or(rep.next.Seen, rep.Current) })...)
+		_ = b.router.ClosePortsAtOnce(ctx) // a failure is harmless, because the instances are about to stop
 	}
 	return nil
 }
@@ -171,22 +182,25 @@ func closePortsAgain(b *rollback, ctx context.Context) error {
 // reopenRunning opens the ports of the instances that a rollback doesn't restart, because the old versions may need them to start.
 func reopenRunning(b *rollback, ctx context.Context) error {
 	for _, rep := range b.replicas {
-		if b.closed && rep.Current != nil && rep.Current.Running() && !rep.paused && !rep.requested.stop {
-			_ = b.router.CloseRelays(ctx, rep.Current) // that ends the wait of their clients
+		keptRunning := rep.Current != nil && rep.Current.Running() && !rep.paused && !rep.requested.stop
+		if b.closed && keptRunning {
+			_ = b.router.CloseRelays(ctx, rep.Current) // this releases the clients that were made to wait
 			b.reopenPorts(ctx, rep.Current)
 		}
 	}
 	return nil
 }
 
-// reopenPorts gives an old instance its ports without a health gate: its version was public before, and it may need them to pass the gate.
+// reopenPorts opens the ports of an old instance without waiting for its health gate. Its version was public before, and it may need the ports to
+// pass the gate.
 func (r *run) reopenPorts(ctx context.Context, i *inventory.Instance) {
 	if err := r.router.ReopenPortsOf(ctx, i); err != nil {
 		r.log(ctx, "could not open the ports of "+i.Name+" yet", map[string]any{"error": err.Error()})
 	}
 }
 
-// closedPortsTexts says for the error of a health gate which ports the new version may have missed.
+// closedPortsTexts returns a hint for the error of a failed health gate. The hint lists the closed ports, because the new version may have needed
+// one of them.
 func (g *group) closedPortsTexts(ctx context.Context) []string {
 	var (
 		ports []string
@@ -216,8 +230,9 @@ func (g *group) closedPortsTexts(ctx context.Context) []string {
 	return []string{strings.Join(facts, " ") + " If the new version needs such a port, see " + app.Manual + "guides/rollout-rules.md#closed-ports"}
 }
 
+// othersWithClosedPorts returns the names of the instances outside the group whose ports another update keeps closed.
 func (g *group) othersWithClosedPorts(ctx context.Context) (names []string) {
-	project, _ := inventory.ReadProject(ctx, g.runs[0].Incus, inventory.NoStates) // the error is useful without them
+	project, _ := inventory.ReadProject(ctx, g.runs[0].Incus, inventory.NoStates) // after an error, the hint just omits them
 	for _, raw := range project.Instances {
 		if raw.Config[launcher.ClosedKey] != "" && !g.has(raw.Config[app.KeyApp]) {
 			names = append(names, raw.Name)

@@ -50,7 +50,7 @@ func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	ofChecks := append(r.gateNotices(ctx, found), r.restartNotices(ctx, found)...)
+	ofChecks := append(r.gateWarnings(ctx, found), r.restartWarnings(ctx, found)...)
 	ofInstances := append(preflight.CheckInstances(ctx, changeOf(r), found), preflight.OverwriteWarnings(ctx, changeOf(r))...)
 	notices, err := preflight.UpstreamWarnings(ctx, changeOf(r))
 	if err != nil {
@@ -60,11 +60,11 @@ func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
 		notices = append(notices, r.members.RecoveryWarnings(ctx)...)
 	}
 	notices = slices.Concat(notices, preflight.Advice(changeOf(r)), preflight.ReachProblems(ctx, changeOf(r)))
-	ofReturn, err := r.returnProblems(ctx)
+	ofReturn, err := r.restorePointProblems(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ofPoints, err := r.points().Warnings(ctx, restoreChange(r))
+	ofPoints, err := r.points().Warnings(ctx, plannedAppOf(r))
 	return slices.Concat(problems, ofImage, ofChecks, ofInstances, notices, ofReturn, ofPoints, upgrade.Check(ctx, r.plan, r.members)), err
 }
 
@@ -143,7 +143,7 @@ func (r *run) preflight(ctx context.Context) error {
 // problems returns all problems that would stop the run, and notices for the user.
 func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 	if len(r.seen.Returning()) > 0 { // names and volumes are about to change; the apply checks again when it has ended the return
-		return restoreChange(r).InterruptedReturn(), nil
+		return plannedAppOf(r).InterruptedReturn(), nil
 	}
 
 	all, err := preflight.Check(ctx, changeOf(r))
@@ -153,7 +153,7 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 	all = slices.DeleteFunc(all, func(p inventory.Problem) bool { // the rollout creates such an upstream first, and closes all ports first
 		return r.group.has(p.Upstream) || (r.plan.Joint && r.group.has(p.Holder))
 	})
-	ofData, err := r.points().Check(ctx, restoreChange(r))
+	ofData, err := r.points().Check(ctx, plannedAppOf(r))
 	if all = append(all, ofData...); err != nil || r.members == nil {
 		return all, err
 	}

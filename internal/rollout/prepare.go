@@ -12,42 +12,51 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
-// prepare finishes what earlier applies have left half-written, and chooses nodes and addresses. It neither creates nor stops an instance.
+// This file has the preparation of one App, which every rollout runs before it changes any instance.
+
+// prepare finishes what earlier applies have left incomplete, chooses nodes and addresses for the new instances, and checks that their volumes, host
+// paths and ports are available. It neither creates nor stops any of the App's instances.
 func (r *run) prepare(ctx context.Context) error {
 	r.logStart(ctx)
-	err := r.points().Convert(ctx, r.seen) // first, because only the tags show that there is something left to convert
+
+	// Convert the restore points before the instances, because only the instances' old tags show that a conversion is needed.
+	err := r.points().Convert(ctx, r.seen)
 	if err == nil {
 		err = r.instances.Migrate(ctx, r.seen)
 	}
 	if err != nil {
-		return r.stopped("convert what an earlier provider has stored", "", err)
+		return r.aborted("convert what an earlier provider has stored", "", err)
 	}
 	if err := r.finishCommit(ctx, r.seen); err != nil {
-		return r.stopped("finish an earlier apply", "", err)
+		return r.aborted("finish an earlier apply", "", err)
 	}
+
 	if err := r.waitForUpstreams(ctx); err != nil {
 		return err
 	}
-	r.add(r.plan.Warnings()...)
+	r.addWarnings(r.plan.Warnings()...)
+
 	if err := r.volumes.FinishExchanges(ctx, r.seen); err != nil {
-		return r.stopped("finish the rollback of an earlier apply", "", err)
+		return r.aborted("finish the rollback of an earlier apply", "", err)
 	}
 	if err := r.findData(ctx); err != nil {
 		return r.unchanged(nil, "start the rollout", err)
 	}
-	nodes, err := r.place(ctx)
+
+	nodes, err := r.chooseNodes(ctx)
 	if err != nil {
 		return r.unchanged(inventory.ErrRefused, "choose nodes for its replicas", err)
 	}
-	r.want.Spots, err = withAddresses(ctx, r, nodes)
+	r.want.Spots, err = allocateAddresses(ctx, r, nodes)
 	if err != nil {
 		return r.unchanged(nil, "get addresses for its replicas", err)
 	}
 	r.addReplicas(nodes)
+
 	if err := r.lockExisting(ctx); err != nil {
 		return err
 	}
-	if err := fitHostPaths(ctx, r); err != nil {
+	if err := adaptHostPaths(ctx, r); err != nil {
 		return err
 	}
 	if err := r.checkHostPaths(ctx); err != nil {
@@ -56,16 +65,17 @@ func (r *run) prepare(ctx context.Context) error {
 	if err := r.tryPorts(ctx); err != nil {
 		return err
 	}
-	if err := admit(ctx, r); err != nil {
+
+	if err := grantAccess(ctx, r); err != nil {
 		return r.unchanged(nil, "get access to its upstreams", err)
 	}
 	if err := r.router.Repair(ctx, r.seen); err != nil {
-		return r.stopped("switch the endpoint to a running instance", "", err)
+		return r.aborted("switch the endpoint to a running instance", "", err)
 	}
 	return nil
 }
 
-// findData finds the volumes with which a new cluster starts.
+// findData finds the existing volumes with which a new cluster starts: those of a restore point, or those left by an earlier cluster of the App.
 func (r *run) findData(ctx context.Context) error {
 	switch {
 	case r.plan.Reforms():
@@ -76,26 +86,27 @@ func (r *run) findData(ctx context.Context) error {
 	return nil
 }
 
-// place chooses a node for every new instance that isn't pinned to a node.
-func (r *run) place(ctx context.Context) (nodes map[string]string, err error) {
+// chooseNodes chooses a node for every new instance that isn't pinned to one. The result is keyed by replica, and is nil on a standalone server.
+func (r *run) chooseNodes(ctx context.Context) (nodes map[string]string, err error) {
 	if r.site.Mode != fleet.Cluster {
 		return nil, nil
 	}
-	data := map[string]string{}
+
+	dataNodes := map[string]string{}
 	for _, t := range r.plan.Tasks {
 		if r.site.FollowsData(r.want.Group, r.plan, t) {
-			data[t.Replica.Key], err = r.volumes.OfTask(r.seen, t, "").DataNode(ctx)
+			dataNodes[t.Replica.Key], err = r.volumes.OfTask(r.seen, t, "").DataNode(ctx)
 			if err != nil {
 				return nil, err
 			}
 		}
 	}
-	return r.site.Place(r.want.Group, r.plan, data)
+	return r.site.Place(r.want.Group, r.plan, dataNodes)
 }
 
-// travellingVolumes returns the devices of the old instance whose volumes the new instance attaches on another node. Pools such as Ceph RBD
-// allow that only after the old instance has released them.
-func (rep *replica) travellingVolumes() []string {
+// volumesChangingNode returns the device names of the old instance's volumes that the new instance attaches on another node. Pools such as Ceph RBD
+// allow that only after the old instance has released the volumes.
+func (rep *replica) volumesChangingNode() []string {
 	var devices []string
 	for device, mounted := range rep.Current.Mounts {
 		if !mounted.Local && rep.node != rep.Current.Node {
@@ -105,15 +116,16 @@ func (rep *replica) travellingVolumes() []string {
 	return devices
 }
 
-// lockExisting locks the volumes configured with `existing` that a replica is about to attach. Until then, Incus doesn't list the replica
-// as a user of the volume, so another App could take it too. The locks last until the end of the apply.
+// lockExisting locks the volumes configured with `existing` that a replica is about to attach. Until a volume is attached, Incus doesn't list the
+// replica as its user, so another App could attach it too. The locks last until the end of the apply.
 func (r *run) lockExisting(ctx context.Context) error {
-	wanted := map[string]string{} // names of volumes, by the name of their lock
+	wanted := map[string]string{} // volume names, keyed by lock name
 	for _, rep := range r.replicas {
 		for _, v := range rep.volumes.Attaching() {
 			wanted[lease.NameOf("volume", v.Pool, v.Node, v.Name)] = v.Name
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		_, _, release, err := r.lock(ctx, name)
 		if errors.Is(err, lease.ErrHeld) {

@@ -142,7 +142,7 @@ func (r *run) switchTraffic(ctx context.Context, rep *replica) error {
 		up = r.Clock.Now() // they switched to the new instance just now
 	}
 	if !rep.stopped.IsZero() && !up.Before(rep.stopped) {
-		r.noteDowntime(rep.Replica.Key, up.Sub(rep.stopped))
+		r.recordDowntime(rep.Replica.Key, up.Sub(rep.stopped))
 	}
 	return nil
 }

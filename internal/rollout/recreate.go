@@ -13,20 +13,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has the stages of the strategies recreate and withoutData that act on instances. See also ports_closed.go.
+// The strategies recreate and withoutData create all new instances, stop the old ones, and then start the new ones together. This file has their
+// stages that act on instances; strategy.go gives the order. See also recreate_data.go and ports_closed.go.
+//
+// A "kept" instance is one that the rollout doesn't replace. It may still be stopped and started again with the others.
 
-// createAll creates the new instances while the old ones still serve.
+// createAll creates the App's new instances, without starting them, while the old ones still serve.
 func createAll(r *run, ctx context.Context) error {
 	g := r.group
-	first := g.newcomers()[0]
-	g.pending = inventory.GroupTag(first.run.id, first.rep.Instance, first.rep.Generation)
+	first := g.newInstances()[0]
+	g.pendingTag = inventory.GroupTag(first.run.id, first.rep.Instance, first.rep.Generation)
 	for _, rep := range r.replicas {
 		rep.point = g.Point
-		if rep.Action == plan.Create && !g.Creates { // there is something to return to
+		// An added replica needs a settle time only if the group already exists, so that there is a version to roll back to.
+		if rep.Action == plan.Create && !g.Creates {
 			rep.Steps.Forward = append(slices.Clip(rep.Steps.Forward), plan.Settle)
 			rep.todo = rep.Steps.All()
 		}
 	}
+
 	err := r.each(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error { return r.takeBefore(ctx, rep, plan.WithdrawOld) })
 	if err != nil {
 		return err
@@ -34,23 +39,24 @@ func createAll(r *run, ctx context.Context) error {
 	return r.each(ctx, createParallel, plan.Create, func(ctx context.Context, rep *replica) error { return r.takeBefore(ctx, rep, plan.StartInstance) })
 }
 
-// stopAll stops all instances of an App, also those that stay. Its upstreams and the snapshots go on as soon as the program of a single instance
-// has ended.
+// stopAll stops all instances of an App, including the kept ones. If the App has a single instance, the stop of its upstreams and the early
+// snapshots proceed as soon as its program has exited, without waiting for Incus to finish the stop.
 func stopAll(r *run, ctx context.Context) error {
 	if len(r.replicas) == 1 && (len(r.turn.Upstreams) > 0 || r.group.early != nil) {
 		r.replicas[0].onExit = func() {
 			r.turn.RecordReady()
-			r.group.early.noteExit(ctx, r)
+			r.group.early.recordExit(ctx, r)
 		}
 	}
 
 	if err := r.stopInstances(ctx); err != nil {
 		return err
 	}
-	r.group.early.noteExit(ctx, r)
+	r.group.early.recordExit(ctx, r)
 	return nil
 }
 
+// stopInstances stops the instances that are not replaced, one at a time, and then the old instances of the replaced replicas.
 func (r *run) stopInstances(ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if rep.Creates() || rep.Current == nil || r.want.Stopped {
@@ -59,6 +65,7 @@ func (r *run) stopInstances(ctx context.Context) error {
 		if err := retry.ExplainCancel(context.Cause(ctx)); err != nil {
 			return failedTo("stop "+rep.Current.Name, err)
 		}
+
 		r.log(r.withReplica(ctx, rep), "stop "+rep.Current.Name, app.Step("stop"))
 		stopped := *rep.Current
 		stopped.State = inventory.Stopped
@@ -74,9 +81,11 @@ func (r *run) stopInstances(ctx context.Context) error {
 			return failedTo("stop "+stopped.Name, err)
 		}
 	}
+
 	return r.each(ctx, createParallel, plan.Replace, through(r, plan.StopOld))
 }
 
+// suspendAll frees the volumes and addresses of the stopped old instances for the new ones.
 func suspendAll(r *run, ctx context.Context) error {
 	if err := closeKeptPorts(r, ctx); err != nil {
 		return err
@@ -84,19 +93,21 @@ func suspendAll(r *run, ctx context.Context) error {
 	return r.each(ctx, 1, plan.Replace, through(r, plan.SuspendOld))
 }
 
-// renameAll takes the last steps before the start, so that no App waits for those of its upstreams.
+// renameAll gives the new instances their final names. This is a separate stage before startAll, so that an App doesn't have to wait while its
+// upstreams are renamed.
 func renameAll(r *run, ctx context.Context) error {
 	return r.each(ctx, 1, plan.Replace, through(r, plan.RenameNew))
 }
 
-func noteHandover(r *run, _ context.Context) error {
+// measureHandover records for each replica how long the downtime has lasted before its new instance starts; see app.KeyHandover.
+func measureHandover(r *run, _ context.Context) error {
 	for _, rep := range r.replicas {
-		r.noteHandover(rep, r.group.began)
+		r.noteHandover(rep, r.group.downtimeStart)
 	}
 	return nil
 }
 
-// startAll starts the instances of an App, each behind its health gate.
+// startAll starts the App's kept instances and then its new ones, and waits for their health gates.
 func startAll(r *run, ctx context.Context) error {
 	r.group.started.Store(true)
 	for _, rep := range r.replicas {
@@ -116,36 +127,39 @@ func startAll(r *run, ctx context.Context) error {
 	return r.startNew(ctx)
 }
 
-// startNew starts the new instances, and waits for their gates. Whatever waits for one of them goes on at its first passing check.
+// startNew starts the App's new instances and waits for their health gates. To shorten the downtime, the next replica starts as soon as the previous
+// one passes its first check. Dependent Apps start as soon as all replicas have passed a check.
 func (r *run) startNew(ctx context.Context) error {
 	gates, ctx := errgroup.WithContext(ctx)
-	starting := make(chan struct{}, max(r.want.Rollout.Parallel(r.want.Replicas, len(r.replicas)), 1))
-	var unproven sync.WaitGroup
+	starting := make(chan struct{}, max(r.want.Rollout.Parallel(r.want.Replicas, len(r.replicas)), 1)) // semaphore
+	var awaitingPass sync.WaitGroup                                                                    // counts the instances that have not passed a check yet
 	for _, rep := range r.replicas {
 		if !rep.Creates() {
 			continue
 		}
+
 		starting <- struct{}{}
-		unproven.Add(1)
-		passed := sync.OnceFunc(func() { <-starting; unproven.Done() })
+		awaitingPass.Add(1)
+		passed := sync.OnceFunc(func() { <-starting; awaitingPass.Done() })
 		rep.next.OnPass = func() { r.gate().RecordPass(&rep.next); passed() }
-		context.AfterFunc(ctx, passed) // after a failure, when no further instance can start
+		context.AfterFunc(ctx, passed) // unblocks the loop after a failure, when no further instance can start
 		rep.deadline, rep.next.Urgent = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline), true
 		gates.Go(func() error {
 			err := through(r, plan.GetHealthy)(ctx, rep)
 			if err == nil {
-				passed() // it may have had no gate left
+				passed() // OnPass is not called if the instance had already passed its gate
 			}
 			return err
 		})
 	}
-	if unproven.Wait(); ctx.Err() == nil {
+
+	if awaitingPass.Wait(); ctx.Err() == nil {
 		r.turn.RecordReady()
 	}
 	return gates.Wait()
 }
 
-// promoteAll checks each instance once more, now that all gates have passed, and promotes the new ones.
+// promoteAll checks the kept instances once more, now that all health gates have passed, and then promotes the new instances.
 func promoteAll(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if err := r.checkKept(ctx, rep); err != nil {
@@ -153,16 +167,17 @@ func promoteAll(r *run, ctx context.Context) error {
 		}
 	}
 	for _, rep := range r.replicas {
-		s, policy := rep.restarted, r.want.Rollout
-		if s == nil || r.checker.Check(ctx, s) == nil {
+		kept, policy := rep.restarted, r.want.Rollout
+		if kept == nil || r.checker.Check(ctx, kept) == nil {
 			continue
 		}
-		// An instance that stays has stumbled since its first check, so it must pass a whole gate.
-		s.Restarted()
-		if _, err := r.checker.Await(ctx, s, policy.MinHealthyTime, policy.HealthyDeadline, r.Clock.Now().Add(policy.HealthyDeadline)); err != nil {
-			return &stepError{kind: ErrGate, instance: s.Name, doing: "bring " + s.Name + " back into service", err: err}
+		// This kept instance was restarted after a single passing check and is failing now, so it must pass a full health gate.
+		kept.Restarted()
+		if _, err := r.checker.Await(ctx, kept, policy.MinHealthyTime, policy.HealthyDeadline, r.Clock.Now().Add(policy.HealthyDeadline)); err != nil {
+			return &stepError{kind: ErrGate, instance: kept.Name, doing: "bring " + kept.Name + " back into service", err: err}
 		}
 	}
+
 	if err := awaitKeptPages(r, ctx); err != nil {
 		return err
 	}
@@ -172,18 +187,20 @@ func promoteAll(r *run, ctx context.Context) error {
 	return r.each(ctx, createParallel, plan.Create, through(r, plan.Promote))
 }
 
-// checkKept restarts an instance that has kept running if it fails its check. Its program may not connect again to a service that has stopped.
+// checkKept checks an instance that has kept running during the update, and restarts it if the check fails. Its program may not reconnect to a
+// service that was stopped.
 func (r *run) checkKept(ctx context.Context, rep *replica) error {
 	stays := rep.Action == plan.Leave || rep.Action == plan.Update
 	if !r.want.KeepsRunning || !r.group.journaled || !stays || r.want.Ended {
 		return nil
 	}
-	if r.checker.Check(ctx, r.subject(rep.next.App, rep.Current)) == nil {
+	if r.checker.Check(ctx, r.newCheckTarget(rep.next.App, rep.Current)) == nil {
 		return nil
 	}
 	return r.restartKept(ctx, rep)
 }
 
+// restartKept stops and starts a kept instance, and waits until it is healthy.
 func (r *run) restartKept(ctx context.Context, rep *replica) error {
 	rep.paused = true
 	if err := uninterrupted(ctx, func(ctx context.Context) error { return r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM) }); err != nil {
@@ -196,8 +213,8 @@ func (r *run) restartKept(ctx context.Context, rep *replica) error {
 	return err
 }
 
-// ifStopping leaves out the Apps that keep running.
-func ifStopping[App member](do func(App, context.Context) error) func(App, context.Context) error {
+// ifStopping wraps a stage so that it skips the Apps that keep running during the update.
+func ifStopping[App participant](do func(App, context.Context) error) func(App, context.Context) error {
 	return func(a App, ctx context.Context) error {
 		if a.app().want.KeepsRunning {
 			return nil
@@ -206,7 +223,7 @@ func ifStopping[App member](do func(App, context.Context) error) func(App, conte
 	}
 }
 
-// settleAll monitors the new instances.
+// settleAll runs the remaining steps of the new instances, which monitor them for the settle time.
 func settleAll(r *run, ctx context.Context) error {
 	if err := r.each(ctx, len(r.replicas), plan.Replace, r.takeForward); err != nil {
 		return err
@@ -214,11 +231,12 @@ func settleAll(r *run, ctx context.Context) error {
 	return r.each(ctx, len(r.replicas), plan.Create, r.takeForward)
 }
 
-// stopAgain stops the instances that stay. restorePoint would stop one after the other, and reports what fails here.
-func stopAgain(b *rollback, ctx context.Context) error {
+// stopKept stops the kept instances during a rollback, before the data is restored. It ignores errors, because restoreVolumes stops any instance
+// that still runs and reports the failure. restoreVolumes alone would be slower, because it stops one instance at a time.
+func stopKept(b *rollback, ctx context.Context) error {
 	for _, rep := range b.replicas {
 		if b.want.KeepsRunning && b.group.journaled && rep.Current != nil {
-			rep.paused = true // it may remember data that the rollback discards
+			rep.paused = true // restart it, because it may have cached data that the rollback discards
 		}
 		if rep.paused {
 			_ = b.instances.Stop(ctx, rep.Current.Name, rep.Current.VM)

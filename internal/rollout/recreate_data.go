@@ -15,43 +15,49 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file has the stages of the strategy recreate that act on data.
+// This file has the stages of the strategy recreate that act on data; strategy.go gives their order. The strategy stops a group of Apps, takes one
+// restore point of all their volumes, and writes a journal so that even a later apply can roll back. A rollback saves the failed version's data as
+// another restore point, and then restores the volumes.
 
-// readPoint reads what the restore point needs, and gives each App the image of the restore point that it returns to.
-func readPoint(lead *run, ctx context.Context) (err error) {
+// prepareRestorePoint determines the volumes and upstreams of the group's restore point. If the request restores an earlier restore point
+// (g.Target), it also pins each App to the image build recorded there. It runs once for the whole group.
+func prepareRestorePoint(lead *run, ctx context.Context) (err error) {
 	g := lead.group
 	if !g.isJoint() {
 		return nil
 	}
 	if lead.want.LeavesData() { // no data can change
-		g.Rollout = restore.Without(restoreChange(lead).Owner())
+		g.Rollout = restore.Without(plannedAppOf(lead).Owner())
 		return nil
 	}
-	g.Rollout, err = lead.points().Prepare(ctx, g.changes())
+
+	g.Rollout, err = lead.points().Prepare(ctx, g.plannedApps())
 	if err != nil {
 		return lead.unchanged(nil, "prepare a restore point", err)
 	}
 	g.Upstreams = slices.DeleteFunc(g.Upstreams, func(a inventory.App) bool { return g.has(a.Name) })
+
 	if g.Target == nil {
 		return nil
 	}
 	for _, r := range g.runs {
 		r.plan.RestorePoint = g.Target.Name
-		if then, _ := g.Target.App(r.name); then.Image != "" && r.want.HasImage(then.Image) { // its tag may have moved since
-			r.want.Expected.Fingerprint, r.want.Expected.Digest = then.Fingerprint, then.Digest
+		if saved, _ := g.Target.App(r.name); saved.Image != "" && r.want.HasImage(saved.Image) { // the image's tag may point to another build by now
+			r.want.Expected.Fingerprint, r.want.Expected.Digest = saved.Fingerprint, saved.Digest
 		}
 	}
 	return nil
 }
 
-// clearPoint deletes what an interrupted apply has left under the name of the restore point. It is the last stage before the downtime.
-func clearPoint(r *run, ctx context.Context) error {
+// clearRestorePoint deletes any snapshots that an interrupted apply has left under the name of the new restore point. It also records the start of
+// the downtime, which follows shortly.
+func clearRestorePoint(r *run, ctx context.Context) error {
 	err := r.points().Delete(ctx, r.group.Point)
-	r.group.began = r.Clock.Now()
+	r.group.downtimeStart = r.Clock.Now()
 	return failedTo("prepare restore point "+r.group.Point.Name, err)
 }
 
-// adoptFiles moves files out of old instances into volumes, which then belong to the restore point.
+// adoptFiles moves writable files out of the old instances into volumes, and adds those volumes to the restore point.
 func adoptFiles(r *run, ctx context.Context) error {
 	return r.each(ctx, 1, plan.Replace, func(ctx context.Context, rep *replica) error {
 		volumes, err := rep.volumes.AdoptFiles(ctx, rep.Current)
@@ -62,37 +68,46 @@ func adoptFiles(r *run, ctx context.Context) error {
 	})
 }
 
-// takePoint stops the upstreams, takes the restore point, and changes the data if the rollout returns to another one.
-func takePoint(r *run, ctx context.Context) (err error) {
+// takeRestorePoint stops the owned upstreams, takes the restore point and writes the journal. If the request names an earlier restore point, it then
+// restores that data. It runs once for the whole group.
+func takeRestorePoint(r *run, ctx context.Context) (err error) {
 	g, points := r.group, r.points()
+
+	// step logs and runs one step, unless an earlier step has failed or the apply is cancelled. A running step is not interrupted, because the
+	// server would continue with it, and a rollback must not overlap with that.
 	step := func(text string, fields map[string]any, do func(context.Context) error) {
 		if err == nil {
 			err = failedTo(text, retry.ExplainCancel(context.Cause(ctx)))
 		}
 		if err == nil {
 			r.log(ctx, text, fields)
-			err = failedTo(text, uninterrupted(ctx, do)) // the server would continue, and a rollback must not overlap with that
+			err = failedTo(text, uninterrupted(ctx, do))
 		}
 	}
+
 	for _, a := range slices.Backward(g.Upstreams) {
 		step("stop upstream App "+a.Name, app.IsStep(), func(ctx context.Context) error { return points.Stop(ctx, a) })
 	}
-	for _, n := range g.newcomers() {
+	for _, n := range g.newInstances() {
 		if n.rep.Action == plan.Replace && nextImage(n.run).DiffersFrom(n.rep.Current) {
 			g.Point.Leaves(n.run.name, nextImage(n.run))
 		}
 	}
-	g.noteHeirs()
-	existing, added := g.instances()
-	var shown map[string]any
-	if len(existing) > 0 { // a user expects none of a new stack
-		shown = app.IsStep()
+	g.recordInheritedBuilds()
+
+	existing, added := g.instanceNames()
+	var logFields map[string]any
+	if len(existing) > 0 { // don't show this step for a new stack, where the user expects no restore point
+		logFields = app.IsStep()
 	}
-	step("take restore point "+g.Point.Name, shown, func(ctx context.Context) error { return points.TakeBeside(ctx, g.Point, g.users(), g.early.result()) })
-	// The journal is on the instance that starts first. An upstream then has it even if the App's own node is offline.
+	step("take restore point "+g.Point.Name, logFields, func(ctx context.Context) error {
+		return points.TakeBeside(ctx, g.Point, g.volumeUsers(), g.early.result())
+	})
+
+	// The journal is stored on the instance that starts first, so that an upstream has it even if the App's own node is offline.
 	step("record how to return to restore point "+g.Point.Name, nil, func(ctx context.Context) error {
 		journal := g.journal()
-		journal.Disks = g.disks
+		journal.Disks = g.disksToReset
 		g.journaled = true
 		g.started.Store(journal.InUse)
 		return points.Open(ctx, append(existing, added...)[0], journal)
@@ -105,17 +120,18 @@ func takePoint(r *run, ctx context.Context) (err error) {
 	return err
 }
 
-// noteHeirs adds the builds that have last run on the data of Apps without instances to the restore point, if any of them gets another one.
-func (g *group) noteHeirs() {
-	heirs := slices.DeleteFunc(g.newcomers(), func(n newcomer) bool {
+// recordInheritedBuilds handles Apps that have no instance but start on existing data. If any of them gets a different build, it records in the
+// restore point which builds last ran on their data.
+func (g *group) recordInheritedBuilds() {
+	inheriting := slices.DeleteFunc(g.newInstances(), func(n newInstance) bool {
 		_, known := n.run.want.LastRan[n.rep.Replica.Key]
 		return !known || g.Point.Has(n.run.name)
 	})
-	if !slices.ContainsFunc(heirs, func(n newcomer) bool { return n.run.changesBuild(n.rep) }) {
+	if !slices.ContainsFunc(inheriting, func(n newInstance) bool { return n.run.changesBuild(n.rep) }) {
 		return
 	}
 
-	for _, n := range heirs {
+	for _, n := range inheriting {
 		g.Point.Inherits(n.run.name, n.run.want.LastRan[n.rep.Replica.Key])
 		if n.run.changesBuild(n.rep) {
 			g.Point.Leaves(n.run.name, nextImage(n.run))
@@ -123,14 +139,15 @@ func (g *group) noteHeirs() {
 	}
 }
 
-// changesBuild reports whether the first instance of a replica starts on the data of another build.
+// changesBuild reports whether a replica's new instance starts on data that a different build of the image has last used.
 func (r *run) changesBuild(rep *replica) bool {
 	last, known := r.want.LastRan[rep.Replica.Key]
 	return known && !last.Is(r.image.Fingerprint, r.image.Digest)
 }
 
-// instances returns the names of the instances that the rollout has stopped, and of the new ones that replace none, in the order in which they start.
-func (g *group) instances() (existing, added []string) {
+// instanceNames returns the names of the existing instances that the rollout stops, and of the new instances that it adds without replacing any.
+// Both lists are in start order.
+func (g *group) instanceNames() (existing, added []string) {
 	for _, a := range g.Upstreams {
 		for _, key := range a.Keys() {
 			existing = append(existing, a.Replicas[key].Active.Name)
@@ -148,9 +165,9 @@ func (g *group) instances() (existing, added []string) {
 	return existing, added
 }
 
-// users returns the instances that have the volumes of the restore point.
-func (g *group) users() (u restore.Users) {
-	u.Stopped, _ = g.instances()
+// volumeUsers returns the stopped and the running instances that use the volumes of the restore point.
+func (g *group) volumeUsers() (u restore.Users) {
+	u.Stopped, _ = g.instanceNames()
 	for _, r := range g.runs {
 		for _, rep := range r.replicas {
 			if rep.Current != nil && r.want.KeepsRunning && len(r.want.App.Volumes) > 0 {
@@ -161,8 +178,9 @@ func (g *group) users() (u restore.Users) {
 	return u
 }
 
+// journal returns the record from which this or a later apply can roll back the group's data.
 func (g *group) journal() restore.Journal {
-	j := restore.Journal{Point: g.Point, Group: g.pending, Images: map[string]string{}, InUse: len(g.users().Running) > 0}
+	j := restore.Journal{Point: g.Point, Group: g.pendingTag, Images: map[string]string{}, InUse: len(g.volumeUsers().Running) > 0}
 	for _, a := range g.Upstreams {
 		j.Apps = append(j.Apps, a.Name)
 	}
@@ -174,7 +192,8 @@ func (g *group) journal() restore.Journal {
 	return j
 }
 
-// copyFolders writes the files of folders into their volumes. It runs before any instance starts, because Apps may share a volume.
+// copyFolders copies the files of the App's configured folders into their volumes. It runs before any instance starts, because Apps may share a
+// volume.
 func copyFolders(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if !rep.Creates() {
@@ -187,10 +206,11 @@ func copyFolders(r *run, ctx context.Context) error {
 	return nil
 }
 
-// shareVolumes runs while the instances that share volumes are stopped, and after the restore point, which undoes it.
+// shareVolumes makes the App's volumes usable by instances whose user IDs map to different IDs on the server. This requires those instances to be
+// stopped. It runs after the restore point is taken, so that a rollback undoes it.
 func shareVolumes(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
-		if rep.Action == plan.Remove || r.want.KeepsRunning || !r.group.mixesIDs() {
+		if rep.Action == plan.Remove || r.want.KeepsRunning || !r.group.mayMixUserIDs() {
 			continue
 		}
 		if err := rep.volumes.ShareAcrossIDs(ctx); err != nil {
@@ -200,31 +220,33 @@ func shareVolumes(r *run, ctx context.Context) error {
 	return nil
 }
 
-// mixesIDs reports whether the old and new instances may have different user IDs on the server.
-func (g *group) mixesIDs() bool {
+// mayMixUserIDs reports whether the group's old and new instances may map their user IDs to different IDs on the server.
+func (g *group) mayMixUserIDs() bool {
 	return slices.ContainsFunc(g.runs, func(r *run) bool {
 		return slices.ContainsFunc(r.plan.Tasks, func(t plan.Task) bool {
 			spec := r.plan.Rendered[t.Replica.Key].Spec
 			config, _ := r.site.Expand(spec)
-			return volume.HasOwnIDs(config) || (t.Current != nil && (volume.HasOwnIDs(t.Current.Config) || !slices.Equal(t.Current.Profiles, spec.Profiles)))
+			oldMayDiffer := t.Current != nil && (volume.HasOwnIDs(t.Current.Config) || !slices.Equal(t.Current.Profiles, spec.Profiles))
+			return volume.HasOwnIDs(config) || oldMayDiffer
 		})
 	})
 }
 
-// closeJournal must come before any instance is deleted.
+// closeJournal removes the journal of a committed rollout. It must run before any instance is deleted.
 func closeJournal(r *run, ctx context.Context) error {
 	err := uninterrupted(ctx, func(ctx context.Context) error {
 		return retry.WhileTemporary(ctx, r.Clock, func() error { return r.points().Close(ctx, r.name) })
 	})
 	if err != nil {
-		return r.stopped("record the end of the rollout", "", err)
+		return r.aborted("record the end of the rollout", "", err)
 	}
 	return nil
 }
 
-// keepIfWritten records that the rollback must keep the present data, if any instance has run on it. Closed ports don't keep clients away: a
-// proxy on a shared network or a dependent App reaches a service as soon as it listens, also one that the update has only restarted.
-func keepIfWritten(b *rollback, ctx context.Context) error {
+// preserveFailedData records in the journal that the rollback must save the current data as a restore point, if any instance has run on that data.
+// Clients may have written to it even though the ports were closed: a proxy on a shared network or a dependent App reaches a service as soon as it
+// listens, including a service that the update has only restarted.
+func preserveFailedData(b *rollback, ctx context.Context) error {
 	g := b.group
 	failed := restore.FailedRun{
 		HasRun: g.started.Load(), UserDiscards: b.want.Rollout.DiscardsFailedData, Inherited: g.Creates, Served: true, Joint: true,
@@ -234,7 +256,7 @@ func keepIfWritten(b *rollback, ctx context.Context) error {
 	}
 
 	var failing []restore.Failing
-	for _, n := range g.newcomers() {
+	for _, n := range g.newInstances() {
 		next, err := n.startedInstance(ctx)
 		if err != nil {
 			return b.notBegun(err)
@@ -247,22 +269,24 @@ func keepIfWritten(b *rollback, ctx context.Context) error {
 		if restore.DecideFailedData(failed) != restore.SaveFailedData {
 			return nil
 		}
-		failing = append(failing, restore.Failing{Change: restoreChange(n.run), Instance: next, Volumes: n.rep.volumes})
+		failing = append(failing, restore.Failing{Change: plannedAppOf(n.run), Instance: next, Volumes: n.rep.volumes})
 	}
+
 	p := b.points().AfterFailure(g.Point, failing...)
-	if g.Creates { // a failed creation deletes the volumes that it has created
+	if g.Creates { // save only the volumes that existed before, because a failed creation deletes the others
 		p.Volumes = g.Found
 	}
 	if len(p.Volumes) == 0 {
 		return nil
 	}
-	g.kept = p.Name
+
+	g.failedDataPoint = p.Name
 	return b.notBegun(retry.WhileTemporary(ctx, b.Clock, func() error { return b.points().RecordServed(ctx, b.name, p) }))
 }
 
-// startedInstance returns the new instance if it may have run, also if the rollout has ended before its first check or between two of its starts.
-// It returns nil for one on an offline node, where a rollback can't delete a volume either.
-func (n newcomer) startedInstance(ctx context.Context) (next *inventory.Instance, err error) {
+// startedInstance returns the new instance if it may have run, and otherwise nil. It reads the instance from the server if the rollout ended before
+// the first health check, or between two starts. It returns nil for an instance on an offline node, where a rollback can't delete a volume either.
+func (n newInstance) startedInstance(ctx context.Context) (next *inventory.Instance, err error) {
 	if n.rep.next.Seen != nil || !n.rep.mayHaveRun() {
 		return n.rep.next.Seen, nil
 	}
@@ -277,8 +301,8 @@ func (n newcomer) startedInstance(ctx context.Context) (next *inventory.Instance
 	return next, err
 }
 
-// restorePoint returns all volumes to the restore point, if the journal says that they may have left it.
-func restorePoint(b *rollback, ctx context.Context) error {
+// restoreVolumes resets all volumes to the restore point during a rollback, if the journal shows that they may have changed.
+func restoreVolumes(b *rollback, ctx context.Context) error {
 	var restored restore.Outcome
 	err := retry.WhileTemporary(ctx, b.Clock, func() error {
 		done, err := b.points().Resolve(ctx, b.name, restore.KeepNoted)
@@ -287,6 +311,7 @@ func restorePoint(b *rollback, ctx context.Context) error {
 		}
 		return err
 	})
+
 	switch f := b.reason; {
 	case err != nil && !errors.Is(err, lease.ErrLost):
 		f.Kind, f.Advice = ErrRollbackFailed, adviceOnRestore(err)
@@ -295,12 +320,13 @@ func restorePoint(b *rollback, ctx context.Context) error {
 		return f
 	case err == nil && len(restored.Restored) > 0:
 		f.Now = append(f.Now, b.group.dataTexts(restored)...)
-		b.group.restored = true
+		b.group.dataRestored = true
 	}
 	return err
 }
 
-func deletePoint(b *rollback, ctx context.Context) error {
+// deleteRestorePoint deletes the restore point at the end of a rollback. A failure is only logged.
+func deleteRestorePoint(b *rollback, ctx context.Context) error {
 	if err := b.points().Delete(ctx, b.group.Point); err != nil {
 		b.log(ctx, "could not delete restore point "+b.group.Point.Name+"; the next apply does", map[string]any{"error": err.Error()})
 	}

@@ -8,7 +8,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// chooseDisks adds the instances of an App to those whose root disks a rollback resets.
+// A service that keeps its instance during a stack's update can still store data from the new version on its root disk, for example a cache. This
+// file chooses the instances whose root disks a rollback resets along with the volumes.
+
+// chooseDisks adds the App's remaining instances to the group's list of root disks to reset, as plan.Request.RootDisk specifies: none of them, all
+// of them, or only those whose root disks have quick snapshots.
 func chooseDisks(r *run, ctx context.Context) error {
 	if r.want.RootDisk == plan.LeaveDisk {
 		return nil
@@ -16,13 +20,13 @@ func chooseDisks(r *run, ctx context.Context) error {
 
 	for _, i := range r.stayingInstances() {
 		if r.want.RootDisk == plan.ResetDisk || r.hasQuickSnapshots(ctx, i.Devices) {
-			r.group.disks = append(r.group.disks, i.Name)
+			r.group.disksToReset = append(r.group.disksToReset, i.Name)
 		}
 	}
 	return nil
 }
 
-// stayingInstances returns the instances that serve both the old and the new version of their group.
+// stayingInstances returns the App's instances that the rollout neither replaces nor removes.
 func (r *run) stayingInstances() (all []*inventory.Instance) {
 	for _, t := range r.plan.Tasks {
 		stays := t.Action == plan.Leave || t.Action == plan.Update || t.Action == plan.Start
@@ -33,6 +37,7 @@ func (r *run) stayingInstances() (all []*inventory.Instance) {
 	return all
 }
 
+// hasQuickSnapshots reports whether the root disk among devices is in a pool with quick snapshots. The dir driver copies all files instead.
 func (r *run) hasQuickSnapshots(ctx context.Context, devices map[string]map[string]string) bool {
 	for _, device := range devices {
 		if device["type"] == "disk" && device["path"] == "/" {

@@ -10,59 +10,64 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Incus needs 0.6 s to finish the stop of an instance whose program has ended. This file takes the snapshots of a stack in that time.
+// After an instance's program has exited, Incus needs another 0.6 s to finish stopping the instance. To shorten the downtime of a stack, this file
+// takes the snapshots for its restore point during that time.
 
-// earlySnapshots waits for the end of the programs.
+// earlySnapshots takes the snapshots of a group as soon as the programs of all stopping Apps have exited. Its methods do nothing on a nil receiver.
 type earlySnapshots struct {
-	users restore.Users
+	users restore.Users // the instances that use the volumes
 
 	mu      sync.Mutex
-	awaited []*run
+	awaited []*run // the Apps whose programs have not exited yet
 	taken   restore.Early
 }
 
-// enableEarlySnapshots lets the snapshots begin when the main processes exit, unless the volumes change before the restore point.
+// enableEarlySnapshots turns on early snapshots for a stack, unless its volumes are block devices or may still change before the restore point is
+// taken.
 func enableEarlySnapshots(lead *run, _ context.Context) error {
 	g := lead.group
-	// For the snapshot of a block device, Incus freezes whatever is mounted at its path, and a stop unmounts that.
+	// To snapshot a block device, Incus freezes the file system mounted at its path, which a concurrent stop would unmount.
 	onBlocks := slices.ContainsFunc(g.Point.Volumes, func(v restore.Volume) bool { return fleet.Find(lead.site.Pools, v.Pool).OnBlockDevices() })
-	if !lead.want.App.IsService() || len(g.Point.Volumes) == 0 || onBlocks || slices.ContainsFunc(g.newcomers(), newcomer.changesVolumes) {
+	isStackWithVolumes := lead.want.App.IsService() && len(g.Point.Volumes) > 0
+	if !isStackWithVolumes || onBlocks || slices.ContainsFunc(g.newInstances(), newInstance.changesVolumes) {
 		return nil
 	}
 
-	g.early = &earlySnapshots{users: g.users(), awaited: slices.DeleteFunc(slices.Clone(g.runs), func(r *run) bool { return r.want.KeepsRunning })}
+	g.early = &earlySnapshots{users: g.volumeUsers(), awaited: slices.DeleteFunc(slices.Clone(g.runs), func(r *run) bool { return r.want.KeepsRunning })}
 	return nil
 }
 
-// changesVolumes reports whether the new instance gets a volume that the old one lacks. An import or a move may fill that in the downtime.
-func (n newcomer) changesVolumes() bool {
+// changesVolumes reports whether the new instance gets a volume that the old one doesn't have. An import or a move may fill such a volume during the
+// downtime.
+func (n newInstance) changesVolumes() bool {
 	old := n.rep.Current
 	return n.rep.volumes.Moves() || slices.ContainsFunc(n.rep.volumes.All(), func(v volume.Volume) bool {
 		return old == nil || old.Mounts[v.Want.Name].Volume != v.Name
 	})
 }
 
-// noteExit says that the programs of an App have ended. For the last App, it takes the snapshots. h may be nil.
-func (h *earlySnapshots) noteExit(ctx context.Context, r *run) {
-	if h == nil {
+// recordExit records that an App's programs have exited. If no other App is awaited, it takes the snapshots.
+func (e *earlySnapshots) recordExit(ctx context.Context, r *run) {
+	if e == nil {
 		return
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	e.mu.Lock()
+	defer e.mu.Unlock()
 
-	isLast := slices.Equal(h.awaited, []*run{r})
-	h.awaited = slices.DeleteFunc(h.awaited, func(other *run) bool { return other == r })
+	isLast := slices.Equal(e.awaited, []*run{r})
+	e.awaited = slices.DeleteFunc(e.awaited, func(other *run) bool { return other == r })
 	if isLast && ctx.Err() == nil {
 		_ = uninterrupted(ctx, func(ctx context.Context) error {
-			h.taken = r.points().TakeEarly(ctx, r.group.Point, h.users)
+			e.taken = r.points().TakeEarly(ctx, r.group.Point, e.users)
 			return nil
 		})
 	}
 }
 
-func (h *earlySnapshots) result() restore.Early {
-	if h == nil {
+// result returns the snapshots that were taken early, if any.
+func (e *earlySnapshots) result() restore.Early {
+	if e == nil {
 		return restore.Early{}
 	}
-	return h.taken
+	return e.taken
 }

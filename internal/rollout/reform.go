@@ -12,11 +12,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has the stages of the strategy reform, and the end of a return that was interrupted.
+// This file restores a cluster, such as PostgreSQL or etcd, to a restore point. The code calls this a "return", and its strategy "reform". A new
+// cluster forms on clones of the restore point's volumes while the old cluster still serves. After the commit, the old cluster stops, clients switch
+// to the new one, and the old volumes become a restore point with which the user can undo the return.
+//
+// The new members carry the tag app.KeyReturn until the end, so that a later apply or destroy can finish or undo an interrupted return.
 
-// readSeeds finds the volumes on whose clones the new cluster starts.
+// readSeeds finds the restore point's volumes, which are cloned for the new cluster.
 func (r *run) readSeeds(ctx context.Context) error {
-	found, err := r.points().ReadReformation(ctx, restoreChange(r))
+	found, err := r.points().ReadReformation(ctx, plannedAppOf(r))
 	if err != nil {
 		return err
 	}
@@ -29,14 +33,15 @@ func (r *run) readSeeds(ctx context.Context) error {
 	return nil
 }
 
-// formBeside creates the new cluster. Other applies and dependent Apps take its members for candidates until keepIfKilled.
-func formBeside(r *run, ctx context.Context) error {
+// formNewCluster creates the new cluster next to the old one. Other applies and dependent Apps treat its members as candidates until writeCommitTag
+// has run.
+func formNewCluster(r *run, ctx context.Context) error {
 	first := r.replicas[0]
-	r.group.pending = inventory.GroupTag(r.id, first.Instance, first.Generation)
+	r.group.pendingTag = inventory.GroupTag(r.id, first.Instance, first.Generation)
 	return r.form(ctx)
 }
 
-// commitReturn moves the clients to the new cluster.
+// commitReturn replaces the old cluster with the new one. A cancellation doesn't interrupt it.
 func commitReturn(r *run, ctx context.Context) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
@@ -58,12 +63,12 @@ func commitReturn(r *run, ctx context.Context) error {
 }
 
 func (s *scope) unfinishedReturn(cause error) *Failure {
-	f := s.stopped("end the return to a restore point", "", cause)
+	f := s.aborted("end the return to a restore point", "", cause)
 	f.Now = []string{"No data is lost. The next apply continues from here."}
 	return f
 }
 
-// clientSwitch moves the clients of a stopped cluster to its successor.
+// clientSwitch is a function that switches clients from the stopped old cluster to the new one.
 type clientSwitch func(ctx context.Context, old, next []*inventory.Instance) error
 
 // switchToNew points the endpoint, the published ports and the dependent Apps at the new cluster.
@@ -79,15 +84,16 @@ func (r *run) switchToNew(ctx context.Context, old, next []*inventory.Instance) 
 	return r.router.OpenPorts(ctx)
 }
 
-// completeReturn replaces the old cluster with the new one, which is committed. It can be repeated after any of its writes.
+// completeReturn replaces the old cluster with the new one, which must be committed. It can be called again after an interruption at any point.
 //
-// The old members stop before a client can reach a new one, so that the restore point has all that they have acknowledged.
+// The old members stop before any client can reach a new member, so that the restore point contains every write that they have acknowledged.
 func (s *scope) completeReturn(ctx context.Context, seen inventory.App, switchClients clientSwitch) error {
-	marked := seen.Returning()
-	if len(marked) == 0 {
+	newMembers := seen.Returning()
+	if len(newMembers) == 0 {
 		return nil
 	}
-	point, generation := marked[0].Config[app.KeyReturn], marked[0].Tags.Generation
+
+	point, generation := newMembers[0].Config[app.KeyReturn], newMembers[0].Tags.Generation
 	isOld := func(i *inventory.Instance) bool { return i.Tags.Generation < generation }
 	old := slices.DeleteFunc(seen.Instances(), func(i *inventory.Instance) bool { return !isOld(i) })
 	next := slices.DeleteFunc(seen.Instances(), isOld)
@@ -96,15 +102,16 @@ func (s *scope) completeReturn(ctx context.Context, seen inventory.App, switchCl
 		return err
 	}
 	if len(old) > 0 {
-		if err := s.handOver(ctx, old, next, switchClients); err != nil {
+		if err := s.switchClusters(ctx, old, next, switchClients); err != nil {
 			return err
 		}
 	}
-	if err := checkReachable(seen); err != nil { // after the switch, so that the loss of a node doesn't keep the database down
+	// Check this only after the switch, so that an offline node doesn't keep the database down.
+	if err := checkReachable(seen); err != nil {
 		return err
 	}
 	if len(old) > 0 {
-		if err := s.keepOld(ctx, point, old, next); err != nil {
+		if err := s.archiveOldCluster(ctx, point, old, next); err != nil {
 			return err
 		}
 	}
@@ -113,7 +120,7 @@ func (s *scope) completeReturn(ctx context.Context, seen inventory.App, switchCl
 	if err != nil {
 		return err
 	}
-	for _, i := range marked {
+	for _, i := range newMembers {
 		if err := s.instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyReturn: ""}); err != nil {
 			return fmt.Errorf("could not record the end of the return on %s: %w", i.Name, err)
 		}
@@ -125,8 +132,8 @@ func (s *scope) completeReturn(ctx context.Context, seen inventory.App, switchCl
 	return nil
 }
 
-// handOver is the downtime of a return.
-func (s *scope) handOver(ctx context.Context, old, next []*inventory.Instance, switchClients clientSwitch) error {
+// switchClusters stops the old cluster and switches its clients to the new one. Its duration is recorded as the downtime.
+func (s *scope) switchClusters(ctx context.Context, old, next []*inventory.Instance, switchClients clientSwitch) error {
 	s.log(ctx, "stop the old cluster", app.IsStep())
 	began := s.Clock.Now()
 	if err := s.stopTogether(ctx, slices.DeleteFunc(slices.Clone(old), (*inventory.Instance).Unreachable)); err != nil {
@@ -138,13 +145,14 @@ func (s *scope) handOver(ctx context.Context, old, next []*inventory.Instance, s
 	}
 	downtime := s.Clock.Now().Sub(began)
 	for _, i := range next {
-		s.noteDowntime(i.Tags.Replica, downtime)
+		s.recordDowntime(i.Tags.Replica, downtime)
 	}
 	s.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), app.IsStep())
 	return nil
 }
 
-// stopTogether stops instances for good. A member that outlasted the others would start an election.
+// stopTogether stops the members of a cluster, and keeps them from starting at boot. It stops them concurrently, because a member that outlived the
+// others would start an election.
 func (s *scope) stopTogether(ctx context.Context, instances []*inventory.Instance) error {
 	for _, i := range instances {
 		if err := s.router.Vacate(ctx, i); err != nil {
@@ -175,8 +183,8 @@ func checkReachable(seen inventory.App) error {
 	return nil
 }
 
-// keepOld makes the volumes of the stopped old members a restore point, and then deletes the instances.
-func (s *scope) keepOld(ctx context.Context, point string, old, next []*inventory.Instance) error {
+// archiveOldCluster keeps the volumes of the stopped old members as a restore point, and then deletes their instances.
+func (s *scope) archiveOldCluster(ctx context.Context, point string, old, next []*inventory.Instance) error {
 	s.log(ctx, "keep the old volumes as restore point "+point, app.IsStep())
 	for _, i := range next {
 		if err := s.volumes.Activate(ctx, i); err != nil {
@@ -197,9 +205,10 @@ func (s *scope) keepOld(ctx context.Context, point string, old, next []*inventor
 	return nil
 }
 
-// resolveReturn ends the return that an earlier apply has begun. It deletes a new cluster that was not committed, which no client has reached.
+// resolveReturn ends a return that an earlier apply has left unfinished. If the new cluster was committed, it completes the return. Otherwise it
+// deletes the new cluster, which no client has reached.
 func (s *scope) resolveReturn(ctx context.Context, seen inventory.App, switchClients clientSwitch) error {
-	ctx, stop := retry.Detached(s.prefix(ctx), retry.CleanupTimeout)
+	ctx, stop := retry.Detached(s.logContext(ctx), retry.CleanupTimeout)
 	defer stop()
 
 	members := seen.Returning()
@@ -222,17 +231,18 @@ func (s *scope) resolveReturn(ctx context.Context, seen inventory.App, switchCli
 	return nil
 }
 
-// continueReturn is resolveReturn for an apply. It gives up no running cluster for one that has stopped since its health gate.
+// continueReturn calls resolveReturn for an apply. It returns an error instead if that would replace a running old cluster with a new cluster in
+// which a member has stopped.
 func (r *run) continueReturn(ctx context.Context) error {
 	defer r.router.Close()
 
 	members := r.seen.Returning()
-	down := slices.IndexFunc(members, func(i *inventory.Instance) bool { return !i.Running() })
+	firstStopped := slices.IndexFunc(members, func(i *inventory.Instance) bool { return !i.Running() })
 	oldRuns := slices.ContainsFunc(r.seen.Instances(), func(i *inventory.Instance) bool {
 		return i.Running() && i.Tags.Generation < members[0].Tags.Generation
 	})
-	if !members[0].Undecided && oldRuns && down >= 0 {
-		f := r.unfinishedReturn(fmt.Errorf("%s of the new cluster has stopped, and the old cluster still runs", members[down].Name))
+	if !members[0].Undecided && oldRuns && firstStopped >= 0 {
+		f := r.unfinishedReturn(fmt.Errorf("%s of the new cluster has stopped, and the old cluster still runs", members[firstStopped].Name))
 		f.Advice = "Start that instance, and apply again. To keep the old cluster instead, first delete all instances of the new one."
 		return f
 	}
@@ -243,7 +253,7 @@ func (r *run) continueReturn(ctx context.Context) error {
 	return nil
 }
 
-// endReturn comes before a destroy, so that the volumes that stay are those of one cluster.
+// endReturn calls resolveReturn before a destroy, so that the retained volumes all belong to one cluster.
 func (d *destruction) endReturn(ctx context.Context) error {
 	if len(d.app.Returning()) == 0 {
 		return nil

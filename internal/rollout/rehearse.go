@@ -7,39 +7,50 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Rehearses reports whether the rollout of a group begins with a rehearsal. A return and a major upgrade don't start on the present data, and
-// after an interrupted update the downtime has already begun.
+// A rehearsal tries the new version on a copy of the data, in a sandbox, before the real update causes any downtime. This file decides whether a
+// rollout is rehearsed, and builds the requests for the rehearsal. The caller runs it in Hooks.Prepared.
+
+// Rehearses reports whether the rollout of a group begins with a rehearsal. The user must have asked for one, the group must already exist, and an
+// App must get a new instance.
+//
+// A rehearsal is pointless if the update can't touch data, or if the new version doesn't start on the current data, as with a restore or a major
+// upgrade. It is also skipped after an interrupted update, whose downtime has already begun.
 func Rehearses(apps ...Planned) bool {
 	exists := func(a Planned) bool { return !a.Want.Prior.New }
 	getsInstance := func(a Planned) bool { return a.Plan.Has(plan.Replace) || (a.Plan.Joint && a.Plan.Has(plan.Create)) }
-	hasNoUse := func(a Planned) bool {
+	isPointless := func(a Planned) bool {
 		isDown := slices.ContainsFunc(a.Plan.Tasks, func(t plan.Task) bool { return t.Current != nil && t.Current.Suspended })
 		return a.Want.LeavesData() || a.Plan.RestorePoint != "" || a.Plan.Strategy == plan.MajorUpgrade || isDown
 	}
-	return apps[0].Want.Rollout.Rehearse && slices.ContainsFunc(apps, exists) && slices.ContainsFunc(apps, getsInstance) && !slices.ContainsFunc(apps, hasNoUse)
+
+	anyApp := func(test func(Planned) bool) bool { return slices.ContainsFunc(apps, test) }
+	return apps[0].Want.Rollout.Rehearse && anyApp(exists) && anyApp(getsInstance) && !anyApp(isPointless)
 }
 
-// rehearsal returns the requests with the images that the preparation has found; nil if the rollout is not to be rehearsed.
+// rehearsal returns the requests to rehearse, or nil if the rollout has no rehearsal. The requests include what the preparation has found, such as
+// the images and the page baselines, so that the rehearsal matches the real rollout.
 func (g *group) rehearsal() []plan.Request {
 	var (
 		apps  []Planned
 		wants []plan.Request
 	)
-	for _, one := range g.runs {
-		want := one.want
-		want.Start.Listens = one.guessFor == 0
-		if len(one.replicas) > 0 {
-			want.Start.Pages = one.replicas[0].next.Pages
+	for _, r := range g.runs {
+		want := r.want
+		want.Start.Listens = r.guessFor == 0
+		if len(r.replicas) > 0 {
+			want.Start.Pages = r.replicas[0].next.Pages
 		}
-		if one.image.Fingerprint != "" {
-			want.Expected.Fingerprint = one.image.Fingerprint
+		if r.image.Fingerprint != "" {
+			want.Expected.Fingerprint = r.image.Fingerprint
 		}
-		for _, i := range one.seen.Instances() {
+		for _, i := range r.seen.Instances() {
 			want.Start.Tries = max(want.Start.Tries, plan.TriesAfter(i.Config[app.KeyRetried] != ""))
 		}
-		apps = append(apps, Planned{Want: one.want, Plan: one.plan})
+
+		apps = append(apps, Planned{Want: r.want, Plan: r.plan})
 		wants = append(wants, want)
 	}
+
 	if !Rehearses(apps...) {
 		return nil
 	}

@@ -19,79 +19,89 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Renaming gives the data of a destroyed App or stack to another name. It first marks all volumes with app.KeyRenaming, and removes the
-// marks last. So the next apply continues after a kill, and nothing starts on a part of the data.
+// This file implements renamed_from, which transfers the data of a destroyed App or stack to a new name: its volumes, restore points, kept images
+// and build history.
+
+// Renaming describes the transfer of a destroyed App's or stack's data to a new name.
+//
+// The transfer first marks all volumes with the tag app.KeyRenaming, and removes these markers last. This lets the next apply continue after an
+// interruption, and keeps any workload from starting on only part of the data.
 type Renaming struct {
 	From, To string
 	IsStack  bool
-	Pools    []string // to search if the client can't list all pools
+	Pools    []string // the pools to search if the client can't list all pools
 }
 
-// RenamingState describes how far a Renaming has come on the server.
+// RenamingState describes the progress of a Renaming on the server.
 type RenamingState struct {
-	Volumes []volume.Stored // those that still have the tags of the old name
-	Renamed []volume.Stored // those that have the new tags, and still their mark
-	Rivals  []volume.Stored // those that the new name has had before
-	Doomed  []string        // the volumes with retain = false
-	Users   []string        // the instances of the old name
+	Volumes []volume.Stored // volumes that still have the tags of the old name
+	Renamed []volume.Stored // volumes that have the new tags, but are still marked
+	Rivals  []volume.Stored // volumes that already belonged to the new name; if there are any, nothing is renamed
+	Doomed  []string        // volumes of the old name with retain = false, which are not renamed
+	Users   []string        // instances that still exist under the old name
 
-	Shared     string // the folder in shared storage that the instances of the old name use; empty for none
-	HasHistory bool   // only the old name has one of its data outside volumes
-	Obstacle   string // why the Renaming would fail; empty for none
+	Shared     string // the folder in shared storage that those instances use; empty for none
+	HasHistory bool   // the old name has an OutsideHistory, and the new name has none
+	Obstacle   string // why the Renaming would fail; empty if it can proceed
 }
 
-// IsDue reports whether there is data to rename.
+// IsDue reports whether there is data to rename, and the new name has no volumes of its own.
 func (s RenamingState) IsDue() bool {
 	hasData := len(s.Volumes)+len(s.Renamed) > 0 || s.HasHistory
 	return hasData && len(s.Rivals) == 0
 }
 
-// holds reports whether a volume has data of the App or the stack with a name. That of a replica has the name of its App, but not of its stack.
-func (r Renaming) holds(name string, v volume.Stored) bool {
+// ownsVolume reports whether the App or stack called name owns v. A stack's per-replica volume is tagged only with its App, "<stack>-<service>", so
+// it is recognized by finding that service in the volume's history.
+func (r Renaming) ownsVolume(name string, v volume.Stored) bool {
 	owner := v.Config[app.KeyApp]
 	if !r.IsStack {
 		return owner == name
 	}
 
 	service, hasPrefix := strings.CutPrefix(owner, name+"-")
-	isOwner := func(b plan.Build) bool { return b.Service != "" && letters(b.Service) == letters(service) }
+	isOwner := func(b plan.Build) bool {
+		return b.Service != "" && normalizeService(b.Service) == normalizeService(service)
+	}
 	ofReplica := hasPrefix && slices.ContainsFunc(plan.ParseHistory(v.Config).Builds, isOwner)
 	return v.Config[app.KeyStack] == name || ofReplica
 }
 
-// letters returns what stays of a service's name in that of its App.
-func letters(name string) string {
+// normalizeService reduces a service's name to the part that is preserved in the name of its App: the first 12 characters, in lower case and without
+// punctuation.
+func normalizeService(name string) string {
 	return fmt.Sprintf("%.12s", strings.NewReplacer("-", "", "_", "", ".", "").Replace(strings.ToLower(name)))
 }
 
-// sort returns the state that the volumes of both names show.
-func (r Renaming) sort(all []volume.Stored) (s RenamingState) {
+// classify sorts the volumes of the old and the new name into a RenamingState.
+func (r Renaming) classify(all []volume.Stored) (s RenamingState) {
 	for _, v := range all {
-		isOld := r.holds(r.From, v)
+		isOld := r.ownsVolume(r.From, v)
 		switch {
 		case isOld && !isRetained(v):
 			s.Doomed = append(s.Doomed, v.Name)
 		case isOld:
 			s.Volumes = append(s.Volumes, v)
 			s.Obstacle = cmp.Or(s.Obstacle, r.obstacle(v, all))
-		case v.Config[app.KeyRenaming] == r.mark(v.Name):
+		case v.Config[app.KeyRenaming] == r.marker(v.Name):
 			s.Renamed = append(s.Renamed, v)
-		case r.holds(r.To, v):
+		case r.ownsVolume(r.To, v):
 			s.Rivals = append(s.Rivals, v)
 		}
 	}
 
-	if len(s.Renamed) > 0 { // the others have just lost their marks
+	// If some volumes are still marked, the unmarked ones are no conflict: an interrupted apply has just removed their markers.
+	if len(s.Renamed) > 0 {
 		s.Rivals = nil
 	}
 	return s
 }
 
-// obstacle returns why a volume can't get its new name; empty if it can.
+// obstacle returns the reason why a volume can't get its new name, or "" if it can.
 func (r Renaming) obstacle(v volume.Stored, all []volume.Stored) string {
 	name := r.nameFor(v)
-	if mark := v.Config[app.KeyRenaming]; mark != "" && mark != r.mark(name) {
-		return unfinished(mark)
+	if marker := v.Config[app.KeyRenaming]; marker != "" && marker != r.marker(name) {
+		return unfinishedRenameText(marker)
 	}
 	if len(name) > volume.MaxName {
 		return fmt.Sprintf("the name of volume %s would have more than %d characters. Choose a shorter name", name, volume.MaxName)
@@ -102,18 +112,18 @@ func (r Renaming) obstacle(v volume.Stored, all []volume.Stored) string {
 	return ""
 }
 
-// mark returns app.KeyRenaming for the new name of a volume.
-func (r Renaming) mark(name string) string { return r.From + " " + r.To + " " + name }
+// marker returns the value of app.KeyRenaming for the volume whose new name is name.
+func (r Renaming) marker(name string) string { return r.From + " " + r.To + " " + name }
 
 // nameFor returns the new name of a volume, which it may already have.
 func (r Renaming) nameFor(v volume.Stored) string {
-	if v.Config[app.KeyRenaming] == r.mark(v.Name) {
+	if v.Config[app.KeyRenaming] == r.marker(v.Name) {
 		return v.Name
 	}
 	return r.renamed(v.Name)
 }
 
-// renamed returns the new name of something whose name begins with that of the workload.
+// renamed replaces the old workload name at the start of name with the new one. Other names are returned unchanged.
 func (r Renaming) renamed(name string) string {
 	if rest, isOurs := strings.CutPrefix(name, r.From); isOurs {
 		return r.To + rest
@@ -121,7 +131,7 @@ func (r Renaming) renamed(name string) string {
 	return name
 }
 
-// ReadRenaming returns the state of a Renaming.
+// ReadRenaming reads the progress of a Renaming from the server, and checks for obstacles.
 func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, error) {
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
@@ -132,7 +142,7 @@ func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, e
 		return RenamingState{}, err
 	}
 
-	s := r.sort(all)
+	s := r.classify(all)
 	key := app.KeyApp
 	if r.IsStack {
 		key = app.KeyStack
@@ -162,6 +172,7 @@ func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, e
 	return s, err
 }
 
+// isMountedBy reports whether an instance mounts any volume that is still to be renamed.
 func (s RenamingState) isMountedBy(raw incus.Instance) bool {
 	for _, m := range inventory.MountsOf(raw.ExpandedDevices) {
 		if slices.ContainsFunc(s.Volumes, func(v volume.Stored) bool { return v.Name == m.Volume && v.Pool == m.Pool }) {
@@ -171,7 +182,7 @@ func (s RenamingState) isMountedBy(raw incus.Instance) bool {
 	return false
 }
 
-// Rename carries a Renaming out, and reports whether it was due.
+// Rename carries out a Renaming, and reports whether there was anything to rename.
 func (e *Engine) Rename(ctx context.Context, r Renaming) (bool, error) {
 	s, err := e.ReadRenaming(ctx, r)
 	if err != nil || !s.IsDue() {
@@ -194,12 +205,13 @@ func (e *Engine) Rename(ctx context.Context, r Renaming) (bool, error) {
 	return true, err
 }
 
+// renameData marks the volumes, transfers the restore points and other records, and then renames the volumes. It leaves the markers in place.
 func (e *Engine) renameData(ctx context.Context, r Renaming, s RenamingState) error {
 	store := e.Volumes(r.Pools)
 	names := map[string]string{}
 	for _, v := range s.Volumes {
 		names[v.Name] = r.nameFor(v)
-		if err := store.Tag(ctx, v, map[string]string{app.KeyRenaming: r.mark(names[v.Name])}); err != nil {
+		if err := store.Tag(ctx, v, map[string]string{app.KeyRenaming: r.marker(names[v.Name])}); err != nil {
 			return err
 		}
 	}
@@ -218,15 +230,17 @@ func (e *Engine) renameData(ctx context.Context, r Renaming, s RenamingState) er
 	return nil
 }
 
-// tagsOf returns the tags that a volume gets. It keeps app.KeyNamed, because the files may have that name.
+// tagsOf returns the tags to set on a renamed volume. It leaves app.KeyNamed, the volume's name in Docker, unchanged, because the Compose files may
+// still use that name.
 func (r Renaming) tagsOf(v volume.Stored) map[string]string {
 	return map[string]string{
-		app.KeyRenaming: r.mark(r.nameFor(v)), app.KeyApp: r.renamed(v.Config[app.KeyApp]), app.KeyStack: r.renamed(v.Config[app.KeyStack]),
-		app.KeyHistory: r.history(plan.ParseHistory(v.Config)).String(),
+		app.KeyRenaming: r.marker(r.nameFor(v)), app.KeyApp: r.renamed(v.Config[app.KeyApp]), app.KeyStack: r.renamed(v.Config[app.KeyStack]),
+		app.KeyHistory: r.renameMounts(plan.ParseHistory(v.Config)).String(),
 	}
 }
 
-func (r Renaming) history(h plan.History) plan.History {
+// renameMounts changes the volume names in the mounts of h to the new names. It modifies h in place, and returns it.
+func (r Renaming) renameMounts(h plan.History) plan.History {
 	for _, b := range slices.Concat(h.Builds, h.Tried) {
 		for at, source := range b.Mounts {
 			b.Mounts[at] = r.renamed(source)
@@ -235,7 +249,7 @@ func (r Renaming) history(h plan.History) plan.History {
 	return h
 }
 
-// renameRecords gives the new name the kept images, and the history of the data outside volumes.
+// renameRecords transfers the kept images and the OutsideHistory to the new name.
 func (e *Engine) renameRecords(ctx context.Context, r Renaming) error {
 	from, to := Workload{Name: r.From, IsStack: r.IsStack}, Workload{Name: r.To, IsStack: r.IsStack}
 	e, err := e.WithKeptImages(ctx, from)
@@ -257,21 +271,22 @@ func (e *Engine) renameRecords(ctx context.Context, r Renaming) error {
 	if err != nil {
 		return err
 	}
-	return e.noteOutside(ctx, to, present, r.history(old.History))
+	return e.writeOutsideHistory(ctx, to, present, r.renameMounts(old.History))
 }
 
-// checkRenamed refuses to start on the volumes of an unfinished Renaming, under either name.
+// checkRenamed returns an error if any volume is part of an unfinished Renaming. No workload may start on such volumes, under either name.
 func checkRenamed(volumes []volume.Stored) error {
 	for _, v := range volumes {
-		if mark := v.Config[app.KeyRenaming]; mark != "" {
-			return inventory.Refusal("%s", unfinished(mark)).Err
+		if marker := v.Config[app.KeyRenaming]; marker != "" {
+			return inventory.Refusal("%s", unfinishedRenameText(marker)).Err
 		}
 	}
 	return nil
 }
 
-func unfinished(mark string) string {
-	from, rest, _ := strings.Cut(mark, " ")
+// unfinishedRenameText returns the error message for a volume that has the given marker.
+func unfinishedRenameText(marker string) string {
+	from, rest, _ := strings.Cut(marker, " ")
 	to, _, _ := strings.Cut(rest, " ")
 	return fmt.Sprintf("an apply has not finished renaming its volumes. First apply with name = %q and renamed_from = %q", to, from)
 }

@@ -42,7 +42,7 @@ func TestWhichVolumesARenamingTakes(t *testing.T) {
 		{"a longer name", volumes{of("web", "web-"+strings.Repeat("x", volume.MaxName-4), ""), old}, counts{taken: 2}, "Choose a shorter name"},
 		{"a name in use", volumes{old, of("", "blog-data", "")}, counts{taken: 1}, "volume blog-data exists"},
 	} {
-		s := Renaming{From: "web", To: "blog"}.sort(c.all)
+		s := Renaming{From: "web", To: "blog"}.classify(c.all)
 
 		if got := (counts{len(s.Volumes), len(s.Renamed), len(s.Rivals), len(s.Doomed)}); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", c.what, got, c.want)

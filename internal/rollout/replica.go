@@ -79,7 +79,7 @@ func (r *run) addReplicas(nodes map[string]string) {
 			rep.pausesRestarts = t.Current.RestartsPaused && t.Current.Running()
 		}
 		if rep.Steps.Has(plan.PrepareMove) {
-			if rep.volumes.FindMoves(t.Current); len(rep.travellingVolumes()) > 0 {
+			if rep.volumes.FindMoves(t.Current); len(rep.volumesChangingNode()) > 0 {
 				rep.Steps = plan.RecreateLate
 			}
 		}

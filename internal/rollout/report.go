@@ -17,7 +17,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// explain turns the error of Forward into a Failure, with what the instance that failed shows. The rollback deletes that instance.
+// This file builds the error that the user sees after a failed rollout: what failed and why (explain), and in which state the rollback has left each
+// App (addOutcomes). That state is a list of sentences in Failure.Now.
+
+// explain converts the error of a failed step into a Failure, and adds diagnostics such as the instance's output and its last health checks. It must
+// run before the rollback, which deletes that instance.
 func (r *run) explain(ctx context.Context, cause error) *Failure {
 	f := r.failure(cause)
 	if errors.Is(cause, ErrGate) {
@@ -26,21 +30,24 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 	if errors.Is(cause, health.ErrTimeout) {
 		f.Now = append(f.Now, r.adviceOnDeadline())
 	}
+
 	at := slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.next.Name == f.Instance })
-	service := r.want.App.IsService() // it has a container image, also if this run has not looked at it
-	if at >= 0 && r.replicas[at].staysInPlace() && !service {
+	isService := r.want.App.IsService() // a service always runs a container image, even if this run has not loaded r.image
+	if at >= 0 && r.replicas[at].staysInPlace() && !isService {
 		return f
 	}
+
 	var output *renderer.OutputError
 	if errors.As(cause, &output) {
 		f.Instance, f.Output = output.Instance, output.Output
 		return f
 	}
-	if (r.image.Container || service) && f.Instance != "" {
+	if (r.image.Container || isService) && f.Instance != "" {
 		f.Output = r.outputOf(ctx, f.Instance, cause)
 	} else if at >= 0 && r.replicas[at].stage >= started {
 		f.Output = r.instances.LastOutput(ctx, f.Instance, r.replicas[at].next.UsesCloudInit())
 	}
+
 	if at < 0 {
 		return f
 	}
@@ -67,32 +74,35 @@ func (r *run) outputOf(ctx context.Context, instance string, cause error) string
 	return r.instances.LastOutput(ctx, instance, false)
 }
 
-// failure returns what failed and why, without the state that the apply leaves.
+// failure converts an error into a Failure that says what failed and why. It leaves Failure.Now and the advice empty.
 func (s *scope) failure(cause error) *Failure {
 	var (
 		step    *stepError
-		stopped *Failure
+		failure *Failure
 	)
 	switch {
-	case errors.As(cause, &stopped):
-		return &Failure{Kind: stopped.Kind, App: s.name, Instance: stopped.Instance, Doing: stopped.Doing, Cause: stopped.Cause}
+	case errors.As(cause, &failure):
+		return &Failure{Kind: failure.Kind, App: s.name, Instance: failure.Instance, Doing: failure.Doing, Cause: failure.Cause}
 	case errors.As(cause, &step):
 		return &Failure{Kind: cmp.Or(step.kind, step.err), App: cmp.Or(step.app, s.name), Instance: step.instance, Doing: step.doing, Cause: step.err}
 	}
 	return &Failure{Kind: cause, App: s.name, Doing: "roll out", Cause: cause}
 }
 
-// outcome is the state of an App after a rollback.
+// outcome describes the state of one App after a rollback.
 type outcome struct {
-	kind        error // ErrRolledBack, ErrRollbackFailed, or nil if there was nothing to roll back, or if some replicas stay updated
-	now         []string
-	asBefore    bool   // the first of now says only that the App runs as before
-	advice      string // see Failure
-	usualAdvice string
+	// kind is ErrRolledBack or ErrRollbackFailed. It is nil if there was nothing to roll back, or if some replicas stay updated.
+	kind error
+
+	texts       []string // sentences for Failure.Now
+	asBefore    bool     // texts[0] says only that the App runs as before, so a stack can omit it
+	advice      string   // see Failure.Advice
+	usualAdvice string   // see Failure.UsualAdvice
 }
 
-// report completes a Failure with the outcome of its rollback in each App.
-func report(ctx context.Context, failure *Failure, all []*rollback) error {
+// addOutcomes adds the outcome of each App's rollback to failure, and returns failure. If the rollback of any App is incomplete, the failure's kind
+// becomes ErrRollbackFailed.
+func addOutcomes(ctx context.Context, failure *Failure, all []*rollback) error {
 	var kind error
 	var outcomes []outcome
 	for _, b := range all {
@@ -100,12 +110,13 @@ func report(ctx context.Context, failure *Failure, all []*rollback) error {
 		if o.kind != nil && !errors.Is(kind, ErrRollbackFailed) {
 			kind = o.kind
 		}
-		o.now = append(o.now, b.upstreamData(ctx, o.kind)...)
+		o.texts = append(o.texts, b.upstreamDataTexts(ctx, o.kind)...)
 		outcomes = append(outcomes, o)
 		failure.Advice = cmp.Or(o.advice, failure.Advice)
 		failure.UsualAdvice = cmp.Or(o.usualAdvice, failure.UsualAdvice)
 	}
-	failure.Now = slices.Concat(failure.Now, neighbourTexts(all), nowTexts(all, outcomes))
+
+	failure.Now = slices.Concat(failure.Now, neighbourTexts(all), mergeOutcomeTexts(all, outcomes))
 	switch {
 	case errors.Is(kind, ErrRollbackFailed):
 		failure.Kind = kind
@@ -115,32 +126,34 @@ func report(ctx context.Context, failure *Failure, all []*rollback) error {
 	return failure
 }
 
+// outcome describes the state in which the rollback has left the App.
 func (b *rollback) outcome() outcome {
-	if o := b.incomplete(); o.kind != nil {
+	if o := b.incompleteOutcome(); o.kind != nil {
 		return o
 	}
+
 	replaced := slices.ContainsFunc(b.replicas, (*replica).needsRollback)
-	switch committed := b.versions(); {
+	switch committed := b.versionTexts(); {
 	case b.createsApp():
-		return outcome{now: append([]string{"Everything that was created has been removed."}, b.keptTexts()...)}
+		return outcome{texts: append([]string{"Everything that was created has been removed."}, b.failedDataTexts()...)}
 	case len(committed) > 0 && version.CanRollBack(b.plan.Versions, b.plan.To, b.plan.From):
-		return outcome{now: committed, advice: "Apply again to update the other replicas, or restore the previous version in the configuration."}
+		return outcome{texts: committed, advice: "Apply again to update the other replicas, or restore the previous version in the configuration."}
 	case len(committed) > 0:
-		return outcome{now: committed, advice: "Apply again to update the other replicas. The cluster can't return to the previous version."}
+		return outcome{texts: committed, advice: "Apply again to update the other replicas. The cluster can't return to the previous version."}
 	case !replaced && len(b.undos) > 0:
 		return outcome{
-			kind: ErrRolledBack, now: []string{"All replicas have their previous configuration. The next plan shows the same change again."},
+			kind: ErrRolledBack, texts: []string{"All replicas have their previous configuration. The next plan shows the same change again."},
 			usualAdvice: fixAndApply, asBefore: true,
 		}
 	case !replaced && b.plan.Order == plan.Members:
-		return outcome{now: []string{"This apply has not added or replaced any instance."}, usualAdvice: fixAndApply}
+		return outcome{texts: []string{"This apply has not added or replaced any instance."}, usualAdvice: fixAndApply}
 	}
-	return b.restored()
+	return b.completeOutcome()
 }
 
-// incomplete returns the outcome of a rollback that could not undo everything, or the zero outcome.
-func (b *rollback) incomplete() outcome {
-	o := outcome{kind: ErrRollbackFailed, now: slices.Clone(b.left)}
+// incompleteOutcome describes a rollback that could not undo everything. It returns the zero value if the rollback is complete.
+func (b *rollback) incompleteOutcome() outcome {
+	o := outcome{kind: ErrRollbackFailed, texts: slices.Clone(b.left)}
 	for _, u := range b.undos {
 		subject := fmt.Sprintf("Replica %q", u.rep.Replica.Key)
 		if b.want.App.IsService() {
@@ -150,12 +163,12 @@ func (b *rollback) incomplete() outcome {
 		case u.err == nil:
 			continue
 		case u.rep.staysInPlace():
-			o.now = append(o.now, fmt.Sprintf("Could not restore the previous configuration: %s.", u.err))
+			o.texts = append(o.texts, fmt.Sprintf("Could not restore the previous configuration: %s.", u.err))
 			o.advice = "Fix the cause and apply again. The next plan shows which changes remain."
 		case slices.Contains(u.rep.Steps.Back, plan.ResumeOld) && !slices.Contains(u.todo, plan.ResumeOld):
-			o.now = append(o.now, fmt.Sprintf("%s was restored (%s), but its rollback is incomplete: %s.", subject, u.old.Name, u.err))
+			o.texts = append(o.texts, fmt.Sprintf("%s was restored (%s), but its rollback is incomplete: %s.", subject, u.old.Name, u.err))
 		default:
-			o.now = append(o.now, fmt.Sprintf("%s could not be rolled back: %s.", subject, u.err))
+			o.texts = append(o.texts, fmt.Sprintf("%s could not be rolled back: %s.", subject, u.err))
 		}
 		if errors.Is(u.err, restore.ErrNotKept) {
 			o.advice = adviceOnRestore(u.err)
@@ -166,18 +179,19 @@ func (b *rollback) incomplete() outcome {
 		}
 	}
 	switch {
-	case len(o.now) == 0:
+	case len(o.texts) == 0:
 		return outcome{}
 	case b.want.Prior.New && !b.createsApp():
-		o.now = append(o.now, "The resource is not in state yet. The next apply continues with the remaining instances.")
+		o.texts = append(o.texts, "The resource is not in state yet. The next apply continues with the remaining instances.")
 	case slices.ContainsFunc(b.replicas, (*replica).needsRollback) || len(b.left) > 0:
-		o.now = append(o.now, "The remaining instances are in state. The next apply continues with them.")
+		o.texts = append(o.texts, "The remaining instances are in state. The next apply continues with them.")
 	}
 	return o
 }
 
-// versions says which version each replica runs. It returns nil if no replica has committed on its own.
-func (b *rollback) versions() (all []string) {
+// versionTexts returns a sentence for each replica with the version that it runs. It returns nil unless a replica has already committed its update,
+// as the members of a cluster do one by one.
+func (b *rollback) versionTexts() (all []string) {
 	if !slices.ContainsFunc(b.replicas, func(rep *replica) bool { return rep.stage == committed }) {
 		return nil
 	}
@@ -192,8 +206,8 @@ func (b *rollback) versions() (all []string) {
 	return all
 }
 
-// restored describes a complete rollback.
-func (b *rollback) restored() outcome {
+// completeOutcome describes a rollback that has undone everything.
+func (b *rollback) completeOutcome() outcome {
 	var stopped, died, deleted, data []string
 	for _, u := range slices.Backward(b.undos) {
 		switch {
@@ -210,45 +224,47 @@ func (b *rollback) restored() outcome {
 			data = append(data, fmt.Sprintf("The volumes of %s have their data from before the update.", u.old.Name))
 		}
 	}
-	now, asBefore := "All replicas run as before the update.", false
+
+	summary, asBefore := "All replicas run as before the update.", false
 	switch {
 	case len(died) > 0:
-		now = "The new instances were deleted. The following old instances have stopped or disappeared during the update: " +
+		summary = "The new instances were deleted. The following old instances have stopped or disappeared during the update: " +
 			inventory.Joined(died) + ". The next apply repairs this."
 	case len(stopped) > 0:
-		now = "The old instances were restored. The following instances were already stopped before the update and may not be healthy: " +
+		summary = "The old instances were restored. The following instances were already stopped before the update and may not be healthy: " +
 			inventory.Joined(stopped) + "."
 	case b.plan.Has(plan.Update) && !b.inPlace:
-		now = "The new instances were deleted. Changes that were made in place were not undone."
+		summary = "The new instances were deleted. Changes that were made in place were not undone."
 	case len(deleted) > 0:
-		now += " The provider deleted " + inventory.Joined(deleted) + "."
+		summary += " The provider deleted " + inventory.Joined(deleted) + "."
 		asBefore = true
 	default:
 		asBefore = true
 	}
-	return outcome{kind: ErrRolledBack, now: slices.Concat([]string{now}, data, b.keptTexts()), asBefore: asBefore}
+	return outcome{kind: ErrRolledBack, texts: slices.Concat([]string{summary}, data, b.failedDataTexts()), asBefore: asBefore}
 }
 
-// keptTexts names the restore points with what the new instances of single replicas have written.
-func (b *rollback) keptTexts() (all []string) {
+// failedDataTexts names the restore points in which the rollback has saved the data that the new instances of individual replicas wrote.
+func (b *rollback) failedDataTexts() (all []string) {
 	for _, u := range slices.Backward(b.undos) {
-		if u.kept != "" && !u.set.Moves() { // a warning names the volumes that have it after a move
-			all = append(all, restore.KeptText(u.kept))
+		if u.failedDataPoint != "" && !u.volumeSet.Moves() { // after a move to another pool or node, a separate warning names the volumes with that data
+			all = append(all, restore.KeptText(u.failedDataPoint))
 		}
 	}
 	return all
 }
 
-// upstreamData says that the new instances of an update that was rolled back may have changed the data of upstreams.
-func (b *rollback) upstreamData(ctx context.Context, kind error) []string {
+// upstreamDataTexts warns that the failed version may have changed data in upstream Apps, such as a database, that the rollback has not restored.
+// kind is the kind of the App's outcome.
+func (b *rollback) upstreamDataTexts(ctx context.Context, kind error) []string {
 	ran := slices.ContainsFunc(b.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.next.Started })
 	if !ran || kind == nil || !preflight.ConnectsByName(b.kind, b.want.App, b.plan) {
 		return nil
 	}
 	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
-	stores, unread := b.newUpstreams().WithData(ctx, b.want.App)
-	if unread != nil {
+	stores, err := b.newUpstreams().WithData(ctx, b.want.App)
+	if err != nil {
 		stores = b.want.App.Named()
 	}
 	if stores = slices.DeleteFunc(stores, b.group.Point.Has); len(stores) == 0 {

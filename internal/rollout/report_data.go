@@ -11,10 +11,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
-// This file says what a rollback has done with data, and whom else that concerns.
+// This file builds the sentences in a failed rollout's error that tell the user which data the rollback has restored, which data it has not, and
+// which other clients have lost writes as a result.
 
-// dataTexts describes the return of a group to its restore point.
+// dataTexts describes a rollback that has restored the group's restore point.
 func (g *group) dataTexts(done restore.Outcome) (all []string) {
+	// Don't list the Apps that have kept their instances and have no volumes, or whose root disks diskTexts describes.
 	restored := slices.Clone(done.Restored)
 	for _, r := range g.runs {
 		hasNoVolume := len(r.want.App.Volumes) == 0 || r.want.RootDisk != plan.LeaveDisk
@@ -29,12 +31,14 @@ func (g *group) dataTexts(done restore.Outcome) (all []string) {
 	}
 	all = append(all, fmt.Sprintf("%s of %s is as it was before this apply.", subject, inventory.Joined(restored)))
 	all = append(all, g.diskTexts(done.Reset)...)
-	if g.kept != "" {
-		all = append(all, restore.KeptText(g.kept))
+	if g.failedDataPoint != "" {
+		all = append(all, restore.KeptText(g.failedDataPoint))
 	}
 	return all
 }
 
+// outsideData returns the names of the data that the group can write to, but that is not in its restore point: excluded volumes, the data of other
+// stacks, shared storage, and disks given as devices.
 func (g *group) outsideData() []string {
 	outside := slices.Clone(g.Outside)
 	for _, r := range g.runs {
@@ -49,14 +53,16 @@ func (g *group) outsideData() []string {
 }
 
 func notRestoredText(data []string) string {
-	return fmt.Sprintf("The rollback has not restored %s, which the new version may have changed.", joinedOnce(data))
+	return fmt.Sprintf("The rollback has not restored %s, which the new version may have changed.", joinUnique(data))
 }
 
-func joinedOnce(names []string) string {
+// joinUnique sorts names, removes duplicates, and joins them for use in a sentence.
+func joinUnique(names []string) string {
 	return inventory.Joined(slices.Compact(slices.Sorted(slices.Values(names))))
 }
 
-// diskTexts describes the instances without volumes that the new version has used.
+// diskTexts describes the instances that were not replaced, but may have stored data from the new version on their root disks. reset names the
+// instances whose disks the rollback has reset. The others were only restarted.
 func (g *group) diskTexts(reset []string) (all []string) {
 	var restarted []string
 	for _, r := range g.runs {
@@ -77,30 +83,33 @@ func (g *group) diskTexts(reset []string) (all []string) {
 	return all
 }
 
-// neighbourTexts names those outside the group who have lost data, or whose data has stayed.
+// neighbourTexts describes how a rollback affects workloads outside the group. If data was restored, it names the clients whose writes are lost.
+// Otherwise it names the data of other stacks that the new version may have changed.
 func neighbourTexts(all []*rollback) []string {
 	g := all[0].group
 	restoredAlone := func(b *rollback) bool { return slices.ContainsFunc(b.undos, (*undo).hasRestoredVolumes) }
-	if g.restored || slices.ContainsFunc(all, restoredAlone) {
-		return g.writerTexts()
+	if g.dataRestored || slices.ContainsFunc(all, restoredAlone) {
+		return g.lostWritesTexts()
 	}
 
 	var stores []string
 	for _, r := range g.runs {
 		stores = append(stores, r.want.Neighbours.Stores...)
 	}
-	hasRun := slices.ContainsFunc(g.newcomers(), func(n newcomer) bool { return n.rep.next.Started })
+	hasRun := slices.ContainsFunc(g.newInstances(), func(n newInstance) bool { return n.rep.next.Started })
 	if len(stores) == 0 || !hasRun {
 		return nil
 	}
 	return []string{notRestoredText(stores)}
 }
 
+// hasRestoredVolumes reports whether the rollback of this replica has returned its volumes to their state before the update.
 func (u *undo) hasRestoredVolumes() bool {
-	return u.resumed && u.rep.Steps.Has(plan.SnapshotOld) && u.rep.requested.stop && (len(u.rep.point.Volumes) > 0 || u.set.Moves())
+	return u.resumed && u.rep.Steps.Has(plan.SnapshotOld) && u.rep.requested.stop && (len(u.rep.point.Volumes) > 0 || u.volumeSet.Moves())
 }
 
-func (g *group) writerTexts() []string {
+// lostWritesTexts names the clients outside the group whose writes the rollback has discarded, if there are any.
+func (g *group) lostWritesTexts() []string {
 	var apps []Planned
 	for _, r := range g.runs {
 		apps = append(apps, Planned{Want: r.want, Seen: r.seen})
@@ -112,7 +121,8 @@ func (g *group) writerTexts() []string {
 	return nil
 }
 
-// OtherWriters names the clients outside a group that can write to its data while its ports are closed; empty for none.
+// OtherWriters returns a list, for use in a sentence, of the clients outside a group that can write to its data even while its published ports are
+// closed. It returns "" if there are none.
 func OtherWriters(apps []Planned) string {
 	var names, writers []string
 	hasData := false
@@ -125,12 +135,12 @@ func OtherWriters(apps []Planned) string {
 		return ""
 	}
 
-	isOurs := func(name string) bool { return slices.Contains(names, name) }
+	isInGroup := func(name string) bool { return slices.Contains(names, name) }
 	for _, raw := range apps[0].Seen.Project.Instances {
 		name := raw.Config[app.KeyApp]
-		if !isOurs(name) && slices.ContainsFunc(slices.Collect(maps.Values(app.Uses(raw.Config))), isOurs) {
+		if !isInGroup(name) && slices.ContainsFunc(slices.Collect(maps.Values(app.Uses(raw.Config))), isInGroup) {
 			writers = append(writers, fmt.Sprintf("App %q", name))
 		}
 	}
-	return joinedOnce(writers)
+	return joinUnique(writers)
 }

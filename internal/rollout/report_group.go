@@ -7,31 +7,37 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// nowTexts joins what the outcomes of a group say about its Apps. For a stack, it says each thing once.
-func nowTexts(all []*rollback, outcomes []outcome) (texts []string) {
+// mergeOutcomeTexts merges the sentences that describe each App's state after a rollback into one list for Failure.Now. outcomes[n] belongs to
+// all[n].
+//
+// In a group of several standalone Apps, each sentence is prefixed with its App. In a stack, identical sentences appear once, prefixed with the
+// services that they apply to unless they apply to all. A final sentence covers the services that simply run as before.
+func mergeOutcomeTexts(all []*rollback, outcomes []outcome) (texts []string) {
 	isStack := all[0].want.App.IsService()
-	apps, asBefore := map[string][]string{}, 0
+	appsByText, asBeforeCount := map[string][]string{}, 0
 	for n, o := range outcomes {
 		if isStack && o.asBefore {
-			o.now = o.now[1:]
-			asBefore++
+			o.texts = o.texts[1:] // the final sentence replaces this one
+			asBeforeCount++
 		}
-		for _, text := range o.now {
+		for _, text := range o.texts {
 			if !isStack && len(all) > 1 {
 				text = fmt.Sprintf("App %q: %s", all[n].name, text)
 			}
 			if !slices.Contains(texts, text) {
 				texts = append(texts, text)
 			}
-			apps[text] = append(apps[text], all[n].name)
+			appsByText[text] = append(appsByText[text], all[n].name)
 		}
 	}
+
 	for n, text := range texts {
-		if isStack && len(apps[text]) < len(all) {
-			texts[n] = inventory.Joined(apps[text]) + ": " + text
+		if isStack && len(appsByText[text]) < len(all) {
+			texts[n] = inventory.Joined(appsByText[text]) + ": " + text
 		}
 	}
-	switch asBefore {
+
+	switch asBeforeCount {
 	case 0:
 		return texts
 	case len(all):

@@ -14,14 +14,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
+// This file restarts a deployed App on the user's request, outside any apply. A restart is a run whose plan changes nothing, so that it can drain,
+// stop and check instances with the same code as an update.
+
 // Restarted is the result of Restart.
 type Restarted struct {
-	Instances []string // that are healthy again, in the order of their restarts
+	Instances []string // the instances that are healthy again, in the order in which they were restarted
 	Warnings  app.Warnings
 }
 
-// Restart restarts the instances of an App one at a time, and waits until each is healthy. The leader of a cluster comes last, after it has
-// handed its role over. want must have the deployed configuration, but needs no secrets. Errors are of type *Failure.
+// Restart restarts the instances of an App one at a time, and waits until each is healthy. The leader of a cluster is restarted last, after it has
+// transferred its role to another member. want must describe the deployed configuration, but needs no secrets. Errors are of type *Failure.
 func (e *Engine) Restart(ctx context.Context, want plan.Request) (result Restarted, err error) {
 	const doing = "restart it"
 	err = e.withDeployed(ctx, want, doing, func(ctx context.Context, r *run) error {
@@ -32,7 +35,7 @@ func (e *Engine) Restart(ctx context.Context, want plan.Request) (result Restart
 			return unchanged(nil, r.name, doing, err)
 		}
 		for _, name := range r.seen.Unreachable() {
-			r.add(NotRestarted(name))
+			r.addWarnings(NotRestarted(name))
 		}
 
 		for _, rep := range order {
@@ -46,12 +49,13 @@ func (e *Engine) Restart(ctx context.Context, want plan.Request) (result Restart
 	return result, err
 }
 
-// NotRestarted returns the warning about an instance on an offline node.
+// NotRestarted returns the warning that an instance was skipped because its node is offline.
 func NotRestarted(instance string) app.Warning {
 	return app.Warningf("Not restarted", "the node of %s is offline.", instance)
 }
 
-// withDeployed locks an App, and calls do with a run whose plan changes nothing. doing is the task, for the text of an error.
+// withDeployed locks a deployed App, and calls do with a run whose plan changes nothing. doing names the task in error messages, such as "restart
+// it".
 func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing string, do func(context.Context, *run) error) error {
 	name := want.App.Name
 	locked, ctx, release, err := e.lock(ctx, name)
@@ -62,7 +66,7 @@ func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing stri
 
 	seen, err := locked.Observe(ctx, name, inventory.App{})
 	if err == nil {
-		err = checkAtRest(seen)
+		err = checkRestartable(seen)
 	}
 	if err != nil {
 		return unchanged(nil, name, doing, err)
@@ -76,8 +80,8 @@ func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing stri
 	return do(ctx, r)
 }
 
-// checkAtRest returns an error if only an apply may start the instances of an App.
-func checkAtRest(seen inventory.App) error {
+// checkRestartable returns an error if the App's instances can't be read, or are in a state from which only an apply may start them.
+func checkRestartable(seen inventory.App) error {
 	switch {
 	case seen.First() == nil && len(seen.Hidden) > 0:
 		return seen.HiddenError()
@@ -89,6 +93,7 @@ func checkAtRest(seen inventory.App) error {
 	return nil
 }
 
+// newIdleRun returns a run whose plan changes nothing. If the App's type needs secrets, it reads them from the first instance.
 func (e *Engine) newIdleRun(ctx context.Context, want plan.Request, seen inventory.App) (*run, error) {
 	kind, err := e.Types.Get(want.App.Type)
 	if err != nil {
@@ -114,7 +119,8 @@ func (e *Engine) newIdleRun(ctx context.Context, want plan.Request, seen invento
 		return nil, err
 	}
 	r.addReplicas(nil)
-	if r.members != nil { // unlike in an update, the member keeps its data, so it gets the time to write it out
+	// Unlike in an update, a restarted member keeps its data, so give it time to write that data to disk.
+	if r.members != nil {
 		r.instances.StopTimeout = cmp.Or(r.instances.StopTimeout, retry.CleanStopTimeout)
 	}
 	return r, nil
@@ -125,7 +131,8 @@ func (r *run) hasPeers() bool {
 	return r.members != nil && len(r.seen.Instances())+len(r.seen.Hidden) > 1
 }
 
-// restartOrder puts the stopped and the unhealthy replicas first, because they have to serve while the others restart.
+// restartOrder returns the replicas in the order in which to restart them. Stopped and unhealthy replicas come first, because they have to serve
+// while the others restart. In a cluster, the leader comes last. It returns an error if a cluster can't be restarted safely.
 func (r *run) restartOrder(ctx context.Context) ([]*replica, error) {
 	var stopped, running []string
 	for _, rep := range r.replicas {
@@ -160,6 +167,7 @@ func (r *run) restartOrder(ctx context.Context) ([]*replica, error) {
 	return order, nil
 }
 
+// unhealthyFirst checks each replica once, and returns keys with the unhealthy replicas moved to the front.
 func (r *run) unhealthyFirst(ctx context.Context, keys []string) []string {
 	if len(keys) < 2 {
 		return keys
@@ -167,7 +175,7 @@ func (r *run) unhealthyFirst(ctx context.Context, keys []string) []string {
 
 	var unhealthy, healthy []string
 	for _, key := range keys {
-		s := r.subject(r.want.AppOf(key), r.replica(key).Current)
+		s := r.newCheckTarget(r.want.AppOf(key), r.replica(key).Current)
 		if r.checker.Check(ctx, s) != nil {
 			unhealthy = append(unhealthy, key)
 		} else {
@@ -177,7 +185,8 @@ func (r *run) unhealthyFirst(ctx context.Context, keys []string) []string {
 	return append(unhealthy, healthy...)
 }
 
-// restartReplica always returns the instance to service, because the next plan would otherwise have to repair its ports and endpoints.
+// restartReplica stops and starts one replica. It returns the instance to service even after a failure or a cancellation, because the next plan
+// would otherwise have to repair its ports and endpoints.
 func (r *run) restartReplica(ctx context.Context, rep *replica) error {
 	if err := context.Cause(ctx); err != nil {
 		return retry.ExplainCancel(err)
@@ -205,7 +214,8 @@ func (r *run) restartReplica(ctx context.Context, rep *replica) error {
 	return errors.Join(err, r.returnToService(ctx, rep))
 }
 
-// releaseFromCluster waits until the cluster can do without a member, and moves the leader's role away from it.
+// releaseFromCluster waits until the cluster can tolerate the loss of a member. If that member is the leader, it then transfers the role to another
+// member.
 func (r *run) releaseFromCluster(ctx context.Context, rep *replica) error {
 	if err := r.members.Tolerates(ctx, rep.Replica.Key, rep.Instance, renderer.StepRestart); err != nil {
 		return err
@@ -219,12 +229,13 @@ func (r *run) releaseFromCluster(ctx context.Context, rep *replica) error {
 	return r.members.HandOver(ctx, rep.Replica.Key, rep.Instance)
 }
 
+// stopForRestart moves traffic away from a replica's instance, and stops the instance.
 func (r *run) stopForRestart(ctx context.Context, rep *replica) error {
 	if !rep.Current.Running() {
 		return nil
 	}
 
-	if r.another(rep) == nil { // its clients have nowhere else to go
+	if r.another(rep) == nil { // no other replica can take its clients
 		r.makeClientsWait(ctx, rep.Current)
 	} else {
 		r.log(ctx, "drain "+rep.Instance, app.IsStep())
@@ -238,36 +249,39 @@ func (r *run) stopForRestart(ctx context.Context, rep *replica) error {
 	return r.stopOld(ctx, rep)
 }
 
-// returnToService undoes stopForRestart for the endpoint, the published ports and the Apps that use this one.
+// returnToService undoes stopForRestart for the endpoint, the published ports and the dependent Apps. It does nothing more if the instance is not
+// running.
 func (r *run) returnToService(ctx context.Context, rep *replica) error {
 	r.router.Reset(rep.Instance)
-	now, err := r.reader().Instance(ctx, r.name, rep.Instance)
-	if err != nil || now == nil || !now.Running() {
+	current, err := r.reader().Instance(ctx, r.name, rep.Instance)
+	if err != nil || current == nil || !current.Running() {
 		return err
 	}
 
-	if len(now.Addresses()) == 0 { // a cancelled restart has not waited for one
-		s := r.subject(r.want.App, now)
+	if len(current.Addresses()) == 0 { // a cancelled restart has not waited for an address
+		s := r.newCheckTarget(r.want.App, current)
 		if err := r.checker.AwaitAddress(ctx, s, r.Clock.Now().Add(retry.ReloadTimeout)); err != nil {
 			return err
 		}
-		now = s.Seen
+		current = s.Seen
 	}
 
-	if r.want.App.Floating != nil { // the drain has lowered its priority
-		back := renderer.Handover{App: r.want.App, Generation: now.Tags.Generation, Green: renderer.Target{Instance: now.Name}, Machine: r.instances}
-		if err := r.kind.Promote(ctx, back); err != nil {
+	if r.want.App.Floating != nil { // the drain has lowered the instance's priority for the floating address
+		handover := renderer.Handover{
+			App: r.want.App, Generation: current.Tags.Generation, Green: renderer.Target{Instance: current.Name}, Machine: r.instances,
+		}
+		if err := r.kind.Promote(ctx, handover); err != nil {
 			return err
 		}
 	}
 
 	// An endpoint that has moved to another replica stays there, because this one may not be healthy.
-	err = errors.Join(r.router.Redirect(ctx, rep.planned.Current, now), r.router.OpenPorts(ctx), r.router.Confirm(ctx))
+	err = errors.Join(r.router.Redirect(ctx, rep.planned.Current, current), r.router.OpenPorts(ctx), r.router.Confirm(ctx))
 	r.router.Announce(ctx)
 	return err
 }
 
-// restartFailure describes the failed restart of a replica. done has the instances that were restarted before it.
+// restartFailure describes the failed restart of a replica. done lists the instances that were restarted successfully before it.
 func (r *run) restartFailure(ctx context.Context, rep *replica, cause error, done []string) *Failure {
 	f := &Failure{Kind: cause, App: r.name, Instance: rep.Instance, Doing: "restart " + rep.Instance, Cause: cause}
 	if len(done) > 0 {

@@ -17,38 +17,46 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// resume starts an old instance, and waits until it passes the previous or the new health check: either may be the wrong one. That may take longer
-// than a new instance would get. It returns the instance, and when it became healthy. Whatever returns an App to an earlier state starts its
-// instances here.
+// This file starts existing instances and waits until they are healthy: old instances during a rollback (resume), and instances that an update stops
+// but doesn't replace (restart).
+
+// resume starts an old instance and waits until it is healthy. Every operation that returns an App to an earlier state starts its instances this
+// way. It returns the instance and the time at which it became healthy.
+//
+// The instance may pass either the previous or the new health check, because either one may be the faulty one. The timeout is that of a rollback,
+// which may be longer than the deadline of a new instance.
 func (r *run) resume(ctx context.Context, old *inventory.Instance) (*inventory.Instance, time.Time, error) {
-	s := &health.Monitored{App: r.want.AppOf(old.Tags.Replica)}
-	switch was := r.want.OldApp(old.Tags.Replica); {
+	target := &health.Monitored{App: r.want.AppOf(old.Tags.Replica)}
+	switch previous := r.want.OldApp(old.Tags.Replica); {
 	case old.Tags.Upgrade != "":
-		s.App, s.App.Health = was, nil // the user's health check may need standbys that haven't started yet
-	case !reflect.DeepEqual(was, s.App):
-		s.Previous = &was
+		target.App, target.App.Health = previous, nil // the user's health check may need standbys that haven't started yet
+	case !reflect.DeepEqual(previous, target.App):
+		target.Previous = &previous
 	}
-	return r.startWithPorts(ctx, s, old, 0, r.want.Rollout.RollbackTimeout())
+	return r.startWithPorts(ctx, target, old, 0, r.want.Rollout.RollbackTimeout())
 }
 
-// restart starts an instance that stays, and waits until it passes the gate of App a. One check is enough if the rollout has only paused it.
+// restart starts a replica's existing instance, and waits until it passes the health gate of configuration a. One passing check is enough if the
+// rollout itself has stopped the instance temporarily.
 func (r *run) restart(ctx context.Context, a renderer.App, rep *replica) (*inventory.Instance, error) {
 	minHealthy := r.want.Rollout.MinHealthyTime
 	if rep.paused {
 		minHealthy = 0
 	}
-	rep.restarted = r.subject(a, rep.Current)
+	rep.restarted = r.newCheckTarget(a, rep.Current)
 	rep.restarted.NeedsAddress = true
+
 	start := r.startWithPorts
-	if r.closed { // the update opens the ports after all its gates
-		start = r.startAgain
+	if r.closed { // the update opens the ports itself, after all health gates have passed
+		start = r.startExisting
 	}
 	now, _, err := start(ctx, rep.restarted, rep.Current, minHealthy, r.want.Rollout.HealthyDeadline)
 	return now, err
 }
 
-// subject returns what checks an instance that stays.
-func (r *run) subject(a renderer.App, i *inventory.Instance) *health.Monitored {
+// newCheckTarget returns the state with which a health.Checker checks an existing instance. An instance with an outdated configuration may also pass
+// the previous health check.
+func (r *run) newCheckTarget(a renderer.App, i *inventory.Instance) *health.Monitored {
 	s := &health.Monitored{Name: i.Name, App: a, Started: true, Urgent: true}
 	if r.plan.Outdated(i) {
 		s.Previous = new(r.want.OldApp(i.Tags.Replica))
@@ -56,11 +64,12 @@ func (r *run) subject(a renderer.App, i *inventory.Instance) *health.Monitored {
 	return s
 }
 
-// resumeStopped resumes the instances of the replicas that are stopped and should run, unless the App has ended. One failure doesn't hold up the others.
-func (r *run) resumeStopped(ctx context.Context, should func(*replica) bool) error {
+// resumeStopped calls resume for each replica that shouldResume selects, and continues after a failure. It does nothing if the App's programs have
+// finished, so that its instances are meant to stay stopped.
+func (r *run) resumeStopped(ctx context.Context, shouldResume func(*replica) bool) error {
 	var errs []error
 	for _, rep := range r.replicas {
-		if rep.Current == nil || r.want.Ended || !should(rep) {
+		if rep.Current == nil || r.want.Ended || !shouldResume(rep) {
 			continue
 		}
 		now, _, err := r.resume(ctx, rep.Current)
@@ -71,13 +80,13 @@ func (r *run) resumeStopped(ctx context.Context, should func(*replica) bool) err
 	return errors.Join(errs...)
 }
 
-// startWithPorts is startAgain for an instance that may have clients. Its ports open as soon as it listens, because it or its neighbours may
-// need them to become healthy. Until then, its clients go on waiting.
-func (r *run) startWithPorts(ctx context.Context, s *health.Monitored, i *inventory.Instance,
-	minHealthy, limit time.Duration,
+// startWithPorts is like startExisting, but also opens the instance's published ports as soon as it listens, because the instance or other services
+// may need those ports to become healthy. Until then, clients keep waiting.
+func (r *run) startWithPorts(ctx context.Context, target *health.Monitored, i *inventory.Instance,
+	minHealthy, timeout time.Duration,
 ) (*inventory.Instance, time.Time, error) {
 	if len(app.PortsOf(i.Config)) == 0 || r.members != nil {
-		return r.startAgain(ctx, s, i, minHealthy, limit)
+		return r.startExisting(ctx, target, i, minHealthy, timeout)
 	}
 
 	isOpen := false
@@ -87,28 +96,29 @@ func (r *run) startWithPorts(ctx context.Context, s *health.Monitored, i *invent
 			r.reopenPorts(ctx, i)
 		}
 	}
-	s.OnPass = open
-	s.OnFail = func() {
+	target.OnPass = open
+	target.OnFail = func() {
 		if !isOpen && r.listensOnTargets(ctx, i) {
 			open()
 		}
 	}
-	return r.startAgain(ctx, s, i, minHealthy, limit)
+	return r.startExisting(ctx, target, i, minHealthy, timeout)
 }
 
-// listensOnTargets reports whether an instance listens behind one of its published ports.
+// listensOnTargets reports whether an instance listens on the target of any of its published ports.
 func (r *run) listensOnTargets(ctx context.Context, i *inventory.Instance) bool {
 	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
-	open, _ := sockets.Open(ctx, r.Incus, i.Name) // without the right to read them, the ports open after the gate
+	open, _ := sockets.Open(ctx, r.Incus, i.Name) // if the client may not read the sockets, the ports open when a health check passes
 	return slices.ContainsFunc(app.PortsOf(i.Config), func(p app.Published) bool {
 		return slices.Contains(open.TCP, p.Target) || slices.Contains(open.UDP, p.Target)
 	})
 }
 
-// startAgain starts an existing instance and waits until it passes the checks of s. It returns the instance and the time it became healthy.
-func (r *run) startAgain(ctx context.Context, s *health.Monitored, i *inventory.Instance,
-	minHealthy, limit time.Duration,
+// startExisting starts or unfreezes instance i, and waits until target has passed its health checks for minHealthy. It returns the instance and the
+// time at which it became healthy.
+func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *inventory.Instance,
+	minHealthy, timeout time.Duration,
 ) (*inventory.Instance, time.Time, error) {
 	r.log(ctx, "start "+i.Name+" again", nil)
 	r.router.Hide(i) // until the instance is healthy
@@ -122,22 +132,25 @@ func (r *run) startAgain(ctx context.Context, s *health.Monitored, i *inventory.
 			return nil, time.Time{}, fmt.Errorf("could not start %s: %w", i.Name, err)
 		}
 	}
-	s.Name = i.Name
-	s.Started = true
-	s.Urgent = true
-	deadline := r.Clock.Now().Add(limit)
+
+	target.Name = i.Name
+	target.Started = true
+	target.Urgent = true
+	deadline := r.Clock.Now().Add(timeout)
 	if r.members != nil {
-		if err := r.members.Join(ctx, i.Tags.Replica, s, deadline); err != nil {
+		if err := r.members.Join(ctx, i.Tags.Replica, target, deadline); err != nil {
 			return nil, time.Time{}, err
 		}
 	}
-	passed, err := r.gate().Pass(ctx, s, gate.Limits{MinHealthy: minHealthy, Limit: limit, Deadline: deadline})
+
+	passed, err := r.gate().Pass(ctx, target, gate.Limits{MinHealthy: minHealthy, Limit: timeout, Deadline: deadline})
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
 	}
-	r.gate().RecordPass(s)
+
+	r.gate().RecordPass(target)
 	r.router.Reset(i.Name)
-	r.router.TryRefresh(ctx, s.Seen) // the replicas of its upstreams may have changed during the start
-	s.Seen.Mounts = i.Mounts         // only a read of the whole App tells which volumes are local to a node
-	return s.Seen, passed.Since, nil
+	r.router.TryRefresh(ctx, target.Seen) // the replicas of its upstreams may have changed during the start
+	target.Seen.Mounts = i.Mounts         // keep these, because only a read of the whole App shows which volumes are local to a node
+	return target.Seen, passed.Since, nil
 }

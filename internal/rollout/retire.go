@@ -27,7 +27,7 @@ func (r *run) commit(ctx context.Context) error {
 	err := r.retire(ctx)
 	if err == nil {
 		if cause := uninterrupted(ctx, r.router.Confirm); cause != nil {
-			err = r.stopped("remove the old instances from the endpoint", "", cause)
+			err = r.aborted("remove the old instances from the endpoint", "", cause)
 		}
 	}
 	if failure := (*Failure)(nil); r.want.Prior.New && errors.As(err, &failure) && !errors.Is(err, lease.ErrLost) {
@@ -59,16 +59,16 @@ func (r *run) drainRemoved(ctx context.Context) error {
 		ctx = finishing
 	}
 	if err := context.Cause(ctx); err != nil {
-		return r.stopped("remove replicas", "", retry.ExplainCancel(err))
+		return r.aborted("remove replicas", "", retry.ExplainCancel(err))
 	}
 	if err := r.switchToFirst(ctx); err != nil {
-		return r.stopped("switch the endpoint to an instance", "", err)
+		return r.aborted("switch the endpoint to an instance", "", err)
 	}
 	if r.plan.Order == plan.Members {
 		return nil // retireMembers drains them, one at a time
 	}
 	if err := r.withdrawOld(ctx, true); err != nil {
-		return r.stopped("update the Apps that use this App as an upstream", "", err)
+		return r.aborted("update the Apps that use this App as an upstream", "", err)
 	}
 	err := r.each(ctx, createParallel, plan.Remove, func(ctx context.Context, rep *replica) error {
 		if rep.Current == nil {
@@ -78,7 +78,7 @@ func (r *run) drainRemoved(ctx context.Context) error {
 		return r.router.Drain(ctx, rep.Current)
 	})
 	if err != nil {
-		return r.stopped("drain the removed replicas", "", retry.ExplainCancel(err))
+		return r.aborted("drain the removed replicas", "", retry.ExplainCancel(err))
 	}
 	return nil
 }
@@ -113,11 +113,11 @@ func (r *run) retire(ctx context.Context) error {
 		}},
 		{"complete the switch of the endpoint", r.router.Commit},
 		{"store the resource's arguments for a later import", r.noteArguments},
-		{"store the labels", r.noteListing},
+		{"store the labels", r.commitListing},
 		{"update the Apps that use this App as an upstream", func(ctx context.Context) error { return r.withdrawOld(ctx, false) }},
 	} {
 		if err := step.do(ctx); err != nil {
-			return r.stopped(step.doing, "", err)
+			return r.aborted(step.doing, "", err)
 		}
 	}
 	if r.plan.Order == plan.Members {
@@ -136,7 +136,7 @@ func (r *run) retire(ctx context.Context) error {
 		return err
 	}
 	if err := r.volumes.DeleteUnusedCopies(ctx, sets); err != nil {
-		return r.stopped("delete unused volumes of earlier applies", "", err)
+		return r.aborted("delete unused volumes of earlier applies", "", err)
 	}
 	return nil
 }
@@ -147,11 +147,11 @@ func (r *run) retireReplica(ctx context.Context, rep *replica) error {
 	defer stop()
 	if err := r.takeCommit(ctx, rep); err != nil {
 		f := r.failure(err)
-		return r.stopped(f.Doing, f.Instance, f.Cause)
+		return r.aborted(f.Doing, f.Instance, f.Cause)
 	}
 	for _, i := range rep.oldInstances() {
 		if err := r.retireInstance(ctx, rep, i); err != nil {
-			return r.stopped("remove "+i.Name, i.Name, err)
+			return r.aborted("remove "+i.Name, i.Name, err)
 		}
 	}
 	return nil

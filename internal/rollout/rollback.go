@@ -21,7 +21,7 @@ import (
 // says what runs now, and what could not be undone.
 func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run, cause error) error {
 	goesBack, inPlace := failed.goesBack(ctx, cause)
-	ctx, stop := retry.Detached(failed.prefix(ctx), retry.CleanupTimeout)
+	ctx, stop := retry.Detached(failed.logContext(ctx), retry.CleanupTimeout)
 	defer stop()
 	failure := failed.explain(ctx, cause)
 	if broken, is := errors.AsType[health.PageError](cause); is {
@@ -31,7 +31,7 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 	case errors.Is(lost, lease.ErrLost): // an error from the App type may not wrap it
 		return failed.lost(failure, lost)
 	case !goesBack:
-		return failed.stopped(failure.Doing, failure.Instance, failure.Cause)
+		return failed.aborted(failure.Doing, failure.Instance, failure.Cause)
 	case failed.want.OnFailure == plan.Keep && !slices.ContainsFunc(g.runs, func(r *run) bool { return !r.createsApp() }):
 		return failed.keepFailed(ctx, failure)
 	}
@@ -40,7 +40,7 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 	for _, r := range g.runs {
 		all = append(all, &rollback{run: r, reason: failure, inPlace: inPlace})
 	}
-	if _, err := take(ctx, all, stages...); errors.Is(err, failure) {
+	if _, err := runStages(ctx, all, stages...); errors.Is(err, failure) {
 		return failure
 	} else if err != nil {
 		return failed.lost(failure, err)
@@ -52,12 +52,12 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 	}
 	var ends sync.WaitGroup // Incus needs a second for each port
 	for _, b := range all {
-		ends.Go(func() { b.end(b.prefix(ctx)) })
+		ends.Go(func() { b.end(b.logContext(ctx)) })
 	}
 	ends.Wait()
 	reopenRoutes(ctx, all)
 	_ = g.runs[0].prune(ctx, false) // it only warns
-	return report(ctx, failure, all)
+	return addOutcomes(ctx, failure, all)
 }
 
 // goesBack reports whether a failure of Forward is rolled back, and whether that includes the changes in place. An App on its own undoes
@@ -117,7 +117,7 @@ func (b *rollback) notBegun(err error) error {
 // new one. An App that is stuck doesn't hold up the others.
 func removeNew(b *rollback, ctx context.Context) error {
 	b.begin(ctx)
-	b.retry(ctx, (*undo).takeUpToRestart)
+	b.retry(ctx, (*undo).runUntilRestart)
 	return nil
 }
 
@@ -130,7 +130,7 @@ func resumeOld(b *rollback, ctx context.Context) error {
 	if err != nil {
 		b.left = append(b.left, fmt.Sprintf("Its data was restored, but the rollback is incomplete: %s.", err))
 	}
-	b.retry(ctx, (*undo).takeRest)
+	b.retry(ctx, (*undo).runRemaining)
 	return nil
 }
 
@@ -138,7 +138,9 @@ func resumeOld(b *rollback, ctx context.Context) error {
 func (b *rollback) begin(ctx context.Context) {
 	r := b.run
 	for _, rep := range slices.Backward(r.replicas) {
-		u := &undo{scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, set: rep.volumes, found: rep.found, requested: rep.requested}
+		u := &undo{
+			scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, volumeSet: rep.volumes, found: rep.found, requested: rep.requested,
+		}
 		switch {
 		case rep.needsRollback():
 			u.leftover = rep.Candidate != nil || !rep.Creates()
@@ -165,7 +167,7 @@ func (b *rollback) begin(ctx context.Context) {
 // keepsDataOf reports whether the rollback first keeps what a replica's new instance has written.
 func (r *run) keepsDataOf(rep *replica) bool {
 	if r.plan.Joint {
-		return r.group.kept != "" // keepIfWritten has decided for the whole group
+		return r.group.failedDataPoint != "" // preserveFailedData has decided for the whole group
 	}
 
 	hasEarlierData := len(rep.found.Volumes) > 0
@@ -212,7 +214,7 @@ func (b *rollback) read(ctx context.Context) {
 	b.unseen = slices.DeleteFunc(b.unseen, func(u *undo) bool {
 		u.err = cmp.Or(u.err, err)
 		if u.err == nil {
-			u.err = u.see(seen)
+			u.err = u.findInstances(seen)
 		}
 		return u.err == nil
 	})

@@ -63,10 +63,10 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 		}
 		want.App = want.App.WithReplicas(now)
 	}
-	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at, turn: e.newTurn(want)}
+	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at, turn: e.newScheduleEntry(want)}
 	r.instances.StopTimeout = want.App.Lifecycle.StopTimeout
 	env := e.volumeEnv(r.id, r.warn)
-	env.Note = r.add
+	env.Note = r.addWarnings
 	r.volumes = volume.NewStore(env, at, kind, want, p)
 	route := traffic.Route{
 		Before: seen, App: want.App, Type: kind, Endpoint: want.Endpoint, Network: at.Network, DrainTimeout: want.Rollout.DrainTimeout, Outdated: p.Outdated,
@@ -81,7 +81,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	r.router = traffic.NewRouter(e.Incus, e.newUpstreams(), route, r.warn)
 	r.checker = &health.Checker{
 		Reader: e.reader(), App: r.name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Traffic: r.router.Ports(),
-		Interval: want.Health.Interval, Timing: want.Watch.Timing, Log: e.log, Visitor: e.newVisitor(want, seen),
+		Interval: want.Health.Interval, Timing: want.Watch.Timing, Log: e.log, Visitor: e.newPageProbeSettings(want, seen),
 		Instances: e.Incus, ReadFile: r.instances.ReadFile, AgentWait: min(retry.AgentTimeout, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2),
 	}
 	if want.Endpoint != nil {

@@ -11,15 +11,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// scope has the clients with which one apply or destroy changes an App, and collects what it tells the user.
+// scope holds what one operation on one App needs, whether it is an apply or a destroy: the clients that change the App, and the warnings and
+// downtimes collected for the user.
 type scope struct {
 	*Engine
-	name      string // of the App
+	name      string // the App's name
 	instances *instance.Client
 	volumes   *volume.Store
 	router    *traffic.Router
 
-	mu       sync.Mutex
+	mu       sync.Mutex // guards the fields below
 	warnings app.Warnings
 	downtime map[string]time.Duration // by replica key
 }
@@ -30,20 +31,20 @@ func (e *Engine) newScope(name string) *scope {
 	return s
 }
 
-// finished is the title of a warning.
-const finished = "Completed although cancelled"
+// completedAnywayTitle is the title of the warning that a rollout was completed although the apply was cancelled.
+const completedAnywayTitle = "Completed although cancelled"
 
 func (s *scope) warn(title, format string, args ...any) {
-	s.add(app.Warningf(title, format, args...))
+	s.addWarnings(app.Warningf(title, format, args...))
 }
 
-func (s *scope) add(warnings ...app.Warning) {
+func (s *scope) addWarnings(warnings ...app.Warning) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.warnings.Add(warnings...)
 }
 
-func (s *scope) noteDowntime(key string, downtime time.Duration) {
+func (s *scope) recordDowntime(key string, downtime time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.downtime == nil {
@@ -52,10 +53,11 @@ func (s *scope) noteDowntime(key string, downtime time.Duration) {
 	s.downtime[key] = downtime
 }
 
-// prefix makes the App the subject of the log lines.
-func (s *scope) prefix(ctx context.Context) context.Context { return WithLogPrefix(ctx, s.name) }
+// logContext returns a context whose log messages are prefixed with the App's name.
+func (s *scope) logContext(ctx context.Context) context.Context { return WithLogPrefix(ctx, s.name) }
 
-// unchanged returns the error for an apply that fails before changing any instance. The endpoint may already have been repaired.
+// unchanged returns the error for an apply that fails before changing any instance. kind is a sentinel error or nil, and doing is the action that
+// failed. If the apply has already repaired the endpoint, the error says so.
 func (s *scope) unchanged(kind error, doing string, cause error) *Failure {
 	f := unchanged(kind, s.name, doing, cause)
 	if s.router.Switched() {
@@ -64,8 +66,8 @@ func (s *scope) unchanged(kind error, doing string, cause error) *Failure {
 	return f
 }
 
-// stopped returns the error for an apply that fails without a rollback.
-func (s *scope) stopped(doing, instance string, cause error) *Failure {
+// aborted returns the error for an apply that stops partway, without a rollback. instance is the instance that failed, or "".
+func (s *scope) aborted(doing, instance string, cause error) *Failure {
 	return &Failure{
 		Kind: cause, App: s.name, Instance: instance, Doing: doing, Cause: cause,
 		Now:         []string{"Earlier steps were not undone. The next plan shows which changes remain."},

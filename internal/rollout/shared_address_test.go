@@ -29,7 +29,7 @@ func onBothNetworks(t *testing.T, test func(t *testing.T, network string)) {
 	}
 }
 
-// onNetwork is bubble for an App on a network, with locks in Incus.
+// onNetwork is like bubble, but for an App on a network, and with locks stored in Incus.
 func onNetwork(t *testing.T, network string, replicas int, test func(t *testing.T, s *sim), options ...incustest.Option) {
 	t.Helper()
 	bubble(t, replicas, func(t *testing.T, s *sim) {

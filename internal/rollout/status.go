@@ -10,21 +10,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// CheckNow runs the health check of an App once on each active instance, and asks its pages. checked is false if it only asks that the instance runs.
+// CheckNow runs the App's health check once on each active instance. It also requests the HTTP pages that the last apply recorded as working.
+// unhealthy joins the errors of all failing instances. checked is false if there was nothing to check except that the instance is running.
 func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan.DesiredState, seen inventory.App) (checked bool, unhealthy error) {
-	c := &health.Checker{
+	checker := &health.Checker{
 		Reader: e.reader(), App: seen.Name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Instances: e.Incus, ReadFile: e.Instances().ReadFile,
-		Visitor: e.newVisitor(plan.Request{DesiredState: want}, seen),
+		Visitor: e.newPageProbeSettings(plan.Request{DesiredState: want}, seen),
 	}
+
 	for _, key := range seen.Keys() {
 		if i := seen.Replicas[key].Active; i != nil {
 			pages := recordedPages(i)
-			pages = pages.Requiring(want.NamedPorts(), pages.Required()) // an earlier release has recorded no ports
-			s := &health.Monitored{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, Pages: pages}
-			checked = c.Checked(s) || s.Pages.HaveRequirements()
-			err := c.Check(ctx, s)
+			pages = pages.Requiring(want.NamedPorts(), pages.Required()) // earlier releases of the provider recorded no ports
+			target := &health.Monitored{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, Pages: pages}
+			checked = checker.Checked(target) || target.Pages.HaveRequirements()
+
+			err := checker.Check(ctx, target)
 			if err == nil {
-				err = c.ProbePages(ctx, s)
+				err = checker.ProbePages(ctx, target)
 			}
 			unhealthy = errors.Join(unhealthy, err)
 		}

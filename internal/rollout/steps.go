@@ -22,7 +22,7 @@ var actions = map[plan.Step]func(*run, context.Context, *replica) error{
 	plan.CreateInstance: (*run).create,
 	plan.StartInstance:  (*run).start,
 	plan.JoinCluster:    (*run).join,
-	plan.GetHealthy:     (*run).getHealthy,
+	plan.GetHealthy:     (*run).awaitHealthy,
 	plan.AnnounceNew:    (*run).announceNew,
 	plan.StopNew:        (*run).stopNew,
 	plan.RenameNew:      (*run).renameNew,
@@ -91,7 +91,8 @@ func (r *run) takeAll(ctx context.Context, rep *replica) error {
 		if rep.todo[0] != plan.Settle || !cancelled(ctx, err) {
 			return err
 		}
-		r.warn(finished, "the apply stopped after promoting %s. Replica %q was updated, but not monitored for its full settle_time.", rep.next.Name, rep.Replica.Key)
+		r.warn(completedAnywayTitle, "the apply stopped after promoting %s. Replica %q was updated, but not monitored for its full settle_time.",
+			rep.next.Name, rep.Replica.Key)
 		rep.todo = rep.todo[1:]
 	}
 	return r.takeCommit(ctx, rep)

@@ -2,70 +2,76 @@ package rollout
 
 import "github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 
-// preparation comes before each strategy. It leaves the Apps running.
+// This file defines the strategies by which a rollout changes a group of Apps. A strategy lists the stages of each phase. A stage pairs a function
+// with the order in which it is called for the Apps, such as once for the whole group, or upstreams (dependencies) first; see stage.go. apply.go
+// runs the phases.
+
+// preparation lists the stages that run before any strategy. The Apps keep running during these stages.
 var preparation = []stage[*run]{
-	{readPoint, once}, {planPruning, once}, {unlessJoint(resumeUpstreams), inTurn}, {(*run).prepare, inTurn}, {getImages, once}, {resolveUpgrade, once},
-	{surveyPages, once}, {meterWork, once},
+	{prepareRestorePoint, once}, {planPruning, once}, {unlessJoint(resumeUpstreams), sequential}, {(*run).prepare, sequential},
+	{getImages, once}, {resolveUpgrade, once}, {takeBaselines, once}, {setUpWorkMeter, once},
 }
 
-// strategy is how a group of Apps gets from one state to the next. Its stages take the steps that plan/steps.go gives each replica.
+// strategy lists the stages of each phase of a rollout. Together, the stages run the steps that plan/steps.go assigns to each replica.
 type strategy struct {
 	Prepare []stage[*run]      // leaves the Apps running
 	Stop    []stage[*run]      // ends with the instances stopped, and can be undone
 	Save    []stage[*run]      // takes the restore point
 	Start   []stage[*run]      // ends with the new instances in service, and can be undone
 	Commit  []stage[*run]      // can't be undone
-	Back    []stage[*rollback] // undoes Stop, Save and Start, however far they have come
+	Back    []stage[*rollback] // undoes Stop, Save and Start after a failure at any point
 
-	PlansAgain bool // Commit leaves a new plan, which another strategy carries out
+	PlansAgain bool // Commit produces a new plan, which another strategy carries out
 }
 
-// byReplica is for changes in place, for a rolling update, and for an App whose replicas each protect their own data. They never stop all at once.
+// byReplica updates an App replica by replica, and never stops all instances at once. It is used for updates in place, for rolling updates, and for
+// Apps in which each replica has its own restore point.
 var byReplica = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
-	Start:   []stage[*run]{{resizeAll, inTurn}, {closeRoutes, once}, {(*run).forward, alongUpstreams}, {awaitRolledPages, together}},
-	Commit:  []stage[*run]{{(*run).checkUnsettled, inTurn}, {(*run).commit, regardless}, {prune, once}},
-	Back:    []stage[*rollback]{{removeNew, backward}, {resumeOld, inTurn}},
+	Start:   []stage[*run]{{resizeAll, sequential}, {closeRoutes, once}, {(*run).forward, upstreamsFirst}, {awaitRolledPages, concurrent}},
+	Commit:  []stage[*run]{{(*run).checkUnsettled, sequential}, {(*run).commit, continueOnError}, {prune, once}},
+	Back:    []stage[*rollback]{{removeNew, reversed}, {resumeOld, sequential}},
 }
 
-// recreate stops the instances for one restore point, but for those with plan.Request.KeepsRunning. It is for Apps whose data belongs together,
-// and for a return to a restore point.
+// recreate stops all instances of the group, except those with plan.Request.KeepsRunning, and takes one restore point of all their data. It is used
+// for Apps whose data must stay consistent with each other, and for restoring an earlier restore point.
 var recreate = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
 	Stop: []stage[*run]{
-		{createAll, inTurn}, {resizeAll, inTurn}, {chooseDisks, inTurn}, {clearPoint, once}, {enableEarlySnapshots, once},
-		{admitNewPorts, once}, {sampleUsualWork, once}, {closeRoutes, once}, {closePorts, together},
-		{ifStopping(stopAll), againstUpstreams}, {suspendAll, together}, {adoptFiles, inTurn},
+		{createAll, sequential}, {resizeAll, sequential}, {chooseDisks, sequential}, {clearRestorePoint, once}, {enableEarlySnapshots, once},
+		{admitNewPorts, once}, {sampleBaselineWork, once}, {closeRoutes, once}, {closePorts, concurrent},
+		{ifStopping(stopAll), upstreamsLast}, {suspendAll, concurrent}, {adoptFiles, sequential},
 	},
-	Save: []stage[*run]{{takePoint, once}},
+	Save: []stage[*run]{{takeRestorePoint, once}},
 	Start: []stage[*run]{
-		{startOwned, once}, {copyFolders, inTurn}, {shareVolumes, inTurn},
-		{renameAll, together}, {noteHandover, inTurn}, {startAll, alongUpstreams}, {promoteAll, together},
-		{keepIfKilled, once}, {openPorts, together}, {settleAll, together}, {awaitKeptPages, together}, {(*run).checkStillRunning, together},
+		{startOwned, once}, {copyFolders, sequential}, {shareVolumes, sequential},
+		{renameAll, concurrent}, {measureHandover, sequential}, {startAll, upstreamsFirst}, {promoteAll, concurrent},
+		{writeCommitTag, once}, {openPorts, concurrent}, {settleAll, concurrent}, {awaitKeptPages, concurrent}, {(*run).checkStillRunning, concurrent},
 	},
-	Commit: []stage[*run]{{recordCommit, once}, {closeJournal, once}, {(*run).commit, regardless}, {prune, once}},
+	Commit: []stage[*run]{{propagateCommit, once}, {closeJournal, once}, {(*run).commit, continueOnError}, {prune, once}},
 	Back: []stage[*rollback]{
-		{keepIfWritten, once}, {revokeKeeping, once}, {closePortsAgain, inTurn}, {removeNew, backward}, {stopAgain, againstUpstreams},
-		{restorePoint, once}, {resumeOwned, once}, {reopenRunning, together}, {resumeOld, alongUpstreams}, {deletePoint, once},
+		{preserveFailedData, once}, {revokeCommit, once}, {closePortsAgain, sequential}, {removeNew, reversed}, {stopKept, upstreamsLast},
+		{restoreVolumes, once}, {resumeOwned, once}, {reopenRunning, concurrent}, {resumeOld, upstreamsFirst}, {deleteRestorePoint, once},
 	},
 }
 
-// withoutData is recreate for Apps that can't touch data. The others of their group keep running.
+// withoutData is like recreate, but takes no restore point. It is used if none of the new instances can touch data. The group's other Apps keep
+// running.
 var withoutData = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
 	Stop: []stage[*run]{
-		{createAll, inTurn}, {resizeAll, inTurn}, {admitNewPorts, once}, {sampleUsualWork, once},
-		{closeRoutes, once}, {closePorts, together}, {ifStopping(stopAll), againstUpstreams}, {suspendAll, together},
+		{createAll, sequential}, {resizeAll, sequential}, {admitNewPorts, once}, {sampleBaselineWork, once},
+		{closeRoutes, once}, {closePorts, concurrent}, {ifStopping(stopAll), upstreamsLast}, {suspendAll, concurrent},
 	},
 	Start: []stage[*run]{
-		{renameAll, together}, {startAll, alongUpstreams}, {promoteAll, together},
-		{keepIfKilled, once}, {openPorts, together}, {settleAll, together}, {awaitKeptPages, together}, {(*run).checkStillRunning, together},
+		{renameAll, concurrent}, {startAll, upstreamsFirst}, {promoteAll, concurrent},
+		{writeCommitTag, once}, {openPorts, concurrent}, {settleAll, concurrent}, {awaitKeptPages, concurrent}, {(*run).checkStillRunning, concurrent},
 	},
-	Commit: []stage[*run]{{recordCommit, once}, {(*run).commit, regardless}, {prune, once}},
-	Back:   []stage[*rollback]{{revokeKeeping, once}, {ifStopping(closePortsAgain), inTurn}, {removeNew, backward}, {resumeOld, alongUpstreams}},
+	Commit: []stage[*run]{{propagateCommit, once}, {(*run).commit, continueOnError}, {prune, once}},
+	Back:   []stage[*rollback]{{revokeCommit, once}, {ifStopping(closePortsAgain), sequential}, {removeNew, reversed}, {resumeOld, upstreamsFirst}},
 }
 
-// majorUpgrade converts the data of one replica, the writer. The new plan has the other replicas.
+// majorUpgrade converts the data of one replica of a database, the writer, to a new major version. A new plan then covers the other replicas.
 var majorUpgrade = strategy{
 	Prepare: []stage[*run]{{beginUpgrade, once}},
 	Start:   []stage[*run]{{upgradeWriter, once}},
@@ -75,11 +81,12 @@ var majorUpgrade = strategy{
 	PlansAgain: true,
 }
 
-// reform returns a cluster to a restore point: a new cluster forms on that data, beside the old one. No client reaches it before the commit.
+// reform restores a cluster to a restore point by forming a new cluster on that data, next to the old one. No client reaches the new cluster before
+// the commit.
 var reform = strategy{
-	Start:  []stage[*run]{{formBeside, once}, {keepIfKilled, once}},
+	Start:  []stage[*run]{{formNewCluster, once}, {writeCommitTag, once}},
 	Commit: []stage[*run]{{commitReturn, once}, {(*run).commit, once}},
-	Back:   []stage[*rollback]{{revokeKeeping, once}, {removeNew, once}, {resumeOld, once}},
+	Back:   []stage[*rollback]{{revokeCommit, once}, {removeNew, once}, {resumeOld, once}},
 }
 
 // strategyOf returns the strategy for the plans of a group.

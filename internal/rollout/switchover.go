@@ -12,13 +12,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Switched is the result of Switchover. From and To are the same if the leader already was on the wanted node.
+// Switched is the result of Switchover: the previous and the current leader. They are equal if the requested member was already the leader.
 type Switched struct {
 	From, To renderer.Peer
 }
 
-// Switchover moves the leader's role in a cluster to another member. to is the name of that member or of its node; if it is empty, any healthy
-// member will do. want is as for Restart. Errors are of type *Failure.
+// Switchover transfers the leader role in a cluster to another member. to is the name of that member's instance or node. If it is empty, any healthy
+// member may be chosen. want must describe the deployed configuration, but needs no secrets. Errors are of type *Failure.
 func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (result Switched, err error) {
 	const doing = "switch over"
 	err = e.withDeployed(ctx, want, doing, func(ctx context.Context, r *run) error {
@@ -45,7 +45,8 @@ func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (
 	return result, err
 }
 
-// successors returns the leader, and the members that may take its role. There are none if the leader itself is wanted.
+// successors returns the current leader, and the members that match to and are ready to become the leader. If to names the leader itself, it returns
+// no members and no error.
 func (r *run) successors(ctx context.Context, to string) (leader renderer.Peer, ready []renderer.Peer, err error) {
 	errNoLeader := errors.New("it has no primary. Only a postgres or etcd App with several replicas has one")
 	if !r.hasPeers() {
@@ -64,10 +65,10 @@ func (r *run) successors(ctx context.Context, to string) (leader renderer.Peer, 
 		return leader, nil, nil
 	}
 
-	places := []string{leader.Place()}
+	locations := []string{leader.Place()} // where each member runs, for the error message
 	var causes []error
 	for _, other := range others {
-		places = append(places, other.Place())
+		locations = append(locations, other.Place())
 		switch {
 		case !isWanted(other.Peer):
 		case other.Unready != nil:
@@ -77,7 +78,7 @@ func (r *run) successors(ctx context.Context, to string) (leader renderer.Peer, 
 		}
 	}
 	for _, name := range r.seen.Unreachable() {
-		places = append(places, name+" on an offline node")
+		locations = append(locations, name+" on an offline node")
 	}
 
 	switch {
@@ -86,7 +87,7 @@ func (r *run) successors(ctx context.Context, to string) (leader renderer.Peer, 
 	case len(causes) > 0:
 		return leader, nil, errors.Join(causes...)
 	}
-	slices.Sort(places)
-	wanted := strings.TrimSuffix("no standby that can be reached on "+to, " on ")
-	return leader, nil, fmt.Errorf("it has %s. Its members are: %s", wanted, strings.Join(places, ", "))
+	slices.Sort(locations)
+	missing := strings.TrimSuffix("no standby that can be reached on "+to, " on ")
+	return leader, nil, fmt.Errorf("it has %s. Its members are: %s", missing, strings.Join(locations, ", "))
 }

@@ -13,56 +13,60 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// undo takes the steps of Back for one replica. A failed apply, the apply after an interrupted one, and a destroy all use it. They differ
-// only in how they find the new instance, and in the fate of the old one.
+// This file rolls back a single replica. The plan lists the rollback's steps (plan.Steps.Back), and backActions maps each step to a function in
+// undo_new.go or undo_old.go. A rollout can fail at any point, so each step has a condition that decides whether it is needed.
+
+// undo holds the state of one replica's rollback. It is used by a failed apply, by the apply that cleans up after an interrupted one, and by a
+// destroy. These differ only in how they find the new instance, and in what becomes of the old one.
 type undo struct {
 	*scope
-	run   *run     // nil in a destroy
-	rep   *replica // nil in a destroy
-	task  plan.Task
-	fate  plan.Disposition
-	todo  []plan.Step
-	set   *volume.Set
-	found restore.Point // see replica.found
+	run         *run     // nil in a destroy
+	rep         *replica // nil in a destroy
+	task        plan.Task
+	disposition plan.Disposition // what becomes of the old instance
+	todo        []plan.Step      // the remaining steps
+	volumeSet   *volume.Set      // the replica's volumes
+	found       restore.Point    // snapshots of the existing data on which a replica's first instance started
 
-	// The instances as Incus shows them.
+	// The instances, as read from Incus.
 	old      *inventory.Instance // nil if the replica had none
 	new      *inventory.Instance // nil if it was never created, or is gone
-	taken    bool                // another apply or App has the new instance
-	leftover bool                // an earlier apply has created the new instance
+	taken    bool                // the new instance belongs to another apply or App, and must be left alone
+	leftover bool                // the new instance was created by an earlier apply
 
-	// What Incus doesn't show.
+	// Facts that only this apply knows, because they can't be read from Incus.
 	requested sentRequests
 	written   bool // clients may have written to a new instance of this apply, whose data the rollback discards
 	wasDown   bool // the old instance was stopped before the update, and didn't become healthy when the apply started it
 
-	// What the steps have done.
-	rerouted    bool   // another instance has the connections of the new instance
-	resumed     bool   // the old instance was started again
-	deleted     bool   // the new instance is deleted
-	kept        string // name of the restore point with what the new instance has written
-	undeletable bool   // the server refuses to delete the new instance, so it is disabled
-	err         error
+	// The results of the steps so far.
+	rerouted        bool   // traffic was switched from the new instance to another one
+	resumed         bool   // the old instance was started again
+	deleted         bool   // the new instance is deleted
+	failedDataPoint string // name of the restore point that saves the data written by the new instance
+	undeletable     bool   // the server refuses to delete the new instance, so it is disabled
+	err             error
 }
 
-// sentRequests records the requests of an apply whose effect the instances don't show.
+// sentRequests records which requests an apply has sent. They may have taken effect even if they failed, and reading the instances doesn't reveal
+// that.
 type sentRequests struct {
 	creation  *instance.Creation // the server may still be creating the new instance
-	start     bool               // the server may have started the new instance, although it has not said so
+	start     bool               // the server may have started the new instance without confirming it
 	stop      bool               // the old instance may still be stopping
 	promotion bool               // the App type may have made the new instance the leader of its cluster
 	reload    bool               // the instance may have loaded new files
 	configure bool               // the instance may have new settings
 }
 
-// backActions maps each step of Back to its condition and its function.
+// backActions maps each rollback step to the condition under which it is needed, and to the function that performs it.
 var backActions = map[plan.Step]struct {
 	needed func(*undo) bool
 	do     func(*undo, context.Context) error
 }{
 	plan.Demote: {
 		func(u *undo) bool {
-			return u.new != nil && u.old != nil && (u.new.Promoted() || (u.fate == plan.Serves && u.set.Moves()))
+			return u.new != nil && u.old != nil && (u.new.Promoted() || (u.disposition == plan.Serves && u.volumeSet.Moves()))
 		}, (*undo).demote,
 	},
 	plan.StartOld:       {func(u *undo) bool { return u.requested.stop || (u.served() && !u.old.Running()) }, (*undo).startOld},
@@ -76,11 +80,11 @@ var backActions = map[plan.Step]struct {
 	plan.KeepData:       {(*undo).keepsData, (*undo).keepData},
 	plan.RestoreFound:   {func(u *undo) bool { return u.old == nil && !u.taken && u.found.Name != "" }, (*undo).restoreFound},
 	plan.ReleaseNew:     {(*undo).hasNew, (*undo).releaseNew},
-	plan.RestoreData:    {(*undo).oldWaits, (*undo).restoreData},
+	plan.RestoreData:    {(*undo).oldStoppedForNew, (*undo).restoreData},
 	plan.ResumeOld:      {func(u *undo) bool { return !u.oldServes() }, (*undo).resumeOld},
 	plan.RouteToOld:     {func(u *undo) bool { return u.resumed }, (*undo).routeToOld},
 	plan.DeleteSnapshot: {func(u *undo) bool { return len(u.old.Mounts) > 0 }, (*undo).deleteSnapshots},
-	plan.DeleteNew:      {func(u *undo) bool { return (!u.deleted && u.new != nil) || u.set.HasNewVolumes() }, (*undo).deleteNew},
+	plan.DeleteNew:      {func(u *undo) bool { return (!u.deleted && u.new != nil) || u.volumeSet.HasNewVolumes() }, (*undo).deleteNew},
 	plan.DeleteVolumes:  {(*undo).hasNew, (*undo).deleteVolumes},
 
 	plan.ReloadPrevious:    {func(u *undo) bool { return u.requested.reload }, (*undo).reloadPrevious},
@@ -92,36 +96,40 @@ func (u *undo) hasNew() bool { return u.new != nil }
 // served reports whether the new instance is or was promoted.
 func (u *undo) served() bool { return u.new != nil && u.new.HasServed() }
 
-// mayHaveServed also covers an instance whose history this apply doesn't know, or that was deleted by hand.
+// mayHaveServed reports whether the new instance may have been promoted. Unlike served, it is also true for an instance of an earlier apply, whose
+// history is unknown, and for an instance that a user has deleted since its promotion.
 func (u *undo) mayHaveServed() bool { return u.served() || u.requested.promotion || u.leftover }
 
+// mayBeRouted reports whether traffic may be routed to the new instance.
 func (u *undo) mayBeRouted() bool { return !u.taken && (u.new != nil || u.requested.promotion) }
 
 // mayLead reports whether the new instance may be the leader of its cluster.
 func (u *undo) mayLead() bool {
-	return u.new != nil && ((u.requested.promotion && u.old != nil) || (u.leftover && u.run.members.MayLead(u.new)))
+	mayHaveTakenLead := u.requested.promotion && u.old != nil
+	return u.new != nil && (mayHaveTakenLead || (u.leftover && u.run.members.MayLead(u.new)))
 }
 
+// oldServes reports whether the old instance is running and has not been asked to stop.
 func (u *undo) oldServes() bool { return u.old != nil && u.old.Running() && !u.requested.stop }
 
-// oldWaits reports whether the old instance was stopped to make way for the new one.
-func (u *undo) oldWaits() bool { return u.old != nil && (u.old.Suspended || u.requested.stop) }
+// oldStoppedForNew reports whether the old instance was stopped to make way for the new one.
+func (u *undo) oldStoppedForNew() bool { return u.old != nil && (u.old.Suspended || u.requested.stop) }
 
-// takeUpToRestart takes the steps that remove the new instance from the data and restore it.
-func (u *undo) takeUpToRestart(ctx context.Context) error {
-	return u.takeWhile(ctx, func() bool {
+// runUntilRestart runs the steps that must precede the restart of the old instance: removing the new instance and restoring the data.
+func (u *undo) runUntilRestart(ctx context.Context) error {
+	return u.runWhile(ctx, func() bool {
 		return slices.Contains(u.todo, plan.ReleaseNew) || slices.Contains(u.todo, plan.RestoreData)
 	})
 }
 
-// takeRest takes all remaining steps.
-func (u *undo) takeRest(ctx context.Context) error {
-	return u.takeWhile(ctx, func() bool { return len(u.todo) > 0 })
+// runRemaining runs all remaining steps.
+func (u *undo) runRemaining(ctx context.Context) error {
+	return u.runWhile(ctx, func() bool { return len(u.todo) > 0 })
 }
 
-// takeWhile takes steps. After an error, the next call continues with the step that failed: repeating earlier steps could stop an old
-// instance that already serves again.
-func (u *undo) takeWhile(ctx context.Context, more func() bool) error {
+// runWhile runs steps as long as more returns true. After an error, the next call continues with the step that failed, because repeating earlier
+// steps could stop an old instance that already serves again.
+func (u *undo) runWhile(ctx context.Context, more func() bool) error {
 	if u.run != nil {
 		ctx = u.run.withReplica(ctx, u.rep)
 	}
@@ -138,23 +146,25 @@ func (u *undo) takeWhile(ctx context.Context, more func() bool) error {
 	return nil
 }
 
-// leftoverUndos returns what undoes the work of interrupted applies on a replica: one undo for each candidate. Only the last one touches
-// the old instance, and none does if the apply reuses another candidate.
-func leftoverUndos(u undo, p plan.Plan, t plan.Task, fate func(candidate *inventory.Instance) plan.Disposition) []*undo {
-	candidates := slices.DeleteFunc(slices.Clone(t.Discard), func(i *inventory.Instance) bool { return i.Tags.Phase != app.Candidate })
+// leftoverUndos returns the rollbacks that clean up after interrupted applies on one replica: a copy of template for each leftover candidate. Only
+// the last rollback touches the old instance, and none does if this apply reuses another candidate. dispositionOf decides what becomes of the old
+// instance.
+func leftoverUndos(template undo, p plan.Plan, t plan.Task, dispositionOf func(candidate *inventory.Instance) plan.Disposition) []*undo {
+	candidates := slices.DeleteFunc(slices.Clone(t.Discard), func(candidate *inventory.Instance) bool { return candidate.Tags.Phase != app.Candidate })
 	if len(candidates) == 0 && t.Current != nil && t.Current.Suspended && t.Candidate == nil {
-		candidates = append(candidates, nil)
+		candidates = append(candidates, nil) // the candidate is gone, but the suspended old instance still needs its rollback
 	}
+
 	var all []*undo
-	for n, i := range candidates {
-		one := u
+	for n, candidate := range candidates {
+		one := template
 		one.old = t.Current
-		one.new = i
+		one.new = candidate
 		one.leftover = true
-		one.fate = fate(i)
-		one.task, one.todo = plan.Task{Current: t.Current, Instance: t.Instance}, p.UndoSteps(t.Current, one.fate)
-		if i != nil {
-			one.task.Instance, one.found.Name = i.Name, i.Config[app.KeyFound]
+		one.disposition = dispositionOf(candidate)
+		one.task, one.todo = plan.Task{Current: t.Current, Instance: t.Instance}, p.UndoSteps(t.Current, one.disposition)
+		if candidate != nil {
+			one.task.Instance, one.found.Name = candidate.Name, candidate.Config[app.KeyFound]
 		}
 		if t.Candidate != nil || n < len(candidates)-1 {
 			one.todo = slices.DeleteFunc(one.todo, plan.Step.IsOld)
@@ -164,17 +174,20 @@ func leftoverUndos(u undo, p plan.Plan, t plan.Task, fate func(candidate *invent
 	return all
 }
 
-// see finds the instances of a replica that this apply has changed.
-func (u *undo) see(seen inventory.App) error {
+// findInstances sets u.old, u.new and u.taken from seen, the App as it was read after this apply failed.
+func (u *undo) findInstances(seen inventory.App) error {
 	rep := u.rep
 	if slices.Contains(seen.Unreachable(), rep.next.Name) {
 		return fmt.Errorf("could not read %s: %w", rep.next.Name, inventory.ErrOffline)
 	}
+
+	// If the old instance is missing from seen, it counts as stopped.
 	if rep.Current != nil {
 		gone := *rep.Current
 		gone.State = inventory.Stopped
 		u.old = &gone
 	}
+
 	u.taken = seen.Taken[rep.next.Name]
 	for _, i := range seen.Instances() {
 		adopted := rep.Candidate != nil && i.Config[app.KeyRun] == rep.Candidate.Config[app.KeyRun]

@@ -15,7 +15,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has the steps of Back that act on the new instance.
+// This file has the steps of a replica's rollback that act on the new instance: moving traffic away from it, stopping it, saving its data and
+// deleting it. backActions in undo.go decides when each step is needed.
 
 // demote tags the new instance as a candidate again. If the rollback is interrupted before deleting it, the next apply won't mistake it for
 // the active instance. Dependent Apps keep using it until the old instance serves again.
@@ -29,41 +30,44 @@ func (u *undo) demote(ctx context.Context) error {
 			return err
 		}
 	}
-	_ = u.set.SetCopyPhase(ctx, app.Candidate) // the copies are deleted soon
+	_ = u.volumeSet.SetCopyPhase(ctx, app.Candidate) // a failure is harmless, because the copied volumes are deleted soon
 	return nil
 }
 
+// handBack transfers the cluster's leader role away from the new instance.
 func (u *undo) handBack(ctx context.Context) error {
 	return u.run.members.HandOver(ctx, u.new.Tags.Replica, u.new.Name)
 }
 
-// leaving returns the new instance, or at least its name if it was deleted by hand.
-func (u *undo) leaving() *inventory.Instance {
+// newOrStub returns the new instance. If a user has deleted it, newOrStub returns a stub that has only its name.
+func (u *undo) newOrStub() *inventory.Instance {
 	if u.new == nil {
 		return &inventory.Instance{Name: u.rep.next.Name}
 	}
 	return u.new
 }
 
-// routeBack sends all connections of the new instance to other instances.
+// routeBack switches all traffic from the new instance to other instances.
 func (u *undo) routeBack(ctx context.Context) error {
 	if err := u.redirect(ctx); err != nil {
 		return err
 	}
-	return u.router.Withdraw(ctx, u.leaving())
+	return u.router.Withdraw(ctx, u.newOrStub())
 }
 
-// withdrawNew is routeBack for a replica whose old instance is gone, or waits for the new one to go. A dependent App must not hold that up.
+// withdrawNew replaces routeBack if the old instance is gone, or can't start until the new one is removed. A failure to update a dependent App must
+// not block that, so it is only a warning.
 func (u *undo) withdrawNew(ctx context.Context) error {
-	if u.run != nil && !u.run.group.isJoint() && u.oldWaits() && u.mayHaveServed() { // closePortsAgain does that for a joint rollout
-		u.run.makeClientsWait(ctx, u.leaving())
+	// In a joint rollout, closePortsAgain has already made the clients wait.
+	if u.run != nil && !u.run.group.isJoint() && u.oldStoppedForNew() && u.mayHaveServed() {
+		u.run.makeClientsWait(ctx, u.newOrStub())
 	}
 	if err := u.redirect(ctx); err != nil || !u.mayHaveServed() {
 		return err
 	}
-	if err := u.router.Withdraw(ctx, u.leaving()); err != nil {
+	if err := u.router.Withdraw(ctx, u.newOrStub()); err != nil {
 		u.warn(traffic.NotAnnounced, "could not %s. Instance %s is deleted anyway. If other Apps keep its address, their next plan shows what to update.",
-			err, u.leaving().Name)
+			err, u.newOrStub().Name)
 	}
 	return nil
 }
@@ -72,34 +76,34 @@ func (u *undo) withdrawNew(ctx context.Context) error {
 func (u *undo) redirect(ctx context.Context) error {
 	to := u.old
 	switch {
-	case u.oldServes() && !u.mayHaveServed(), u.oldWaits(), u.run.createsApp():
+	case u.oldServes() && !u.mayHaveServed(), u.oldStoppedForNew(), u.run.createsApp():
 		return nil
 	case !u.oldServes():
-		leads, err := u.router.RoutesTo(ctx, u.leaving())
-		if err != nil || !leads {
+		isRouted, err := u.router.RoutesTo(ctx, u.newOrStub())
+		if err != nil || !isRouted {
 			return err
 		}
-		if to, err = u.survivor(ctx); err != nil || to == nil {
+		if to, err = u.otherRunningInstance(ctx); err != nil || to == nil {
 			return err
 		}
 	}
 	u.rerouted = true // set first: a retry may find the endpoint already switched, but still has to drain the instance
-	return u.router.Redirect(ctx, u.leaving(), to)
+	return u.router.Redirect(ctx, u.newOrStub(), to)
 }
 
-// survivor returns a running instance of another replica that the rollback doesn't delete, or nil if there is none.
-func (u *undo) survivor(ctx context.Context) (*inventory.Instance, error) {
+// otherRunningInstance returns a running instance of another replica that the rollback doesn't delete, or nil if there is none.
+func (u *undo) otherRunningInstance(ctx context.Context) (*inventory.Instance, error) {
 	r := u.run
-	now, err := r.reader().List(ctx, u.name)
+	current, err := r.reader().List(ctx, u.name)
 	if err != nil {
 		return nil, err
 	}
-	now.Keep(r.want.App.Type)
-	for _, key := range now.Keys() {
+	current.Keep(r.want.App.Type)
+	for _, key := range current.Keys() {
 		deleted := slices.ContainsFunc(r.replicas, func(rep *replica) bool {
 			return rep.Replica.Key == key && (rep == u.rep || (rep.Current == nil && rep.needsRollback()))
 		})
-		active := now.Replicas[key].Active
+		active := current.Replicas[key].Active
 		if !deleted && active != nil && active.Running() && (r.want.Endpoint == nil || active.AddressFor(r.want.Endpoint.ListenAddress) != "") {
 			return active, nil
 		}
@@ -109,14 +113,15 @@ func (u *undo) survivor(ctx context.Context) (*inventory.Instance, error) {
 
 func (u *undo) drainNew(ctx context.Context) error { return u.router.Drain(ctx, u.new) }
 
-// removeMember comes after drainNew, because an instance can't serve once it has left its cluster.
+// removeMember removes the new instance from its cluster. It runs after drainNew, because an instance can't serve once it has left.
 func (u *undo) removeMember(ctx context.Context) error {
 	return u.run.members.Leave(ctx, u.new.Tags.Replica, u.new)
 }
 
-// haltNew stops the new instance: cleanly if its work stays or is kept, and otherwise at once.
+// haltNew stops the new instance. It shuts the instance down cleanly if its writes remain in use or are saved, and otherwise kills it.
 func (u *undo) haltNew(ctx context.Context) error {
-	if u.new.Running() && (u.written || (u.served() && !u.oldWaits() && (u.run == nil || !u.run.createsApp()))) {
+	writesRemain := u.served() && !u.oldStoppedForNew() && (u.run == nil || !u.run.createsApp())
+	if u.new.Running() && (u.written || writesRemain) {
 		return u.instances.Stop(ctx, u.new.Name, u.new.VM)
 	}
 	return retry.WhileBusy(ctx, u.Clock, u.Clock.Now().Add(retry.DeleteTimeout), func() error { return u.instances.Kill(ctx, u.new.Name) })
@@ -124,10 +129,10 @@ func (u *undo) haltNew(ctx context.Context) error {
 
 // discardsData reports whether the rollback returns volumes to a restore point.
 func (u *undo) discardsData() bool {
-	return (u.old == nil && u.found.Name != "") || (u.oldWaits() && len(u.old.Mounts) > 0)
+	return (u.old == nil && u.found.Name != "") || (u.oldStoppedForNew() && len(u.old.Mounts) > 0)
 }
 
-// keepsData reports whether the data that the rollback discards becomes a restore point first.
+// keepsData reports whether the data that the rollback discards must first be saved as a restore point.
 func (u *undo) keepsData() bool {
 	if u.new == nil || !u.discardsData() {
 		return false
@@ -141,51 +146,54 @@ func (u *undo) keepsData() bool {
 	return restore.DecideFailedData(failed) == restore.SaveFailedData
 }
 
-// hasCopies reports whether the new instance of a service has its volumes on another node than the old one. Its stack keeps those as a whole.
+// hasCopies reports whether a service's new instance runs on another node than the old one, with copies of its local volumes. The stack keeps those
+// copies whole, so they need no restore point.
 func hasCopies(next, old *inventory.Instance) bool {
 	isLocal := func(m inventory.Mount) bool { return m.Local }
 	moved := old != nil && old.Node != next.Node && next.Config[app.KeyStack] != ""
 	return moved && slices.ContainsFunc(slices.Collect(maps.Values(old.Mounts)), isLocal)
 }
 
-// keepData saves what clients may have written to the new instance.
+// keepData saves the data that clients may have written to the new instance as a restore point.
 func (u *undo) keepData(ctx context.Context) error {
 	if u.leftover {
-		return u.points().KeepAbandoned(ctx, u.new, u.old, u.fate == plan.Destroyed)
+		return u.points().KeepAbandoned(ctx, u.new, u.old, u.disposition == plan.Destroyed)
 	}
+
 	points := u.run.points()
-	p := points.AfterFailure(restore.Point{Owner: u.name}, restore.Failing{Change: restoreChange(u.run), Instance: u.new, Volumes: u.set})
-	if u.old == nil { // a failed creation deletes the volumes that it has created
+	p := points.AfterFailure(restore.Point{Owner: u.name}, restore.Failing{Change: plannedAppOf(u.run), Instance: u.new, Volumes: u.volumeSet})
+	if u.old == nil { // save only the volumes that existed before, because a failed creation deletes the others
 		p.Volumes = u.found.Volumes
 	}
 	if len(p.Volumes) == 0 {
 		return nil
 	}
-	u.kept = cmp.Or(u.kept, p.Name) // a retry completes the same one
-	p.Name = u.kept
+	u.failedDataPoint = cmp.Or(u.failedDataPoint, p.Name) // a retry must complete the same restore point
+	p.Name = u.failedDataPoint
 	return points.Keep(ctx, p)
 }
 
-// restoreFound restores the data that a new replica has inherited, unless the replica has received traffic in this apply. It comes before
-// the deletion of the instance, whose tags tell the next apply the snapshot's name if this one is interrupted.
+// restoreFound restores the data that was already in a new replica's volumes, unless the replica has received traffic in this apply. It must run
+// before the instance is deleted: if this apply is interrupted, the next one finds the snapshot's name in the instance's tags.
 func (u *undo) restoreFound(ctx context.Context) error {
 	if u.rep == nil || u.rep.found.Name == "" {
 		return u.points().ReturnFound(ctx, &u.found, u.new, nil)
 	}
 
-	failed := restore.FailedRun{Inherited: true, Served: u.router.Served(u.leaving().Name)}
+	failed := restore.FailedRun{Inherited: true, Served: u.router.Served(u.newOrStub().Name)}
 	switch {
 	case restore.DecideFailedData(failed) != restore.LeaveFailedData:
-		return u.points().ReturnFound(ctx, &u.found, u.new, u.set)
+		return u.points().ReturnFound(ctx, &u.found, u.new, u.volumeSet)
 	case len(u.found.Volumes) > 0, u.leftover:
 		u.warn(restore.DataKeptTitle, "replica %q received traffic before the rollback and may have changed data that was already in its volumes. "+
 			"These changes are kept. To get the previous data back, restore snapshot %s of its volumes before you apply again: "+
-			"the next successful apply deletes the snapshot.", u.set.Key, u.found.Name)
+			"the next successful apply deletes the snapshot.", u.volumeSet.Key, u.found.Name)
 	}
 	return nil
 }
 
-// releaseNew deletes the new instance. If the server refuses, the old instance can start all the same, and deleteNew tries again.
+// releaseNew deletes the new instance to make way for the old one. If the server refuses, the instance is only disabled. That is no error here,
+// because the old instance can still start, and deleteNew tries again.
 func (u *undo) releaseNew(ctx context.Context) error {
 	if err := u.discard(ctx); !u.undeletable {
 		return err
@@ -198,13 +206,14 @@ func (u *undo) deleteNew(ctx context.Context) error {
 	if err := u.discard(ctx); err != nil {
 		return err
 	}
-	// Clients reach an App's replica only after its promotion. They can write to a service's replica before, so its volumes stay.
+	// Clients reach a standalone App's replica only after its promotion, so a leftover candidate's volumes can be deleted. They can write to a
+	// service's replica before that, so its volumes are kept.
 	if u.leftover && u.old == nil && u.new != nil && u.new.Config[app.KeyStack] == "" {
 		if err := u.volumes.DeleteCreatedFor(ctx, u.new); err != nil {
 			return err
 		}
 	}
-	return u.set.Undo(ctx)
+	return u.volumeSet.Undo(ctx)
 }
 
 // deleteVolumes deletes the volumes of a cluster member, unless they have data that no other member has.
@@ -214,23 +223,26 @@ func (u *undo) deleteVolumes(ctx context.Context) error {
 
 // discard deletes the new instance. If the server refuses, discard frees its volumes, addresses and name, and returns the server's error.
 func (u *undo) discard(ctx context.Context) error {
-	if u.new == nil || u.deleted { // by now, the old instance may have its name
+	if u.new == nil || u.deleted { // don't delete twice, because the old instance may have the same name by now
 		return nil
 	}
-	left := u.instances.Discard(ctx, u.new.Name)
-	u.deleted, u.undeletable = left == nil, false
-	if left == nil || !u.instances.Undeletable(ctx, u.new.Name, left) {
-		return left
+
+	deleteErr := u.instances.Discard(ctx, u.new.Name)
+	u.deleted, u.undeletable = deleteErr == nil, false
+	if deleteErr == nil || !u.instances.Undeletable(ctx, u.new.Name, deleteErr) {
+		return deleteErr
 	}
+
 	disabled := *u.new
 	u.new = &disabled
 	err := u.instances.Disable(ctx, disabled.Name)
-	if aside := app.WithGeneration(disabled.Name, disabled.Tags.Generation); err == nil && u.run.plan.StableNames && disabled.Name == u.rep.Instance {
+	if err == nil && u.run.plan.StableNames && disabled.Name == u.rep.Instance { // the old instance needs this name
+		aside := app.WithGeneration(disabled.Name, disabled.Tags.Generation)
 		disabled.Name, err = u.instances.Rename(ctx, disabled.Name, aside, nil)
 	}
 	if err != nil {
-		return fmt.Errorf("%s. Detaching its volumes and addresses also failed: %w", left.Error(), err)
+		return fmt.Errorf("%s. Detaching its volumes and addresses also failed: %w", deleteErr.Error(), err)
 	}
 	u.undeletable = true
-	return left
+	return deleteErr
 }

@@ -11,19 +11,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file has the steps of Back that act on the old instance.
+// This file has the steps of a replica's rollback that act on the old instance: restoring its data and configuration, starting it, and switching
+// traffic back to it. backActions in undo.go decides when each step is needed.
 
-// startOld starts an old instance that was stopped after the new one took over, and waits until it is healthy.
+// startOld starts an old instance that was stopped after the new one was promoted, and waits until it is healthy. A failure is ignored if this
+// rollback only cleans up after an earlier apply, and the current apply is about to replace the instance anyway.
 func (u *undo) startOld(ctx context.Context) error {
 	_, err := u.restart(ctx)
-	if err != nil && u.leftover && u.rep.Candidate == nil && u.rep.stage == untouched && u.rep.Creates() {
+	aboutToBeReplaced := u.leftover && u.rep.Candidate == nil && u.rep.stage == untouched && u.rep.Creates()
+	if err != nil && aboutToBeReplaced {
 		u.log(ctx, "the old instance is not healthy; the update continues", map[string]any{"instance": u.old.Name, "error": err.Error()})
 		return nil
 	}
 	return err
 }
 
-// restart starts the old instance, and returns when it became healthy.
+// restart starts the old instance, and returns the time at which it became healthy.
 func (u *undo) restart(ctx context.Context) (time.Time, error) {
 	now, since, err := u.run.resume(ctx, u.old)
 	if err == nil {
@@ -40,19 +43,20 @@ func (u *undo) announceOld(ctx context.Context) error {
 	return u.router.Add(ctx, u.old)
 }
 
-// restoreData restores the volumes of a suspended instance. If the instance is going to be deleted, a missing snapshot is only a warning.
+// restoreData restores the volumes of an old instance that was stopped to make way for the new one. If the instance is going to be deleted, a
+// missing snapshot is only a warning.
 func (u *undo) restoreData(ctx context.Context) error {
 	if err := u.instances.Stop(ctx, u.old.Name, u.old.VM); err != nil {
 		return fmt.Errorf("could not stop %s: %w", u.old.Name, err)
 	}
-	if u.fate >= plan.Removed {
+	if u.disposition >= plan.Removed { // its replica is being removed, or its App destroyed
 		return u.points().ReturnOld(ctx, u.old, nil)
 	}
-	return u.points().ReturnOld(ctx, u.old, u.set)
+	return u.points().ReturnOld(ctx, u.old, u.volumeSet)
 }
 
-// resumeOld gives the old instance its name, addresses and devices back, and starts it. It skips the health gate if the instance was already
-// stopped before the update.
+// resumeOld gives the old instance its name, addresses and devices back, and starts it. It skips the health gate if the instance was already stopped
+// before the update, and doesn't start an instance whose program has finished.
 func (u *undo) resumeOld(ctx context.Context) error {
 	var err error
 	u.old, err = u.run.withStableName(ctx, u.rep, u.old)
@@ -62,6 +66,7 @@ func (u *undo) resumeOld(ctx context.Context) error {
 	if err := u.instances.EndSuspension(ctx, u.old.Name); err != nil {
 		return fmt.Errorf("could not restore its devices: %w", err)
 	}
+
 	if u.run.want.Ended {
 		u.old.State = inventory.Stopped
 		u.resumed = true
@@ -75,9 +80,10 @@ func (u *undo) resumeOld(ctx context.Context) error {
 		u.resumed = true
 		return nil
 	}
+
 	since, err := u.restart(ctx)
 	if err == nil && !u.rep.stopped.IsZero() {
-		u.noteDowntime(u.rep.Replica.Key, since.Sub(u.rep.stopped))
+		u.recordDowntime(u.rep.Replica.Key, since.Sub(u.rep.stopped))
 	}
 	return err
 }
@@ -91,12 +97,14 @@ func (u *undo) routeToOld(ctx context.Context) error {
 	return u.router.Point(ctx, u.old)
 }
 
+// deleteSnapshots deletes the volume copies and the snapshots that the update made for this replica.
 func (u *undo) deleteSnapshots(ctx context.Context) error {
-	u.set.DeleteCopies(ctx)
+	u.volumeSet.DeleteCopies(ctx)
 	if old := u.task.Current; u.rep.point.Run == "" && (!old.Suspended || old.SuspendedFor() != "") {
-		return nil // no update of this replica alone has taken a snapshot of that name, so it may belong to an earlier restore point
+		// No update of this replica alone has taken snapshots, so any that have the expected name may belong to an earlier restore point.
+		return nil
 	}
-	return u.points().DeleteBefore(ctx, u.old, u.set)
+	return u.points().DeleteBefore(ctx, u.old, u.volumeSet)
 }
 
 var errNoPrevious = errors.New("the previous configuration is unknown")
@@ -108,16 +116,20 @@ func (u *undo) reloadPrevious(ctx context.Context) error {
 	if rep.want.Previous == nil {
 		return errNoPrevious
 	}
-	was, a := rep.want.Previous.Rendered(), r.want.Prior.Config.AppOf(rep.Replica.Key)
-	a.Secrets = rep.next.App.Secrets // state has no secrets, but a reload may need a password
-	had, err := inventory.UpstreamsOf(rep.Current.Config)
-	binding := was.Spec.InPlace.Binding
-	if err != nil || binding == "" || binding != rep.want.Spec.InPlace.Binding || binding != rep.Current.Config[app.KeyBinding] {
-		return r.reload(ctx, rep, a, was)
+
+	previous, previousApp := rep.want.Previous.Rendered(), r.want.Prior.Config.AppOf(rep.Replica.Key)
+	previousApp.Secrets = rep.next.App.Secrets // state has no secrets, but a reload may need a password
+
+	previousUpstreams, err := inventory.UpstreamsOf(rep.Current.Config)
+	binding := previous.Spec.InPlace.Binding
+	sameBinding := binding != "" && binding == rep.want.Spec.InPlace.Binding && binding == rep.Current.Config[app.KeyBinding]
+	if err != nil || !sameBinding {
+		return r.reload(ctx, rep, previousApp, previous)
 	}
-	return r.configureUpstreams(ctx, rep, a, was, had)
+	return r.configureUpstreams(ctx, rep, previousApp, previous, previousUpstreams)
 }
 
+// configurePrevious restores the instance's previous Incus settings.
 func (u *undo) configurePrevious(ctx context.Context) error {
 	if u.rep.want.Previous == nil {
 		return errNoPrevious

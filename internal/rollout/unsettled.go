@@ -11,48 +11,58 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// checkUnsettled checks the instances that an interrupted apply has promoted, before their old instances are deleted. That apply may have
-// ended in the settle time, or at the start of a rollback. Their data may be days old by now, so only the user can choose to discard it.
+// After its promotion, a new instance is monitored for a settle time, and only then is the old instance deleted. An interrupted apply can leave a
+// promoted instance that never completed this time. This file makes up for the missing check.
+
+// checkUnsettled checks the instances that an interrupted apply has promoted, before their old instances are deleted. That apply may have ended
+// during the settle time, or at the start of a rollback.
+//
+// A failed check causes no rollback. The instance may have been serving for days, so only the user can decide to discard its data.
 func (r *run) checkUnsettled(ctx context.Context) error {
 	if r.plan.Order == plan.Members || r.want.Ended {
 		return nil
 	}
+
 	for _, rep := range r.replicas {
-		at := slices.IndexFunc(rep.Discard, func(i *inventory.Instance) bool { return i.Tags.Phase == app.Active })
-		if at < 0 || rep.Current == nil || rep.stage != untouched || (rep.Action != plan.Leave && !rep.staysInPlace()) {
+		oldIndex := slices.IndexFunc(rep.Discard, func(i *inventory.Instance) bool { return i.Tags.Phase == app.Active })
+		keepsInstance := rep.Action == plan.Leave || rep.staysInPlace()
+		if oldIndex < 0 || rep.Current == nil || rep.stage != untouched || !keepsInstance {
 			continue
 		}
-		s, limit := &health.Monitored{Name: rep.next.Name, App: rep.next.App, Started: true}, r.want.Rollout.HealthyDeadline
+
+		target, timeout := &health.Monitored{Name: rep.next.Name, App: rep.next.App, Started: true}, r.want.Rollout.HealthyDeadline
 		r.log(r.withReplica(ctx, rep), plan.Settle.Text(rep.planned), nil)
-		_, err := r.checker.Await(ctx, s, 0, limit, r.Clock.Now().Add(limit))
+		_, err := r.checker.Await(ctx, target, 0, timeout, r.Clock.Now().Add(timeout))
 		if err == nil {
-			s.Pages = r.pagesOf(r.planned(), rep.Current, recordedPages(rep.Current))
-			err = r.checker.AwaitPages(ctx, s)
+			target.Pages = r.pagesToProbe(r.planned(), rep.Current, recordedPages(rep.Current))
+			err = r.checker.AwaitPages(ctx, target)
 		}
 		if err == nil {
-			err = r.checker.StaysHealthy(ctx, s, r.want.Rollout.SettleTime, r.want.Health.Interval)
+			err = r.checker.StaysHealthy(ctx, target, r.want.Rollout.SettleTime, r.want.Health.Interval)
 		}
 		if err == nil {
 			continue
 		}
-		f := r.stopped("confirm that "+s.Name+" stays healthy", s.Name, err)
+
+		f := r.aborted("confirm that "+target.Name+" stays healthy", target.Name, err)
 		if ctx.Err() == nil {
 			f.Kind = ErrSettle
-			f.Checks = s.History.String()
-			f.Output = r.outputOf(ctx, s.Name, err)
+			f.Checks = target.History.String()
+			f.Output = r.outputOf(ctx, target.Name, err)
 			f.Now = []string{fmt.Sprintf("An interrupted apply has promoted %s. It keeps its data, and the old instance %s and all restore points are kept.",
-				s.Name, rep.Discard[at].Name)}
-			f.Advice = r.adviceToReturn(ctx, rep.Discard[at])
+				target.Name, rep.Discard[oldIndex].Name)}
+			f.Advice = r.rollbackAdvice(ctx, rep.Discard[oldIndex])
 		}
 		return f
 	}
 	return nil
 }
 
-func (r *run) adviceToReturn(ctx context.Context, old *inventory.Instance) string {
-	points, _ := r.points().List(ctx, restoreChange(r).Owner(), r.group.names) // without them, the advice lacks a name
+// rollbackAdvice tells the user how to return to the version of the old instance. It names that instance's restore point if there is one.
+func (r *run) rollbackAdvice(ctx context.Context, old *inventory.Instance) string {
+	points, _ := r.points().List(ctx, plannedAppOf(r).Owner(), r.group.names) // after an error, the advice names no restore point
 	for _, p := range points {
-		if then, there := p.App(r.name); there && then.Generation == old.Tags.Generation {
+		if saved, ok := p.App(r.name); ok && saved.Generation == old.Tags.Generation {
 			return fmt.Sprintf("Fix the cause and apply again. Or undo your change and set restore_point = %q, to return to the data from %s.",
 				p.Name, p.When())
 		}

@@ -70,7 +70,7 @@ func commitUpgrade(r *run, ctx context.Context) error {
 		r, err = r.planAgain(ctx)
 	}
 	if err != nil {
-		return r.stopped("finish the major upgrade", writer.next.Name, err)
+		return r.aborted("finish the major upgrade", writer.next.Name, err)
 	}
 	return resolveUpgrade(r, ctx)
 }
@@ -96,7 +96,7 @@ func undoUpgrade(b *rollback, ctx context.Context) error {
 		failure.Now = append(failure.Now, fmt.Sprintf("The rollback is incomplete: %s.", err), "The old data is unchanged. The next apply continues from here.")
 		return failure
 	case !rep.stopped.IsZero():
-		b.noteDowntime(rep.Replica.Key, b.Clock.Now().Sub(rep.stopped))
+		b.recordDowntime(rep.Replica.Key, b.Clock.Now().Sub(rep.stopped))
 		now = "The old version runs again with all its data."
 	}
 	failure.Kind = errors.Join(ErrRolledBack, failure.Kind)
@@ -136,7 +136,7 @@ func resolveUpgrade(r *run, ctx context.Context) error {
 		err = fmt.Errorf("%w: %s", inventory.ErrRefused, r.plan.Reason)
 	}
 	if err != nil {
-		return r.stopped(doing, "", err)
+		return r.aborted(doing, "", err)
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func (r *run) acceptClients(ctx context.Context, rep *replica) error {
 		return err
 	}
 	downtime := r.Clock.Now().Sub(rep.stopped)
-	r.noteDowntime(key, downtime)
+	r.recordDowntime(key, downtime)
 	r.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), app.IsStep())
 	return r.configure(ctx, rep, r.plan.Rendered[key], r.want.App.Version)
 }
@@ -192,7 +192,7 @@ func (r *run) finishUpgrade(ctx context.Context) error {
 		return r.checker.Check(ctx, &health.Monitored{Name: instance, App: r.want.AppOf(key)})
 	}
 	if err := a.Finish(ctx, check); err != nil {
-		return r.stopped("finish the major upgrade", "", err)
+		return r.aborted("finish the major upgrade", "", err)
 	}
 	return nil
 }

@@ -14,12 +14,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// waitSetup is how long the server needs for a launcher.Wait. It sends no answer.
-const waitSetup = 250 * time.Millisecond
+// While an instance is down, the server would normally refuse connections to its published ports. This file asks the server to drop the refusals for
+// a while (launcher.Wait), so that TCP clients keep retrying and see a delay instead of an error.
 
-// makeClientsWait comes before some instances stop to serve. If it fails, their clients are refused, and the rollout goes on.
+// waitSetupDelay is how long the server needs to put a launcher.Wait into effect. It sends no confirmation.
+const waitSetupDelay = 250 * time.Millisecond
+
+// makeClientsWait makes new connections to the given instances wait. Call it before the instances stop serving. A failure is only logged: the
+// clients are then refused, and the rollout continues.
 func (r *run) makeClientsWait(ctx context.Context, instances ...*inventory.Instance) {
-	asked := false
+	requested := false
 	for _, i := range instances {
 		if i == nil || !i.Running() || !container.ServesWaits(i.Config) || r.want.Rollout.ClientWait == 0 {
 			continue
@@ -33,26 +37,27 @@ func (r *run) makeClientsWait(ctx context.Context, instances ...*inventory.Insta
 			r.log(ctx, "could not make the clients of "+i.Name+" wait", map[string]any{"error": err.Error()})
 			continue
 		}
-		asked = true
+		requested = true
 	}
 
-	if asked {
-		_ = r.Clock.Sleep(ctx, waitSetup) // the next step notices a cancellation
+	if requested {
+		_ = r.Clock.Sleep(ctx, waitSetupDelay) // the next step notices a cancellation
 	}
 }
 
-// instancesThatReturn returns an instance of each replica that serves before the rollout and after it.
-func (r *run) instancesThatReturn(of func(*replica) *inventory.Instance) (all []*inventory.Instance) {
+// continuingInstances returns one instance, chosen by pick, for each replica that exists both before and after the rollout. It returns nothing if
+// the App is meant to stay stopped.
+func (r *run) continuingInstances(pick func(*replica) *inventory.Instance) (all []*inventory.Instance) {
 	for _, rep := range r.replicas {
 		if rep.Current != nil && rep.Action != plan.Remove && !r.want.Stopped {
-			all = append(all, of(rep))
+			all = append(all, pick(rep))
 		}
 	}
 	return all
 }
 
-// mayKeepPorts reports whether the new instance starts with the ports of the old one, and so gets clients as soon as it listens. That needs
-// an update in which clients wait, and which changes nothing about the way to the instance.
+// mayKeepPorts reports whether the new instance can start with the old instance's published ports in place, and so gets clients as soon as it
+// listens. This requires a single replica whose clients can be made to wait, and whose node, address and ports don't change.
 func (r *run) mayKeepPorts() bool {
 	if len(r.replicas) != 1 || !r.want.MayKeepPorts() {
 		return false
@@ -62,6 +67,6 @@ func (r *run) mayKeepPorts() bool {
 	if rep.Action != plan.Replace || rep.Candidate != nil || !rep.Current.Running() || !container.ServesWaits(rep.Current.Config) {
 		return false
 	}
-	staysThere := rep.node == rep.Current.Node && rep.inheritsAddress() && rep.spot.Address == inventory.FixedAddress(rep.Current.Devices)
-	return staysThere && slices.Equal(app.PortsOf(rep.Current.Config), r.want.App.Ports)
+	sameNodeAndAddress := rep.node == rep.Current.Node && rep.inheritsAddress() && rep.spot.Address == inventory.FixedAddress(rep.Current.Devices)
+	return sameNodeAndAddress && slices.Equal(app.PortsOf(rep.Current.Config), r.want.App.Ports)
 }

@@ -21,9 +21,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file tells the instances how to check themselves between two applies, and asks for the results.
+// Between applies, a container runs its own health checks: the provider's launcher inside it follows the instructions in a tag, called the watch
+// (launcher.Watch). This file writes that tag, and reads the results of the checks for a plan's warnings.
 
-// watchOf returns the Watch of a replica's instance while its rollout may still fail. config is the instance's configuration.
+// watchOf returns the watch for a replica's instance while its rollout can still fail. config is the instance's configuration. The watch is empty if
+// the instance can't check itself.
 func (r *run) watchOf(ctx context.Context, rep *replica, config map[string]string) launcher.Watch {
 	if !instance.IsWatched(config) {
 		return launcher.Watch{}
@@ -37,7 +39,8 @@ func (r *run) watchOf(ctx context.Context, rep *replica, config map[string]strin
 	return w
 }
 
-// committedWatchOf is watchOf with all that a health gate would mind.
+// committedWatchOf returns the watch for after the commit. It adds the reactions that would interfere with a health gate: restarting an unhealthy
+// program, and passing its connections to another replica.
 func (r *run) committedWatchOf(ctx context.Context, rep *replica, config map[string]string) launcher.Watch {
 	w := r.watchOf(ctx, rep, config)
 	if r.want.Watch.Restarts && r.whyNoRestart(rep.want.Spec, w) == "" {
@@ -52,7 +55,7 @@ func (r *run) committedWatchOf(ctx context.Context, rep *replica, config map[str
 	return w
 }
 
-// whyNoRestart says why an unhealthy instance can't be restarted; empty if it can.
+// whyNoRestart returns the reason why an unhealthy instance can't be restarted automatically, or "" if it can.
 func (r *run) whyNoRestart(spec renderer.Spec, w launcher.Watch) string {
 	switch {
 	case len(w.Probes) == 0 && r.plan.Class.Rolls():
@@ -66,7 +69,8 @@ func (r *run) whyNoRestart(spec renderer.Spec, w launcher.Watch) string {
 	return ""
 }
 
-// commitWatches gives each instance that serves its monitoringTags. They are in no hash, so a change of the timing restarts nothing.
+// commitWatches writes the final monitoring tags to each serving instance. These tags are not part of any configuration hash, so changing the timing
+// of the checks restarts nothing.
 func (r *run) commitWatches(ctx context.Context) error {
 	for _, rep := range r.replicas {
 		i := rep.serving()
@@ -75,7 +79,7 @@ func (r *run) commitWatches(ctx context.Context) error {
 		}
 
 		config := maps.Clone(i.Config)
-		if port := rep.next.Unanswered; port != 0 { // i may be from before its promotion
+		if port := rep.next.Unanswered; port != 0 { // the promotion sets this tag, and i may have been read before that
 			config[app.KeyUnanswered] = strconv.Itoa(port)
 		}
 		tags := r.monitoringTags(ctx, rep, config, r.committedWatchOf(ctx, rep, config))
@@ -91,20 +95,21 @@ func (r *run) commitWatches(ctx context.Context) error {
 	return nil
 }
 
-// restartNotices warns if on_unhealthy will have no effect. found is the image of the new instances.
-func (r *run) restartNotices(ctx context.Context, found image.Image) []inventory.Problem {
+// restartWarnings returns a warning if on_unhealthy will have no effect. found is the image of the new instances.
+func (r *run) restartWarnings(ctx context.Context, found image.Image) []inventory.Problem {
 	for _, t := range r.plan.Tasks {
 		if !r.want.Watch.Restarts || t.Action == plan.Remove || t.Action == plan.Skip {
 			continue
 		}
-		if why := r.foreseeNoRestart(ctx, t, found); why != "" {
+		if why := r.predictNoRestart(ctx, t, found); why != "" {
 			return []inventory.Problem{inventory.Warning("Not restarted if unhealthy", "%s is not restarted, because %s", r.name, why)}
 		}
 	}
 	return nil
 }
 
-func (r *run) foreseeNoRestart(ctx context.Context, t plan.Task, found image.Image) string {
+// predictNoRestart is like whyNoRestart, but for a plan: it predicts the watch that the replica's instance will have after task t.
+func (r *run) predictNoRestart(ctx context.Context, t plan.Task, found image.Image) string {
 	old := cmp.Or(r.seen.Replicas[t.Replica.Key], &inventory.Replica{}).Active
 	config := health.ImageTags(r.kind, found.Config, found.Fingerprint, old)
 	isWatched := found.Container && container.AllowsLowLevel(r.site)
@@ -123,21 +128,23 @@ func (r *run) foreseeNoRestart(ctx context.Context, t plan.Task, found image.Ima
 	return r.whyNoRestart(r.plan.Rendered[t.Replica.Key].Spec, w)
 }
 
-// HealthWarnings returns the warnings about the instances of an App that keep crashing, or else about those that are unhealthy. It runs no check.
+// HealthWarnings returns warnings about the App's instances that keep crashing or, if none does, about those that are unhealthy. It only reads the
+// results of the instances' own checks.
 func (e *Engine) HealthWarnings(ctx context.Context, seen inventory.App) app.Warnings {
 	if crashes := e.Crashes(ctx, seen); len(crashes) > 0 {
 		return crashes
 	}
-	return e.sickness(ctx, seen)
+	return e.unhealthyWarnings(ctx, seen)
 }
 
-func (e *Engine) sickness(ctx context.Context, seen inventory.App) (all app.Warnings) {
+// unhealthyWarnings returns a warning, with the output of the failed check, for each active instance that reports itself as unhealthy.
+func (e *Engine) unhealthyWarnings(ctx context.Context, seen inventory.App) (all app.Warnings) {
 	if !slices.ContainsFunc(seen.Instances(), func(i *inventory.Instance) bool { return i.Sick }) {
 		return nil
 	}
 
 	project, err := inventory.ReadProject(ctx, e.Incus, e.States)
-	if err != nil { // the refresh has reported that
+	if err != nil { // the refresh has already reported this error
 		return nil
 	}
 
@@ -151,15 +158,16 @@ func (e *Engine) sickness(ctx context.Context, seen inventory.App) (all app.Warn
 		}
 
 		text := fmt.Sprintf("the health check of %s fails: %s\n\n%s", raw.Name, instance.Excerpt(ctx, raw.Name, found.Output), e.logAdvice(raw.Name))
-		all = append(all, app.Warning{Title: notHealthy, Text: text})
+		all = append(all, app.Warning{Title: notHealthyTitle, Text: text})
 	}
 	return all
 }
 
-// healthOf counts an instance as unhealthy while its program can't start.
+// healthOf returns the health that an instance reports about itself. An instance counts as unhealthy while its program is waiting for something that
+// it needs in order to start.
 func (e *Engine) healthOf(ctx context.Context, raw incus.Instance) launcher.Health {
-	if lack, err := e.Instances().WaitsFor(ctx, raw); err == nil && lack != "" {
-		return launcher.Health{Status: launcher.Unhealthy, Output: "it waits for its " + lack}
+	if missing, err := e.Instances().WaitsFor(ctx, raw); err == nil && missing != "" {
+		return launcher.Health{Status: launcher.Unhealthy, Output: "it waits for its " + missing}
 	}
 	return e.Instances().Health(ctx, raw)
 }

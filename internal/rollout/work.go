@@ -12,10 +12,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// meterWork lets the gates of a group see whether it works, unless the user has fixed their deadline.
-func meterWork(lead *run, ctx context.Context) error {
+// A new version may be unhealthy for a long time because it is migrating its data. To tell that from a hang, package work measures the activity of a
+// group's instances, and a health gate can extend its default deadline while they are busy. This file sets up that measurement.
+
+// setUpWorkMeter connects one activity meter to the health gates of the group's Apps, except for Apps whose deadline the user has set explicitly. It
+// runs once for the whole group.
+func setUpWorkMeter(lead *run, ctx context.Context) error {
 	g := lead.group
-	meter := work.NewMeter(lead.Incus, lead.Clock, g.workers, lead.instances.LoggedOutput)
+	meter := work.NewMeter(lead.Incus, lead.Clock, g.meteredInstances, lead.instances.LoggedOutput)
 	usesOutsideData := slices.ContainsFunc(g.runs, func(r *run) bool { return r.want.UsesOutsideData() })
 	signs := func(ctx context.Context) verdict.Work {
 		found := meter.Signs(ctx)
@@ -29,20 +33,21 @@ func meterWork(lead *run, ctx context.Context) error {
 			g.meter = meter
 		}
 	}
-	return sampleUsualWork(lead, ctx)
+	return sampleBaselineWork(lead, ctx)
 }
 
-// sampleUsualWork measures what the old instances do, so that the gates don't take a service that always writes for a migration.
-func sampleUsualWork(lead *run, ctx context.Context) error {
+// sampleBaselineWork measures the activity of the old instances, so that a service that is always writing is not mistaken for a migration.
+func sampleBaselineWork(lead *run, ctx context.Context) error {
 	g := lead.group
-	if g.meter != nil && len(g.newcomers()) > 0 {
+	if g.meter != nil && len(g.newInstances()) > 0 {
 		g.meter.SampleBefore(ctx, g.runningIn(lead.seen.Project, func(*run, incus.Instance) bool { return true }))
 	}
 	return nil
 }
 
-// workers returns the instances whose work may be that of the update. An old instance beside its candidate works for its clients.
-func (g *group) workers(ctx context.Context) ([]work.Instance, error) {
+// meteredInstances returns the instances whose activity may be caused by the update. It leaves out old instances that are being replaced, because
+// their activity comes from clients.
+func (g *group) meteredInstances(ctx context.Context) ([]work.Instance, error) {
 	project, err := inventory.ReadProject(ctx, g.runs[0].Incus, inventory.NoStates)
 	if err != nil {
 		return nil, err
@@ -52,10 +57,11 @@ func (g *group) workers(ctx context.Context) ([]work.Instance, error) {
 	}), nil
 }
 
-// runningIn returns those running instances of the group that count, and all of the upstreams that it restores.
-func (g *group) runningIn(project inventory.Project, counts func(*run, incus.Instance) bool) (all []work.Instance) {
+// runningIn returns the group's running instances for which include returns true, and all running instances of the upstream Apps whose data the
+// group restores.
+func (g *group) runningIn(project inventory.Project, include func(*run, incus.Instance) bool) (all []work.Instance) {
 	for _, r := range g.runs {
-		own := slices.DeleteFunc(project.OfApp(r.name), func(raw incus.Instance) bool { return !counts(r, raw) })
+		own := slices.DeleteFunc(project.OfApp(r.name), func(raw incus.Instance) bool { return !include(r, raw) })
 		for _, raw := range append(own, project.OfApp(r.want.App.Owned()...)...) {
 			i := work.Instance{
 				Name: raw.Name, Replica: raw.Config[app.KeyApp] + "/" + raw.Config[app.KeyReplica],
