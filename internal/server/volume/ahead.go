@@ -12,21 +12,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// A move copies each volume twice: whole while the old instance serves, and after its stop only what has changed.
+// This file shortens the downtime of a move to another pool or node. Each volume is copied twice: in full while the old instance still serves, and
+// again after that instance has stopped. The second copy, the refresh, transfers only the changes.
 
-// BaseSnapshot lets btrfs and ZFS send only changed blocks to a pool of the same driver. The source and the copy have it between both copies.
+// BaseSnapshot is the name of the snapshot that the source and the copy share between the first copy and the refresh. It lets btrfs and ZFS send only
+// the changed blocks to a pool with the same driver.
 const BaseSnapshot = "homelab-ops-move"
 
-// recentlyWritten is how long after its time a file may still change. Linux writes back a mapped page within 35 s. The rest is for slow
-// disks, and for the clocks of two nodes.
-const recentlyWritten = 5 * time.Minute
+// writebackMargin is how long after its modification time the content of a file may still change. Linux writes back a memory-mapped page within 35 s.
+// The rest allows for slow disks, and for clock differences between nodes.
+const writebackMargin = 5 * time.Minute
 
-// CopyAhead makes a first copy of the volumes found by FindMoves. It can take a long time and can be cancelled.
+// CopyAhead makes the first copy of each volume that FindMoves has found. It can take a long time and can be cancelled.
 func (s *Set) CopyAhead(ctx context.Context) error {
 	if !s.store.CopiesAhead {
 		return nil
 	}
-	opened := false
+	mayBeMounted := false
 	for _, c := range s.copies {
 		if c.complete {
 			continue
@@ -34,33 +36,36 @@ func (s *Set) CopyAhead(ctx context.Context) error {
 		if err := s.copyAhead(ctx, c); err != nil {
 			return fmt.Errorf("could not copy volume %s from %s to %s: %w", c.Name, c.from, c.to, err)
 		}
-		opened = opened || c.under != ""
+		mayBeMounted = mayBeMounted || c.under != ""
 	}
-	if !opened {
+	if !mayBeMounted {
 		return nil
 	}
-	return s.store.Clock.Sleep(ctx, retry.FileServerDelay) // ZFS and LVM can't rename a mounted volume
+	return s.store.Clock.Sleep(ctx, retry.FileServerDelay) // wait until Incus unmounts the copies: ZFS and LVM can't rename a mounted volume
 }
 
+// copyAhead makes the first copy of one volume. If that copy turns out to be unusable, it is discarded, and the whole volume is copied during the
+// downtime instead.
 func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 	source, err := s.readSource(ctx, c)
 	if err != nil {
 		return err
 	}
-	skip := func(cause error) error {
+
+	giveUpFirstCopy := func(cause error) error {
 		if ctx.Err() != nil {
 			return cause
 		}
-		if err := s.discard(ctx, c, cause); err != nil || !c.inPlace {
+		if err := s.discardFirstCopy(ctx, c, cause); err != nil || !c.inPlace {
 			return err
 		}
-		return s.startEmpty(ctx, c)
+		return s.createPlaceholder(ctx, c)
 	}
 
 	from, driver := s.store.at(c.from), fleet.Find(s.store.Pools, c.Pool).Driver
 	c.based = driver == fleet.Find(s.store.Pools, c.from.Pool).Driver && (driver == "btrfs" || driver == "zfs")
 	if c.based {
-		if err = s.store.deleteBase(ctx, c.source()); err == nil { // of an interrupted apply
+		if err = s.store.deleteBaseSnapshot(ctx, c.source()); err == nil { // an interrupted apply may have left the snapshot behind
 			err = takeSnapshot(ctx, from, c.from.Pool, c.Name, BaseSnapshot)
 		}
 		if err != nil {
@@ -68,44 +73,51 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 		}
 	}
 
-	switch err := s.sendWhole(ctx, c, source); {
-	case err != nil && !c.lost && changedMeanwhile.MatchString(err.Error()):
-		return skip(err)
-	case err != nil: // it would fail again in the downtime
+	switch err := s.sendFullCopy(ctx, c, source); {
+	case err != nil && !c.lost && sourceChangedPattern.MatchString(err.Error()):
+		return giveUpFirstCopy(err)
+	case err != nil: // fail now, because the copy would fail again during the downtime
 		return err
 	}
-	if err := s.forgetRecent(ctx, c); err != nil {
-		return skip(err)
+	if err := s.invalidateRecentFiles(ctx, c); err != nil {
+		return giveUpFirstCopy(err)
 	}
 	c.ahead = true
 	return nil
 }
 
-// changedMeanwhile matches the failure of rsync if the software deletes or truncates a file in a dir pool during the copy.
-var changedMeanwhile = regexp.MustCompile(`(?i)vanished|rsync send failed.*exit status 2[34]`)
+// sourceChangedPattern matches the error of rsync if the application deletes or truncates a file in a dir pool during the copy.
+var sourceChangedPattern = regexp.MustCompile(`(?i)vanished|rsync send failed.*exit status 2[34]`)
 
-func (s *Set) forgetRecent(ctx context.Context, c *dataCopy) error {
-	made, _, err := s.store.at(c.to).GetStoragePoolVolume(ctx, c.Pool, c.under)
+// invalidateRecentFiles makes the next refresh transfer the files again that were modified during the first copy or shortly before it. rsync skips a
+// file whose size and modification time match, although the copy may contain older data.
+func (s *Set) invalidateRecentFiles(ctx context.Context, c *dataCopy) error {
+	firstCopy, _, err := s.store.at(c.to).GetStoragePoolVolume(ctx, c.Pool, c.under)
 	if err != nil {
 		return err
 	}
-	return s.store.at(c.to).ForgetRecentFiles(ctx, c.Pool, c.under, made.CreatedAt.Add(-recentlyWritten))
+	return s.store.at(c.to).ForgetRecentFiles(ctx, c.Pool, c.under, firstCopy.CreatedAt.Add(-writebackMargin))
 }
 
-// refresh updates the first copy from the stopped source. rsync passes each new snapshot through the copy, and so undoes forgetRecent.
+// refresh brings the first copy up to date after the old instance has stopped.
+//
+// If the source has gained snapshots, rsync transfers each of them through the copy, which undoes invalidateRecentFiles. In that case, refresh
+// invalidates the files again and refreshes a second time.
 func (s *Set) refresh(ctx context.Context, c *dataCopy, source *incus.StorageVolume) error {
-	has, err := snapshotNames(ctx, s.store.at(c.to), c.Pool, c.under)
+	copySnapshots, err := snapshotNames(ctx, s.store.at(c.to), c.Pool, c.under)
 	if err != nil {
 		return err
 	}
-	needs, err := snapshotNames(ctx, s.store.at(c.from), c.from.Pool, c.Name)
+	sourceSnapshots, err := snapshotNames(ctx, s.store.at(c.from), c.from.Pool, c.Name)
 	if err != nil {
 		return err
 	}
-	if err := s.send(ctx, c, source, true); err != nil || c.based || slices.Equal(has, needs) {
+
+	if err := s.send(ctx, c, source, true); err != nil || c.based || slices.Equal(copySnapshots, sourceSnapshots) {
 		return err
 	}
-	if err := s.forgetRecent(ctx, c); err != nil {
+
+	if err := s.invalidateRecentFiles(ctx, c); err != nil {
 		return err
 	}
 	if err := s.store.Clock.Sleep(ctx, retry.FileServerDelay); err != nil {
@@ -114,23 +126,25 @@ func (s *Set) refresh(ctx context.Context, c *dataCopy, source *incus.StorageVol
 	return s.send(ctx, c, source, true)
 }
 
-// discard deletes a first copy that can't be completed.
-func (s *Set) discard(ctx context.Context, c *dataCopy, cause error) error {
+// discardFirstCopy deletes a first copy that can't be completed, and warns the user about the longer downtime.
+func (s *Set) discardFirstCopy(ctx context.Context, c *dataCopy, cause error) error {
 	s.store.Warn("Data moves", "all of volume %s had to be copied during the downtime, because its first copy was of no use: %s.", c.Name, cause)
 	c.ahead = false
 	if c.inPlace {
-		return s.clearPlace(ctx, c)
+		return s.deleteIncompleteCopy(ctx, c)
 	}
 	return s.deleteCopy(ctx, c, c.under)
 }
 
-// deleteBase deletes BaseSnapshot. It looks first, because a cluster answers the deletion of a missing snapshot with status 500.
-func (s *Store) deleteBase(ctx context.Context, v Stored) error {
+// deleteBaseSnapshot deletes a volume's BaseSnapshot, if it exists. It checks first, because a cluster responds with status 500 to the deletion of a
+// missing snapshot.
+func (s *Store) deleteBaseSnapshot(ctx context.Context, v Stored) error {
 	at := s.at(v.Location)
-	if there, err := hasSnapshot(ctx, at, v.Pool, v.Name, BaseSnapshot); err != nil || !there {
+	if exists, err := hasSnapshot(ctx, at, v.Pool, v.Name, BaseSnapshot); err != nil || !exists {
 		return err
 	}
 	return deleteSnapshot(ctx, at, v.Pool, v.Name, BaseSnapshot)
 }
 
+// source returns the name and the location of the volume that is being copied.
 func (c *dataCopy) source() Stored { return Stored{incus.StorageVolume{Name: c.Name}, c.from} }

@@ -12,20 +12,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 )
 
-// Once btrfs has received the snapshots of a volume from another pool or node, Incus 7.0.2 fails to send that volume again, in two ways:
-//   - A refresh doesn't recognize the received snapshots, and treats each as new.
-//   - A snapshot that arrived by a refresh loses its identity while it is sent, so the next snapshot can't find its parent.
+// This file works around two bugs of Incus 7.0.2. Once btrfs has received a volume with snapshots from another pool or node, Incus fails to send that
+// volume again:
+//   - A refresh (an incremental copy) doesn't recognize the received snapshots, and treats each of them as new.
+//   - A snapshot that arrived in a refresh loses its identity while it is sent, so the next snapshot can't find its parent.
 
-// lacksParent matches both failures.
-var lacksParent = regexp.MustCompile(`cannot find parent subvolume`)
+// missingParentPattern matches the error message of both bugs.
+var missingParentPattern = regexp.MustCompile(`cannot find parent subvolume`)
 
-// forgetOrigin replaces a copy with a clone of it, whose snapshots are its own. That copies no data. No instance may have the copy.
-func (s *Set) forgetOrigin(ctx context.Context, c *dataCopy) error {
+// replaceWithClone replaces a volume that was copied between btrfs pools with a local clone. The clone's snapshots don't count as received, so the
+// volume can be moved again later. Cloning copies no data. The volume must not be attached to an instance.
+func (s *Set) replaceWithClone(ctx context.Context, c *dataCopy) error {
 	at := s.store.at(c.to)
 	isBtrfs := func(pool string) bool { return fleet.Find(s.store.Pools, pool).Driver == "btrfs" }
 	if !isBtrfs(c.Pool) || !isBtrfs(c.from.Pool) {
 		return nil
 	}
+
 	snapshots, err := snapshotNames(ctx, at, c.Pool, c.under)
 	if err != nil || !slices.ContainsFunc(snapshots, func(name string) bool { return name != BaseSnapshot }) {
 		return err
@@ -41,7 +44,8 @@ func (s *Set) forgetOrigin(ctx context.Context, c *dataCopy) error {
 	if err == nil {
 		err = op.Wait(ctx)
 	}
-	if err != nil { // the limit of a project may count both. The next move then takes longer.
+	if err != nil {
+		// The copy and its clone together may exceed the project's disk limit. The copy is usable as it is, but its next move takes longer.
 		s.store.Log(ctx, "keep the copy of volume "+c.Name+" as it has arrived", map[string]any{"error": err.Error()})
 		return s.store.Discard(ctx, c.to, clone.Name)
 	}
@@ -56,10 +60,11 @@ func (s *Set) forgetOrigin(ctx context.Context, c *dataCopy) error {
 	return nil
 }
 
-// sendWhole makes a new copy. If the source has arrived without forgetOrigin, each failure repairs one of its snapshots.
-func (s *Set) sendWhole(ctx context.Context, c *dataCopy, source *incus.StorageVolume) error {
+// sendFullCopy copies a volume from scratch. If the source arrived in an earlier move and was not replaced with a clone, the copy can fail with
+// missingParentPattern. Each such failure repairs one of the source's snapshots, so sendFullCopy retries up to once per snapshot.
+func (s *Set) sendFullCopy(ctx context.Context, c *dataCopy, source *incus.StorageVolume) error {
 	err := s.send(ctx, c, source, false)
-	if err == nil || !lacksParent.MatchString(err.Error()) {
+	if err == nil || !missingParentPattern.MatchString(err.Error()) {
 		return err
 	}
 
@@ -68,7 +73,7 @@ func (s *Set) sendWhole(ctx context.Context, c *dataCopy, source *incus.StorageV
 	snapshots, _ := snapshotNames(ctx, s.store.at(c.from), c.from.Pool, c.Name)
 	for range snapshots {
 		err = s.send(ctx, c, source, false)
-		if err == nil || !lacksParent.MatchString(err.Error()) {
+		if err == nil || !missingParentPattern.MatchString(err.Error()) {
 			break
 		}
 	}

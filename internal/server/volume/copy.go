@@ -29,7 +29,7 @@ type dataCopy struct {
 	ahead    bool   // CopyAhead has made a first copy
 	based    bool   // the source and the copy may have BaseSnapshot
 	inPlace  bool   // it is part of a Transfer: the copy has the name and the tags of its source from the start
-	clone    string // for a Transfer: the temporary name that forgetOrigin needs
+	clone    string // for a Transfer: the temporary name that replaceWithClone needs
 }
 
 // FindMoves finds the volumes that have to be copied for the replica's next instance.
@@ -132,10 +132,10 @@ func (s *Set) copy(ctx context.Context, c *dataCopy) error {
 	if c.ahead {
 		err = s.refresh(ctx, c, source)
 	} else {
-		err = s.sendWhole(ctx, c, source)
+		err = s.sendFullCopy(ctx, c, source)
 	}
 	if err == nil {
-		err = s.forgetOrigin(ctx, c)
+		err = s.replaceWithClone(ctx, c)
 	}
 	if err == nil {
 		if err = s.store.verify(ctx, c, source, before); err != nil {
@@ -143,7 +143,7 @@ func (s *Set) copy(ctx context.Context, c *dataCopy) error {
 		}
 	}
 	if err != nil && c.ahead && ctx.Err() == nil && !errors.Is(err, incus.ErrOutcomeUnknown) {
-		if err = s.discard(ctx, c, err); err == nil {
+		if err = s.discardFirstCopy(ctx, c, err); err == nil {
 			return s.copy(ctx, c)
 		}
 	}
@@ -227,10 +227,10 @@ func (s *Set) copyConfig(c *dataCopy, source *incus.StorageVolume) (map[string]s
 		}
 	}
 	if c.inPlace {
-		config[app.KeyMove] = ahead
+		config[app.KeyMove] = moveIncomplete
 		return config, nil
 	}
-	grows, err := outgrows(c.Want, source.Config)
+	grows, err := needsResize(c.Want, source.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -275,7 +275,7 @@ func withoutCopyTags(v *incus.StorageVolume) (incus.StorageVolumePut, bool) {
 func (s *Set) DeleteCopies(ctx context.Context) {
 	for _, c := range s.copies {
 		if c.based {
-			_ = s.store.deleteBase(ctx, c.source()) // or else package restore prunes it
+			_ = s.store.deleteBaseSnapshot(ctx, c.source()) // or else package restore prunes it
 		}
 		names := []string{c.Name}
 		if c.under != "" {

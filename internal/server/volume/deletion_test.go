@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// ofWeb is the volume data of the App web. This apply has the ID "now".
+// ofWeb describes the volume "data" of the App "web". In these tests, the current apply has the ID "now".
 const ofWeb = "web-0-data app=web replica=0 volume=data"
 
 // The outcomes of a cleanup.
@@ -24,10 +24,10 @@ const (
 	refused  = "stays, with an error"
 )
 
-// A cleanup is given the one volume of a server, and an instance that has had it.
+// A cleanup is the function under test. It gets the server's only volume, and an instance that has used the volume.
 type cleanup func(ctx context.Context, s *Store, v Stored, i *inventory.Instance) error
 
-type outcomes map[string]string // by the volume, as stored reads it. With "failed", it has the data that a rollback has discarded.
+type outcomes map[string]string // keyed by a volume in the notation of stored; "failed" means that it has a FailedWord snapshot
 
 func (all outcomes) check(t *testing.T, clean cleanup) {
 	t.Helper()
@@ -126,7 +126,7 @@ func TestWhatARollbackDeletesOfItsOwnApply(t *testing.T) {
 	})
 }
 
-// inUse is a server on which an instance has each volume.
+// inUse is a server on which every volume is attached to an instance.
 type inUse struct{ Incus }
 
 func (inUse) DeleteStoragePoolVolume(context.Context, string, string) error { return incus.ErrInUse }

@@ -10,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// DiscardNamed calls Discard for the volumes that have some names.
+// DiscardNamed calls Discard for each volume whose name is selected by names.
 func (s *Store) DiscardNamed(ctx context.Context, names incus.Names) error {
 	all, err := s.Named(ctx, nil, names)
 	for _, v := range all {
@@ -19,9 +19,10 @@ func (s *Store) DiscardNamed(ctx context.Context, names incus.Names) error {
 	return err
 }
 
-// Discard deletes a temporary volume, even if it is attached or still being copied. It succeeds if the volume is gone.
+// Discard deletes a temporary volume. It first detaches the volume from its instances, and waits for a copy that is still in progress. It succeeds if
+// the volume is already gone.
 func (s *Store) Discard(ctx context.Context, at inventory.Location, name string) error {
-	have, err := s.release(ctx, at, name)
+	have, err := s.detachFromAll(ctx, at, name)
 	if err == nil {
 		err = s.deleteCopy(ctx, at, have)
 	}
@@ -29,8 +30,8 @@ func (s *Store) Discard(ctx context.Context, at inventory.Location, name string)
 	return err
 }
 
-// release detaches a volume from its instances, and returns it.
-func (s *Store) release(ctx context.Context, at inventory.Location, name string) (*incus.StorageVolume, error) {
+// detachFromAll detaches a volume from all instances that use it, and returns the volume.
+func (s *Store) detachFromAll(ctx context.Context, at inventory.Location, name string) (*incus.StorageVolume, error) {
 	have, _, err := s.at(at).GetStoragePoolVolume(ctx, at.Pool, name)
 	if err != nil {
 		return nil, err
@@ -46,10 +47,11 @@ func (s *Store) release(ctx context.Context, at inventory.Location, name string)
 	return have, err
 }
 
-// editTries allows for the restores of one apply, which all change the same agent.
-const editTries = 50
+// maxEditAttempts limits the attempts of EditDevices. It is high because all restores of one apply change the devices of the same agent instance.
+const maxEditAttempts = 50
 
-// EditDevices adds or removes devices of an instance that others change too.
+// EditDevices adds or removes devices of an instance that others may be changing at the same time. After a conflicting write, it reads the instance
+// again and repeats edit.
 func (s *Store) EditDevices(ctx context.Context, instance string, edit func(map[string]map[string]string)) error {
 	readAndWrite := func() error {
 		return s.editInstance(ctx, instance, func(put *incus.InstancePut) error {
@@ -61,7 +63,7 @@ func (s *Store) EditDevices(ctx context.Context, instance string, edit func(map[
 	deadline := s.Clock.Now().Add(retry.SwitchTimeout)
 	for try := 1; ; try++ {
 		err := retry.WhileBusy(ctx, s.Clock, deadline, readAndWrite)
-		if try == editTries || !errors.Is(err, incus.ErrPrecondition) {
+		if try == maxEditAttempts || !errors.Is(err, incus.ErrPrecondition) {
 			return err
 		}
 	}

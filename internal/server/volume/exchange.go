@@ -18,13 +18,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// ZFS can't restore a snapshot if there is a later one. If a tool such as sanoid has taken that, Incus can neither list nor delete it. The
-// provider then clones its snapshot and exchanges the volume for the clone. The original keeps all its snapshots, under a spare name.
+// This file restores a snapshot that the pool can't restore in place. ZFS restores only the latest snapshot, and if a tool such as sanoid has taken a
+// later one, Incus can neither list nor delete it. The provider then performs an exchange:
+//   - It clones the wanted snapshot into a new volume.
+//   - It detaches the original from its instances and renames it. The original becomes a spare, a volume that is kept only for its snapshots.
+//   - It gives the clone the original's name and tags, and attaches it to the instances.
 
-// keyExchange is the tag of an instance from which a volume is detached for an exchange. It holds an exchange as JSON.
+// keyExchange is the tag on an instance whose volume is detached for an exchange. Its value is an exchange as JSON.
 const keyExchange = inventory.ExchangeKey
 
-// exchange has all that is needed to finish an exchange after an interruption.
+// exchange records everything that is needed to finish an exchange after an interruption.
 type exchange struct {
 	Pool    string                       `json:"pool"`
 	Volume  string                       `json:"volume"`
@@ -33,7 +36,8 @@ type exchange struct {
 	Devices map[string]map[string]string `json:"devices"` // the devices that were removed from this instance
 }
 
-// exchangeable reports whether the provider manages a volume, and can detach it from all that uses it.
+// exchangeable reports whether a volume can be exchanged. The provider must manage the volume and must be able to detach it, so all its users have to
+// be instances in this project.
 func (s *Store) exchangeable(ctx context.Context, place inventory.Location, volume string, managed bool) (bool, error) {
 	have, _, err := s.at(place).GetStoragePoolVolume(ctx, place.Pool, volume)
 	if err != nil || !managed {
@@ -53,27 +57,29 @@ func (s *Store) exchange(ctx context.Context, place inventory.Location, volume s
 	if err != nil {
 		return err
 	}
-	if _, _, err := at.GetStoragePoolVolume(ctx, pool, s.spareName(volume)); err == nil { // of an exchange in this second
+	if _, _, err := at.GetStoragePoolVolume(ctx, pool, s.spareName(volume)); err == nil { // the name contains the time, and was taken in this second
 		if err := s.Clock.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}
+
 	x := exchange{Pool: pool, Volume: volume, Clone: s.copyName(volume), Spare: s.spareName(volume)}
 	config := inventory.Patched(have.Config, map[string]string{app.KeyCopyOf: tag(placeOf(pool, have.Location)), app.KeyPhase: string(app.Copying)})
-	if err = s.delete(ctx, at, pool, x.Clone); err == nil { // of an earlier attempt
+	if err = s.delete(ctx, at, pool, x.Clone); err == nil { // an earlier attempt may have left a clone behind
 		err = s.CloneSnapshot(ctx, place, from, incus.StorageVolume{Name: x.Clone, Description: have.Description, Config: config})
 	}
 	if err == nil {
-		err = takeSnapshot(ctx, at, pool, x.Clone, from.Snapshot) // a repeated rollback needs it
+		err = takeSnapshot(ctx, at, pool, x.Clone, from.Snapshot) // a repeated rollback looks for the snapshot on the clone
 	}
 	if err != nil {
 		return fmt.Errorf("the pool restores only the latest snapshot, and the provider could not copy the snapshot to a new volume: %w", err)
 	}
+
 	return s.finishExchange(ctx, at, x, nil)
 }
 
-// FinishExchanges completes the exchanges of an interrupted rollback. Call it before anything else uses the volumes:
-// during an exchange, no volume may have the usual name.
+// FinishExchanges completes the exchanges that an interrupted rollback has left unfinished. Call it before anything else uses the App's volumes,
+// because in the middle of an exchange, neither the original nor the clone may have the expected name.
 func (s *Store) FinishExchanges(ctx context.Context, a inventory.App) error {
 	for _, i := range a.Instances() {
 		if i.Config[keyExchange] == "" {
@@ -91,9 +97,9 @@ func (s *Store) FinishExchanges(ctx context.Context, a inventory.App) error {
 	return nil
 }
 
-// finishExchange does the steps of an exchange that are still missing. detached lists instances from which the volume is already detached.
+// finishExchange performs the remaining steps of an exchange. detached names the instances from which the volume is already detached.
 func (s *Store) finishExchange(ctx context.Context, at Incus, x exchange, detached []string) error {
-	// A temporary error must not end the exchange, because a repeated restore may not find the volume.
+	// Retry temporary errors here. If the caller repeated the whole restore instead, it might not find the volume under its name.
 	err := retry.WhileTemporary(ctx, s.Clock, func() error {
 		if err := s.swapNames(ctx, at, x, &detached); err != nil {
 			return err
@@ -114,11 +120,14 @@ func (s *Store) finishExchange(ctx context.Context, at Incus, x exchange, detach
 	if err != nil {
 		return err
 	}
+
 	s.Warn("Snapshots moved", "the pool can't restore this data in place, so volume %s was replaced with a copy of it. "+
 		"The original is now the volume %s, with all its snapshots and restore points. Delete that volume if you don't need them.", x.Volume, x.Spare)
 	return nil
 }
 
+// swapNames renames the original to x.Spare and the clone to x.Volume, skipping the steps that are already done. It adds the instances from which it
+// detaches the volume to detached.
 func (s *Store) swapNames(ctx context.Context, at Incus, x exchange, detached *[]string) error {
 	if _, _, err := at.GetStoragePoolVolume(ctx, x.Pool, x.Clone); err != nil {
 		_, err = retry.Gone(err) // already renamed
@@ -137,7 +146,8 @@ func (s *Store) swapNames(ctx context.Context, at Incus, x exchange, detached *[
 	return at.RenameStoragePoolVolume(ctx, x.Pool, x.Clone, x.Volume)
 }
 
-// detach removes a volume from its instances, because Incus 6.0.4 can't rename an attached volume.
+// detach removes a volume from its instances, because Incus 6.0.4 can't rename an attached volume. The same request saves the removed devices in the
+// instance's keyExchange tag.
 func (s *Store) detach(ctx context.Context, have *incus.StorageVolume, x exchange, detached *[]string) error {
 	users, err := s.users(ctx, have)
 	if err != nil {
@@ -166,7 +176,7 @@ func (s *Store) detach(ctx context.Context, have *incus.StorageVolume, x exchang
 	return nil
 }
 
-// reattach undoes detach.
+// reattach restores the devices that detach has saved in an instance's keyExchange tag, and removes the tag.
 func reattach(put *incus.InstancePut) error {
 	text, there := put.Config[keyExchange]
 	if !there {
@@ -179,7 +189,7 @@ func reattach(put *incus.InstancePut) error {
 	return err
 }
 
-// swapTags makes the clone the App's volume, and then removes the original from the App.
+// swapTags makes the clone the App's regular volume, and then tags the original as a spare that no longer belongs to the App.
 func (s *Store) swapTags(ctx context.Context, at Incus, x exchange) error {
 	spare, _, err := at.GetStoragePoolVolume(ctx, x.Pool, x.Spare)
 	if err != nil || spare.Config[spareKey] == x.Volume {
@@ -190,10 +200,11 @@ func (s *Store) swapTags(ctx context.Context, at Incus, x exchange) error {
 	if err := s.setTags(ctx, at, x.Pool, x.Volume, tags); err != nil {
 		return err
 	}
-	return at.UpdateStoragePoolVolume(ctx, x.Pool, x.Spare, spareOf(x.Volume, spare.Config), "")
+	return at.UpdateStoragePoolVolume(ctx, x.Pool, x.Spare, spareSettings(x.Volume, spare.Config), "")
 }
 
-// editInstance changes the configuration and the devices of an instance.
+// editInstance reads an instance, applies edit and writes the result. It skips the write if the configuration and the number of devices are
+// unchanged, so edit can add or remove devices, but not modify them.
 func (s *Store) editInstance(ctx context.Context, name string, edit func(*incus.InstancePut) error) error {
 	raw, etag, err := s.Incus.GetInstance(ctx, name)
 	if err != nil {

@@ -6,12 +6,14 @@ import (
 	"slices"
 )
 
-// FailedWord is in the name of a snapshot with the data that a rollback has discarded, before the time.
+// FailedWord marks a snapshot in which a rollback has saved the data of the failed version. The name of such a snapshot ends in
+// "-failed-<date>-<time>".
 const FailedWord = "failed"
 
 var failedSnapshot = regexp.MustCompile("-" + FailedWord + `-\d{8}-\d{6}$`)
 
-// deleteNew deletes a volume that a failed apply has created, unless it has what clients have written.
+// deleteNew deletes a volume that a failed apply has created. It keeps a volume that has a FailedWord snapshot, because that snapshot contains data
+// that clients may have written.
 func (s *Store) deleteNew(ctx context.Context, at Incus, pool, volume string) error {
 	all, err := snapshotNames(ctx, at, pool, volume)
 	if err != nil || slices.ContainsFunc(all, failedSnapshot.MatchString) {

@@ -12,25 +12,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// WriteFiles writes those files of a spec that belong into volumes. No instance may be running on the volumes. In an update, call it after
-// the snapshot, so that a rollback restores the previous files.
+// WriteFiles writes those of the configured files whose paths are inside the replica's volumes. No running instance may use the volumes. In an
+// update, call it after taking the snapshot, so that a rollback restores the previous files.
 func (s *Set) WriteFiles(ctx context.Context, files []renderer.File) error {
 	for _, v := range s.withFiles() {
-		var inside []incus.VolumeFile
+		var entries []incus.VolumeFile
 		for _, f := range files {
 			if f.Volume == v.Want.Name {
 				at := v.Want.Subpath + strings.TrimPrefix(f.Path, path.Clean(v.Want.Path))
-				inside = append(inside, incus.VolumeFile{Path: at, Content: f.Content, Mode: f.Permissions(), UID: f.UID, GID: f.GID})
+				entries = append(entries, incus.VolumeFile{Path: at, Content: f.Content, Mode: f.Permissions(), UID: f.UID, GID: f.GID})
 			}
 		}
-		if err := s.write(ctx, v, inside); err != nil {
+		if err := s.writeToVolume(ctx, v, entries); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Set) write(ctx context.Context, v Volume, files []incus.VolumeFile) error {
+// writeToVolume writes files into v. If Incus reports that it is busy, writeToVolume waits for the volume's file server to exit and retries once.
+func (s *Set) writeToVolume(ctx context.Context, v Volume, files []incus.VolumeFile) error {
 	if len(files) == 0 {
 		return nil
 	}

@@ -16,42 +16,45 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// A volume of a stack gets files from a folder beside the Compose file. Its services may change them, so the provider looks at each file
-// before it replaces or deletes it.
+// This file copies files from a local folder beside the Compose file into a volume of a stack. The stack's services may modify these files, so before
+// the provider replaces or deletes a file, it compares three versions: the local file, the file in the volume, and the version that it copied last.
 
-// The titles of the warnings about a file that both sides have changed.
+// Titles of the warnings about a file that both the user and a service have written.
 const (
 	FileReplaced = "Changed file is replaced"
 	FileKept     = "Local file is not copied"
 )
 
-// Untouched reports whether a file has the content of which digest is the renderer.File.Digest.
+// Untouched reports whether a file found in a volume matches digest, which is a renderer.File.Digest. The digest covers the mode too, so Untouched
+// tries both the plain and the executable mode.
 func Untouched(found incus.FoundFile, digest string) bool {
-	is := func(mode int) bool { return renderer.File{Content: found.Content, Mode: mode}.Digest() == digest }
-	return !found.Other && (is(0o644) || is(0o755))
+	matchesWithMode := func(mode int) bool { return renderer.File{Content: found.Content, Mode: mode}.Digest() == digest }
+	return !found.Other && (matchesWithMode(0o644) || matchesWithMode(0o755))
 }
 
-// FateOf decides what happens to the file that a volume has at the path of a local file. copied is the digest of what the provider has last
-// written there; empty for nothing.
+// FateOf decides what to do with a file that already exists in a volume at the path of a local file. copied is the digest of the version that the
+// provider last wrote there, or empty if it has never written one.
 func FateOf(found incus.FoundFile, local renderer.File, copied string) incus.ConflictPolicy {
 	switch digest := local.Digest(); {
-	case digest == copied:
+	case digest == copied: // the local file hasn't changed
 		return incus.Keep
-	case Untouched(found, copied), Untouched(found, digest):
+	case Untouched(found, copied), Untouched(found, digest): // no change by a service would be lost
 		return incus.Replace
-	case copied == "":
+	case copied == "": // a service has created the file
 		return incus.Keep
 	}
-	return incus.SetAside
+	return incus.SetAside // both sides have changed the file
 }
 
-// Conflict returns the warning about a file that a service has written and that differs from the local one. It reports false for other files.
+// Conflict returns the warning for a file that a service has written and that conflicts with the local file. It reports false if there is no
+// conflict.
 func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (app.Warning, bool) {
 	copied, at := v.Common.Copied[local.Path], path.Join(v.Path, local.Path)
 	aside := at + incus.AsideSuffix
 	if v.IsFile() {
 		at, aside = v.Path, fmt.Sprintf("the file %s%s of volume %s", local.Path, incus.AsideSuffix, v.Common.Name())
 	}
+
 	switch fate := FateOf(found, local, copied); {
 	case fate == incus.SetAside:
 		return app.Warning{Title: FileReplaced, UnlessRolledBack: true, Text: fmt.Sprintf("both you and a service have changed %s. Your version replaces it. "+
@@ -63,49 +66,55 @@ func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (ap
 	return app.Warning{}, false
 }
 
-// CopyFolders writes the files that the volumes of a stack get from folders. It has the same requirements as WriteFiles.
+// CopyFolders brings the volumes of a stack up to date with their local folders. It deletes the files that were removed locally, unless a service has
+// changed them, then creates the folders and writes the files. As with WriteFiles, no running instance may use the volumes.
 func (s *Set) CopyFolders(ctx context.Context) error {
 	for _, v := range s.withFiles() {
 		if v.Want.Common == nil {
 			continue
 		}
-		var inside []incus.VolumeFile
+
+		var entries []incus.VolumeFile
 		for _, name := range v.Want.Common.Removed {
-			inside = append(inside, incus.VolumeFile{Path: name, Remove: true, IfFound: func(found incus.FoundFile) incus.ConflictPolicy {
+			entries = append(entries, incus.VolumeFile{Path: name, Remove: true, IfFound: func(found incus.FoundFile) incus.ConflictPolicy {
 				if Untouched(found, v.Want.Common.Copied[name]) {
 					return incus.Replace
 				}
 				return incus.Keep
 			}})
 		}
+
 		modes := v.Want.Common.Modes
 		for _, name := range slices.Sorted(maps.Keys(modes)) {
-			entry := s.entry(name, modes[name])
+			entry := s.volumeFile(name, modes[name])
 			entry.Chmod = slices.Contains(v.Want.Common.Chmod, name)
 			if entry.Folder || entry.Chmod {
-				inside = append(inside, entry)
+				entries = append(entries, entry)
 			}
 		}
+
 		for _, f := range v.Want.Common.Files {
-			entry := s.entry(f.Path, cmp.Or(modes[f.Path], renderer.Mode{FileMode: fs.FileMode(f.Permissions())}))
+			entry := s.volumeFile(f.Path, cmp.Or(modes[f.Path], renderer.Mode{FileMode: fs.FileMode(f.Permissions())}))
 			entry.Content, entry.IfFound = f.Content, func(found incus.FoundFile) incus.ConflictPolicy {
 				if w, conflict := Conflict(v.Want, found, f); conflict {
 					s.store.Note(w)
 				}
 				return FateOf(found, f, v.Want.Common.Copied[f.Path])
 			}
-			inside = append(inside, entry)
+			entries = append(entries, entry)
 		}
-		if err := s.write(ctx, v, inside); err != nil {
+
+		if err := s.writeToVolume(ctx, v, entries); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// entry gives a local file or folder to the user of the service. A service that starts as root often becomes the local owner later, as with
-// PUID, so that owner keeps what no other user could use.
-func (s *Set) entry(name string, mode renderer.Mode) incus.VolumeFile {
+// volumeFile returns the path, mode and owner that a local file or folder gets in the volume. The owner is normally the service's user. A service
+// that starts as root often switches to the local owner later, as with PUID. For such a service, folders and private files keep their local owner,
+// because no other user could use them.
+func (s *Set) volumeFile(name string, mode renderer.Mode) incus.VolumeFile {
 	f := incus.VolumeFile{Path: name, Folder: mode.IsDir(), Mode: int(mode.Perm()), UID: s.UID, GID: s.GID}
 	if s.UID == 0 && (mode.IsDir() || mode.Private()) {
 		f.UID, f.GID = mode.UID, mode.GID
@@ -113,8 +122,8 @@ func (s *Set) entry(name string, mode renderer.Mode) incus.VolumeFile {
 	return f
 }
 
-// AdoptFiles copies files of the stopped old instance into the volumes that have them from now on; see renderer.CommonVolume.Adopts. It returns
-// those volumes.
+// AdoptFiles copies files from the stopped old instance into the volumes that hold these files from now on; see renderer.CommonVolume.Adopts. It
+// returns the volumes that it has written to.
 func (s *Set) AdoptFiles(ctx context.Context, old *inventory.Instance) ([]Placed, error) {
 	var all []Placed
 	for _, v := range s.Stored() {
@@ -130,7 +139,8 @@ func (s *Set) AdoptFiles(ctx context.Context, old *inventory.Instance) ([]Placed
 	return all, nil
 }
 
-// TreeAt returns the volume or the root disk that has a path of an instance, and the path in it.
+// TreeAt finds where the path name of an instance is stored. It returns the innermost volume that contains the path, or else the root disk, together
+// with the path inside that volume or disk.
 func TreeAt(i *inventory.Instance, name string) (tree incus.FileTree, inside string) {
 	tree, inside = incus.FileTree{Instance: i.Name}, name
 	for device, mounted := range i.Mounts {

@@ -14,15 +14,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// ZFS 2.3 lets a full volume exceed its size a little. It then refuses to restore a snapshot of that volume, and to give the size to a clone.
+// This file restores volumes that are full. ZFS 2.3 lets a volume exceed its size limit slightly, and then refuses both to restore a snapshot of that
+// volume and to set the same limit on a clone. The provider therefore lifts the limit for the restore, and afterwards sets one that fits.
 
-// keyRaised is the tag of a volume whose size a restore has changed. It has the size before and after, such as "32MiB 33MiB".
+// keyRaised is the tag on a volume whose size limit a restore has raised. Its value is the size before and after, such as "32MiB 33MiB".
 const keyRaised = app.TagPrefix + "raised"
 
 // unlimited is the size of a volume without a limit. Unlike an empty size, it overrides the pool's default.
 const unlimited = "0"
 
-// configuredSize returns the size that the user has given to a volume.
+// configuredSize returns the size that the user has set for a volume, ignoring any increase by a restore.
 func configuredSize(config map[string]string) string {
 	if before, after, raised := strings.Cut(config[keyRaised], " "); raised && after == config["size"] {
 		return before
@@ -30,8 +31,9 @@ func configuredSize(config map[string]string) string {
 	return config["size"]
 }
 
-// outgrows reports whether a volume must get its configured size. That is also the case if an interrupted restore has left it without a limit.
-func outgrows(want renderer.Volume, config map[string]string) (bool, error) {
+// needsResize reports whether a volume has to be set to the size in want. That includes a volume that an interrupted restore has left without a
+// limit. It returns an error if want would shrink the volume.
+func needsResize(want renderer.Volume, config map[string]string) (bool, error) {
 	if _, err := want.Grows(configuredSize(config)); err != nil {
 		return false, err
 	}
@@ -39,15 +41,17 @@ func outgrows(want renderer.Volume, config map[string]string) (bool, error) {
 	return larger, nil
 }
 
-// despiteSize calls restore. If the data exceeds the volume's size, it repeats that without the limit, and then sets one that fits.
-func (s *Store) despiteSize(ctx context.Context, at Incus, pool, volume string, restore func() error) error {
-	failed := restore()
-	if failed != nil && !errors.Is(failed, incus.ErrOverSize) {
-		return failed
+// restoreDespiteLimit calls restore. If that fails because the data exceeds the volume's size, it removes the limit and calls restore again. It then
+// sets the previous limit, or a larger one if the data doesn't fit.
+func (s *Store) restoreDespiteLimit(ctx context.Context, at Incus, pool, volume string, restore func() error) error {
+	restoreErr := restore()
+	if restoreErr != nil && !errors.Is(restoreErr, incus.ErrOverSize) {
+		return restoreErr
 	}
+
 	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
 	if err != nil {
-		return errors.Join(failed, err)
+		return errors.Join(restoreErr, err)
 	}
 	size := configuredSize(have.Config)
 	resize := func(to string) error {
@@ -57,39 +61,44 @@ func (s *Store) despiteSize(ctx context.Context, at Incus, pool, volume string, 
 		}
 		return s.setTags(ctx, at, pool, volume, tags)
 	}
+
 	limit, _ := humanize.ParseBytes(size)
+	restoredWithinLimit := restoreErr == nil && have.Config["size"] != unlimited
+	isUnmanaged := have.Config[app.KeyApp] == "" && have.Config[app.KeyStack] == ""
 	switch {
-	case limit == 0, failed == nil && have.Config["size"] != unlimited: // else an interrupted call has removed the limit
-		return failed
-	case failed == nil:
-	case have.Config[app.KeyApp] == "" && have.Config[app.KeyStack] == "":
+	case limit == 0, restoredWithinLimit:
+		return restoreErr
+	case restoreErr == nil: // an interrupted call has removed the limit, which still has to be set again
+	case isUnmanaged:
 		return fmt.Errorf("%w. ZFS can't restore the snapshot of a full volume, and the provider never resizes an existing one. "+
-			"Run `incus storage volume set %s %s size=SIZE` with a larger size", failed, pool, volume)
+			"Run `incus storage volume set %s %s size=SIZE` with a larger size", restoreErr, pool, volume)
 	default:
 		if err := resize(unlimited); err != nil {
-			return errors.Join(failed, err)
+			return errors.Join(restoreErr, err)
 		}
 		if err := restore(); err != nil {
 			return err
 		}
 	}
-	// The usage that Incus 7.0 reports is of no use here: it includes snapshots, and leaves out what a clone shares.
+
+	// Find a limit that fits by trial, doubling the increase each time. The usage that Incus 7.0 reports doesn't help, because it includes snapshots
+	// and leaves out the blocks that a clone shares with its origin.
 	fitting := size
 	err = resize(fitting)
-	for more := uint64(1); errors.Is(err, incus.ErrOverSize) && more < 1<<30; more *= 2 {
-		fitting = fmt.Sprintf("%dMiB", limit>>20+more)
+	for extraMiB := uint64(1); errors.Is(err, incus.ErrOverSize) && extraMiB < 1<<30; extraMiB *= 2 {
+		fitting = fmt.Sprintf("%dMiB", limit>>20+extraMiB)
 		err = resize(fitting)
 	}
 	switch {
 	case retry.Temporary(err):
 		return err
 	case err != nil:
-		s.Warn(full, "volume %s was restored, but now has no limit: %s. Run `incus storage volume set %s %[1]s size=SIZE`.", volume, err, pool)
+		s.Warn(volumeFullTitle, "volume %s was restored, but now has no limit: %s. Run `incus storage volume set %s %[1]s size=SIZE`.", volume, err, pool)
 	case fitting != size:
-		s.Warn(full, "volume %s has more data than its size of %s. ZFS can restore it only with a larger size, so it now has %s. "+
+		s.Warn(volumeFullTitle, "volume %s has more data than its size of %s. ZFS can restore it only with a larger size, so it now has %s. "+
 			"Increase size beyond that, or delete files.", volume, size, fitting)
 	}
 	return nil
 }
 
-const full = "Volume is full"
+const volumeFullTitle = "Volume is full"

@@ -14,28 +14,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file has what makes a volume that of an App, for copies under another name or on another server.
+// The provider recognizes the volumes of an App or a stack by their names and tags. This file extracts that identity from a volume, so that a copy
+// under another name or on another server, such as a restored backup, can take the volume's place.
 
-// Identity is the name and the settings of a managed volume. Its JSON names are part of a backup.
+// Identity is the name and the portable configuration of a volume that the provider manages. Its JSON field names are stored in backups.
 type Identity struct {
 	Name   string            `json:"name"`
 	Config map[string]string `json:"config"`
 }
 
-// portable are the keys that describe a volume's data, and not its pool or its history.
-var portable = []string{
+// portableKeys are the configuration keys that describe a volume's data, and so stay valid for a copy in any pool.
+var portableKeys = []string{
 	app.KeyFormat, app.KeyApp, app.KeyStack, app.KeyReplica, app.KeyVolume, app.KeyRetain, app.KeyPhase, app.KeyNamed, app.KeyData, app.KeyCopied,
 	app.KeyImported, app.KeyAdopted, app.KeyLastWrite, app.KeyHistory, incus.ShiftedKey, "size",
 }
 
-// Identity returns what a copy in any pool needs to take the place of the volume.
+// Identity returns the name and the configuration that a copy in any pool needs to take the place of v.
 func (v Stored) Identity() Identity {
 	config := maps.Clone(app.Current(v.Config))
-	maps.DeleteFunc(config, func(key, _ string) bool { return !slices.Contains(portable, key) })
+	maps.DeleteFunc(config, func(key, _ string) bool { return !slices.Contains(portableKeys, key) })
 	return Identity{v.Name, config}
 }
 
-// NewestHistory returns the history of those volumes that were mounted last.
+// NewestHistory returns the most recent of the histories that are recorded on the volumes. A history lists the image builds that have run on the
+// data.
 func NewestHistory(volumes []Stored) (newest plan.History) {
 	for _, v := range volumes {
 		if h := plan.ParseHistory(v.Config); h.Serial > newest.Serial {
@@ -45,10 +47,10 @@ func NewestHistory(volumes []Stored) (newest plan.History) {
 	return newest
 }
 
-// Holder returns the App, or the owner of a common volume.
+// Holder returns the name of the App or the stack that the volume belongs to.
 func (i Identity) Holder() string { return cmp.Or(i.Config[app.KeyApp], i.Config[app.KeyStack]) }
 
-// For returns the identity that the volume would have if its Holder had another name.
+// For returns the identity that the volume would have if its App or stack were named holder.
 func (i Identity) For(holder string) Identity {
 	config := maps.Clone(i.Config)
 	for _, key := range []string{app.KeyApp, app.KeyStack} {
@@ -62,21 +64,23 @@ func (i Identity) For(holder string) Identity {
 	return Identity{holder + strings.TrimPrefix(i.Name, i.Holder()), config}
 }
 
-// Is reports whether this is a configured volume of a replica.
-func (i Identity) Is(name, replica string, v renderer.Volume) bool {
-	if of := v.Common; of != nil {
-		return i.Config[app.KeyStack] == of.Owner && (i.Config[app.KeyVolume] == of.Key || (of.Named != "" && i.Config[app.KeyNamed] == of.Named))
+// Is reports whether i identifies the configured volume v of the given App and replica.
+func (i Identity) Is(appName, replica string, v renderer.Volume) bool {
+	if common := v.Common; common != nil {
+		sameDockerName := common.Named != "" && i.Config[app.KeyNamed] == common.Named
+		return i.Config[app.KeyStack] == common.Owner && (i.Config[app.KeyVolume] == common.Key || sameDockerName)
 	}
-	return i.Config[app.KeyApp] == name && i.Config[app.KeyVolume] == v.Name && (v.Shared || i.Config[app.KeyReplica] == replica)
+	return i.Config[app.KeyApp] == appName && i.Config[app.KeyVolume] == v.Name && (v.Shared || i.Config[app.KeyReplica] == replica)
 }
 
-// Same reports whether two volumes have the same task. Their names may have different generations.
+// Same reports whether both identities are for the same configured volume of the same App or stack and replica. Their names may still differ in the
+// generation.
 func (i Identity) Same(other Identity) bool {
 	differs := func(key string) bool { return i.Config[key] != other.Config[key] }
 	return !slices.ContainsFunc([]string{app.KeyApp, app.KeyStack, app.KeyReplica, app.KeyVolume}, differs)
 }
 
-// Untagged returns the settings for a new volume like another one in its pool, which belongs to no App.
+// Untagged returns the configuration for a new volume that has the same storage settings as config, but belongs to no App.
 func Untagged(config map[string]string) map[string]string {
 	all := map[string]string{}
 	for key, value := range config {
@@ -87,19 +91,22 @@ func Untagged(config map[string]string) map[string]string {
 	return all
 }
 
-// SpareFor returns a Partial whose snapshots count as those of a volume.
+// SpareFor returns a Partial that becomes a spare of v: a separate volume whose snapshots count as restore points of v.
 func SpareFor(v Stored, owner, suffix string) Partial {
 	config := inventory.Patched(Untagged(v.Config), map[string]string{spareKey: v.Name})
 	return Partial{Location: v.Location, Owner: owner, Final: withSuffix(v.Name, suffix), Config: config}
 }
 
-// WithData returns the volumes that have the present data of an owner, and of some Apps. See Named for pools.
+// WithData returns the volumes that contain the current data of the stack named owner and of the given Apps. If a configured volume exists more than
+// once, it prefers the one in use, and then the newer one. pools is passed to Named.
 func (s *Store) WithData(ctx context.Context, pools []string, owner string, apps []string) (data []Stored, err error) {
 	all, err := s.Where(ctx, pools, NamesOf(append([]string{owner}, apps...)...), func(v Stored) bool {
-		ours := (owner != "" && v.Config[app.KeyStack] == owner && v.Name == owner+"-"+v.Config[app.KeyVolume]) ||
-			(slices.Contains(apps, v.Config[app.KeyApp]) && strings.HasPrefix(v.Name, v.Config[app.KeyApp]+"-"))
-		return ours && (len(v.UsedBy) > 0 || v.Config[app.KeyPhase] != string(app.Copying))
+		belongsToStack := owner != "" && v.Config[app.KeyStack] == owner && v.Name == owner+"-"+v.Config[app.KeyVolume]
+		belongsToApp := slices.Contains(apps, v.Config[app.KeyApp]) && strings.HasPrefix(v.Name, v.Config[app.KeyApp]+"-")
+		isIncompleteCopy := len(v.UsedBy) == 0 && v.Config[app.KeyPhase] == string(app.Copying)
+		return (belongsToStack || belongsToApp) && !isIncompleteCopy
 	})
+
 	for _, v := range all {
 		switch at := slices.IndexFunc(data, func(other Stored) bool { return other.Identity().Same(v.Identity()) }); {
 		case at < 0:

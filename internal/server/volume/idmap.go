@@ -9,14 +9,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// HasOwnIDs reports whether a container with this configuration may have other user IDs on the server than the rest.
+// HasOwnIDs reports whether a container with this configuration may map its user IDs to other host IDs than ordinary containers do.
 func HasOwnIDs(config map[string]string) bool {
 	return slices.ContainsFunc([]string{"security.privileged", "security.idmap.isolated"}, func(key string) bool { return app.IsTrue(config[key]) }) ||
 		config["raw.idmap"] != ""
 }
 
-// ShareAcrossIDs makes Incus map the owners of a volume at each mount, if its instances have different user IDs on the server. Otherwise Incus
-// changes the owners on the disk, and refuses to start one of the instances. None of them may run. The restore of a snapshot undoes this.
+// ShareAcrossIDs lets containers with different user ID mappings share the replica's volumes. For each volume with such users, it makes Incus
+// translate the file owners at mount time. Otherwise Incus would change the owners on disk, and refuse to start one of the containers.
+//
+// None of the containers may be running. Restoring a snapshot undoes the setting.
 func (s *Set) ShareAcrossIDs(ctx context.Context) error {
 	for _, v := range s.Own() {
 		have, _, err := s.here().GetStoragePoolVolume(ctx, v.Pool, v.Name)
@@ -26,12 +28,13 @@ func (s *Set) ShareAcrossIDs(ctx context.Context) error {
 		if app.IsTrue(have.Config["security.unmapped"]) {
 			continue
 		}
+
 		users, err := s.store.users(ctx, have)
-		ids := map[string]bool{}
+		idMaps := map[string]bool{}
 		for _, i := range users {
-			ids[i.Config["volatile.idmap.next"]] = true
+			idMaps[i.Config["volatile.idmap.next"]] = true
 		}
-		if err == nil && len(ids) > 1 {
+		if err == nil && len(idMaps) > 1 {
 			err = s.store.Tag(ctx, Stored{*have, s.place(v)}, map[string]string{incus.ShiftedKey: "true"})
 		}
 		if err != nil {

@@ -11,13 +11,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// EndMove ends a move, whether it was committed or rolled back. It leaves abandoned volumes alone. No instance may run on a shadow.
+// This file cleans up after a stack has moved to another node, or has failed to. During a move, both nodes have a volume of the same name. The one
+// that doesn't hold the stack's data is called a shadow. move_states.go defines the states and the cleanup steps for each.
+
+// EndMove cleans up the volumes of a move, whether the move was committed or rolled back. It leaves abandoned volumes to Retire. No running instance
+// may use a shadow.
 func (s *Store) EndMove(ctx context.Context, all []Classified) error {
 	if !MoveIsOpen(all) {
 		return nil
 	}
 
-	for _, step := range endings {
+	for _, step := range endMoveSteps {
 		for _, v := range all {
 			if v.State != step.state {
 				continue
@@ -30,7 +34,9 @@ func (s *Store) EndMove(ctx context.Context, all []Classified) error {
 	return nil
 }
 
-func (s *Store) tagAsLeft(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, left) }
+func (s *Store) tagAsSuperseded(ctx context.Context, v Stored) error {
+	return s.tagMove(ctx, v, moveSuperseded)
+}
 
 func (s *Store) removeMoveTag(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, "") }
 
@@ -42,14 +48,16 @@ func (s *Store) setDivergedAside(ctx context.Context, v Stored) error {
 	return s.SetAside(ctx, v, "it is from a move or a start on that node that was not completed, and instances may have written to it")
 }
 
+// tagMove sets the volume's app.KeyMove tag, or removes it if value is empty.
 func (s *Store) tagMove(ctx context.Context, v Stored, value string) error {
 	return s.setTags(ctx, s.at(v.Location), v.Pool, v.Name, map[string]string{app.KeyMove: value})
 }
 
-// SetAside gives a shadow a name and tags with which it belongs to nothing, and tells the user why.
+// SetAside keeps a shadow for the user to inspect. It detaches and renames the volume and removes the provider's tags, so that the volume no longer
+// belongs to any App or stack. why is the explanation in the warning to the user.
 func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
 	name := s.spareName("old-" + v.Name)
-	if _, err := s.release(ctx, v.Location, v.Name); err != nil {
+	if _, err := s.detachFromAll(ctx, v.Location, v.Name); err != nil {
 		return err
 	}
 	if err := s.at(v.Location).RenameStoragePoolVolume(ctx, v.Pool, v.Name, name); err != nil {
@@ -57,6 +65,7 @@ func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
 	}
 	s.Warn(Kept, "volume %s on node %s is kept as %s: %s. To delete it, run `incus storage volume delete %s %[3]s --target %[2]s`.",
 		v.Name, v.Node, name, why, v.Pool)
+
 	removed := map[string]string{}
 	for key := range v.Config {
 		if app.IsReservedKey(key) {
@@ -66,7 +75,8 @@ func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
 	return s.setTags(ctx, s.at(v.Location), v.Pool, name, removed)
 }
 
-// Retire sets the volumes of an abandoned copy aside, and deletes those that have no data of their own.
+// Retire cleans up the volumes that a stack left on an offline node when it was started elsewhere. It deletes log volumes and incomplete copies, and
+// sets all other volumes aside, because they may contain data that exists nowhere else.
 func (s *Store) Retire(ctx context.Context, a inventory.Abandoned) error {
 	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
 	if err != nil {
@@ -78,7 +88,7 @@ func (s *Store) Retire(ctx context.Context, a inventory.Abandoned) error {
 			return err
 		}
 		for _, v := range slices.DeleteFunc(all, func(v Stored) bool { return !a.HasVolume(v.Name, v.Node) }) {
-			if v.isLog() || v.Config[app.KeyMove] == ahead {
+			if v.isLog() || v.Config[app.KeyMove] == moveIncomplete {
 				err = s.Discard(ctx, v.Location, v.Name)
 			} else {
 				err = s.SetAside(ctx, v, "it has what was written there before the stack started elsewhere, and while that node was cut off")

@@ -8,55 +8,61 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// During a move, several nodes have a volume of the same name. Only one of them has the stack's data. The others are shadows, which no list of
-// this package shows. So the write that commits a move also decides which volumes count, and a kill can't make the two differ.
+// This file decides which volume holds a stack's data while the stack moves to another node. During a move, several nodes have a volume of the same
+// name. All but one are shadows, which this package leaves out of its ordinary volume lists.
+//
+// The state of a volume is derived from its tags and from whether the rollout is committed. So the single write that commits the move also switches
+// all volumes over, and killing the provider can't make the two disagree.
 
-// MoveState is where a move has left one node's volume.
+// MoveState is the role of one node's volume in a move.
 type MoveState int
 
-// The states. A source is Stays until the commit, and then Superseded. Its copy is Incomplete, then Diverged until the commit, and then Arrived.
+// The states of a volume. The source of a move is in state Stays until the commit, and then Superseded. Its copy is first Incomplete, then Diverged
+// until the commit, and then Arrived.
 const (
-	Stays      MoveState = iota // it has the data
-	Arrived                     // it has the data, and still has the tag of its move
-	Incomplete                  // it has nothing that its source lacks
-	Superseded                  // it has nothing that its copy lacks
-	Diverged                    // instances may have written to it before they were rolled back
-	Abandoned                   // its node was given up; see inventory.Abandoned
+	Stays      MoveState = iota // holds the stack's data
+	Arrived                     // a copy that holds the stack's data, and is still tagged as part of the move
+	Incomplete                  // an unfinished copy; its source contains all its data
+	Superseded                  // the source of a committed move; its copy contains all its data
+	Diverged                    // an uncommitted copy, to which instances may have written before a rollback
+	Abandoned                   // left on an offline node when the stack was started elsewhere; see inventory.Abandoned
 )
 
-// endings lists the steps that end a move in each state, in this order. Only a volume that has nothing of its own is deleted.
-var endings = []struct {
+// endMoveSteps lists the steps of EndMove in order. Each step applies to all volumes in its state. A volume is deleted only if all its data also
+// exists elsewhere.
+var endMoveSteps = []struct {
 	state MoveState
 	do    func(*Store, context.Context, Stored) error
 }{
-	// The tags come before any deletion. From then on, the tags of the volumes suffice, also without the instances.
-	{Superseded, (*Store).tagAsLeft},
-	{Arrived, (*Store).deleteBase},
+	// Update the tags before deleting anything. From then on, the tags alone determine each volume's state, even if the instances are gone.
+	{Superseded, (*Store).tagAsSuperseded},
+	{Arrived, (*Store).deleteBaseSnapshot},
 	{Arrived, (*Store).removeMoveTag},
-	{Stays, (*Store).deleteBase},
+	{Stays, (*Store).deleteBaseSnapshot},
 	{Superseded, (*Store).deleteShadow},
 	{Incomplete, (*Store).deleteShadow},
 	{Diverged, (*Store).setDivergedAside},
 }
 
-// Values of app.KeyMove. A complete copy has the ID of its rollout instead.
+// Values of the tag app.KeyMove. A complete copy is tagged with the ID of its rollout instead.
 const (
-	ahead = "ahead" // an incomplete copy
-	left  = "left"  // the source of a copy that has taken its place
+	moveIncomplete = "ahead" // an incomplete copy
+	moveSuperseded = "left"  // a source that its copy has replaced
 )
 
-// stateOf decides among all volumes. committed has the IDs of the rollouts that any instance records as committed.
+// stateOf returns the state of v. all lists the volumes of all nodes, and committed contains the IDs of the rollouts that any instance records as
+// committed.
 func stateOf(v Stored, all []Stored, abandoned []inventory.Abandoned, committed map[string]bool) MoveState {
-	others := namesakesOf(v, all, abandoned)
+	others := sameVolumeOnOtherNodes(v, all, abandoned)
 	hasArrived := func(one Stored) bool { return committed[one.Config[app.KeyMove]] }
 	isUsed := func(one Stored) bool { return len(one.UsedBy) > 0 }
 
 	switch tag := v.Config[app.KeyMove]; {
-	case v.isIn(abandoned):
+	case v.isAbandoned(abandoned):
 		return Abandoned
-	case tag == ahead:
+	case tag == moveIncomplete:
 		return Incomplete
-	case tag == left && len(others) > 0:
+	case tag == moveSuperseded && len(others) > 0:
 		return Superseded
 	case hasArrived(v):
 		return Arrived
@@ -65,23 +71,23 @@ func stateOf(v Stored, all []Stored, abandoned []inventory.Abandoned, committed 
 	case slices.ContainsFunc(others, hasArrived):
 		return Superseded
 	case v.Config[app.KeyRestoring] != "" && !isUsed(v) && slices.ContainsFunc(others, isUsed):
-		return Diverged // from a start on another node that has failed
+		return Diverged // restored from a backup for a start on another node, which then failed
 	}
 	return Stays
 }
 
-// namesakesOf returns what the other nodes have of a volume.
-func namesakesOf(v Stored, all []Stored, abandoned []inventory.Abandoned) (others []Stored) {
+// sameVolumeOnOtherNodes returns the volumes on other nodes that have the name and the pool of v, except for abandoned ones.
+func sameVolumeOnOtherNodes(v Stored, all []Stored, abandoned []inventory.Abandoned) (others []Stored) {
 	for _, other := range all {
 		sameVolume := other.Name == v.Name && other.Pool == v.Pool
-		if sameVolume && other.Node != v.Node && !other.isIn(abandoned) {
+		if sameVolume && other.Node != v.Node && !other.isAbandoned(abandoned) {
 			others = append(others, other)
 		}
 	}
 	return others
 }
 
-func (v Stored) isIn(copies []inventory.Abandoned) bool {
+func (v Stored) isAbandoned(copies []inventory.Abandoned) bool {
 	return slices.ContainsFunc(copies, func(a inventory.Abandoned) bool { return a.HasVolume(v.Name, v.Node) })
 }
 
@@ -91,7 +97,7 @@ type Classified struct {
 	State MoveState
 }
 
-// HasData reports whether the volume is no shadow.
+// HasData reports whether the volume holds the stack's data, as opposed to being a shadow.
 func (j Classified) HasData() bool { return j.State == Stays || j.State == Arrived }
 
 // MoveIsOpen reports whether EndMove has anything to do.

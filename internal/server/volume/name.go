@@ -12,7 +12,8 @@ import (
 // MaxName is the maximum length of the name of a volume or a snapshot, since Incus 6.16.
 const MaxName = 64
 
-// withSuffix returns the name of a temporary or spare copy of a volume. If the name would be too long, a hash replaces a part of it.
+// withSuffix appends a suffix to a volume name, to name a copy of the volume. If the result would exceed MaxName, a hash replaces the end of the
+// original name.
 func withSuffix(volume, suffix string) string {
 	if len(volume)+len(suffix) <= MaxName {
 		return volume + suffix
@@ -21,17 +22,19 @@ func withSuffix(volume, suffix string) string {
 	return volume[:MaxName-len(suffix)] + suffix
 }
 
-// keptOfName is how much of a name withSuffix leaves at least.
-const keptOfName = 16
+// minKeptPrefix is the number of leading characters of a name that withSuffix always preserves.
+const minKeptPrefix = 16
 
-// NamesOf selects the names that the volumes of some Apps or stacks can have, and their copies, but not their logs. A volume also selects
-// itself and its copies. The tags decide whose a volume is: this only saves reading the others.
+// NamesOf returns a filter for the names that the volumes of the given Apps or stacks can have, including copies but not log volumes. Given the name
+// of a volume, it selects that volume and its copies.
+//
+// The filter only saves reading unrelated volumes. It may select too many names, so check a volume's tags to find out who owns it.
 func NamesOf(holders ...string) incus.Names {
 	return func(name string) bool {
 		return slices.ContainsFunc(holders, func(holder string) bool {
 			start := holder + "-"
-			if len(name) == MaxName {
-				start = start[:min(len(start), keptOfName)]
+			if len(name) == MaxName { // withSuffix may have shortened the name
+				start = start[:min(len(start), minKeptPrefix)]
 			}
 			return name == holder || (strings.HasPrefix(name, start) && !strings.HasSuffix(name, ".log"))
 		})
@@ -43,8 +46,8 @@ func (s *Store) copyName(volume string) string {
 	return withSuffix(volume, "-copy-"+strings.ToLower(s.Run[:min(len(s.Run), 8)]))
 }
 
-// spareName returns the name of a volume that keeps the later snapshots of a restored volume. It includes the time, so that a retry never
-// reuses an incomplete copy.
+// spareName returns a name for a spare, which is a volume that keeps the later snapshots of a restored volume. The name includes the time, so that a
+// retry never reuses an incomplete copy.
 func (s *Store) spareName(volume string) string {
 	return withSuffix(volume, "-"+s.Clock.Now().UTC().Format("20060102-150405"))
 }

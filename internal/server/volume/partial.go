@@ -15,47 +15,52 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// A volume that is filled from elsewhere has another name until it is complete, so that no apply can use a part of its data.
+// This file creates volumes that are filled from another source, such as a backup or an import. Until such a partial volume is complete, it has a
+// temporary name and no tags, so that no apply can start an instance on incomplete data.
 
 const (
 	partialPrefix = "homelab-ops-partial-"
-	// unusedKey is on an import of b3915cf7 until its first instance is created. That release would delete such a volume.
+	// unusedKey is an obsolete tag that Set.Provide removes. Release b3915cf7 set it on an imported volume until the first instance was created, and
+	// would delete a volume that has it.
 	unusedKey = app.TagPrefix + "unused"
 )
 
-func partialsOf(owner string) string {
+// partialPrefixFor returns the prefix of the temporary names of all partial volumes of an App or a stack.
+func partialPrefixFor(owner string) string {
 	return fmt.Sprintf("%s%.4x-", partialPrefix, sha256.Sum256([]byte(owner)))
 }
 
-// Partial is a volume that is being filled.
+// Partial describes a volume that is being filled.
 type Partial struct {
 	inventory.Location
-	Owner  string // whose DeletePartials finds it
-	Final  string // its name when it is complete
+	Owner  string // the App or stack for which DeletePartials cleans up the volume
+	Final  string // the name that the volume gets once it is complete
 	Config map[string]string
-	Source string // if set, the volume outlasts a failure, and the next FillAll from the same source continues with it
+	Source string // identifies the data's origin; if set, the volume survives a failure, and a FillAll with the same Source resumes it
 }
 
-// PartialOf returns the Partial for an import into a common volume.
+// PartialOf returns the Partial for importing data into v, which must be a common volume of a stack.
 func (s *Store) PartialOf(v renderer.Volume, at inventory.Location) Partial {
 	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run})
 	return Partial{Location: at, Owner: v.Common.Owner, Final: v.Common.Name(), Config: config}
 }
 
-// Name returns its present name.
+// Name returns the temporary name that the volume has while it is being filled.
 func (p Partial) Name() string {
-	return fmt.Sprintf("%s%.8x", partialsOf(p.Owner), sha256.Sum256([]byte(p.Final)))
+	return fmt.Sprintf("%s%.8x", partialPrefixFor(p.Owner), sha256.Sum256([]byte(p.Final)))
 }
 
-// FillAll creates volumes, calls fill, and gives them their names. If that fails, it deletes those without a Source. fill may leave them attached.
+// FillAll creates the volumes under their temporary names, calls fill, and then gives them their final names and tags. fill may leave the volumes
+// attached to an instance. After a failure, FillAll deletes the volumes that have no Source.
 func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (err error) {
 	defer func() {
 		for _, p := range all {
 			if err != nil {
-				err = errors.Join(err, s.abandon(context.WithoutCancel(ctx), p))
+				err = errors.Join(err, s.cleanUpPartial(context.WithoutCancel(ctx), p))
 			}
 		}
 	}()
+
 	for _, p := range all {
 		if err := s.createPartial(ctx, p); err != nil {
 			return fmt.Errorf("could not create volume %s in %s: %w", p.Final, p.Location, err)
@@ -65,22 +70,24 @@ func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (
 		return err
 	}
 	for _, p := range all {
-		if err := s.complete(context.WithoutCancel(ctx), p); err != nil {
+		if err := s.finishPartial(context.WithoutCancel(ctx), p); err != nil {
 			return fmt.Errorf("could not give volume %s its name: %w", p.Final, err)
 		}
 	}
 	return nil
 }
 
-func (s *Store) abandon(ctx context.Context, p Partial) error {
+// cleanUpPartial deletes a partial volume after a failure. A volume with a Source is only detached, so that a later FillAll can resume it.
+func (s *Store) cleanUpPartial(ctx context.Context, p Partial) error {
 	if p.Source == "" {
 		return s.Discard(ctx, p.Location, p.Name())
 	}
-	_, err := s.release(ctx, p.Location, p.Name())
+	_, err := s.detachFromAll(ctx, p.Location, p.Name())
 	_, err = retry.Gone(err)
 	return err
 }
 
+// description returns the volume's description in Incus, by which Begun recognizes its Source.
 func (p Partial) description() string {
 	if p.Source == "" {
 		return "volume " + p.Final
@@ -88,7 +95,7 @@ func (p Partial) description() string {
 	return "volume " + p.Final + " from " + p.Source
 }
 
-// Begun reports whether an earlier FillAll has left a volume to continue with.
+// Begun reports whether an earlier FillAll from the same Source has left a volume that can be resumed.
 func (s *Store) Begun(ctx context.Context, p Partial) (bool, error) {
 	if p.Source == "" {
 		return false, nil
@@ -101,18 +108,19 @@ func (s *Store) Begun(ctx context.Context, p Partial) (bool, error) {
 	return have.Description == p.description(), nil
 }
 
-// createPartial leaves out the tags, by which an App would find the volume.
+// createPartial creates the volume under its temporary name, unless it can be resumed. It leaves out the tags, so that no App finds the volume yet.
 func (s *Store) createPartial(ctx context.Context, p Partial) error {
 	switch begun, err := s.Begun(ctx, p); {
 	case err != nil:
 		return err
-	case begun: // it may have been too small
+	case begun: // update the size, because the earlier attempt may have run out of space
 		return s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), map[string]string{"size": p.Config["size"]})
 	case p.Source != "":
 		if err := s.Discard(ctx, p.Location, p.Name()); err != nil {
 			return err
 		}
 	}
+
 	pools, err := fleet.Pools(ctx, s.Incus, p.Pool)
 	if err != nil {
 		return err
@@ -122,8 +130,9 @@ func (s *Store) createPartial(ctx context.Context, p Partial) error {
 	return s.at(p.Location).CreateStoragePoolVolume(ctx, p.Pool, incus.StorageVolume{Name: p.Name(), Description: p.description(), Config: config})
 }
 
-func (s *Store) complete(ctx context.Context, p Partial) error {
-	if _, err := s.release(ctx, p.Location, p.Name()); err != nil {
+// finishPartial detaches a filled volume, and gives it its tags and its final name.
+func (s *Store) finishPartial(ctx context.Context, p Partial) error {
+	if _, err := s.detachFromAll(ctx, p.Location, p.Name()); err != nil {
 		return err
 	}
 	if err := s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), p.Config); err != nil {
@@ -132,18 +141,19 @@ func (s *Store) complete(ctx context.Context, p Partial) error {
 	return s.at(p.Location).RenameStoragePoolVolume(ctx, p.Pool, p.Name(), p.Final)
 }
 
-// DeletePartials deletes the volumes that FillAll has not completed for an owner.
+// DeletePartials deletes all partial volumes of an App or a stack.
 func (s *Store) DeletePartials(ctx context.Context, owner string) error {
 	return s.DiscardNamed(ctx, func(name string) bool { return IsPartialOf(owner, name) })
 }
 
-// IsPartialOf reports whether a volume belongs to a Partial of an owner.
-func IsPartialOf(owner, name string) bool { return strings.HasPrefix(name, partialsOf(owner)) }
+// IsPartialOf reports whether name is the temporary name of a partial volume of the given App or stack.
+func IsPartialOf(owner, name string) bool { return strings.HasPrefix(name, partialPrefixFor(owner)) }
 
-// Copied removes the phase app.Copying, with which the deletion of a volume waits for all copies of the server.
+// Copied records that the server has finished copying data into p, by removing the phase app.Copying. While a volume has that phase, deleting it
+// first waits for all copy operations in the project.
 func (s *Store) Copied(ctx context.Context, p Partial) error {
 	return s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), map[string]string{app.KeyPhase: ""})
 }
 
-// IsPartial reports whether a volume belongs to any Partial.
+// IsPartial reports whether name is the temporary name of any partial volume.
 func IsPartial(name string) bool { return strings.HasPrefix(name, partialPrefix) }

@@ -16,12 +16,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file has what package restore does with single volumes. They may belong to any App.
+// This file contains the operations on single volumes from which package restore builds restore points. The volumes may belong to any App.
+//
+// A snapshot is stored either on the volume itself or on a spare: a separate volume that is kept only for its snapshots, such as the original that is
+// left over after a restore by copy (see exchange.go).
 
-// spareKey is the key of a spare volume that names the volume whose snapshots it keeps.
+// spareKey is the configuration key that marks a spare. Its value is the name of the volume whose snapshots the spare keeps.
 const spareKey = "user.copy-of"
 
-// InPool returns some custom volumes of a pool, without logs.
+// InPool returns the custom volumes of a pool whose names are selected by names. It leaves out log volumes, and the duplicates that exist while a
+// stack moves between nodes.
 func (s *Store) InPool(ctx context.Context, pool string, names incus.Names) ([]Stored, error) {
 	all, err := s.allInPool(ctx, pool, names)
 	if err != nil {
@@ -30,6 +34,7 @@ func (s *Store) InPool(ctx context.Context, pool string, names incus.Names) ([]S
 	return s.withoutShadows(ctx, slices.DeleteFunc(all, Stored.isLog))
 }
 
+// allInPool is like InPool, but leaves nothing out. A pool that doesn't exist has no volumes.
 func (s *Store) allInPool(ctx context.Context, pool string, names incus.Names) (all []Stored, err error) {
 	volumes, err := s.Incus.GetStoragePoolVolumes(ctx, pool, names)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
@@ -45,11 +50,11 @@ func (s *Store) allInPool(ctx context.Context, pool string, names incus.Names) (
 type Placed struct {
 	Volume
 	Node string
-	New  bool // this apply has created it
-	Copy bool // it comes from another pool or node, where a rollback finds the original
+	New  bool // this apply has created the volume
+	Copy bool // the volume is copied from another pool or node, where the original stays for a rollback
 }
 
-// Stored returns the replica's volumes where its new instance has them.
+// Stored returns the replica's volumes at the locations where its new instance uses them.
 func (s *Set) Stored() []Placed {
 	var all []Placed
 	for _, v := range s.All() {
@@ -58,7 +63,8 @@ func (s *Set) Stored() []Placed {
 	return all
 }
 
-// Owned returns the mounted volumes of an instance that its App may restore, by device: the replica's own, and those that belong to no App.
+// Owned returns the mounted volumes of an instance that its App may restore, keyed by device name. These are the replica's own volumes, and volumes
+// that belong to no App.
 func (s *Store) Owned(ctx context.Context, i *inventory.Instance) (map[string]Stored, error) {
 	all := map[string]Stored{}
 	for device, mounted := range i.Mounts {
@@ -74,26 +80,26 @@ func (s *Store) Owned(ctx context.Context, i *inventory.Instance) (map[string]St
 	return all, nil
 }
 
-// SpareOf reports whether v keeps earlier snapshots of the named volume.
+// SpareOf reports whether v is a spare of the named volume.
 func (v Stored) SpareOf(name string) bool {
 	return v.Config[spareKey] == name && v.Config[app.KeyApp] == ""
 }
 
-// Original returns the name of the volume of which v is a spare.
+// Original returns the name of the volume of which v is a spare, or "" if v is not a spare.
 func (v Stored) Original() string { return v.Config[spareKey] }
 
-// Source is a snapshot to which a volume returns.
+// Source identifies the snapshot from which a volume is restored.
 type Source struct {
-	Holder   string // the volume itself, or one of its spares
+	Holder   string // name of the volume that has the snapshot: the restored volume itself, or one of its spares
 	Snapshot string
 }
 
-// Return restores a volume and keeps all later snapshots. If the pool can't do that in place, and if managed is set, it exchanges the
-// volume for a clone of the snapshot. No running instance may use the volume.
+// Return restores a volume from a snapshot without losing any later snapshots. If the pool can't do that in place, Return replaces the volume with a
+// clone of the snapshot, which is allowed only if the provider manages the volume. No running instance may use the volume.
 func (s *Store) Return(ctx context.Context, place inventory.Location, volume string, from Source, managed bool) error {
 	at := s.at(place)
 	s.Log(ctx, "restore volume "+volume+" from snapshot "+from.Snapshot, nil)
-	err := s.despiteSize(ctx, at, place.Pool, volume, func() error {
+	err := s.restoreDespiteLimit(ctx, at, place.Pool, volume, func() error {
 		later, err := s.blockers(ctx, place, volume, from.Snapshot)
 		if err == nil && len(later) == 0 && from.Holder == volume {
 			if err = at.RestoreStoragePoolVolumeSnapshot(ctx, place.Pool, volume, from.Snapshot); !errors.Is(err, incus.ErrLaterSnapshot) {
@@ -102,10 +108,12 @@ func (s *Store) Return(ctx context.Context, place inventory.Location, volume str
 		} else if err != nil {
 			return err
 		}
-		switch can, err := s.exchangeable(ctx, place, volume, managed); {
+
+		// The snapshot is on a spare, or a later snapshot prevents a restore in place.
+		switch canExchange, err := s.exchangeable(ctx, place, volume, managed); {
 		case err != nil:
 			return err
-		case !can:
+		case !canExchange:
 			return blockedError(place.Pool, volume, later)
 		}
 		return s.exchange(ctx, place, volume, from)
@@ -122,11 +130,12 @@ func (s *Store) CloneSnapshot(ctx context.Context, place inventory.Location, fro
 	if err != nil {
 		return err
 	}
+
 	clone.Config = maps.Clone(clone.Config)
 	maps.DeleteFunc(clone.Config, func(key, _ string) bool { return strings.HasPrefix(key, "volatile.") })
-	for _, one := range all {
-		for key, value := range one.Config {
-			if one.Name == from.Snapshot && strings.HasPrefix(key, "volatile.idmap.") { // the owners of the files at that time
+	for _, snapshot := range all {
+		for key, value := range snapshot.Config {
+			if snapshot.Name == from.Snapshot && strings.HasPrefix(key, "volatile.idmap.") { // the user ID mapping that the files had at that time
 				clone.Config[key] = value
 			}
 		}
@@ -152,7 +161,7 @@ func (s *Store) copyInPool(ctx context.Context, node string, from incus.StorageV
 	return op.Wait(ctx)
 }
 
-// CheckSpaceOf is Set.CheckSpace for some devices of an instance of another App.
+// CheckSpaceOf is like Set.CheckSpace, for the volumes that an instance of another App mounts as the given devices.
 func (s *Store) CheckSpaceOf(ctx context.Context, pools []fleet.Pool, i *inventory.Instance, devices []string) []inventory.Problem {
 	other := &Store{Env: s.Env, App: i.Tags.App, Project: s.Project, Cluster: s.Cluster, Pools: pools}
 	for _, device := range devices {

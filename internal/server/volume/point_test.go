@@ -9,7 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
 
-// usedBy is a server on which some users have each volume.
+// usedBy is a server on which every volume has the given users.
 type usedBy struct {
 	Incus
 	users []string

@@ -13,10 +13,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// The new cluster of a return starts on clones of some volumes, its seeds; see plan.Plan.Reforms. A seed belongs to no App, so that nothing mounts
-// or deletes it. It keeps the tags that name its replica and its purpose, and has app.KeyPoint.
+// This file provides the volumes for returning a clustered App, such as a replicated database, to a restore point. A new cluster is formed beside the
+// old one (see plan.Plan.Reforms), and its members start on clones of the restore point's volumes, which are called seeds.
+//
+// A seed belongs to no App, so that nothing mounts or deletes it. It keeps the tags that name its replica and its configured volume, and app.KeyPoint
+// describes its restore point.
 
-// SeedFor returns a Partial that becomes a seed in place of another one's volume. point is the name of its restore point, and tag the value of app.KeyPoint.
+// SeedFor changes p so that it becomes a seed instead of a replica's regular volume. point is the name of the seed's restore point, and tag is the
+// value for app.KeyPoint.
 func SeedFor(p Partial, point, tag string) Partial {
 	tags := map[string]string{app.KeyPoint: tag, app.KeyReplica: p.Config[app.KeyReplica], app.KeyVolume: p.Config[app.KeyVolume]}
 	p.Config = inventory.Patched(Untagged(p.Config), tags)
@@ -24,7 +28,7 @@ func SeedFor(p Partial, point, tag string) Partial {
 	return p
 }
 
-// Seed makes Set.Provide clone these volumes instead of creating empty ones.
+// Seed makes Set.Provide clone the given seeds instead of creating empty volumes. Of several seeds for the same volume, the newest is used.
 func (s *Store) Seed(seeds []Stored) {
 	s.seeds = map[volumeKey]Stored{}
 	for _, v := range seeds {
@@ -34,10 +38,10 @@ func (s *Store) Seed(seeds []Stored) {
 	}
 }
 
-// Restored reports whether Adopt has found a volume from a backup.
+// Restored reports whether Adopt has found a volume that was restored from a backup.
 func (s *Store) Restored() bool { return s.restored }
 
-// seedNode returns the node that has the seeds of the replica; empty if there is none.
+// seedNode returns the node that stores the replica's seeds, or "" if there is none.
 func (s *Set) seedNode() (node string) {
 	for _, v := range s.Own() {
 		node = cmp.Or(node, s.store.seeds[volumeKey{s.Key, v.Want.Name}].Node)
@@ -45,7 +49,8 @@ func (s *Set) seedNode() (node string) {
 	return node
 }
 
-// cloneSeed creates a volume with the data of a seed. config has its tags.
+// cloneSeed creates volume v as a clone of seed. The new volume gets its name and the provider's tags from clone, and its storage settings from the
+// seed.
 func (s *Set) cloneSeed(ctx context.Context, seed Stored, v Volume, clone incus.StorageVolume) error {
 	if at := s.place(v); at != seed.Location {
 		return fmt.Errorf("%w: its earlier data is in %s, but the replica needs it in %s. Return with the pools and nodes of that time",
@@ -54,7 +59,7 @@ func (s *Set) cloneSeed(ctx context.Context, seed Stored, v Volume, clone incus.
 
 	config := Untagged(seed.Config)
 	for key, value := range seed.Config {
-		if strings.HasPrefix(key, "volatile.idmap.") { // the owners of the files
+		if strings.HasPrefix(key, "volatile.idmap.") { // the user ID mapping of the files
 			config[key] = value
 		}
 	}
@@ -66,13 +71,13 @@ func (s *Set) cloneSeed(ctx context.Context, seed Stored, v Volume, clone incus.
 	clone.Config = config
 
 	from := incus.StorageVolumeSource{Pool: seed.Pool, Name: seed.Name, VolumeOnly: true}
-	if err := s.store.copyInPool(context.WithoutCancel(ctx), seed.Node, from, clone); err != nil { // the server would finish the copy anyway
+	if err := s.store.copyInPool(context.WithoutCancel(ctx), seed.Node, from, clone); err != nil { // the server can't cancel a copy
 		return err
 	}
-	return s.provide(ctx, v) // its size may have to grow
+	return s.provide(ctx, v) // grow the clone to the configured size, if necessary
 }
 
-// Activate marks the volumes of a member as holding the live data.
+// Activate marks the volumes of a cluster member as holding the live data.
 func (s *Store) Activate(ctx context.Context, i *inventory.Instance) error {
 	owned, err := s.Owned(ctx, i)
 	for _, v := range owned {
@@ -83,7 +88,8 @@ func (s *Store) Activate(ctx context.Context, i *inventory.Instance) error {
 	return err
 }
 
-// OfMembers returns the volumes in which the members of a cluster have data, also those of members that were deleted.
+// OfMembers returns the volumes that contain data of the cluster's members, including members that were deleted. It leaves out shared volumes,
+// volumes from before a major upgrade, and unattached volumes that are marked as unneeded.
 func (s *Store) OfMembers(ctx context.Context) ([]Stored, error) {
 	all, err := s.List(ctx)
 	return slices.DeleteFunc(all, func(v Stored) bool {
@@ -92,7 +98,7 @@ func (s *Store) OfMembers(ctx context.Context) ([]Stored, error) {
 	}), err
 }
 
-// MakeSeed takes a volume away from its App. point is the value of app.KeyPoint.
+// MakeSeed turns a volume into a seed by removing the tags that tie it to its App. point is the value for app.KeyPoint.
 func (s *Store) MakeSeed(ctx context.Context, v Stored, point string) error {
 	tags := map[string]string{app.KeyPoint: point}
 	for _, key := range []string{app.KeyApp, app.KeyRetain, app.KeyRun, app.KeyRestoring, app.KeyHistory} {
@@ -101,7 +107,8 @@ func (s *Store) MakeSeed(ctx context.Context, v Stored, point string) error {
 	return s.Tag(ctx, v, tags)
 }
 
-// RenameSeed frees the name of a volume that was set aside at some time. An App that is created again would need that name.
+// RenameSeed adds the time at which a volume became a seed to its name. This frees the original name, which the App needs if it is destroyed and
+// created again.
 func (s *Store) RenameSeed(ctx context.Context, v Stored, since time.Time) error {
 	suffix := "-kept-" + since.UTC().Format("20060102-150405")
 	if strings.HasSuffix(v.Name, suffix) {

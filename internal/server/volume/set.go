@@ -243,7 +243,7 @@ func (s *Set) Fill(ctx context.Context, instance string, written renderer.Writte
 		owner := v.Want.Owner == "" && v.Want.Mode == "" && (s.Owner == "" || v.Want.Common != nil) // the services of a stack may have different users
 		if pool := fleet.Find(s.store.Pools, v.Pool); pool.OnBlockDevices() || app.IsTrue(pool.Config["volume.zfs.block_mode"]) {
 			// initdb refuses a folder that is not empty.
-			if err := s.write(ctx, v, []incus.VolumeFile{{Path: "/lost+found", Remove: true}}); err != nil && !errors.Is(err, incus.ErrUnsupported) {
+			if err := s.writeToVolume(ctx, v, []incus.VolumeFile{{Path: "/lost+found", Remove: true}}); err != nil && !errors.Is(err, incus.ErrUnsupported) {
 				return err
 			}
 		}

@@ -12,10 +12,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file reads the states of volumes from the server; see move_states.go.
+// While a stack moves to another node, both nodes have a volume of the same name. The one that doesn't hold the stack's data is called a shadow. This
+// file reads the facts from the server that tell the two apart; move_states.go contains the rules.
 
-// judge sends requests only in a cluster.
-func (s *Store) judge(ctx context.Context, all []Stored) (judged []Classified, err error) {
+// classify returns each volume with its MoveState. It sends no requests to a standalone server, where nothing can move between nodes.
+func (s *Store) classify(ctx context.Context, all []Stored) (classified []Classified, err error) {
 	var abandoned []inventory.Abandoned
 	if slices.ContainsFunc(all, func(v Stored) bool { return v.Node != "" }) {
 		abandoned, err = inventory.ReadAbandoned(ctx, s.Incus)
@@ -27,20 +28,22 @@ func (s *Store) judge(ctx context.Context, all []Stored) (judged []Classified, e
 	if err != nil {
 		return nil, err
 	}
+
 	committed := map[string]bool{}
 	for _, raw := range project.Instances {
 		id := raw.Config[app.KeyCommitted]
 		committed[id] = id != ""
 	}
 	for _, v := range all {
-		judged = append(judged, Classified{v, stateOf(v, all, abandoned, committed)})
+		classified = append(classified, Classified{v, stateOf(v, all, abandoned, committed)})
 	}
-	return judged, nil
+	return classified, nil
 }
 
+// withoutShadows returns the volumes in all that hold current data.
 func (s *Store) withoutShadows(ctx context.Context, all []Stored) (data []Stored, err error) {
-	judged, err := s.judge(ctx, all)
-	for _, v := range judged {
+	classified, err := s.classify(ctx, all)
+	for _, v := range classified {
 		if v.HasData() {
 			data = append(data, v.Stored)
 		}
@@ -48,17 +51,20 @@ func (s *Store) withoutShadows(ctx context.Context, all []Stored) (data []Stored
 	return data, err
 }
 
-// OfStack returns all local volumes of a stack with some Apps: also its shadows, its logs, and the spares that have restore points.
+// OfStack returns all volumes in local pools that belong to a stack or to its Apps, with their states. Unlike other lists, it includes shadows, log
+// volumes, and spares (volumes that are kept for the snapshots of restore points).
 func (s *Store) OfStack(ctx context.Context, stack string, apps []string) ([]Classified, error) {
 	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
 	if err != nil {
 		return nil, err
 	}
+
 	isOwn := func(v Stored) bool {
 		common := v.Config[app.KeyStack] == stack && v.Name == stack+"-"+v.Config[app.KeyVolume]
 		ofReplica := slices.Contains(apps, v.Config[app.KeyApp]) && (v.isLog() || strings.HasPrefix(v.Name, v.Config[app.KeyApp]+"-"))
 		return common || ofReplica
 	}
+
 	var found []Stored
 	for _, pool := range pools {
 		all, err := s.allInPool(ctx, pool.Name, incus.AllNames)
@@ -72,13 +78,13 @@ func (s *Store) OfStack(ctx context.Context, stack string, apps []string) ([]Cla
 			}
 		}
 	}
-	return s.judge(ctx, found)
+	return s.classify(ctx, found)
 }
 
-// IsLog reports whether a volume has the log of a replica, and so no data.
+// IsLog reports whether the volume contains the log of a replica rather than data.
 func (j Classified) IsLog() bool { return j.isLog() }
 
-// IsMountedBy reports whether an instance has this very volume, and not one of its name on another node.
+// IsMountedBy reports whether an instance mounts v itself, rather than a volume of the same name on another node.
 func (v Stored) IsMountedBy(raw incus.Instance) bool {
 	mounts := slices.Collect(maps.Values(inventory.MountsOf(raw.Devices)))
 	return raw.Location == v.Node && slices.Contains(mounts, inventory.Mount{Volume: v.Name, Pool: v.Pool})

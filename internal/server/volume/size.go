@@ -14,6 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
+// This file checks the sizes and names of a replica's volumes, and the free space that an update needs, before anything is changed.
+
 // defaultBlockSize is the size of a volume on a block device (LVM, Ceph RBD, …) if neither the volume nor its pool sets one.
 const defaultBlockSize = "10GiB"
 
@@ -24,7 +26,7 @@ func grows(want renderer.Volume, have *incus.StorageVolume) (bool, error) {
 			return false, fmt.Errorf("%w. In this pool, a volume without size has %s", err, defaultBlockSize)
 		}
 	}
-	return outgrows(want, have.Config)
+	return needsResize(want, have.Config)
 }
 
 // refQuotaKey makes the size of a ZFS volume count only its files. Otherwise a kept snapshot can fill the volume.
@@ -58,13 +60,15 @@ func (s *Set) CheckSizes(ctx context.Context) ([]inventory.Problem, error) {
 	return all, nil
 }
 
-// CheckSpace returns problems with the time and the space that a recreate update needs for the data. moves() reports whether a volume
-// changes pool or node.
+// CheckSpace returns the warnings and errors about the downtime and the disk space that a recreate update needs to copy the replica's data. Data is
+// copied if a volume moves, or if its pool has the driver dir, whose snapshots are full copies. moves reports whether a volume changes its pool or
+// node.
 func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []inventory.Problem {
 	var all []inventory.Problem
-	add := func(notice, format string, args ...any) {
-		all = append(all, inventory.Problem{WarningTitle: notice, Err: fmt.Errorf(format, args...)})
+	add := func(title, format string, args ...any) { // an empty title makes the problem an error
+		all = append(all, inventory.Problem{WarningTitle: title, Err: fmt.Errorf(format, args...)})
 	}
+
 	needed := map[inventory.Location]uint64{}
 	for _, v := range s.Own() {
 		pool := fleet.Find(s.store.Pools, v.Pool)
@@ -73,6 +77,7 @@ func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []
 		if s.Current.Mounts[v.Want.Name].Volume != v.Name || (!moved && pool.Driver != "dir") {
 			continue
 		}
+
 		to := from
 		if moved {
 			to = s.place(v)
@@ -81,21 +86,24 @@ func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []
 				"The App is down during the copy, in addition to the planned downtime. A rollback copies changed files back. "+
 				"Each kept snapshot needs as much space as the data. On btrfs and ZFS, a snapshot is instant", v.Pool, v.Want.Name)
 		}
+
 		used := s.store.Usage(ctx, from, v.Name)
 		if used < 0 {
 			continue
 		}
 		// Usage is only an estimate of the copy's size: drivers count snapshots and compression differently.
-		const notice = "Not enough space"
-		if size := cmp.Or(v.Want.Size, pool.Config["volume.size"]); moved && size == "" && pool.OnBlockDevices() && used > 10<<30 {
-			add(notice, "volume %q contains %s, but a volume without size has %s in pool %q. Set size",
+		const noSpaceTitle = "Not enough space"
+		getsDefaultSize := moved && cmp.Or(v.Want.Size, pool.Config["volume.size"]) == "" && pool.OnBlockDevices()
+		if getsDefaultSize && used > 10<<30 {
+			add(noSpaceTitle, "volume %q contains %s, but a volume without size has %s in pool %q. Set size",
 				v.Want.Name, humanize.IBytes(uint64(used)), defaultBlockSize, v.Pool)
 		}
+
 		needed[to] += uint64(used)
 		if free, err := s.store.at(to).GetStoragePoolFreeSpace(ctx, to.Pool); err == nil && free < needed[to] {
-			title := notice
+			title := noSpaceTitle
 			if !moved {
-				title = "" // a snapshot in a dir pool is a full copy on the same file system
+				title = "" // an error, because a snapshot in a dir pool is a full copy on the same file system
 			}
 			add(title, "the copy of volume %q needs %s in %s, which has %s free. Free some space or grow the pool",
 				v.Want.Name, humanize.IBytes(needed[to]), to, humanize.IBytes(free))
@@ -104,21 +112,23 @@ func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []
 	return all
 }
 
-// CheckNames returns an error for each volume that would be created with a name that is too long for Incus 6.16 and later.
-// rename() returns the name that a volume gets in the rollout.
+// CheckNames returns an error for each volume that would be created with a name that is too long for Incus 6.16 and later. rename returns the name
+// that a volume gets in the rollout.
 func (s *Set) CheckNames(ctx context.Context, rename func(Volume) string) (tooLong []error, err error) {
 	for _, v := range s.All() {
 		name := rename(v)
 		if len(name) <= MaxName || v.Want.Existing != "" {
 			continue
 		}
+
 		stored, err := s.store.List(ctx)
 		if err != nil {
 			return nil, err
 		}
 		exists := false
 		for _, have := range stored {
-			exists = exists || (have.Name == name && have.Pool == v.Pool && (s.Node == "" || have.Node == "" || have.Node == s.Node))
+			reachable := s.Node == "" || have.Node == "" || have.Node == s.Node
+			exists = exists || (have.Name == name && have.Pool == v.Pool && reachable)
 		}
 		if !exists {
 			tooLong = append(tooLong, fmt.Errorf("volume %q would be named %s, but Incus 6.16 and later allow only %d characters. "+

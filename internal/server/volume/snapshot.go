@@ -14,7 +14,7 @@ import (
 // takeSnapshot takes a snapshot of a volume. It retries once if the server has no record of the operation, because a server crash may have
 // left the snapshot incomplete.
 func takeSnapshot(ctx context.Context, at Incus, pool, volume, name string) error {
-	for again := true; ; again = false {
+	for mayRetry := true; ; mayRetry = false {
 		op, err := at.CreateStoragePoolVolumeSnapshot(ctx, pool, volume, name)
 		if err == nil {
 			err = op.Wait(ctx)
@@ -22,11 +22,11 @@ func takeSnapshot(ctx context.Context, at Incus, pool, volume, name string) erro
 		if !errors.Is(err, incus.ErrForgotten) {
 			return err
 		}
-		there, look := hasSnapshot(ctx, at, pool, volume, name)
+		exists, listErr := hasSnapshot(ctx, at, pool, volume, name)
 		switch {
-		case look != nil || !there:
-			return errors.Join(err, look)
-		case !again:
+		case listErr != nil || !exists:
+			return errors.Join(err, listErr)
+		case !mayRetry:
 			return nil // a second lost result indicates a busy server, not a crash, so the snapshot is complete
 		}
 		if err := deleteSnapshot(ctx, at, pool, volume, name); err != nil {
@@ -59,8 +59,8 @@ func deleteSnapshot(ctx context.Context, at Incus, pool, volume, name string) er
 	op, err := at.DeleteStoragePoolVolumeSnapshot(ctx, pool, volume, name)
 	if err == nil {
 		err = retry.Await(ctx, op, func() (bool, error) {
-			there, look := hasSnapshot(ctx, at, pool, volume, name)
-			return !there, look
+			exists, listErr := hasSnapshot(ctx, at, pool, volume, name)
+			return !exists, listErr
 		})
 	}
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
@@ -69,7 +69,7 @@ func deleteSnapshot(ctx context.Context, at Incus, pool, volume, name string) er
 	return nil
 }
 
-// TakeSnapshot takes a snapshot of a volume, unless the volume has a snapshot of that name.
+// TakeSnapshot takes a snapshot of a volume. If a snapshot of that name already exists, TakeSnapshot keeps it and succeeds.
 func (s *Store) TakeSnapshot(ctx context.Context, at inventory.Location, volume, name string) error {
 	if err := takeSnapshot(ctx, s.at(at), at.Pool, volume, name); err != nil && !errors.Is(err, incus.ErrAlreadyExists) {
 		return fmt.Errorf("could not take a snapshot of volume %s: %w", volume, err)

@@ -149,7 +149,8 @@ func (s *Store) delete(ctx context.Context, at Incus, pool, name string) error {
 // files behind (see CopyStoragePoolVolume). The server doesn't report which volume it is copying, so deleteCopy waits for all copy
 // operations in the project.
 func (s *Store) deleteCopy(ctx context.Context, at inventory.Location, copied *incus.StorageVolume) error {
-	for deadline := s.Clock.Now().Add(retry.DeleteTimeout); copied.Config[app.KeyPhase] == string(app.Copying) || copied.Config[app.KeyMove] == ahead; {
+	for deadline := s.Clock.Now().Add(retry.DeleteTimeout); copied.Config[app.KeyPhase] == string(app.Copying) ||
+		copied.Config[app.KeyMove] == moveIncomplete; {
 		tasks, err := s.Incus.GetOperations(ctx)
 		if err != nil {
 			return err

@@ -10,10 +10,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// OfTask returns the volumes of a task's replica. node is the node of its new instance; empty if it isn't chosen yet.
-func (s *Store) OfTask(seen inventory.App, t plan.Task, node string) *Set {
+// OfTask returns the volumes of the replica that a task of the plan changes. observed is the App as read from the server. node is the node of the
+// replica's new instance, or empty if it isn't chosen yet.
+func (s *Store) OfTask(observed inventory.App, t plan.Task, node string) *Set {
 	current := t.Current
-	if replica := seen.Replicas[t.Replica.Key]; replica != nil {
+	if replica := observed.Replicas[t.Replica.Key]; replica != nil {
 		current = cmp.Or(replica.Active, current) // the instance in the plan may lack details
 	}
 	return s.Of(Replica{
@@ -23,7 +24,7 @@ func (s *Store) OfTask(seen inventory.App, t plan.Task, node string) *Set {
 	})
 }
 
-// Attaching returns the unshared volumes configured with `existing` that the new instance gets, and that the current one doesn't have.
+// Attaching returns the unshared volumes configured with `existing` that the new instance will mount and the current instance doesn't.
 func (s *Set) Attaching() []Stored {
 	var all []Stored
 	for _, v := range s.Own() {
@@ -34,8 +35,8 @@ func (s *Set) Attaching() []Stored {
 	return all
 }
 
-// DataNode returns the node that has the replica's local volumes; empty if there are none. It returns an error if several nodes have such
-// volumes.
+// DataNode returns the node that stores the replica's volumes in local pools, or "" if there are no such volumes. It returns an error if they are
+// spread over several nodes.
 func (s *Set) DataNode(ctx context.Context) (string, error) {
 	if node := s.seedNode(); node != "" {
 		return node, nil
@@ -45,11 +46,12 @@ func (s *Set) DataNode(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	found := ""
 	for _, v := range s.Own() {
 		for _, at := range data[v.Want.Name] {
 			switch {
-			case at.Pool != v.Pool || at.Node == "":
+			case at.Pool != v.Pool || at.Node == "": // in another pool, or reachable from all nodes
 			case found != "" && found != at.Node:
 				return "", fmt.Errorf("the volumes of replica %q are on several nodes (%s and %s), but must be on one. "+
 					"Delete outdated volumes, and move the others to one node", s.Key, found, at.Node)

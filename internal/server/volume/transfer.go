@@ -14,17 +14,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Transfer takes the volumes of a stack to another node. Each copy has the name of its source, so that the new instances can be created before
-// the downtime. The sources stay as they are for a rollback. See move_states.go for which of the two counts.
+// Transfer copies the volumes of a stack to another node in two steps: CopyAhead while the stack still runs, and Complete during the downtime.
+//
+// Each copy has the name of its source from the start, so that the new instances can be created before the downtime. The sources stay unchanged for a
+// rollback. move_states.go decides which of the two volumes holds the stack's data at any time.
 type Transfer struct{ set *Set }
 
-// TransferTo returns the Transfer of some volumes of a stack. It changes nothing.
+// TransferTo prepares a Transfer of the given volumes to node. It changes nothing on the server.
 func (s *Store) TransferTo(ctx context.Context, stack, node string, volumes []Stored) (*Transfer, error) {
 	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
 	if err != nil {
 		return nil, err
 	}
-	store := &Store{Env: s.Env, Project: s.Project, Cluster: true, CopiesAhead: true, Pools: pools} // each Incus that runs stacks copies ahead
+
+	// Every Incus version that can run stacks also supports copying ahead.
+	store := &Store{Env: s.Env, Project: s.Project, Cluster: true, CopiesAhead: true, Pools: pools}
 	set := store.Of(Replica{Node: node})
 	for _, v := range volumes {
 		to := inventory.Location{Pool: v.Pool, Node: node}
@@ -37,18 +41,20 @@ func (s *Store) TransferTo(ctx context.Context, stack, node string, volumes []St
 // CopyAhead makes the first copies while the stack runs. It can take a long time and can be cancelled.
 func (t *Transfer) CopyAhead(ctx context.Context) error { return t.set.CopyAhead(ctx) }
 
-// Complete copies what has changed since, and what belongs to the restore point. All instances must be stopped. rollout is the ID with whose
-// commit the copies become the stack's data.
+// Complete copies the changes since CopyAhead, including the snapshots of the new restore point. All instances must be stopped. It tags the copies
+// with the ID rollout, so that they become the stack's data as soon as that rollout is committed.
 func (t *Transfer) Complete(ctx context.Context, rollout string) error {
 	detached, err := t.detach(ctx)
 	if err != nil {
 		return err
 	}
+
+	// A volume without a usable first copy has an empty placeholder, which must make way for a full copy.
 	for _, c := range t.set.copies {
 		if c.ahead {
 			continue
 		}
-		if err := t.set.clearPlace(ctx, c); err != nil {
+		if err := t.set.deleteIncompleteCopy(ctx, c); err != nil {
 			return fmt.Errorf("could not delete the empty copy of volume %s: %w", c.Name, err)
 		}
 	}
@@ -69,7 +75,8 @@ func (t *Transfer) Complete(ctx context.Context, rollout string) error {
 	return nil
 }
 
-// detach takes the copies from the new instances, so that they can be replaced. It returns the devices that each instance has lost.
+// detach removes the copies from the new instances, so that the copies can be replaced. It returns the removed devices, keyed by instance name and
+// then by device name.
 func (t *Transfer) detach(ctx context.Context) (map[string]map[string]map[string]string, error) {
 	project, err := inventory.ReadProject(ctx, t.set.store.Incus, inventory.NoStates)
 	if err != nil {
@@ -100,22 +107,23 @@ func (t *Transfer) detach(ctx context.Context) (map[string]map[string]map[string
 	return detached, nil
 }
 
-// clearPlace deletes what the new node has of a copy.
-func (s *Set) clearPlace(ctx context.Context, c *dataCopy) error {
+// deleteIncompleteCopy deletes the incomplete copy or the placeholder on the destination node, if there is one. It returns an error if any other
+// volume has the name.
+func (s *Set) deleteIncompleteCopy(ctx context.Context, c *dataCopy) error {
 	switch have, _, err := s.store.at(c.to).GetStoragePoolVolume(ctx, c.Pool, c.Name); {
 	case errors.Is(err, incus.ErrNotFound):
 		return nil
 	case err != nil:
 		return err
-	case have.Config[app.KeyMove] != ahead:
+	case have.Config[app.KeyMove] != moveIncomplete:
 		return fmt.Errorf("%w: a volume with this name already exists there", inventory.ErrExists)
 	default:
 		return s.store.deleteCopy(ctx, c.to, have)
 	}
 }
 
-// startEmpty puts an empty volume in the place of a first copy that has failed, because the new instances need one.
-func (s *Set) startEmpty(ctx context.Context, c *dataCopy) error {
+// createPlaceholder creates an empty volume in place of a first copy that has failed, because the new instances can't be created without the volume.
+func (s *Set) createPlaceholder(ctx context.Context, c *dataCopy) error {
 	source, err := s.readSource(ctx, c)
 	if err != nil {
 		return err

@@ -15,12 +15,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
+// This file deals with pools that can restore only the latest snapshot of a volume, such as ZFS. On these pools, a later snapshot blocks a rollback.
+// The provider then either replaces the volume with a clone (see exchange.go), or moves the later snapshot to a spare: a separate volume that is kept
+// only for its snapshots.
+
 func (s *Store) restoresOnlyLatest(ctx context.Context, pool string) (bool, error) {
 	p, err := s.Incus.GetStoragePool(ctx, pool)
 	return err == nil && fleet.Pool{Driver: p.Driver}.RestoresOnlyLatest(), err
 }
 
-// CheckExisting warns about each volume configured with `existing` whose rollback a later snapshot would block.
+// CheckExisting warns about each volume configured with `existing` whose rollback could be blocked by a later snapshot.
 func (s *Set) CheckExisting() []inventory.Problem {
 	var all []inventory.Problem
 	for _, v := range s.Own() {
@@ -33,18 +37,20 @@ func (s *Set) CheckExisting() []inventory.Problem {
 	return all
 }
 
-// spareOf returns the settings of a volume outside the App that keeps the snapshots of another volume.
-func spareOf(volume string, config map[string]string) incus.StorageVolumePut {
+// spareSettings returns the settings for a spare of the named volume, based on that volume's config. The spare belongs to no App and takes no
+// scheduled snapshots.
+func spareSettings(volume string, config map[string]string) incus.StorageVolumePut {
 	config = maps.Clone(config)
 	maps.DeleteFunc(config, func(key, _ string) bool { return app.IsReservedKey(key) || key == "snapshots.schedule" })
 	if config["size"] != "" && config[refQuotaKey] == "true" && config["block.filesystem"] == "" {
 		config["size"] = unlimited // the volume may be full
 	}
-	config[spareKey] = volume // if config were empty, a copy would get the source's, including the App's tags
+	config[spareKey] = volume // this also keeps config from being empty, in which case a copy would inherit the source's tags
 	return incus.StorageVolumePut{Description: "volume " + volume + " before a rollback", Config: config}
 }
 
-// Blocks reports whether a new snapshot of a volume would keep Return from restoring an earlier one.
+// Blocks reports whether taking a new snapshot of a volume would prevent Return from restoring an earlier one. managed says whether the provider
+// manages the volume.
 func (s *Store) Blocks(ctx context.Context, place inventory.Location, volume string, managed bool) (bool, error) {
 	if blocks, err := s.restoresOnlyLatest(ctx, place.Pool); err != nil || !blocks {
 		return false, err
@@ -53,17 +59,20 @@ func (s *Store) Blocks(ctx context.Context, place inventory.Location, volume str
 	return !can, err
 }
 
-// MoveSnapshot moves a snapshot to a new spare volume, and returns the name of that volume. It copies all data: a clone would depend on the snapshot.
+// MoveSnapshot moves a snapshot to a new spare, and returns the spare's name. It copies the whole volume, because a clone would depend on the
+// snapshot and prevent its deletion.
 func (s *Store) MoveSnapshot(ctx context.Context, place inventory.Location, volume, snapshot string) (string, error) {
 	at, name := s.at(place), s.spareName(volume)
 	have, _, err := at.GetStoragePoolVolume(ctx, place.Pool, volume)
 	if err != nil {
 		return "", err
 	}
-	spare := spareOf(volume, have.Config)
+
+	spare := spareSettings(volume, have.Config)
 	from := incus.StorageVolumeSource{Pool: place.Pool, Name: volume}
 	err = s.copyInPool(ctx, place.Node, from, incus.StorageVolume{Name: name, Description: spare.Description, Config: spare.Config})
-	// The caller's next attempt makes a new copy, so none may stay after a temporary error. The volume still has the snapshot.
+
+	// After a temporary error, the caller retries with a new copy, so delete this one. Nothing is lost: the volume still has the snapshot.
 	if retry.Temporary(err) {
 		unfinished := incus.StorageVolume{Name: name, Config: map[string]string{app.KeyPhase: string(app.Copying)}}
 		err = errors.Join(err, s.deleteCopy(ctx, place, &unfinished))
@@ -74,7 +83,8 @@ func (s *Store) MoveSnapshot(ctx context.Context, place inventory.Location, volu
 	return name, retry.WhileTemporary(ctx, s.Clock, func() error { return deleteSnapshot(ctx, at, place.Pool, volume, snapshot) })
 }
 
-// blockers returns the later snapshots that keep the pool from restoring a snapshot. With zfs.remove_snapshots, it would delete them.
+// blockers returns the later snapshots that prevent the pool from restoring a snapshot in place. They must be found before the restore is tried,
+// because with zfs.remove_snapshots, Incus would delete them instead of failing.
 func (s *Store) blockers(ctx context.Context, place inventory.Location, volume, snapshot string) ([]string, error) {
 	all, err := snapshotNames(ctx, s.at(place), place.Pool, volume)
 	later := all[slices.Index(all, snapshot)+1:]
@@ -87,6 +97,7 @@ func (s *Store) blockers(ctx context.Context, place inventory.Location, volume, 
 	return later, nil
 }
 
+// blockedError explains how to unblock the restore of a volume that can't be replaced. later is empty if Incus doesn't list the blocking snapshots.
 func blockedError(pool, volume string, later []string) error {
 	what := "another tool has taken a later one (see `zfs list -t snapshot`). Delete it and apply again"
 	if len(later) > 0 {
