@@ -8,9 +8,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// addedVolumes returns the volumes to which only the new services of a journal could write. A rollback neither restores nor deletes them, and
-// the services that return don't see them. The new instance of an App doesn't count, because it has had no clients.
-func (j Journal) addedVolumes(apps []inventory.App, started starts) []string {
+// addedVolumes returns the names of the volumes that an interrupted rollout has added and that its new services may have written to. These volumes
+// are not in the journal's restore point and no old instance mounts them, so a rollback neither restores nor deletes them.
+//
+// Only the services of a stack count. The new instance of a standalone App has had no clients yet.
+func (j Journal) addedVolumes(apps []inventory.App, started startTimes) []string {
 	var instances []*inventory.Instance
 	for _, a := range apps {
 		instances = append(instances, a.Instances()...)
@@ -27,7 +29,8 @@ func (j Journal) addedVolumes(apps []inventory.App, started starts) []string {
 		}
 	}
 
-	for _, i := range slices.DeleteFunc(instances, j.created) {
+	// Leave out the volumes that existed before the rollout.
+	for _, i := range slices.DeleteFunc(instances, j.isNewInstance) {
 		for _, m := range i.Mounts {
 			delete(added, m.Volume)
 		}

@@ -34,7 +34,7 @@ func TestWhichAddedVolumesARollbackNames(t *testing.T) {
 	} {
 		j := Journal{Group: "run", LastStart: opened, Point: Point{Volumes: []Volume{{Name: "kept"}}}}
 		replica := &inventory.Replica{Active: instance("old", "", "blog", "cache", ""), Candidate: c.candidate}
-		started := starts{"old": opened.Add(time.Minute)}
+		started := startTimes{"old": opened.Add(time.Minute)}
 		if !c.idle {
 			started["new"] = opened.Add(time.Minute)
 		}

@@ -15,7 +15,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// PlannedApp is an App with its planned change.
+// This file works out which Apps and volumes the restore point of a planned change has to cover, and what it is named.
+
+// PlannedApp is an App with its desired configuration, its plan and its observed state.
 type PlannedApp struct {
 	Want    plan.Request
 	Plan    plan.Plan
@@ -23,10 +25,11 @@ type PlannedApp struct {
 	Volumes *volume.Store
 }
 
-// Owner returns the App or the stack whose restore points have the App's data.
+// Owner returns the name of the App or the stack whose restore points contain the App's data.
 func (c PlannedApp) Owner() string { return cmp.Or(c.Want.App.Owner, c.Want.App.Name) }
 
-// appOf describes an old instance. Its hash tells which configuration has the name of its image.
+// appOf returns the record of the App for an old instance. The instance's configuration hash shows whether its image name is that of the previous or
+// of the new configuration. If neither matches, the image name stays empty.
 func (c PlannedApp) appOf(i *inventory.Instance) App {
 	switch now := c.Plan.Rendered[i.Tags.Replica]; {
 	case now.Previous != nil && i.Tags.Spec == now.Previous.Cold:
@@ -37,8 +40,8 @@ func (c PlannedApp) appOf(i *inventory.Instance) App {
 	return appOf(i, "")
 }
 
-// newest returns the active instance with the highest generation; nil for none.
-func newest(a inventory.App) *inventory.Instance {
+// newestInstance returns the App's active instance with the highest generation, or nil if there is none.
+func newestInstance(a inventory.App) *inventory.Instance {
 	for _, key := range a.Keys() {
 		if i := a.Replicas[key].Active; i != nil && i.Tags.Generation == a.NewestGeneration() {
 			return i
@@ -47,6 +50,7 @@ func newest(a inventory.App) *inventory.Instance {
 	return nil
 }
 
+// configured returns v with the fields filled in that depend on want, the volume's configuration in App a.
 func configured(v Volume, a renderer.App, want renderer.Volume) Volume {
 	v.Existing, v.Shared = want.Existing != "", want.Shared
 	v.external, v.file = v.Existing && a.IsService(), want.IsFile()
@@ -62,21 +66,21 @@ func (c PlannedApp) volumesBefore() []Volume {
 	return volumesOf(c.Seen, c.Want.Prior.Config.App)
 }
 
-// volumesOf returns the configured volumes that the active instances of an App have.
+// volumesOf returns the volumes that are configured in wanted and mounted by the App's active instances.
 func volumesOf(a inventory.App, wanted renderer.App) []Volume {
 	var all []Volume
 	for _, key := range a.Keys() {
 		for _, v := range wanted.Volumes {
 			if i := a.Replicas[key].Active; i != nil && i.Mounts[v.Name].Volume != "" {
-				all = append(all, configured(mounted(i, v.Name), wanted, v))
+				all = append(all, configured(mountedVolume(i, v.Name), wanted, v))
 			}
 		}
 	}
 	return all
 }
 
-// volumesAfter returns the volumes that the App and the upstreams that it owns use after the change, where they are now. Some may not exist
-// yet. It also returns those upstreams.
+// volumesAfter returns the volumes that the App and its owned upstreams use after the change, at their current locations. Some of them may not exist
+// yet. It also returns the owned upstreams.
 func (s *Store) volumesAfter(ctx context.Context, c PlannedApp) (all []Volume, upstreams []inventory.App, err error) {
 	for _, t := range c.Plan.Tasks {
 		if t.Action == plan.Skip || t.Action == plan.Remove {
@@ -86,28 +90,30 @@ func (s *Store) volumesAfter(ctx context.Context, c PlannedApp) (all []Volume, u
 		for _, v := range set.All() {
 			one := Volume{App: c.Want.App.Name, Name: v.Name, Pool: v.Pool}
 			if set.Current != nil && set.Current.Mounts[v.Want.Name].Volume == v.Name {
-				one = mounted(set.Current, v.Want.Name)
+				one = mountedVolume(set.Current, v.Want.Name)
 			}
 			all = append(all, configured(one, c.Want.App, v.Want))
 		}
 	}
+
 	for _, name := range c.Want.App.Owned() {
 		a, err := s.readApp(ctx, name)
 		if err != nil {
 			return nil, nil, err
 		}
-		all, upstreams = append(all, volumesOf(a, renderer.App{AppSpec: renderer.AppSpec{Volumes: c.dataOf(a)}})...), append(upstreams, a)
+		all, upstreams = append(all, volumesOf(a, renderer.App{AppSpec: renderer.AppSpec{Volumes: c.upstreamVolumes(a)}})...), append(upstreams, a)
 	}
 	return all, upstreams, nil
 }
 
-// dataOf returns the argument volumes of an upstream. If its configuration is unknown, all its writable custom volumes count.
-func (c PlannedApp) dataOf(upstream inventory.App) []renderer.Volume {
+// upstreamVolumes returns the volumes that are configured for an upstream. If its configuration is unknown, it returns all writable custom volumes
+// that the upstream's newest instance mounts.
+func (c PlannedApp) upstreamVolumes(upstream inventory.App) []renderer.Volume {
 	if want, known := c.Want.Others.Upstreams[upstream.Name]; known {
 		return want.App.Volumes
 	}
 	var all []renderer.Volume
-	if i := newest(upstream); i != nil {
+	if i := newestInstance(upstream); i != nil {
 		for _, device := range slices.Sorted(maps.Keys(i.Mounts)) {
 			if app.IsTrue(i.OwnDevices[device]["readonly"]) {
 				continue
@@ -122,110 +128,120 @@ func (c PlannedApp) dataOf(upstream inventory.App) []renderer.Volume {
 	return all
 }
 
-// Rollout describes the restore points and the restores of a joint rollout.
+// Rollout describes the restore points of a joint rollout, which stops all its Apps together to take a single restore point.
 type Rollout struct {
-	Point     Point           // the restore point to take; see Point.Leaves
-	Upstreams []inventory.App // the Apps outside the rollout that must stop for it
+	Point     Point           // the restore point to take; the caller adds the new images with Point.Leaves
+	Upstreams []inventory.App // the owned upstreams, which aren't updated but must stop for the restore point
 	Target    *Point          // the restore point to return to; nil for none
-	Restores  []Volume        // the volumes that return to Target
-	Found     []Volume        // the volumes of Point that existed before this apply, unlike those that it has imported
+	Restores  []Volume        // the volumes that are restored from Target
+	Found     []Volume        // the volumes of Point that existed before this apply, as opposed to those that it has imported
 	Creates   bool            // no App has an instance yet
-	Outside   []string        // the volumes that the restore point leaves out
+	Outside   []string        // the names of the volumes that Point leaves out, because others use them too
 }
 
-// Without returns the Rollout of Apps that can't touch data. Its restore point has no volume, and is never taken.
+// Without returns the Rollout for a change whose new instances can't modify any data. Its restore point has no volumes and is never taken.
 func Without(owner string) Rollout {
 	return Rollout{Point: Point{Name: owner + "-none", Owner: owner, Joint: true}}
 }
 
-// Prepare reads what a joint rollout of the given Apps needs. It changes nothing.
+// Prepare determines the restore point that a joint rollout of the given Apps has to take, and the one that it returns to, if any. It changes nothing
+// on the server.
 func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, error) {
-	r := Rollout{Point: Point{Owner: changes[0].Owner(), Joint: true, Reason: SameImage}}
+	result := Rollout{Point: Point{Owner: changes[0].Owner(), Joint: true, Reason: SameImage}}
 	var (
-		after, before []Volume
-		apps          []inventory.App
-		target        string
+		volumesAfter, volumesBefore []Volume
+		apps                        []inventory.App
+		target                      string
 	)
 	for _, c := range changes {
 		volumes, upstreams, err := s.volumesAfter(ctx, c)
 		if err != nil {
-			return r, err
+			return result, err
 		}
-		after, before = withVolumes(after, volumes), append(before, c.volumesBefore()...)
+		volumesAfter, volumesBefore = appendUnique(volumesAfter, volumes), append(volumesBefore, c.volumesBefore()...)
 		apps = append(apps, c.Seen)
-		r.Upstreams = append(r.Upstreams, upstreams...)
+		result.Upstreams = append(result.Upstreams, upstreams...)
 		target = cmp.Or(target, c.Plan.RestorePoint)
-		if i := newest(c.Seen); i != nil {
-			r.Point.Apps = append(r.Point.Apps, c.appOf(i))
+		if i := newestInstance(c.Seen); i != nil {
+			result.Point.Apps = append(result.Point.Apps, c.appOf(i))
 		}
-		r.Point.Adds = r.Point.Adds || (c.Want.App.IsService() && c.Plan.Has(plan.Create))
+		result.Point.Adds = result.Point.Adds || (c.Want.App.IsService() && c.Plan.Has(plan.Create))
 	}
-	for _, a := range r.Upstreams {
-		if i := newest(a); i != nil {
-			r.Point.Apps = append(r.Point.Apps, App{Name: a.Name, Generation: i.Tags.Generation, Version: i.Tags.Version, Upstream: true})
+	for _, a := range result.Upstreams {
+		if i := newestInstance(a); i != nil {
+			result.Point.Apps = append(result.Point.Apps, App{Name: a.Name, Generation: i.Tags.Generation, Version: i.Tags.Version, Upstream: true})
 		}
 	}
-	r.Creates = len(r.Point.Apps) == 0
-	list := s.newListing()
-	for _, v := range withVolumes(slices.Clone(after), before) {
-		have, err := list.find(ctx, v)
+	result.Creates = len(result.Point.Apps) == 0
+
+	// The restore point covers the existing volumes that the Apps use before or after the change.
+	cache := s.newVolumeCache()
+	for _, v := range appendUnique(slices.Clone(volumesAfter), volumesBefore) {
+		stored, err := cache.find(ctx, v)
 		if err != nil {
-			return r, err
+			return result, err
 		}
 		switch {
-		case have == nil:
-		case v.isOutside(have, slices.Concat(apps, r.Upstreams)):
-			r.Outside = append(r.Outside, v.Name)
+		case stored == nil:
+		case v.isExcluded(stored, slices.Concat(apps, result.Upstreams)):
+			result.Outside = append(result.Outside, v.Name)
 		default:
-			v.Node = have.Node
-			r.Point.Volumes = append(r.Point.Volumes, v)
-			if have.Config[app.KeyRun] != s.Volumes.Run {
-				r.Found = append(r.Found, v)
+			v.Node = stored.Node
+			result.Point.Volumes = append(result.Point.Volumes, v)
+			if stored.Config[app.KeyRun] != s.Volumes.Run {
+				result.Found = append(result.Found, v)
 			}
 		}
 	}
-	all, err := s.read(ctx, r.Point.Owner, r.Point.Volumes)
+
+	all, err := s.readPoints(ctx, result.Point.Owner, result.Point.Volumes)
 	if err != nil {
-		return r, err
+		return result, err
 	}
-	r.Point.Name = nextName(changes[0], all)
+	result.Point.Name = nextName(changes[0], all)
 	if target == "" {
-		return r, nil
+		return result, nil
 	}
-	r.Point.Reason = Return
-	r.Target = named(all, target)
-	if r.Target == nil {
-		return r, fmt.Errorf("restore point %q does not exist", target)
+
+	// The user has set restore_point.
+	result.Point.Reason = Return
+	result.Target = findPoint(all, target)
+	if result.Target == nil {
+		return result, fmt.Errorf("restore point %q does not exist", target)
 	}
-	r.Restores = slices.DeleteFunc(slices.Clone(r.Point.Volumes), func(v Volume) bool { return !slices.ContainsFunc(after, v.is) || r.Target.spares(v) })
-	if missing := r.Target.lacks(r.Restores); len(missing) > 0 {
-		return r, fmt.Errorf("%w: restore point %s lacks volume %s", inventory.ErrRefused, target, inventory.Joined(missing))
+	result.Restores = slices.DeleteFunc(slices.Clone(result.Point.Volumes), func(v Volume) bool {
+		return !slices.ContainsFunc(volumesAfter, v.sameAs) || result.Target.leavesUnchanged(v)
+	})
+	if missing := result.Target.missingVolumes(result.Restores); len(missing) > 0 {
+		return result, fmt.Errorf("%w: restore point %s lacks volume %s", inventory.ErrRefused, target, inventory.Joined(missing))
 	}
-	return r, nil
+	return result, nil
 }
 
-// named returns the restore point with a name, even an incomplete one; nil for none.
-func named(all []Point, name string) *Point {
+// findPoint returns the restore point with the given name, or nil if there is none. It accepts an incomplete restore point, but not a leftover one.
+func findPoint(all []Point, name string) *Point {
 	if at := slices.IndexFunc(all, func(p Point) bool { return p.Name == name && !p.leftover }); at >= 0 {
 		return &all[at]
 	}
 	return nil
 }
 
-// nextName returns the name of a new restore point. That of an App has its generation and version, and those of a stack are numbered.
+// nextName returns the name for the next restore point. An App's restore points are named after its generation and version, and a stack's restore
+// points are numbered.
 func nextName(c PlannedApp, existing []Point) string {
-	if i := newest(c.Seen); !c.Want.App.IsService() && i != nil {
-		name := nameOf(i.Tags.App, i.Tags.Generation, i.Tags.Version)
-		for n := 2; named(existing, name) != nil; n++ { // a destroyed App of the same name has taken it
-			name = nameOf(i.Tags.App, i.Tags.Generation, strings.TrimSuffix(fmt.Sprintf("%d-%s", n, i.Tags.Version), "-"))
+	if i := newestInstance(c.Seen); !c.Want.App.IsService() && i != nil {
+		name := updatePointName(i.Tags.App, i.Tags.Generation, i.Tags.Version)
+		for n := 2; findPoint(existing, name) != nil; n++ { // a destroyed App of the same name may have used the name
+			name = updatePointName(i.Tags.App, i.Tags.Generation, strings.TrimSuffix(fmt.Sprintf("%d-%s", n, i.Tags.Version), "-"))
 		}
 		return name
 	}
+
 	next := 0
 	for _, p := range existing {
 		if number, _, ok := parseName(p.Owner, p.Name); ok && !p.leftover {
 			next = max(next, number+1)
 		}
 	}
-	return nameOf(c.Owner(), next, "")
+	return updatePointName(c.Owner(), next, "")
 }

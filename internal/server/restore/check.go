@@ -15,16 +15,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Check returns what would keep a change from taking or restoring a restore point, and says whose data is restored.
+// This file validates a planned change against the App's restore points before anything is modified. A problem is either an error that rejects the
+// change (inventory.Refusal) or a warning for the plan, such as that data will be restored.
+
+// Check returns the errors that prevent a change from taking a restore point or returning to one, and warnings about the data that the change will
+// restore.
 func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
-	if on := c.Seen.Journal; on != nil { // volumes may have other names now; the apply checks again after the rollback
+	if carrier := c.Seen.Journal; carrier != nil { // an unfinished restore may have renamed volumes; the apply checks again after the rollback
 		return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
 			"all healthy yet, this apply first stops these Apps and restores their data. What was written since then is kept as a restore point",
-			inventory.Joined(inventory.JournalApps(on)))}, nil
+			inventory.Joined(inventory.JournalApps(carrier)))}, nil
 	}
+
 	all := slices.Concat(c.sharingProblems(), c.interruptedReplicas())
 	if c.Plan.Reforms() && !c.Want.App.SharesRestorePoints() {
-		found, err := s.reformProblems(ctx, c)
+		found, err := s.clusterReturnProblems(ctx, c)
 		return append(all, found...), err
 	}
 	if !c.Want.App.SharesRestorePoints() && c.Plan.RestorePoint == "" {
@@ -33,6 +38,7 @@ func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, e
 	if found := c.strategyProblems(); len(found) > 0 {
 		return append(all, found...), nil
 	}
+
 	volumes, upstreams, err := s.volumesAfter(ctx, c)
 	if err != nil {
 		return nil, err
@@ -44,14 +50,16 @@ func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, e
 		}
 		all = append(all, found...)
 	}
-	if c.Plan.RestorePoint == "" || !c.Plan.Has(plan.Create, plan.Replace) { // a stack may also remove an App
+
+	if c.Plan.RestorePoint == "" || !c.Plan.Has(plan.Create, plan.Replace) { // an App that its stack removes has nothing to restore
 		return all, nil
 	}
 	found, err := s.targetProblems(ctx, c, volumes, upstreams)
 	return append(all, found...), err
 }
 
-// strategyProblems returns why the instances of the App itself can't all be stopped.
+// strategyProblems returns an error if the App's own rollout can't take or restore a restore point, for example because its instances can't all be
+// stopped at once. Class.Rolls means that the instances form a cluster.
 func (c PlannedApp) strategyProblems() []inventory.Problem {
 	offline := slices.IndexFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Skip })
 	switch {
@@ -76,9 +84,10 @@ func (c PlannedApp) strategyProblems() []inventory.Problem {
 		"Remove restore_point")}
 }
 
-// targetProblems checks the restore point that a change returns to.
+// targetProblems reads the facts for returnProblems from the server, and calls it.
 func (s *Store) targetProblems(ctx context.Context, c PlannedApp, volumes []Volume, upstreams []inventory.App) ([]inventory.Problem, error) {
-	all, err := s.read(ctx, c.Owner(), withVolumes(slices.Clone(volumes), c.ownersVolumes())) // an App without volumes must have the right image too
+	// Also search the volumes of the owner's other Apps, because the image of an App without volumes must match the restore point too.
+	all, err := s.readPoints(ctx, c.Owner(), appendUnique(slices.Clone(volumes), c.ownersVolumes()))
 	if err != nil {
 		return nil, err
 	}
@@ -89,42 +98,43 @@ func (s *Store) targetProblems(ctx context.Context, c PlannedApp, volumes []Volu
 	return s.returnProblems(c, returnFacts{points: all, volumes: volumes, upstreams: upstreams, pools: pools}), nil
 }
 
-// returnFacts has what the server says about a return to a restore point.
+// returnFacts is the server state that is needed to validate a return to a restore point.
 type returnFacts struct {
 	points    []Point
-	volumes   []Volume // after the change
+	volumes   []Volume // the volumes that are in use after the change
 	upstreams []inventory.App
 	pools     []fleet.Pool
 }
 
-// returnProblems refuses a return, or says which data it restores.
+// returnProblems returns an error if the App can't return to the configured restore point, and otherwise a warning that says which data will be
+// restored.
 func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Problem {
-	p := named(facts.points, c.Plan.RestorePoint)
+	p := findPoint(facts.points, c.Plan.RestorePoint)
 	if p == nil && app.BackupID(c.Plan.RestorePoint) != "" && c.Want.App.Backup.To != "" {
-		return nil // the apply downloads it first
+		return nil // the name refers to a backup, which the apply downloads first
 	}
 	if p == nil {
-		return []inventory.Problem{wrongChoice("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(facts.points))}
+		return []inventory.Problem{wrongChoice("restore point %q does not exist. %s", c.Plan.RestorePoint, describeChoices(facts.points))}
 	}
 	if found := s.versionProblems(c, *p, facts.upstreams); len(found) > 0 {
 		return found
 	}
 
-	stay := ""
-	for _, v := range withVolumes(nil, facts.volumes) {
-		if p.spares(v) {
-			stay += fmt.Sprintf(". The volume %s is not part of the restore point, and keeps its present data", v.Name)
+	unchangedNote := ""
+	for _, v := range appendUnique(nil, facts.volumes) {
+		if p.leavesUnchanged(v) {
+			unchangedNote += fmt.Sprintf(". The volume %s is not part of the restore point, and keeps its present data", v.Name)
 		}
 	}
-	volumes := slices.DeleteFunc(slices.Clone(facts.volumes), p.spares)
+	volumes := slices.DeleteFunc(slices.Clone(facts.volumes), p.leavesUnchanged)
 	if found := p.volumeProblems(c, volumes); len(found) > 0 {
 		return found
 	}
-	if len(volumes) == 0 && stay != "" {
-		return []inventory.Problem{inventory.Warning("Data will be restored", "only the version returns to restore point %s%s", p.Name, stay)}
+	if len(volumes) == 0 && unchangedNote != "" {
+		return []inventory.Problem{inventory.Warning("Data will be restored", "only the version returns to restore point %s%s", p.Name, unchangedNote)}
 	}
 
-	whose := []string{c.Want.App.Name}
+	restoredApps := []string{c.Want.App.Name}
 	for _, v := range volumes {
 		if pool := fleet.Find(facts.pools, v.Pool); v.Existing && pool.RestoresOnlyLatest() {
 			return []inventory.Problem{inventory.Refusal("pool %q (%s) restores only the latest snapshot, and the provider never replaces "+
@@ -132,23 +142,23 @@ func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Prob
 				"Copy the snapshot with `incus storage volume copy %[1]s/%[3]s/%[4]s %[1]s/NAME`, and set existing = \"NAME\" instead of restore_point",
 				v.Pool, pool.Driver, v.Name, p.Name)}
 		}
-		if !slices.Contains(whose, v.App) {
-			whose = append(whose, v.App)
+		if !slices.Contains(restoredApps, v.App) {
+			restoredApps = append(restoredApps, v.App)
 		}
 	}
 	return []inventory.Problem{inventory.Warning("Data will be restored", "the data of %s returns to %s (restore point %s). "+
 		"The present data first becomes restore point %s, so that you can undo this%s",
-		inventory.Joined(whose), p.When(), p.Name, nextName(c, facts.points), stay)}
+		inventory.Joined(restoredApps), p.When(), p.Name, nextName(c, facts.points), unchangedNote)}
 }
 
-// wrongChoice returns a refusal that the user answers with another restore point or image.
+// wrongChoice returns an error that the user can fix by choosing another restore point or image.
 func wrongChoice(format string, args ...any) inventory.Problem {
 	p := inventory.Refusal(format, args...)
 	p.OfReturn = true
 	return p
 }
 
-// imageAdvice says where the user puts an earlier image back. image is empty if the restore point doesn't name it.
+// imageAdvice tells the user where to configure an earlier image again. image is empty if the restore point doesn't name the image.
 func imageAdvice(a renderer.App, image string) string {
 	switch {
 	case a.IsService():
@@ -167,7 +177,8 @@ func poolsOf(volumes []Volume) []string {
 	return names
 }
 
-func choices(all []Point) string {
+// describeChoices lists the usable restore points for an error message.
+func describeChoices(all []Point) string {
 	var names []string
 	for _, p := range all {
 		if p.usable() {
@@ -180,22 +191,24 @@ func choices(all []Point) string {
 	return "Choose one of: " + strings.Join(names, "; ")
 }
 
-// versionProblems returns a problem for each App whose version can't use the data of a restore point.
+// versionProblems returns an error if the App's configured image doesn't match restore point p, and for each upstream whose version can't open the
+// data in p.
 func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App) []inventory.Problem {
-	if then, _ := p.App(c.Want.App.Name); version.CheckStep(c.Plan.Versions, then.Version, c.Plan.From).Upgrade {
+	if recorded, _ := p.App(c.Want.App.Name); version.CheckStep(c.Plan.Versions, recorded.Version, c.Plan.From).Upgrade {
 		return []inventory.Problem{wrongChoice("restore point %s is from before the major upgrade to version %s, which has new volumes. "+
 			"Remove restore_point, and follow \"Return to the old version\" (%s)",
 			p.Name, c.Plan.From, app.Manual+"guides/postgres.md#return-to-the-old-version")}
 	}
+
 	var all []inventory.Problem
 	if same, known := p.hasImage(c.Want.DesiredState); known && !same {
-		then, _ := p.App(c.Want.App.Name)
+		recorded, _ := p.App(c.Want.App.Name)
 		all = append(all, wrongChoice("restore point %s has the data of %s, but image is %q. %s. `homelabops history %s %[1]s` lists all edits",
-			p.Name, cmp.Or(then.Image, "version "+then.Version), c.Want.App.Image, imageAdvice(c.Want.App, then.Image), p.Owner))
+			p.Name, cmp.Or(recorded.Image, "version "+recorded.Version), c.Want.App.Image, imageAdvice(c.Want.App, recorded.Image), p.Owner))
 	}
 	for _, a := range upstreams {
-		then, _ := p.App(a.Name)
-		i := newest(a)
+		recorded, _ := p.App(a.Name)
+		i := newestInstance(a)
 		if i == nil {
 			continue
 		}
@@ -204,17 +217,17 @@ func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App
 			continue
 		}
 		now := cmp.Or(c.Want.Others.Versions[a.Name], i.Tags.Version)
-		if v := version.CheckStep(kind.Type().Versions, then.Version, now); !v.Allowed || v.Upgrade {
+		if v := version.CheckStep(kind.Type().Versions, recorded.Version, now); !v.Allowed || v.Upgrade {
 			all = append(all, wrongChoice("restore point %[1]s has the data of version %[2]s of upstream App %[3]q, which version %[4]s can't open. "+
 				"To restore it by hand, run `incus storage volume copy POOL/VOLUME/%[1]s POOL/NAME` and `incus storage volume unset POOL NAME %[5]s`. "+
 				"Create an App of version %[2]s with existing = \"NAME\", and connect this App to it with the previous image. "+
-				"If this App has volumes, also set restore_point with restore = false", p.Name, then.Version, a.Name, now, app.KeyApp))
+				"If this App has volumes, also set restore_point with restore = false", p.Name, recorded.Version, a.Name, now, app.KeyApp))
 		}
 	}
 	return all
 }
 
-// volumeProblems returns why the volumes can't all return to the restore point.
+// volumeProblems returns an error unless all volumes can be restored from p.
 func (p Point) volumeProblems(c PlannedApp, volumes []Volume) []inventory.Problem {
 	if moves := c.Plan.Data(); len(moves) > 0 {
 		return []inventory.Problem{inventory.Refusal("an apply can't both return to a restore point and move %s. Apply these changes separately", moves[0])}
@@ -224,7 +237,7 @@ func (p Point) volumeProblems(c PlannedApp, volumes []Volume) []inventory.Proble
 		_, hadApp := p.App(v.App)
 		switch {
 		case there:
-		case slices.ContainsFunc(p.Volumes, v.is):
+		case slices.ContainsFunc(p.Volumes, v.sameAs):
 			return []inventory.Problem{inventory.Refusal("restore point %s is incomplete: its snapshot of volume %s was deleted. "+
 				"Choose another restore point", p.Name, v.Name)}
 		case !hadApp && v.App != c.Want.App.Name:
@@ -239,20 +252,22 @@ func (p Point) volumeProblems(c PlannedApp, volumes []Volume) []inventory.Proble
 	return nil
 }
 
-// Warnings names the restore point of an image to which a plan returns without it.
+// Warnings suggests a restore point if the plan switches back to an earlier image without setting restore_point. The earlier image would then run on
+// data that a later version has changed.
 func (s *Store) Warnings(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
 	before := c.Want.Prior.Config
 	if c.Plan.Strategy != plan.Recreate || !c.Plan.Has(plan.Replace) || c.Plan.RestorePoint != "" || before == nil || c.Want.HasImage(before.App.Image) {
 		return nil, nil
 	}
+
 	volumes, _, err := s.volumesAfter(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.read(ctx, c.Owner(), volumes)
+	all, err := s.readPoints(ctx, c.Owner(), volumes)
 	for _, p := range all {
-		fits := p.usable() && len(p.lacks(slices.DeleteFunc(slices.Clone(volumes), p.spares))) == 0
-		wasRolledBack := p.Reason == Failed || p.Reason == Interrupted // another try needs the present data
+		fits := p.usable() && len(p.missingVolumes(slices.DeleteFunc(slices.Clone(volumes), p.leavesUnchanged))) == 0
+		wasRolledBack := p.Reason == Failed || p.Reason == Interrupted // the user is retrying a failed update, which needs the current data
 		if same, _ := p.hasImage(c.Want.DesiredState); same && fits && !wasRolledBack {
 			return []inventory.Problem{inventory.Warning("Restore point available", "image %q gets the present data, which another version has changed. "+
 				"To also return to the data from %s, set restore_point = %q", c.Want.App.Image, p.When(), p.Name)}, nil
@@ -261,7 +276,8 @@ func (s *Store) Warnings(ctx context.Context, c PlannedApp) ([]inventory.Problem
 	return nil, err
 }
 
-// interruptedReplicas says that the data of a replica returns, if an apply has stopped its instance for a new one and has not ended.
+// interruptedReplicas warns that a replica's data will be restored first, if an interrupted apply has stopped its old instance and created a
+// candidate.
 func (c PlannedApp) interruptedReplicas() []inventory.Problem {
 	for _, r := range c.Seen.Replicas {
 		if r.Active != nil && r.Active.Suspended && r.Candidate != nil && len(c.Want.App.Volumes) > 0 {

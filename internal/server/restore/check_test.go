@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// isOnly reports whether there is one problem, with a text. For the empty text, there must be none.
+// isOnly reports whether there is exactly one problem and it contains the text. If the text is empty, there must be no problem.
 func isOnly(found []inventory.Problem, text string) bool {
 	if text == "" {
 		return len(found) == 0

@@ -12,8 +12,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// A restore point of a cluster consists of whole volumes, and not of snapshots: a member's volume is deleted with its instance, so a snapshot
-// would not outlast the next update. Each volume has the record in app.KeyPoint. Only the user deletes them.
+// This file manages the restore points of an App whose instances form a cluster. They consist of whole volumes, called seeds, instead of snapshots: a
+// member's volume is deleted with its instance, so a snapshot would not survive the next update. Each seed carries the record in its app.KeyPoint
+// tag. Only the user deletes these restore points.
+//
+// To return to such a restore point, a new cluster is formed on clones of the seeds. The old cluster's volumes then become a restore point too.
 
 // clusterRecord is the value of app.KeyPoint. Its JSON names are part of app.Format.
 type clusterRecord struct {
@@ -21,21 +24,22 @@ type clusterRecord struct {
 	Point
 }
 
-// SeedTag returns the value of app.KeyPoint for the volumes of a restore point.
+// SeedTag returns the value of app.KeyPoint for the seeds of the restore point.
 func (p Point) SeedTag() string {
 	p.Format = app.Format
 	text, _ := json.Marshal(clusterRecord{p.Name, p}) // can't fail for strings, numbers and the present time
 	return string(text)
 }
 
-// SeedOf returns the owner and the name of the restore point of a cluster to which a volume belongs. Both are empty for any other volume.
+// SeedOf returns the owner and the name of the restore point that a seed belongs to, given the volume's configuration. Both are empty if the volume
+// is not a seed.
 func SeedOf(config map[string]string) (owner, name string) {
 	var record clusterRecord
 	_ = json.Unmarshal([]byte(config[app.KeyPoint]), &record)
 	return record.Owner, record.Name
 }
 
-// Seeds returns the volumes of a restore point of a cluster; none for any other restore point.
+// Seeds returns the volumes of a cluster's restore point. It returns nil for a restore point that consists of snapshots.
 func (p Point) Seeds() []volume.Stored { return p.seeds }
 
 // OfCluster returns the restore points of an App's cluster, newest first.
@@ -55,31 +59,33 @@ func (s *Store) OfCluster(ctx context.Context, name string) (all []Point, err er
 		}
 
 		record.Point.Name = record.Name
-		if named(all, record.Name) == nil {
+		if findPoint(all, record.Name) == nil {
 			all = append(all, record.Point)
 		}
-		p := named(all, record.Name)
+		p := findPoint(all, record.Name)
 		p.seeds = append(p.seeds, v)
 	}
 	slices.SortFunc(all, func(a, b Point) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Name, a.Name)) })
 	return all, nil
 }
 
-// Reformation describes the return of a cluster; see plan.Plan.Reforms.
+// Reformation describes the return of a cluster to a restore point; see plan.Plan.Reforms.
 type Reformation struct {
-	Target *Point // nil if it doesn't exist
+	Target *Point // the restore point to return to; nil if it doesn't exist
 	Undo   string // name of the restore point that the old cluster becomes
 
-	all []Point
+	all []Point // all restore points of the cluster
 }
 
-// ReadReformation changes nothing.
+// ReadReformation looks up the restore point that a cluster is to return to, and chooses the name under which its current data will be kept. It
+// changes nothing on the server.
 func (s *Store) ReadReformation(ctx context.Context, c PlannedApp) (Reformation, error) {
 	all, err := s.OfCluster(ctx, c.Want.App.Name)
-	return Reformation{Target: named(all, c.Plan.RestorePoint), Undo: nextName(c, all), all: all}, err
+	return Reformation{Target: findPoint(all, c.Plan.RestorePoint), Undo: nextName(c, all), all: all}, err
 }
 
-// SetAside makes the volumes of a stopped cluster a restore point. next are the members that have taken its place. It can be repeated.
+// SetAside turns the volumes of the stopped old cluster into a restore point with the given name. old is one of its members, and next are the members
+// of the new cluster, whose volumes are left out. After an interruption, SetAside can be called again.
 func (s *Store) SetAside(ctx context.Context, name string, old *inventory.Instance, next []*inventory.Instance) error {
 	volumes, err := s.Volumes.OfMembers(ctx)
 	if err != nil {
@@ -93,12 +99,12 @@ func (s *Store) SetAside(ctx context.Context, name string, old *inventory.Instan
 	if err != nil {
 		return err
 	}
-	p := named(all, name) // from an interrupted call
+	p := findPoint(all, name) // exists if an earlier call was interrupted
 	if p == nil {
-		then := App{Name: old.Tags.App, Generation: old.Tags.Generation, Version: old.Tags.Version, Image: app.BackupOf(old.Config).Image}
-		p = &Point{Name: name, Owner: then.Name, Reason: Return, Time: s.Volumes.Clock.Now().UTC(), Joint: true, Apps: []App{then}}
+		recorded := App{Name: old.Tags.App, Generation: old.Tags.Generation, Version: old.Tags.Version, Image: app.BackupOf(old.Config).Image}
+		p = &Point{Name: name, Owner: recorded.Name, Reason: Return, Time: s.Volumes.Clock.Now().UTC(), Joint: true, Apps: []App{recorded}}
 		for _, v := range volumes {
-			p.Volumes = append(p.Volumes, Volume{App: then.Name, Name: v.Name, Pool: v.Pool, Node: v.Node})
+			p.Volumes = append(p.Volumes, Volume{App: recorded.Name, Name: v.Name, Pool: v.Pool, Node: v.Node})
 		}
 	}
 
@@ -110,10 +116,11 @@ func (s *Store) SetAside(ctx context.Context, name string, old *inventory.Instan
 	return nil
 }
 
-// FreeNames renames the volumes of SetAside, once their instances are deleted. It returns the restore point; nil if it has no volumes.
+// FreeNames renames the volumes that SetAside has kept, so that their original names can be used again. Their instances must already be deleted. It
+// returns the restore point, or nil if the restore point has no volumes.
 func (s *Store) FreeNames(ctx context.Context, owner, name string) (*Point, error) {
 	all, err := s.OfCluster(ctx, owner)
-	p := named(all, name)
+	p := findPoint(all, name)
 	if p == nil {
 		return nil, err
 	}

@@ -10,8 +10,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// reformProblems refuses the return of a cluster, or says which data it restores.
-func (s *Store) reformProblems(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
+// This file validates the return of a clustered App to a restore point. Such a return forms a new cluster beside the running one, on clones of the
+// volumes that make up the restore point (its seeds); see cluster.go.
+
+// clusterReturnProblems returns an error if the cluster can't return to the configured restore point, and otherwise a warning that says which data
+// will be restored.
+func (s *Store) clusterReturnProblems(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
 	for _, i := range c.Seen.Instances() {
 		if i.Tags.Phase == app.Candidate {
 			return []inventory.Problem{inventory.Refusal("an interrupted update has left %s. First apply without restore_point, or delete that instance",
@@ -24,14 +28,15 @@ func (s *Store) reformProblems(ctx context.Context, c PlannedApp) ([]inventory.P
 	case err != nil:
 		return nil, err
 	case app.BackupID(c.Plan.RestorePoint) != "" && c.Want.App.Backup.To != "":
-		return nil, nil // package recovery checks it
+		return nil, nil // the name refers to a backup, which package recovery checks
 	case r.Target == nil:
-		return []inventory.Problem{inventory.Refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(r.all))}, nil
+		return []inventory.Problem{inventory.Refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, describeChoices(r.all))}, nil
 	}
 	return append(s.spaceProblems(ctx, r.Target.seeds), r.problems(c)...), nil
 }
 
-// spaceProblems refuses a return that would fill a pool under the running cluster. Most members discard their clone, and copy the leader's data.
+// spaceProblems returns an error if the new cluster would fill a pool that the running cluster uses. It counts each seed at its full size, because
+// most members discard their clone and copy the leader's data instead.
 func (s *Store) spaceProblems(ctx context.Context, seeds []volume.Stored) (all []inventory.Problem) {
 	needs := map[inventory.Location]uint64{}
 	for _, v := range seeds {
@@ -40,12 +45,13 @@ func (s *Store) spaceProblems(ctx context.Context, seeds []volume.Stored) (all [
 	return SpaceProblems(ctx, s.Incus, needs)
 }
 
+// problems returns an error if the configured version or replicas don't fit r.Target. Otherwise it returns the warnings for the plan.
 func (r Reformation) problems(c PlannedApp) []inventory.Problem {
 	p := r.Target
-	then, _ := p.App(c.Want.App.Name)
-	if step := version.CheckStep(c.Plan.Versions, then.Version, c.Want.App.Version); !step.Allowed || step.Upgrade {
+	recorded, _ := p.App(c.Want.App.Name)
+	if step := version.CheckStep(c.Plan.Versions, recorded.Version, c.Want.App.Version); !step.Allowed || step.Upgrade {
 		return []inventory.Problem{inventory.Refusal("restore point %s has the data of version %s, which version %s can't open. "+
-			"Set image to that version too", p.Name, then.Version, c.Want.App.Version)}
+			"Set image to that version too", p.Name, recorded.Version, c.Want.App.Version)}
 	}
 	for _, v := range p.seeds {
 		if _, configured := c.Plan.Rendered[v.Config[app.KeyReplica]]; !configured {
@@ -63,7 +69,8 @@ func (r Reformation) problems(c PlannedApp) []inventory.Problem {
 	return all
 }
 
-// InterruptedReturn says how the apply ends the unfinished return of a cluster, which the App must have.
+// InterruptedReturn returns a warning that explains whether the apply will complete or undo the cluster's interrupted return to a restore point. Call
+// it only if there is such a return.
 func (c PlannedApp) InterruptedReturn() []inventory.Problem {
 	members := c.Seen.Returning()
 	ending := "The old cluster still has all its data. This apply first deletes the new one"

@@ -14,7 +14,7 @@ import (
 func TestToWhichRestorePointAClusterMayReturn(t *testing.T) {
 	for _, c := range []struct {
 		what, version string
-		replicas      []string // that have a volume in the restore point, which had two
+		replicas      []string // the replicas whose volumes still exist; the restore point originally had two
 		want          string   // a part of the last problem
 		refused       bool
 	}{

@@ -8,29 +8,33 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file has the snapshots of earlier releases. Those before 4a513180 have no record; see collection.points.
+// This file handles the snapshots that earlier releases of the provider have taken. Releases before commit 4a513180 wrote no record into their
+// snapshots; see pointCollector.points.
 
-// In format 0, all snapshots had this prefix. It was followed by "update", or by the ID of the apply that had found data on the volume.
+// format0Prefix begins the names of all snapshots in format 0, the oldest version of the provider's metadata (see app.Format). It was followed by
+// "update", or by the ID of the apply that had found existing data on the volume.
 const format0Prefix = "homelab-ops-before-"
 
-// isNamed reports whether a snapshot has a name. Earlier releases stored names that are too long for Incus 6.16 and later.
-func isNamed(stored, name string) bool { return stored == name || shortened(stored) == name }
+// matchesName reports whether the stored name of a snapshot corresponds to name. Earlier releases stored names that are too long for Incus 6.16 and
+// later, so the shortened form matches too.
+func matchesName(stored, name string) bool { return stored == name || shortened(stored) == name }
 
-// Convert gives the snapshots of an update that was interrupted in format 0 their present names.
+// Convert renames the snapshots that an interrupted update has left in format 0 to the names that the current release expects.
 func (s *Store) Convert(ctx context.Context, a inventory.App) error {
 	for _, key := range a.Keys() {
 		old := a.Replicas[key].Active
 		for _, i := range a.Replicas[key].Retired {
 			if i.Config[app.KeyHeld] != "" {
-				old = i // its successor was promoted
+				old = i // the update got as far as promoting this instance's successor
 			}
 		}
 		if old == nil || !old.Format0 || old.Unreachable() {
 			continue
 		}
+
 		p, _, err := s.locate(ctx, format0Prefix+"update", old, nil)
 		if err == nil {
-			err = s.rename(ctx, p, nameBefore(old))
+			err = s.renameSnapshots(ctx, p, nameBeforeReplacing(old))
 		}
 		if err != nil {
 			return err
@@ -39,14 +43,15 @@ func (s *Store) Convert(ctx context.Context, a inventory.App) error {
 	return nil
 }
 
-// removeExpiry keeps the snapshots of a restore point from expiring. Those of earlier releases have inherited the volume's snapshots.expiry.
+// removeExpiry removes the expiry date from the snapshots of a restore point. Snapshots taken by earlier releases inherited one from the volume's
+// snapshots.expiry.
 func (s *Store) removeExpiry(ctx context.Context, p Point) error {
-	for _, one := range p.snapshots {
-		if !one.expires || one.holder != one.Name {
+	for _, snap := range p.snapshots {
+		if !snap.expires || snap.holder != snap.Name {
 			continue
 		}
-		if err := s.Incus.UseTarget(one.Node).KeepStoragePoolVolumeSnapshot(ctx, one.Pool, one.holder, one.name); err != nil {
-			return fmt.Errorf("could not remove the expiry date from the snapshots of volume %s: %w", one.holder, err)
+		if err := s.Incus.UseTarget(snap.Node).KeepStoragePoolVolumeSnapshot(ctx, snap.Pool, snap.holder, snap.name); err != nil {
+			return fmt.Errorf("could not remove the expiry date from the snapshots of volume %s: %w", snap.holder, err)
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ var reasons = map[Reason]string{
 	Backup:      "from a backup",
 }
 
-// Why says why the restore point was taken.
+// Why returns a phrase for the user that explains why the restore point was taken.
 func (p Point) Why() string { return cmp.Or(reasons[p.Reason], string(p.Reason)) }
 
 // Describe returns the time of the restore point, why it was taken, and the versions that have written its data.
@@ -32,29 +32,31 @@ func (p Point) Describe() string {
 	return fmt.Sprintf("%s, %s: %s", p.When(), p.Why(), strings.Join(versions, ", "))
 }
 
-// Release returns the version of the App, or else the end of the name of its image.
+// Release returns the App's version, or if that is unknown, the last path element of its image name.
 func (a App) Release() string { return releaseOf(a.Version, a.Image) }
 
+// describe returns the App's release at the restore point, followed by the release that it was updated to, such as "1.2 (then 1.3)". It adds the
+// start of the image digest if the release alone doesn't identify the build.
 func (a App) describe() string {
-	then := a.Release()
+	text := a.Release()
 	next := ""
 	if a.Next != nil {
 		next = releaseOf(a.Next.Version, a.Next.Image)
 	}
 
-	if ambiguous := a.Version == "" || then == next; ambiguous && a.Digest != "" {
-		then += fmt.Sprintf("@%.19s", a.Digest)
+	if ambiguous := a.Version == "" || text == next; ambiguous && a.Digest != "" {
+		text += fmt.Sprintf("@%.19s", a.Digest)
 	}
 	switch {
 	case a.Next == nil:
-		return then
+		return text
 	case next == a.Release():
-		return then + " (then another build)"
+		return text + " (then another build)"
 	}
-	return then + " (then " + next + ")"
+	return text + " (then " + next + ")"
 }
 
-// releaseOf returns a version, or else the end of the name of its image.
+// releaseOf returns version, or if that is empty, the last path element of image.
 func releaseOf(version, image string) string {
 	if version == "" && image != "" {
 		return path.Base(image)

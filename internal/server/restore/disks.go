@@ -10,15 +10,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// A cache without a volume saves to its root disk. That disk has a snapshot while the journal is open. If the server refuses the snapshot or
-// its restore, the rollout goes on, and Outcome.Reset lacks the instance.
+// This file rolls back root disks. A cache App without a volume saves its data to its root disk, so that disk gets a snapshot for as long as the
+// journal is open. This is best effort: if the server rejects the snapshot or its restore, the rollout continues, and the instance is left out of
+// Outcome.Reset.
 
+// diskSnapshot returns the name of the root disk snapshots of the journal's rollout.
 func (j Journal) diskSnapshot() string {
 	return fmt.Sprintf("homelabops-rollback-%.4x", sha256.Sum256([]byte(j.Group)))
 }
 
-// onDisks runs an operation for each of Journal.Disks, and returns those for which it has succeeded. Its error is a temporary one.
-func (s *Store) onDisks(ctx context.Context, j Journal, doing string,
+// forEachDisk runs a snapshot operation on each instance in j.Disks, and returns the instances for which it succeeded. It stops with an error only if
+// the server is temporarily unavailable. Missing instances are skipped, and other errors are logged. action describes the operation in messages.
+func (s *Store) forEachDisk(ctx context.Context, j Journal, action string,
 	begin func(server *incus.Client, ctx context.Context, instance, snapshot string) (incus.Operation, error),
 ) (done []string, temporary error) {
 	for _, name := range j.Disks {
@@ -32,15 +35,16 @@ func (s *Store) onDisks(ctx context.Context, j Journal, doing string,
 			done = append(done, name)
 		case errors.Is(err, incus.ErrNotFound):
 		case isOutage(err):
-			return done, fmt.Errorf("could not %s of %s: %w", doing, name, err)
+			return done, fmt.Errorf("could not %s of %s: %w", action, name, err)
 		default:
-			s.Volumes.Log(ctx, fmt.Sprintf("could not %s of %s", doing, name), map[string]any{"error": err.Error()})
+			s.Volumes.Log(ctx, fmt.Sprintf("could not %s of %s", action, name), map[string]any{"error": err.Error()})
 		}
 	}
 	return done, nil
 }
 
-// isOutage is retry.Temporary without the status 500, with which Incus also says that a project blocks snapshots.
+// isOutage is like retry.Temporary, but excludes an unclassified status 500, because Incus also responds with that status if a project forbids
+// snapshots.
 func isOutage(err error) bool {
 	var failed *incus.Error
 	isUnexplained := errors.As(err, &failed) && failed.Kind == nil

@@ -1,8 +1,14 @@
-// Package restore takes, restores, clones, lists and prunes restore points. A restore point records what one App, or several that belong together,
-// looked like at one moment: a snapshot of each volume, and the image of each App.
+// Package restore takes, restores, clones, lists and prunes restore points. A restore point records the state of one App, or of several Apps that
+// belong together, at one moment: a snapshot of each volume, and the image of each App. An update takes a restore point so that a rollback can undo
+// its changes to the data. The user can also return to a restore point later, by setting restore_point.
 //
-// All snapshots of a restore point have its name, and the same record in their description. The record lists the volumes, so a restore point
-// that lacks one is recognized. Earlier releases wrote no record: the names of their snapshots have the App, its generation and its version.
+// The owner of a restore point is an App or a stack. The restore points of an App also cover its owned upstreams, which are the Apps that it depends
+// on and has marked with restore = true, such as its database.
 //
-// Restoring several volumes takes several requests. journal.go makes that all or nothing.
+// All snapshots of a restore point are named after it, and carry the same JSON record in their description. The record lists the volumes, so a
+// missing snapshot can be detected. Earlier releases wrote no record, and only put the App, its generation and its version into the name. A snapshot
+// may also be stored on a spare: a separate volume that is kept only for its snapshots, on pools such as ZFS.
+//
+// Restoring several volumes takes several requests. A journal, which is stored in a tag of an instance, makes sure that either all volumes are
+// restored or none, even if the apply is interrupted; see journal.go.
 package restore

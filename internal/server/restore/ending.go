@@ -8,51 +8,56 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// ending is how Resolve ends the rollout of a journal.
-type ending string
+// This file contains the decisions of Store.Resolve, which finishes or rolls back a rollout that still has an open journal. It does no I/O.
+
+// resolution is the way in which Resolve ends the rollout of a journal.
+type resolution string
 
 const (
-	endCommitted ending = "committed" // the data stays, and so does the restore point
-	endSetAside  ending = "set aside" // the data stays, and the restore point gets a name that no apply deletes
-	endRestored  ending = "restored"  // the data returns to the restore point
+	endCommitted resolution = "committed" // the rollout succeeded: keep the current data and the restore point
+	endSetAside  resolution = "set aside" // the user has intervened: keep the current data, and rename the restore point so that it isn't pruned
+	endRestored  resolution = "restored"  // roll back: restore the data from the restore point
 )
 
-// ending decides from the instances of all Apps of the journal.
-func (j Journal) ending(instances []*inventory.Instance) ending {
+// resolution decides how to end the rollout, given the instances of all Apps in the journal.
+func (j Journal) resolution(instances []*inventory.Instance) resolution {
 	committed := slices.ContainsFunc(instances, func(i *inventory.Instance) bool { return i.Config[app.KeyCommitted] == j.Group })
 	switch {
 	case committed && !j.Restoring:
 		return endCommitted
-	case !j.awaited(instances):
+	case !j.isSafeToRestore(instances):
 		return endSetAside
 	}
 	return endRestored
 }
 
-// awaited reports whether the old instances still wait for their data. If a user has started one, or has deleted all, the volumes have data
-// that must not be overwritten.
-func (j Journal) awaited(instances []*inventory.Instance) bool {
+// isSafeToRestore reports whether the old instances are still as the rollout has left them. If the user has since started one of them, or has deleted
+// them all, the volumes contain data that must not be overwritten.
+func (j Journal) isSafeToRestore(instances []*inventory.Instance) bool {
 	old := slices.DeleteFunc(slices.Clone(instances), func(i *inventory.Instance) bool { return i.SuspendedFor() != j.Name })
 	return (len(old) > 0 || !j.Replaces) && !slices.ContainsFunc(old, (*inventory.Instance).WasSuspended)
 }
 
-// preparationSteps lists the steps that Resolve takes before it restores, in this order.
+// preparationSteps selects the steps that Resolve takes before it restores the volumes. They run in the order of the fields.
 type preparationSteps struct {
-	keepInterrupted bool // take a restore point of what instances have written since the journal
-	keepServed      bool // take the restore point Journal.Served
-	deleteServed    bool // delete what exists of it
-	noteRestoring   bool // write the journal again, so that a retry doesn't take half-restored data for new data
+	keepInterrupted bool // save the data that instances have written since the journal was opened as a restore point
+	keepServed      bool // take the restore point Journal.Served, which saves what clients have written to the failed version
+	deleteServed    bool // delete the snapshots that an earlier attempt has taken for Journal.Served
+	recordRestoring bool // set Journal.Restoring, so that a retry doesn't mistake half-restored data for new data
 }
 
-// beforeRestore decides whether the data that a restore discards is kept. lastStart is the latest start of any instance of the Apps.
+// beforeRestore returns the steps to take before the restore, which mainly decide whether the current data is saved first. lastStart is the most
+// recent start of any instance of the journal's Apps.
 func (j Journal) beforeRestore(keep Keeping, lastStart time.Time) preparationSteps {
-	ran := lastStart.After(j.LastStart) || (j.InUse && !j.Restoring)
+	hasRun := lastStart.After(j.LastStart) || (j.InUse && !j.Restoring)
 	served := j.Served != nil && !j.Restoring
 	saves := DecideFailedData(FailedRun{HasRun: true, UserDiscards: keep == KeepNothing, Joint: true}) == SaveFailedData
+
+	// With KeepNoted, the caller is the apply that wrote the journal, and has already recorded in j.Served whether to save the data.
 	return preparationSteps{
-		keepInterrupted: ran && saves && keep != KeepNoted, // the apply that has written the journal has recorded its decision in Served
+		keepInterrupted: hasRun && saves && keep != KeepNoted,
 		keepServed:      served && saves,
 		deleteServed:    served && !saves,
-		noteRestoring:   ran || !j.Restoring,
+		recordRestoring: hasRun || !j.Restoring,
 	}
 }

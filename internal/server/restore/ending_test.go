@@ -27,7 +27,7 @@ func TestHowAJournalEnds(t *testing.T) {
 		name      string
 		journal   Journal
 		instances instances
-		want      ending
+		want      resolution
 	}{
 		{"an unfinished rollout is restored", replacing, instances{waiting, candidate}, endRestored},
 		{"one committed instance commits all", replacing, instances{waiting, candidate, committed}, endCommitted},
@@ -40,7 +40,7 @@ func TestHowAJournalEnds(t *testing.T) {
 		{"an old instance of another rollout doesn't prevent the restore", replacing, instances{waiting, earlier}, endRestored},
 		{"a rollout that replaces nothing needs no old instance", adding, instances{candidate}, endRestored},
 	} {
-		if got := c.journal.ending(c.instances); got != c.want {
+		if got := c.journal.resolution(c.instances); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
@@ -57,17 +57,17 @@ func TestWhatIsKeptBeforeARestore(t *testing.T) {
 		since   time.Duration // from the journal to the last start
 		want    want
 	}{
-		{"a later apply keeps what a running database has written", Journal{InUse: true}, KeepAll, idle, want{keepInterrupted: true, noteRestoring: true}},
+		{"a later apply keeps what a running database has written", Journal{InUse: true}, KeepAll, idle, want{keepInterrupted: true, recordRestoring: true}},
 		{"it doesn't take half-restored data for that", Journal{InUse: true, Restoring: true}, KeepAll, idle, want{}},
-		{"an apply discards what its new version wrote without clients", Journal{}, KeepNoted, ran, want{noteRestoring: true}},
-		{"an apply keeps what clients could write", Journal{Served: served}, KeepNoted, ran, want{keepServed: true, noteRestoring: true}},
-		{"a later apply keeps the data if an instance has run", Journal{}, KeepAll, ran, want{keepInterrupted: true, noteRestoring: true}},
-		{"a later apply keeps nothing if no instance has run", Journal{}, KeepAll, idle, want{noteRestoring: true}},
-		{"a later apply keeps what the earlier one meant to", Journal{Served: served}, KeepAll, idle, want{keepServed: true, noteRestoring: true}},
-		{"the user can have all discarded", Journal{Served: served}, KeepNothing, ran, want{deleteServed: true, noteRestoring: true}},
+		{"an apply discards what its new version wrote without clients", Journal{}, KeepNoted, ran, want{recordRestoring: true}},
+		{"an apply keeps what clients could write", Journal{Served: served}, KeepNoted, ran, want{keepServed: true, recordRestoring: true}},
+		{"a later apply keeps the data if an instance has run", Journal{}, KeepAll, ran, want{keepInterrupted: true, recordRestoring: true}},
+		{"a later apply keeps nothing if no instance has run", Journal{}, KeepAll, idle, want{recordRestoring: true}},
+		{"a later apply keeps what the earlier one meant to", Journal{Served: served}, KeepAll, idle, want{keepServed: true, recordRestoring: true}},
+		{"the user can have all discarded", Journal{Served: served}, KeepNothing, ran, want{deleteServed: true, recordRestoring: true}},
 		{"half-restored data is not kept", Journal{Served: served, Restoring: true}, KeepAll, idle, want{}},
 		{"what was kept before the restore began is not deleted", Journal{Served: served, Restoring: true}, KeepNothing, idle, want{}},
-		{"half-restored data is kept if an instance has run on it", Journal{Restoring: true}, KeepAll, ran, want{keepInterrupted: true, noteRestoring: true}},
+		{"half-restored data is kept if an instance has run on it", Journal{Restoring: true}, KeepAll, ran, want{keepInterrupted: true, recordRestoring: true}},
 	} {
 		c.journal.LastStart = noon
 		if got := c.journal.beforeRestore(c.keep, noon.Add(c.since)); got != c.want {

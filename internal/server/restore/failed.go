@@ -10,28 +10,31 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Clients may write to a new version before it fails. The rollback then first keeps the present data as a restore point.
+// Clients may write to a new version before it fails, and restoring the earlier data would lose those writes. This file saves the current data as
+// another restore point before a rollback overwrites it.
 
-// Failing is a new instance that is about to be rolled back.
+// Failing is a new instance that is about to be rolled back, with its App and its volumes.
 type Failing struct {
 	Change   PlannedApp
 	Instance *inventory.Instance
 	Volumes  *volume.Set
 }
 
-// AfterFailure returns the restore point for what new instances have written. before is the restore point to which they return.
+// AfterFailure describes the restore point that saves the data of the failing instances. before is the restore point that the rollback will restore.
+// Pass the result to Keep or RecordServed.
 func (s *Store) AfterFailure(before Point, all ...Failing) Point {
 	p := Point{
-		Name: asideName(before.Owner, volume.FailedWord, s.Volumes.Clock.Now()), Owner: before.Owner, Reason: Failed, Joint: before.Joint,
+		Name: timestampedName(before.Owner, volume.FailedWord, s.Volumes.Clock.Now()), Owner: before.Owner, Reason: Failed, Joint: before.Joint,
 		Apps: slices.Clone(before.Apps), Volumes: slices.Clone(before.Volumes),
 	}
 	for n := range p.Apps {
 		p.Apps[n].Next = nil
 	}
-	for _, one := range all {
-		a := one.Change.Want.App
-		p.Apps = append(slices.DeleteFunc(p.Apps, func(other App) bool { return other.Name == a.Name }), appOf(one.Instance, a.Image))
-		for _, v := range one.Volumes.Stored() {
+
+	for _, failing := range all {
+		a := failing.Change.Want.App
+		p.Apps = append(slices.DeleteFunc(p.Apps, func(other App) bool { return other.Name == a.Name }), appOf(failing.Instance, a.Image))
+		for _, v := range failing.Volumes.Stored() {
 			if !v.Want.Shared {
 				p.Include(a, v)
 			}
@@ -40,16 +43,16 @@ func (s *Store) AfterFailure(before Point, all ...Failing) Point {
 	return p
 }
 
-// ErrNotKept means that a rollback has not begun to restore, because it could not take a restore point of the present data.
+// ErrNotKept means that a rollback has not restored anything, because it could not first save the current data as a restore point.
 var ErrNotKept = errors.New("no restore point of the present data")
 
-// notKeptError is an ErrNotKept with the text of its cause.
+// notKeptError matches both ErrNotKept and its cause, but has only the message of the cause.
 type notKeptError struct{ error }
 
 func (e notKeptError) Unwrap() []error { return []error{ErrNotKept, e.error} }
 
-// Keep takes a restore point of data that is about to return to an earlier one. A snapshot that would block that, or that the rollback would
-// delete with its volume, moves to a spare volume.
+// Keep takes restore point p of data that a rollback is about to overwrite. It moves a new snapshot to a spare if the snapshot would block the
+// rollback (ZFS restores only the latest snapshot), or if the rollback is going to delete its volume. All errors match ErrNotKept.
 func (s *Store) Keep(ctx context.Context, p Point) error {
 	if err := s.keep(ctx, p); err != nil {
 		return notKeptError{err}
@@ -61,11 +64,12 @@ func (s *Store) keep(ctx context.Context, p Point) error {
 	if err := s.Take(ctx, p); err != nil {
 		return err
 	}
+
 	for _, v := range p.Volumes {
-		blocks, err := s.Volumes.Blocks(ctx, v.place(), v.Name, !v.Existing)
+		blocks, err := s.Volumes.Blocks(ctx, v.location(), v.Name, !v.Existing)
 		if err == nil && (blocks || v.moved) {
 			var spare string
-			if spare, err = s.Volumes.MoveSnapshot(ctx, v.place(), v.Name, p.Name); err == nil {
+			if spare, err = s.Volumes.MoveSnapshot(ctx, v.location(), v.Name, p.Name); err == nil {
 				s.Volumes.Warn(DataKeptTitle, "what the new version has written to volume %s is in snapshot %s of volume %s in pool %s. "+
 					"Delete that volume when you no longer need it.", v.Name, p.Name, spare, v.Pool)
 			}
@@ -77,7 +81,8 @@ func (s *Store) keep(ctx context.Context, p Point) error {
 	return nil
 }
 
-// RecordServed makes the rollback of the journal that concerns an App keep the present data as p.
+// RecordServed records in the named App's journal that clients could write to the new version, so that the rollback first saves the current data as
+// p. It does nothing if the App has no journal.
 func (s *Store) RecordServed(ctx context.Context, name string, p Point) error {
 	a, err := s.readApp(ctx, name)
 	if err != nil || a.Journal == nil {
@@ -88,10 +93,11 @@ func (s *Store) RecordServed(ctx context.Context, name string, p Point) error {
 		return err
 	}
 	j.Served, j.ServedName = &p, p.Name
-	return s.write(ctx, a.Journal.Name, a.Journal.Description, j)
+	return s.writeJournal(ctx, a.Journal.Name, a.Journal.Description, j)
 }
 
-// keepServed takes the restore point that RecordServed has asked for.
+// keepServed takes the restore point that RecordServed has requested. If it was requested by an earlier apply, keepServed also tells the user about
+// it.
 func (s *Store) keepServed(ctx context.Context, p Point, keep Keeping) error {
 	err := s.Keep(ctx, p)
 	if err == nil && keep == KeepAll {
@@ -100,7 +106,7 @@ func (s *Store) keepServed(ctx context.Context, p Point, keep Keeping) error {
 	return err
 }
 
-// KeptText tells the user where the writes to a failed version are.
+// KeptText returns the message that tells the user which restore point contains the writes to a failed version.
 func KeptText(name string) string {
 	return fmt.Sprintf("Clients may have written to the new version. Its last data is kept as restore point %s.", name)
 }

@@ -36,8 +36,9 @@ const (
 
 // DecideFailedData returns what a rollback does with the data of a failed version.
 func DecideFailedData(f FailedRun) FailedDataAction {
-	// A single replica gets clients only after its health gate, so its data is sound, and no old version returns that would need the earlier data.
-	// A journal restores all volumes or none, because they have to match each other.
+	// A single replica gets clients only after it has passed its health gate, so its data is sound. And with inherited data, there is no old version
+	// that would need the earlier data back. This doesn't apply to a journal, which restores all volumes or none, because they have to be consistent
+	// with each other.
 	if f.Inherited && f.Served && !f.Joint {
 		return LeaveFailedData
 	}

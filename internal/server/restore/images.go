@@ -8,7 +8,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// NeededImages returns the downloaded images that any restore point needs. Projects may share their images, so it looks at all of them.
+// A return to a restore point needs the images that the Apps had at that time. This file finds those among the images that the server has downloaded,
+// so that they aren't deleted while a restore point needs them.
+
+// NeededImages returns the fingerprints of the downloaded images that any restore point needs. It searches all projects, because projects may share
+// their images.
 func (s *Store) NeededImages(ctx context.Context) (map[string]bool, error) {
 	pools, err := fleet.Pools(ctx, s.Volumes.Incus, s.Volumes.KnownPools...)
 	if err != nil {
@@ -25,11 +29,11 @@ func (s *Store) NeededImages(ctx context.Context) (map[string]bool, error) {
 	return images, nil
 }
 
-// ImagesOf returns the downloaded images of the restore points that have a snapshot on a volume of an App.
+// ImagesOf returns the fingerprints of the downloaded images that the restore points on an App's volumes need.
 func (s *Store) ImagesOf(ctx context.Context, a inventory.App) (map[string]bool, error) {
 	images := map[string]bool{}
-	for _, v := range withVolumes(nil, mountsOf(a)) {
-		snapshots, err := s.snapshotsOf(ctx, v.place(), v.Name)
+	for _, v := range appendUnique(nil, mountsOf(a)) {
+		snapshots, err := s.snapshotsOf(ctx, v.location(), v.Name)
 		if err != nil {
 			return images, err
 		}
@@ -48,7 +52,8 @@ func addImages(images map[string]bool, snapshots []incus.StorageVolumeSnapshot) 
 	}
 }
 
-// PointOf returns the owner of a snapshot's restore point, and the downloaded images that it needs. owner is empty for any other snapshot.
+// PointOf returns the owner of the restore point that a snapshot belongs to, and the fingerprints of the downloaded images that it needs. owner is
+// empty if the snapshot has no record.
 func PointOf(snapshot incus.StorageVolumeSnapshot) (owner string, images []string) {
 	p, _ := parseRecord(snapshot.Description)
 	if p == nil {

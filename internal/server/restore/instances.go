@@ -8,8 +8,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// serving returns the active instances of an App.
-func serving(a inventory.App) []*inventory.Instance {
+// This file stops and starts owned upstreams. They are not being updated themselves, but must be stopped while their volumes are snapshotted or
+// restored together with those of their owner.
+
+// activeInstances returns the active instance of each replica of an App.
+func activeInstances(a inventory.App) []*inventory.Instance {
 	var all []*inventory.Instance
 	for _, key := range a.Keys() {
 		if i := a.Replicas[key].Active; i != nil {
@@ -19,9 +22,9 @@ func serving(a inventory.App) []*inventory.Instance {
 	return all
 }
 
-// Stop stops the instances of an upstream.
+// Stop stops the active instances of an upstream, in reverse order.
 func (s *Store) Stop(ctx context.Context, a inventory.App) error {
-	for _, i := range slices.Backward(serving(a)) {
+	for _, i := range slices.Backward(activeInstances(a)) {
 		if err := s.Instances.Stop(ctx, i.Name, i.VM); err != nil {
 			return fmt.Errorf("could not stop %s: %w", i.Name, err)
 		}
@@ -29,7 +32,8 @@ func (s *Store) Stop(ctx context.Context, a inventory.App) error {
 	return nil
 }
 
-// Start starts instances without a health gate: those of other Apps, and one that was down before its update.
+// Start starts instances without waiting for their health checks. It is meant for the instances of other Apps, and for an instance that was already
+// down before its update.
 func (s *Store) Start(ctx context.Context, instances []*inventory.Instance) error {
 	for _, i := range instances {
 		if err := s.Instances.Start(ctx, i.Name); err != nil {
@@ -39,20 +43,20 @@ func (s *Store) Start(ctx context.Context, instances []*inventory.Instance) erro
 	return nil
 }
 
-// StartApp starts the instances of an upstream that don't run.
+// StartApp starts those active instances of an upstream that aren't running, or whose automatic restarts are paused.
 func (s *Store) StartApp(ctx context.Context, name string) error {
 	now, err := s.readApp(ctx, name)
 	if err != nil {
 		return err
 	}
-	return s.Start(ctx, slices.DeleteFunc(serving(now), func(i *inventory.Instance) bool { return i.Running() && !i.RestartsPaused }))
+	return s.Start(ctx, slices.DeleteFunc(activeInstances(now), func(i *inventory.Instance) bool { return i.Running() && !i.RestartsPaused }))
 }
 
-// RestoreApps stops upstreams, returns their volumes to a restore point, and starts them.
+// RestoreApps stops the named upstreams, restores the volumes of p, and starts the upstreams again.
 func (s *Store) RestoreApps(ctx context.Context, names []string, p Point) error {
 	for _, name := range names {
 		a, err := s.readApp(ctx, name)
-		if err == nil && unfinished(a) {
+		if err == nil && wasInterrupted(a) {
 			err = fmt.Errorf("the last apply of App %q was interrupted. Apply it first", name)
 		}
 		if err == nil {
@@ -62,6 +66,7 @@ func (s *Store) RestoreApps(ctx context.Context, names []string, p Point) error 
 			return err
 		}
 	}
+
 	err := s.Restore(ctx, p, p.Volumes)
 	for _, name := range names {
 		if err == nil {
@@ -71,7 +76,8 @@ func (s *Store) RestoreApps(ctx context.Context, names []string, p Point) error 
 	return err
 }
 
-// Stopped returns those of the named upstreams that StartApp would change. It leaves out an upstream whose own apply is unfinished.
+// Stopped returns those of the named upstreams that have an instance for StartApp to start. It leaves out upstreams whose own apply was interrupted,
+// that have running = false, or that have an instance on an offline node.
 func (s *Store) Stopped(ctx context.Context, names []string) ([]inventory.App, error) {
 	var all []inventory.App
 	for _, name := range names {
@@ -80,15 +86,15 @@ func (s *Store) Stopped(ctx context.Context, names []string) ([]inventory.App, e
 			return nil, err
 		}
 		down := func(i *inventory.Instance) bool { return !i.Running() || i.RestartsPaused }
-		if !unfinished(a) && !a.Halted() && len(a.Unreachable()) == 0 && slices.ContainsFunc(serving(a), down) {
+		if !wasInterrupted(a) && !a.Halted() && len(a.Unreachable()) == 0 && slices.ContainsFunc(activeInstances(a), down) {
 			all = append(all, a)
 		}
 	}
 	return all, nil
 }
 
-// unfinished reports whether an App's own apply was interrupted, so that only its next apply can tell which instance has its data.
-func unfinished(a inventory.App) bool {
+// wasInterrupted reports whether an App's own apply was interrupted. In that case, only the App's next apply can decide which instance has its data.
+func wasInterrupted(a inventory.App) bool {
 	for _, r := range a.Replicas {
 		if r.Active == nil || r.Active.Suspended || r.Candidate != nil || r.Active.Config[inventory.ExchangeKey] != "" {
 			return true

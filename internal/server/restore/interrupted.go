@@ -12,22 +12,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// After an interrupted apply, an App can run for days before the next one. Whichever data the provider does not continue with becomes a
-// restore point that only the user deletes.
+// This file protects data after an interrupted apply. The App may run for days before the next apply, so both the data from before the update and the
+// data written since can be valuable. The provider continues with one of them, and keeps the other as a restore point that only the user deletes.
 
-// The titles of the warnings about data that a rollback has left.
+// Titles of the warnings about data that a rollback has kept.
 const (
 	KeptTitle     = "Restore point kept"
 	DataKeptTitle = "Changed data kept"
 )
 
-// InterruptedPrefix begins the name of such a restore point of a single replica.
+// InterruptedPrefix begins the name of the restore point in which KeepAbandoned saves the data of a single replica.
 const InterruptedPrefix = "interrupted-"
 
-// starts has the time of the latest start of instances, by their names.
-type starts map[string]time.Time
+// startTimes maps the names of instances to the time of their most recent start.
+type startTimes map[string]time.Time
 
-func (s starts) latest() (latest time.Time) {
+func (s startTimes) latest() (latest time.Time) {
 	for _, at := range s {
 		if at.After(latest) {
 			latest = at
@@ -36,29 +36,36 @@ func (s starts) latest() (latest time.Time) {
 	return latest
 }
 
-func (s *Store) lastStarts(ctx context.Context, apps []string) (starts, error) {
+// lastStarts reads the start times of all instances of the given Apps.
+func (s *Store) lastStarts(ctx context.Context, apps []string) (startTimes, error) {
 	project, err := inventory.ReadProject(ctx, s.Reader.Incus, inventory.NoStates)
-	all := starts{}
+	all := startTimes{}
 	for _, raw := range project.OfApp(apps...) {
 		all[raw.Name] = raw.LastUsedAt
 	}
 	return all, err
 }
 
-// keepInterrupted takes a restore point of the stopped Apps. An App has its new version there if that has run, or if the data was for it.
-func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory.App, started starts) error {
+// keepInterrupted saves the current data of the journal's Apps as a restore point, before a rollback overwrites it. The Apps must be stopped.
+//
+// The record lists an App with its new image if the new instance has run, or if the interrupted apply was returning the data to a restore point of
+// that image. Otherwise it lists the old image.
+func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory.App, started startTimes) error {
 	p := j.Point
-	p.Name = asideName(p.Owner, "interrupted", started.latest())
+	p.Name = timestampedName(p.Owner, "interrupted", started.latest())
 	p.Reason = Interrupted
 	p.Apps = slices.Clone(p.Apps)
 	for _, a := range apps {
 		for _, i := range a.Instances() {
 			at := slices.IndexFunc(p.Apps, func(one App) bool { return one.Name == a.Name })
-			if at >= 0 && j.created(i) && (started[i.Name].After(j.LastStart) || (j.Point.Reason == Return && !j.Restoring)) {
+			hasRun := started[i.Name].After(j.LastStart)
+			wasReturning := j.Point.Reason == Return && !j.Restoring
+			if at >= 0 && j.isNewInstance(i) && (hasRun || wasReturning) {
 				p.Apps[at] = appOf(i, j.Images[a.Name])
 			}
 		}
 	}
+
 	if err := s.Keep(ctx, p); err != nil {
 		return err
 	}
@@ -72,14 +79,14 @@ func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory
 	return nil
 }
 
-// setAside renames the restore point of a journal that is not rolled back, so that no later apply deletes it.
+// setAside renames the restore point of a journal that won't be rolled back, so that no later apply prunes it.
 func (s *Store) setAside(ctx context.Context, j Journal) error {
 	found, err := s.find(ctx, j.Point)
 	if err != nil {
 		return err
 	}
-	name := asideName(j.Point.Owner, "before", j.Point.Time)
-	if err := s.rename(ctx, found, name); err != nil {
+	name := timestampedName(j.Point.Owner, "before", j.Point.Time)
+	if err := s.renameSnapshots(ctx, found, name); err != nil {
 		return err
 	}
 	if len(found.snapshots) > 0 {
@@ -90,27 +97,34 @@ func (s *Store) setAside(ctx context.Context, j Journal) error {
 	return nil
 }
 
-// KeepAbandoned takes a restore point of what the stopped candidate of an interrupted apply has written, as far as a rollback discards it. old is nil
-// if the replica had no instance. In a destroy, it leaves out the volumes that are deleted.
+// KeepAbandoned saves the data that the candidate of an interrupted apply has written as a restore point. It covers only the volumes whose data the
+// rollback is going to discard, and does nothing if the candidate has never run.
+//
+// The candidate must be stopped. old is the instance that it was to replace, or nil. If destroy is set, volumes that are deleted with the App are
+// left out.
 func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Instance, destroy bool) error {
 	raw, _, err := s.Incus.UseTarget("").GetInstance(ctx, candidate.Name)
 	if err != nil || raw.LastUsedAt.Unix() <= 0 {
 		return err
 	}
-	restored := candidate.Config[app.KeyFound]
+
+	beforeName := candidate.Config[app.KeyFound]
 	if old != nil {
-		restored = nameBefore(old)
+		beforeName = nameBeforeReplacing(old)
 	}
-	before, owned, err := s.locate(ctx, restored, candidate, nil)
+	before, owned, err := s.locate(ctx, beforeName, candidate, nil)
 	if err != nil {
 		return err
 	}
 
-	// A retry finds the snapshots, unless the instance has run again.
-	p := Point{Name: InterruptedPrefix + raw.LastUsedAt.UTC().Format(timeInName), Owner: before.Owner, Reason: Interrupted, Apps: []App{appOf(candidate, "")}}
+	// The name contains the candidate's last start, so a retry reuses the snapshots unless the candidate has run again.
+	p := Point{
+		Name: InterruptedPrefix + raw.LastUsedAt.UTC().Format(nameTimeLayout), Owner: before.Owner, Reason: Interrupted,
+		Apps: []App{appOf(candidate, "")},
+	}
 	for _, device := range slices.Sorted(maps.Keys(owned)) {
 		v := ownedVolume(candidate, device, owned[device])
-		v.moved = old != nil && old.Mounts[device].Volume == v.Name && old.LocationOf(device) != v.place()
+		v.moved = old != nil && old.Mounts[device].Volume == v.Name && old.LocationOf(device) != v.location()
 		if before.discards(v, destroy && owned[device].Config[app.KeyRetain] == "false") {
 			p.Volumes = append(p.Volumes, v)
 		}
@@ -120,7 +134,7 @@ func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Ins
 	}
 
 	switch err := s.Keep(ctx, p); {
-	case err != nil && destroy: // which has no configuration
+	case err != nil && destroy: // a destroy has no configuration in which the user could turn this off
 		return fmt.Errorf("%w. To destroy without that copy, delete instance %s", err, candidate.Name)
 	case err != nil:
 		return err
@@ -136,13 +150,13 @@ func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Ins
 	return nil
 }
 
-// discards reports whether a return to the restore point loses what a volume has now, and the user may miss that. unwanted is set if the volume
-// is to be deleted anyway.
+// discards reports whether a rollback to p loses current data of v that the user may want to keep. unwanted is set if the volume is going to be
+// deleted anyway.
 func (p Point) discards(v Volume, unwanted bool) bool {
 	if unwanted {
 		return false
 	}
 
-	// A rollback deletes the copy of a volume, and restores any other volume that it has.
-	return v.moved || slices.ContainsFunc(p.Volumes, v.is)
+	// A rollback deletes a volume that was copied to another pool or node, and overwrites each volume that is part of the restore point.
+	return v.moved || slices.ContainsFunc(p.Volumes, v.sameAs)
 }

@@ -13,37 +13,41 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// A journal says that the data of several Apps may have left a restore point. It is one tag on one instance, written after the restore point
-// is complete and before any data changes. It is removed after the rollout is committed, or after all volumes are restored. The next apply or
-// destroy of any of the Apps resolves a journal before it does anything else.
+// This file implements the journal, which makes the rollback of several Apps all or nothing. A journal records that their data may have changed since
+// a restore point. It is a single tag on one instance, written after the restore point is complete and before any data changes. It is removed once
+// the rollout is committed, or once all volumes are restored.
+//
+// If an apply is interrupted, the next apply or destroy of any of the Apps resolves the journal before it does anything else.
 
-// Journal is the value of app.KeyJournal.
+// Journal is the record of a rollout that may still have to be rolled back. It is stored as JSON in the tag app.KeyJournal.
 type Journal struct {
-	Name     string            `json:"name"`     // of the restore point
-	Point    Point             `json:"point"`    // to which a rollback returns
-	Group    string            `json:"group"`    // the value of app.KeyPending on the new instances
-	Images   map[string]string `json:"images"`   // the names of the new images, by App
-	Replaces bool              `json:"replaces"` // the rollout has suspended old instances
+	Name     string            `json:"name"`     // the name of Point
+	Point    Point             `json:"point"`    // the restore point that a rollback restores
+	Group    string            `json:"group"`    // the rollout's ID, which the new instances have in app.KeyPending
+	Images   map[string]string `json:"images"`   // the names of the new images, keyed by App
+	Replaces bool              `json:"replaces"` // the rollout has suspended (stopped, but kept) old instances
 	// LastStart is the latest start of any instance of the Apps when the journal was written, by the server's clock.
 	LastStart time.Time `json:"last_start"`
 	Restoring bool      `json:"restoring,omitempty"` // a rollback has begun to restore volumes
-	// InUse is set if an instance with data has kept running, so that the data changes without a start.
+	// InUse is set if an instance keeps running on the data. The data can then change even though no instance starts after LastStart.
 	InUse bool `json:"in_use,omitempty"`
 	// Disks names the instances whose root disks a rollback resets.
 	Disks []string `json:"disks,omitempty"`
-	// Served is the restore point that a rollback takes first, because clients could write; nil for none.
+	// Served is set if clients could write to the new version. It describes the restore point in which a rollback saves that data first.
 	Served     *Point `json:"served,omitempty"`
-	ServedName string `json:"served_name,omitempty"`
+	ServedName string `json:"served_name,omitempty"` // the name of Served
 
-	Apps []string `json:"-"` // in the order in which they start
+	Apps []string `json:"-"` // the Apps that the journal covers, in start order; stored in app.KeyJournalApps
 }
 
-// Open writes a journal on an instance that outlasts the rollout's way forward. It then takes the snapshots of the root disks.
+// Open writes the journal to the named instance, which must not be deleted before the rollout is committed. It then takes the snapshots of the root
+// disks in j.Disks.
 func (s *Store) Open(ctx context.Context, instance string, j Journal) error {
 	raw, _, err := s.Incus.UseTarget("").GetInstance(ctx, instance)
 	if err != nil {
 		return fmt.Errorf("could not read %s: %w", instance, err)
 	}
+
 	j.Name = j.Point.Name
 	j.Point.Format = app.Format
 	j.Point.Time = s.Volumes.Clock.Now().UTC()
@@ -52,15 +56,16 @@ func (s *Store) Open(ctx context.Context, instance string, j Journal) error {
 		return err
 	}
 	j.LastStart = starts.latest()
-	if err := s.write(ctx, instance, raw.Description, j); err != nil {
+	if err := s.writeJournal(ctx, instance, raw.Description, j); err != nil {
 		return err
 	}
 
-	_, err = s.onDisks(ctx, j, "take a snapshot", (*incus.Client).SnapshotInstanceDisk)
+	_, err = s.forEachDisk(ctx, j, "take a snapshot", (*incus.Client).SnapshotInstanceDisk)
 	return err
 }
 
-func (s *Store) write(ctx context.Context, instance, description string, j Journal) error {
+// writeJournal stores j in the tags of the named instance. description is the instance's current description.
+func (s *Store) writeJournal(ctx context.Context, instance, description string, j Journal) error {
 	text, _ := json.Marshal(j) // can't fail for strings, numbers and the present time
 	tags := map[string]string{app.KeyJournal: string(text), app.KeyJournalApps: strings.Join(j.Apps, ",")}
 	if err := s.Instances.Tag(ctx, instance, description, tags); err != nil {
@@ -69,23 +74,24 @@ func (s *Store) write(ctx context.Context, instance, description string, j Journ
 	return nil
 }
 
-// Close removes the journal that concerns an App, if there is one.
+// Close removes the journal that covers the named App, if there is one.
 func (s *Store) Close(ctx context.Context, name string) error {
 	a, err := s.readApp(ctx, name)
 	if err != nil || a.Journal == nil {
 		return err
 	}
-	return s.close(ctx, a.Journal)
+	return s.closeJournal(ctx, a.Journal)
 }
 
-func (s *Store) close(ctx context.Context, on *incus.Instance) error {
-	j, _ := parseJournal(on) // a damaged one names no disks
-	if _, err := s.onDisks(ctx, j, "delete the snapshot", (*incus.Client).DeleteInstanceSnapshot); err != nil {
+// closeJournal deletes the root disk snapshots of the journal on carrier, and then removes the journal.
+func (s *Store) closeJournal(ctx context.Context, carrier *incus.Instance) error {
+	j, _ := parseJournal(carrier) // a damaged journal names no disks, and is removed anyway
+	if _, err := s.forEachDisk(ctx, j, "delete the snapshot", (*incus.Client).DeleteInstanceSnapshot); err != nil {
 		return err
 	}
 
-	if err := s.Instances.Tag(ctx, on.Name, on.Description, map[string]string{app.KeyJournal: "", app.KeyJournalApps: ""}); err != nil {
-		return fmt.Errorf("could not update the provider's metadata on %s: %w", on.Name, err)
+	if err := s.Instances.Tag(ctx, carrier.Name, carrier.Description, map[string]string{app.KeyJournal: "", app.KeyJournalApps: ""}); err != nil {
+		return fmt.Errorf("could not update the provider's metadata on %s: %w", carrier.Name, err)
 	}
 	return nil
 }
@@ -95,28 +101,30 @@ type Outcome struct {
 	Point    Point                 // the restore point of the rollout
 	Restored []string              // the Apps whose data was restored; all their instances are stopped
 	Reset    []string              // the instances whose root disks were restored
-	Stopped  []*inventory.Instance // the instances that ran until then and were not being replaced, in the order in which they start
+	Stopped  []*inventory.Instance // the running instances that Resolve stopped and that weren't being replaced, in start order
 }
 
-// Keeping says when the data that Resolve discards becomes a restore point first.
+// Keeping says in which cases Resolve saves the current data as a restore point before it overwrites that data.
 type Keeping int
 
 // The values of Keeping.
 const (
-	KeepNoted   Keeping = iota // if RecordServed has asked for it; for the apply that has written the journal
-	KeepAll                    // also if any instance has run since the journal was written; for a later apply
-	KeepNothing                // never, because the user has said so
+	KeepNoted   Keeping = iota // only if RecordServed has requested it; used by the apply that wrote the journal
+	KeepAll                    // also if any instance has run since the journal was written; used by a later apply
+	KeepNothing                // never, because the user has set keep_failed_data = false
 )
 
-// Resolve ends the rollout whose journal concerns an App. Unless it is committed, Resolve stops all its instances and restores their data.
-// The caller must have the locks of all Apps.
+// Resolve ends the rollout whose journal covers the named App, and removes the journal. It does nothing if there is no journal.
+//
+// Resolve stops all instances of the journal's Apps and restores their data, unless the rollout was committed or the user has since started or
+// deleted its old instances; see Journal.resolution. The caller must hold the locks of all these Apps.
 func (s *Store) Resolve(ctx context.Context, name string, keep Keeping) (Outcome, error) {
 	a, err := s.readApp(ctx, name)
 	if err != nil || a.Journal == nil {
 		return Outcome{}, err
 	}
-	on := a.Journal
-	j, apps, err := s.readJournal(ctx, on)
+	carrier := a.Journal
+	j, apps, err := s.readJournal(ctx, carrier)
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -124,37 +132,39 @@ func (s *Store) Resolve(ctx context.Context, name string, keep Keeping) (Outcome
 	for _, one := range apps {
 		instances = append(instances, one.Instances()...)
 	}
-	switch j.ending(instances) {
+
+	switch j.resolution(instances) {
 	case endCommitted:
-		return Outcome{}, s.close(ctx, on)
+		return Outcome{}, s.closeJournal(ctx, carrier)
 	case endSetAside:
 		if err := s.setAside(ctx, j); err != nil {
 			return Outcome{}, err
 		}
-		return Outcome{}, s.close(ctx, on)
+		return Outcome{}, s.closeJournal(ctx, carrier)
 	case endRestored:
 	}
-	done := Outcome{Point: j.Point, Restored: j.Apps}
-	done.Stopped, err = s.stopAll(ctx, j, apps, instances)
+
+	outcome := Outcome{Point: j.Point, Restored: j.Apps}
+	outcome.Stopped, err = s.stopAll(ctx, j, apps, instances)
 	if err != nil {
-		return done, err
+		return outcome, err
 	}
 
-	if err := s.prepareRestore(ctx, on, j, apps, keep); err != nil {
-		return done, err
+	if err := s.prepareRestore(ctx, carrier, j, apps, keep); err != nil {
+		return outcome, err
 	}
 	if err := s.Restore(ctx, j.Point, j.Point.Volumes); err != nil {
-		return done, err
+		return outcome, err
 	}
-	done.Reset, err = s.onDisks(ctx, j, "reset the root disk", (*incus.Client).RestoreInstanceDisk)
+	outcome.Reset, err = s.forEachDisk(ctx, j, "reset the root disk", (*incus.Client).RestoreInstanceDisk)
 	if err != nil {
-		return done, err
+		return outcome, err
 	}
-	return done, s.close(ctx, on)
+	return outcome, s.closeJournal(ctx, carrier)
 }
 
-// prepareRestore takes the steps of Journal.beforeRestore. on has the journal.
-func (s *Store) prepareRestore(ctx context.Context, on *incus.Instance, j Journal, apps []inventory.App, keep Keeping) error {
+// prepareRestore performs the steps that Journal.beforeRestore selects. carrier is the instance that stores the journal.
+func (s *Store) prepareRestore(ctx context.Context, carrier *incus.Instance, j Journal, apps []inventory.App, keep Keeping) error {
 	starts, err := s.lastStarts(ctx, j.Apps)
 	if err != nil {
 		return err
@@ -170,31 +180,33 @@ func (s *Store) prepareRestore(ctx context.Context, on *incus.Instance, j Journa
 	case steps.keepServed:
 		err = s.keepServed(ctx, *j.Served, keep)
 	case steps.deleteServed:
-		err = s.Delete(ctx, *j.Served) // the snapshots of an attempt would hold on to the space
+		err = s.Delete(ctx, *j.Served) // snapshots from an earlier attempt would keep using space
 	}
-	if err != nil || !steps.noteRestoring {
+	if err != nil || !steps.recordRestoring {
 		return err
 	}
 
 	j.Restoring, j.LastStart = true, starts.latest()
-	return s.write(ctx, on.Name, on.Description, j)
+	return s.writeJournal(ctx, carrier.Name, carrier.Description, j)
 }
 
-func parseJournal(on *incus.Instance) (Journal, error) {
+// parseJournal decodes the journal that is stored on the instance carrier.
+func parseJournal(carrier *incus.Instance) (Journal, error) {
 	var j Journal
-	if err := json.Unmarshal([]byte(on.Config[app.KeyJournal]), &j); err != nil {
-		return j, fmt.Errorf("could not read %s of %s: %w", app.KeyJournal, on.Name, err)
+	if err := json.Unmarshal([]byte(carrier.Config[app.KeyJournal]), &j); err != nil {
+		return j, fmt.Errorf("could not read %s of %s: %w", app.KeyJournal, carrier.Name, err)
 	}
-	j.Apps = inventory.JournalApps(on)
+	j.Apps = inventory.JournalApps(carrier)
 	j.Point.Name = j.Name
 	if j.Served != nil {
 		j.Served.Name = j.ServedName
 	}
-	return j, app.CheckFormat("the journal on "+on.Name, j.Point.Format)
+	return j, app.CheckFormat("the journal on "+carrier.Name, j.Point.Format)
 }
 
-func (s *Store) readJournal(ctx context.Context, on *incus.Instance) (Journal, []inventory.App, error) {
-	j, err := parseJournal(on)
+// readJournal decodes the journal on carrier and reads all its Apps. It returns an error if any of their instances is on an offline node.
+func (s *Store) readJournal(ctx context.Context, carrier *incus.Instance) (Journal, []inventory.App, error) {
+	j, err := parseJournal(carrier)
 	if err != nil {
 		return j, nil, err
 	}
@@ -212,30 +224,35 @@ func (s *Store) readJournal(ctx context.Context, on *incus.Instance) (Journal, [
 	return j, apps, nil
 }
 
-func (j Journal) created(i *inventory.Instance) bool { return i.Config[app.KeyPending] == j.Group }
+// isNewInstance reports whether the journal's rollout has created i.
+func (j Journal) isNewInstance(i *inventory.Instance) bool {
+	return i.Config[app.KeyPending] == j.Group
+}
 
-// stopAll stops the instances in reverse order, and gives each its volumes. It returns those that ran and are neither old nor new.
+// stopAll stops the instances in reverse order, and reattaches volumes that an interrupted restore has left detached. It returns the instances that
+// were running and that the rollout has not created, so that the caller can start them again.
 func (s *Store) stopAll(ctx context.Context, j Journal, apps []inventory.App, instances []*inventory.Instance) ([]*inventory.Instance, error) {
-	var kept []*inventory.Instance
+	var toRestart []*inventory.Instance
 	for _, i := range slices.Backward(instances) {
 		var err error
-		if j.created(i) {
-			err = s.Instances.SetBoot(ctx, i.Name, inventory.NoBoot) // it must never run on the restored data
+		if j.isNewInstance(i) {
+			err = s.Instances.SetBoot(ctx, i.Name, inventory.NoBoot) // the new version must never start on the restored data
 		} else if i.Running() {
-			kept = slices.Insert(kept, 0, i)
+			toRestart = slices.Insert(toRestart, 0, i)
 		}
 		if err == nil && !i.Suspended {
 			s.Volumes.Log(ctx, "roll back: stop "+i.Name, app.IsStep())
 			err = s.Instances.Stop(ctx, i.Name, i.VM)
 		}
 		if err != nil {
-			return kept, fmt.Errorf("could not stop %s: %w", i.Name, err)
+			return toRestart, fmt.Errorf("could not stop %s: %w", i.Name, err)
 		}
 	}
+
 	for _, a := range apps {
 		if err := s.Volumes.FinishExchanges(ctx, a); err != nil {
-			return kept, err
+			return toRestart, err
 		}
 	}
-	return kept, nil
+	return toRestart, nil
 }

@@ -10,7 +10,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// markLeftovers finds the restore points that the next apply deletes, because their update is unfinished or was rolled back.
+// This file recognizes leftover restore points. An update takes its restore point before it replaces any instance, so if the update is interrupted or
+// rolled back, the restore point marks no change of version. Such a leftover isn't offered to the user, and the next apply deletes it.
+
+// markLeftovers sets Point.leftover on each restore point in all, and returns all.
 func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error) {
 	if len(all) == 0 {
 		return nil, nil
@@ -26,44 +29,45 @@ func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error)
 	return all, nil
 }
 
-// active is an instance that serves, and whose rollout is committed.
-type active struct {
+// activeInstance describes an instance that serves traffic and whose rollout is committed.
+type activeInstance struct {
 	generation int
 	created    time.Time
 }
 
-// newestActive returns the active instance with the highest generation, by App.
-func newestActive(instances []incus.Instance) map[string]active {
-	newest := map[string]active{}
+// newestActive returns the active instance with the highest generation of each App, keyed by App name.
+func newestActive(instances []incus.Instance) map[string]activeInstance {
+	newest := map[string]activeInstance{}
 	for _, raw := range instances {
 		tags, ours, _ := app.ParseTags(raw.Config)
 		serves := ours && tags.Phase == app.Active && raw.Config[app.KeyPending] == ""
 		if other, there := newest[tags.App]; serves && (!there || tags.Generation > other.generation) {
-			newest[tags.App] = active{tags.Generation, raw.CreatedAt}
+			newest[tags.App] = activeInstance{tags.Generation, raw.CreatedAt}
 		}
 	}
 	return newest
 }
 
-// isLeftover reports whether a restore point is temporary, or its instances are still the active ones.
-func (p Point) isLeftover(newest map[string]active) bool {
+// isLeftover reports whether p is temporary, or belongs to an update that has replaced none of its Apps' instances. newest is the result of
+// newestActive.
+func (p Point) isLeftover(newest map[string]activeInstance) bool {
 	switch {
 	case isTemporary(p.Owner, p.Name):
 		return true
-	case !p.automatic():
+	case !p.isAutoPruned():
 		return false
-	case p.Adds && len(p.Apps) > 0: // its update succeeds without replacing an instance
+	case p.Adds && len(p.Apps) > 0: // an update that adds an instance can succeed without replacing any
 		return false
 	}
 	return !slices.ContainsFunc(p.Apps, func(a App) bool { return !a.Upstream && p.wasReplaced(a, newest) })
 }
 
-// wasReplaced reports whether an App no longer has the instance that it had at the restore point. After a destroy, a new instance can have the
-// generation of an earlier one, but is younger than its restore points.
-func (p Point) wasReplaced(a App, newest map[string]active) bool {
+// wasReplaced reports whether App a no longer has the instance that it had at the restore point. The generation alone doesn't show that: after a
+// destroy, a new instance can have the same generation again, but it is then younger than the restore point.
+func (p Point) wasReplaced(a App, newest map[string]activeInstance) bool {
 	i, exists := newest[a.Name]
 	if !exists {
-		return p.recorded() // without a record, these are the first snapshots of a stack's restore point
+		return p.hasRecord() // without a record, these are snapshots of a stack's restore point that was never completed
 	}
-	return i.generation != a.Generation || p.taken().Before(i.created)
+	return i.generation != a.Generation || p.takenAt().Before(i.created)
 }

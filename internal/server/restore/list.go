@@ -12,10 +12,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// List returns the restore points of an App or a stack, newest first. apps are its Apps.
+// This file finds restore points. There is no index of them: they are reconstructed from the snapshots of the owner's volumes.
+
+// List returns the usable restore points of an App or a stack, newest first. apps names the App itself, or the Apps of the stack.
 func (s *Store) List(ctx context.Context, owner string, apps []string) ([]Point, error) {
 	var present []Volume
-	for n := 0; n < len(apps); n++ {
+	for n := 0; n < len(apps); n++ { // the loop appends the owned upstreams to apps
 		a, err := s.readApp(ctx, apps[n])
 		if err != nil {
 			return nil, err
@@ -29,12 +31,13 @@ func (s *Store) List(ctx context.Context, owner string, apps []string) ([]Point,
 			}
 		}
 	}
-	all, err := s.read(ctx, owner, present)
+
+	all, err := s.readPoints(ctx, owner, present)
 	if err != nil {
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(p Point) bool { return !p.usable() })
-	if !slices.Contains(apps, owner) { // a stack is no cluster
+	if !slices.Contains(apps, owner) { // the owner is a stack, and only an App can be a cluster
 		return all, nil
 	}
 
@@ -42,7 +45,8 @@ func (s *Store) List(ctx context.Context, owner string, apps []string) ([]Point,
 	return append(ofCluster, all...), err
 }
 
-func (p Point) usable() bool { return !p.leftover && p.complete() }
+// usable reports whether the user can return to the restore point.
+func (p Point) usable() bool { return !p.leftover && p.isComplete() }
 
 // mountsOf returns the custom volumes of all reachable instances of an App.
 func mountsOf(a inventory.App) []Volume {
@@ -50,14 +54,14 @@ func mountsOf(a inventory.App) []Volume {
 	for _, i := range a.Instances() {
 		for _, device := range slices.Sorted(maps.Keys(i.Mounts)) {
 			if !i.Unreachable() {
-				all = append(all, mounted(i, device))
+				all = append(all, mountedVolume(i, device))
 			}
 		}
 	}
 	return all
 }
 
-// ownersVolumes returns the custom volumes of all Apps that have their restore points together with the App.
+// ownersVolumes returns the custom volumes that are mounted by any App that shares its restore points with c.
 func (c PlannedApp) ownersVolumes() (all []Volume) {
 	for _, raw := range c.Seen.Project.OfOwner(c.Want.App.Owner) {
 		for _, m := range inventory.MountsOf(raw.Devices) {
@@ -67,29 +71,32 @@ func (c PlannedApp) ownersVolumes() (all []Volume) {
 	return all
 }
 
-func mounted(i *inventory.Instance, device string) Volume {
+// mountedVolume returns the volume that an instance mounts as the given device.
+func mountedVolume(i *inventory.Instance, device string) Volume {
 	at := i.LocationOf(device)
 	return Volume{App: i.Tags.App, Name: i.Mounts[device].Volume, Pool: at.Pool, Node: at.Node}
 }
 
-// read returns all restore points of an owner that have a snapshot on one of the volumes, newest first. They may be incomplete or left over.
-func (s *Store) read(ctx context.Context, owner string, present []Volume) ([]Point, error) {
-	found, list := collection{owner, map[string]*Point{}}, s.newListing()
+// readPoints returns the owner's restore points that have a snapshot on one of the volumes in present, newest first. Unlike List, it includes
+// incomplete and leftover restore points.
+func (s *Store) readPoints(ctx context.Context, owner string, present []Volume) ([]Point, error) {
+	collector, cache := pointCollector{owner, map[string]*Point{}}, s.newVolumeCache()
 	var volumes []Volume
 	for _, v := range present {
-		if v.Pool == "" { // the profile with its pool doesn't exist yet
+		if v.Pool == "" { // the profile that determines the pool doesn't exist yet
 			continue
 		}
-		if !slices.ContainsFunc(volumes, func(other Volume) bool { return other.Name == v.Name && other.place() == v.place() }) {
+		if !slices.ContainsFunc(volumes, func(other Volume) bool { return other.Name == v.Name && other.location() == v.location() }) {
 			volumes = append(volumes, v)
 		}
 	}
-	for n := 0; n < len(volumes); n++ { // records name further volumes
-		holders, err := s.holdersOf(ctx, list, volumes[n])
+
+	for n := 0; n < len(volumes); n++ { // the loop appends the further volumes that the records name
+		holders, err := s.snapshotLocations(ctx, cache, volumes[n])
 		if err != nil {
 			return nil, err
 		}
-		volumes = withVolumes(volumes, list.replaced(volumes[n]))
+		volumes = appendUnique(volumes, cache.replacedByUpgrade(volumes[n]))
 		for _, holder := range holders {
 			snapshots, err := s.snapshotsOf(ctx, holder.Location, holder.Name)
 			if err != nil {
@@ -98,61 +105,66 @@ func (s *Store) read(ctx context.Context, owner string, present []Volume) ([]Poi
 			v := volumes[n]
 			v.Node = holder.Node
 			for _, one := range snapshots {
-				named, err := found.add(snapshot{v, holder.Name, one.Name, one.CreatedAt, one.ExpiresAt.Unix() > 0, one.Config}, one)
+				named, err := collector.add(snapshot{v, holder.Name, one.Name, one.CreatedAt, one.ExpiresAt.Unix() > 0, one.Config}, one)
 				if err != nil {
 					return nil, err
 				}
-				volumes = withVolumes(volumes, named)
+				volumes = appendUnique(volumes, named)
 			}
 		}
 	}
-	return s.markLeftovers(ctx, found.points())
+	return s.markLeftovers(ctx, collector.points())
 }
 
-// holdersOf is listing.holders for a caller that needs only names and places. It doesn't read a volume that has no relatives, because that is slow.
-func (s *Store) holdersOf(ctx context.Context, list *listing, v Volume) ([]volume.Stored, error) {
+// snapshotLocations returns v and its spares like volumeCache.volumeAndSpares, but only their names and locations are reliable. Reading a volume is
+// slow, so on a standalone server it skips reading v if no other volume has a related name.
+func (s *Store) snapshotLocations(ctx context.Context, cache *volumeCache, v Volume) ([]volume.Stored, error) {
 	server, err := s.Reader.Incus.GetServer(ctx)
 	if err != nil || server.Environment.ServerClustered {
-		return list.holders(ctx, v)
+		return cache.volumeAndSpares(ctx, v)
 	}
 
-	isRelative := func(name string) bool { return name != v.Name && volume.NamesOf(familyOf(v).holder)(name) }
+	isRelative := func(name string) bool { return name != v.Name && volume.NamesOf(groupOf(v).namePrefix)(name) }
 	relatives, err := s.Volumes.InPool(ctx, v.Pool, isRelative)
 	if err != nil {
 		return nil, err
 	}
 	if len(relatives) > 0 {
-		return list.holders(ctx, v)
+		return cache.volumeAndSpares(ctx, v)
 	}
-	return []volume.Stored{{StorageVolume: incus.StorageVolume{Name: v.Name}, Location: v.place()}}, nil
+	return []volume.Stored{{StorageVolume: incus.StorageVolume{Name: v.Name}, Location: v.location()}}, nil
 }
 
-// withVolumes adds the volumes that a list doesn't have yet.
-func withVolumes(all, more []Volume) []Volume {
+// appendUnique appends the volumes in more that all doesn't contain yet.
+func appendUnique(all, more []Volume) []Volume {
 	for _, v := range more {
-		if !slices.ContainsFunc(all, v.is) {
+		if !slices.ContainsFunc(all, v.sameAs) {
 			all = append(all, v)
 		}
 	}
 	return all
 }
 
-// collection groups snapshots into restore points.
-type collection struct {
+// pointCollector groups the snapshots of one owner into restore points.
+type pointCollector struct {
 	owner  string
 	byName map[string]*Point
 }
 
-// add adds a snapshot if it is the owner's, and returns the volumes that its record names.
-func (c collection) add(found snapshot, raw incus.StorageVolumeSnapshot) ([]Volume, error) {
+// add adds a snapshot to its restore point, unless it belongs to none of the owner's restore points. It returns the volumes that the snapshot's
+// record names.
+func (c pointCollector) add(found snapshot, raw incus.StorageVolumeSnapshot) ([]Volume, error) {
 	record, err := parseRecord(raw.Description)
-	_, _, named := parseName(c.owner, raw.Name)
-	if (record == nil && !named && !isTemporary(c.owner, raw.Name)) || (record != nil && record.Owner != c.owner) {
+	_, _, hasUpdateName := parseName(c.owner, raw.Name)
+	isUnrelated := record == nil && !hasUpdateName && !isTemporary(c.owner, raw.Name)
+	hasOtherOwner := record != nil && record.Owner != c.owner
+	if isUnrelated || hasOtherOwner {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	p := c.byName[raw.Name]
 	if p == nil {
 		p = &Point{}
@@ -162,7 +174,9 @@ func (c collection) add(found snapshot, raw incus.StorageVolumeSnapshot) ([]Volu
 	if record == nil {
 		return nil, nil
 	}
-	volumes, snapshots := withVolumes(p.Volumes, record.Volumes), p.snapshots
+
+	// Each replica may have written its own record. Use the newest one, but keep the volumes and snapshots of all.
+	volumes, snapshots := appendUnique(p.Volumes, record.Volumes), p.snapshots
 	if record.Time.After(p.Time) {
 		*p = *record
 	}
@@ -170,32 +184,35 @@ func (c collection) add(found snapshot, raw incus.StorageVolumeSnapshot) ([]Volu
 	return record.Volumes, nil
 }
 
-// points returns the restore points, newest first. It completes those without a record from their names.
-func (c collection) points() []Point {
+// points returns the collected restore points, newest first. If a restore point has no record, its fields are derived from its name and its
+// snapshots.
+func (c pointCollector) points() []Point {
 	var all []Point
 	for name, p := range c.byName {
 		p.Name = name
-		if !p.recorded() {
+		if !p.hasRecord() {
 			generation, version, _ := parseName(c.owner, name)
 			p.Owner = c.owner
 			p.Reason = Update
 			p.Apps = []App{{Name: c.owner, Generation: generation, Version: version}}
-			p.Time = p.taken()
+			p.Time = p.takenAt()
 			for _, one := range p.snapshots {
-				p.Volumes = withVolumes(p.Volumes, []Volume{one.Volume})
+				p.Volumes = appendUnique(p.Volumes, []Volume{one.Volume})
 			}
 		}
 		all = append(all, *p)
 	}
-	// The server's clock comes first, because each apply may come from another computer.
+
+	// Sort by the server's clock first. The time in a record comes from the computer that ran the apply, and those clocks may differ.
 	slices.SortFunc(all, func(a, b Point) int {
-		return cmp.Or(b.taken().Compare(a.taken()), b.Time.Compare(a.Time), cmp.Compare(b.Name, a.Name))
+		return cmp.Or(b.takenAt().Compare(a.takenAt()), b.Time.Compare(a.Time), cmp.Compare(b.Name, a.Name))
 	})
-	return byUpdate(all)
+	return mergeByUpdate(all)
 }
 
-// byUpdate joins the restore points that one update has taken of replicas with different generations. The highest one gives the name.
-func byUpdate(all []Point) []Point {
+// mergeByUpdate merges the restore points that a single apply has taken. Their names differ if the replicas had different generations, and the merged
+// restore point is named after the highest generation.
+func mergeByUpdate(all []Point) []Point {
 	var joined []Point
 	for _, p := range all {
 		at := slices.IndexFunc(joined, func(other Point) bool { return p.Run != "" && other.Run == p.Run })
@@ -204,7 +221,7 @@ func byUpdate(all []Point) []Point {
 			continue
 		}
 		first := &joined[at]
-		first.Volumes, first.snapshots = withVolumes(first.Volumes, p.Volumes), append(first.snapshots, p.snapshots...)
+		first.Volumes, first.snapshots = appendUnique(first.Volumes, p.Volumes), append(first.snapshots, p.snapshots...)
 		if len(p.Apps) > 0 && len(first.Apps) > 0 && p.Apps[0].Generation > first.Apps[0].Generation {
 			first.Name, first.Apps = p.Name, p.Apps
 		}
@@ -212,10 +229,11 @@ func byUpdate(all []Point) []Point {
 	return joined
 }
 
-func (p Point) recorded() bool { return p.Format > 0 }
+// hasRecord reports whether the snapshots carry a record. Those of earlier releases don't.
+func (p Point) hasRecord() bool { return p.Format > 0 }
 
-// automatic reports whether the provider deletes the restore point by itself.
-func (p Point) automatic() bool {
+// isAutoPruned reports whether the restore point has the name of an update's restore point, and so is subject to rollout.keep_snapshots.
+func (p Point) isAutoPruned() bool {
 	_, _, named := parseName(p.Owner, p.Name)
 	return named
 }

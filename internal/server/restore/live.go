@@ -15,13 +15,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Live is the instances and the managed volumes of Apps that have their restore points together.
+// This file copies the data of running Apps consistently, for example for a backup. It briefly freezes the instances, takes a temporary restore point
+// (a Moment), and clones the volumes from that restore point.
+
+// Live is the current instances and managed volumes of a group of Apps that share their restore points.
 type Live struct {
 	Instances []incus.Instance
-	Volumes   []volume.Stored // also those that no instance mounts
+	Volumes   []volume.Stored // includes volumes that no instance mounts
 }
 
-// ReadLive reads some Apps, or without any, all Apps of an owner.
+// ReadLive reads the instances and volumes of the given Apps. If no App is given, it reads those of all Apps of owner.
 func (s *Store) ReadLive(ctx context.Context, owner string, apps ...string) (l Live, err error) {
 	project, err := inventory.ReadProject(ctx, s.Reader.Incus, inventory.NoStates)
 	if err != nil {
@@ -31,20 +34,21 @@ func (s *Store) ReadLive(ctx context.Context, owner string, apps ...string) (l L
 		owner = ""
 	}
 	l.Instances = append(project.OfOwner(owner), project.OfApp(apps...)...)
-	return s.withVolumes(ctx, l, project, owner, apps)
+	return s.addLiveVolumes(ctx, l, project, owner, apps)
 }
 
-// ReadStack is ReadLive for an owner. It also finds the volumes of those of its Apps that have no instance.
+// ReadStack reads the instances and volumes of a stack. apps names the stack's Apps, so that it also finds the volumes of Apps that have no instance.
 func (s *Store) ReadStack(ctx context.Context, owner string, apps []string) (Live, error) {
 	project, err := inventory.ReadProject(ctx, s.Reader.Incus, inventory.NoStates)
 	if err != nil {
 		return Live{}, err
 	}
-	return s.withVolumes(ctx, Live{Instances: project.OfOwner(owner)}, project, owner, apps)
+	return s.addLiveVolumes(ctx, Live{Instances: project.OfOwner(owner)}, project, owner, apps)
 }
 
-// withVolumes sets l.Volumes. A service with several replicas has volumes of its own, like any App.
-func (s *Store) withVolumes(ctx context.Context, l Live, project inventory.Project, owner string, apps []string) (_ Live, err error) {
+// addLiveVolumes returns l with its Volumes filled in. Besides the volumes of the stack named owner, it reads those of each App, because a service
+// with several replicas has its own volumes.
+func (s *Store) addLiveVolumes(ctx context.Context, l Live, project inventory.Project, owner string, apps []string) (_ Live, err error) {
 	apps = slices.Clone(apps)
 	for _, raw := range l.Instances {
 		if name := raw.Config[app.KeyApp]; name != "" {
@@ -55,14 +59,14 @@ func (s *Store) withVolumes(ctx context.Context, l Live, project inventory.Proje
 	return l, err
 }
 
-// Mounts reports whether any instance has a volume.
+// Mounts reports whether any of the instances mounts v.
 func (l Live) Mounts(v volume.Stored) bool {
 	return slices.ContainsFunc(l.Instances, func(raw incus.Instance) bool {
 		return slices.Contains(slices.Collect(maps.Values(inventory.MountsOf(raw.Devices))), inventory.Mount{Volume: v.Name, Pool: v.Pool})
 	})
 }
 
-// Nodes returns the nodes that have a local volume.
+// Nodes returns the nodes that store any of the volumes in a local pool.
 func (l Live) Nodes() (nodes []string) {
 	for _, v := range l.Volumes {
 		if v.Node != "" && !slices.Contains(nodes, v.Node) {
@@ -75,59 +79,66 @@ func (l Live) Nodes() (nodes []string) {
 // Unsettled reports whether an interrupted apply may have left the data between two versions.
 func (l Live) Unsettled() bool {
 	return slices.ContainsFunc(l.Instances, func(raw incus.Instance) bool {
-		return (app.Current(raw.Config)[app.KeyPhase] != string(app.Active) && raw.LastUsedAt.Unix() > 0) || inventory.IsSuspended(&raw) ||
-			raw.Config[app.KeyJournal]+raw.Config[inventory.ExchangeKey] != ""
+		inactiveButHasRun := app.Current(raw.Config)[app.KeyPhase] != string(app.Active) && raw.LastUsedAt.Unix() > 0
+		mayNeedRestore := raw.Config[app.KeyJournal]+raw.Config[inventory.ExchangeKey] != ""
+		return inactiveButHasRun || inventory.IsSuspended(&raw) || mayNeedRestore
 	})
 }
 
-// DefaultPause is the usual Moment.Limit.
+// DefaultPause is the default for Moment.Limit.
 const DefaultPause = time.Minute
 
-// Moment is a restore point of instances that keep running. Its data is as after a power cut. It lasts only until it is cloned.
+// Moment describes a temporary restore point of running instances, which exists only until it is cloned. Its data is crash-consistent, as after a
+// power cut.
 type Moment struct {
 	Live
-	Purpose string        // moments with different purposes can exist side by side
+	Purpose string        // part of the snapshots' name, so that moments with different purposes can coexist
 	Freeze  []string      // the instances to freeze
-	Limit   time.Duration // of the pause
-	Record  PauseRecord   // needed if anything is frozen
-	// Confirm is for a single volume whose instance keeps running. It returns an error if the snapshot must be discarded.
+	Limit   time.Duration // how long the instances may stay frozen
+	Record  PauseRecord   // required unless Freeze is empty
+	// Confirm, if set, replaces the check that no instance has run during the snapshots. It is meant for a single volume whose instance keeps
+	// running, and returns an error if the snapshot must be discarded.
 	Confirm func(context.Context) error
 }
 
-// PauseRecord lets another process end a pause if this one is killed.
+// PauseRecord stores which instances are frozen, so that another process can unfreeze them if this process is killed.
 type PauseRecord interface {
 	Write(ctx context.Context, instances []string, limit time.Duration) error
 	Remove(ctx context.Context) error
 }
 
+// point returns the restore point that has a snapshot of each of the moment's volumes.
 func (m Moment) point() Point {
 	p := Point{Name: momentPrefix + m.Purpose, located: true}
 	for _, have := range m.Volumes {
-		v := Volume{Name: have.Name, Pool: have.Pool, Node: have.Node, Existing: true} // its place is part of its identity
+		v := Volume{Name: have.Name, Pool: have.Pool, Node: have.Node, Existing: true} // Existing makes sameAs compare the location too
 		p.Volumes, p.snapshots = append(p.Volumes, v), append(p.snapshots, snapshot{Volume: v, holder: v.Name, name: p.Name})
 	}
 	return p
 }
 
-// DeleteMoment deletes what an interrupted CloneMoment has left of its restore point.
+// DeleteMoment deletes the snapshots that an interrupted CloneMoment has left behind.
 func (s *Store) DeleteMoment(ctx context.Context, m Moment) error { return s.Delete(ctx, m.point()) }
 
-// CloneMoment takes a restore point, clones it and deletes it. It returns the length of the pause. The caller must have the locks.
+// CloneMoment takes the moment's snapshots, clones each into the volume that clone describes, and deletes the snapshots again. It returns how long
+// the instances were frozen. The caller must hold the locks of the Apps.
 func (s *Store) CloneMoment(ctx context.Context, m Moment, clone func(volume.Stored) incus.StorageVolume) (time.Duration, error) {
 	p := m.point()
 	if err := s.Delete(ctx, p); err != nil {
 		return 0, err
 	}
+
 	pause, err := s.takeMoment(ctx, m)
-	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout) // the server would finish a copy anyway
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout) // the server can't cancel a copy
 	defer stop()
 	if err == nil {
-		err = s.Clone(ctx, p, func(v Volume) incus.StorageVolume { return clone(m.Volumes[slices.IndexFunc(p.Volumes, v.is)]) })
+		err = s.Clone(ctx, p, func(v Volume) incus.StorageVolume { return clone(m.Volumes[slices.IndexFunc(p.Volumes, v.sameAs)]) })
 	}
 	return pause, errors.Join(err, s.Delete(ctx, p))
 }
 
-// takeMoment takes the snapshots. After an error, the record of the pause stays for the sweeper.
+// takeMoment freezes the instances, takes the snapshots, and returns how long the instances were frozen. After an error, it leaves m.Record in place,
+// so that temporary.Sweeper unfreezes any instance that is still frozen.
 func (s *Store) takeMoment(ctx context.Context, m Moment) (time.Duration, error) {
 	freezes := len(m.Freeze) > 0
 	if freezes {
@@ -135,14 +146,15 @@ func (s *Store) takeMoment(ctx context.Context, m Moment) (time.Duration, error)
 			return 0, fmt.Errorf("could not record the pause: %w", err)
 		}
 	}
+
 	pause, err := s.Instances.WhileFrozen(ctx, m.Freeze, m.Limit, func(ctx context.Context) error {
-		if err := s.snapshot(ctx, m.point()); err != nil {
+		if err := s.takeSnapshots(ctx, m.point()); err != nil {
 			return err
 		}
 		if m.Confirm != nil {
 			return m.Confirm(ctx)
 		}
-		return s.checkStill(ctx, m)
+		return s.checkNoneHasRun(ctx, m)
 	})
 	if err == nil && freezes {
 		err = m.Record.Remove(ctx)
@@ -150,12 +162,16 @@ func (s *Store) takeMoment(ctx context.Context, m Moment) (time.Duration, error)
 	return pause, err
 }
 
-// checkStill returns an error if an instance may have written between two snapshots, such as one that Incus has restarted after a crash.
-func (s *Store) checkStill(ctx context.Context, m Moment) error {
+// checkNoneHasRun returns an error if an instance may have written between two snapshots, for example because Incus has restarted it after a crash.
+func (s *Store) checkNoneHasRun(ctx context.Context, m Moment) error {
 	project, err := inventory.ReadProject(ctx, s.Reader.Incus, inventory.NoStates)
 	for _, now := range project.Instances {
 		at := slices.IndexFunc(m.Instances, func(before incus.Instance) bool { return before.Name == now.Name })
-		if at >= 0 && (now.Running() || (now.Status == incus.StatusStopped && !now.LastUsedAt.Equal(m.Instances[at].LastUsedAt))) {
+		if at < 0 {
+			continue
+		}
+		ranAndStopped := now.Status == incus.StatusStopped && !now.LastUsedAt.Equal(m.Instances[at].LastUsedAt)
+		if now.Running() || ranAndStopped {
 			return fmt.Errorf("%s has run during the snapshots, so they may be from different moments", now.Name)
 		}
 	}

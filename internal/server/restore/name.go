@@ -11,30 +11,34 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// nameOf returns the name of the restore point before an update, such as "wiki-g3-2.4.1".
-func nameOf(owner string, generation int, version string) string {
-	return shortened(app.WithGeneration(owner, generation) + "-" + notInName.ReplaceAllString(version, "-"))
+// This file builds and parses the names of restore points. The form of a name determines how long the restore point is kept.
+
+// updatePointName returns the name of the restore point that is taken before an update, such as "wiki-g3-2.4.1".
+func updatePointName(owner string, generation int, version string) string {
+	return shortened(app.WithGeneration(owner, generation) + "-" + invalidNameChars.ReplaceAllString(version, "-"))
 }
 
-// nameBefore returns the name of the restore point before the update of a single replica.
-func nameBefore(old *inventory.Instance) string {
-	return nameOf(old.Tags.App, old.Tags.Generation, old.Tags.Version)
+// nameBeforeReplacing returns the name of the restore point that is taken before the instance old of a single replica is replaced.
+func nameBeforeReplacing(old *inventory.Instance) string {
+	return updatePointName(old.Tags.App, old.Tags.Generation, old.Tags.Version)
 }
 
-// notInName matches characters that a storage driver may not allow in the name of a snapshot.
-var notInName = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
+// invalidNameChars matches characters that a storage driver may not allow in the name of a snapshot.
+var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
 
-// shortened returns a name that Incus accepts. It must end with a letter or a digit. The App and the generation always fit.
+// shortened cuts a name to the length that Incus accepts, and makes it end with a letter or a digit, as Incus requires. The App's name and its
+// generation always fit.
 func shortened(name string) string {
 	return strings.TrimRight(name[:min(len(name), volume.MaxName)], "._-")
 }
 
-var afterOwner = regexp.MustCompile(`^-g([0-9]{1,9})(?:-(.*))?$`)
+// updateNameSuffix matches the part of an updatePointName that follows the owner, and captures the generation and the version.
+var updateNameSuffix = regexp.MustCompile(`^-g([0-9]{1,9})(?:-(.*))?$`)
 
-// parseName undoes nameOf. It reports false for all other names.
+// parseName extracts the generation and the version from a name that updatePointName has built for owner. It reports false for all other names.
 func parseName(owner, name string) (generation int, version string, ok bool) {
 	rest, ours := strings.CutPrefix(name, owner)
-	m := afterOwner.FindStringSubmatch(rest)
+	m := updateNameSuffix.FindStringSubmatch(rest)
 	if !ours || m == nil {
 		return 0, "", false
 	}
@@ -42,19 +46,19 @@ func parseName(owner, name string) (generation int, version string, ok bool) {
 	return generation, m[2], true
 }
 
-// asideName returns the name of a restore point that keep_snapshots doesn't count.
-func asideName(owner, word string, at time.Time) string {
-	suffix := "-" + word + "-" + at.UTC().Format(timeInName)
+// timestampedName returns a name of the form "<owner>-<word>-<date>-<time>". Restore points with such names don't count towards keep_snapshots.
+func timestampedName(owner, word string, at time.Time) string {
+	suffix := "-" + word + "-" + at.UTC().Format(nameTimeLayout)
 	return owner[:min(len(owner), volume.MaxName-len(suffix))] + suffix
 }
 
 const (
-	timeInName   = "20060102-150405"
-	foundWord    = "-found-"
-	momentPrefix = "homelab-ops-moment-"
+	nameTimeLayout = "20060102-150405"
+	foundWord      = "-found-"             // see PlannedApp.BeforeFirst
+	momentPrefix   = "homelab-ops-moment-" // see Moment
 )
 
-// isTemporary reports whether only the apply that has taken a snapshot needs it.
+// isTemporary reports whether the named snapshot is needed only by the apply or backup that has taken it.
 func isTemporary(owner, name string) bool {
 	return strings.HasPrefix(name, owner+foundWord) || name == volume.BaseSnapshot || strings.HasPrefix(name, format0Prefix) ||
 		strings.HasPrefix(name, momentPrefix)

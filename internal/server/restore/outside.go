@@ -10,18 +10,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file decides, without I/O, which volumes a restore point leaves out, and which a return to it leaves as they are.
+// This file decides which volumes are left out when a restore point is taken, and which volumes keep their current data when the user returns to a
+// restore point. It does no I/O.
 
-// isOutside reports whether the restore point of some Apps leaves a volume out. A return would take data from others who use it.
-func (v Volume) isOutside(have *volume.Stored, apps []inventory.App) bool {
+// isExcluded reports whether the restore point of apps must leave v out, because restoring v would discard the data of others who use it. stored is v
+// as read from the server.
+func (v Volume) isExcluded(stored *volume.Stored, apps []inventory.App) bool {
 	if v.external {
 		return true
 	}
-	return v.Shared && len(outsiders(have, apps)) > 0
+	return v.Shared && len(otherUsers(stored, apps)) > 0
 }
 
-// outsiders returns the instances that use a volume, apart from those of the given Apps.
-func outsiders(v *volume.Stored, apps []inventory.App) []string {
+// otherUsers returns the names of the instances that use v and belong to none of the given Apps.
+func otherUsers(v *volume.Stored, apps []inventory.App) []string {
 	var names []string
 	for _, user := range v.UsedBy {
 		u, err := url.Parse(user)
@@ -36,27 +38,28 @@ func outsiders(v *volume.Stored, apps []inventory.App) []string {
 	return names
 }
 
-// spares reports whether a return to the restore point leaves a volume as it is.
-func (p Point) spares(v Volume) bool {
+// leavesUnchanged reports whether a return to p keeps the current data of v. If it reports false, p must have a snapshot of v.
+func (p Point) leavesUnchanged(v Volume) bool {
 	if v.external {
 		return true
 	}
-	if slices.ContainsFunc(p.Volumes, v.is) {
+	if slices.ContainsFunc(p.Volumes, v.sameAs) {
 		return false
 	}
 
-	// Earlier releases had no volumes for single files, and no restore point has a folder before its adoption.
+	// These volumes can be newer than p: earlier releases had no volumes for single files, and a folder of the server is in no restore point from
+	// before a volume replaced it (see adopt_folders).
 	if v.file || v.adopted {
 		return true
 	}
 
-	// An update of single replicas takes no snapshot of a shared volume, and no update takes one of a volume that other instances use.
+	// A shared volume gets no snapshot if the replicas are updated one by one, or if instances of other Apps use it.
 	if v.Shared && (v.Existing || !p.Joint) {
 		return true
 	}
 
-	// A backup lacks what the user has excluded. Package recovery refuses one that lacks any other volume.
-	then, had := p.App(v.App)
-	ofOwner := v.App == p.Owner || (had && !then.Upstream)
+	// A backup lacks the volumes that the user has excluded from it. Package recovery rejects a backup that lacks any other volume.
+	recorded, had := p.App(v.App)
+	ofOwner := v.App == p.Owner || (had && !recorded.Upstream)
 	return p.Reason == Backup && ofOwner
 }

@@ -28,13 +28,13 @@ func TestWhichVolumeARestorePointLeavesOut(t *testing.T) {
 	} {
 		v := configured(Volume{}, renderer.App{AppSpec: renderer.AppSpec{Owner: c.stack}}, c.volume)
 		have := &volume.Stored{StorageVolume: incus.StorageVolume{UsedBy: c.users}}
-		if got := v.isOutside(have, own); got != c.outside {
+		if got := v.isExcluded(have, own); got != c.outside {
 			t.Errorf("%s: it is left out: %t", c.what, got)
 		}
 	}
 }
 
-// A return is refused if the restore point lacks a volume that it doesn't spare.
+// A return is rejected if the restore point lacks a volume, unless it leaves that volume unchanged.
 func TestWhichVolumeAReturnSpares(t *testing.T) {
 	const had, lacked = true, false
 	apps := []App{{Name: "web"}, {Name: "db", Upstream: true}}
@@ -74,7 +74,7 @@ func TestWhichVolumeAReturnSpares(t *testing.T) {
 		if c.had {
 			c.point.Volumes = []Volume{c.volume}
 		}
-		if got := c.point.spares(c.volume); got != c.spared {
+		if got := c.point.leavesUnchanged(c.volume); got != c.spared {
 			t.Errorf("%s: it is spared: %t", c.what, got)
 		}
 	}
@@ -102,7 +102,7 @@ func TestWhichVolumesAreTheSame(t *testing.T) {
 		{"an existing one in its pool", existing, existing, true},
 		{"an existing one and its namesake in another pool", existing, moved, false},
 	} {
-		if c.one.is(c.two) != c.same || c.two.is(c.one) != c.same {
+		if c.one.sameAs(c.two) != c.same || c.two.sameAs(c.one) != c.same {
 			t.Errorf("%s: they are the same: %t", c.what, !c.same)
 		}
 	}

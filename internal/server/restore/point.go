@@ -13,26 +13,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Point is a restore point. Its JSON is the record in the description of its snapshots.
+// Point is a restore point. Its JSON form is the record that is stored in the description of each of its snapshots.
 type Point struct {
 	Name    string    `json:"-"`
 	Format  int       `json:"format"`
 	Owner   string    `json:"owner"` // the App or the stack
 	Reason  Reason    `json:"reason"`
 	Time    time.Time `json:"time"`
-	Joint   bool      `json:"joint,omitempty"` // all instances were stopped at once; otherwise each replica has its own record
-	Run     string    `json:"run,omitempty"`   // the apply that has updated the replicas one by one
-	Adds    bool      `json:"adds,omitempty"`  // the update has created an instance that replaced none
+	Joint   bool      `json:"joint,omitempty"` // taken with all instances stopped at once; otherwise each replica has its own record
+	Run     string    `json:"run,omitempty"`   // ID of the apply, if it updated the replicas one by one
+	Adds    bool      `json:"adds,omitempty"`  // the update created an instance that replaced no old instance
 	Apps    []App     `json:"apps"`
 	Volumes []Volume  `json:"volumes"`
 
 	snapshots []snapshot
-	seeds     []volume.Stored // for a cluster, in place of snapshots
-	located   bool            // snapshots has all that counts; see Store.locate
-	leftover  bool            // its update is unfinished or was rolled back
+	seeds     []volume.Stored // the whole volumes that a clustered App keeps instead of snapshots; see cluster.go
+	located   bool            // snapshots is already filled in and must not be looked up again; see Store.locate
+	leftover  bool            // the update that took the restore point is unfinished or was rolled back
 }
 
-// Reason says what followed a restore point.
+// Reason says why a restore point was taken, by naming the event that followed it.
 type Reason string
 
 // The reasons.
@@ -41,12 +41,12 @@ const (
 	SameImage   Reason = "same-image"  // an update that kept its images
 	Return      Reason = "return"      // a return to another restore point
 	Interrupted Reason = "interrupted" // the rollback of an interrupted apply, whose new version had run
-	Found       Reason = "found"       // the first instance of a replica, on the data that a deleted App has left
+	Found       Reason = "found"       // the start of a replica's first instance on data that a deleted App has left
 	Failed      Reason = "failed"      // the rollback of a version to which clients could write
-	Backup      Reason = "backup"      // nothing: it is a backup that was downloaded
+	Backup      Reason = "backup"      // no event: the restore point is a downloaded backup
 )
 
-// App is an App at the time of a restore point. Empty texts are unknown.
+// App describes an App at the time of a restore point. An empty string means that the value is unknown.
 type App struct {
 	Name        string `json:"name"`
 	Generation  int    `json:"generation"`
@@ -54,9 +54,9 @@ type App struct {
 	Image       string `json:"image,omitempty"` // as the user wrote it
 	Fingerprint string `json:"fingerprint,omitempty"`
 	Digest      string `json:"digest,omitempty"`
-	Downloaded  bool   `json:"downloaded,omitempty"`
-	Upstream    bool   `json:"upstream,omitempty"` // only its data is restored, so it has no image here
-	Next        *Next  `json:"next,omitempty"`     // nil unless the update has given it another image
+	Downloaded  bool   `json:"downloaded,omitempty"` // the server has downloaded the image
+	Upstream    bool   `json:"upstream,omitempty"`   // only the data of an upstream is restored, so no image is recorded
+	Next        *Next  `json:"next,omitempty"`       // nil unless the update gave the App another image
 }
 
 // Next is the image that an App got after a restore point.
@@ -67,45 +67,47 @@ type Next struct {
 	Digest      string `json:"-"`
 }
 
-// DiffersFrom reports whether an instance has another build. Incus 7.5.1 gives one fingerprint to all builds with the same files.
+// DiffersFrom reports whether an instance runs another image build than n. It also compares the digests, because Incus 7.5.1 gives the same
+// fingerprint to all builds with the same files.
 func (n Next) DiffersFrom(i *inventory.Instance) bool {
 	hasDigests := n.Digest != "" && i.Tags.Digest != ""
 	return n.Fingerprint != i.Tags.Image || (hasDigests && n.Digest != i.Tags.Digest)
 }
 
-// Volume is a custom volume.
+// Volume identifies a custom volume that is, or could be, part of a restore point.
 type Volume struct {
 	App      string `json:"app"`
 	Name     string `json:"name"`
 	Pool     string `json:"pool"`
 	Node     string `json:"node,omitempty"`
-	Existing bool   `json:"existing,omitempty"` // the provider doesn't manage it
+	Existing bool   `json:"existing,omitempty"` // configured with `existing`, so the provider doesn't manage it
 	Shared   bool   `json:"shared,omitempty"`
 
 	external bool // an external volume of a stack
-	file     bool // see renderer.CommonVolume.File
-	adopted  bool // see renderer.CommonVolume.Folder
-	moved    bool // see volume.Placed.Copy
+	file     bool // only a single file of the volume is mounted; see renderer.CommonVolume.File
+	adopted  bool // the volume replaces a folder on the server; see renderer.CommonVolume.Folder
+	moved    bool // the volume is a copy from another pool or node; see volume.Placed.Copy
 }
 
-func (v Volume) place() inventory.Location { return inventory.Location{Pool: v.Pool, Node: v.Node} }
+func (v Volume) location() inventory.Location { return inventory.Location{Pool: v.Pool, Node: v.Node} }
 
-// is reports whether both are the same volume. A managed volume keeps its name when it moves.
-func (v Volume) is(other Volume) bool {
-	return v.Name == other.Name && ((!v.Existing && !other.Existing) || v.place() == other.place())
+// sameAs reports whether v and other are the same volume. A managed volume is identified by its name alone, which it keeps when it moves. An
+// unmanaged volume must also be in the same location.
+func (v Volume) sameAs(other Volume) bool {
+	return v.Name == other.Name && ((!v.Existing && !other.Existing) || v.location() == other.location())
 }
 
-// snapshot is a snapshot of a restore point.
+// snapshot is the snapshot of one volume in a restore point.
 type snapshot struct {
 	Volume
-	holder  string // the volume, or one of its spares
-	name    string // that of the restore point, unless replicas had different generations
+	holder  string // name of the volume that has the snapshot: Volume itself, or one of its spares
+	name    string // same as the restore point's name, unless the replicas had different generations
 	created time.Time
 	expires bool
-	tags    map[string]string // of the volume at that time
+	tags    map[string]string // the volume's configuration when the snapshot was taken
 }
 
-// appOf describes the App of an instance. image is the name of its image.
+// appOf returns the record of the App that an instance belongs to. image is the instance's image as the user wrote it.
 func appOf(i *inventory.Instance, image string) App {
 	return App{
 		Name: i.Tags.App, Generation: i.Tags.Generation, Version: i.Tags.Version,
@@ -113,7 +115,7 @@ func appOf(i *inventory.Instance, image string) App {
 	}
 }
 
-// App returns what the restore point has of an App.
+// App returns the record of the named App, and reports whether the restore point has one.
 func (p Point) App(name string) (App, bool) {
 	if at := slices.IndexFunc(p.Apps, func(a App) bool { return a.Name == name }); at >= 0 {
 		return p.Apps[at], true
@@ -121,13 +123,13 @@ func (p Point) App(name string) (App, bool) {
 	return App{}, false
 }
 
-// Has reports whether the restore point has the data of an App.
+// Has reports whether the restore point contains the data of the named App.
 func (p Point) Has(name string) bool {
 	_, there := p.App(name)
 	return there
 }
 
-// Leaves records that an App gets another image after the restore point.
+// Leaves records that the named App switches to the image next after the restore point.
 func (p *Point) Leaves(name string, next Next) {
 	if at := slices.IndexFunc(p.Apps, func(a App) bool { return a.Name == name }); at >= 0 {
 		p.Apps[at].Next = &next
@@ -137,7 +139,7 @@ func (p *Point) Leaves(name string, next Next) {
 	}
 }
 
-// Inherits adds an App that has no instance, with the build that has last run on its data.
+// Inherits adds an App that has no instance, but takes over existing data. last is the image build that last ran on that data.
 func (p *Point) Inherits(name string, last plan.Build) {
 	if !p.Has(name) {
 		p.Apps = append(p.Apps, App{
@@ -146,23 +148,26 @@ func (p *Point) Inherits(name string, last plan.Build) {
 	}
 }
 
-// Include adds a volume of an App.
+// Include adds a volume of App a to the restore point, unless it is already included.
 func (p *Point) Include(a renderer.App, v volume.Placed) {
-	p.Volumes = withVolumes(p.Volumes, []Volume{placed(a.Name, a, v)})
+	p.Volumes = appendUnique(p.Volumes, []Volume{volumeFromPlaced(a.Name, a, v)})
 }
 
-func placed(name string, a renderer.App, v volume.Placed) Volume {
+// volumeFromPlaced converts a volume of a replica of the named App to a Volume. a is that App's configuration.
+func volumeFromPlaced(name string, a renderer.App, v volume.Placed) Volume {
 	return configured(Volume{App: name, Name: v.Name, Pool: v.Pool, Node: v.Node, moved: v.Copy}, a, v.Want)
 }
 
-// When returns the time of the restore point for a message.
+// When formats the time of the restore point for a message.
 func (p Point) When() string { return p.Time.UTC().Format("2006-01-02 15:04:05 UTC") }
 
-// source returns the snapshot of a volume. Several can have the same name on ZFS: the newest one counts.
+// source returns the snapshot from which to restore v, and reports whether there is one. On ZFS, the volume and its spares can have snapshots of the
+// same name. The newest one wins, and in a tie, the one on the volume itself.
 func (p Point) source(v Volume) (volume.Source, bool) {
 	var newest *snapshot
-	for n, one := range p.snapshots {
-		if one.is(v) && (newest == nil || one.created.After(newest.created) || (one.created.Equal(newest.created) && one.holder == v.Name)) {
+	for n, snap := range p.snapshots {
+		isPreferred := newest == nil || snap.created.After(newest.created) || (snap.created.Equal(newest.created) && snap.holder == v.Name)
+		if snap.sameAs(v) && isPreferred {
 			newest = &p.snapshots[n]
 		}
 	}
@@ -172,7 +177,7 @@ func (p Point) source(v Volume) (volume.Source, bool) {
 	return volume.Source{Holder: newest.holder, Snapshot: newest.name}, true
 }
 
-// Holders returns the volumes that have a snapshot of the restore point, as "<pool>/<name>". On ZFS, these may be spare volumes.
+// Holders returns the volumes that store the restore point's snapshots or seeds, as "<pool>/<name>". On ZFS, these may be spares.
 func (p Point) Holders() []string {
 	var all []string
 	for _, one := range p.snapshots {
@@ -184,7 +189,8 @@ func (p Point) Holders() []string {
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
-// TagsOf returns the tags that each volume has had, if they describe the build of an App. Only a complete apply tags the volumes.
+// TagsOf returns the tags that each volume had at the restore point, keyed by volume name. It leaves out volumes whose tags describe another build
+// than a, which can happen because only an apply that completes updates the tags.
 func (p Point) TagsOf(a App, service string) map[string]map[string]string {
 	all := map[string]map[string]string{}
 	for _, one := range p.snapshots {
@@ -195,13 +201,13 @@ func (p Point) TagsOf(a App, service string) map[string]map[string]string {
 	return all
 }
 
-// taken returns when the first snapshot was taken, by the server's clock.
-func (p Point) taken() time.Time {
+// takenAt returns when the first snapshot was taken, by the server's clock. The restore point must have a snapshot.
+func (p Point) takenAt() time.Time {
 	return slices.MinFunc(p.snapshots, func(a, b snapshot) int { return a.created.Compare(b.created) }).created
 }
 
-// lacks returns the names of the volumes of which the restore point has no snapshot.
-func (p Point) lacks(volumes []Volume) []string {
+// missingVolumes returns the names of those volumes for which the restore point has no snapshot.
+func (p Point) missingVolumes(volumes []Volume) []string {
 	var names []string
 	for _, v := range volumes {
 		if _, there := p.source(v); !there && !slices.Contains(names, v.Name) {
@@ -211,7 +217,8 @@ func (p Point) lacks(volumes []Volume) []string {
 	return names
 }
 
-func (p Point) complete() bool { return len(p.seeds) > 0 || len(p.lacks(p.Volumes)) == 0 }
+// isComplete reports whether all snapshots of the restore point still exist. A restore point that consists of seeds always counts as complete.
+func (p Point) isComplete() bool { return len(p.seeds) > 0 || len(p.missingVolumes(p.Volumes)) == 0 }
 
 // images returns the fingerprints of the images that the server has downloaded for the restore point's Apps.
 func (p Point) images() []string {
@@ -224,7 +231,8 @@ func (p Point) images() []string {
 	return all
 }
 
-// hasImage reports whether an App had the configured image. known is false if the restore point or the configuration tells too little.
+// hasImage reports whether, at the restore point, the App had the image that want configures. known is false if the record or the configuration has
+// too little information to decide.
 func (p Point) hasImage(want plan.DesiredState) (same, known bool) {
 	a, _ := p.App(want.App.Name)
 	switch {
@@ -235,18 +243,19 @@ func (p Point) hasImage(want plan.DesiredState) (same, known bool) {
 	case a.Version == "" || want.App.Version == "":
 		return false, false
 	}
-	return a.Version == want.App.Version || p.Name == nameOf(a.Name, a.Generation, want.App.Version), true // the name may lack characters
+	return a.Version == want.App.Version || p.Name == updatePointName(a.Name, a.Generation, want.App.Version), true // a version from a name may be cut
 }
 
 const recordPrefix = "homelab-ops restore point: "
 
+// record returns the text that is stored in the description of the restore point's snapshots.
 func (p Point) record() string {
 	p.Format = app.Format
 	text, _ := json.Marshal(p) // can't fail for strings, numbers and the present time
 	return recordPrefix + string(text)
 }
 
-// parseRecord reads the description of a snapshot. It returns nil if that is no record.
+// parseRecord parses the description of a snapshot. It returns nil if the description is not the record of a restore point.
 func parseRecord(description string) (*Point, error) {
 	text, ours := strings.CutPrefix(description, recordPrefix)
 	var p Point

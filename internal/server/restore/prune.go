@@ -10,35 +10,41 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// keptFailures is the number of restore points with the reason Failed that an apply leaves. Its own rollback may add one.
+// This file deletes surplus restore points, according to the rules in retention.go. Pruning has two steps, so that an apply deletes no existing
+// restore point that its plan didn't announce: PlanPruning predicts the deletions before anything changes, and Prune performs them afterwards.
+
+// keptFailures is the number of restore points with the reason Failed that pruning keeps. The apply's own rollback may add one more.
 const keptFailures = 3
 
-// Pruning names the restore points that an apply may delete. It is found before the apply changes anything, and in the same way for the plan.
+// Pruning lists the restore points that an apply may delete. The plan and the apply compute it in the same way, before anything changes.
 type Pruning struct {
 	Named []Point // the existing restore points that are deleted if the apply succeeds
 
 	changes []PlannedApp
-	kept    []string // the names of the other ones
+	kept    []string // the names of all other existing restore points
 }
 
-// PlanPruning finds what the changes of one owner's Apps will make surplus.
+// PlanPruning predicts which restore points will be surplus once the changes are applied. All changes must belong to the same owner.
 func (s *Store) PlanPruning(ctx context.Context, changes []PlannedApp) (Pruning, error) {
 	result := Pruning{changes: changes}
-	all, present, err := s.readFor(ctx, changes)
+	all, present, err := s.readPointsFor(ctx, changes)
 	if err != nil {
 		return result, err
 	}
 	all = slices.DeleteFunc(all, func(p Point) bool { return p.leftover })
+
+	// Apply the retention rules as if the apply had already taken its restore points. These come first in the list, as the newest.
 	after := map[string]App{}
 	for _, c := range changes {
-		after[c.Want.App.Name] = c.expected()
+		after[c.Want.App.Name] = c.expectedApp()
 	}
-	gone := surplus(slices.Concat(expectedPoint(changes, present), owedPoint(changes, all), all), changes[0].Want.Rollout.KeepSnapshots, after)
+	toDelete := surplus(slices.Concat(expectedPoint(changes, present), pendingFailedPoint(changes, all), all), changes[0].Want.Rollout.KeepSnapshots, after)
 
-	for n, snapshots := range gone[len(gone)-len(all):] {
-		// Terraform shows no warning about the creation in a replacement, so that leaves the restore points to the next update.
+	for n, snapshots := range toDelete[len(toDelete)-len(all):] {
+		// If Terraform replaces the resource, it doesn't show the warnings of the creation. The deletions couldn't be announced, so they are left to
+		// the next update.
 		isSurplus := len(snapshots) > 0 && result.mayDelete(all[n], true) && !changes[0].Want.Prior.Replaced
-		if isSurplus || changes[0].reuses(all[n].Name) {
+		if isSurplus || changes[0].reusesName(all[n].Name) {
 			result.Named = append(result.Named, all[n])
 		} else {
 			result.kept = append(result.kept, all[n].Name)
@@ -47,91 +53,95 @@ func (s *Store) PlanPruning(ctx context.Context, changes []PlannedApp) (Pruning,
 	return result, nil
 }
 
-// returns reports whether the apply returns to a restore point. The user may want to try another one next.
+// returns reports whether the apply returns to a restore point. Such an apply keeps the other restore points, because the user may want to try
+// another one next.
 func (p Pruning) returns() bool {
 	return slices.ContainsFunc(p.changes, func(c PlannedApp) bool { return c.Plan.RestorePoint != "" })
 }
 
-// mayDelete reports whether an apply deletes a restore point that is surplus.
+// mayDelete reports whether the apply is allowed to delete a surplus restore point.
 func (p Pruning) mayDelete(one Point, succeeded bool) bool {
-	if slices.Contains(p.kept, one.Name) { // the plan has not named it
+	if slices.Contains(p.kept, one.Name) { // the plan didn't announce its deletion
 		return false
 	}
-	if one.Reason == Failed { // otherwise failures would fill the pool
+	if one.Reason == Failed { // prune these even after a failure, or repeated failures would fill the pool
 		return true
 	}
 	return succeeded && !p.returns()
 }
 
-// Warnings names the restore points for the plan.
+// Warnings returns the warning that tells the user which restore points the apply will delete.
 func (p Pruning) Warnings() []inventory.Problem {
 	if len(p.Named) == 0 {
 		return nil
 	}
 	var names []string
-	more := ""
+	advice := ""
 	for _, one := range p.Named {
 		if one.Reason == Update || one.Reason == Return {
-			more = ". To keep more from before new images, increase rollout.keep_snapshots"
+			advice = ". To keep more from before new images, increase rollout.keep_snapshots"
 		}
 		names = append(names, one.Name+" ("+one.Describe()+")")
 	}
 	return []inventory.Problem{inventory.Warning("Restore points will be deleted",
-		"a successful update deletes %s. Export what you need first%s", strings.Join(names, "; "), more).As(app.Routine)}
+		"a successful update deletes %s. Export what you need first%s", strings.Join(names, "; "), advice).As(app.Routine)}
 }
 
-// reuses reports whether the update of a single replica needs the name of a restore point. A destroyed App of the same name may have taken it.
-func (c PlannedApp) reuses(name string) bool {
+// reusesName reports whether the update of a single replica will take a restore point with the given name, and so has to delete an existing one. A
+// destroyed App of the same name may have left such a restore point.
+func (c PlannedApp) reusesName(name string) bool {
 	return !c.Plan.Joint && c.Plan.Strategy == plan.Recreate && slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
 		return t.Action == plan.Replace && t.Current.Tags.Generation == c.Seen.NewestGeneration() &&
-			name == nameBefore(t.Current)
+			name == nameBeforeReplacing(t.Current)
 	})
 }
 
-// expected describes an App after a change, as far as a plan can tell.
-func (c PlannedApp) expected() App {
-	i, want := newest(c.Seen), c.Want
+// expectedApp describes the App after the change, as far as that is known at plan time.
+func (c PlannedApp) expectedApp() App {
+	i, want := newestInstance(c.Seen), c.Want
 	if i != nil && !c.Plan.Has(plan.Replace) {
 		return appOf(i, want.App.Image)
 	}
 	return App{Name: want.App.Name, Version: want.App.Version, Image: want.App.Image, Fingerprint: want.Expected.Fingerprint, Digest: want.Expected.Digest}
 }
 
-// expectedPoint returns the restore point that the changes will take, if any.
+// expectedPoint predicts the restore point that the changes will take. The result has one element, or none if they take no restore point.
 func expectedPoint(changes []PlannedApp, volumes []Volume) []Point {
-	p := Point{Name: nameOf(changes[0].Owner(), 0, ""), Owner: changes[0].Owner(), Reason: SameImage}
-	takes := false
+	p := Point{Name: updatePointName(changes[0].Owner(), 0, ""), Owner: changes[0].Owner(), Reason: SameImage}
+	takesPoint := false
 	for _, c := range changes {
-		i, then := newest(c.Seen), c.expected()
-		takes = takes || (c.Plan.Has(plan.Replace) && !c.Want.StartsFirst()) || c.Plan.Joint
-		if i != nil && c.Plan.Has(plan.Replace) && then.Fingerprint != i.Tags.Image && (then.Digest == "" || then.Digest != i.Tags.Digest) {
+		i, expected := newestInstance(c.Seen), c.expectedApp()
+		takesPoint = takesPoint || (c.Plan.Has(plan.Replace) && !c.Want.StartsFirst()) || c.Plan.Joint
+		changesImage := i != nil && expected.Fingerprint != i.Tags.Image && (expected.Digest == "" || expected.Digest != i.Tags.Digest)
+		if changesImage && c.Plan.Has(plan.Replace) {
 			p.Reason = Update
 		}
 	}
-	if !takes || changes[0].Want.LeavesData() {
+	if !takesPoint || changes[0].Want.LeavesData() {
 		return nil
 	}
-	p.Volumes = withVolumes(nil, volumes)
+	p.Volumes = appendUnique(nil, volumes)
 	return []Point{p.asTaken()}
 }
 
-// owedPoint returns the restore point that an interrupted rollback has yet to take, if any. The apply takes it before anything else.
-func owedPoint(changes []PlannedApp, existing []Point) []Point {
+// pendingFailedPoint returns the restore point in which an interrupted rollback has yet to save the data of the failed version, if there is one. The
+// apply takes that restore point before it does anything else.
+func pendingFailedPoint(changes []PlannedApp, existing []Point) []Point {
 	at := slices.IndexFunc(changes, func(c PlannedApp) bool { return c.Seen.Journal != nil })
 	if at < 0 || changes[at].Want.Rollout.DiscardsFailedData {
 		return nil
 	}
 	j, err := parseJournal(changes[at].Seen.Journal)
-	if err != nil || j.Served == nil { // the apply stops at a journal that it can't read
+	if err != nil || j.Served == nil { // an unreadable journal makes the apply fail anyway
 		return nil
 	}
-	if named(existing, j.ServedName) != nil {
+	if findPoint(existing, j.ServedName) != nil {
 		return nil
 	}
 	return []Point{j.Served.asTaken()}
 }
 
-// asTaken returns the restore point with a snapshot of each of its volumes.
+// asTaken returns p as if it had been taken, with a placeholder snapshot for each of its volumes.
 func (p Point) asTaken() Point {
 	for _, v := range p.Volumes {
 		p.snapshots = append(p.snapshots, snapshot{Volume: v})
@@ -139,9 +149,9 @@ func (p Point) asTaken() Point {
 	return p
 }
 
-// readFor returns the restore points of the changes' owner, and the volumes that its Apps use after the changes.
-func (s *Store) readFor(ctx context.Context, changes []PlannedApp) (all []Point, present []Volume, err error) {
-	former := changes[0].ownersVolumes() // after the apply, the new restore point names these too
+// readPointsFor returns the restore points of the changes' owner, and the volumes that its Apps use after the changes.
+func (s *Store) readPointsFor(ctx context.Context, changes []PlannedApp) (all []Point, present []Volume, err error) {
+	current := changes[0].ownersVolumes() // include the current volumes, because the apply's own restore point will name them too
 	for _, c := range changes {
 		volumes, _, err := s.volumesAfter(ctx, c)
 		if err != nil {
@@ -149,12 +159,14 @@ func (s *Store) readFor(ctx context.Context, changes []PlannedApp) (all []Point,
 		}
 		present = append(present, volumes...)
 	}
-	all, err = s.read(ctx, changes[0].Owner(), withVolumes(slices.Clone(present), former))
+	all, err = s.readPoints(ctx, changes[0].Owner(), appendUnique(slices.Clone(present), current))
 	return all, present, err
 }
 
-// Prune deletes the surplus restore points after an apply, except those that its plan has not named. After a failure or a return, it deletes only
-// those with the reason Failed. It returns the downloaded images that they needed, also after an error.
+// Prune deletes the surplus restore points after an apply, except for those that the plan has promised to keep. After a failed apply or a return to a
+// restore point, it deletes only restore points with the reason Failed.
+//
+// It returns the fingerprints of the downloaded images that the deleted restore points needed, even together with an error.
 func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[string]bool, error) {
 	deletesAll := succeeded && len(p.changes) > 0 && !p.returns()
 	if !deletesAll && !slices.ContainsFunc(p.Named, func(one Point) bool { return one.Reason == Failed }) {
@@ -168,11 +180,11 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 			return nil, err
 		}
 		changes[n].Seen = seen
-		if newest(seen) != nil {
-			running[seen.Name] = appOf(newest(seen), c.Want.App.Image)
+		if newestInstance(seen) != nil {
+			running[seen.Name] = appOf(newestInstance(seen), c.Want.App.Image)
 		}
 	}
-	all, _, err := s.readFor(ctx, changes)
+	all, _, err := s.readPointsFor(ctx, changes)
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +200,7 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 		for _, fingerprint := range all[n].images() {
 			images[fingerprint] = true
 		}
-		if err := s.delete(ctx, all[n], snapshots); err != nil {
+		if err := s.deleteSnapshots(ctx, all[n], snapshots); err != nil {
 			return images, err
 		}
 	}

@@ -14,69 +14,77 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// The smallest restore point covers one replica. It needs no journal: the suspension of the old instance, or app.KeyFound of a first
-// instance, says that the data may have left it.
+// This file handles the restore points of a single replica, which are taken when the replicas of an App are updated one by one. They need no journal,
+// because the instances show whether the data may have to be restored: the old instance is suspended (stopped, but kept for a rollback), or a
+// replica's first instance has the tag app.KeyFound.
 
-// atRisk returns the volumes of a replica that have data, and to which its new instance writes.
-func atRisk(name string, set *volume.Set) []Volume {
+// volumesAtRisk returns the volumes of a replica whose existing data its new instance could damage. That excludes shared volumes, new volumes, and
+// copies whose original still exists. name is the App's name.
+func volumesAtRisk(name string, set *volume.Set) []Volume {
 	var all []Volume
 	for _, v := range set.Stored() {
 		if !v.Want.Shared && !v.New && !v.Copy {
-			all = append(all, placed(name, renderer.App{}, v))
+			all = append(all, volumeFromPlaced(name, renderer.App{}, v))
 		}
 	}
 	return all
 }
 
-// Before returns the restore point to take before a replica's instance is replaced.
+// Before returns the restore point to take before the instance old is replaced with one that runs the image next.
 func (c PlannedApp) Before(old *inventory.Instance, set *volume.Set, next Next) Point {
 	name := old.Tags.App
-	p := Point{Name: nameBefore(old), Owner: name, Reason: SameImage, Run: c.Volumes.Run, Apps: []App{c.appOf(old)}, Volumes: atRisk(name, set)}
+	p := Point{Name: nameBeforeReplacing(old), Owner: name, Reason: SameImage, Run: c.Volumes.Run, Apps: []App{c.appOf(old)}, Volumes: volumesAtRisk(name, set)}
 	if next.DiffersFrom(old) {
 		p.Leaves(name, next)
 	}
 	return p
 }
 
-// BeforeFirst returns the restore point to take before the first instance of a replica starts.
+// BeforeFirst returns the temporary restore point to take before the first instance of a replica starts. It protects data that is already in the
+// volumes, such as that of a destroyed App.
 func (c PlannedApp) BeforeFirst(set *volume.Set) Point {
 	name := c.Want.App.Name
-	return Point{Name: shortened(name + foundWord + c.Volumes.Run), Owner: name, Reason: Found, Volumes: atRisk(name, set)}
+	return Point{Name: shortened(name + foundWord + c.Volumes.Run), Owner: name, Reason: Found, Volumes: volumesAtRisk(name, set)}
 }
 
-// BeforeInheriting is BeforeFirst for the data of another build. It stays, like the restore point of an update. Its name has the time, because the
-// generations of a new App begin again.
+// BeforeInheriting is like BeforeFirst, for existing data that was written by another image build, last. This restore point is kept like that of an
+// update. Its name contains the time, because a new App counts its generations from the start again.
 func (c PlannedApp) BeforeInheriting(set *volume.Set, last plan.Build, next Next) Point {
 	name := c.Want.App.Name
 	p := Point{
-		Name: nameOf(name, 0, c.Volumes.Clock.Now().UTC().Format(timeInName)), Owner: name, Reason: Update, Run: c.Volumes.Run, Adds: true,
-		Volumes: atRisk(name, set),
+		Name: updatePointName(name, 0, c.Volumes.Clock.Now().UTC().Format(nameTimeLayout)), Owner: name, Reason: Update, Run: c.Volumes.Run, Adds: true,
+		Volumes: volumesAtRisk(name, set),
 	}
 	p.Inherits(name, last)
 	p.Leaves(name, next)
 	return p
 }
 
-// Awaited returns the parts of an old instance's suspension that tell a rollback how to restore its data.
+// Awaited returns the information to store on an old instance when it is suspended, so that a rollback knows which of its volumes to restore. The
+// volumes of a joint restore point all count as untouched here, because the journal restores them.
 func (p Point) Awaited(old *inventory.Instance) instance.Volumes {
 	devices := slices.Sorted(maps.Keys(old.Mounts))
 	if p.Joint {
 		return instance.Volumes{Untouched: devices, Point: p.Name}
 	}
-	return instance.Volumes{Untouched: slices.DeleteFunc(devices, func(device string) bool { return slices.ContainsFunc(p.Volumes, mounted(old, device).is) })}
+
+	isCovered := func(device string) bool { return slices.ContainsFunc(p.Volumes, mountedVolume(old, device).sameAs) }
+	return instance.Volumes{Untouched: slices.DeleteFunc(devices, isCovered)}
 }
 
-// DeleteBefore deletes the restore point that an update of an old instance has taken. set may be nil.
+// DeleteBefore deletes the restore point that was taken before the replacement of old. set may be nil.
 func (s *Store) DeleteBefore(ctx context.Context, old *inventory.Instance, set *volume.Set) error {
-	p, _, err := s.locate(ctx, nameBefore(old), old, set)
+	p, _, err := s.locate(ctx, nameBeforeReplacing(old), old, set)
 	if err != nil {
 		return err
 	}
 	return s.Delete(ctx, p)
 }
 
-// locate returns the restore point with a name, with those volumes of an instance and of a set that have its snapshot. Both may be nil. Other
-// replicas have snapshots of the same name, and spare volumes may have outdated ones. It also returns the volumes of the instance, by device.
+// locate returns one replica's part of the named restore point: the snapshots on the volumes of instance i and of set, either of which may be nil. It
+// searches nowhere else, because other replicas have snapshots of the same name, and spares may have outdated ones.
+//
+// It also returns the restorable volumes of i, keyed by device name.
 func (s *Store) locate(ctx context.Context, name string, i *inventory.Instance, set *volume.Set) (p Point, owned map[string]volume.Stored, err error) {
 	var all []Volume
 	if i != nil {
@@ -88,17 +96,18 @@ func (s *Store) locate(ctx context.Context, name string, i *inventory.Instance, 
 		all = append(all, ownedVolume(i, device, owned[device]))
 	}
 	if set != nil {
-		all = withVolumes(all, atRisk(s.Volumes.App, set))
+		all = appendUnique(all, volumesAtRisk(s.Volumes.App, set))
 	}
+
 	p = Point{Name: name, Owner: s.Volumes.App, located: true}
 	for _, v := range all {
-		snapshots, err := s.snapshotsOf(ctx, v.place(), v.Name)
+		snapshots, err := s.snapshotsOf(ctx, v.location(), v.Name)
 		if err != nil {
 			return p, nil, err
 		}
 		for _, one := range snapshots {
-			if isNamed(one.Name, name) {
-				p.Volumes = withVolumes(p.Volumes, []Volume{v})
+			if matchesName(one.Name, name) {
+				p.Volumes = appendUnique(p.Volumes, []Volume{v})
 				p.snapshots = append(p.snapshots, snapshot{Volume: v, holder: v.Name, name: one.Name, created: one.CreatedAt})
 			}
 		}
@@ -106,37 +115,45 @@ func (s *Store) locate(ctx context.Context, name string, i *inventory.Instance, 
 	return p, owned, nil
 }
 
-func ownedVolume(i *inventory.Instance, device string, have volume.Stored) Volume {
-	v := mounted(i, device)
-	v.Existing = have.Config[app.KeyApp] == ""
+// ownedVolume returns the volume that i mounts as device. stored is that volume as read from the server.
+func ownedVolume(i *inventory.Instance, device string, stored volume.Stored) Volume {
+	v := mountedVolume(i, device)
+	v.Existing = stored.Config[app.KeyApp] == ""
 	return v
 }
 
-// ReturnOld restores the data of a suspended instance. set is nil if the instance is going to be deleted. A missing snapshot is then only a warning,
-// and the restore point is deleted.
+// ReturnOld restores the data of the suspended instance old during a rollback. It returns an error if a snapshot is missing.
+//
+// set is nil if the instance is going to be deleted. A missing snapshot then causes only a warning, and the restore point is deleted after the
+// restore.
 func (s *Store) ReturnOld(ctx context.Context, old *inventory.Instance, set *volume.Set) error {
 	raw, _, err := s.Incus.UseTarget("").GetInstance(ctx, old.Name)
 	if err != nil {
 		return fmt.Errorf("could not read %s: %w", old.Name, err)
 	}
-	held, _, _ := inventory.SuspensionOf(raw)
-	if held.Point != "" || !inventory.IsSuspended(raw) {
-		return nil // a journal has restored all volumes at once, no new instance has had them, or the old instance has run since
+	suspension, _, _ := inventory.SuspensionOf(raw)
+	if suspension.Point != "" || !inventory.IsSuspended(raw) {
+		// Either a journal has restored all volumes at once, or no new instance has used them, or the old instance has run since.
+		return nil
 	}
-	p, owned, err := s.locate(ctx, nameBefore(old), old, set)
+
+	p, owned, err := s.locate(ctx, nameBeforeReplacing(old), old, set)
 	if err != nil {
 		return err
 	}
 	for _, device := range slices.Sorted(maps.Keys(owned)) {
-		v := mounted(old, device)
-		if slices.ContainsFunc(p.Volumes, v.is) || slices.Contains(held.Untouched, device) || raw.Config[app.KeyUpgrade] != "" { // which changes only clones
+		v := mountedVolume(old, device)
+		hasSnapshot := slices.ContainsFunc(p.Volumes, v.sameAs)
+		isUnchanged := slices.Contains(suspension.Untouched, device) || raw.Config[app.KeyUpgrade] != "" // a major upgrade changes only clones
+		if hasSnapshot || isUnchanged {
 			continue
 		}
-		if set != nil && slices.ContainsFunc(atRisk(v.App, set), v.is) {
+		if set != nil && slices.ContainsFunc(volumesAtRisk(v.App, set), v.sameAs) {
 			return s.missingError(v, p.Name)
 		}
 		s.Volumes.Warn("Data not restored", "%s.", missingText(v, p.Name))
 	}
+
 	if err := s.Restore(ctx, p, p.Volumes); err != nil || set != nil || len(p.Volumes) == 0 {
 		return err
 	}
@@ -159,12 +176,14 @@ func (s *Store) missingError(v Volume, snapshot string) error {
 		"Then run `incus storage volume snapshot create %s %s %s%s` and apply again", missingText(v, snapshot), v.Pool, v.Name, snapshot, project)
 }
 
-// ReturnFound restores the data that the first instance of a replica has found, and deletes that restore point. taken has the volumes of which
-// this apply has taken the snapshot, until they are restored. first is nil if the instance is gone.
+// ReturnFound restores the data that existed before a replica's first instance started, and then deletes that restore point; see BeforeFirst. first
+// is nil if the instance is already gone.
+//
+// taken.Volumes lists the volumes that this apply has snapshotted. ReturnFound clears the list once they are restored.
 func (s *Store) ReturnFound(ctx context.Context, taken *Point, first *inventory.Instance, set *volume.Set) error {
 	p, _, err := s.locate(ctx, taken.Name, first, set)
 	if err == nil {
-		err = s.Restore(ctx, p, withVolumes(p.Volumes, taken.Volumes))
+		err = s.Restore(ctx, p, appendUnique(p.Volumes, taken.Volumes))
 	}
 	if err != nil {
 		return err

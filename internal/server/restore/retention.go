@@ -2,20 +2,23 @@ package restore
 
 import "slices"
 
-// surplus returns the snapshots to delete, for each of the restore points, which are sorted newest first. running has the Apps by name.
-// Each volume keeps:
-//   - `keep` restore points of updates to another image. One from before a return doesn't count until an update follows it.
-//   - unless keep is 0, the latest one of an update that kept its images, and for each App the latest one whose version runs again.
-//   - keptFailures restore points with the reason Failed.
+// surplus applies the retention rules to the restore points in all, which must be sorted newest first. For each restore point, it returns the
+// snapshots to delete. keep is rollout.keep_snapshots, and running describes the Apps as they run now, keyed by name.
 //
-// An incomplete restore point never counts.
+// Each volume keeps:
+//   - The latest `keep` restore points of updates to another image. A restore point from before a return is kept without counting, until an update
+//     follows it.
+//   - Unless keep is 0, the latest restore point of an update that kept its images, and the restore points found by pointsOfRunningVersions.
+//   - The latest keptFailures restore points with the reason Failed.
+//
+// An incomplete restore point never counts towards these limits.
 func surplus(all []Point, keep int, running map[string]App) [][]snapshot {
 	var (
-		result  = make([][]snapshot, len(all))
-		limits  = map[Reason]int{Update: keep, SameImage: min(keep, 1), Failed: keptFailures}
-		kept    = map[Reason][]Volume{} // once for each restore point that counts
-		again   = runningAgain(all, running)
-		updated bool
+		result    = make([][]snapshot, len(all))
+		limits    = map[Reason]int{Update: keep, SameImage: min(keep, 1), Failed: keptFailures}
+		kept      = map[Reason][]Volume{} // lists a volume once for each restore point that counts towards its limit
+		protected = pointsOfRunningVersions(all, running)
+		updated   bool // the loop has passed a newer restore point of an update
 	)
 	for n, p := range all {
 		kind := p.Reason
@@ -23,57 +26,61 @@ func surplus(all []Point, keep int, running map[string]App) [][]snapshot {
 		case p.leftover:
 			result[n] = p.snapshots
 			continue
-		case kind == Failed:
-		case !p.automatic(), kind == Return && !updated, again[n] && keep > 0:
-			continue
+		case kind == Failed: // has its own limit
+		case !p.isAutoPruned(), kind == Return && !updated, protected[n] && keep > 0:
+			continue // keep it without counting it
 		case kind != SameImage:
 			kind, updated = Update, true
 		}
-		full := func(one snapshot) bool {
-			return len(slices.DeleteFunc(slices.Clone(kept[kind]), func(v Volume) bool { return !v.is(one.Volume) })) >= limits[kind]
+
+		isAtLimit := func(one snapshot) bool {
+			return len(slices.DeleteFunc(slices.Clone(kept[kind]), func(v Volume) bool { return !v.sameAs(one.Volume) })) >= limits[kind]
 		}
-		if p.Joint && slices.ContainsFunc(p.snapshots, full) {
-			result[n] = p.snapshots
+		if p.Joint && slices.ContainsFunc(p.snapshots, isAtLimit) {
+			result[n] = p.snapshots // a joint restore point is deleted as a whole
 			continue
 		}
-		result[n] = slices.DeleteFunc(slices.Clone(p.snapshots), func(one snapshot) bool { return !full(one) })
-		if p.complete() {
+		result[n] = slices.DeleteFunc(slices.Clone(p.snapshots), func(one snapshot) bool { return !isAtLimit(one) })
+		if p.isComplete() {
 			kept[kind] = append(kept[kind], p.Volumes...)
 		}
 	}
 	return result
 }
 
-// runningAgain finds the latest restore point of each App from before it left the version that it runs now. That version may not be able to use
-// what the others have written.
-func runningAgain(all []Point, running map[string]App) map[int]bool {
+// pointsOfRunningVersions handles Apps that were updated and later switched back to an earlier version. For each, it finds the latest restore point
+// from before the App left the version that it runs now. That restore point is worth keeping, because the version may be unable to use the data that
+// other versions have written. The result contains indexes into all.
+func pointsOfRunningVersions(all []Point, running map[string]App) map[int]bool {
 	found := map[int]bool{}
 	for name, now := range running {
-		var later *Next // the App in the next restore point
+		var later *Next // the App's image at the next newer restore point
 		for n, p := range all {
-			then, there := p.App(name)
-			if !there || !p.usable() || !p.automatic() {
+			recorded, there := p.App(name)
+			if !there || !p.usable() || !p.isAutoPruned() {
 				continue
 			}
-			if then.Next == nil && later != nil && p.Reason != SameImage && (later.Fingerprint != then.Fingerprint || later.Version != then.Version) {
-				then.Next = later // earlier releases have not recorded it
+			if recorded.Next == nil && later != nil && p.Reason != SameImage &&
+				(later.Fingerprint != recorded.Fingerprint || later.Version != recorded.Version) {
+				recorded.Next = later // earlier releases didn't record Next
 			}
-			if then.runsAgainAs(now) {
+			if recorded.runsAgainAs(now) {
 				found[n] = true
 				break
 			}
-			later = &Next{Version: then.Version, Image: then.Image, Fingerprint: then.Fingerprint}
+			later = &Next{Version: recorded.Version, Image: recorded.Image, Fingerprint: recorded.Fingerprint}
 		}
 	}
 	return found
 }
 
-// runsAgainAs reports whether an App has left its build after the restore point, and has it now. A tag may have got a new build meanwhile.
+// runsAgainAs reports whether the App switched to another build after the restore point, and is now back on the build that it had then. A matching
+// version or image name suffices, because the tag may point to a newer build by now.
 func (a App) runsAgainAs(now App) bool {
 	if a.Next == nil {
 		return false
 	}
-	back := func(then, next, now string) bool { return then != "" && then != next && then == now }
-	return back(a.Fingerprint, a.Next.Fingerprint, now.Fingerprint) || back(a.Digest, "", now.Digest) ||
-		back(a.Version, a.Next.Version, now.Version) || back(a.Image, a.Next.Image, now.Image)
+	changedBack := func(then, next, now string) bool { return then != "" && then != next && then == now }
+	return changedBack(a.Fingerprint, a.Next.Fingerprint, now.Fingerprint) || changedBack(a.Digest, "", now.Digest) ||
+		changedBack(a.Version, a.Next.Version, now.Version) || changedBack(a.Image, a.Next.Image, now.Image)
 }

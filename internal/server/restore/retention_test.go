@@ -23,7 +23,7 @@ func point(name string, reason Reason, volumes ...string) Point {
 	return p
 }
 
-// before returns a restore point of the volume a, with the App web.
+// before returns a restore point that covers the volume "a" and the App "web".
 func before(generation int, reason Reason, web App) Point {
 	p := point(fmt.Sprint("shop-g", generation), reason, "a")
 	web.Name = "web"
@@ -118,7 +118,7 @@ func TestWhichRestorePointHasTheVersionThatRunsAgain(t *testing.T) {
 		{"unknown versions are not equal", points{before(0, Update, versions("", "2"))}, App{}, nil},
 		{"the next restore point tells what an earlier release left out", points{before(1, Update, App{Version: "2"}), before(0, Update, one)}, one, []int{1}},
 	} {
-		if got := slices.Sorted(maps.Keys(runningAgain(c.points, map[string]App{"web": c.now}))); !slices.Equal(got, c.want) {
+		if got := slices.Sorted(maps.Keys(pointsOfRunningVersions(c.points, map[string]App{"web": c.now}))); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}

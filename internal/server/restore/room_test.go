@@ -18,7 +18,7 @@ func TestRoomBesideRestorePoints(t *testing.T) {
 	} {
 		var all []Point
 		for n, reason := range one.reasons {
-			p := Point{Name: nameOf("shop", 9-n, ""), Owner: "shop", Reason: reason, Joint: true, Volumes: []Volume{{Name: "shop-db"}}}
+			p := Point{Name: updatePointName("shop", 9-n, ""), Owner: "shop", Reason: reason, Joint: true, Volumes: []Volume{{Name: "shop-db"}}}
 			all = append(all, p.asTaken())
 		}
 		if got := RoomBeside(all, one.keep); got != one.want {

@@ -19,59 +19,65 @@ type Incus interface {
 	UseTarget(member string) *incus.Client
 }
 
-// Types finds App types.
+// Types looks up the renderer of an App type by its name.
 type Types interface {
 	Get(name string) (renderer.Renderer, error)
 }
 
-// Store has the restore points of a project.
+// Store manages the restore points of an Incus project.
 type Store struct {
 	Incus     Incus
 	Reader    inventory.Reader
 	Types     Types
 	Instances *instance.Client
-	Volumes   *volume.Store // of any App; it also has the clock, the log and the warnings
+	Volumes   *volume.Store // the volume store of any App; also provides the clock, the log and the warnings
 }
 
-// listing reads the volumes of each App once.
-type listing struct {
+// volumeCache caches volume lists for the duration of one operation, so that the volumes of each App are read only once.
+type volumeCache struct {
 	volumes *volume.Store
-	read    map[family][]volume.Stored
+	byGroup map[volumeGroup][]volume.Stored
 }
 
-// family is the volumes of a pool that volume.NamesOf selects for a holder.
-type family struct{ pool, holder string }
+// volumeGroup is the key of a volumeCache. It selects the volumes in pool whose names match volume.NamesOf(namePrefix).
+type volumeGroup struct{ pool, namePrefix string }
 
-// familyOf returns the family that has a volume and its spares.
-func familyOf(v Volume) family {
+// groupOf returns the group that contains v and its spares. That is the group of v's App, unless v isn't named after its App.
+func groupOf(v Volume) volumeGroup {
 	if volume.NamesOf(v.App)(v.Name) {
-		return family{v.Pool, v.App}
+		return volumeGroup{v.Pool, v.App}
 	}
-	return family{v.Pool, v.Name}
+	return volumeGroup{v.Pool, v.Name}
 }
 
-func (s *Store) newListing() *listing { return &listing{s.Volumes, map[family][]volume.Stored{}} }
+func (s *Store) newVolumeCache() *volumeCache {
+	return &volumeCache{s.Volumes, map[volumeGroup][]volume.Stored{}}
+}
 
-// holders returns a volume and its spares, as far as they exist. A volume without a node may be on any node.
-func (l *listing) holders(ctx context.Context, v Volume) ([]volume.Stored, error) {
-	of := familyOf(v)
-	all, listed := l.read[of]
+// volumeAndSpares returns those of v and its spares that exist on the server. If v names no node, it returns matches on all nodes.
+func (l *volumeCache) volumeAndSpares(ctx context.Context, v Volume) ([]volume.Stored, error) {
+	group := groupOf(v)
+	all, listed := l.byGroup[group]
 	if !listed {
 		var err error
-		if all, err = l.volumes.InPool(ctx, of.pool, volume.NamesOf(of.holder)); err != nil {
+		if all, err = l.volumes.InPool(ctx, group.pool, volume.NamesOf(group.namePrefix)); err != nil {
 			return nil, err
 		}
-		l.read[of] = all
+		l.byGroup[group] = all
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(have volume.Stored) bool {
-		return (have.Name != v.Name && !have.SpareOf(v.Name)) || (v.Node != "" && have.Node != v.Node)
+
+	return slices.DeleteFunc(slices.Clone(all), func(stored volume.Stored) bool {
+		isUnrelated := stored.Name != v.Name && !stored.SpareOf(v.Name)
+		isOnOtherNode := v.Node != "" && stored.Node != v.Node
+		return isUnrelated || isOnOtherNode
 	}), nil
 }
 
-// replaced returns the volumes that a major upgrade has left of a volume's App. It needs an earlier call of holders.
-func (l *listing) replaced(v Volume) []Volume {
+// replacedByUpgrade returns the old volumes that major upgrades of v's App have left on v's node. It only reads the cache, so call volumeAndSpares
+// for v first.
+func (l *volumeCache) replacedByUpgrade(v Volume) []Volume {
 	var all []Volume
-	for _, have := range l.read[familyOf(v)] {
+	for _, have := range l.byGroup[groupOf(v)] {
 		if have.Config[app.KeyApp] == v.App && have.Config[app.KeyReplacedAt] != "" && have.Node == v.Node {
 			all = append(all, Volume{App: v.App, Name: have.Name, Pool: have.Pool, Node: have.Node})
 		}
@@ -79,15 +85,16 @@ func (l *listing) replaced(v Volume) []Volume {
 	return all
 }
 
-// find returns a volume as the server has it; nil if it doesn't exist.
-func (l *listing) find(ctx context.Context, v Volume) (*volume.Stored, error) {
-	all, err := l.holders(ctx, v)
+// find returns v as it is stored on the server, or nil if it doesn't exist.
+func (l *volumeCache) find(ctx context.Context, v Volume) (*volume.Stored, error) {
+	all, err := l.volumeAndSpares(ctx, v)
 	if at := slices.IndexFunc(all, func(have volume.Stored) bool { return have.Name == v.Name }); at >= 0 {
 		return &all[at], nil
 	}
 	return nil, err
 }
 
+// snapshotsOf lists the snapshots of the named volume. A missing volume has none.
 func (s *Store) snapshotsOf(ctx context.Context, at inventory.Location, name string) ([]incus.StorageVolumeSnapshot, error) {
 	all, err := s.Incus.UseTarget(at.Node).GetStoragePoolVolumeSnapshots(ctx, at.Pool, name)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {

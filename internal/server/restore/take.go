@@ -15,25 +15,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Users are the instances that have the volumes of a restore point.
+// This file contains the basic operations on the snapshots of a restore point: take, delete, restore, clone and rename.
+
+// Users names the instances that use the volumes of a restore point.
 type Users struct {
-	Stopped []string
-	Running []string // their programs survive a power cut
+	Stopped []string // must stay stopped while the snapshots are taken
+	Running []string // are only frozen for the snapshots, because their software can recover from a power cut
 }
 
-// Take takes a restore point, and keeps those of its snapshots that exist; see Delete. It makes sure that the named instances are stopped
-// meanwhile. It writes the record last, so that a record implies that all snapshots were taken.
+// Take takes a restore point, and makes sure that the instances named in stopped don't run in the meantime. Snapshots that already exist under the
+// restore point's name are reused; call Delete first to avoid that. Take writes the record last, so a record implies that all snapshots were taken.
 func (s *Store) Take(ctx context.Context, p Point, stopped ...string) error {
 	return s.TakeBeside(ctx, p, Users{Stopped: stopped}, Early{})
 }
 
-// TakeBeside is Take with instances that are only frozen for the snapshots. It uses those of TakeEarly, unless an instance has run since.
+// TakeBeside is like Take, but also accepts running instances, which it freezes while it takes the snapshots. It reuses the snapshots from TakeEarly,
+// unless an instance has run since.
 func (s *Store) TakeBeside(ctx context.Context, p Point, users Users, early Early) error {
 	discard := func() error {
-		return p.eachVolume(func(v Volume) error { return s.Volumes.DeleteSnapshot(ctx, v.place(), v.Name, p.Name) })
+		return p.eachVolume(func(v Volume) error { return s.Volumes.DeleteSnapshot(ctx, v.location(), v.Name, p.Name) })
 	}
 	take := func(starts instance.Starts) error {
-		if !early.fits(p, starts) {
+		if !early.isStillValid(p, starts) {
 			if early.begun {
 				if err := discard(); err != nil {
 					return err
@@ -44,20 +47,20 @@ func (s *Store) TakeBeside(ctx context.Context, p Point, users Users, early Earl
 			}
 		}
 		p.Time = s.Volumes.Clock.Now().UTC()
-		return s.describe(ctx, p, p.record())
+		return s.writeRecord(ctx, p, p.record())
 	}
 	return s.Instances.WhileStopped(ctx, users.Stopped, take, discard)
 }
 
-// Early is the outcome of TakeEarly.
+// Early describes the snapshots that TakeEarly has taken. The zero value means that there are none.
 type Early struct {
 	begun   bool            // some snapshots may exist
-	volumes []Volume        // nil unless all exist
-	starts  instance.Starts // before them
+	volumes []Volume        // the volumes that have a snapshot; nil unless all snapshots were taken
+	starts  instance.Starts // the last start times of the stopped instances, read before the snapshots
 }
 
-// TakeEarly takes the snapshots of a restore point while Incus is still stopping instances whose programs have ended. After an error,
-// TakeBeside takes them again.
+// TakeEarly takes the snapshots of a restore point ahead of TakeBeside, while Incus is still stopping instances whose processes have already ended.
+// It returns no error, because TakeBeside takes the snapshots again if they have failed.
 func (s *Store) TakeEarly(ctx context.Context, p Point, users Users) Early {
 	starts, ended := s.Instances.HaveEnded(ctx, users.Stopped)
 	if !ended {
@@ -69,19 +72,19 @@ func (s *Store) TakeEarly(ctx context.Context, p Point, users Users) Early {
 	return Early{begun: true, volumes: slices.Clone(p.Volumes), starts: starts}
 }
 
-// fits reports whether the snapshots have what the volumes of the stopped instances have now.
-func (e Early) fits(p Point, now instance.Starts) bool {
-	return e.volumes != nil && slices.EqualFunc(e.volumes, p.Volumes, Volume.is) && e.starts.Equal(now)
+// isStillValid reports whether the early snapshots can be used for p: they cover the same volumes, and no instance has started since.
+func (e Early) isStillValid(p Point, now instance.Starts) bool {
+	return e.volumes != nil && slices.EqualFunc(e.volumes, p.Volumes, Volume.sameAs) && e.starts.Equal(now)
 }
 
-// snapshotFrozen takes the snapshots while some instances are frozen.
+// snapshotFrozen takes the snapshots of p while the instances named in running are frozen.
 func (s *Store) snapshotFrozen(ctx context.Context, p Point, running []string) error {
 	if len(running) == 0 {
-		return s.snapshot(ctx, p)
+		return s.takeSnapshots(ctx, p)
 	}
 
 	_, err := s.Instances.WhileFrozen(ctx, running, retry.CleanupTimeout, func(ctx context.Context) error {
-		if err := s.snapshot(ctx, p); err != nil {
+		if err := s.takeSnapshots(ctx, p); err != nil {
 			return err
 		}
 		return s.Instances.CheckFrozen(ctx, running)
@@ -89,24 +92,26 @@ func (s *Store) snapshotFrozen(ctx context.Context, p Point, running []string) e
 	return err
 }
 
-// TakeOfSpares is Take for data that comes from elsewhere. spare returns the name of the volume that has it; see volume.SpareFor.
+// TakeOfSpares is like Take for data that comes from elsewhere, such as a backup, and was written to spares. spare maps the name of a volume to the
+// name of its spare; see volume.SpareFor. The snapshots are taken on the spares, but the record names the original volumes.
 func (s *Store) TakeOfSpares(ctx context.Context, p Point, spare func(name string) string) error {
 	record := p.record()
 	p.Volumes = slices.Clone(p.Volumes)
 	for n, v := range p.Volumes {
 		p.Volumes[n].Name = spare(v.Name)
 	}
-	if err := s.snapshot(ctx, p); err != nil {
+	if err := s.takeSnapshots(ctx, p); err != nil {
 		return err
 	}
-	return s.describe(ctx, p, record)
+	return s.writeRecord(ctx, p, record)
 }
 
-func (s *Store) snapshot(ctx context.Context, p Point) error {
-	return p.eachVolume(func(v Volume) error { return s.Volumes.TakeSnapshot(ctx, v.place(), v.Name, p.Name) })
+func (s *Store) takeSnapshots(ctx context.Context, p Point) error {
+	return p.eachVolume(func(v Volume) error { return s.Volumes.TakeSnapshot(ctx, v.location(), v.Name, p.Name) })
 }
 
-func (s *Store) describe(ctx context.Context, p Point, record string) error {
+// writeRecord stores record in the description of each snapshot of p.
+func (s *Store) writeRecord(ctx context.Context, p Point, record string) error {
 	return p.eachVolume(func(v Volume) error {
 		if err := s.Incus.UseTarget(v.Node).DescribeStoragePoolVolumeSnapshot(ctx, v.Pool, v.Name, p.Name, record); err != nil {
 			return fmt.Errorf("could not describe snapshot %s of volume %s: %w", p.Name, v.Name, err)
@@ -115,13 +120,13 @@ func (s *Store) describe(ctx context.Context, p Point, record string) error {
 	})
 }
 
-// volumesAtOnce limits the snapshots that are taken at the same time.
-const volumesAtOnce = 4
+// maxConcurrentVolumes limits the number of volumes that eachVolume works on at the same time.
+const maxConcurrentVolumes = 4
 
-// eachVolume waits for all calls, also after an error: a rollback must not overlap with them.
+// eachVolume calls do concurrently for the volumes of p. It waits for all calls even after an error, because a rollback must not overlap with them.
 func (p Point) eachVolume(do func(Volume) error) error {
 	var calls errgroup.Group
-	calls.SetLimit(volumesAtOnce)
+	calls.SetLimit(maxConcurrentVolumes)
 	for _, v := range p.Volumes {
 		calls.Go(func() error { return do(v) })
 	}
@@ -134,15 +139,15 @@ func (s *Store) Delete(ctx context.Context, p Point) error {
 	if err != nil {
 		return err
 	}
-	return s.delete(ctx, found, found.snapshots)
+	return s.deleteSnapshots(ctx, found, found.snapshots)
 }
 
-// find returns the restore point with the snapshots that exist now. They may be none.
+// find returns p with the snapshots that currently exist on the server, which may be none.
 func (s *Store) find(ctx context.Context, p Point) (Point, error) {
 	if p.located {
 		return p, nil
 	}
-	all, err := s.read(ctx, p.Owner, p.Volumes)
+	all, err := s.readPoints(ctx, p.Owner, p.Volumes)
 	for _, one := range all {
 		if one.Name == p.Name {
 			return one, nil
@@ -151,12 +156,13 @@ func (s *Store) find(ctx context.Context, p Point) (Point, error) {
 	return Point{Name: p.Name, Owner: p.Owner}, err
 }
 
-func (s *Store) delete(ctx context.Context, p Point, snapshots []snapshot) error {
-	for _, one := range snapshots {
-		if one.holder != one.Name && !p.recorded() {
-			continue // earlier releases have promised to leave their spare volumes alone
+// deleteSnapshots deletes the given snapshots of p.
+func (s *Store) deleteSnapshots(ctx context.Context, p Point, snapshots []snapshot) error {
+	for _, snap := range snapshots {
+		if snap.holder != snap.Name && !p.hasRecord() {
+			continue // this spare is from an earlier release, which promised the user to leave it alone
 		}
-		if err := s.Volumes.DeleteSnapshot(ctx, one.place(), one.holder, one.name); err != nil {
+		if err := s.Volumes.DeleteSnapshot(ctx, snap.location(), snap.holder, snap.name); err != nil {
 			return err
 		}
 	}
@@ -166,28 +172,28 @@ func (s *Store) delete(ctx context.Context, p Point, snapshots []snapshot) error
 // ErrMissing means that a restore point lacks a snapshot. No volume was restored.
 var ErrMissing = errors.New("a snapshot is missing")
 
-// Restore returns volumes to a restore point. All instances that use them must be stopped.
+// Restore restores the given volumes from a restore point. All instances that use them must be stopped.
 func (s *Store) Restore(ctx context.Context, p Point, volumes []Volume) error {
 	return s.eachSource(ctx, p, volumes, func(v Volume, from volume.Source) error {
-		return s.Volumes.Return(ctx, v.place(), v.Name, from, !v.Existing)
+		return s.Volumes.Return(ctx, v.location(), v.Name, from, !v.Existing)
 	})
 }
 
-// Clone creates a volume with the data that each volume had at a restore point. clone returns its name and its settings.
+// Clone creates a new volume from each snapshot of a restore point. clone returns the name and the settings of the new volume.
 func (s *Store) Clone(ctx context.Context, p Point, clone func(Volume) incus.StorageVolume) error {
 	return s.eachSource(ctx, p, p.Volumes, func(v Volume, from volume.Source) error {
-		return s.Volumes.CloneSnapshot(ctx, v.place(), from, clone(v))
+		return s.Volumes.CloneSnapshot(ctx, v.location(), from, clone(v))
 	})
 }
 
-// eachSource calls do with the snapshot of each volume, or for none if one is missing.
+// eachSource calls do with each volume and its snapshot in p. If any snapshot is missing, it returns ErrMissing without calling do.
 func (s *Store) eachSource(ctx context.Context, p Point, volumes []Volume, do func(Volume, volume.Source) error) error {
 	p.Volumes = volumes
 	found, err := s.find(ctx, p)
 	if err != nil {
 		return err
 	}
-	if missing := found.lacks(volumes); len(missing) > 0 {
+	if missing := found.missingVolumes(volumes); len(missing) > 0 {
 		return fmt.Errorf("%w: restore point %s lacks volume %s", ErrMissing, p.Name, inventory.Joined(missing))
 	}
 	for _, v := range volumes {
@@ -199,14 +205,15 @@ func (s *Store) eachSource(ctx context.Context, p Point, volumes []Volume, do fu
 	return nil
 }
 
-func (s *Store) rename(ctx context.Context, found Point, name string) error {
-	for _, one := range found.snapshots {
-		op, err := s.Incus.UseTarget(one.Node).RenameStoragePoolVolumeSnapshot(ctx, one.Pool, one.holder, one.name, name)
+// renameSnapshots gives all snapshots of a restore point a new name. found must come from find or locate.
+func (s *Store) renameSnapshots(ctx context.Context, found Point, name string) error {
+	for _, snap := range found.snapshots {
+		op, err := s.Incus.UseTarget(snap.Node).RenameStoragePoolVolumeSnapshot(ctx, snap.Pool, snap.holder, snap.name, name)
 		if err == nil {
 			err = op.Wait(ctx)
 		}
 		if err != nil {
-			return fmt.Errorf("could not rename snapshot %s of volume %s: %w", one.name, one.holder, err)
+			return fmt.Errorf("could not rename snapshot %s of volume %s: %w", snap.name, snap.holder, err)
 		}
 	}
 	return nil

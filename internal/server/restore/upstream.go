@@ -13,20 +13,27 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// binding returns a problem with an owned upstream. It is only a warning if the change takes no restore point and doesn't set restore.
-func (c PlannedApp) binding(upstream string, p inventory.Problem) inventory.Problem {
+// This file validates owned upstreams. If an App sets restore = true for an upstream, such as its database, the upstream's data becomes part of the
+// App's restore points and is rolled back with the App. That is safe only if no other App uses the upstream, and if snapshots can capture its data.
+
+// softenIfUnaffected returns problem p with an owned upstream, turned into a warning if it doesn't affect this change. That is the case if the change
+// replaces no instance, and so takes no restore point, and restore = true was already set before.
+func (c PlannedApp) softenIfUnaffected(upstream string, p inventory.Problem) inventory.Problem {
 	if before := c.Want.Prior.Config; !c.Plan.Has(plan.Replace) && before != nil && before.App.Restore[upstream] {
 		p.WarningTitle = "Upstream can't be restored"
 	}
 	return p
 }
 
-// sharingProblems returns a problem for each upstream that belongs to one App and is used by another.
+// sharingProblems returns a problem for each upstream that is owned by one App and also used by another, since the owner's rollback would discard the
+// other App's data.
 func (c PlannedApp) sharingProblems() []inventory.Problem {
 	self, added := c.Want.App.Name, c.Want.App.Named()
 	if before := c.Want.Prior.Config; before != nil {
 		added = slices.DeleteFunc(added, func(name string) bool { return slices.Contains(before.App.Named(), name) })
 	}
+
+	// uses maps the other Apps to their upstreams, and owners maps each owned upstream to its owner.
 	uses, owners := map[string][]string{}, map[string]string{}
 	for _, raw := range c.Seen.Project.Instances {
 		if name := raw.Config[app.KeyApp]; name != "" && name != self {
@@ -37,24 +44,30 @@ func (c PlannedApp) sharingProblems() []inventory.Problem {
 		}
 	}
 	maps.Copy(uses, c.Want.Others.Uses)
+
+	// Check the upstreams that this App owns.
 	var all []inventory.Problem
 	for _, upstream := range c.Want.App.Owned() {
 		users := slices.DeleteFunc(slices.Collect(maps.Keys(uses)), func(name string) bool { return name == self || !slices.Contains(uses[name], upstream) })
 		if len(users) > 0 {
-			all = append(all, c.binding(upstream, inventory.Refusal("upstream App %q has restore = true, but %s uses it too, "+
+			all = append(all, c.softenIfUnaffected(upstream, inventory.Refusal("upstream App %q has restore = true, but %s uses it too, "+
 				"and would lose data in a rollback. Give each App its own upstream, or set restore = false", upstream, inventory.Joined(users))))
 		}
 	}
+
+	// Check whether another App owns this App.
 	if owner := owners[self]; slices.Contains(uses[owner], self) {
 		if c.Plan.RestorePoint != "" {
 			all = append(all, inventory.Refusal("the data of this App belongs to App %[1]q (restore = true), and must not be restored without it. "+
 				"Set restore_point on App %[1]q instead, or first apply that App with restore = false", owner))
 		}
 		for _, upstream := range c.Want.App.Owned() {
-			all = append(all, c.binding(upstream, inventory.Refusal("upstream App %q has restore = true, but this App belongs to App %q, "+
+			all = append(all, c.softenIfUnaffected(upstream, inventory.Refusal("upstream App %q has restore = true, but this App belongs to App %q, "+
 				"whose rollback would restore only this App's own data. Set restore = false in one of them", upstream, owner)))
 		}
 	}
+
+	// Check whether this App starts to use an upstream that another App owns.
 	for _, upstream := range added {
 		if owner := owners[upstream]; slices.Contains(uses[owner], upstream) && !c.Want.App.Restore[upstream] {
 			all = append(all, inventory.Refusal("upstream App %q belongs to App %[2]q (restore = true), whose rollback would discard this App's data. "+
@@ -64,31 +77,33 @@ func (c PlannedApp) sharingProblems() []inventory.Problem {
 	return all
 }
 
-// upstreamProblems returns why the data of an owned upstream can't be restored.
+// upstreamProblems returns an error if the data of the owned upstream a can't be restored. If the change takes a restore point, it also checks the
+// free space, and warns about data that a rollback would miss or discard.
 func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.App) ([]inventory.Problem, error) {
 	refuse := func(format string, args ...any) ([]inventory.Problem, error) {
 		p := inventory.Refusal("upstream App %q has restore = true, but %s", a.Name, fmt.Sprintf(format, args...))
-		return []inventory.Problem{c.binding(a.Name, p)}, nil
+		return []inventory.Problem{c.softenIfUnaffected(a.Name, p)}, nil
 	}
-	if why := c.whyNotRestorable(a, s.clustered(c, a)); why != "" {
+	if why := c.whyNotRestorable(a, s.isClustered(c, a)); why != "" {
 		return refuse("%s", why)
 	}
-	i, wanted := newest(a), c.dataOf(a)
-	if i == nil || unfinished(a) {
+	i, wanted := newestInstance(a), c.upstreamVolumes(a)
+	if i == nil || wasInterrupted(a) {
 		return nil, nil // another check reports a missing upstream
 	}
 
-	volumes, list := volumesOf(a, renderer.App{AppSpec: renderer.AppSpec{Volumes: wanted}}), s.newListing()
+	volumes, cache := volumesOf(a, renderer.App{AppSpec: renderer.AppSpec{Volumes: wanted}}), s.newVolumeCache()
 	for _, v := range volumes {
-		have, err := list.find(ctx, v)
+		have, err := cache.find(ctx, v)
 		if err != nil {
 			return nil, err
 		}
-		if have != nil && !v.Shared && len(outsiders(have, []inventory.App{a})) > 0 {
+		if have != nil && !v.Shared && len(otherUsers(have, []inventory.App{a})) > 0 {
 			return refuse("instance %s also uses its volume %s. Detach the volume from that instance, or set restore = false",
-				inventory.Joined(outsiders(have, []inventory.App{a})), v.Name)
+				inventory.Joined(otherUsers(have, []inventory.App{a})), v.Name)
 		}
 	}
+
 	if !c.Plan.Joint {
 		return nil, nil
 	}
@@ -100,7 +115,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 	for _, v := range wanted {
 		devices = append(devices, v.Name)
 	}
-	all := append(s.Volumes.CheckSpaceOf(ctx, pools, i, devices), uncovered(i, devices)...)
+	all := append(s.Volumes.CheckSpaceOf(ctx, pools, i, devices), uncoveredDiskWarnings(i, devices)...)
 	if i.Config[app.KeyPorts] != "" || len(a.Forwards) > 0 {
 		all = append(all, inventory.Warning("Upstream has other clients", "its ports and its endpoint stay open while the new version is checked. "+
 			"A rollback discards what other clients write in that time. Stop them before you apply"))
@@ -111,49 +126,50 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 	return all, nil
 }
 
-// whyNotRestorable returns what keeps a rollback from restoring an owned upstream; empty for nothing.
+// whyNotRestorable returns the reason why a rollback couldn't restore the owned upstream a, or "" if it could.
 func (c PlannedApp) whyNotRestorable(a inventory.App, isCluster bool) string {
-	i := newest(a)
-	_, planned := c.Want.Others.Versions[a.Name] // the same apply may change it first, and this App's apply checks again
-	planning, configured := c.Want.Others.Upstreams[a.Name]
+	i := newestInstance(a)
+	_, planned := c.Want.Others.Versions[a.Name] // the same run may update the upstream first; this App's apply then checks again
+	desired, configured := c.Want.Others.Upstreams[a.Name]
 	switch {
 	case len(a.Unreachable()) > 0:
 		return fmt.Sprintf("the node of %s is offline. Bring the node back", inventory.Joined(a.Unreachable()))
 	case isCluster:
 		return "its instances form a cluster, whose data no snapshot can restore. Set restore = false, and use the backups of that software"
-	case len(planning.App.Owned()) > 0 || (!configured && i != nil && i.Config[app.KeyRestores] != ""):
+	case len(desired.App.Owned()) > 0 || (!configured && i != nil && i.Config[app.KeyRestores] != ""):
 		return "it has such an upstream itself, whose data would not be restored. Set restore = false in one of them"
 	case i != nil && i.Config[app.KeyStack] != "":
 		return fmt.Sprintf("its data is restored only with its stack %q. Set restore = false", i.Config[app.KeyStack])
-	case len(c.dataOf(a)) == 0 && (configured || i != nil):
+	case len(c.upstreamVolumes(a)) == 0 && (configured || i != nil):
 		return "it has no volumes. Add volumes to that App, or set restore = false"
 	case a.Halted() && !planned:
 		return "it has running = false, and this update would start it. Start that App first"
-	case unfinished(a) && !planned:
+	case wasInterrupted(a) && !planned:
 		return fmt.Sprintf("its own last apply was interrupted. Apply App %q first", a.Name)
 	}
 	return ""
 }
 
-// clustered reports whether the instances of an upstream replicate their data, or share other state.
-func (s *Store) clustered(c PlannedApp, a inventory.App) bool {
+// isClustered reports whether the instances of an upstream replicate their data or share other state.
+func (s *Store) isClustered(c PlannedApp, a inventory.App) bool {
 	if want, known := c.Want.Others.Upstreams[a.Name]; known {
 		if kind, err := s.Types.Get(want.App.Type); err == nil {
 			class, _ := plan.ClassOf(kind, want.App)
 			return class.Rolls()
 		}
 	}
-	i := newest(a)
+	i := newestInstance(a)
 	if i == nil {
 		return false
 	}
-	// Without the configuration, the names tell: instances of a cluster get a new name with each update.
+	// The upstream's configuration is unknown, so go by its instance names: only those of a cluster contain the generation.
 	kind, err := s.Types.Get(i.Tags.Type)
 	return err == nil && kind.Type().Class.Rolls() && i.Name == app.InstanceName(a.Name, len(a.Replicas) == 1, i.Tags.Replica, i.Tags.Generation)
 }
 
-// uncovered returns a notice for each writable disk of an instance that is not one of the given devices.
-func uncovered(i *inventory.Instance, devices []string) []inventory.Problem {
+// uncoveredDiskWarnings returns a warning for each writable disk of an instance that is not among the given devices, and so is not part of a restore
+// point.
+func uncoveredDiskWarnings(i *inventory.Instance, devices []string) []inventory.Problem {
 	var all []inventory.Problem
 	for _, name := range slices.Sorted(maps.Keys(i.OwnDevices)) {
 		if !slices.Contains(devices, name) && app.HasDataDisk(map[string]map[string]string{name: i.OwnDevices[name]}) {

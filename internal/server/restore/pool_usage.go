@@ -12,12 +12,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file tells how full a pool is, and what the provider's copies take of it.
+// This file reports how full a storage pool is, and how much of it is taken up by restore points and by the provider's unused volumes.
 
-// FullPercent is the share of a pool from which a restore point or an image may no longer fit.
+// FullPercent is the usage of a pool, in percent, from which a restore point or an image may no longer fit.
 const FullPercent = 90
 
-// PoolUsage is the space of a pool on one node.
+// PoolUsage is the total and the used space of a pool on one node.
 type PoolUsage struct {
 	inventory.Location
 	incus.PoolSpace
@@ -33,16 +33,16 @@ func PoolsOf(devices map[string]map[string]string, node string) (all []inventory
 	return all
 }
 
-// ReadPoolUsage reads the space of a pool.
+// ReadPoolUsage reads the total and the used space of a pool.
 func ReadPoolUsage(ctx context.Context, server *incus.Client, at inventory.Location) (PoolUsage, error) {
 	space, err := server.UseTarget(at.Node).GetStoragePoolSpace(ctx, at.Pool)
 	return PoolUsage{at, space}, err
 }
 
-// Percent returns the share that is used.
+// Percent returns the used space as a percentage of the total.
 func (g PoolUsage) Percent() int { return int(100 * g.Used / max(g.Total, 1)) }
 
-// Name names the pool in a message.
+// Name returns the pool and its node as a phrase for a message.
 func (g PoolUsage) Name() string {
 	if g.Node == "" {
 		return "pool " + g.Pool
@@ -50,10 +50,11 @@ func (g PoolUsage) Name() string {
 	return fmt.Sprintf("pool %s on node %s", g.Pool, g.Node)
 }
 
-// Describe says how full the pool is, and what the copies in it take. It reads all volumes, which is slow.
+// Describe returns a message that says how full the pool is, and how much of it restore points and unused volumes take up. It reads all volumes of
+// the pool, which is slow.
 func (g PoolUsage) Describe(ctx context.Context, server *incus.Client) string {
 	text := fmt.Sprintf("%s is %d%% full, with %s free", g.Name(), g.Percent(), humanize.IBytes(g.Free()))
-	found, err := g.readCopies(ctx, server.UseTarget(g.Node))
+	found, err := g.readReclaimable(ctx, server.UseTarget(g.Node))
 	switch {
 	case err != nil:
 		return text
@@ -68,13 +69,14 @@ func (g PoolUsage) Describe(ctx context.Context, server *incus.Client) string {
 	return text + "take at most about " + humanize.IBytes(found.bytes)
 }
 
-// copies sums up the data that no instance needs to run.
-type copies struct {
-	snapshots, unused int
-	bytes             uint64 // Incus tells no size of a snapshot, so each counts as much as its volume
+// reclaimable sums up the data in a pool that no instance needs in order to run.
+type reclaimable struct {
+	snapshots, unused int    // the numbers of restore point snapshots and of unattached volumes
+	bytes             uint64 // an estimate: Incus doesn't report the size of a snapshot, so each counts as much as its volume
 }
 
-func (g PoolUsage) readCopies(ctx context.Context, server *incus.Client) (found copies, err error) {
+// readReclaimable counts the snapshots of restore points and the unattached volumes among the provider's data volumes in the pool.
+func (g PoolUsage) readReclaimable(ctx context.Context, server *incus.Client) (found reclaimable, err error) {
 	volumes, err := server.GetStoragePoolVolumes(ctx, g.Pool, func(string) bool { return true })
 	if err != nil {
 		return found, err
