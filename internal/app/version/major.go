@@ -12,11 +12,9 @@ func SameMajor(p *Policy, a, b string) bool {
 		return true
 	}
 
-	policy := p.orDefault()
-	for i := range policy.major(first) {
-		// Number returns 0 for a missing number. After the first position, 0 therefore matches anything: MariaDB's tag "11" may be 11.8.
-		bothGiven := i == 0 || (first.Number(i) != 0 && second.Number(i) != 0)
-		if first.Number(i) != second.Number(i) && bothGiven {
+	// A missing number matches anything: MariaDB's tag "11" may be 11.8, but "11.0" is not.
+	for i := range min(p.orDefault().major(first), first.given, second.given) {
+		if first.Number(i) != second.Number(i) {
 			return false
 		}
 	}

@@ -19,6 +19,7 @@ type Version struct {
 	text     string
 	epoch    int
 	upstream *goversion.Version // numbers and pre-release
+	given    int                // how many numbers the text has; upstream pads them with zeros
 	build    string             // added by a packager: "1+deb12u2", "alpine3.20"; may be empty
 	anyMinor bool               // only the first number is known, as in "pg17"
 	attached bool               // the build follows the numbers without a separator, as in "4.9.2deb12"
@@ -77,6 +78,7 @@ func Parse(text string) (Version, error) {
 		return fail("it does not begin with a number")
 	}
 	rest = rest[len(numbers):]
+	v.given = strings.Count(numbers, ".") + 1
 
 	comparable := numbers
 	if m := prePattern.FindStringSubmatch(rest); m != nil {
