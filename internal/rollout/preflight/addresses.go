@@ -15,9 +15,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file has what new instances need from a homelabops_network.
+// This file assigns IP addresses to new instances on a homelabops_network. The provider allocates the addresses of such a network itself, and
+// records them in an allocation table on the server (addresses.Allocations). The preflight check allocates in memory only; the rollout calls the
+// same functions and then stores the table.
 
-// FindAllocations returns the ledger from which the new instances get their addresses; nil if they need none.
+// FindAllocations returns the allocation table from which the new instances get their addresses, or nil if they need no address from one.
 func FindAllocations(ctx context.Context, c PlannedChange) (found *addresses.Allocations, err error) {
 	a := c.Want.App
 	if a.IsService() || a.Config[app.KeyLinkOf] != "" || !c.Plan.Has(plan.Create, plan.Replace) {
@@ -27,26 +29,28 @@ func FindAllocations(ctx context.Context, c PlannedChange) (found *addresses.All
 	spec := renderer.Base(a, app.Identity{})
 	_, devices := c.Site.Expand(spec)
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
-		ledger, err := c.ledgerOf(ctx, devices[name])
+		table, err := c.allocationsForDevice(ctx, devices[name])
 		switch {
 		case err != nil:
 			return nil, err
-		case ledger == nil:
+		case table == nil: // the device is not on a homelabops_network
 		case name != "eth0" || spec.Devices[name] == nil:
 			return nil, inventory.Refusal("its device %s is on network %s, which gives an address only to an App's own eth0. "+
-				"Set network = %[2]q instead of that device", name, ledger.Network).Err
+				"Set network = %[2]q instead of that device", name, table.Network).Err
 		default:
-			found = ledger
+			found = table
 		}
 	}
 	return found, nil
 }
 
-func (c PlannedChange) ledgerOf(ctx context.Context, device map[string]string) (*addresses.Allocations, error) {
+// allocationsForDevice returns the allocation table of a device's network, or nil if the device is not on a homelabops_network.
+func (c PlannedChange) allocationsForDevice(ctx context.Context, device map[string]string) (*addresses.Allocations, error) {
 	if device["type"] != "nic" || device["network"] == "" {
 		return nil, nil
 	}
-	network, err := c.network(ctx, device["network"])
+
+	network, err := c.getNetwork(ctx, device["network"])
 	if errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrForbidden) { // other checks report that
 		return nil, nil
 	}
@@ -56,44 +60,49 @@ func (c PlannedChange) ledgerOf(ctx context.Context, device map[string]string) (
 	return addresses.Find(ctx, c.Incus, c.Site.Project, *network)
 }
 
-func (c PlannedChange) network(ctx context.Context, name string) (*incus.Network, error) {
+// getNetwork returns the named network. It sends no request for the App's own network if that has been read already.
+func (c PlannedChange) getNetwork(ctx context.Context, name string) (*incus.Network, error) {
 	if known := c.Site.Attached; known != nil && known.Name == name {
 		return known, nil
 	}
 	return c.Incus.GetNetwork(ctx, name)
 }
 
-// EnterAddresses settles a ledger, enters the new instances, and returns their addresses by replica. It leaves out an address that the user
-// has chosen, because the device has that already.
-func EnterAddresses(c PlannedChange, ledger *addresses.Allocations, seen addresses.InUse, idle []string) (map[string]netip.Addr, error) {
-	*ledger = ledger.Reconcile(seen, idle)
+// EnterAddresses allocates an address in table for each new instance, and returns the addresses keyed by replica. It first reconciles the table with
+// the addresses that are in use. idle lists the Apps that have no apply in progress, whose unused addresses can therefore be freed.
+//
+// An address that the user has configured is recorded in the table but not returned, because the instance's device already specifies it.
+func EnterAddresses(c PlannedChange, table *addresses.Allocations, inUse addresses.InUse, idle []string) (map[string]netip.Addr, error) {
+	*table = table.Reconcile(inUse, idle)
+
 	name := c.Want.App.Name
-	if own := inventory.FixedAddress(c.Want.App.Devices); own.IsValid() {
-		if err := c.checkOneHolder(ledger.Network, own); err != nil {
+	if configured := inventory.FixedAddress(c.Want.App.Devices); configured.IsValid() {
+		if err := c.checkSingleReplica(table.Network, configured); err != nil {
 			return nil, err
 		}
-		return nil, ledger.Claim(name, own, seen, idle)
+		return nil, table.Claim(name, configured, inUse, idle)
 	}
 
-	given := map[string]netip.Addr{}
-	var lacking []string
+	assigned := map[string]netip.Addr{}
+	var needAddress []string
 	for _, t := range c.Plan.Tasks {
-		if kept := c.refreshed(t).KeptAddress(ledger.Network); t.Creates() && slices.Contains(ledger.Subnet.Pool(), kept) {
-			given[t.Replica.Key] = kept
+		if kept := c.refreshed(t).KeptAddress(table.Network); t.Creates() && slices.Contains(table.Subnet.Pool(), kept) {
+			assigned[t.Replica.Key] = kept
 		} else if t.Creates() {
-			lacking = append(lacking, t.Replica.Key)
+			needAddress = append(needAddress, t.Replica.Key)
 		}
 	}
 
-	free, err := ledger.Allocate(name, len(lacking), seen)
+	free, err := table.Allocate(name, len(needAddress), inUse)
 	for n, address := range free {
-		given[lacking[n]] = address
+		assigned[needAddress[n]] = address
 	}
-	return given, err
+	return assigned, err
 }
 
-// checkOneHolder returns an error if two replicas would have the address that the user has chosen. A removed one runs until the rollout ends.
-func (c PlannedChange) checkOneHolder(network string, address netip.Addr) error {
+// checkSingleReplica returns an error if several replicas would have the address that the user has configured. A replica that is being removed
+// counts too if it has that address, because it runs until the rollout ends.
+func (c PlannedChange) checkSingleReplica(network string, address netip.Addr) error {
 	var replicas []string
 	for _, t := range c.Plan.Tasks {
 		if t.Action != plan.Remove || c.refreshed(t).OldAddress(network) == address {
@@ -107,25 +116,25 @@ func (c PlannedChange) checkOneHolder(network string, address netip.Addr) error 
 	return nil
 }
 
-// addressProblems tries the ledger as if no other apply ran.
+// addressProblems allocates the addresses in a dry run, assuming that no other apply is in progress, and returns the reason if that fails.
 func (c PlannedChange) addressProblems(ctx context.Context) ([]inventory.Problem, error) {
-	ledger, err := FindAllocations(ctx, c)
+	table, err := FindAllocations(ctx, c)
 	switch {
 	case errors.Is(err, addresses.ErrNoLedger):
 		return []inventory.Problem{{Err: err, Network: c.Site.Network}}, nil
 	case errors.Is(err, inventory.ErrRefused):
 		return []inventory.Problem{{Err: err}}, nil
-	case err != nil || ledger == nil:
+	case err != nil || table == nil:
 		return nil, err
 	}
 
-	seen := ledger.Observe(c.Seen.Project.Instances)
-	if _, err = EnterAddresses(c, ledger, seen, ledger.Unseen(seen)); err == nil {
+	inUse := table.Observe(c.Seen.Project.Instances)
+	if _, err = EnterAddresses(c, table, inUse, table.Unseen(inUse)); err == nil {
 		return nil, nil
 	}
 
 	problem := inventory.Problem{Err: err}
-	if holder := seen.Holders[inventory.FixedAddress(c.Want.App.Devices)]; holder != c.Want.App.Name {
+	if holder := inUse.Holders[inventory.FixedAddress(c.Want.App.Devices)]; holder != c.Want.App.Name {
 		problem.Holder = holder
 	}
 	return []inventory.Problem{problem}, nil

@@ -13,18 +13,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// bridgeProblems returns a problem for each upstream in a stack on another node. Each node has a bridge of its own for that stack.
+// bridgeProblems returns a problem for each upstream that is a service of a stack, and that a replica may not reach because it runs on another node.
+// Each node has its own copy of a stack's bridge, and the copies are not connected unless the bridge spans the nodes.
 func (c PlannedChange) bridgeProblems(ctx context.Context) ([]inventory.Problem, error) {
 	if c.Site.Mode != fleet.Cluster || c.Want.App.IsService() {
 		return nil, nil
 	}
+
 	var all []inventory.Problem
 	for _, name := range c.Want.App.Named() {
 		instances := c.Seen.Project.OfApp(name)
 		at := slices.IndexFunc(instances, func(i incus.Instance) bool { return i.Config[app.KeyStack] != "" })
-		if at < 0 || !c.mayLeave(instances[at].Location) {
+		if at < 0 || !c.mayRunElsewhere(instances[at].Location) {
 			continue
 		}
+
 		bridge, err := c.Incus.GetNetwork(ctx, inventory.ManagedNetwork(instances[at].ExpandedDevices))
 		if err != nil {
 			return nil, err
@@ -38,11 +41,12 @@ func (c PlannedChange) bridgeProblems(ctx context.Context) ([]inventory.Problem,
 	return all, nil
 }
 
-// mayLeave reports whether a replica may run on another node.
-func (c PlannedChange) mayLeave(node string) bool {
-	anywhere := slices.ContainsFunc(c.Site.Candidates(c.Want.Group), func(n fleet.Node) bool { return n.Name != node })
+// mayRunElsewhere reports whether a replica of the App may run on a node other than the given one after the apply.
+func (c PlannedChange) mayRunElsewhere(node string) bool {
+	hasOtherNodes := slices.ContainsFunc(c.Site.Candidates(c.Want.Group), func(n fleet.Node) bool { return n.Name != node })
 	return slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
 		expected := c.expectedNode(c.refreshed(t))
-		return t.Action != plan.Remove && expected != node && (expected != "" || anywhere)
+		mayGetOtherNode := expected != node && (expected != "" || hasOtherNodes) // expected is empty if the node isn't chosen yet
+		return t.Action != plan.Remove && mayGetOtherNode
 	})
 }

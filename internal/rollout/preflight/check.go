@@ -1,5 +1,8 @@
-// Package preflight finds the problems that would stop a rollout, before anything is changed. It only reads, and `terraform plan` and
-// `terraform apply` run the same checks.
+// Package preflight finds the problems that would stop a rollout, before anything is changed. It only reads, and `terraform plan` and `terraform
+// apply` run the same checks.
+//
+// The checks examine a PlannedChange: the desired configuration of an App (Want), its state on the server (Seen), and the plan, which has one task
+// for each replica. They return inventory.Problem values. A problem with a WarningTitle is a warning; any other stops the rollout.
 package preflight
 
 import (
@@ -38,13 +41,13 @@ type Incus interface {
 	GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error)
 }
 
-// PlannedChange is a planned change of an App, with the means to look at its server.
+// PlannedChange is the input of the checks: the planned change of one App, and the clients for reading its server.
 type PlannedChange struct {
-	Kind renderer.Renderer
-	Want plan.Request
+	Kind renderer.Renderer // the App type
+	Want plan.Request      // the desired configuration
 	Plan plan.Plan
 	Seen inventory.App // just read from the server; the instances in Plan may be from Terraform's state
-	Site site.Site
+	Site site.Site     // the server, project, profiles, network and pools that the App is deployed to
 
 	Incus     Incus
 	Reader    inventory.Reader
@@ -53,7 +56,7 @@ type PlannedChange struct {
 	Remotes   map[string]plan.ImageRemote
 }
 
-// Check returns the problems that would stop a change, and notices for the user. CheckInstances adds those that depend on the image.
+// Check returns the problems that would stop a change, and warnings for the user. The checks that depend on the image are in CheckInstances.
 func Check(ctx context.Context, c PlannedChange) ([]inventory.Problem, error) {
 	all := slices.Concat(c.planProblems(), c.nodeProblems(), c.balancerProblems(),
 		image.Unsupported(c.Site.Server, c.Remotes, c.Want.App, c.Plan), c.bootProblems())
@@ -62,20 +65,22 @@ func Check(ctx context.Context, c PlannedChange) ([]inventory.Problem, error) {
 		if err != nil {
 			return nil, err
 		}
-		ofStacks, err := c.bridgeProblems(ctx)
+		bridgeProblems, err := c.bridgeProblems(ctx)
 		if err != nil {
 			return nil, err
 		}
-		all = slices.Concat(all, found, ofStacks)
+		all = slices.Concat(all, found, bridgeProblems)
 	}
-	if !c.Site.Attaches {
+
+	if !c.Site.Attaches { // no new instances, endpoint or volumes, so the profiles, network and pools were not read
 		return all, nil
 	}
-	if found := append(c.missing(), c.profileProblems()...); len(found) > 0 {
+	if found := append(c.missingObjectProblems(), c.profileProblems()...); len(found) > 0 {
 		return append(all, found...), nil
 	}
+
 	for _, check := range []func(context.Context) ([]inventory.Problem, error){
-		c.volumeProblems, c.writerProblems, c.newcomerProblems, c.addressProblems, c.floatingProblems, c.endpointProblems, c.portProblems,
+		c.volumeProblems, c.writerProblems, c.newInstanceProblems, c.addressProblems, c.floatingProblems, c.endpointProblems, c.portProblems,
 	} {
 		found, err := check(ctx)
 		if err != nil {
@@ -86,7 +91,8 @@ func Check(ctx context.Context, c PlannedChange) ([]inventory.Problem, error) {
 	return all, nil
 }
 
-func (c PlannedChange) missing() []inventory.Problem {
+// missingObjectProblems returns a problem for each profile, network or pool that the App refers to and the server lacks.
+func (c PlannedChange) missingObjectProblems() []inventory.Problem {
 	var all []inventory.Problem
 	for _, err := range c.Site.Missing {
 		p := inventory.Problem{Missing: true, Err: err}
@@ -98,10 +104,12 @@ func (c PlannedChange) missing() []inventory.Problem {
 	return all
 }
 
+// floatingProblems checks the App's floating (VRRP) address against the network of the interface that will carry the address.
 func (c PlannedChange) floatingProblems(ctx context.Context) ([]inventory.Problem, error) {
 	if c.Want.App.Floating == nil {
 		return nil, nil
 	}
+
 	floating := *c.Want.App.Floating
 	_, devices := c.Site.Expand(renderer.Base(c.Want.App, app.Identity{}))
 	network := c.Site.Network
@@ -113,6 +121,7 @@ func (c PlannedChange) floatingProblems(ctx context.Context) ([]inventory.Proble
 	return traffic.CheckFloating(ctx, c.Incus, c.Seen.Project, c.Want.App.Name, network, floating, c.Site.Mode == fleet.Cluster)
 }
 
+// endpointProblems checks the App's endpoint: the stable address that an Incus network forward or load balancer provides.
 func (c PlannedChange) endpointProblems(ctx context.Context) ([]inventory.Problem, error) {
 	if c.Want.Endpoint == nil {
 		return nil, nil
@@ -121,12 +130,12 @@ func (c PlannedChange) endpointProblems(ctx context.Context) ([]inventory.Proble
 	return endpoint.Check(ctx, c.Incus, c.Site.Mode == fleet.Cluster, c.Plan.Has(plan.Replace))
 }
 
-// once removes repeated problems, because most replicas have the same ones.
-func once(all []inventory.Problem) []inventory.Problem {
-	said := map[string]bool{}
+// deduplicate removes problems with a repeated message. Most checks run for each replica, and find the same problems for all of them.
+func deduplicate(all []inventory.Problem) []inventory.Problem {
+	seen := map[string]bool{}
 	return slices.DeleteFunc(all, func(p inventory.Problem) bool {
-		repeated := said[p.Err.Error()]
-		said[p.Err.Error()] = true
+		repeated := seen[p.Err.Error()]
+		seen[p.Err.Error()] = true
 		return repeated
 	})
 }

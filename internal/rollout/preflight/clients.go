@@ -15,26 +15,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// maxWaitingRange is the largest range of ports at which clients wait.
+// This file predicts what an App's clients experience while an update has stopped its instance. Where possible, the server makes new TCP connections
+// wait for up to rollout.client_wait, so that clients see a delay instead of an error.
+
+// maxWaitingRange is the size of the largest published port range on which clients can be made to wait.
 const maxWaitingRange = 32
 
-// Clients says what the clients of an update see.
+// Clients describes what clients experience during the downtime of an update.
 type Clients struct {
-	Waits  bool     // any of them
-	AtOnce bool     // they may reach a new version before its health gate
-	Errors []string // who gets errors, and why
+	Waits  bool     // at least some clients wait instead of getting an error
+	AtOnce bool     // clients may reach the new version before it has passed its health gate
+	Errors []string // sentences for the user that say which clients get errors, and why
 }
 
-func clientsOf(changes []PlannedChange, e Estimate) (all Clients) {
+// predictClients returns what the clients of the changed Apps experience during the estimated downtime.
+func predictClients(changes []PlannedChange, e Estimate) (clients Clients) {
 	addErrors := func(format string, args ...any) {
-		if text := fmt.Sprintf(format, args...); !slices.Contains(all.Errors, text) {
-			all.Errors = append(all.Errors, text)
+		if text := fmt.Sprintf(format, args...); !slices.Contains(clients.Errors, text) {
+			clients.Errors = append(clients.Errors, text)
 		}
 	}
 
 	for _, c := range changes {
-		i, a := c.Seen.First(), c.Want.App
-		if i == nil || !i.Running() || c.Want.StaysOpen {
+		current, a := c.Seen.First(), c.Want.App
+		if current == nil || !current.Running() || c.Want.StaysOpen {
 			continue
 		}
 		if a.Container.Options.Network.LAN != nil && !c.Want.KeepsRunning {
@@ -43,7 +47,7 @@ func clientsOf(changes []PlannedChange, e Estimate) (all Clients) {
 		if !c.Want.HasClients() {
 			continue
 		}
-		if why := c.whyRefused(i); why != "" {
+		if why := c.whyClientsCannotWait(current); why != "" {
 			addErrors("Clients of %s get errors, because %s.", a.Name, why)
 			continue
 		}
@@ -51,22 +55,25 @@ func clientsOf(changes []PlannedChange, e Estimate) (all Clients) {
 		if at := slices.IndexFunc(a.Ports, func(p app.Published) bool { return !canWaitAt(p) }); at >= 0 {
 			addErrors("Clients of %s can't wait at %s.", a.Name, a.Ports[at])
 		}
-		if len(WaitingPorts(c.Want.DesiredState, i)) == 0 {
+		if len(WaitingPorts(c.Want.DesiredState, current)) == 0 {
 			continue
 		}
-		all.Waits = true
-		all.AtOnce = all.AtOnce || (c.Want.MayKeepPorts() && len(a.Ports) > 0 && c.Plan.Has(plan.Replace))
+
+		clients.Waits = true
+		if c.Want.MayKeepPorts() && len(a.Ports) > 0 && c.Plan.Has(plan.Replace) {
+			clients.AtOnce = true
+		}
 		if limit := c.Want.Rollout.ClientWait; e.Time > limit {
 			addErrors("Clients get errors after %s, which is rollout.client_wait.", retry.Text(limit))
 		}
 	}
-	return all
+	return clients
 }
 
 func canWaitAt(p app.Published) bool { return p.Protocol == "tcp" && p.Count <= maxWaitingRange }
 
-// whyRefused returns why the clients of an instance can't wait; empty if they can.
-func (c PlannedChange) whyRefused(i *inventory.Instance) string {
+// whyClientsCannotWait returns the reason why the clients of an instance can't be made to wait, or "" if they can.
+func (c PlannedChange) whyClientsCannotWait(i *inventory.Instance) string {
 	switch {
 	case c.Want.Rollout.ClientWait == 0:
 		return "rollout.client_wait is 0s"
@@ -82,44 +89,46 @@ func (c PlannedChange) whyRefused(i *inventory.Instance) string {
 	return "only a new instance can make them wait. Any new variable gives it one"
 }
 
-// WaitingPorts returns the TCP ports of the server that route to an instance and still will, and those of the instance itself.
+// WaitingPorts returns the TCP addresses on which clients should wait while an instance is down. These are the published ports that the new
+// configuration keeps, the ports of the endpoint, and the ports that the instance serves on its own address.
 func WaitingPorts(want plan.DesiredState, i *inventory.Instance) (all []netip.AddrPort) {
 	add := func(address netip.Addr, port int) {
-		if one := netip.AddrPortFrom(address, uint16(port)); address.IsValid() && !slices.Contains(all, one) {
-			all = append(all, one)
+		if addrPort := netip.AddrPortFrom(address, uint16(port)); address.IsValid() && !slices.Contains(all, addrPort) {
+			all = append(all, addrPort)
 		}
 	}
 	leased, _ := netip.ParseAddr(i.IPv4)
-	own := cmp.Or(inventory.FixedAddress(i.Devices), leased)
+	instanceIP := cmp.Or(inventory.FixedAddress(i.Devices), leased)
 
 	for _, p := range app.PortsOf(i.Config) {
 		if !canWaitAt(p) || !slices.ContainsFunc(want.App.Ports, p.Overlaps) {
 			continue
 		}
 		for n := range p.Count {
-			add(own, p.Target+n)
+			add(instanceIP, p.Target+n)
 			add(p.Address, p.Listen+n)
-			if !p.Address.IsValid() {
+			if !p.Address.IsValid() { // published on all addresses of the server
 				add(netip.IPv4Unspecified(), p.Listen+n)
 				add(netip.IPv6Unspecified(), p.Listen+n)
 			}
 		}
 	}
+
 	if e := want.Endpoint; e != nil {
 		listen, _ := netip.ParseAddr(e.ListenAddress)
 		for _, p := range e.Ports {
 			if p.Protocol == "tcp" {
 				add(listen, p.Listen)
-				add(own, p.Target)
+				add(instanceIP, p.Target)
 			}
 		}
 	}
 
 	for _, p := range page.Parse(i.Config[app.KeyPages]) {
-		add(own, p.Port)
+		add(instanceIP, p.Port)
 	}
 	for _, port := range health.ExposedPorts(i) {
-		add(own, port)
+		add(instanceIP, port)
 	}
 	return all
 }

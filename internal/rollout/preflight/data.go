@@ -14,23 +14,31 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// movedNotices names the paths of an old instance's volumes that are inside another mount, v, from now on. The software may be told so too.
-func (c PlannedChange) movedNotices(old *inventory.Instance, v renderer.Volume) (all []inventory.Problem) {
+// This file warns about changes that are allowed, but whose effect on existing data may surprise the user: data that moves to another path, a volume
+// that is no longer mounted, and a modified file that is about to be overwritten.
+
+// mountPathWarnings warns about data that the software will no longer find at its old path once newVolume is mounted. Either newVolume itself had
+// another path in the old instance, or it now covers the path of another volume. This is no error, because the user may have configured the software
+// for the new path in the same change.
+func (c PlannedChange) mountPathWarnings(old *inventory.Instance, newVolume renderer.Volume) (all []inventory.Problem) {
 	for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
-		was := app.AsWritten(old.OwnDevices[device])["path"]
-		stays := slices.ContainsFunc(c.Want.App.Volumes, func(other renderer.Volume) bool { return other.Path == was })
-		if !stays && c.Want.App.Devices[device] == nil && (device == v.Name || strings.HasPrefix(was, v.Path+"/")) {
-			all = append(all, inventory.Problem{WarningTitle: "Data changes its path", Err: fmt.Errorf("the software no longer finds the files of volume %s at %s. "+
-				"They are kept, but it may start without them. Configure it for the new path, or move the files first", old.Mounts[device].Volume, was)})
+		oldPath := app.AsWritten(old.OwnDevices[device])["path"]
+		pathStillMounted := slices.ContainsFunc(c.Want.App.Volumes, func(other renderer.Volume) bool { return other.Path == oldPath })
+		isAffected := device == newVolume.Name || strings.HasPrefix(oldPath, newVolume.Path+"/")
+		if !pathStillMounted && c.Want.App.Devices[device] == nil && isAffected {
+			err := fmt.Errorf("the software no longer finds the files of volume %s at %s. "+
+				"They are kept, but it may start without them. Configure it for the new path, or move the files first", old.Mounts[device].Volume, oldPath)
+			all = append(all, inventory.Problem{WarningTitle: "Data changes its path", Err: err})
 		}
 	}
 	return all
 }
 
-// unmountedNotices names the volumes that the configuration no longer has. A stack names them itself.
-func (c PlannedChange) unmountedNotices(ctx context.Context) (all []inventory.Problem, err error) {
-	unmounted := c.unmounted()
-	if c.Want.App.IsService() || len(unmounted) == 0 {
+// removedVolumeWarnings returns a warning for each mounted volume that has been removed from the configuration. It returns nothing for a service,
+// because a stack reports removed volumes for all of its services together.
+func (c PlannedChange) removedVolumeWarnings(ctx context.Context) (all []inventory.Problem, err error) {
+	removed := c.removedVolumeNames()
+	if c.Want.App.IsService() || len(removed) == 0 {
 		return nil, nil
 	}
 
@@ -39,24 +47,26 @@ func (c PlannedChange) unmountedNotices(ctx context.Context) (all []inventory.Pr
 		return nil, err
 	}
 
-	for _, name := range unmounted {
-		fate := "It is kept with its data"
+	for _, name := range removed {
+		retention := "It is kept with its data"
 		if slices.ContainsFunc(stored, func(v volume.Stored) bool { return v.Name == name && v.Config[app.KeyRetain] == "false" }) {
-			fate = "It had retain = false, so it is kept only until this resource is destroyed"
+			retention = "It had retain = false, so it is kept only until this resource is destroyed"
 		}
-		all = append(all, inventory.Warning(volume.Kept, "volume %s is no longer mounted. %s", name, fate))
+		all = append(all, inventory.Warning(volume.Kept, "volume %s is no longer mounted. %s", name, retention))
 	}
 	return all, nil
 }
 
-func (c PlannedChange) unmounted() (names []string) {
+// removedVolumeNames returns the sorted Incus names of the volumes that an instance mounts through the argument `volumes`, and that the new
+// configuration lists in neither `volumes` nor `devices`.
+func (c PlannedChange) removedVolumeNames() (names []string) {
 	for _, t := range c.Plan.Tasks {
 		if t.Current == nil {
 			continue
 		}
 		for device, mounted := range t.Current.Mounts {
 			stays := slices.ContainsFunc(c.Want.App.Volumes, func(v renderer.Volume) bool { return v.Name == device })
-			if c.wasVolume(t, device) && !stays && c.Want.App.Devices[device] == nil {
+			if c.wasInVolumes(t, device) && !stays && c.Want.App.Devices[device] == nil {
 				names = append(names, mounted.Volume)
 			}
 		}
@@ -64,13 +74,15 @@ func (c PlannedChange) unmounted() (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// wasVolume reports whether the previous configuration may have had a key in volumes. Other disks are from `devices`, or from a manual change.
-func (c PlannedChange) wasVolume(t plan.Task, key string) bool {
+// wasInVolumes reports whether the previous configuration listed key in `volumes`. If not, the disk comes from `devices` or from a manual change. It
+// returns true if the previous configuration is unknown.
+func (c PlannedChange) wasInVolumes(t plan.Task, key string) bool {
 	before := c.Want.Prior.Config
 	return before == nil || slices.ContainsFunc(before.AppOf(t.Replica.Key).Volumes, func(v renderer.Volume) bool { return v.Name == key })
 }
 
-// OverwriteWarnings names the files in volumes that the software has changed, and that a new instance gets again from `files`.
+// OverwriteWarnings warns about each file from the argument `files` that is stored in a volume and has been modified there. The new instance gets
+// the configured content again, which overwrites the modification.
 func OverwriteWarnings(ctx context.Context, c PlannedChange) (all []inventory.Problem) {
 	for _, planned := range c.Plan.Tasks {
 		t := c.refreshed(planned)
@@ -78,32 +90,42 @@ func OverwriteWarnings(ctx context.Context, c PlannedChange) (all []inventory.Pr
 			continue
 		}
 		for _, f := range c.Plan.Rendered[t.Replica.Key].Spec.Files {
-			tree, inside := volume.TreeAt(t.Current, f.Path)
+			tree, pathInVolume := volume.TreeAt(t.Current, f.Path)
 			if f.Volume == "" || tree.Volume == "" {
 				continue
 			}
-			kept, lost := "Unless Terraform replaces the resource, its version stays in the restore point of this update", c.Want.Rollout.KeepSnapshots == 0 || t.MovesData(f.Volume)
-			if lost {
-				kept = "Its version is lost, because no restore point of this update stays"
+
+			backupText := "Unless Terraform replaces the resource, its version stays in the restore point of this update"
+			noBackup := c.Want.Rollout.KeepSnapshots == 0 || t.MovesData(f.Volume)
+			if noBackup {
+				backupText = "Its version is lost, because no restore point of this update stays"
 			}
-			found, err := c.Volumes.Incus.UseTarget("").FindFiles(ctx, tree, []string{inside})
-			if err != nil && lost { // otherwise the restore point has it
+
+			found, err := c.Volumes.Incus.UseTarget("").FindFiles(ctx, tree, []string{pathInVolume})
+			if err != nil && noBackup { // an unreadable file needs no warning if a restore point preserves it
 				all = append(all, inventory.Warning(volume.FileReplaced, "this update replaces %s in volume %s, which may have been changed there: %s. %s",
-					f.Path, tree.Volume, err, kept))
+					f.Path, tree.Volume, err, backupText))
 			}
-			if now := found[inside]; now != nil && (now.Other || (now.Content != f.Content && !c.wrote(t, f.Path, now.Content, !lost))) {
+
+			current := found[pathInVolume]
+			if current == nil {
+				continue
+			}
+			isModified := current.Other || (current.Content != f.Content && !c.mayHaveWritten(t, f.Path, current.Content, !noBackup))
+			if isModified {
 				all = append(all, inventory.Problem{WarningTitle: volume.FileReplaced, Err: fmt.Errorf("%s in volume %s has been changed there, "+
-					"and this update replaces it. %s", f.Path, tree.Volume, kept)})
+					"and this update replaces it. %s", f.Path, tree.Volume, backupText)})
 			}
 		}
 	}
 	return all
 }
 
-// wrote reports whether the previous configuration may have given a file this content. doubt is the answer for a secret file.
-func (c PlannedChange) wrote(t plan.Task, path, content string, doubt bool) bool {
+// mayHaveWritten reports whether the previous configuration may have given the file at path this content. It returns true if that configuration is
+// unknown. A secret file whose content doesn't match counts only if assumeSecretMatches is set.
+func (c PlannedChange) mayHaveWritten(t plan.Task, path, content string, assumeSecretMatches bool) bool {
 	before := c.Want.Prior.Config
 	return before == nil || slices.ContainsFunc(before.AppOf(t.Replica.Key).Files, func(f renderer.File) bool {
-		return f.Path == path && (f.Content == content || (f.Secret && doubt))
+		return f.Path == path && (f.Content == content || (f.Secret && assumeSecretMatches))
 	})
 }

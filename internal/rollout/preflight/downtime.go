@@ -18,48 +18,51 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// What an estimate assumes where no earlier update has measured it.
+// This file estimates the downtime of an update for the plan's output. The estimate is the sum of the times to stop the old instances, copy or
+// upgrade their data, start the new instances and pass the health gate. Earlier updates record their timings in instance tags.
+
+// Default timings, for steps that no earlier update has measured.
 const (
-	usualHandover = 2 * time.Second
-	usualLaunch   = time.Second      // Incus starts an instance; this also covers the fraction that app.KeyStartup lacks
-	usualUpgrade  = 10 * time.Second // pg_upgrade --link and the statistics of a small catalog
-	bytesPerSec   = 100 << 20        // of a copy
+	defaultHandoverTime = 2 * time.Second  // from the stop of the old instance to the start of the new one
+	defaultLaunchTime   = time.Second      // for Incus to start an instance; also makes up for app.KeyStartup being in whole seconds
+	defaultUpgradeTime  = 10 * time.Second // pg_upgrade --link and the statistics of a small catalog
+	copyBytesPerSec     = 100 << 20        // speed of copying a volume
 )
 
 // Estimate is the expected downtime of a rollout that succeeds.
 type Estimate struct {
 	Time   time.Duration
-	Policy plan.Policy // with the longest HealthyDeadline
+	Policy plan.Policy // the rollout policy of the App with the longest HealthyDeadline
 
 	Clients Clients
 
-	parts   []string
-	unknown []string // what Time leaves out
+	knownSteps   []string // describes each step that Time includes, such as "2s to stop"
+	unknownSteps []string // describes each step of unknown duration, which Time leaves out
 }
 
 func (e *Estimate) add(d time.Duration, format string, args ...any) {
 	if d > 0 {
-		e.Time, e.parts = e.Time+d, append(e.parts, inSeconds(d)+" "+fmt.Sprintf(format, args...))
+		e.Time, e.knownSteps = e.Time+d, append(e.knownSteps, inSeconds(d)+" "+fmt.Sprintf(format, args...))
 	}
 }
 
-// Add adds a part that the engine doesn't know.
+// Add adds a step that only the caller knows about. purpose completes the step's description, as in "to dump and load the databases".
 func (e *Estimate) Add(d time.Duration, purpose string) { e.add(d, "%s", purpose) }
 
 func inSeconds(d time.Duration) string { return retry.Text(max(d.Round(time.Second), time.Second)) }
 
-// About returns the time for a title, such as "about 14s".
+// About returns the estimated time in a form that suits a title, such as "about 14s".
 func (e Estimate) About() string {
-	if len(e.unknown) > 0 {
+	if len(e.unknownSteps) > 0 {
 		return "more than " + inSeconds(e.Time)
 	}
 	return "about " + inSeconds(e.Time)
 }
 
-// String explains the estimate.
+// String lists the steps of the estimate, and says what clients experience.
 func (e Estimate) String() string {
-	lines := slices.Clone(e.parts)
-	for _, text := range slices.Compact(slices.Sorted(slices.Values(e.unknown))) {
+	lines := slices.Clone(e.knownSteps)
+	for _, text := range slices.Compact(slices.Sorted(slices.Values(e.unknownSteps))) {
 		lines = append(lines, "an unknown time "+text)
 	}
 
@@ -81,81 +84,98 @@ func (e Estimate) String() string {
 	return text
 }
 
-// Downtime estimates how long clients can't use an App, or the Apps of a stack in the order in which they start. For an App whose replicas stop
-// one after the other, it is the time of the slowest.
+// Downtime estimates how long clients can't use an App. changes holds either one App, or the services of a stack in their start order. If an App's
+// replicas stop one after the other, the estimate is the downtime of the slowest replica.
 func Downtime(ctx context.Context, changes []PlannedChange) Estimate {
 	var e Estimate
 	handover, measured := lastHandover(changes)
-	if changes[0].Want.LeavesData() {
+	if changes[0].Want.LeavesData() { // the update touches no data, so only the replaced services stop
 		changes = slices.DeleteFunc(slices.Clone(changes), func(c PlannedChange) bool { return !c.Plan.Has(plan.Replace) })
-		e.add(usualLaunch, "to stop")
+		e.add(defaultLaunchTime, "to stop")
 	} else if measured {
 		e.add(handover, "to stop, as last time")
 	} else {
-		e.add(usualHandover, "to stop")
+		e.add(defaultHandoverTime, "to stop")
 	}
-	var slowest start
-	starts := map[string]start{}
+
+	// An App starts after its upstreams, so the total start time is that of the longest chain of dependencies.
+	var slowest startupTime
+	starts := map[string]startupTime{}
 	for _, c := range changes {
-		c.addData(ctx, &e, measured)
-		var s start
+		c.addDataSteps(ctx, &e, measured)
+
+		var chain startupTime
 		for _, name := range c.Want.App.Named() {
-			if starts[name].software > s.software {
-				s = starts[name]
+			if starts[name].software > chain.software {
+				chain = starts[name]
 			}
 		}
-		var own start
+
+		var own startupTime
 		if !c.Want.KeepsRunning {
-			own = c.start()
+			own = c.estimateStartup()
 		}
-		s.software, s.gate = s.software+own.software, own.gate // a dependent starts at the first passing check
-		starts[c.Want.App.Name] = s
-		if s.total() > slowest.total() {
-			slowest = s
+		chain.software, chain.gate = chain.software+own.software, own.gate // an App doesn't wait for the health gates of its upstreams
+		starts[c.Want.App.Name] = chain
+		if chain.total() > slowest.total() {
+			slowest = chain
 		}
+
 		if c.Want.Rollout.HealthyDeadline > e.Policy.HealthyDeadline {
 			e.Policy = c.Want.Rollout
 		}
 		if !measured && len(c.Plan.Owned) > 0 {
-			e.unknown = append(e.unknown, "to restart "+inventory.Joined(c.Plan.Owned))
+			e.unknownSteps = append(e.unknownSteps, "to restart "+inventory.Joined(c.Plan.Owned))
 		}
 	}
+
 	e.add(slowest.software, "to start")
 	e.add(slowest.gate, "for rollout.min_healthy_time")
-	e.Clients = clientsOf(changes, e)
+	e.Clients = predictClients(changes, e)
 	return e
 }
 
-// start is how long it takes until an App and its upstreams get clients.
-type start struct{ software, gate time.Duration }
-
-func (s start) total() time.Duration { return s.software + s.gate }
-
-func (c PlannedChange) start() start {
-	s, count := start{software: usualLaunch}, 0
-	for _, t := range c.Plan.Tasks {
-		if t = c.refreshed(t); t.Action != plan.Remove {
-			count++
-		}
-		if t.Current != nil {
-			seconds, _ := strconv.Atoi(t.Current.Config[app.KeyStartup]) // earlier releases have not measured it
-			s.software = max(s.software, usualLaunch+time.Duration(seconds)*time.Second)
-		}
-	}
-	a, rounds := c.Want.App, min(count, 1)
-	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || (a.IsService() && a.Config[app.KeyEnds] != app.MustEnd) {
-		s.gate = c.Want.Rollout.MinHealthyTime // other clients reach the instance as soon as it listens
-	}
-	if c.Want.LeavesData() || (a.SharesRestorePoints() && !c.Plan.Has(plan.Create, plan.Replace)) || count == 0 {
-		s.gate = 0
-	}
-	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, count), 1); c.Plan.Joint || a.SharesRestorePoints() {
-		rounds = (count + parallel - 1) / parallel
-	}
-	return start{s.software * time.Duration(rounds), s.gate}
+// startupTime is the time from the start of an App until it gets clients.
+type startupTime struct {
+	software time.Duration // until the first health check passes
+	gate     time.Duration // from then until the health gate lets clients in
 }
 
-// lastHandover returns app.KeyHandover of the newest instance that has it.
+func (s startupTime) total() time.Duration { return s.software + s.gate }
+
+// estimateStartup estimates the startup time of the App without its upstreams, from the times recorded on its current instances.
+func (c PlannedChange) estimateStartup() startupTime {
+	startup, replicas := startupTime{software: defaultLaunchTime}, 0
+	for _, t := range c.Plan.Tasks {
+		if t = c.refreshed(t); t.Action != plan.Remove {
+			replicas++
+		}
+		if t.Current != nil {
+			seconds, _ := strconv.Atoi(t.Current.Config[app.KeyStartup]) // 0 for an instance from an earlier release of the provider
+			startup.software = max(startup.software, defaultLaunchTime+time.Duration(seconds)*time.Second)
+		}
+	}
+
+	// The health gate is downtime only if it holds clients back. Otherwise they reach the instance as soon as it listens.
+	a := c.Want.App
+	isLongRunningService := a.IsService() && a.Config[app.KeyEnds] != app.MustEnd
+	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || isLongRunningService {
+		startup.gate = c.Want.Rollout.MinHealthyTime
+	}
+	onlyRestarts := a.SharesRestorePoints() && !c.Plan.Has(plan.Create, plan.Replace)
+	if c.Want.LeavesData() || onlyRestarts || replicas == 0 {
+		startup.gate = 0
+	}
+
+	// Replicas that were all stopped together start again in batches.
+	rounds := min(replicas, 1)
+	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, replicas), 1); c.Plan.Joint || a.SharesRestorePoints() {
+		rounds = (replicas + parallel - 1) / parallel
+	}
+	return startupTime{startup.software * time.Duration(rounds), startup.gate}
+}
+
+// lastHandover returns the most recently measured time from the stop of an old instance to the start of its successor (app.KeyHandover).
 func lastHandover(changes []PlannedChange) (handover time.Duration, measured bool) {
 	var newest time.Time
 	for _, c := range changes {
@@ -170,35 +190,39 @@ func lastHandover(changes []PlannedChange) (handover time.Duration, measured boo
 	return handover, measured
 }
 
-// addData adds the copies and the upgrade of the replica with the most data. measured reports whether the estimate has the snapshots.
-func (c PlannedChange) addData(ctx context.Context, e *Estimate, measured bool) {
-	var most int64
+// addDataSteps adds to e the time to copy the volumes of the replica with the most data, and the time for a major upgrade. measured says whether e
+// already includes a measured handover time, which covers the snapshots of the last update.
+func (c PlannedChange) addDataSteps(ctx context.Context, e *Estimate, measured bool) {
+	var maxBytes int64
 	upgrades := c.Plan.Strategy == plan.MajorUpgrade
 	for _, t := range c.Plan.Tasks {
 		if t = c.refreshed(t); t.Current == nil || c.Want.LeavesData() {
 			continue
 		}
+
 		var bytes int64
 		for device, mounted := range t.Current.Mounts {
-			slow, moves := fleet.Find(c.Site.Pools, mounted.Pool).Driver == "dir", t.MovesData(device)
+			snapshotsAreCopies := fleet.Find(c.Site.Pools, mounted.Pool).Driver == "dir"
+			moves := t.MovesData(device)
 			switch {
 			case moves && c.Volumes.CopiesAhead:
-				e.unknown = append(e.unknown, "to copy what changes during the first copy")
-			case moves, upgrades && slow:
+				e.unknownSteps = append(e.unknownSteps, "to copy what changes during the first copy")
+			case moves, upgrades && snapshotsAreCopies:
 				used := c.Volumes.Usage(ctx, t.Current.LocationOf(device), mounted.Volume)
 				if bytes += max(used, 0); used < 0 {
-					e.unknown = append(e.unknown, "to copy volume "+mounted.Volume+", whose pool reports no size")
+					e.unknownSteps = append(e.unknownSteps, "to copy volume "+mounted.Volume+", whose pool reports no size")
 				}
-			case slow && !measured:
-				e.unknown = append(e.unknown, "to copy volume "+mounted.Volume+" into its snapshot")
-			case slow:
-				e.unknown = append(e.unknown, "to copy what volume "+mounted.Volume+" has gained since the last update")
+			case snapshotsAreCopies && !measured:
+				e.unknownSteps = append(e.unknownSteps, "to copy volume "+mounted.Volume+" into its snapshot")
+			case snapshotsAreCopies:
+				e.unknownSteps = append(e.unknownSteps, "to copy what volume "+mounted.Volume+" has gained since the last update")
 			}
 		}
-		most = max(most, bytes)
+		maxBytes = max(maxBytes, bytes)
 	}
-	e.add(time.Duration(float64(most)/bytesPerSec*float64(time.Second)), "to copy %s at 100 MiB/s", humanize.IBytes(uint64(most)))
+
+	e.add(time.Duration(float64(maxBytes)/copyBytesPerSec*float64(time.Second)), "to copy %s at 100 MiB/s", humanize.IBytes(uint64(maxBytes)))
 	if upgrades {
-		e.add(usualUpgrade, "to upgrade the data, and longer with many tables or with indexes to rebuild. The apply logs the time of its rehearsal")
+		e.add(defaultUpgradeTime, "to upgrade the data, and longer with many tables or with indexes to rebuild. The apply logs the time of its rehearsal")
 	}
 }

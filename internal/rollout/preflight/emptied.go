@@ -17,54 +17,61 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// mounted is a volume at a path.
-type mounted struct {
-	key  string // in the argument volumes, or the name of a device
+// This file rejects a change that would make the software start on an empty volume although its data is in another volume, for example because the
+// user has renamed a key in `volumes`. It compares the mounts before and after the change, and package dataloss decides about each path whose volume
+// changes.
+
+// volumeMount is a volume that is mounted at a path of an instance.
+type volumeMount struct {
+	key  string // the volume's key in the argument `volumes`, or the name of its device
 	path string
 	tree incus.FileTree
 }
 
-// takeover is a path that was in one volume, and is going to be in another.
-type takeover struct {
-	at         string
-	from, to   mounted
-	isSetAside bool // the old volume gets another path
+// volumeChange describes a path that is in one volume before the change, and in another volume afterwards.
+type volumeChange struct {
+	at             string // the path in the instance
+	from, to       volumeMount
+	oldVolumeMoves bool // the old volume stays mounted, but at another path
 }
 
-// holderOf returns the mount that has a path.
-func holderOf(all []mounted, at string) (found mounted, there bool) {
+// containingMount returns the innermost mount that contains the path at, and whether there is one.
+func containingMount(all []volumeMount, at string) (found volumeMount, ok bool) {
 	for _, m := range all {
 		if app.Within(at, m.path) && len(m.path) > len(found.path) {
-			found, there = m, true
+			found, ok = m, true
 		}
 	}
-	return found, there
+	return found, ok
 }
 
-// takeovers returns the paths that get another volume.
-func takeovers(before, after []mounted) (all []takeover) {
-	for _, top := range slices.Concat(before, after) {
-		from, had := holderOf(before, top.path)
-		to, has := holderOf(after, top.path)
-		setAside := slices.ContainsFunc(after, func(m mounted) bool { return m.tree.Volume == from.tree.Volume && m.path != from.path })
-		one := takeover{top.path, from, to, setAside}
-		if had && has && from.tree.Volume != to.tree.Volume && !slices.Contains(all, one) {
-			all = append(all, one)
+// volumeChanges returns a volumeChange for each old or new mount point that is in a different volume after the change than before.
+func volumeChanges(before, after []volumeMount) (all []volumeChange) {
+	for _, mountPoint := range slices.Concat(before, after) {
+		from, had := containingMount(before, mountPoint.path)
+		to, has := containingMount(after, mountPoint.path)
+		oldVolumeMoves := slices.ContainsFunc(after, func(m volumeMount) bool { return m.tree.Volume == from.tree.Volume && m.path != from.path })
+		change := volumeChange{mountPoint.path, from, to, oldVolumeMoves}
+		if had && has && from.tree.Volume != to.tree.Volume && !slices.Contains(all, change) {
+			all = append(all, change)
 		}
 	}
 	return all
 }
 
-// emptiedProblems returns a problem for each path that has data in one volume, and would get an empty one. A stack checks its own volumes.
+// emptiedProblems returns a problem for each path of a replica that has data in one volume now, and would be in an empty volume afterwards. It skips
+// Apps with rolling updates, and services, because a stack checks its own volumes.
 func (c PlannedChange) emptiedProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
 	if !t.Creates() || c.Want.App.IsService() || c.Plan.Class.Rolls() {
 		return nil, nil
 	}
-	before, err := c.mountedBefore(ctx, t)
+
+	before, err := c.previousMounts(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	if t.Current == nil && c.Plan.Forming { // the new instance gets a kept volume, whose name has an earlier generation
+	// A cluster that is formed again reuses the retained volumes of its predecessor, whose names contain an earlier generation number.
+	if t.Current == nil && c.Plan.Forming {
 		if err := c.Volumes.Adopt(ctx); err != nil {
 			return nil, err
 		}
@@ -76,9 +83,10 @@ func (c PlannedChange) emptiedProblems(ctx context.Context, t plan.Task) (all []
 	} else if len(before) > 0 {
 		node = before[0].tree.Member
 	}
-	var after []mounted
+
+	var after []volumeMount
 	for _, v := range c.Volumes.OfTask(c.Seen, t, node).Stored() {
-		after = append(after, mounted{v.Want.Name, v.Want.Path, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}})
+		after = append(after, volumeMount{v.Want.Name, v.Want.Path, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}})
 		found, err := c.newPathProblems(ctx, t.Current, v)
 		if err != nil {
 			return nil, err
@@ -86,89 +94,93 @@ func (c PlannedChange) emptiedProblems(ctx context.Context, t plan.Task) (all []
 		all = append(all, found...)
 	}
 	for name, m := range inventory.MountsOf(c.Want.App.Devices) {
-		after = append(after, mounted{name, c.Want.App.Devices[name]["path"], incus.FileTree{Pool: m.Pool, Volume: m.Volume}})
+		after = append(after, volumeMount{name, c.Want.App.Devices[name]["path"], incus.FileTree{Pool: m.Pool, Volume: m.Volume}})
 	}
 
-	for _, one := range takeovers(before, after) {
-		verdict, err := c.judgeTakeover(ctx, one)
+	for _, change := range volumeChanges(before, after) {
+		verdict, err := c.evaluateVolumeChange(ctx, change)
 		if err != nil {
 			return nil, err
 		}
 		if verdict == dataloss.RefuseEmpty {
-			all = append(all, one.refusal())
+			all = append(all, change.problem())
 		}
 	}
 	return all, nil
 }
 
-// newPathProblems returns the problems of a volume at a path where an old instance has no volume that it takes over from.
+// newPathProblems checks whether mounting v hides files that the old instance had in a host folder, or changes the path of existing data. old is nil
+// if the replica has no instance yet.
 func (c PlannedChange) newPathProblems(ctx context.Context, old *inventory.Instance, v volume.Placed) ([]inventory.Problem, error) {
 	if old == nil {
 		return nil, nil
 	}
 	hidden, err := c.hiddenFolders(ctx, old, v)
-	return append(hidden, c.movedNotices(old, v.Want)...), err
+	return append(hidden, c.mountPathWarnings(old, v.Want)...), err
 }
 
-// mountedBefore returns the volumes of a replica's old instance. Without one, the history of the kept volumes tells.
-func (c PlannedChange) mountedBefore(ctx context.Context, t plan.Task) (all []mounted, err error) {
+// previousMounts returns the volume mounts of a replica's old instance. If the replica has no instance, it reconstructs the last mounts from the
+// history that is stored with the App's retained volumes.
+func (c PlannedChange) previousMounts(ctx context.Context, t plan.Task) (all []volumeMount, err error) {
 	if old := t.Current; old != nil {
 		for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
 			at, m := app.AsWritten(old.OwnDevices[device])["path"], old.Mounts[device]
 			if at != "" {
-				all = append(all, mounted{device, at, incus.FileTree{Pool: m.Pool, Volume: m.Volume, Member: old.LocationOf(device).Node}})
+				all = append(all, volumeMount{device, at, incus.FileTree{Pool: m.Pool, Volume: m.Volume, Member: old.LocationOf(device).Node}})
 			}
 		}
 		return all, nil
 	}
 
-	kept, err := c.Volumes.List(ctx)
-	kept = slices.DeleteFunc(kept, func(v volume.Stored) bool {
+	retained, err := c.Volumes.List(ctx)
+	retained = slices.DeleteFunc(retained, func(v volume.Stored) bool {
 		return v.Config[app.KeyReplica] != "" && v.Config[app.KeyReplica] != t.Replica.Key
 	})
-	last, _ := volume.NewestHistory(kept).OwnBuild("")
+	last, _ := volume.NewestHistory(retained).OwnBuild("")
 	for _, at := range slices.Sorted(maps.Keys(last.Mounts)) {
-		for _, v := range kept {
+		for _, v := range retained {
 			if v.Name == last.Mounts[at] && v.Config[app.KeyRetain] != "false" {
-				all = append(all, mounted{v.Config[app.KeyVolume], at, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}})
+				all = append(all, volumeMount{v.Config[app.KeyVolume], at, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}})
 			}
 		}
 	}
 	return all, err
 }
 
-func (c PlannedChange) judgeTakeover(ctx context.Context, t takeover) (dataloss.Verdict, error) {
-	change := dataloss.Change{IsOfApp: true, From: dataloss.Volume, To: dataloss.External, IsWholeMount: t.from.path == t.to.path, IsSetAside: t.isSetAside}
+// evaluateVolumeChange decides whether a change of volume is safe, depending on whether the old and the new volume contain files.
+func (c PlannedChange) evaluateVolumeChange(ctx context.Context, t volumeChange) (dataloss.Verdict, error) {
+	change := dataloss.Change{IsOfApp: true, From: dataloss.Volume, To: dataloss.External, IsWholeMount: t.from.path == t.to.path, IsSetAside: t.oldVolumeMoves}
 	if v, isVolume := c.Want.App.Volume(t.to.key); isVolume {
-		change.To = kindOf(v)
+		change.To = volumeKind(v)
 	}
 
-	var unread error // matters only if the new volume is empty
+	var oldReadErr error // an error from reading the old volume matters only if the new volume is empty
 	verdict, err := dataloss.Resolve(change, dataloss.Readers{
 		Old: func() (dataloss.Content, error) {
-			found, err := c.Volumes.Incus.UseTarget(t.to.tree.Member).FindAnyFile(ctx, t.from.tree, t.from.inside(t.at), func(string) bool { return true })
+			anyName := func(string) bool { return true }
+			found, err := c.Volumes.Incus.UseTarget(t.to.tree.Member).FindAnyFile(ctx, t.from.tree, t.from.pathInVolume(t.at), anyName)
 			if errors.Is(err, incus.ErrUnsupported) {
 				return dataloss.Unreadable, nil
 			}
-			unread = err
+			oldReadErr = err
 			return dataloss.ContentIf(found != "" || err != nil), nil
 		},
-		New: func() (dataloss.Content, error) { return c.contentOfVolume(ctx, t.to.tree, t.to.inside(t.at)) },
+		New: func() (dataloss.Content, error) { return c.contentOfVolume(ctx, t.to.tree, t.to.pathInVolume(t.at)) },
 	})
 	if verdict == dataloss.RefuseEmpty {
-		return verdict, unread
+		return verdict, oldReadErr
 	}
 	return verdict, err
 }
 
-func kindOf(v renderer.Volume) dataloss.Kind {
+func volumeKind(v renderer.Volume) dataloss.Kind {
 	if v.Existing != "" {
 		return dataloss.External
 	}
 	return dataloss.Volume
 }
 
-// contentOfVolume counts a volume that doesn't exist yet as empty.
+// contentOfVolume finds out whether a folder of a volume contains files. A volume that doesn't exist yet counts as empty.
 func (c PlannedChange) contentOfVolume(ctx context.Context, tree incus.FileTree, folder string) (dataloss.Content, error) {
 	_, _, err := c.Volumes.Incus.UseTarget(tree.Member).GetStoragePoolVolume(ctx, tree.Pool, tree.Volume)
 	if errors.Is(err, incus.ErrNotFound) {
@@ -177,9 +189,13 @@ func (c PlannedChange) contentOfVolume(ctx context.Context, tree incus.FileTree,
 	return dataloss.ContentIf(err == nil && c.mayHaveFiles(ctx, tree, folder)), err
 }
 
-func (m mounted) inside(at string) string { return path.Join("/", strings.TrimPrefix(at, m.path)) }
+// pathInVolume converts a path of the instance into the corresponding path within the mounted volume.
+func (m volumeMount) pathInVolume(at string) string {
+	return path.Join("/", strings.TrimPrefix(at, m.path))
+}
 
-func (t takeover) refusal() inventory.Problem {
+// problem returns the error for a path that would get an empty volume, with advice that fits the kind of change.
+func (t volumeChange) problem() inventory.Problem {
 	const problem = "%s would get the new, empty volume %q, but its data is in volume %s. "
 	if t.from.path != t.to.path {
 		return inventory.Refusal(problem+"To keep using the data, first give %[2]q another path, apply, and move the files there in the instance. "+

@@ -9,10 +9,10 @@ import (
 )
 
 func TestPathsThatGetAnotherVolume(t *testing.T) {
-	parse := func(text string) (all []mounted) {
+	parse := func(text string) (all []volumeMount) {
 		for _, one := range strings.Fields(text) {
 			name, at, _ := strings.Cut(one, ":")
-			all = append(all, mounted{name, at, incus.FileTree{Volume: name}})
+			all = append(all, volumeMount{name, at, incus.FileTree{Volume: name}})
 		}
 		return all
 	}
@@ -27,8 +27,8 @@ func TestPathsThatGetAnotherVolume(t *testing.T) {
 		{"a:/data", "b:/other", ""},
 	} {
 		var got []string
-		for _, found := range takeovers(parse(one.before), parse(one.after)) {
-			if found.isSetAside {
+		for _, found := range volumeChanges(parse(one.before), parse(one.after)) {
+			if found.oldVolumeMoves {
 				continue
 			}
 			got = append(got, found.at)

@@ -14,8 +14,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// serverFolders returns the devices that mount a folder of the server.
-func serverFolders(devices map[string]map[string]string) (all []map[string]string) {
+// This file checks changes to host folders that are mounted into instances as disk devices. If a volume or another host folder takes over such a
+// path, the software no longer sees the files that it had there.
+
+// hostFolders returns the configured devices that mount a folder of the host. It skips devices that the provider has added itself.
+func hostFolders(devices map[string]map[string]string) (all []map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := app.AsWritten(devices[name])
 		if app.IsHostPath(device) && device["path"] != "" && device[app.KeyPartOf] == "" {
@@ -25,21 +28,22 @@ func serverFolders(devices map[string]map[string]string) (all []map[string]strin
 	return all
 }
 
-func writtenFolders(devices map[string]map[string]string) []map[string]string {
-	return slices.DeleteFunc(serverFolders(devices), func(device map[string]string) bool { return app.IsTrue(device["readonly"]) })
+func writableHostFolders(devices map[string]map[string]string) []map[string]string {
+	return slices.DeleteFunc(hostFolders(devices), func(device map[string]string) bool { return app.IsTrue(device["readonly"]) })
 }
 
-// hiddenFolders returns a problem for each folder of the server whose files a volume would take the place of.
+// hiddenFolders returns a problem for each host folder of the old instance whose files would be hidden by the volume v. The problem is an error if
+// the volume is empty, and a warning if it has files of its own.
 func (c PlannedChange) hiddenFolders(ctx context.Context, old *inventory.Instance, v volume.Placed) (all []inventory.Problem, err error) {
-	for _, device := range serverFolders(old.OwnDevices) {
+	for _, device := range hostFolders(old.OwnDevices) {
 		at, isHidden := hiddenPath(device["path"], v.Want.Path, c.Want.App.Devices)
 		if !isHidden {
 			continue
 		}
 
-		change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: kindOf(v.Want), WasReadOnly: app.IsTrue(device["readonly"])}
+		change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: volumeKind(v.Want), WasReadOnly: app.IsTrue(device["readonly"])}
 		verdict, err := dataloss.Resolve(change, dataloss.Readers{
-			Old: func() (dataloss.Content, error) { // a stopped instance doesn't show the folder
+			Old: func() (dataloss.Content, error) { // the folder can't be read through a stopped instance, so assume that it has files
 				return dataloss.ContentIf(!old.Running() || c.mayHaveFiles(ctx, incus.FileTree{Instance: old.Name}, at)), nil
 			},
 			New: func() (dataloss.Content, error) {
@@ -62,44 +66,49 @@ func (c PlannedChange) hiddenFolders(ctx context.Context, old *inventory.Instanc
 	return all, nil
 }
 
-// hiddenPath returns where a new volume covers the files of an old folder, unless one of the new devices still mounts a folder there.
-func hiddenPath(ofFolder, ofVolume string, devices map[string]map[string]string) (at string, isHidden bool) {
-	at = ofFolder
-	if app.Within(ofVolume, ofFolder) {
-		at = ofVolume
+// hiddenPath reports whether a volume mounted at volumePath hides files of the host folder that was mounted at folderPath, and returns the affected
+// path. Nothing is hidden if one of the new devices mounts a writable host folder there, on top of the volume.
+func hiddenPath(folderPath, volumePath string, devices map[string]map[string]string) (at string, isHidden bool) {
+	at = folderPath
+	if app.Within(volumePath, folderPath) {
+		at = volumePath
 	}
 
-	stays := slices.ContainsFunc(writtenFolders(devices), func(now map[string]string) bool {
-		return app.Within(at, now["path"]) && app.Within(now["path"], ofVolume)
+	stillMounted := slices.ContainsFunc(writableHostFolders(devices), func(device map[string]string) bool {
+		return app.Within(at, device["path"]) && app.Within(device["path"], volumePath)
 	})
-	return at, app.Within(at, ofVolume) && !stays
+	return at, app.Within(at, volumePath) && !stillMounted
 }
 
-// mayHaveFiles reports whether a folder has a file, or can't be read.
+// mayHaveFiles reports whether a folder contains a file. It also returns true if the folder can't be read.
 func (c PlannedChange) mayHaveFiles(ctx context.Context, tree incus.FileTree, folder string) bool {
 	found, err := c.Volumes.Incus.UseTarget("").FindAnyFile(ctx, tree, folder, func(string) bool { return true })
 	return found != "" || err != nil
 }
 
-// folderNotices names the paths with data that a new instance has in another folder of the server. An App.Owner checks its own.
-func (c PlannedChange) folderNotices() (all []inventory.Problem) {
+// folderWarnings warns about each path with data at which a new instance gets a different host folder, because the provider doesn't copy the data
+// there. It skips services, because a stack checks its own folders.
+func (c PlannedChange) folderWarnings() (all []inventory.Problem) {
 	for _, planned := range c.Plan.Tasks {
 		t := c.refreshed(planned)
 		if t.Action != plan.Replace || t.Current == nil || c.Want.App.IsService() {
 			continue
 		}
-		for _, now := range writtenFolders(c.Want.App.Devices) {
+
+		for _, newDevice := range writableHostFolders(c.Want.App.Devices) {
 			for _, name := range slices.Sorted(maps.Keys(t.Current.OwnDevices)) {
-				was := app.AsWritten(t.Current.OwnDevices[name])
-				data := app.DataDisks(map[string]map[string]string{name: was})
-				isReplaced := path.Clean(was["path"]) == path.Clean(now["path"]) && path.Clean(was["source"]) != path.Clean(now["source"])
-				change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: dataloss.Folder, WasReadOnly: app.IsTrue(was["readonly"])}
+				oldDevice := app.AsWritten(t.Current.OwnDevices[name])
+				data := app.DataDisks(map[string]map[string]string{name: oldDevice})
+				samePath := path.Clean(oldDevice["path"]) == path.Clean(newDevice["path"])
+				isReplaced := samePath && path.Clean(oldDevice["source"]) != path.Clean(newDevice["source"])
+
+				change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: dataloss.Folder, WasReadOnly: app.IsTrue(oldDevice["readonly"])}
 				if len(data) > 0 && isReplaced && dataloss.Evaluate(change, dataloss.Evidence{}) == dataloss.WarnToCopy {
 					all = append(all, inventory.Warning("Data is not copied to the folder", "%s becomes the server's %s, and has the data of %s now. "+
-						"Copy that data there before the apply, while the software is stopped", now["path"], now["source"], data[0]))
+						"Copy that data there before the apply, while the software is stopped", newDevice["path"], newDevice["source"], data[0]))
 				}
 			}
 		}
 	}
-	return once(all)
+	return deduplicate(all)
 }

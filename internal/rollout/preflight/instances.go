@@ -17,26 +17,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// CheckInstances returns the problems of the instances that the plan creates: features that the server lacks, files that would be
-// hidden, and what would be lost with the instances that they replace.
+// CheckInstances runs the checks that depend on the image, for each instance that the plan creates. It finds features that the server lacks, files
+// that a mount would hide, and settings or data that would be lost together with the old instance.
 func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inventory.Problem {
 	if !c.Plan.Has(plan.Create, plan.Replace) {
-		return c.removedCheck()
+		return c.removedHealthCheckWarnings()
 	}
+
 	server := c.Site.Server
 	if img.Container && !c.Site.RunsContainerImages { // Check reports that
 		return nil
 	}
+
 	var all []inventory.Problem
 	for _, t := range c.Plan.Tasks {
 		if !t.Creates() {
 			continue
 		}
+
 		spec := c.Plan.Rendered[t.Replica.Key].Spec
-		uses := usage{spec: spec, volumes: newVolumes(c.Want.App.Volumes, t), container: img.Container, login: img.Login}
+		uses := featureUsage{spec: spec, volumes: newVolumes(c.Want.App.Volumes, t), container: img.Container, login: img.Login}
 		all = append(all, missingFeatures(server, uses)...)
-		all = append(all, c.moduleNotices(spec.Config)...)
-		all = append(all, lostOverrides(ctx, c.Incus, c.Seen.Replicas[t.Replica.Key], spec.Container)...)
+		all = append(all, c.kernelModuleWarnings(spec.Config)...)
+		all = append(all, lostOverrideWarnings(ctx, c.Incus, c.Seen.Replicas[t.Replica.Key], spec.Container)...)
 		if img.Container {
 			all = append(all, container.Problems(c.Site, spec, img.Config)...)
 			all = append(all, container.BuildProblems(cmp.Or(img.Architecture, c.Site.Architecture()), spec.Container.Options)...)
@@ -50,17 +53,17 @@ func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inv
 			all = append(all, inventory.Problem{Err: mount.Join(hidden)})
 		}
 	}
-	return append(once(all), c.dataInMemory(ctx)...)
+	return append(deduplicate(all), c.dataInMemoryProblems(ctx)...)
 }
 
-// removedCheck warns if instances that stay lose their health check.
-func (c PlannedChange) removedCheck() (all []inventory.Problem) {
+// removedHealthCheckWarnings warns if the change removes the health check of instances that are not replaced.
+func (c PlannedChange) removedHealthCheckWarnings() (all []inventory.Problem) {
 	if was := c.Want.Prior.Config; was != nil {
 		for _, replica := range c.Seen.Replicas {
 			all = append(all, health.RemovedCheck(c.Kind, was.App, c.Want.App, replica.Active)...)
 		}
 	}
-	return once(all)
+	return deduplicate(all)
 }
 
 // newVolumes returns the volumes that the provider manages, and that the replica's current instance doesn't have.
@@ -70,32 +73,40 @@ func newVolumes(volumes []renderer.Volume, t plan.Task) []renderer.Volume {
 	})
 }
 
-// lostOverrides warns if an imported instance has a command, user or working directory that its replacement doesn't get.
-func lostOverrides(ctx context.Context, server Incus, replica *inventory.Replica, next renderer.Container) []inventory.Problem {
+// lostOverrideWarnings warns if an imported instance overrides the command, user or working directory of its image, and the configuration of its
+// replacement (next) doesn't. An instance counts as imported if it lacks app.KeyRun, the ID of the apply that created it.
+func lostOverrideWarnings(ctx context.Context, server Incus, replica *inventory.Replica, next renderer.Container) []inventory.Problem {
 	if replica == nil || replica.Active == nil || !replica.Active.IsContainerImage() || replica.Active.Config[app.KeyRun] != "" {
 		return nil
 	}
+
 	old := replica.Active
 	defaults, _ := server.GetImageContainerConfig(ctx, old.Tags.Image) // if the image is gone, each value may be an override
-	has, _ := renderer.ContainerOf(old.Config, defaults)               // Incus can't start an instance with an invalid command
-	lost := next.Differences(next.Or(has))
+	current, _ := renderer.ContainerOf(old.Config, defaults)           // fails only for an invalid command, which Incus couldn't start
+	lost := next.Differences(next.Or(current))
 	if len(lost) == 0 {
 		return nil
 	}
+
 	err := fmt.Errorf("the configuration doesn't set %s, so the new instance gets the defaults of its image. "+
 		"To keep the values of the imported instance, copy them from the oci.* keys in `incus config show %s`", strings.Join(lost, ", "), old.Name)
 	return []inventory.Problem{{WarningTitle: "Manual changes", Err: err}}
 }
 
-// dataInMemory returns a problem for each instance that the plan replaces, and whose data would be lost by the stop.
-func (c PlannedChange) dataInMemory(ctx context.Context) []inventory.Problem {
+// dataInMemoryProblems returns a problem for each instance that would lose data when the rollout stops it. That happens if an in-memory file system
+// is mounted over one of its volumes, so that the software has been writing to memory instead of to the volume.
+func (c PlannedChange) dataInMemoryProblems(ctx context.Context) []inventory.Problem {
 	var all []inventory.Problem
 	for _, t := range c.Plan.Tasks {
 		replica := c.Seen.Replicas[t.Replica.Key]
-		if t.Action != plan.Replace || replica == nil || replica.Active == nil || !replica.Active.Running() || !replica.Active.IsContainerImage() {
+		if t.Action != plan.Replace || replica == nil {
 			continue
 		}
 		old := replica.Active
+		if old == nil || !old.Running() || !old.IsContainerImage() {
+			continue
+		}
+
 		hidden, err := mount.FindWithRetries(ctx, c.Incus, c.Reader.Clock, old, nil)
 		if err != nil {
 			all = append(all, inventory.Problem{WarningTitle: mount.Unchecked, Err: fmt.Errorf("could not check that %s sees its volumes: %w", old.Name, err)})

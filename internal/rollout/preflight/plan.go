@@ -11,15 +11,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/project"
 )
 
-// planProblems returns problems with the plan itself and with existing instances.
+// planProblems returns a problem if the plan itself was rejected, if the name of a new instance is taken, if an offline node may hold instances of
+// the App, or if an instance that must be deleted is protected.
 func (c PlannedChange) planProblems() []inventory.Problem {
 	var all []inventory.Problem
 	add := func(format string, args ...any) {
 		all = append(all, inventory.Problem{Err: fmt.Errorf(format, args...)})
 	}
+
 	if c.Plan.Strategy == plan.Refused {
 		add("%w: %s", inventory.ErrRefused, c.Plan.Reason)
 	}
+
 	for _, t := range c.Plan.Tasks {
 		for _, name := range c.Plan.NewNames(t) {
 			if c.Seen.Taken[name] {
@@ -28,10 +31,12 @@ func (c PlannedChange) planProblems() []inventory.Problem {
 			}
 		}
 	}
+
 	if len(c.Seen.Hidden) > 0 && c.Plan.Has(plan.Create) {
 		add("%w: the server can't read %s, which may belong to this App. Bring the node back and apply again",
 			inventory.ErrOffline, inventory.Joined(c.Seen.Hidden))
 	}
+
 	for _, t := range c.Plan.Tasks {
 		deleted := slices.Clone(t.Discard)
 		if t.Current != nil && (t.Action == plan.Replace || t.Action == plan.Remove) {
@@ -47,7 +52,7 @@ func (c PlannedChange) planProblems() []inventory.Problem {
 	return all
 }
 
-// Advice returns what the App type says about the configuration; see renderer.Adviser.
+// Advice returns the App type's warnings about the configuration; see renderer.Adviser.
 func Advice(c PlannedChange) (all []inventory.Problem) {
 	adviser, advises := c.Kind.(renderer.Adviser)
 	if !advises {
@@ -59,7 +64,8 @@ func Advice(c PlannedChange) (all []inventory.Problem) {
 	return all
 }
 
-// nodeProblems returns problems with nodes, and a notice for each stopped instance that will be started before its update.
+// nodeProblems returns a problem for each cluster group or node that the App needs and that is unknown or offline. It also warns about each stopped
+// instance that will be started before its update.
 func (c PlannedChange) nodeProblems() []inventory.Problem {
 	var all []inventory.Problem
 	if c.Want.Group != "" {
@@ -70,6 +76,7 @@ func (c PlannedChange) nodeProblems() []inventory.Problem {
 			all = append(all, inventory.Problem{Missing: true, Err: fmt.Errorf("cluster group %q has no node", c.Want.Group)})
 		}
 	}
+
 	for _, t := range c.Plan.Tasks {
 		if t.WasStopped() && !t.Current.Halted && !c.Plan.Joint {
 			all = append(all, inventory.Problem{WarningTitle: "Instance is stopped", Err: fmt.Errorf("%s is stopped. "+
@@ -90,7 +97,8 @@ func (c PlannedChange) nodeProblems() []inventory.Problem {
 	return all
 }
 
-// balancerProblems refuses to take an instance out of a load balancer while any node is offline, as Incus 7.0 would in the middle of the rollout.
+// balancerProblems returns a problem if the plan replaces a backend of a load balancer while any node is offline. Incus 7.0 would reject that change
+// in the middle of the rollout.
 func (c PlannedChange) balancerProblems() []inventory.Problem {
 	offline := c.Site.Offline()
 	balanced := slices.IndexFunc(c.Seen.Forwards, func(f inventory.Forward) bool { return len(f.Backends) > 0 })
@@ -101,7 +109,7 @@ func (c PlannedChange) balancerProblems() []inventory.Problem {
 		"Bring the node back, or remove it from the cluster", inventory.ErrRefused, c.Seen.Forwards[balanced].ListenAddress, inventory.Joined(offline))}}
 }
 
-// bootProblems returns a problem for each argument about restarts and shutdowns that can't take effect.
+// bootProblems returns a problem if the argument `restart` or `stop_timeout` can't take effect on this server or in this project.
 func (c PlannedChange) bootProblems() []inventory.Problem {
 	if !c.Plan.Has(plan.Create, plan.Replace, plan.Update, plan.Start) {
 		return nil
@@ -111,6 +119,7 @@ func (c PlannedChange) bootProblems() []inventory.Problem {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("%w: Incus %s never restarts instances. Remove the argument restart, "+
 			"or upgrade to Incus 6.0.2, or 6.5 or later.\n%s", inventory.ErrRefused, c.Site.Version, c.Site.Server.WhereToUpgrade())})
 	}
+
 	if !c.Site.Boot.ShutdownTimeout && c.Want.App.Lifecycle.StopTimeout != 0 {
 		all = append(all, inventory.Problem{WarningTitle: "Short stop timeout", Err: fmt.Errorf("project %s does not allow low-level settings, "+
 			"so stop_timeout has no effect on a container image: Incus kills it one second after asking it to stop. Other instances get their "+

@@ -12,7 +12,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/project"
 )
 
-// portProblems returns the reasons why the App can't publish its ports, and the ports of other Apps that its endpoint would take.
+// portProblems returns the reasons why the App can't publish the host ports in its argument `ports`. It also returns a problem if the App's endpoint
+// would take a port that another App publishes.
 func (c PlannedChange) portProblems(ctx context.Context) ([]inventory.Problem, error) {
 	var all []inventory.Problem
 	if e := c.Want.Endpoint; e != nil && c.Seen.PortsNearby && c.Site.Mode != fleet.Cluster {
@@ -21,28 +22,34 @@ func (c PlannedChange) portProblems(ctx context.Context) ([]inventory.Problem, e
 			return nil, err
 		}
 	}
+
 	a := c.Want.App
 	if len(a.Ports) == 0 {
 		return all, nil
 	}
+
 	for _, err := range c.Site.Rules.CheckInstance(project.Instance{Devices: map[string]map[string]string{"ports": {"type": "proxy"}}}) {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("the argument ports needs proxy devices: %w", err)})
 	}
-	var subjects []publish.Backend
+
+	// Ports are published per node, so one instance on each node is enough for the check.
+	var backends []publish.Backend
 	for _, t := range c.Plan.Tasks {
 		if t.Action == plan.Remove || t.Action == plan.Skip {
 			continue
 		}
-		to := publish.Backend{App: a.Name, VM: a.VM, Service: a.IsService(), Node: c.expectedNode(c.refreshed(t))}
-		if !slices.ContainsFunc(subjects, func(s publish.Backend) bool { return s.Node == to.Node }) {
-			_, to.Devices = c.Site.Expand(c.Plan.Rendered[t.Replica.Key].Spec)
-			subjects = append(subjects, to)
+		backend := publish.Backend{App: a.Name, VM: a.VM, Service: a.IsService(), Node: c.expectedNode(c.refreshed(t))}
+		if !slices.ContainsFunc(backends, func(s publish.Backend) bool { return s.Node == backend.Node }) {
+			_, backend.Devices = c.Site.Expand(c.Plan.Rendered[t.Replica.Key].Spec)
+			backends = append(backends, backend)
 		}
 	}
+
+	// publish.Check assumes that the apply deletes the endpoints in before.Forwards, which isn't so if the App keeps an endpoint.
 	before := c.Seen
 	if c.Want.Endpoint != nil {
 		before.Forwards = nil
 	}
-	found, err := publish.Check(ctx, c.Incus, before, subjects, a.Ports)
-	return once(append(all, found...)), err
+	found, err := publish.Check(ctx, c.Incus, before, backends, a.Ports)
+	return deduplicate(append(all, found...)), err
 }

@@ -14,21 +14,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/project"
 )
 
-// newcomer is an instance that a task would create.
-type newcomer struct {
+// This file checks new instances against the restrictions (restricted.*) and limits (limits.*) of their Incus project, so that Incus doesn't reject
+// them in the middle of a rollout.
+
+// plannedInstance is an instance that a task of the plan would create.
+type plannedInstance struct {
 	project.Instance
 	task plan.Task
 	node string // empty if the node isn't chosen yet, or if the server is standalone
 }
 
-// newcomers returns the instances that the run would create, with the settings of their profiles.
-func (c PlannedChange) newcomers() []newcomer {
-	var all []newcomer
+// plannedInstances returns the instances that the apply would create, including their volumes and the settings of their profiles.
+func (c PlannedChange) plannedInstances() []plannedInstance {
+	var all []plannedInstance
 	for _, t := range c.Plan.Tasks {
 		if !t.Creates() {
 			continue
 		}
-		n := newcomer{task: c.refreshed(t), Instance: project.Instance{VM: c.Want.App.VM}}
+
+		n := plannedInstance{task: c.refreshed(t), Instance: project.Instance{VM: c.Want.App.VM}}
 		n.Config, n.Devices = c.Site.Expand(c.Plan.Rendered[t.Replica.Key].Spec)
 		for _, v := range c.Volumes.OfTask(c.Seen, n.task, "").All() {
 			n.Devices[v.Want.Name] = map[string]string{"type": "disk", "path": v.Want.Path, "pool": v.Pool, "source": v.Name}
@@ -39,62 +43,70 @@ func (c PlannedChange) newcomers() []newcomer {
 	return all
 }
 
-// expectedNode returns the node of a replica after the run; empty if it isn't chosen yet, or if the server is standalone.
+// expectedNode returns the node of a replica after the apply. It returns "" if the node isn't chosen yet, or if the server is standalone.
 func (c PlannedChange) expectedNode(t plan.Task) string {
 	if c.Site.Mode != fleet.Cluster {
 		return ""
 	}
-	if old := t.Current; old != nil && (!t.Creates() || (t.Replica.Node == "" && !t.Leaves && c.Want.Allows(c.Seen, "", old.Node))) {
-		return old.Node
+
+	if old := t.Current; old != nil {
+		mayReuseNode := t.Replica.Node == "" && !t.Leaves // the replica is neither pinned nor required to move
+		if !t.Creates() || (mayReuseNode && c.Want.Allows(c.Seen, "", old.Node)) {
+			return old.Node
+		}
 	}
 	return t.Replica.Node
 }
 
-// newcomerProblems returns the reasons why the project or the hosts would refuse the new instances.
-func (c PlannedChange) newcomerProblems(ctx context.Context) ([]inventory.Problem, error) {
-	newcomers := c.newcomers()
-	if len(newcomers) == 0 {
+// newInstanceProblems returns the reasons why the project or the hosts would reject the new instances.
+func (c PlannedChange) newInstanceProblems(ctx context.Context) ([]inventory.Problem, error) {
+	planned := c.plannedInstances()
+	if len(planned) == 0 {
 		return nil, nil
 	}
-	in := projectCheck{PlannedChange: c, rules: c.Site.Rules}
-	in.instances(newcomers)
-	in.nodes(newcomers)
-	if err := errors.Join(in.snapshots(ctx, newcomers), in.limits(ctx, newcomers)); err != nil {
+
+	check := projectCheck{PlannedChange: c, rules: c.Site.Rules}
+	check.checkInstances(planned)
+	check.checkNodes(planned)
+	if err := errors.Join(check.checkSnapshots(ctx, planned), check.checkLimits(ctx, planned)); err != nil {
 		return nil, err
 	}
-	return once(slices.Concat(in.found, c.sharingProblems(newcomers), c.hardwareProblems(ctx, newcomers))), nil
+	return deduplicate(slices.Concat(check.found, c.sharingProblems(planned), c.hardwareProblems(ctx, planned))), nil
 }
 
-// projectCheck compares a run with the restrictions and limits of its project.
+// projectCheck collects the conflicts between a planned change and the restrictions and limits of its project.
 type projectCheck struct {
 	PlannedChange
 	rules project.Rules
 	found []inventory.Problem
 }
 
-// add records problems. notice is the title of a warning, or empty for a refusal.
-func (c *projectCheck) add(notice string, errs ...error) {
+// add records each non-nil error as a problem. The problems are warnings if warningTitle is set, and otherwise stop the rollout.
+func (c *projectCheck) add(warningTitle string, errs ...error) {
 	for _, err := range errs {
 		if err != nil {
-			c.found = append(c.found, inventory.Problem{WarningTitle: notice, Err: err})
+			c.found = append(c.found, inventory.Problem{WarningTitle: warningTitle, Err: err})
 		}
 	}
 }
 
-func (c *projectCheck) instances(newcomers []newcomer) {
-	const imageNotice = "Project may refuse the image"
+// checkInstances checks that the project allows the image, and the configuration and devices of each new instance.
+func (c *projectCheck) checkInstances(planned []plannedInstance) {
+	const imageWarning = "Project may refuse the image"
 	if ref, remote, err := plan.ResolveImage(c.Want.App.Image, c.Remotes); err == nil {
-		notice := ""
+		warningTitle := ""
 		if c.Want.Expected.Fingerprint != "" || ref.Fingerprint != "" { // the server may have the image already
-			notice = imageNotice
+			warningTitle = imageWarning
 		}
-		c.add(notice, c.rules.CheckImageServer(remote.Server))
+		c.add(warningTitle, c.rules.CheckImageServer(remote.Server))
 	}
-	c.add(imageNotice, c.rules.CheckDownloadedImages(c.Site.Server))
-	for _, n := range newcomers {
+	c.add(imageWarning, c.rules.CheckDownloadedImages(c.Site.Server))
+
+	for _, n := range planned {
 		c.add("", c.rules.CheckInstance(n.Instance)...)
 		c.add("", c.rules.CheckDeclared(n.Instance)...)
-		if c.Plan.StableNames && n.task.Current != nil && inventory.HasCloudInit(n.Config) && c.rules.ProtectsVolatileKeys(n.VM) {
+		isRenamed := c.Plan.StableNames && n.task.Current != nil
+		if isRenamed && inventory.HasCloudInit(n.Config) && c.rules.ProtectsVolatileKeys(n.VM) {
 			c.add("cloud-init may run again", fmt.Errorf("the update renames instances, and project %q doesn't let the provider keep their cloud-init ID. "+
 				"If a renamed instance starts again, for example in a rollback, cloud-init repeats its commands. To avoid this, set %s = allow on the project",
 				c.rules.Name, project.LowLevelKey(n.VM)))
@@ -102,14 +114,16 @@ func (c *projectCheck) instances(newcomers []newcomer) {
 	}
 }
 
-func (c *projectCheck) nodes(newcomers []newcomer) {
+// checkNodes checks that a restricted project lets the provider place instances on their nodes, and copy volumes between nodes.
+func (c *projectCheck) checkNodes(planned []plannedInstance) {
 	if c.Site.Mode != fleet.Cluster || !c.rules.Restricted() {
 		return
 	}
 	if c.Site.Server.Config["cluster.https_address"] == nil { // Incus shows its configuration only to administrators
 		c.add("", c.rules.CheckTargeting())
 	}
-	for _, n := range newcomers {
+
+	for _, n := range planned {
 		if node, known := c.Site.Fleet.Node(n.task.Replica.Node); known {
 			c.add("", c.rules.CheckNode(node.Name, node.Groups))
 		}
@@ -122,12 +136,15 @@ func (c *projectCheck) nodes(newcomers []newcomer) {
 	}
 }
 
-func (c *projectCheck) snapshots(ctx context.Context, newcomers []newcomer) error {
+// checkSnapshots handles a project that forbids the snapshots which a recreate update needs for its rollback. That is an error for a volume that
+// already has data, and a warning about later updates for a new volume.
+func (c *projectCheck) checkSnapshots(ctx context.Context, planned []plannedInstance) error {
 	blocked := c.rules.CheckSnapshots()
 	if blocked == nil || c.Plan.Class != app.ExclusiveHolder || c.Plan.Strategy == plan.MajorUpgrade {
 		return nil
 	}
-	for _, n := range newcomers {
+
+	for _, n := range planned {
 		volumes := c.Volumes.OfTask(c.Seen, n.task, "")
 		data, err := volumes.Data(ctx)
 		if err != nil {
@@ -135,7 +152,7 @@ func (c *projectCheck) snapshots(ctx context.Context, newcomers []newcomer) erro
 		}
 		for _, v := range volumes.Own() {
 			switch name := v.Want.Name; {
-			case n.task.MovesData(name):
+			case n.task.MovesData(name): // the volume is copied, so it needs no snapshot
 			case len(data[name]) > 0:
 				c.add("", fmt.Errorf("a rollback needs a snapshot of volume %q, but %w", name, blocked))
 			default:
@@ -146,11 +163,13 @@ func (c *projectCheck) snapshots(ctx context.Context, newcomers []newcomer) erro
 	return nil
 }
 
-func (c *projectCheck) limits(ctx context.Context, newcomers []newcomer) error {
+// checkLimits checks that the project's limits leave room for the additional instances and volumes that exist during the rollout.
+func (c *projectCheck) checkLimits(ctx context.Context, planned []plannedInstance) error {
 	leftovers := slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Candidate != nil || len(t.Discard) > 0 })
-	if !c.rules.Limited() || leftovers { // the run reuses or deletes leftovers, so the present use says too little
+	if !c.rules.Limited() || leftovers { // current usage would count leftover instances, which the apply reuses or deletes
 		return nil
 	}
+
 	state, err := c.Incus.GetProjectState(ctx, c.rules.Name)
 	if errors.Is(err, incus.ErrForbidden) {
 		return nil
@@ -158,11 +177,15 @@ func (c *projectCheck) limits(ctx context.Context, newcomers []newcomer) error {
 	if err != nil {
 		return fmt.Errorf("could not read the limits of project %s: %w", c.rules.Name, err)
 	}
+
 	demand, replaces := project.Demand{}, false
-	for _, n := range newcomers {
+	for _, n := range planned {
 		if n.task.Action == plan.Replace {
-			// Only a blue-green rollout keeps all old instances until its end. A cluster may replace members before it adds any.
-			if (!c.Plan.Class.Atomic() && replaces) || (c.Plan.Class.Rolls() && c.Plan.Has(plan.Create)) {
+			// Only a blue-green rollout keeps all old instances until its end. Other rollouts need room for one replacement at a time.
+			alreadyCounted := !c.Plan.Class.Atomic() && replaces
+			// A rolling update may replace instances before it adds any, and so use the room that is counted for the added replicas.
+			usesRoomOfAddedReplica := c.Plan.Class.Rolls() && c.Plan.Has(plan.Create)
+			if alreadyCounted || usesRoomOfAddedReplica {
 				continue
 			}
 			replaces = true
@@ -172,10 +195,11 @@ func (c *projectCheck) limits(ctx context.Context, newcomers []newcomer) error {
 			demand.AddDisk(move.Pool, move.Size)
 		}
 	}
-	notice := "Project limit reached" // only a warning for new replicas: the same apply may first delete other instances
+
+	warningTitle := "Project limit reached" // only a warning for new replicas: the same apply may first delete other instances
 	if replaces {
-		notice = ""
+		warningTitle = ""
 	}
-	c.add(notice, c.rules.CheckLimits(*state, demand)...)
+	c.add(warningTitle, c.rules.CheckLimits(*state, demand)...)
 	return nil
 }

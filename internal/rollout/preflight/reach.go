@@ -14,48 +14,52 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file finds the Apps that can't reach each other, because each node has its own copy of their bridge.
+// This file finds Apps in an Incus cluster that can't reach their upstreams, or whose replicas can't reach each other. Each node has its own copy of
+// an ordinary bridge, so instances on different nodes are not connected even though their network has the same name.
 
-// target is an App that instances connect to.
-type target struct {
-	network string   // of its only network device; empty if that is unknown, or if it has several
-	nodes   []string // on which its replicas run, or may run
-	hasDoor bool     // it has ports, which other nodes reach
+// upstreamPlacement describes where the instances of an upstream App are.
+type upstreamPlacement struct {
+	network           string   // the network of its only NIC; empty if that is unknown, or if it has several NICs
+	nodes             []string // the nodes on which its replicas run or may run
+	hasPublishedPorts bool     // published ports are reachable from other nodes
 }
 
 // NeedsReach reports whether the instances of an App connect to other instances.
 func NeedsReach(a renderer.App, p plan.Plan) bool {
-	return !a.IsService() && (len(a.Upstreams) > 0 || hasMembers(p))
+	return !a.IsService() && (len(a.Upstreams) > 0 || replicasFormCluster(p))
 }
 
-func hasMembers(p plan.Plan) bool {
+// replicasFormCluster reports whether an App has several replicas that connect to each other, such as the members of etcd.
+func replicasFormCluster(p plan.Plan) bool {
 	return p.Class.Rolls() && p.Class != app.ScaleOut && len(p.Rendered) > 1
 }
 
-// ReachProblems refuses the plan of a new App whose upstreams or members may be out of its reach. For a deployed App, it returns notices.
+// ReachProblems returns a problem if the App's replicas may be unable to reach each other or an upstream. The problem is an error for a new App, and
+// only a warning if the App is already deployed or may be using the upstream's published ports.
 func ReachProblems(ctx context.Context, c PlannedChange) (all []inventory.Problem) {
 	if c.Site.Mode != fleet.Cluster || !NeedsReach(c.Want.App, c.Plan) {
 		return nil
 	}
-	name, own := c.Want.App.Name, c.ownNodes()
+	name, ownNodes := c.Want.App.Name, c.ownNodes()
 	networks := c.plannedNetworks(ctx, c.Want.App)
 
-	if bridge := only(networks); hasMembers(c.Plan) && len(own) > 1 && c.staysOnItsNode(ctx, bridge) {
-		all = append(all, c.unreached(true, "its replicas can't reach each other on another node, "+adviceOnBridge(bridge, name)))
+	if bridge := soleNetwork(networks); replicasFormCluster(c.Plan) && len(ownNodes) > 1 && c.isNodeLocalBridge(ctx, bridge) {
+		all = append(all, c.unreachableProblem(true, "its replicas can't reach each other on another node, "+adviceOnBridge(bridge, name)))
 	}
+
 	for _, upstream := range c.Want.App.Named() {
-		to := c.targetOf(ctx, upstream)
-		if mayBeApart := len(to.nodes) > 0 && len(distinct(own, to.nodes)) > 1; !mayBeApart || to.network == "" {
+		placement := c.placementOf(ctx, upstream)
+		if mayBeApart := len(placement.nodes) > 0 && len(union(ownNodes, placement.nodes)) > 1; !mayBeApart || placement.network == "" {
 			continue
 		}
 
-		what := fmt.Sprintf("it can't reach upstream %s on another node, ", upstream)
-		isSure := c.Kind.Type().TracksReplicas() || !to.hasDoor
+		prefix := fmt.Sprintf("it can't reach upstream %s on another node, ", upstream)
+		needsDirectAccess := c.Kind.Type().TracksReplicas() || !placement.hasPublishedPorts
 		switch {
-		case c.staysOnItsNode(ctx, to.network):
-			all = append(all, c.unreached(isSure, what+adviceOnBridge(to.network, name, upstream)))
-		case len(networks) > 0 && !slices.Contains(networks, to.network) && c.isForApps(ctx, to.network):
-			all = append(all, c.unreached(isSure, what+adviceOnNetwork(to.network)))
+		case c.isNodeLocalBridge(ctx, placement.network):
+			all = append(all, c.unreachableProblem(needsDirectAccess, prefix+adviceOnBridge(placement.network, name, upstream)))
+		case len(networks) > 0 && !slices.Contains(networks, placement.network) && c.isHomelabopsNetwork(ctx, placement.network):
+			all = append(all, c.unreachableProblem(needsDirectAccess, prefix+adviceOnNetwork(placement.network)))
 		}
 	}
 	return all
@@ -71,15 +75,17 @@ func adviceOnNetwork(network string) string {
 	return fmt.Sprintf("because it is not on network %s. Give it the same `network` as its upstream.", network)
 }
 
-func (c PlannedChange) unreached(isSure bool, text string) inventory.Problem {
+// unreachableProblem returns an error with the given text if the App is new and needsDirectAccess is set, and otherwise a warning.
+func (c PlannedChange) unreachableProblem(needsDirectAccess bool, text string) inventory.Problem {
 	text += "\n\nSee " + app.Manual + "guides/clusters.md#connect-the-nodes"
-	if isDeployed := !c.Want.Prior.New || c.Want.Prior.Replaced || c.Seen.First() != nil; isDeployed || !isSure {
+	if isDeployed := !c.Want.Prior.New || c.Want.Prior.Replaced || c.Seen.First() != nil; isDeployed || !needsDirectAccess {
 		return inventory.Warning("Apps can't reach each other", "%s", text)
 	}
 	return inventory.Refusal("%s", text)
 }
 
-func distinct(lists ...[]string) []string {
+// union returns the sorted union of the lists.
+func union(lists ...[]string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
 }
 
@@ -88,14 +94,14 @@ func (c PlannedChange) ownNodes() (nodes []string) {
 	for _, t := range c.Plan.Tasks {
 		if t.Action != plan.Remove {
 			node := cmp.Or(c.expectedNode(c.refreshed(t)), c.Want.Node)
-			nodes = distinct(nodes, c.nodesFor(node, c.Want.Group))
+			nodes = union(nodes, c.possibleNodes(node, c.Want.Group))
 		}
 	}
 	return nodes
 }
 
-// nodesFor returns the node of a replica, or if that is empty, all that it may get.
-func (c PlannedChange) nodesFor(node, group string) (nodes []string) {
+// possibleNodes returns node if it is set, and otherwise all nodes of the cluster group on which a replica may be placed.
+func (c PlannedChange) possibleNodes(node, group string) (nodes []string) {
 	if node != "" {
 		return []string{node}
 	}
@@ -105,53 +111,54 @@ func (c PlannedChange) nodesFor(node, group string) (nodes []string) {
 	return nodes
 }
 
-// targetOf returns an upstream as it will be after the apply. It is zero for a service of a stack; see bridgeProblems.
-func (c PlannedChange) targetOf(ctx context.Context, name string) (to target) {
-	located := map[string]string{}
+// placementOf returns the placement of an upstream App after the apply: the planned one if the upstream is in the same Terraform plan, and otherwise
+// the current one. The result is zero if the placement is unknown, and for a service of a stack, which bridgeProblems checks.
+func (c PlannedChange) placementOf(ctx context.Context, name string) (placement upstreamPlacement) {
+	nodeByReplica := map[string]string{}
 	for _, raw := range c.Seen.Project.OfApp(name) {
 		if raw.Config[app.KeyStack] != "" {
-			return target{}
+			return upstreamPlacement{}
 		}
-		located[raw.Config[app.KeyReplica]] = raw.Location
-		to.network = only(networksOf(raw.ExpandedDevices))
-		to.nodes = distinct(to.nodes, []string{raw.Location})
-		to.hasDoor = len(app.PortsOf(raw.Config)) > 0
+		nodeByReplica[raw.Config[app.KeyReplica]] = raw.Location
+		placement.network = soleNetwork(networksOf(raw.ExpandedDevices))
+		placement.nodes = union(placement.nodes, []string{raw.Location})
+		placement.hasPublishedPorts = len(app.PortsOf(raw.Config)) > 0
 	}
 
 	planned, isPlanned := c.Want.Others.Placed[name]
 	if !isPlanned {
-		return to
+		return placement
 	}
 	if planned == nil {
-		return target{}
+		return upstreamPlacement{}
 	}
 
-	to = target{network: only(c.plannedNetworks(ctx, planned.App)), hasDoor: len(planned.App.Ports) > 0}
+	placement = upstreamPlacement{network: soleNetwork(c.plannedNetworks(ctx, planned.App)), hasPublishedPorts: len(planned.App.Ports) > 0}
 	for _, replica := range planned.ReplicaList() {
-		node := cmp.Or(replica.Node, located[replica.Key])
-		to.nodes = distinct(to.nodes, c.nodesFor(node, planned.Group))
+		node := cmp.Or(replica.Node, nodeByReplica[replica.Key])
+		placement.nodes = union(placement.nodes, c.possibleNodes(node, planned.Group))
 	}
-	return to
+	return placement
 }
 
-// plannedNetworks is networksOf for the new instances of an App. It is empty if a profile can't be read.
+// plannedNetworks returns the network of each NIC that a new instance of an App would have. It returns nil if a profile can't be read.
 func (c PlannedChange) plannedNetworks(ctx context.Context, a renderer.App) []string {
 	spec := renderer.Base(a, app.Identity{})
-	at := c.Site
-	at.Profiles = nil
+	appSite := c.Site
+	appSite.Profiles = nil
 	for _, name := range spec.Profiles {
 		profile, _, err := c.Incus.GetProfile(ctx, name)
 		if err != nil {
 			return nil
 		}
-		at.Profiles = append(at.Profiles, *profile)
+		appSite.Profiles = append(appSite.Profiles, *profile)
 	}
 
-	_, devices := at.Expand(spec)
+	_, devices := appSite.Expand(spec)
 	return networksOf(devices)
 }
 
-// networksOf returns the managed network of each network device, or "" if it has none.
+// networksOf returns the managed network of each NIC among the devices, with "" for a NIC that is on no managed network.
 func networksOf(devices map[string]map[string]string) (networks []string) {
 	for _, device := range devices {
 		if device["type"] == "nic" {
@@ -161,24 +168,27 @@ func networksOf(devices map[string]map[string]string) (networks []string) {
 	return networks
 }
 
-func only(networks []string) string {
+// soleNetwork returns the only element of networks, or "" if there are none or several.
+func soleNetwork(networks []string) string {
 	if len(networks) != 1 {
 		return ""
 	}
 	return networks[0]
 }
 
-// isForApps reports whether a network is a homelabops_network, now or after the apply. Its links carry no answers to other networks.
-func (c PlannedChange) isForApps(ctx context.Context, name string) bool {
-	bridge, err := c.network(ctx, name)
+// isHomelabopsNetwork reports whether a network is a homelabops_network, now or after the apply. Such a network connects the nodes, but its links
+// carry no responses to clients on other networks.
+func (c PlannedChange) isHomelabopsNetwork(ctx context.Context, name string) bool {
+	bridge, err := c.getNetwork(ctx, name)
 	if err != nil {
 		return slices.Contains(c.Want.Others.Networks, name)
 	}
 	return bridge.Config[app.KeyNetwork] != ""
 }
 
-// staysOnItsNode is false for a network that can't be read.
-func (c PlannedChange) staysOnItsNode(ctx context.Context, name string) bool {
+// isNodeLocalBridge reports whether a network is a plain bridge whose copies on the nodes are not connected to each other. It returns false if the
+// network can't be read.
+func (c PlannedChange) isNodeLocalBridge(ctx context.Context, name string) bool {
 	if name == "" {
 		return false
 	}

@@ -10,11 +10,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// slowPoolNotices warns a new App of pools whose snapshots are copies. Later, the estimate of an update's downtime includes them.
-func (c PlannedChange) slowPoolNotices() []inventory.Problem {
+// slowPoolWarnings warns if a new App has volumes in a pool with the driver "dir", where each snapshot is a full copy. An existing App gets no
+// warning, because the downtime estimate of each update includes these copies.
+func (c PlannedChange) slowPoolWarnings() []inventory.Problem {
 	if !c.Want.Prior.New || c.Plan.Class != app.ExclusiveHolder {
 		return nil
 	}
+
 	var all []inventory.Problem
 	for _, v := range c.Volumes.OfTask(c.Seen, plan.Task{}, "").All() {
 		if v.Want.Existing != "" || fleet.Find(c.Site.Pools, v.Pool).Driver != "dir" {
@@ -25,11 +27,11 @@ func (c PlannedChange) slowPoolNotices() []inventory.Problem {
 			"For more than a few gigabytes, create another pool, and set storage_pool = \"fast\":\n"+
 			"  incus storage create fast btrfs size=100GiB", v.Pool)})
 	}
-	return once(all)
+	return deduplicate(all)
 }
 
-// moduleNotices warns if a container would load a module with which IncusOS breaks the published ports of all instances.
-func (c PlannedChange) moduleNotices(config map[string]string) []inventory.Problem {
+// kernelModuleWarnings warns if a container would load br_netfilter on IncusOS, where that module breaks the published ports of all instances.
+func (c PlannedChange) kernelModuleWarnings(config map[string]string) []inventory.Problem {
 	if !c.Site.Server.IsIncusOS() || !strings.Contains(config["linux.kernel_modules"], "br_netfilter") {
 		return nil
 	}

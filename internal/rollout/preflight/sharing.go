@@ -11,9 +11,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
+// This file finds volumes and devices that several instances would use at the same time, although they don't support that.
+
 // sharingProblems returns a problem for each shared volume that instances on several nodes would use, although its pool can attach it to
 // only one node at a time.
-func (c PlannedChange) sharingProblems(newcomers []newcomer) []inventory.Problem {
+func (c PlannedChange) sharingProblems(planned []plannedInstance) []inventory.Problem {
+	// Collect the nodes that have an old or a new instance during the rollout.
 	nodes, unplaced := map[string]bool{}, 0
 	for _, t := range c.Plan.Tasks {
 		// A recreate update detaches the volumes from the old instance before it creates the new one.
@@ -21,7 +24,7 @@ func (c PlannedChange) sharingProblems(newcomers []newcomer) []inventory.Problem
 			nodes[t.Current.Node] = true
 		}
 	}
-	for _, n := range newcomers {
+	for _, n := range planned {
 		if n.node == "" {
 			unplaced++
 		} else {
@@ -34,8 +37,9 @@ func (c PlannedChange) sharingProblems(newcomers []newcomer) []inventory.Problem
 			nodes[node.Name], unplaced = true, unplaced-1
 		}
 	}
+
 	var all []inventory.Problem
-	for _, v := range c.Volumes.OfTask(c.Seen, newcomers[0].task, "").All() {
+	for _, v := range c.Volumes.OfTask(c.Seen, planned[0].task, "").All() {
 		if pool := fleet.Find(c.Site.Pools, v.Pool); v.Want.Shared && pool.OneNodeAtATime && len(nodes) > 1 {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("shared volume %q would be used on several nodes, but pool %q (%s) attaches a volume to "+
 				"one node at a time. Use a cephfs pool, give each replica its own volume, or keep all replicas on one node",
@@ -48,9 +52,12 @@ func (c PlannedChange) sharingProblems(newcomers []newcomer) []inventory.Problem
 // profileProblems returns a problem for each exclusive device that several instances would inherit from a profile. Later profiles override
 // earlier profiles, and the App's own devices override both.
 func (c PlannedChange) profileProblems() []inventory.Problem {
-	if !c.Plan.Has(plan.Create, plan.Replace) || (len(c.Plan.Tasks) == 1 && (c.Plan.Strategy == plan.Recreate || c.Plan.Strategy == plan.MajorUpgrade)) {
+	stopsOldFirst := c.Plan.Strategy == plan.Recreate || c.Plan.Strategy == plan.MajorUpgrade
+	runsOneInstanceAtATime := len(c.Plan.Tasks) == 1 && stopsOldFirst
+	if !c.Plan.Has(plan.Create, plan.Replace) || runsOneInstanceAtATime {
 		return nil
 	}
+
 	a := c.Want.App
 	overridden := map[string]bool{"eth0": a.Network != "", "root": a.StoragePool != ""}
 	for name := range a.Devices {
@@ -59,6 +66,7 @@ func (c PlannedChange) profileProblems() []inventory.Problem {
 	for _, v := range a.Volumes {
 		overridden[v.Name] = true
 	}
+
 	var all []inventory.Problem
 	for _, profile := range slices.Backward(c.Site.Profiles) {
 		devices := map[string]map[string]string{}
@@ -67,17 +75,18 @@ func (c PlannedChange) profileProblems() []inventory.Problem {
 				devices[name], overridden[name] = device, true
 			}
 		}
-		for _, scarce := range app.ExclusiveResources(devices) {
-			device := devices[scarce.Device]
+
+		for _, exclusive := range app.ExclusiveResources(devices) {
+			device := devices[exclusive.Device]
 			if c.Plan.Strategy == plan.Recreate && c.Want.Replicas.PerNode && app.IsHostPath(device) {
-				continue
+				continue // each host has only one instance at a time, so the path is not shared
 			}
 			instead := "move the device from the profile to the App's devices"
 			if device["type"] == "disk" {
 				instead += `; or set readonly = "true" on it`
 			}
 			all = append(all, inventory.Problem{Err: fmt.Errorf("profile %q gives every instance the %s, which only one instance can use: %s",
-				profile.Name, scarce, instead)})
+				profile.Name, exclusive, instead)})
 		}
 	}
 	return all
@@ -93,6 +102,7 @@ func (c PlannedChange) writerProblems(ctx context.Context) ([]inventory.Problem,
 	if !c.Want.Replicas.PerNode || len(c.Want.ReplicaList()) < 2 {
 		return all, nil
 	}
+
 	var disks []app.ExclusiveResource
 	known := slices.Clone(c.Site.KnownPools)
 	for _, disk := range app.ExclusiveResources(c.Want.App.Devices) {
@@ -103,6 +113,7 @@ func (c PlannedChange) writerProblems(ctx context.Context) ([]inventory.Problem,
 	if len(disks) == 0 {
 		return all, nil
 	}
+
 	pools, err := fleet.Pools(ctx, c.Incus, known...)
 	if err != nil {
 		return nil, err

@@ -28,9 +28,10 @@ func AwaitUpstream(ctx context.Context, c PlannedChange, name string, deadline t
 // checkUpstream returns an error unless at least one replica of an App is healthy.
 func (c PlannedChange) checkUpstream(ctx context.Context, name string) error {
 	upstream, err := c.Reader.List(ctx, name)
-	if err != nil || upstream.Halted() { // it is meant to be down
+	if err != nil || upstream.Halted() { // don't wait for an upstream that was stopped on purpose, with running = false
 		return err
 	}
+
 	unhealthy := errors.New("none of its instances is running")
 	for _, key := range upstream.Keys() {
 		i := upstream.Replicas[key].Active

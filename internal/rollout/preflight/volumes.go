@@ -22,8 +22,8 @@ func (c PlannedChange) volumeProblems(ctx context.Context) ([]inventory.Problem,
 	for _, err := range plan.CheckVolumes(c.Want.DesiredState) {
 		all = append(all, inventory.Problem{Err: err})
 	}
-	all = append(all, c.folderNotices()...)
-	unmounted, err := c.unmountedNotices(ctx)
+	all = append(all, c.folderWarnings()...)
+	unmounted, err := c.removedVolumeWarnings(ctx)
 	if len(c.Want.App.Volumes) == 0 || err != nil {
 		return append(all, unmounted...), err
 	}
@@ -62,7 +62,7 @@ func (c PlannedChange) volumeProblems(ctx context.Context) ([]inventory.Problem,
 		all = append(all, found...)
 	}
 
-	return slices.Concat(all, notices, c.removalNotices(), unmounted, c.slowPoolNotices()), nil
+	return slices.Concat(all, notices, c.removalNotices(), unmounted, c.slowPoolWarnings()), nil
 }
 
 // fitProblems returns problems with the names and sizes of a replica's volumes, and with the space for their copies.
