@@ -17,17 +17,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Check returns the reasons why instances can't publish ports. It only reads, so it can't find the ports of the server's processes; see
-// Publisher.Try. before is the App as it is now; its Forwards are the endpoints that the apply deletes.
-func Check(ctx context.Context, client Incus, before inventory.App, subjects []Backend, ports []app.Published) ([]inventory.Problem, error) {
+// This file checks, without changing anything, whether ports can be published. It looks for conflicts with the listeners of Incus itself, with the
+// proxy devices of other instances, and with network forwards.
+
+// Check returns the reasons why the backends can't publish ports. It only reads, so it can't detect ports that the host's processes use; see
+// Publisher.Try. before is the App's current state. The endpoints in before.Forwards don't count as conflicts, because the apply deletes them.
+func Check(ctx context.Context, client Incus, before inventory.App, backends []Backend, ports []app.Published) ([]inventory.Problem, error) {
 	s := newServer(client)
 	var all []inventory.Problem
-	for _, to := range subjects {
+	for _, backend := range backends {
 		for _, p := range ports {
-			bindings, err := s.bindings(ctx, to, p)
-			if err == nil && !publishes(before, to.Node, p) {
-				err = s.checkFree(ctx, to, p, bindings, before.Forwards)
+			bindings, err := s.bindings(ctx, backend, p)
+			if err == nil && !alreadyPublishes(before, backend.Node, p) {
+				err = s.checkFree(ctx, backend, p, bindings, before.Forwards)
 			}
+
+			// Conflicts, refusals and missing networks are problems of the configuration. Any other error means that the check has failed.
 			problem := inventory.Problem{Err: cannotPublish(p, err), Missing: errors.Is(err, incus.ErrNotFound)}
 			if taken := (takenError{}); errors.As(err, &taken) {
 				problem.Holder = taken.app
@@ -42,17 +47,18 @@ func Check(ctx context.Context, client Incus, before inventory.App, subjects []B
 	return all, nil
 }
 
-// CheckEndpoint returns a problem if a new endpoint is on an address of the server, where an instance already publishes its port.
+// CheckEndpoint returns a problem if a new port of an endpoint is on an address of the host, and another App already publishes that port.
 func CheckEndpoint(ctx context.Context, client Incus, before inventory.App, e app.Endpoint) ([]inventory.Problem, error) {
 	s := newServer(client)
 	address, _ := netip.ParseAddr(app.CanonicalAddress(e.ListenAddress))
 	for _, port := range e.Ports {
-		has := func(f inventory.Forward) bool {
+		hasPort := func(f inventory.Forward) bool {
 			return f.ListenAddress == address.String() && slices.Contains(f.Ports, port)
 		}
-		if slices.ContainsFunc(before.Forwards, has) {
+		if slices.ContainsFunc(before.Forwards, hasPort) {
 			continue
 		}
+
 		p, taken := app.Published{Address: address, Protocol: port.Protocol, Listen: port.Listen, Count: 1}, takenError{}
 		if err := s.checkInstances(ctx, Backend{App: before.Name}, []app.Published{p}, inventory.IsPortDevice); !errors.As(err, &taken) {
 			if err != nil {
@@ -60,7 +66,7 @@ func CheckEndpoint(ctx context.Context, client Incus, before inventory.App, e ap
 			}
 			continue
 		}
-		if local, _, err := s.has(ctx, "", address); err != nil || local {
+		if local, _, err := s.hasAddress(ctx, "", address); err != nil || local {
 			return []inventory.Problem{{Holder: taken.app, Err: fmt.Errorf("the endpoint can't listen on port %d of %s: %w", port.Listen, address, taken)}}, err
 		}
 	}
@@ -71,8 +77,8 @@ func cannotPublish(p app.Published, err error) error {
 	return fmt.Errorf("the port %q can't be published: %w", p, err)
 }
 
-// publishes reports whether the App already has a port on a node, or on any if node is empty.
-func publishes(a inventory.App, node string, p app.Published) bool {
+// alreadyPublishes reports whether the App already publishes p on a node, or on any node if node is empty.
+func alreadyPublishes(a inventory.App, node string, p app.Published) bool {
 	return slices.ContainsFunc(a.Instances(), func(i *inventory.Instance) bool {
 		return (node == "" || i.Node == node) && i.HasPorts() && slices.Contains(app.PortsOf(i.Config), p)
 	})
@@ -80,8 +86,8 @@ func publishes(a inventory.App, node string, p app.Published) bool {
 
 // takenError means that another instance has a port.
 type takenError struct {
-	by  string
-	app string // set if it is an App of the same project
+	by  string // describes the App or device that has the port
+	app string // the name of the App, if it is in the same project
 }
 
 func (takenError) Is(target error) bool { return target == inventory.ErrRefused }
@@ -90,32 +96,37 @@ func (e takenError) Error() string {
 	return e.by + " has it. Choose another port, or free this one first"
 }
 
-// checkFree returns an error if Incus knows of another use of a port.
-func (s *server) checkFree(ctx context.Context, to Backend, p app.Published, bindings []app.Published, former []inventory.Forward) error {
+// checkFree returns an error if p can't be used according to what Incus knows: the port is in use, or its address is not on the host.
+// removedEndpoints are the App's endpoints that the apply deletes.
+func (s *server) checkFree(ctx context.Context, backend Backend, p app.Published, bindings []app.Published, removedEndpoints []inventory.Forward) error {
 	info, err := s.GetServer(ctx)
 	if err != nil {
 		return err
 	}
-	if key := serverKeyOf(info, p); key != "" {
+
+	if key := conflictingServerKey(info, p); key != "" {
 		return refuse("Incus itself listens there (%s). Choose another port", key)
 	}
-	if p.Wildcard() && p.Has("tcp", 22) && !canProbe(p, to.VM) {
+	if p.Wildcard() && p.Has("tcp", 22) && !canProbe(p, backend.VM) {
 		return refuse("it would take over SSH on all addresses, and the provider can't check whether the server uses that port. " +
 			"Choose another, or name one address")
 	}
-	if info.Environment.ServerClustered && to.Node == "" {
+
+	if info.Environment.ServerClustered && backend.Node == "" {
 		return nil // the apply checks again when the node is known
 	}
 	if !p.Wildcard() && !p.Address.IsLoopback() {
-		// Incus hides some interfaces, and then the probe of the apply decides.
-		if local, known, err := s.has(ctx, to.Node, p.Address); err != nil || (known && !local) {
-			return cmp.Or(err, refuse("%s is not an address of %s. Choose one of its addresses, or leave the address out", p.Address, nodeText(info, to.Node)))
+		// If Incus hides the host's interfaces from this client, the probe during the apply finds a wrong address.
+		if local, known, err := s.hasAddress(ctx, backend.Node, p.Address); err != nil || (known && !local) {
+			return cmp.Or(err, refuse("%s is not an address of %s. Choose one of its addresses, or leave the address out",
+				p.Address, nodeText(info, backend.Node)))
 		}
 	}
-	if err := s.checkInstances(ctx, to, bindings, func(string, map[string]string) bool { return true }); err != nil {
+
+	if err := s.checkInstances(ctx, backend, bindings, func(string, map[string]string) bool { return true }); err != nil {
 		return err
 	}
-	return s.checkForwards(ctx, info, to.Node, bindings, former)
+	return s.checkForwards(ctx, info, backend.Node, bindings, removedEndpoints)
 }
 
 func nodeText(info *incus.Server, node string) string {
@@ -125,8 +136,9 @@ func nodeText(info *incus.Server, node string) string {
 	return "the server"
 }
 
-// has reports whether a node has an address. known is false if Incus shows only the addresses of managed bridges.
-func (s *server) has(ctx context.Context, node string, address netip.Addr) (local, known bool, err error) {
+// hasAddress reports whether an address is local to a node. known is false if Incus shows only the addresses of managed bridges, so that the node
+// may have the address even though local is false.
+func (s *server) hasAddress(ctx context.Context, node string, address netip.Addr) (local, known bool, err error) {
 	addresses, err := s.addressesOf(ctx, node)
 	for _, a := range addresses {
 		local, known = local || a.Address == address, known || !a.Managed
@@ -134,15 +146,16 @@ func (s *server) has(ctx context.Context, node string, address netip.Addr) (loca
 	return local, known, err
 }
 
-// serverKeyOf returns the setting that makes Incus listen on a port; empty for none.
-func serverKeyOf(info *incus.Server, p app.Published) string {
-	defaults := map[string]int{
+// conflictingServerKey returns the key of the server setting that makes Incus itself listen on p, or "" if there is none.
+func conflictingServerKey(info *incus.Server, p app.Published) string {
+	defaultPorts := map[string]int{
 		"core.https_address": 8443, "cluster.https_address": 8443, "core.metrics_address": 9100, "core.debug_address": 8080,
 		"core.storage_buckets_address": 9000, "core.bgp_address": 179, "core.dns_address": 53,
 	}
-	for _, key := range slices.Sorted(maps.Keys(defaults)) {
+
+	for _, key := range slices.Sorted(maps.Keys(defaultPorts)) {
 		value, _ := info.Config[key].(string)
-		used := app.Published{Protocol: "tcp", Listen: defaults[key], Count: 1}
+		used := app.Published{Protocol: "tcp", Listen: defaultPorts[key], Count: 1}
 		host, port, err := net.SplitHostPort(value)
 		if err != nil {
 			host = strings.Trim(value, "[]")
@@ -153,7 +166,7 @@ func serverKeyOf(info *incus.Server, p app.Published) string {
 			used.Address = address
 		}
 		if key == "core.dns_address" {
-			used.Protocol = p.Protocol
+			used.Protocol = p.Protocol // DNS uses both TCP and UDP
 		}
 		if value != "" && used.Overlaps(p) {
 			return key
@@ -162,27 +175,32 @@ func serverKeyOf(info *incus.Server, p app.Published) string {
 	return ""
 }
 
-// checkInstances returns a takenError if an instance of the node has one of the ports, in a device for which counts is true.
-func (s *server) checkInstances(ctx context.Context, to Backend, bindings []app.Published, counts func(string, map[string]string) bool) error {
+// checkInstances returns a takenError if an instance of another App, or of no App, listens on one of the bindings on the backend's node. It
+// considers only the devices for which include returns true.
+func (s *server) checkInstances(ctx context.Context, backend Backend, bindings []app.Published, include func(string, map[string]string) bool) error {
 	instances, err := s.GetInstancesOfAllProjects(ctx)
 	if err != nil {
 		return fmt.Errorf("could not list the ports of other instances: %w", err)
 	}
+
 	for _, other := range instances {
-		owner, near := other.Config[app.KeyApp], other.Project == cmp.Or(s.Project(), "default")
-		if (near && owner == to.App) || (to.Node != "" && other.Location != "none" && other.Location != "" && other.Location != to.Node) {
+		owner, sameProject := other.Config[app.KeyApp], other.Project == cmp.Or(s.Project(), "default")
+		isOwn := sameProject && owner == backend.App
+		onOtherNode := backend.Node != "" && other.Location != "none" && other.Location != "" && other.Location != backend.Node
+		if isOwn || onOtherNode {
 			continue
 		}
+
 		for _, name := range slices.Sorted(maps.Keys(other.ExpandedDevices)) {
 			device := other.ExpandedDevices[name]
-			if !counts(name, device) || !overlap(app.Listeners(device), bindings) {
+			if !include(name, device) || !overlap(app.Listeners(device), bindings) {
 				continue
 			}
 			taken := takenError{by: fmt.Sprintf("device %q of instance %s", name, other.Name)}
 			if inventory.IsPortDevice(name, device) {
 				taken.by = fmt.Sprintf("App %q", owner)
 			}
-			if near {
+			if sameProject {
 				taken.app = owner
 			} else {
 				taken.by += fmt.Sprintf(" in project %q", other.Project)
@@ -193,12 +211,13 @@ func (s *server) checkInstances(ctx context.Context, to Backend, bindings []app.
 	return nil
 }
 
-// checkForwards returns a refusal if a network forward is in the way.
-func (s *server) checkForwards(ctx context.Context, info *incus.Server, node string, bindings []app.Published, former []inventory.Forward) error {
+// checkForwards returns a refusal if a network forward conflicts with one of the bindings.
+func (s *server) checkForwards(ctx context.Context, info *incus.Server, node string, bindings []app.Published, removedEndpoints []inventory.Forward) error {
 	networks, err := s.GetNetworkNames(ctx)
 	if err != nil {
 		return fmt.Errorf("could not list the networks: %w", err)
 	}
+
 	for _, network := range networks {
 		forwards, err := s.forwardsOfBridge(ctx, network)
 		if err != nil && !errors.Is(err, incus.ErrNotFound) && !errors.Is(err, incus.ErrForbidden) {
@@ -213,10 +232,10 @@ func (s *server) checkForwards(ctx context.Context, info *incus.Server, node str
 				return refuse("network %s has a forward on %s, and Incus allows no other ports on such an address. Use the argument endpoint",
 					network, address)
 			}
-			if !overlap(forwarded(f, former), bindings) {
+			if !overlap(forwardedPorts(f, removedEndpoints), bindings) {
 				continue
 			}
-			if local, _, err := s.has(ctx, node, address); err != nil || local {
+			if local, _, err := s.hasAddress(ctx, node, address); err != nil || local {
 				return cmp.Or(err, refuse("the forward of network %s on %s has it. Choose another port, or free this one first", network, address))
 			}
 		}
@@ -224,9 +243,11 @@ func (s *server) checkForwards(ctx context.Context, info *incus.Server, node str
 	return nil
 }
 
-// forwardsOfBridge returns nothing for another kind of network, and for one that is hidden from a restricted client.
+// forwardsOfBridge returns the forwards of a managed bridge. It returns nothing for other kinds of network, and for a network whose configuration is
+// hidden from a restricted client.
 func (s *server) forwardsOfBridge(ctx context.Context, name string) ([]incus.NetworkForward, error) {
-	if !strings.HasPrefix(name, app.BridgePrefix) { // Incus reads a network far more slowly than its forwards
+	// Incus reads a network far more slowly than its forwards, so skip that for the provider's own bridges, whose type is known.
+	if !strings.HasPrefix(name, app.BridgePrefix) {
 		network, err := s.GetNetwork(ctx, name)
 		if err != nil || !network.Managed || network.Type != "bridge" || len(network.Config) == 0 {
 			return nil, err
@@ -235,19 +256,20 @@ func (s *server) forwardsOfBridge(ctx context.Context, name string) ([]incus.Net
 	return s.GetNetworkForwards(ctx, name)
 }
 
-// forwarded returns the ports that a network forward takes, except those of former endpoints.
-func forwarded(f incus.NetworkForward, former []inventory.Forward) []app.Published {
+// forwardedPorts returns the ports that a network forward occupies, except those of removedEndpoints.
+func forwardedPorts(f incus.NetworkForward, removedEndpoints []inventory.Forward) []app.Published {
 	ports := slices.DeleteFunc(slices.Clone(f.Ports), func(port incus.NetworkForwardPort) bool {
 		same := func(own app.Port) bool {
 			return own.Protocol == port.Protocol && strconv.Itoa(own.Listen) == port.ListenPort
 		}
-		return slices.ContainsFunc(former, func(e inventory.Forward) bool {
+		return slices.ContainsFunc(removedEndpoints, func(e inventory.Forward) bool {
 			return e.ListenAddress == f.ListenAddress && slices.ContainsFunc(e.Ports, same)
 		})
 	})
-	if f.Config["target_address"] != "" {
+	if f.Config["target_address"] != "" { // a default target gets all ports
 		ports = []incus.NetworkForwardPort{{Protocol: "tcp", ListenPort: "1-65535"}, {Protocol: "udp", ListenPort: "1-65535"}}
 	}
+
 	var all []app.Published
 	for _, port := range ports {
 		listen := port.Protocol + ":" + net.JoinHostPort(f.ListenAddress, strings.ReplaceAll(port.ListenPort, " ", ""))

@@ -12,32 +12,36 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Close closes the ports on all nodes before the instances stop, and keeps them closed until Open. It leaves the relays for CloseRelays, because
-// removing one cuts its open connections.
+// This file closes an App's published ports for an update that stops its instances, so that no client reaches the new version before it is promoted,
+// and opens them again.
+
+// Close closes the ports on all nodes before the instances stop, and keeps them closed until Open. Where possible, it leaves the relays for a later
+// CloseRelays, because removing a relay cuts its open connections.
 func (p *Publisher) Close(ctx context.Context) error {
 	p.closed.Store(true)
-	return p.removeFromEach(ctx, closedBeforeStop)
+	return p.removeFromEach(ctx, devicesToCloseBeforeStop)
 }
 
-// CloseAllButNAT is Close for an instance whose successor starts with its NAT devices.
+// CloseAllButNAT is like Close, but leaves the NAT devices, so that the successor of an instance can start with them; see PassOn.
 func (p *Publisher) CloseAllButNAT(ctx context.Context) error {
 	p.closed.Store(true)
-	return p.removeFromEach(ctx, func(i *inventory.Instance) devices { return closedBeforeStop(i).only(isRelay) })
+	return p.removeFromEach(ctx, func(i *inventory.Instance) devices { return devicesToCloseBeforeStop(i).filter(isRelay) })
 }
 
-// CloseAtOnce is Close with the relays. It is for open connections whose writes a rollback would discard.
+// CloseAtOnce is like Close, but also removes the relays. Use it if a rollback would discard what clients write through their open connections.
 func (p *Publisher) CloseAtOnce(ctx context.Context) error {
 	p.closed.Store(true)
 	return p.removeFromEach(ctx, allDevices)
 }
 
-// CloseRelays removes the relays of an instance. It must come before its next start: a relay accepts clients even while nothing listens.
+// CloseRelays removes the relays of an instance. Call it before the instance starts again, because a relay accepts clients even while the software
+// isn't listening yet.
 func (p *Publisher) CloseRelays(ctx context.Context, instance string) error {
 	return p.removeFromEach(ctx, func(i *inventory.Instance) devices {
 		if i.Name != instance {
 			return nil
 		}
-		return devices(i.PortDevices()).only(isRelay)
+		return devices(i.PortDevices()).filter(isRelay)
 	})
 }
 
@@ -45,17 +49,20 @@ func allDevices(i *inventory.Instance) devices { return i.PortDevices() }
 
 func noDevices(*inventory.Instance) devices { return nil }
 
-func closedBeforeStop(i *inventory.Instance) devices {
+// devicesToCloseBeforeStop selects the port devices that an instance must lose before it stops. It spares the relays of a running instance whose
+// launcher allows that, so that their connections can finish.
+func devicesToCloseBeforeStop(i *inventory.Instance) devices {
 	if i.Running() && container.MayKeepRelays(i.Config) {
-		return devices(i.PortDevices()).only(isNAT)
+		return devices(i.PortDevices()).filter(isNAT)
 	}
 	return i.PortDevices()
 }
 
+// removeFromEach removes the devices that choose returns from each instance of the App.
 func (p *Publisher) removeFromEach(ctx context.Context, choose func(*inventory.Instance) devices) error {
-	return p.eachNode(ctx, func(n node) error {
+	return p.eachNode(ctx, func(n nodeInstances) error {
 		for _, i := range n {
-			if err := p.remove(ctx, i, choose(i)); err != nil {
+			if err := p.removeDevices(ctx, i, choose(i)); err != nil {
 				return err
 			}
 		}
@@ -63,26 +70,27 @@ func (p *Publisher) removeFromEach(ctx context.Context, choose func(*inventory.I
 	})
 }
 
-// Reopen gives an old instance its ports before it is healthy, unless another instance serves them. It ends Close.
+// Reopen gives an old instance its ports back without waiting until it is healthy, unless another instance serves them. It undoes Close.
 func (p *Publisher) Reopen(ctx context.Context, i *inventory.Instance) error {
 	p.closed.Store(false)
 	return p.Point(ctx, nil, i)
 }
 
-// ungateDelay is how long the server needs to stop treating an instance as gated. It sends no answer.
+// ungateDelay is how long the host needs to notice that ungate has removed the tag. The host sends no confirmation.
 const ungateDelay = 350 * time.Millisecond
 
-// awaitUngating comes between ungate and the opening of a port.
+// awaitUngating waits until the latest ungate has taken effect. It must be called before a port is opened.
 func (p *Publisher) awaitUngating(ctx context.Context) error {
 	clock := p.env.Reader.Clock
-	if wait := p.ungated.Add(ungateDelay).Sub(clock.Now()); wait > 0 {
+	if wait := p.ungatedAt.Add(ungateDelay).Sub(clock.Now()); wait > 0 {
 		return clock.Sleep(ctx, wait)
 	}
 	return nil
 }
 
-// ungate removes launcher.ClosedKey from an instance. It must come before the instance gets clients, which could otherwise reach the closed ports
-// of other instances through it.
+// ungate removes the tag launcher.ClosedKey from an instance. The tag marks the instance as gated: started by an update, but without clients yet.
+// Gated instances may connect to closed ports, because software often needs such a port to start. The tag must be gone before the instance gets
+// clients, or they could reach the closed ports of other instances through it.
 func (p *Publisher) ungate(ctx context.Context, i *inventory.Instance) error {
 	if i.Config[launcher.ClosedKey] == "" {
 		return nil
@@ -94,6 +102,6 @@ func (p *Publisher) ungate(ctx context.Context, i *inventory.Instance) error {
 		return fmt.Errorf("could not change the ports of %s: %w", i.Name, err)
 	}
 	i.Config = inventory.Patched(i.Config, removal)
-	p.ungated = p.env.Reader.Clock.Now()
+	p.ungatedAt = p.env.Reader.Clock.Now()
 	return nil
 }

@@ -13,9 +13,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// devices are proxy devices by name. The name follows from the content, so a changed device is another one, and can be added first.
+// devices holds proxy devices, keyed by name. A name includes a hash of the device's addresses, so a changed device has a new name and can be added
+// before the old device is removed.
 type devices map[string]map[string]string
 
+// add adds a proxy device that forwards ports on the host address listen to the ports targets on the address connect. ports and targets are
+// comma-separated lists of ports or ranges.
 func (d devices) add(nat bool, protocol string, listen netip.Addr, ports string, connect, targets string) {
 	device := map[string]string{
 		"type":    "proxy",
@@ -25,13 +28,14 @@ func (d devices) add(nat bool, protocol string, listen netip.Addr, ports string,
 	if nat {
 		device["nat"] = "true"
 	}
+
 	first, _, _ := strings.Cut(ports, ",")
 	sum := sha256.Sum256([]byte(device["listen"] + " " + device["connect"]))
 	d[fmt.Sprintf("%s%s-%s-%x", app.PortDevicePrefix, protocol, first, sum[:4])] = device
 }
 
-// only returns the devices for which keep is true.
-func (d devices) only(keep func(name string, device map[string]string) bool) devices {
+// filter returns the devices for which keep returns true.
+func (d devices) filter(keep func(name string, device map[string]string) bool) devices {
 	kept := maps.Clone(d)
 	maps.DeleteFunc(kept, func(name string, device map[string]string) bool { return !keep(name, device) })
 	return kept
@@ -39,9 +43,10 @@ func (d devices) only(keep func(name string, device map[string]string) bool) dev
 
 // without returns the devices that other doesn't have.
 func (d devices) without(other devices) devices {
-	return d.only(func(name string, device map[string]string) bool { return !maps.Equal(device, other[name]) })
+	return d.filter(func(name string, device map[string]string) bool { return !maps.Equal(device, other[name]) })
 }
 
+// listeners returns the host addresses and ports on which the devices listen.
 func (d devices) listeners() []app.Published {
 	var all []app.Published
 	for _, device := range d {
@@ -59,46 +64,52 @@ func overlap(a, b []app.Published) bool {
 	return slices.ContainsFunc(a, func(p app.Published) bool { return slices.ContainsFunc(b, p.Overlaps) })
 }
 
-// socket identifies the ports that one device can relay.
-type socket struct {
+// relayKey groups the ports that one relay can serve together.
+type relayKey struct {
 	protocol string
 	address  netip.Addr
 }
 
-// devicesOf returns the devices for bindings. Each relay is a process that takes a second to start, so it gets all ports of its address.
-// NAT devices get one range each: Incus 7.0 mixes up the ports of some lists.
-func devicesOf(to Backend, bindings []app.Published, relayTarget string) devices {
+// devicesOf returns the proxy devices that publish bindings for an instance. Relays connect to the address relayTarget.
+//
+// Each relay is a process that takes a second to start, so one relay gets all ports of an address. Each NAT device gets only one range, because
+// Incus 7.0 mixes up the ports of some lists.
+func devicesOf(backend Backend, bindings []app.Published, relayTarget string) devices {
 	all := devices{}
-	ports := map[socket][]string{}
-	targets := map[socket][]string{}
+	ports := map[relayKey][]string{}
+	targets := map[relayKey][]string{}
 	for _, b := range bindings {
-		switch at := (socket{b.Protocol, b.Address}); {
-		case b.Address.IsLoopback(), to.Service && b.Address.Is6():
-			ports[at], targets[at] = append(ports[at], b.ListenText()), append(targets[at], b.TargetText())
+		switch key := (relayKey{b.Protocol, b.Address}); {
+		case b.Address.IsLoopback(), backend.Service && b.Address.Is6(): // NAT doesn't work here, so use a relay
+			ports[key], targets[key] = append(ports[key], b.ListenText()), append(targets[key], b.TargetText())
 		case b.Address.Is4():
 			all.add(true, b.Protocol, b.Address, b.ListenText(), "0.0.0.0", b.TargetText())
 		default:
 			all.add(true, b.Protocol, b.Address, b.ListenText(), "::", b.TargetText())
 		}
 	}
-	for at := range ports {
-		all.add(false, at.protocol, at.address, strings.Join(ports[at], ","), relayTarget, strings.Join(targets[at], ","))
+
+	for key := range ports {
+		all.add(false, key.protocol, key.address, strings.Join(ports[key], ","), relayTarget, strings.Join(targets[key], ","))
 	}
 	return all
 }
 
-// canProbe reports whether a probe can tell that the ports of p are free.
+// canProbe reports whether a probe device (see probesOf) can test that the ports of p are free. vm says whether the instance is a virtual machine.
 func canProbe(p app.Published, vm bool) bool { return !vm && p.Count <= app.MaxRelayed && !p.HasDHCP() }
 
-// probesOf returns devices that lead nowhere, and that start only if no process has their ports. NAT would take such a port silently.
-// relays are the App's own sockets. Where one of them is in the way of a wildcard, the probes use the server's addresses instead.
-func probesOf(bindings, relays []app.Published, server []incus.HostAddress) devices {
-	// Another apply may delete the bridge of its stack at any time.
-	server = slices.DeleteFunc(slices.Clone(server), func(a incus.HostAddress) bool { return a.Managed && app.BridgeRange.Contains(a.Address) })
+// probesOf returns probe devices, which test whether the ports in bindings are free on the host. A probe is a relay with a dummy target, and fails
+// to start if a process already listens on its port. A NAT device would take over such a port without any error.
+//
+// relays lists the ports on which the App's own relays listen, which can't be probed. If such a relay conflicts with the probe of a wildcard
+// address, each of hostAddresses is probed instead.
+func probesOf(bindings, relays []app.Published, hostAddresses []incus.HostAddress) devices {
+	// Skip the addresses of stack bridges, because another apply may delete its bridge at any time.
+	hostAddresses = slices.DeleteFunc(slices.Clone(hostAddresses), func(a incus.HostAddress) bool { return a.Managed && app.BridgeRange.Contains(a.Address) })
 
-	ports := map[socket][]string{}
-	probe := func(protocol string, address netip.Addr, port int) (possible bool) {
-		at := socket{protocol, address}
+	ports := map[relayKey][]string{}
+	addProbe := func(protocol string, address netip.Addr, port int) (possible bool) {
+		at := relayKey{protocol, address}
 		text := fmt.Sprint(port)
 		p := app.Published{Protocol: protocol, Listen: port, Count: 1}
 		if !address.IsUnspecified() { // a wildcard socket conflicts with all others, of both IP versions
@@ -112,17 +123,20 @@ func probesOf(bindings, relays []app.Published, server []incus.HostAddress) devi
 		}
 		return true
 	}
+
 	for _, b := range bindings {
 		for port := b.Listen; port < b.Listen+b.Count; port++ {
-			if !slices.ContainsFunc(bindings, func(other app.Published) bool { return other.Wildcard() && other.Has(b.Protocol, port) }) {
-				probe(b.Protocol, b.Address, port)
-			} else if !probe(b.Protocol, netip.IPv4Unspecified(), port) {
-				for _, a := range server {
-					probe(b.Protocol, a.Address, port)
+			onAllAddresses := slices.ContainsFunc(bindings, func(other app.Published) bool { return other.Wildcard() && other.Has(b.Protocol, port) })
+			if !onAllAddresses {
+				addProbe(b.Protocol, b.Address, port)
+			} else if !addProbe(b.Protocol, netip.IPv4Unspecified(), port) {
+				for _, a := range hostAddresses {
+					addProbe(b.Protocol, a.Address, port)
 				}
 			}
 		}
 	}
+
 	all := devices{}
 	for at, list := range ports {
 		all.add(false, at.protocol, at.address, strings.Join(list, ","), "127.0.0.1", "1")

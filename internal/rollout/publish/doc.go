@@ -1,8 +1,14 @@
-// Package publish makes ports of a server route to an instance, with proxy devices that only promoted instances get, except by PassOn.
+// Package publish implements the argument `ports`, which works like Docker's published ports: it routes ports of the host to an instance, using
+// Incus proxy devices. Only promoted instances get these devices, except through Publisher.PassOn.
 //
-// Replicas that check themselves share the NAT devices. Incus removes those of an instance that stops, so another one gets the connections. The
-// launcher of one that is not ready hands them over.
+// There are two kinds of proxy device:
 //
-// A device with NAT keeps the address of the client, and two instances can have it at once: the newer one gets the new connections. NAT
-// doesn't work on loopback addresses. There, a device without NAT relays the connections, and only one running instance can have it.
+//   - A NAT device preserves the client's address. Two instances can have one for the same port at the same time, and the newer device
+//     gets the new connections, so a switch causes no interruption.
+//   - A relay is a proxy device without NAT: a process on the host that listens on the port and forwards each connection. Relays are used
+//     on loopback addresses, where NAT doesn't work. Only one running instance can have the relay for a port.
+//
+// Replicas that run their own health checks share a port: each of them has the NAT devices. Incus removes the NAT rules of an instance that stops,
+// so another replica gets the connections. While a replica is not ready, its launcher (the provider's program inside a container) hands its
+// connections over to another replica.
 package publish

@@ -19,7 +19,7 @@ type Instances interface {
 	WhileSteady(ctx context.Context, name string, write func() error) error
 }
 
-// Env has the clients of a Publisher.
+// Env holds the clients that a Publisher uses.
 type Env struct {
 	Incus     Incus
 	Instances Instances
@@ -27,59 +27,63 @@ type Env struct {
 	Log       func(ctx context.Context, message string, fields map[string]any)
 }
 
-// Publisher decides which instance of an App the ports of each node route to, during one apply. An instance publishes the ports in its own
-// tag, so an old one keeps the ports of its configuration. Each method reads the instances first, and can be repeated.
+// Publisher decides, during one apply, which instance of an App gets the published ports of each node. Each instance publishes the ports listed in
+// its own tag (app.KeyPorts), so an old instance keeps the ports of its old configuration. The methods that change ports read the instances from the
+// server first, so they are safe to retry.
 type Publisher struct {
-	env   Env
-	name  string
-	want  []app.Published
-	stays func(replica string) bool
-	used  bool // the App has ports, or had some
+	env          Env
+	appName      string
+	want         []app.Published           // the ports in the new configuration
+	isConfigured func(replica string) bool // reports whether a replica is in the new configuration
+	hasPorts     bool                      // the App has ports or had some before; otherwise there is nothing to do
 
-	turn      chan struct{} // holds a value while a method runs; a mutex couldn't be cancelled
-	server    *server
-	own       map[string][]app.Published // the ports that are known to be free for the App, by node
-	opened    map[string]time.Time       // when an instance last got NAT devices, by node
-	ungated   time.Time                  // see ungate
-	retracted map[app.Tags]bool
-	untried   []opening // see Verify
+	lock       chan struct{} // holds a value while a method runs; unlike with a mutex, waiting for it can be cancelled
+	server     *server
+	reserved   map[string][]app.Published // by node: the ports that the App already has, or that were found to be free
+	natAddedAt map[string]time.Time       // by node: when an instance last got NAT devices
+	ungatedAt  time.Time                  // when ungate last removed the tag of an instance
+	retracted  map[app.Tags]bool          // the instances that were rolled back; see Retract
+	unverified []openedPort               // the opened ports that Verify has not tested yet
 
-	closed atomic.Bool // see Close
-	served sync.Map    // the names of the instances that may have got ports
+	closed atomic.Bool // set between Close and Open, while no instance may get ports
+	served sync.Map    // the set of names of the instances that this apply may have given ports
 }
 
-// New returns the Publisher for an App that will have the ports in want. stays reports whether a replica is still configured.
-func New(env Env, before inventory.App, want []app.Published, stays func(replica string) bool) *Publisher {
+// New returns the Publisher for an App that will have the ports in want. before is the App's state at the start of the apply, and isConfigured
+// reports whether a replica is in the new configuration.
+func New(env Env, before inventory.App, want []app.Published, isConfigured func(replica string) bool) *Publisher {
 	p := &Publisher{
-		env: env, name: before.Name, want: want, stays: stays, used: len(want) > 0, server: newServer(env.Incus), turn: make(chan struct{}, 1),
-		own: map[string][]app.Published{}, opened: map[string]time.Time{}, retracted: map[app.Tags]bool{},
+		env: env, appName: before.Name, want: want, isConfigured: isConfigured, hasPorts: len(want) > 0,
+		server: newServer(env.Incus), lock: make(chan struct{}, 1),
+		reserved: map[string][]app.Published{}, natAddedAt: map[string]time.Time{}, retracted: map[app.Tags]bool{},
 	}
 	for _, i := range before.Instances() {
-		p.used = p.used || i.HasPorts() || i.Config[app.KeyPorts] != ""
-		p.own[i.Node] = append(p.own[i.Node], devices(i.Devices).listeners()...)
+		p.hasPorts = p.hasPorts || i.HasPorts() || i.Config[app.KeyPorts] != ""
+		p.reserved[i.Node] = append(p.reserved[i.Node], devices(i.Devices).listeners()...)
 	}
 	return p
 }
 
-// node is the App's instances on one node: the replicas in order, each with its newest instance first.
-type node []*inventory.Instance
+// nodeInstances lists the App's instances on one node, ordered by replica, and within a replica from the newest to the oldest.
+type nodeInstances []*inventory.Instance
 
-func (n node) find(match func(*inventory.Instance) bool) *inventory.Instance {
+func (n nodeInstances) find(match func(*inventory.Instance) bool) *inventory.Instance {
 	if at := slices.IndexFunc(n, match); at >= 0 {
 		return n[at]
 	}
 	return nil
 }
 
-func (n node) named(name string) *inventory.Instance {
+func (n nodeInstances) named(name string) *inventory.Instance {
 	return n.find(func(i *inventory.Instance) bool { return i.Name == name })
 }
 
-// holders returns the instances with ports. Those with a relay come first, because moving that interrupts its clients.
-func (n node) holders() node {
-	var relaying, others node
+// withPorts returns the instances that have port devices. Those with a relay come first, so that chooseTarget prefers them: moving a relay
+// interrupts its clients.
+func (n nodeInstances) withPorts() nodeInstances {
+	var relaying, others nodeInstances
 	for _, i := range n {
-		if len(devices(i.PortDevices()).only(isRelay)) > 0 {
+		if len(devices(i.PortDevices()).filter(isRelay)) > 0 {
 			relaying = append(relaying, i)
 		} else if i.HasPorts() {
 			others = append(others, i)
@@ -88,35 +92,39 @@ func (n node) holders() node {
 	return append(relaying, others...)
 }
 
-// eachNode calls do for each node on which the App has instances. Only one call runs at a time.
-func (p *Publisher) eachNode(ctx context.Context, do func(node) error) error {
-	if !p.used {
+// eachNode takes the Publisher's lock, reads the App's instances, and calls do with the instances of each node in turn.
+func (p *Publisher) eachNode(ctx context.Context, do func(nodeInstances) error) error {
+	if !p.hasPorts {
 		return nil
 	}
+
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.lock <- struct{}{}:
+		defer func() { <-p.lock }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
 	reader := p.env.Reader
 	reader.States = inventory.NoStates
-	a, err := reader.List(ctx, p.name)
+	a, err := reader.List(ctx, p.appName)
 	if err != nil {
 		return err
 	}
-	var nodes []node
+
+	var nodes []nodeInstances
 	for _, key := range a.Keys() {
 		instances := a.Replicas[key].Instances()
 		slices.SortFunc(instances, func(a, b *inventory.Instance) int { return b.Tags.Generation - a.Tags.Generation })
 		for _, i := range instances {
-			at := slices.IndexFunc(nodes, func(n node) bool { return n[0].Node == i.Node })
+			at := slices.IndexFunc(nodes, func(n nodeInstances) bool { return n[0].Node == i.Node })
 			if at < 0 {
 				at, nodes = len(nodes), append(nodes, nil)
 			}
 			nodes[at] = append(nodes[at], i)
 		}
 	}
+
 	for _, n := range nodes {
 		if err := do(n); err != nil {
 			return err
@@ -130,27 +138,31 @@ func (p *Publisher) mayServe(i *inventory.Instance) bool {
 	return !p.closed.Load() && i.Running() && i.Promoted() && !p.retracted[i.Tags]
 }
 
-// choose returns the instance that the ports of a node should route to; nil for none. The ports stay with their replica if it can serve.
-func (p *Publisher) choose(n node, leaving *inventory.Instance) *inventory.Instance {
-	fits := func(i *inventory.Instance) bool { return i != leaving && p.mayServe(i) && p.stays(i.Tags.Replica) }
-	for _, holder := range n.holders() {
-		if next := n.find(func(i *inventory.Instance) bool { return fits(i) && i.Tags.Replica == holder.Tags.Replica }); next != nil {
+// chooseTarget returns the instance that the ports of a node should route to, or nil if none can serve. It prefers the replica that has the ports
+// now. It never returns leaving, which may be nil.
+func (p *Publisher) chooseTarget(n nodeInstances, leaving *inventory.Instance) *inventory.Instance {
+	isEligible := func(i *inventory.Instance) bool {
+		return i != leaving && p.mayServe(i) && p.isConfigured(i.Tags.Replica)
+	}
+	for _, holder := range n.withPorts() {
+		if next := n.find(func(i *inventory.Instance) bool { return isEligible(i) && i.Tags.Replica == holder.Tags.Replica }); next != nil {
 			return next
 		}
 	}
-	return n.find(fits)
+	return n.find(isEligible)
 }
 
-// shares reports whether an instance has NAT beside the chosen one. Only the newest instance of each other replica does.
-func (p *Publisher) shares(n node, i, leaving *inventory.Instance) bool {
+// sharesPorts reports whether i should have NAT devices in addition to the instance that chooseTarget has returned. That is so for the newest
+// serving instance of each replica, if its launcher can hand connections over.
+func (p *Publisher) sharesPorts(n nodeInstances, i, leaving *inventory.Instance) bool {
 	newest := n.find(func(other *inventory.Instance) bool { return other.Tags.Replica == i.Tags.Replica && p.mayServe(other) })
-	return i == newest && i != leaving && p.stays(i.Tags.Replica) && i.SharesPorts()
+	return i == newest && i != leaving && p.isConfigured(i.Tags.Replica) && i.SharesPorts()
 }
 
-// Point makes the ports of an instance's node route to it, unless they route to a running instance other than from. from keeps its NAT
-// devices until Release, because Incus sets up those of the new instance in the background.
+// Point routes the ports of a node to the instance to, unless a running instance other than from already has them. from may be nil. from keeps its
+// NAT devices until Release, because Incus sets up the new instance's NAT in the background.
 func (p *Publisher) Point(ctx context.Context, from, to *inventory.Instance) error {
-	return p.eachNode(ctx, func(n node) error {
+	return p.eachNode(ctx, func(n nodeInstances) error {
 		next := n.named(to.Name)
 		third := n.find(func(i *inventory.Instance) bool {
 			return i != next && i.Running() && i.HasPorts() && (from == nil || i.Name != from.Name)
@@ -158,86 +170,88 @@ func (p *Publisher) Point(ctx context.Context, from, to *inventory.Instance) err
 		if next == nil || !p.mayServe(next) || third != nil {
 			return nil
 		}
-		_, err := p.open(ctx, n, next)
+		_, err := p.openPorts(ctx, n, next)
 		return err
 	})
 }
 
-// Release moves the ports from an instance to another on its node, if there is one.
+// Release moves the ports from an instance to another instance on the same node. If there is no other instance, the ports stay where they are.
 func (p *Publisher) Release(ctx context.Context, i *inventory.Instance) error {
-	return p.eachNode(ctx, func(n node) error { return p.leave(ctx, n, n.named(i.Name), noDevices) })
+	return p.eachNode(ctx, func(n nodeInstances) error { return p.moveAwayFrom(ctx, n, n.named(i.Name), noDevices) })
 }
 
-// Vacate is like Release, but closes the ports as Close does if no other instance can take them. It must come before a stop: Incus removes NAT
-// only after the instance is gone, and a client that connects in between keeps trying the instance's address until its successor has it.
+// Vacate is like Release, but closes the ports as Close does if no other instance can take them. Call it before stopping an instance. Incus removes
+// NAT only after the instance has stopped, and a client that connects in between keeps trying the old address until a successor has it.
 func (p *Publisher) Vacate(ctx context.Context, i *inventory.Instance) error {
-	return p.eachNode(ctx, func(n node) error { return p.leave(ctx, n, n.named(i.Name), closedBeforeStop) })
+	return p.eachNode(ctx, func(n nodeInstances) error { return p.moveAwayFrom(ctx, n, n.named(i.Name), devicesToCloseBeforeStop) })
 }
 
-// Retract is for an instance that is being rolled back, and that never gets ports again. It is Vacate if the instance stops before the old
-// one returns, and Release otherwise.
+// Retract takes the ports from an instance that is being rolled back, and makes sure that it never gets them again. If no other instance can take
+// the ports, they are closed only if stopsFirst is set, which means that the instance stops before the old instance is started again.
 func (p *Publisher) Retract(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
-	return p.eachNode(ctx, func(n node) error {
+	return p.eachNode(ctx, func(n nodeInstances) error {
 		leaving := n.named(i.Name)
 		if leaving != nil {
 			p.retracted[leaving.Tags] = true
 		}
 		if stopsFirst {
-			return p.leave(ctx, n, leaving, allDevices)
+			return p.moveAwayFrom(ctx, n, leaving, allDevices)
 		}
-		return p.leave(ctx, n, leaving, noDevices)
+		return p.moveAwayFrom(ctx, n, leaving, noDevices)
 	})
 }
 
-// leave moves the ports of an instance to another one. If there is none, it removes the devices that toClose returns.
-func (p *Publisher) leave(ctx context.Context, n node, leaving *inventory.Instance, toClose func(*inventory.Instance) devices) error {
+// moveAwayFrom moves the ports of an instance to another instance on its node. If there is none, it removes the devices that toClose selects.
+func (p *Publisher) moveAwayFrom(ctx context.Context, n nodeInstances, leaving *inventory.Instance, toClose func(*inventory.Instance) devices) error {
 	if leaving == nil || !leaving.HasPorts() {
 		return nil
 	}
-	if next := p.choose(n, leaving); next != nil {
-		return p.lead(ctx, n, next, leaving)
+	if next := p.chooseTarget(n, leaving); next != nil {
+		return p.switchTo(ctx, n, next, leaving)
 	}
-	return p.remove(ctx, leaving, toClose(leaving))
+	return p.removeDevices(ctx, leaving, toClose(leaving))
 }
 
-// Open makes the ports of each node route to one running instance and the replicas that share them, and ends Close.
+// Open routes the ports of each node to one running instance, and to the replicas that share its ports. It undoes Close.
 func (p *Publisher) Open(ctx context.Context) error {
 	p.closed.Store(false)
-	return p.eachNode(ctx, func(n node) error {
-		if next := p.choose(n, nil); next != nil {
-			return p.lead(ctx, n, next, nil)
+	return p.eachNode(ctx, func(n nodeInstances) error {
+		if next := p.chooseTarget(n, nil); next != nil {
+			return p.switchTo(ctx, n, next, nil)
 		}
 		return nil
 	})
 }
 
-// KeepAll is for a rollback, after which the replicas that the apply was to remove serve again.
-func (p *Publisher) KeepAll() { p.stays = func(string) bool { return true } }
+// KeepAll makes all replicas eligible for ports, including those that the apply was going to remove. After a rollback, they serve again.
+func (p *Publisher) KeepAll() { p.isConfigured = func(string) bool { return true } }
 
-// PassOn returns the NAT devices of an instance, for a successor that serves as soon as it listens.
+// PassOn returns the NAT devices of an instance, so that its successor can start with them. The successor then gets clients as soon as it listens,
+// before it is promoted.
 func (p *Publisher) PassOn(from *inventory.Instance, successor string) map[string]map[string]string {
 	p.served.Store(successor, true)
-	return devices(from.PortDevices()).only(isNAT)
+	return devices(from.PortDevices()).filter(isNAT)
 }
 
-// Try returns an error if a process of a node has one of the App's new ports. It needs a running container of the App on that node;
-// without one, the check happens when the ports open.
+// Try returns an error if one of the App's new ports is already in use on a node. To detect processes of the host, it briefly adds probe devices to
+// a running container of the App. On a node without such a container, the check happens later, when the ports are opened.
 func (p *Publisher) Try(ctx context.Context) error {
-	return p.eachNode(ctx, func(n node) error {
-		i := n.find(func(i *inventory.Instance) bool { return p.mayServe(i) && p.stays(i.Tags.Replica) && !i.VM })
+	return p.eachNode(ctx, func(n nodeInstances) error {
+		i := n.find(func(i *inventory.Instance) bool { return p.mayServe(i) && p.isConfigured(i.Tags.Replica) && !i.VM })
 		if i == nil {
 			return nil
 		}
-		// The old instance may be on a network without NAT. Then only the new one can tell.
+		// Ignore an error here: the old instance may be on a network without NAT, and then only the new instance can be checked.
 		if bindings, err := p.bindings(ctx, i, p.want); err == nil {
-			return p.claim(ctx, n, i, bindings)
+			return p.checkPortsFree(ctx, n, i, bindings)
 		}
 		return nil
 	})
 }
 
-// TryIn is Try for an App without a running container. helper is another container on the node of future. TryIn leaves out the ports that
-// instances have, because the same apply may free them. It must not run beside another method.
+// TryIn is like Try, for an App without a running container. future describes the instance that will get the ports, and helper names a temporary
+// container on the same node, which gets the probe devices. TryIn skips ports that other instances have, because the same apply may free them. It
+// takes no lock, so it must not run concurrently with another method.
 func (p *Publisher) TryIn(ctx context.Context, helper string, future Backend, project inventory.Project) error {
 	var taken []app.Published
 	for _, raw := range project.Instances {
@@ -256,7 +270,7 @@ func (p *Publisher) TryIn(ctx context.Context, helper string, future Backend, pr
 	}
 
 	i := &inventory.Instance{Name: helper}
-	return whichPort(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, nil, nil)) })
+	return checkTogetherThenEach(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, nil, nil)) })
 }
 
 // Served reports whether this apply may have made ports route to an instance.

@@ -15,18 +15,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has the writes of a Publisher. They run within eachNode.
+// This file adds and removes the proxy devices of instances, to switch the ports of a node from one instance to another. Its methods run within
+// eachNode, which holds the Publisher's lock. A "binding" is a published port together with the host address on which a device listens.
 
-// natDelay is how long an instance keeps its NAT devices after its successor got them. Incus 7.0 looks for the address of an instance at
-// once and then every 5 seconds, and doesn't tell when it has found it.
+// natDelay is how long an instance keeps its NAT devices after its successor got them. Incus 7.0 looks up the successor's address at once and then
+// every 5 seconds, and doesn't report when it has found the address.
 const natDelay = 6 * time.Second
 
-// lead makes the ports of a node route to one instance, and to no others than the replicas that share them. leaving may be nil.
-func (p *Publisher) lead(ctx context.Context, n node, next, leaving *inventory.Instance) error {
-	want, err := p.open(ctx, n, next)
+// switchTo routes the ports of a node to next, and removes them from all other instances except the replicas that share them. leaving, if not nil,
+// is an instance that must not keep any ports.
+func (p *Publisher) switchTo(ctx context.Context, n nodeInstances, next, leaving *inventory.Instance) error {
+	want, err := p.openPorts(ctx, n, next)
 	if err != nil {
 		return err
 	}
+
 	for _, i := range n {
 		if i.Promoted() {
 			if err := p.ungate(ctx, i); err != nil {
@@ -37,21 +40,25 @@ func (p *Publisher) lead(ctx context.Context, n node, next, leaving *inventory.I
 		stale := devices(i.PortDevices())
 		if i == next {
 			stale = stale.without(want)
-		} else if p.shares(n, i, leaving) {
-			shared, err := p.share(ctx, i)
+		} else if p.sharesPorts(n, i, leaving) {
+			shared, err := p.openSharedPorts(ctx, i)
 			if err != nil {
 				return err
 			}
 			stale = stale.without(shared)
 		}
+
+		// Keep the old NAT devices of a port until the new ones have had time to take effect.
 		clock := p.env.Reader.Clock
-		if wait := p.opened[i.Node].Add(natDelay).Sub(clock.Now()); wait > 0 && i.Running() && overlap(stale.only(isNAT).listeners(), want.listeners()) {
+		wait := p.natAddedAt[i.Node].Add(natDelay).Sub(clock.Now())
+		if wait > 0 && i.Running() && overlap(stale.filter(isNAT).listeners(), want.listeners()) {
 			if err := clock.Sleep(ctx, wait); err != nil {
 				return err
 			}
 		}
-		if !i.Suspended { // a rollback starts a suspended instance with the devices that it had
-			if err := p.remove(ctx, i, stale); err != nil {
+
+		if !i.Suspended { // an instance that a recreate update has stopped keeps its devices for a rollback
+			if err := p.removeDevices(ctx, i, stale); err != nil {
 				return err
 			}
 		}
@@ -59,105 +66,112 @@ func (p *Publisher) lead(ctx context.Context, n node, next, leaving *inventory.I
 	return nil
 }
 
-// open gives an instance the devices for its ports, and returns them. From other instances it takes only the relays that are in the way.
-func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) (devices, error) {
-	if err := p.ungate(ctx, next); err != nil { // first, so that its delay passes during the checks
+// openPorts gives next the devices for its ports, and returns all devices that it should have. Other instances lose only the relays that conflict
+// with the new relays.
+func (p *Publisher) openPorts(ctx context.Context, n nodeInstances, next *inventory.Instance) (devices, error) {
+	if err := p.ungate(ctx, next); err != nil { // first, so that ungateDelay passes during the checks below
 		return nil, err
 	}
-	full, err := p.read(ctx, next)
+	withAddresses, err := p.readInstance(ctx, next)
 	if err != nil {
 		return nil, err
 	}
 	bindings, err := p.bindings(ctx, next, app.PortsOf(next.Config))
 	if err == nil {
-		err = p.claim(ctx, n, next, bindings)
+		err = p.checkPortsFree(ctx, n, next, bindings)
 	}
 	if err != nil {
 		return nil, err
 	}
-	want := devicesOf(p.subject(next), bindings, full.RelayTarget())
+
+	want := devicesOf(p.backendOf(next), bindings, withAddresses.RelayTarget())
 	missing := want.without(next.PortDevices())
-	if err := p.addNAT(ctx, next, full, missing.only(isNAT)); err != nil {
+	if err := p.addNAT(ctx, next, withAddresses, missing.filter(isNAT)); err != nil {
 		return nil, err
 	}
-	relays := missing.only(isRelay)
+
+	relays := missing.filter(isRelay)
 	for _, i := range n {
 		if i.Suspended {
 			continue
 		}
-		// If ports replaces a proxy device of the user, the relay has to wait until the old instance has stopped.
-		theirs := devices(i.Devices).without(i.PortDevices()).only(isRelay).listeners()
-		relays = relays.only(func(_ string, device map[string]string) bool {
-			return !i.Running() || !overlap(app.Listeners(device), theirs)
+		// If `ports` replaces a proxy device that the user had defined, skip the new relay until the old instance has stopped.
+		userRelays := devices(i.Devices).without(i.PortDevices()).filter(isRelay).listeners()
+		relays = relays.filter(func(_ string, device map[string]string) bool {
+			return !i.Running() || !overlap(app.Listeners(device), userRelays)
 		})
-		inTheWay := devices(i.PortDevices()).only(func(name string, device map[string]string) bool {
+
+		conflicting := devices(i.PortDevices()).filter(func(name string, device map[string]string) bool {
 			return isRelay(name, device) && overlap(app.Listeners(device), relays.listeners())
 		})
-		if err := p.remove(ctx, i, inTheWay); err != nil {
+		if err := p.removeDevices(ctx, i, conflicting); err != nil {
 			return nil, err
 		}
 	}
-	return want, p.add(ctx, next, relays)
+	return want, p.addDevices(ctx, next, relays)
 }
 
-// share gives an instance the NAT devices for IPv4, and returns them. Its launcher hands over no other connections.
-func (p *Publisher) share(ctx context.Context, i *inventory.Instance) (devices, error) {
+// openSharedPorts gives a replica that shares the ports its NAT devices, and returns them. It gets only those for IPv4, because its launcher can't
+// hand over other connections.
+func (p *Publisher) openSharedPorts(ctx context.Context, i *inventory.Instance) (devices, error) {
 	bindings, err := p.bindings(ctx, i, app.PortsOf(i.Config))
 	if err != nil {
 		return nil, err
 	}
 	bindings = slices.DeleteFunc(bindings, func(b app.Published) bool { return b.Address.IsLoopback() || !b.Address.Is4() })
-	want := devicesOf(p.subject(i), bindings, "")
+	want := devicesOf(p.backendOf(i), bindings, "")
 	missing := want.without(i.PortDevices())
 	if len(missing) == 0 {
 		return want, nil
 	}
 
-	full, err := p.read(ctx, i)
+	withAddresses, err := p.readInstance(ctx, i)
 	if err != nil {
 		return nil, err
 	}
-	return want, p.addNAT(ctx, i, full, missing)
+	return want, p.addNAT(ctx, i, withAddresses, missing)
 }
 
-// read returns an instance with its addresses.
-func (p *Publisher) read(ctx context.Context, i *inventory.Instance) (*inventory.Instance, error) {
-	full, err := p.env.Reader.Instance(ctx, p.name, i.Name)
-	if err == nil && full == nil {
+// readInstance reads an instance again, including the IP addresses that eachNode doesn't request.
+func (p *Publisher) readInstance(ctx context.Context, i *inventory.Instance) (*inventory.Instance, error) {
+	inst, err := p.env.Reader.Instance(ctx, p.appName, i.Name)
+	if err == nil && inst == nil {
 		err = incus.ErrNotFound
 	}
 	if err != nil {
 		return nil, fmt.Errorf("could not read %s: %w", i.Name, err)
 	}
-	return full, nil
+	return inst, nil
 }
 
-// addNAT makes an instance the one that gets the new connections of some ports. full is the result of read.
-func (p *Publisher) addNAT(ctx context.Context, i, full *inventory.Instance, nat devices) error {
+// addNAT adds NAT devices to i, so that it gets the new connections to their ports, and queues the ports for Verify. withAddresses is the result of
+// readInstance for i.
+func (p *Publisher) addNAT(ctx context.Context, i, withAddresses *inventory.Instance, nat devices) error {
 	if len(nat) == 0 {
 		return nil
 	}
-	p.wake(ctx, i)
-	if err := p.add(ctx, i, nat); err != nil {
+	p.refreshNeighborEntry(ctx, i)
+	if err := p.addDevices(ctx, i, nat); err != nil {
 		return err
 	}
 
-	p.opened[i.Node] = p.env.Reader.Clock.Now()
+	p.natAddedAt[i.Node] = p.env.Reader.Clock.Now()
 	for _, port := range nat.listeners() {
-		p.untried = slices.DeleteFunc(p.untried, func(o opening) bool { return o.instance.Node == i.Node && o.port == port })
-		p.untried = append(p.untried, opening{full, port})
+		p.unverified = slices.DeleteFunc(p.unverified, func(o openedPort) bool { return o.instance.Node == i.Node && o.port == port })
+		p.unverified = append(p.unverified, openedPort{withAddresses, port})
 	}
 	return nil
 }
 
-func (p *Publisher) subject(i *inventory.Instance) Backend {
-	return Backend{App: p.name, Node: i.Node, VM: i.VM, Service: i.Config[app.KeyStack] != "", Devices: i.Devices}
+func (p *Publisher) backendOf(i *inventory.Instance) Backend {
+	return Backend{App: p.appName, Node: i.Node, VM: i.VM, Service: i.Config[app.KeyStack] != "", Devices: i.Devices}
 }
 
+// bindings expands published ports into one binding for each host address on which the instance needs a device.
 func (p *Publisher) bindings(ctx context.Context, i *inventory.Instance, ports []app.Published) ([]app.Published, error) {
 	var all []app.Published
 	for _, port := range ports {
-		bindings, err := p.server.bindings(ctx, p.subject(i), port)
+		bindings, err := p.server.bindings(ctx, p.backendOf(i), port)
 		if err != nil {
 			return nil, cannotPublish(port, err)
 		}
@@ -166,19 +180,22 @@ func (p *Publisher) bindings(ctx context.Context, i *inventory.Instance, ports [
 	return all, nil
 }
 
-// claim returns an error if another instance or a process has a port that is new to the App on the node of i.
-func (p *Publisher) claim(ctx context.Context, n node, i *inventory.Instance, bindings []app.Published) error {
-	own := p.own[i.Node]
-	fresh := slices.DeleteFunc(slices.Clone(bindings), func(b app.Published) bool {
-		return slices.ContainsFunc(own, func(o app.Published) bool {
-			return o.Overlaps(b) && (o.Wildcard() || !b.Wildcard()) && o.Listen <= b.Listen && o.Has(b.Protocol, b.Listen+b.Count-1)
+// checkPortsFree returns an error if another instance or a process of the host uses one of the bindings on the node of i. It skips ports that the
+// App already has or that an earlier call has checked.
+func (p *Publisher) checkPortsFree(ctx context.Context, n nodeInstances, i *inventory.Instance, bindings []app.Published) error {
+	reserved := p.reserved[i.Node]
+	unchecked := slices.DeleteFunc(slices.Clone(bindings), func(b app.Published) bool {
+		return slices.ContainsFunc(reserved, func(o app.Published) bool {
+			coversAddress := o.Overlaps(b) && (o.Wildcard() || !b.Wildcard())
+			return coversAddress && o.Listen <= b.Listen && o.Has(b.Protocol, b.Listen+b.Count-1)
 		})
 	})
-	if len(fresh) == 0 {
+	if len(unchecked) == 0 {
 		return nil
 	}
-	err := whichPort(fresh, func(some []app.Published) error {
-		err := p.server.checkInstances(ctx, p.subject(i), some, func(string, map[string]string) bool { return true })
+
+	err := checkTogetherThenEach(unchecked, func(some []app.Published) error {
+		err := p.server.checkInstances(ctx, p.backendOf(i), some, func(string, map[string]string) bool { return true })
 		if err != nil {
 			return cannotPublish(some[0], err)
 		}
@@ -188,10 +205,11 @@ func (p *Publisher) claim(ctx context.Context, n node, i *inventory.Instance, bi
 		return err
 	}
 
+	// Incus doesn't know the ports of the host's processes, so probe for them.
 	var relays []app.Published
 	for _, other := range n {
 		if other.Running() {
-			relays = append(relays, devices(other.Devices).only(isRelay).listeners()...)
+			relays = append(relays, devices(other.Devices).filter(isRelay).listeners()...)
 		}
 	}
 	var addresses []incus.HostAddress
@@ -201,30 +219,30 @@ func (p *Publisher) claim(ctx context.Context, n node, i *inventory.Instance, bi
 		}
 	}
 
-	probed := slices.DeleteFunc(slices.Clone(fresh), func(b app.Published) bool { return !canProbe(b, i.VM) })
-	if err := whichPort(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, relays, addresses)) }); err != nil {
+	probed := slices.DeleteFunc(slices.Clone(unchecked), func(b app.Published) bool { return !canProbe(b, i.VM) })
+	if err := checkTogetherThenEach(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, relays, addresses)) }); err != nil {
 		return err
 	}
-	p.own[i.Node] = append(own, fresh...)
+	p.reserved[i.Node] = append(reserved, unchecked...)
 	return nil
 }
 
-// whichPort checks all ports at once. After a failure, it checks each alone, so that the error names the right one.
-func whichPort(ports []app.Published, check func([]app.Published) error) error {
+// checkTogetherThenEach checks all ports in one call. If that fails, it checks each port separately, so that the error names the right port.
+func checkTogetherThenEach(ports []app.Published, check func([]app.Published) error) error {
 	err := check(ports)
 	if err == nil || len(ports) < 2 {
 		return err
 	}
 
 	for _, port := range ports {
-		if alone := check([]app.Published{port}); alone != nil {
-			return alone
+		if portErr := check([]app.Published{port}); portErr != nil {
+			return portErr
 		}
 	}
 	return err
 }
 
-// probe adds and removes devices that only listen.
+// probe adds probe devices to an instance and removes them again. It returns an error if a process already listens on one of their ports.
 func (p *Publisher) probe(ctx context.Context, i *inventory.Instance, probes devices) error {
 	if len(probes) == 0 {
 		return nil
@@ -233,10 +251,10 @@ func (p *Publisher) probe(ctx context.Context, i *inventory.Instance, probes dev
 	p.env.Log(ctx, "check that no process of the server has the ports", nil)
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout) // a cancellation must not leave the probes behind
 	defer stop()
-	return errors.Join(p.write(ctx, i, probes, nil), p.write(ctx, i, nil, probes))
+	return errors.Join(p.updateDevices(ctx, i, probes, nil), p.updateDevices(ctx, i, nil, probes))
 }
 
-func (p *Publisher) add(ctx context.Context, i *inventory.Instance, add devices) error {
+func (p *Publisher) addDevices(ctx context.Context, i *inventory.Instance, add devices) error {
 	if len(add) == 0 {
 		return nil
 	}
@@ -245,27 +263,29 @@ func (p *Publisher) add(ctx context.Context, i *inventory.Instance, add devices)
 	}
 	p.env.Log(ctx, "open ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(add))})
 	p.served.Store(i.Name, true) // set first, because the request can take effect even if it returns an error
-	return p.write(ctx, i, add, nil)
+	return p.updateDevices(ctx, i, add, nil)
 }
 
-func (p *Publisher) remove(ctx context.Context, i *inventory.Instance, remove devices) error {
+func (p *Publisher) removeDevices(ctx context.Context, i *inventory.Instance, remove devices) error {
 	if len(remove) == 0 {
 		return nil
 	}
-	p.untried = slices.DeleteFunc(p.untried, func(o opening) bool { return o.instance.Name == i.Name && slices.Contains(remove.listeners(), o.port) })
+	p.unverified = slices.DeleteFunc(p.unverified, func(o openedPort) bool {
+		return o.instance.Name == i.Name && slices.Contains(remove.listeners(), o.port)
+	})
 	p.env.Log(ctx, "close ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(remove))})
-	err := p.env.Instances.WhileSteady(ctx, i.Name, func() error { return p.write(ctx, i, nil, remove) })
+	err := p.env.Instances.WhileSteady(ctx, i.Name, func() error { return p.updateDevices(ctx, i, nil, remove) })
 	if !errors.Is(err, incus.ErrNotFound) {
 		return err
 	}
 	return nil
 }
 
-// write adds and removes devices of an instance, and keeps i.Devices up to date.
-func (p *Publisher) write(ctx context.Context, i *inventory.Instance, add, remove devices) error {
+// updateDevices adds and removes devices of an instance on the server, and keeps i.Devices up to date.
+func (p *Publisher) updateDevices(ctx context.Context, i *inventory.Instance, add, remove devices) error {
 	changed := func(before devices) devices {
 		after := devices{}
-		maps.Copy(after, before.only(func(name string, _ map[string]string) bool { return remove[name] == nil }))
+		maps.Copy(after, before.filter(func(name string, _ map[string]string) bool { return remove[name] == nil }))
 		maps.Copy(after, add)
 		return after
 	}
@@ -278,8 +298,9 @@ func (p *Publisher) write(ctx context.Context, i *inventory.Instance, add, remov
 		i.Devices = changed(i.Devices)
 		return nil
 	}
+
 	for name, device := range add {
-		// Incus 7.0 doesn't say why a relay can't listen, only that it has got no socket.
+		// Incus 7.0 reports only that the relay got no socket, without the reason.
 		if strings.Contains(err.Error(), name+`": Error occurred when starting proxy device`) {
 			return cannotListen(device)
 		}
@@ -287,15 +308,16 @@ func (p *Publisher) write(ctx context.Context, i *inventory.Instance, add, remov
 	return fmt.Errorf("could not change the ports of %s: %w", i.Name, err)
 }
 
+// cannotListen returns an error that explains why a relay may have failed to start.
 func cannotListen(relay map[string]string) error {
 	protocol, address, ranges := app.ProxyAddress(relay["listen"])
 	protocol = strings.ToUpper(protocol)
-	ports, or := protocol+" port "+ranges[0], ""
+	ports, suffix := protocol+" port "+ranges[0], ""
 	if len(app.Listeners(relay)) > 1 || strings.Contains(ports, "-") {
 		ports = "one of the " + protocol + " ports " + strings.Join(ranges, ", ")
 	}
 	if !address.IsUnspecified() {
-		or = fmt.Sprintf(" of %s, or the server lacks that address", address)
+		suffix = fmt.Sprintf(" of %s, or the server lacks that address", address)
 	}
-	return refuse("a process of the server already listens on %s%s. Change ports, or stop that process", ports, or)
+	return refuse("a process of the server already listens on %s%s. Change ports, or stop that process", ports, suffix)
 }

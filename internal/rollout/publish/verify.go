@@ -14,13 +14,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// connectLimit is the time for one connection, with the process that Incus starts for it.
-const connectLimit = 10 * time.Second
+// This file tests that newly opened ports really reach their instance, which a firewall on the host can prevent. The test connections come from the
+// launcher, the provider's program inside each container.
 
-// connect has the launcher of an instance try a connection. It returns the exit status, or -1. The API port-forward of Incus 7.0.2 is only
-// for an instance's own addresses.
+// connectTimeout is the timeout for one test connection, including the start of the process that makes it.
+const connectTimeout = 10 * time.Second
+
+// connect makes the launcher in an instance open a TCP connection. It returns the launcher's exit status, or -1 if it couldn't be run. The
+// port-forward API of Incus 7.0.2 is no alternative, because it connects only to an instance's own addresses.
 func (p *Publisher) connect(ctx context.Context, i *inventory.Instance, address string, port int) int {
-	ctx, stop := context.WithTimeout(ctx, connectLimit)
+	ctx, stop := context.WithTimeout(ctx, connectTimeout)
 	defer stop()
 	result, err := p.env.Incus.ExecInstance(ctx, i.Name, incus.ExecPost{Command: []string{launcher.Path, launcher.Connect, fmt.Sprint(address, ":", port)}})
 	if err != nil {
@@ -29,7 +32,8 @@ func (p *Publisher) connect(ctx context.Context, i *inventory.Instance, address 
 	return result.ExitCode
 }
 
-// gateway returns the managed bridge of a container with a launcher, and the server's IPv4 address on it if bindings has read that.
+// gateway returns the managed network of an instance, and the host's IPv4 address on it. The address is zero if the instance has no launcher, if the
+// network is not a bridge, or if the network is not in the cache, which server.bindings fills.
 func (p *Publisher) gateway(i *inventory.Instance) (bridge string, address netip.Addr) {
 	bridge = inventory.ManagedNetwork(i.Devices)
 	if network := p.server.networks[bridge]; network != nil && network.Type == "bridge" && i.Config[launcher.Key] != "" {
@@ -39,41 +43,45 @@ func (p *Publisher) gateway(i *inventory.Instance) (bridge string, address netip
 	return bridge, address
 }
 
-// wake makes an instance send a packet to the server. Incus 7.0 takes the target of NAT from the neighbour table, which each change of the
-// bridge empties.
-func (p *Publisher) wake(ctx context.Context, i *inventory.Instance) {
+// refreshNeighborEntry makes an instance send a packet to the host, so that the host's neighbor table has its address. Incus 7.0 takes the target of
+// NAT from that table, which is emptied by each change of the bridge.
+func (p *Publisher) refreshNeighborEntry(ctx context.Context, i *inventory.Instance) {
 	if _, gateway := p.gateway(i); gateway.IsValid() {
-		p.connect(ctx, i, gateway.String(), 53) // a refusal does as well
+		p.connect(ctx, i, gateway.String(), 53) // it doesn't matter whether the connection is accepted
 	}
 }
 
-// Verify tries the TCP ports that were opened since its last call, and describes those that don't answer. The instance itself connects to the
-// server's port. Like a connection from another machine, and unlike one from the server, that passes NAT and the rules for forwarding.
+// Verify tests the TCP ports that were opened since its last call, and returns a message for each port that doesn't respond.
+//
+// The instance itself connects to the host's port. Like a connection from another machine, and unlike one from the host, this connection passes
+// through NAT and the firewall's forwarding rules.
 func (p *Publisher) Verify(ctx context.Context) []string {
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.lock <- struct{}{}:
+		defer func() { <-p.lock }()
 	case <-ctx.Done():
 		return nil
 	}
-	var tries sync.WaitGroup
-	texts := make([]string, len(p.untried))
-	for n, o := range p.untried {
-		tries.Go(func() { texts[n] = p.verify(ctx, o.instance, o.port) })
+
+	var wg sync.WaitGroup
+	messages := make([]string, len(p.unverified))
+	for n, o := range p.unverified {
+		wg.Go(func() { messages[n] = p.verifyPort(ctx, o.instance, o.port) })
 	}
-	tries.Wait()
-	p.untried = nil
-	slices.Sort(texts)
-	return slices.DeleteFunc(slices.Compact(texts), func(text string) bool { return text == "" })
+	wg.Wait()
+	p.unverified = nil
+	slices.Sort(messages)
+	return slices.DeleteFunc(slices.Compact(messages), func(text string) bool { return text == "" })
 }
 
-// opening is a port, or a range, that an instance has got.
-type opening struct {
+// openedPort is a port or port range that has been routed to an instance.
+type openedPort struct {
 	instance *inventory.Instance
 	port     app.Published
 }
 
-func (p *Publisher) verify(ctx context.Context, i *inventory.Instance, port app.Published) string {
+// verifyPort returns a message if a port still doesn't reach the instance after natDelay. It returns "" if the port works or can't be tested.
+func (p *Publisher) verifyPort(ctx context.Context, i *inventory.Instance, port app.Published) string {
 	bridge, address := p.gateway(i)
 	if !address.IsValid() || i.IPv4 == "" || port.Protocol != "tcp" || !port.Address.Is4() {
 		return ""
@@ -81,9 +89,10 @@ func (p *Publisher) verify(ctx context.Context, i *inventory.Instance, port app.
 	if !port.Wildcard() {
 		address = port.Address
 	}
+
 	clock := p.env.Reader.Clock
 	for end := clock.Now().Add(natDelay); ; {
-		// The health checks report a port on which nothing listens.
+		// If a direct connection fails too, the software isn't listening. That is for the health checks to report.
 		if p.connect(ctx, i, address.String(), port.Listen) != launcher.NoAnswer || p.connect(ctx, i, i.IPv4, port.Target) != 0 {
 			return ""
 		}
