@@ -10,18 +10,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// with adds an instance to the rules for its ports.
-func (b balancer) with(s side, rules []inventory.Rule, i *inventory.Instance) []inventory.Rule {
-	address, id := i.AddressFor(s.Address), withGeneration(i)
+// This file edits the rules of an OVN load balancer in memory. A rule is a listen port with its targets (backends). The description of each target
+// identifies its instance; see backendID.
+
+// withBackend adds an instance as a target to the rule for each of its ports, and creates the rules that are missing. It changes nothing if the
+// instance has no address of the load balancer's IP version.
+func (b balancer) withBackend(lb balancerAddress, rules []inventory.Rule, i *inventory.Instance) []inventory.Rule {
+	address, id := i.AddressFor(lb.Address), backendID(i)
 	if address == "" {
 		return rules
 	}
-	for _, port := range s.ports(i) {
+
+	for _, port := range lb.ports(i) {
 		listen := strconv.Itoa(port.Listen)
 		at := slices.IndexFunc(rules, func(r inventory.Rule) bool { return r.Protocol == port.Protocol && r.Port == listen })
 		if at < 0 {
 			at, rules = len(rules), append(rules, inventory.Rule{Protocol: port.Protocol, Port: listen})
 		}
+
 		name := fmt.Sprintf("%s/%s:%d", b.listeners.owner, id, port.Target)
 		rules[at].Targets = slices.DeleteFunc(rules[at].Targets, func(t inventory.Target) bool { return t.Name == name })
 		rules[at].Targets = append(rules[at].Targets, inventory.Target{Name: name, Description: id, Address: address, Port: strconv.Itoa(port.Target)})
@@ -29,58 +35,63 @@ func (b balancer) with(s side, rules []inventory.Rule, i *inventory.Instance) []
 	return rules
 }
 
-// without removes targets from rules. The rules stay, so that no other App can take their ports.
-func without(rules []inventory.Rule, remove func(inventory.Target) bool) []inventory.Rule {
+// withoutTargets removes the targets for which remove returns true. Empty rules stay, so that no other App can take their ports.
+func withoutTargets(rules []inventory.Rule, remove func(inventory.Target) bool) []inventory.Rule {
 	for n := range rules {
 		rules[n].Targets = slices.DeleteFunc(rules[n].Targets, remove)
 	}
 	return rules
 }
 
-// backendOf returns a function that reports whether a target is one of the instances. An instance without tags stands for all generations
-// with its name.
-func backendOf(instances ...*inventory.Instance) func(inventory.Target) bool {
+// isTargetOf returns a function that reports whether a target belongs to one of the instances. An instance without tags, as returned by
+// offlineInstances, matches all generations with its name.
+func isTargetOf(instances ...*inventory.Instance) func(inventory.Target) bool {
 	return func(t inventory.Target) bool {
 		return slices.ContainsFunc(instances, func(i *inventory.Instance) bool {
 			if i.Tags.App == "" {
 				return t.Description == i.Name || strings.HasPrefix(t.Description, i.Name+"-g")
 			}
-			return t.Description == withGeneration(i)
+			return t.Description == backendID(i)
 		})
 	}
 }
 
-// withGeneration identifies an instance through renames. It also makes the backend of a new instance differ from that of an old one with
-// the same name and address: Incus ties a health check to an instance only when the load balancer changes.
-func withGeneration(i *inventory.Instance) string {
+// backendID returns the name of an instance including its generation, such as "web-0-g2", which stays the same if the instance is renamed. It also
+// distinguishes a new instance from an old one with the same name and address. That matters because Incus attaches a health check to an instance
+// only when the load balancer changes.
+func backendID(i *inventory.Instance) string {
 	suffix := app.WithGeneration("", i.Tags.Generation)
 	return strings.TrimSuffix(i.Name, suffix) + suffix
 }
 
-// unreachable returns the instances on offline nodes, of which only the names are known.
-func unreachable(a inventory.App) (all []*inventory.Instance) {
+// offlineInstances returns the App's instances on offline nodes. Only their names are known.
+func offlineInstances(a inventory.App) (all []*inventory.Instance) {
 	for _, name := range a.Unreachable() {
 		all = append(all, &inventory.Instance{Name: name})
 	}
 	return all
 }
 
-func draining(r inventory.Rule) bool { return r.Description == inventory.Draining }
+func isDrainingRule(r inventory.Rule) bool { return r.Description == inventory.Draining }
 
-// withDraining changes the rules for clients. Its result also has a rule for the TCP backends that still run but get no new connections.
-func withDraining(ours []inventory.Rule, runs func(inventory.Target) bool, change func([]inventory.Rule) []inventory.Rule) []inventory.Rule {
+// withDraining applies change to the rules that clients use, and maintains one additional rule for draining. That rule, on a port that no client
+// uses, lists the TCP backends that get no new connections but are still running. OVN would cut their open connections if they were not a backend of
+// any port; see inventory.Draining.
+func withDraining(ours []inventory.Rule, isRunning func(inventory.Target) bool, change func([]inventory.Rule) []inventory.Rule) []inventory.Rule {
+	// Start with all running TCP backends, and then drop those that still serve clients after the change.
 	drain := inventory.Rule{Protocol: "tcp", Description: inventory.Draining}
 	for _, r := range ours {
-		if draining(r) {
+		if isDrainingRule(r) {
 			drain.Port = r.Port
 		}
 		for _, t := range r.Targets {
-			if r.Protocol == "tcp" && runs(t) && !slices.Contains(drain.Targets, t) {
+			if r.Protocol == "tcp" && isRunning(t) && !slices.Contains(drain.Targets, t) {
 				drain.Targets = append(drain.Targets, t)
 			}
 		}
 	}
-	next := change(slices.DeleteFunc(ours, draining))
+
+	next := change(slices.DeleteFunc(ours, isDrainingRule))
 	drain.Targets = slices.DeleteFunc(drain.Targets, func(old inventory.Target) bool {
 		return slices.ContainsFunc(next, func(r inventory.Rule) bool {
 			return slices.ContainsFunc(r.Targets, func(t inventory.Target) bool { return t.Description == old.Description })

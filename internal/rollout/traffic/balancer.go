@@ -10,67 +10,75 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// lateBalancer is how long OVN may take to apply a change of a load balancer. Incus doesn't wait for that, and can't be asked.
-const lateBalancer = 3 * time.Second
+// balancerDelay is how long OVN may take to apply a change of a load balancer. Incus neither waits for that nor reports when it is done.
+const balancerDelay = 3 * time.Second
 
-// balancer is an endpoint on an OVN network: a load balancer over all running replicas. OVN leaves out those that fail its health check.
+// balancer implements the interface endpoint on an OVN network, as a load balancer over all running replicas. OVN itself skips the replicas that
+// fail its health check.
 type balancer struct{ *Endpoint }
 
-// side is one of the App's load balancers: the configured one, or a former one.
-type side struct {
+// balancerAddress is one of the App's load balancers. If the listen address changes, the App has several during the rollout, because the former load
+// balancer must keep working until the rollout is complete.
+type balancerAddress struct {
 	inventory.ListenerID
-	ports func(*inventory.Instance) []app.Port
+	ports func(*inventory.Instance) []app.Port // returns the ports to forward to an instance
 }
 
-func (b balancer) sides() (all []side) {
+// addresses returns the App's former load balancers, followed by the configured one.
+func (b balancer) addresses() (all []balancerAddress) {
 	for _, f := range b.former() {
-		all = append(all, side{f.Listener(), func(*inventory.Instance) []app.Port { return f.Ports }})
+		all = append(all, balancerAddress{f.Listener(), func(*inventory.Instance) []app.Port { return f.Ports }})
 	}
 	if b.Want != nil {
-		all = append(all, side{b.id(), b.ports})
+		all = append(all, balancerAddress{b.id(), b.ports})
 	}
 	return all
 }
 
-// change edits the rules of all sides. It creates the configured endpoint only if create is set. An instance that loses its ports is
-// drained until it has stopped; see inventory.Draining.
-func (b balancer) change(
-	ctx context.Context, doing string, create bool, serving []*inventory.Instance, change func(side, []inventory.Rule) []inventory.Rule,
+// editAll applies change to the App's rules in each of its load balancers. It creates the configured load balancer only if create is set. action
+// describes the change for the log, and serving lists the instances that get traffic through it. An instance that is removed from the rules keeps
+// its open connections until it has stopped; see withDraining.
+func (b balancer) editAll(
+	ctx context.Context, action string, create bool, serving []*inventory.Instance, change func(balancerAddress, []inventory.Rule) []inventory.Rule,
 ) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	runs, err := b.running(ctx)
+
+	isRunning, err := b.runningTargets(ctx)
 	if err != nil {
 		return err
 	}
-	for _, s := range b.sides() {
+
+	for _, lb := range b.addresses() {
 		_, existed := b.current()
-		create := create && s.ListenerID == b.id()
-		if s.ListenerID == b.id() && !existed && !b.created && !create {
-			continue
+		create := create && lb.ListenerID == b.id()
+		if lb.ListenerID == b.id() && !existed && !b.created && !create {
+			continue // the configured load balancer doesn't exist yet
 		}
-		_, err := b.edit(ctx, s.ListenerID, fmt.Sprintf("load balancer %s: %s", s.Address, doing), func(ours []inventory.Rule) []inventory.Rule {
+
+		_, err := b.edit(ctx, lb.ListenerID, fmt.Sprintf("load balancer %s: %s", lb.Address, action), func(ours []inventory.Rule) []inventory.Rule {
 			if len(ours) == 0 && !create {
 				return nil
 			}
-			return withDraining(ours, runs, func(ours []inventory.Rule) []inventory.Rule { return change(s, ours) })
+			return withDraining(ours, isRunning, func(ours []inventory.Rule) []inventory.Rule { return change(lb, ours) })
 		}, serving...)
 		if err != nil {
-			return fmt.Errorf("could not update the load balancer %s: %w", s.Address, err)
+			return fmt.Errorf("could not update the load balancer %s: %w", lb.Address, err)
 		}
 	}
 	return nil
 }
 
-// running returns a function that reports whether the instance of a target runs, or may run on an offline node.
-func (b balancer) running(ctx context.Context) (func(inventory.Target) bool, error) {
+// runningTargets returns a function that reports whether the instance of a target is running, or may be running on an offline node.
+func (b balancer) runningTargets(ctx context.Context) (func(inventory.Target) bool, error) {
 	reader := b.Reader
 	reader.States = inventory.NoStates
 	a, err := reader.List(ctx, b.Before.Name)
 	all := slices.DeleteFunc(a.Instances(), func(i *inventory.Instance) bool { return !i.Running() })
-	return backendOf(append(all, unreachable(a)...)...), err
+	return isTargetOf(append(all, offlineInstances(a)...)...), err
 }
 
+// point replaces the backend from with to. If from is nil, it makes all running replicas the backends, with to for its replica.
 func (b balancer) point(ctx context.Context, from, to *inventory.Instance) error {
 	if b.Want != nil {
 		if _, err := b.addressOf(to); err != nil {
@@ -78,90 +86,99 @@ func (b balancer) point(ctx context.Context, from, to *inventory.Instance) error
 		}
 	}
 	if from == nil {
-		return b.refill(ctx, to)
+		return b.readAndSyncBackends(ctx, to)
 	}
-	return b.change(ctx, "replace "+from.Name+" with "+to.Name, false, []*inventory.Instance{to}, func(s side, ours []inventory.Rule) []inventory.Rule {
-		return b.with(s, without(ours, backendOf(from, to)), to)
+
+	action := "replace " + from.Name + " with " + to.Name
+	return b.editAll(ctx, action, false, []*inventory.Instance{to}, func(lb balancerAddress, ours []inventory.Rule) []inventory.Rule {
+		return b.withBackend(lb, withoutTargets(ours, isTargetOf(from, to)), to)
 	})
 }
 
 func (b balancer) repair(ctx context.Context, a inventory.App) error {
-	if err := b.fill(ctx, a, nil); err != nil {
+	if err := b.syncBackends(ctx, a, nil); err != nil {
 		return err
 	}
-	return b.await(ctx) // a leftover candidate may be deleted next
+	return b.awaitApplied(ctx) // a leftover candidate may be deleted next
 }
 
-// confirmSwitch ends a rollout. It removes the drained instances, and adds those again that a failed rollout has only withdrawn.
-func (b balancer) confirmSwitch(ctx context.Context) error { return b.refill(ctx, nil) }
+// confirmSwitch is called at the end of a rollout. It removes the drained instances, and adds back those that a failed rollout had withdrawn.
+func (b balancer) confirmSwitch(ctx context.Context) error { return b.readAndSyncBackends(ctx, nil) }
 
-// refill is fill with the instances as they are now.
-func (b balancer) refill(ctx context.Context, also *inventory.Instance) error {
+// readAndSyncBackends reads the App's instances from the server, and calls syncBackends with them.
+func (b balancer) readAndSyncBackends(ctx context.Context, preferred *inventory.Instance) error {
 	a, err := b.Reader.List(ctx, b.Before.Name)
 	if err != nil {
 		return err
 	}
 	a.Keep(b.Before.Type)
-	return b.fill(ctx, a, also)
+	return b.syncBackends(ctx, a, preferred)
 }
 
-// fill makes the running replicas of a the backends, except for the instances that this apply has withdrawn. also, if not nil, stands for
-// its replica. Two kinds of backends stay: those on offline nodes, and a running one whose replica has no other instance to offer.
-func (b balancer) fill(ctx context.Context, a inventory.App, also *inventory.Instance) error {
+// syncBackends makes the running, active instances of a the backends, except those that this apply has withdrawn. If preferred is not nil, it is
+// used instead of the active instance of its replica. Two kinds of existing backends are left in place: those on offline nodes, and a running
+// instance whose replica has no usable active instance.
+func (b balancer) syncBackends(ctx context.Context, a inventory.App, preferred *inventory.Instance) error {
 	overrides := b.listeners.Process.currentOverrides()
 	usable := func(i *inventory.Instance) bool {
-		member, known := overrides[i.Name]
-		return i.Running() && (member || !known)
+		included, overridden := overrides[i.Name]
+		return i.Running() && (included || !overridden)
 	}
+
 	var serving, staying []*inventory.Instance
-	if also != nil {
-		serving = append(serving, also)
+	if preferred != nil {
+		serving = append(serving, preferred)
 	}
 	for _, key := range a.Keys() {
 		switch r := a.Replicas[key]; {
-		case also != nil && also.Tags.Replica == key:
+		case preferred != nil && preferred.Tags.Replica == key:
 		case r.Active != nil && usable(r.Active) && len(r.Active.Addresses()) > 0:
 			serving = append(serving, r.Active)
 		default:
 			staying = append(staying, slices.DeleteFunc(r.Instances(), func(i *inventory.Instance) bool { return !usable(i) })...)
 		}
 	}
-	stays := backendOf(append(staying, unreachable(a)...)...)
+	stays := isTargetOf(append(staying, offlineInstances(a)...)...)
+
 	b.mu.Lock()
-	create := also != nil && b.mayCreate(also)
+	create := preferred != nil && b.mayCreate(preferred)
 	b.mu.Unlock()
-	return b.change(ctx, "use all running replicas", create, serving, func(s side, ours []inventory.Rule) []inventory.Rule {
-		ours = without(ours, func(t inventory.Target) bool { return !stays(t) })
+
+	return b.editAll(ctx, "use all running replicas", create, serving, func(s balancerAddress, ours []inventory.Rule) []inventory.Rule {
+		ours = withoutTargets(ours, func(t inventory.Target) bool { return !stays(t) })
 		for _, i := range serving {
-			ours = b.with(s, ours, i)
+			ours = b.withBackend(s, ours, i)
 		}
 		if used := slices.DeleteFunc(slices.Clone(ours), func(r inventory.Rule) bool { return len(r.Targets) == 0 }); len(used) > 0 {
 			return used
 		}
-		return ours // the ports stay reserved
+		return ours // no backend is left, but the empty rules keep the ports reserved
 	})
 }
 
-// withdraw removes backends. If others remain, it waits until they get all new connections.
+// withdraw removes instances from the backends. If other backends remain, it waits until OVN sends all new connections to them.
 func (b balancer) withdraw(ctx context.Context, instances []*inventory.Instance) error {
 	var names []string
 	for _, i := range instances {
 		names = append(names, i.Name)
 	}
-	others := false
-	err := b.change(ctx, "remove "+inventory.Joined(names), false, nil, func(_ side, ours []inventory.Rule) []inventory.Rule {
-		ours = without(ours, backendOf(instances...))
-		others = others || slices.ContainsFunc(ours, func(r inventory.Rule) bool { return len(r.Targets) > 0 })
+
+	othersRemain := false
+	err := b.editAll(ctx, "remove "+inventory.Joined(names), false, nil, func(_ balancerAddress, ours []inventory.Rule) []inventory.Rule {
+		ours = withoutTargets(ours, isTargetOf(instances...))
+		othersRemain = othersRemain || slices.ContainsFunc(ours, func(r inventory.Rule) bool { return len(r.Targets) > 0 })
 		return ours
 	})
-	if err != nil || !others {
+	if err != nil || !othersRemain {
 		return err
 	}
-	return b.await(ctx)
+	return b.awaitApplied(ctx)
 }
 
 func (b balancer) rejoin(ctx context.Context, i *inventory.Instance) error {
-	return b.change(ctx, "add "+i.Name, false, []*inventory.Instance{i}, func(s side, ours []inventory.Rule) []inventory.Rule { return b.with(s, ours, i) })
+	return b.editAll(ctx, "add "+i.Name, false, []*inventory.Instance{i}, func(lb balancerAddress, ours []inventory.Rule) []inventory.Rule {
+		return b.withBackend(lb, ours, i)
+	})
 }
 
 func (b balancer) release(ctx context.Context, i *inventory.Instance) error {
@@ -172,15 +189,16 @@ func (b balancer) commit(ctx context.Context) error {
 	if err := b.deleteFormer(ctx); err != nil {
 		return err
 	}
-	return b.await(ctx)
+	return b.awaitApplied(ctx)
 }
 
 func (balancer) drained(context.Context) error { return nil }
 
-func (b balancer) await(ctx context.Context) error {
+// awaitApplied waits until OVN has had time to apply the latest change.
+func (b balancer) awaitApplied(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.awaitSwitch(ctx, lateBalancer)
+	return b.awaitSwitch(ctx, balancerDelay)
 }
 
 func (b balancer) leadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {

@@ -81,7 +81,7 @@ func (e *Endpoint) conflicts(ctx context.Context) ([]inventory.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	holder, err := s.conflict(have, rulesFor(e.Want.Ports, ""))
+	holder, err := s.checkConflict(have, rulesFor(e.Want.Ports, ""))
 	if err == nil {
 		return nil, nil
 	}

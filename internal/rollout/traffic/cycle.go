@@ -10,19 +10,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// cycleProblems refuses a new upstream that closes a cycle. A cycle through upstreams that the App already has is only a notice, so that
-// its Apps can still be changed and destroyed.
+// cycleProblems returns an error if a new upstream of a would create a dependency cycle. A cycle through upstreams that a already has is only a
+// warning, so that the Apps in the cycle can still be changed and destroyed.
 //
-// Other Apps count with their present and their planned upstreams, because Terraform may apply them in any order.
+// planned holds the upstreams of the other Apps in the same Terraform plan. Both their current and their planned upstreams count, because Terraform
+// may apply the Apps in any order.
 func (d dependencies) cycleProblems(a renderer.App, planned map[string][]string) []inventory.Problem {
-	present := func(name string) []string { return slices.Sorted(maps.Values(d.apps[name].uses)) }
-	had := present(a.Name)
-	added := slices.DeleteFunc(a.Named(), func(name string) bool { return slices.Contains(had, name) })
-	if cycle := findCycle(a.Name, added, func(name string) []string { return append(present(name), planned[name]...) }); cycle != "" {
+	currentUpstreams := func(name string) []string { return slices.Sorted(maps.Values(d.apps[name].uses)) }
+	existing := currentUpstreams(a.Name)
+	added := slices.DeleteFunc(a.Named(), func(name string) bool { return slices.Contains(existing, name) })
+
+	if cycle := findCycle(a.Name, added, func(name string) []string { return append(currentUpstreams(name), planned[name]...) }); cycle != "" {
 		return []inventory.Problem{{Err: fmt.Errorf("%w: its upstreams form a cycle: %s. Remove one of these upstreams. "+
 			"If the same apply already removes one, apply that change first", inventory.ErrRefused, cycle)}}
 	}
-	if cycle := findCycle(a.Name, a.Named(), present); cycle != "" {
+
+	if cycle := findCycle(a.Name, a.Named(), currentUpstreams); cycle != "" {
 		return []inventory.Problem{{
 			WarningTitle: "Upstreams form a cycle",
 			Err:          fmt.Errorf("each of these Apps waits for the next: %s. Remove one of these upstreams", cycle),
@@ -31,28 +34,29 @@ func (d dependencies) cycleProblems(a renderer.App, planned map[string][]string)
 	return nil
 }
 
-// findCycle returns the shortest way from an App through one of the given upstreams back to itself, such as "a → b → a"; empty if there
-// is none.
+// findCycle returns the shortest path from the named App through one of the given upstreams back to itself, such as "a → b → a", or "" if there is
+// none. uses returns the upstreams of an App. The search is breadth-first.
 func findCycle(name string, upstreams []string, uses func(name string) []string) string {
-	from := map[string]string{}
-	next := slices.Clone(upstreams)
-	for _, other := range next {
-		from[other] = name
+	parent := map[string]string{} // for each App found, the App that it was reached from
+	queue := slices.Clone(upstreams)
+	for _, other := range queue {
+		parent[other] = name
 	}
-	for ; len(next) > 0; next = next[1:] {
-		at := next[0]
-		if at == name {
+
+	for ; len(queue) > 0; queue = queue[1:] {
+		current := queue[0]
+		if current == name {
 			path := []string{name}
-			for step := from[name]; step != name; step = from[step] {
+			for step := parent[name]; step != name; step = parent[step] {
 				path = append(path, step)
 			}
 			slices.Reverse(path)
 			return name + " → " + strings.Join(path, " → ")
 		}
-		for _, upstream := range uses(at) {
-			if _, been := from[upstream]; !been {
-				from[upstream] = at
-				next = append(next, upstream)
+		for _, upstream := range uses(current) {
+			if _, visited := parent[upstream]; !visited {
+				parent[upstream] = current
+				queue = append(queue, upstream)
 			}
 		}
 	}

@@ -20,7 +20,7 @@ import (
 
 // Drain makes sure that an instance gets no new connections, and waits until its open ones end.
 func (r *Router) Drain(ctx context.Context, i *inventory.Instance) error {
-	if err := r.each(func(a address) error { return a.release(ctx, i) }); err != nil {
+	if err := r.eachAddress(func(a address) error { return a.release(ctx, i) }); err != nil {
 		return err
 	}
 	clock := r.endpoint.Reader.Clock
@@ -97,7 +97,7 @@ func (r *Router) ignoresIdle(ctx context.Context, i *inventory.Instance) bool {
 
 	_, hasPeers := r.route.Type.(renderer.Clustered)
 	hasClients := len(r.route.Before.Forwards) > 0 || len(app.PortsOf(i.Config)) > 0
-	return !hasPeers && !hasClients && r.dependents.leavesOnlyIdle(ctx)
+	return !hasPeers && !hasClients && r.dependents.reloadsLeaveOnlyIdleConnections(ctx)
 }
 
 // awaitRequests has the launcher drain a replica behind a proxy. It can tell an open request from a connection that is only kept alive, and it

@@ -7,7 +7,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// floating is a VRRP address. The instances decide among themselves which of them has it, and it ends with the last instance.
+// floating implements the interface address for a VRRP address. The instances elect the holder of the address among themselves, and the address
+// disappears with the last instance, so point, commit and delete have nothing to do.
 type floating struct {
 	yielder   renderer.Yielder
 	app       renderer.App
@@ -20,7 +21,8 @@ func (floating) commit(context.Context) error { return nil }
 
 func (floating) delete(context.Context) error { return nil }
 
-// release never fails: at worst, the instance gives up the address only when it stops, which interrupts traffic briefly.
+// release asks an instance to hand the address to another replica. A failure is only logged: at worst, the instance gives up the address when it
+// stops, which interrupts traffic briefly.
 func (f floating) release(ctx context.Context, i *inventory.Instance) error {
 	if !i.Running() {
 		return nil

@@ -13,22 +13,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// forward is an endpoint on a bridge. It sends all connections to one instance.
+// forward implements the interface endpoint on a bridge, as an Incus network forward. A forward sends all connections to a single instance. A switch
+// to another instance is not reliably in effect until confirm has run.
 type forward struct {
 	*Endpoint
 	confirmed bool             // whether confirm has succeeded since the latest switch
-	latest    []inventory.Rule // of the latest switch of the configured endpoint; nil if there was none, or if it failed
+	lastRules []inventory.Rule // the rules last written to the configured endpoint; nil if there was no write, or if it failed
 }
 
 func (e *forward) point(ctx context.Context, from, to *inventory.Instance) error {
 	if from == nil {
 		return e.switchTo(ctx, to)
 	}
-	return e.follow(ctx, from, to)
+	return e.redirect(ctx, from, to)
 }
 
 func (e *forward) release(ctx context.Context, _ *inventory.Instance) error { return e.confirm(ctx) }
 
+// withdraw and rejoin do nothing, because a forward has only one target, which point changes.
 func (*forward) withdraw(context.Context, []*inventory.Instance) error { return nil }
 
 func (*forward) rejoin(context.Context, *inventory.Instance) error { return nil }
@@ -41,14 +43,14 @@ func (e *forward) commit(ctx context.Context) error {
 }
 
 func (e *forward) delete(ctx context.Context) error {
-	e.latest = nil
+	e.lastRules = nil
 	return e.Endpoint.delete(ctx)
 }
 
 // repair switches the endpoint to a running instance if its target is gone or stopped.
 func (e *forward) repair(ctx context.Context, a inventory.App) error {
-	f, there := e.current()
-	if !there || f.Serves(a) {
+	f, exists := e.current()
+	if !exists || f.Serves(a) {
 		return nil
 	}
 	for _, key := range a.Keys() {
@@ -73,21 +75,22 @@ func (e *forward) switchTo(ctx context.Context, to *inventory.Instance) error {
 	if err != nil {
 		return err
 	}
-	doing := "switch endpoint " + e.id().Address + " to " + to.Name
+	action := "switch endpoint " + e.id().Address + " to " + to.Name
 	if _, existed := e.current(); !existed && !e.created {
-		doing = "create endpoint " + e.id().Address + " for " + to.Name
+		action = "create endpoint " + e.id().Address + " for " + to.Name
 	}
-	return e.set(ctx, doing, rulesFor(e.ports(to), address), to)
+	return e.setRules(ctx, action, rulesFor(e.ports(to), address), to)
 }
 
-// set replaces the rules of the configured endpoint. The caller holds e.mu.
-func (e *forward) set(ctx context.Context, doing string, rules []inventory.Rule, serving ...*inventory.Instance) error {
-	sent, err := e.edit(ctx, e.id(), doing, func([]inventory.Rule) []inventory.Rule { return rules }, serving...)
+// setRules replaces the App's rules in the configured endpoint. action describes the change for the log, and serving lists the instances that get
+// traffic through it. The caller must hold e.mu.
+func (e *forward) setRules(ctx context.Context, action string, rules []inventory.Rule, serving ...*inventory.Instance) error {
+	sent, err := e.edit(ctx, e.id(), action, func([]inventory.Rule) []inventory.Rule { return rules }, serving...)
 	if sent {
-		e.confirmed, e.latest = false, nil
+		e.confirmed, e.lastRules = false, nil
 	}
-	if err == nil && (sent || e.latest != nil) {
-		e.latest = rules
+	if err == nil && (sent || e.lastRules != nil) {
+		e.lastRules = rules
 	}
 	return err
 }
@@ -101,29 +104,34 @@ func rulesFor(ports []app.Port, address string) (all []inventory.Rule) {
 	return all
 }
 
-// follow switches the endpoint from a replaced instance to its successor, unless the endpoint points to a third, running instance. Endpoints
-// that were removed from the configuration are switched too, because they must work until the rollout is complete.
-func (e *forward) follow(ctx context.Context, from, to *inventory.Instance) error {
+// redirect switches the endpoint from a replaced instance to its successor, unless the endpoint points to a third, running instance. Endpoints that
+// were removed from the configuration are switched too, because they must work until the rollout is complete.
+func (e *forward) redirect(ctx context.Context, from, to *inventory.Instance) error {
 	for _, f := range e.former() {
-		if err := e.followFormer(ctx, f.Listener(), from, to); err != nil {
+		if err := e.redirectFormer(ctx, f.Listener(), from, to); err != nil {
 			return fmt.Errorf("could not update the previous endpoint %s: %w", f.ListenAddress, err)
 		}
 	}
 	if e.Want == nil {
 		return nil
 	}
+
 	have, err := e.listeners.read(ctx, e.id())
 	if err != nil || !have.Has(e.listeners.owner) {
 		return err // a missing endpoint is created at the end of the apply
 	}
-	if target := have.Forward(e.listeners.owner).Target; !e.isOf(from, target, have.Address) && e.holder(target, have.Address) != "" {
+
+	target := have.Forward(e.listeners.owner).Target
+	pointsToThirdInstance := !e.hasAddress(from, target, have.Address) && e.instanceAt(target, have.Address) != ""
+	if pointsToThirdInstance {
 		return nil
 	}
 	return e.switchTo(ctx, to)
 }
 
-// holder returns the name of the instance that had an address when the apply began or switched to it; empty for none.
-func (e *forward) holder(target, listen string) string {
+// instanceAt returns the name of the instance that had the IP address target when this apply switched to it, or else when the apply began. It
+// returns "" if there is none. listen is the endpoint's address, which selects the IP version.
+func (e *forward) instanceAt(target, listen string) string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if name := e.served[target]; name != "" {
@@ -137,15 +145,17 @@ func (e *forward) holder(target, listen string) string {
 	return ""
 }
 
-// isOf reports whether target is the address of an instance. Incus shows no address for an instance that has crashed.
-func (e *forward) isOf(i *inventory.Instance, target, listen string) bool {
-	return target != "" && (target == i.AddressFor(listen) || (i.AddressFor(listen) == "" && e.holder(target, listen) == i.Name))
+// hasAddress reports whether target is the IP address of i. Incus shows no address for an instance that has crashed, so its last known address
+// counts in that case.
+func (e *forward) hasAddress(i *inventory.Instance, target, listen string) bool {
+	return target != "" && (target == i.AddressFor(listen) || (i.AddressFor(listen) == "" && e.instanceAt(target, listen) == i.Name))
 }
 
-func (e *forward) followFormer(ctx context.Context, at inventory.ListenerID, from, to *inventory.Instance) error {
+// redirectFormer switches an endpoint that is no longer configured to the instance to, if it points to the instance from.
+func (e *forward) redirectFormer(ctx context.Context, at inventory.ListenerID, from, to *inventory.Instance) error {
 	have, err := e.listeners.read(ctx, at)
 	address := to.AddressFor(at.Address)
-	if err != nil || address == "" || !e.isOf(from, have.Forward(e.listeners.owner).Target, at.Address) {
+	if err != nil || address == "" || !e.hasAddress(from, have.Forward(e.listeners.owner).Target, at.Address) {
 		return err
 	}
 	e.mu.Lock()
@@ -169,7 +179,7 @@ func (e *forward) confirmSwitch(ctx context.Context) error {
 	return e.confirm(ctx)
 }
 
-// drained confirms again, because another process may have made Incus apply outdated forwards during the drain.
+// drained confirms the switch again, because another process may have made Incus apply outdated forwards during the drain.
 func (e *forward) drained(ctx context.Context) error {
 	e.mu.Lock()
 	e.confirmed = false
@@ -177,8 +187,8 @@ func (e *forward) drained(ctx context.Context) error {
 	return e.confirm(ctx)
 }
 
-// confirm makes sure that a switch takes effect. If two forwards of a network change concurrently, Incus 6.0.4 may store a change but not
-// apply it until the next write. confirm triggers that write, after a pause to avoid the same race.
+// confirm makes sure that a switch takes effect. If two forwards of a network change concurrently, Incus 6.0.4 may store a change but not apply it
+// until the next write. confirm triggers that write, after a delay that avoids the same race.
 func (e *forward) confirm(ctx context.Context) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -188,11 +198,15 @@ func (e *forward) confirm(ctx context.Context) error {
 	if err := e.awaitSwitch(ctx, retry.LateForward); err != nil || e.confirmed {
 		return err
 	}
-	if e.latest != nil { // a configuration with another lock_project doesn't see the lock, and may have written the previous rules back
-		if err := e.set(ctx, "switch endpoint "+e.id().Address+" again", e.latest); err != nil {
+
+	// A provider configuration with another lock_project doesn't see our lock, and may have written the previous rules back.
+	if e.lastRules != nil {
+		if err := e.setRules(ctx, "switch endpoint "+e.id().Address+" again", e.lastRules); err != nil {
 			return err
 		}
 	}
+
+	// One write for each network is enough, because Incus then applies all forwards of that network.
 	all, err := e.all(ctx)
 	for _, f := range slices.CompactFunc(all, func(a, b inventory.Forward) bool { return a.Network == b.Network }) {
 		if err == nil && !f.Balanced {
@@ -208,5 +222,5 @@ func (e *forward) confirm(ctx context.Context) error {
 
 func (e *forward) leadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {
 	all, err := e.all(ctx)
-	return slices.ContainsFunc(all, func(f inventory.Forward) bool { return e.isOf(i, f.Target, f.ListenAddress) }), err
+	return slices.ContainsFunc(all, func(f inventory.Forward) bool { return e.hasAddress(i, f.Target, f.ListenAddress) }), err
 }

@@ -27,17 +27,18 @@ type Forwards interface {
 	DeleteNetworkLoadBalancer(ctx context.Context, network, listen string) error
 }
 
-// Locks locks objects that Apps share against other processes.
+// Locks provides locks that work across processes, for objects that several Apps share.
 type Locks interface {
 	WithShortLock(ctx context.Context, project, kind, id string, write func(ctx context.Context) error) error
 }
 
-// listeners changes the rules of one App in network forwards and load balancers, and keeps those of other Apps. Incus can only replace
-// all rules and ignores ETags, so each write happens under the lock of the address.
+// listeners edits one App's rules in Incus network forwards and load balancers, both of which are called listeners here. Several Apps can share a
+// listener, each with its own ports. Incus can only replace all rules of a listener at once and ignores ETags, so each write happens under a lock on
+// the listen address and preserves the rules of other Apps.
 type listeners struct {
-	*Upstreams // nil if it only reads
+	*Upstreams // may be nil if only read and checkConflict are used
 	incus      Forwards
-	owner      inventory.Owner
+	owner      inventory.Owner // the App whose rules are edited
 	warn       func(title, format string, args ...any)
 }
 
@@ -46,6 +47,7 @@ var healthChecks = map[string]string{
 	"healthcheck": "true", "healthcheck.interval": "1", "healthcheck.timeout": "3", "healthcheck.failure_count": "2", "healthcheck.success_count": "1",
 }
 
+// read returns a listener. It is no error if the listener doesn't exist; see inventory.Listener.Exists.
 func (s listeners) read(ctx context.Context, at inventory.ListenerID) (inventory.Listener, error) {
 	l := inventory.Listener{ListenerID: at}
 	var err error
@@ -66,8 +68,8 @@ func (s listeners) read(ctx context.Context, at inventory.ListenerID) (inventory
 	return l, app.CheckFormatTag("the endpoint "+at.Address, l.Config)
 }
 
-// locked reads a listener, and calls write while no other apply can change it.
-func (s listeners) locked(ctx context.Context, at inventory.ListenerID, write func(context.Context, inventory.Listener) error) error {
+// withLock locks a listener against other applies, reads it, and calls write with the result.
+func (s listeners) withLock(ctx context.Context, at inventory.ListenerID, write func(context.Context, inventory.Listener) error) error {
 	return s.WithShortLock(ctx, "address", at.Address, func(ctx context.Context) error {
 		have, err := s.read(ctx, at)
 		if err != nil {
@@ -77,31 +79,36 @@ func (s listeners) locked(ctx context.Context, at inventory.ListenerID, write fu
 	})
 }
 
-// edit replaces the App's rules with the result of change, which it may call twice. It creates a listener that is missing, and deletes one
-// that has no rules left. A rule without a port gets a free one. sent reports whether it has asked Incus for a change.
+// edit replaces the App's rules with the result of change, which it may call twice. It creates the listener if that is missing, and deletes it if no
+// rules are left. A rule without a port is assigned a free port. action describes the change for the log.
+//
+// sent reports whether a write request was sent to Incus, even if the request failed.
 func (s listeners) edit(
-	ctx context.Context, at inventory.ListenerID, doing string, change func(ours []inventory.Rule) []inventory.Rule,
+	ctx context.Context, at inventory.ListenerID, action string, change func(ours []inventory.Rule) []inventory.Rule,
 ) (sent bool, err error) {
-	next := func(have inventory.Listener) (want []inventory.Rule, differs bool) {
+	newRules := func(have inventory.Listener) (want []inventory.Rule, differs bool) {
 		want = change(have.Of(s.owner))
 		if at := slices.IndexFunc(want, func(r inventory.Rule) bool { return r.Port == "" }); at >= 0 {
 			want[at].Port = have.FreePort(want)
 		}
 		return want, !inventory.SameRules(want, have.Of(s.owner)) || (len(want) == 0 && have.Has(s.owner))
 	}
+
+	// Check without the lock first, so that no lock is taken if there is nothing to change.
 	have, err := s.read(ctx, at)
-	if _, differs := next(have); err != nil || !differs {
+	if _, differs := newRules(have); err != nil || !differs {
 		return false, err
 	}
-	err = s.locked(ctx, at, func(ctx context.Context, have inventory.Listener) error {
-		want, differs := next(have)
+
+	err = s.withLock(ctx, at, func(ctx context.Context, have inventory.Listener) error {
+		want, differs := newRules(have)
 		if !differs {
 			return nil
 		}
-		if _, err := s.conflict(have, want); err != nil {
+		if _, err := s.checkConflict(have, want); err != nil {
 			return err
 		}
-		s.Log(ctx, doing, nil)
+		s.Log(ctx, action, nil)
 		sent = true
 		return s.write(ctx, have, have.With(s.owner, want))
 	})
@@ -117,8 +124,9 @@ func (s listeners) remove(ctx context.Context, at inventory.ListenerID) error {
 	return err
 }
 
-// conflict returns an error if the App can't have rules in a listener, and the App that is in the way, if any.
-func (s listeners) conflict(have inventory.Listener, want []inventory.Rule) (inventory.Owner, error) {
+// checkConflict returns an error if the provider doesn't manage the listener, or if a port in want is already in use. If another App uses that port,
+// it also returns that App.
+func (s listeners) checkConflict(have inventory.Listener, want []inventory.Rule) (inventory.Owner, error) {
 	where := fmt.Sprintf("the listen address %s on network %q", have.Address, have.Network)
 	if have.Foreign() {
 		kind := "forward"
@@ -127,6 +135,7 @@ func (s listeners) conflict(have inventory.Listener, want []inventory.Rule) (inv
 		}
 		return "", fmt.Errorf("%s is used by another %s: choose another address, or free this one first", where, kind)
 	}
+
 	for _, ours := range want {
 		for _, theirs := range have.Rules {
 			if theirs.Owner == s.owner || !theirs.Covers(ours.Protocol, ours.Port) {
@@ -143,11 +152,12 @@ func (s listeners) conflict(have inventory.Listener, want []inventory.Rule) (inv
 	return "", nil
 }
 
+// write creates, updates or deletes a listener, so that it changes from have to next.
 func (s listeners) write(ctx context.Context, have, next inventory.Listener) error {
-	switch gone := len(next.Rules) == 0; {
-	case gone && have.Balanced:
+	switch isEmpty := len(next.Rules) == 0; {
+	case isEmpty && have.Balanced:
 		return s.incus.DeleteNetworkLoadBalancer(ctx, have.Network, have.Address)
-	case gone:
+	case isEmpty:
 		return s.incus.DeleteNetworkForward(ctx, have.Network, have.Address)
 	case have.Balanced && have.Exists():
 		return s.patchBalancer(ctx, have, next)
@@ -162,38 +172,42 @@ func (s listeners) write(ctx context.Context, have, next inventory.Listener) err
 	})
 }
 
-// patchBalancer leaves out the backends whose instances are gone, of any App, because Incus refuses the whole change otherwise. It gives a
-// crashed instance time to restart first: only an apply of its App would add it again.
+// patchBalancer updates a load balancer. Incus rejects the whole update if the instance of any backend is stopped or deleted, even a backend of
+// another App, so patchBalancer removes such backends and retries. It first gives a crashed instance time to restart, because only an apply of its
+// App would add the backend again.
 func (s listeners) patchBalancer(ctx context.Context, have, next inventory.Listener) error {
-	for end := s.Clock.Now().Add(retry.RestartTimeout); ; {
+	for deadline := s.Clock.Now().Add(retry.RestartTimeout); ; {
 		err := s.incus.PatchNetworkLoadBalancer(ctx, have.Network, next.AsLoadBalancer())
-		gone := incus.MissingBackend(err)
-		if gone == "" {
+		missingAddress := incus.MissingBackend(err)
+		if missingAddress == "" {
 			return err
 		}
+
 		serves := func(r inventory.Rule) bool {
-			return !draining(r) && slices.ContainsFunc(r.Targets, func(t inventory.Target) bool { return t.Address == gone })
+			return !isDrainingRule(r) && slices.ContainsFunc(r.Targets, func(t inventory.Target) bool { return t.Address == missingAddress })
 		}
-		if slices.ContainsFunc(next.Rules, serves) && s.Clock.Now().Before(end) {
+		if slices.ContainsFunc(next.Rules, serves) && s.Clock.Now().Before(deadline) {
 			if err := s.Clock.Sleep(ctx, retry.PollInterval); err != nil {
 				return err
 			}
 			continue
 		}
-		if !s.drop(have, next, gone) {
+		if !s.dropBackend(have, next, missingAddress) {
 			return err
 		}
 	}
 }
 
-// drop removes the targets with an address from next. It keeps those that the change adds, and reports whether it has removed any.
-func (s listeners) drop(have, next inventory.Listener, address string) (dropped bool) {
+// dropBackend removes the targets with the given address from next, and reports whether it has removed any. It keeps targets that are new in next
+// compared with have. It warns if it removes a serving backend of another App.
+func (s listeners) dropBackend(have, next inventory.Listener, address string) (dropped bool) {
 	for n, rule := range next.Rules {
 		next.Rules[n].Targets = slices.DeleteFunc(slices.Clone(rule.Targets), func(t inventory.Target) bool {
 			if t.Address != address || !slices.ContainsFunc(have.Rules, func(r inventory.Rule) bool { return slices.Contains(r.Targets, t) }) {
 				return false
 			}
-			if dropped = true; rule.Owner != s.owner && !draining(rule) {
+			dropped = true
+			if rule.Owner != s.owner && !isDrainingRule(rule) {
 				s.warn("Backend removed", "the load balancer %s had the backend %s, whose instance is stopped or deleted. Incus accepts no change of "+
 					"such a load balancer, so the provider has removed the backend. Apply the App of that instance to add it again.", have.Address, t.Name)
 			}
@@ -205,7 +219,7 @@ func (s listeners) drop(have, next inventory.Listener, address string) (dropped 
 
 // reapply makes Incus apply all forwards of a network again, by changing a tag of one of them.
 func (s listeners) reapply(ctx context.Context, at inventory.ListenerID) error {
-	return s.locked(ctx, at, func(ctx context.Context, have inventory.Listener) error {
+	return s.withLock(ctx, at, func(ctx context.Context, have inventory.Listener) error {
 		if !have.Has(s.owner) {
 			return nil
 		}

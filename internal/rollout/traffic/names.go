@@ -9,41 +9,42 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Names is a name server that has one name for all replicas of an App.
+// Names is a DNS server in which an App's name resolves to the addresses of all its replicas.
 type Names interface {
-	// Switch takes the address of one instance out of the App's names, and puts that of another in. Either may be nil.
+	// Switch removes the address of from from the App's DNS records, and adds the address of to. Either instance may be nil.
 	Switch(ctx context.Context, from, to *inventory.Instance) error
 }
 
-// nameGrace is how long an instance still serves after it has lost its name. A proxy may keep an answer for a second or two.
-const nameGrace = 3 * time.Second
+// dnsGracePeriod is how long an instance keeps serving after its address was removed from DNS. A proxy may cache a response for a second or two.
+const dnsGracePeriod = 3 * time.Second
 
-// named is the address that Names gives an App.
-type named struct {
+// dnsName implements the interface address for an App's DNS name.
+type dnsName struct {
 	Names
-	clock retry.Clock
-	left  sync.Map // when each instance has lost its name
+	clock     retry.Clock
+	removedAt sync.Map // maps an instance name to the time.Time at which its address was removed from DNS
 }
 
-func (n *named) point(ctx context.Context, from, to *inventory.Instance) error {
+func (n *dnsName) point(ctx context.Context, from, to *inventory.Instance) error {
 	if err := n.Switch(ctx, from, to); err != nil {
 		return err
 	}
-	n.left.Delete(to.Name)
+	n.removedAt.Delete(to.Name)
 	if from != nil {
-		n.left.Store(from.Name, n.clock.Now())
+		n.removedAt.Store(from.Name, n.clock.Now())
 	}
 	return nil
 }
 
-func (n *named) release(ctx context.Context, i *inventory.Instance) error {
+// release removes an instance from DNS. If the instance is running, release waits until dnsGracePeriod has passed since the removal.
+func (n *dnsName) release(ctx context.Context, i *inventory.Instance) error {
 	if err := n.Switch(ctx, i, nil); err != nil || !i.Running() {
 		return err
 	}
-	left, _ := n.left.LoadOrStore(i.Name, n.clock.Now())
-	return n.clock.Sleep(ctx, max(left.(time.Time).Add(nameGrace).Sub(n.clock.Now()), 0))
+	removedAt, _ := n.removedAt.LoadOrStore(i.Name, n.clock.Now())
+	return n.clock.Sleep(ctx, max(removedAt.(time.Time).Add(dnsGracePeriod).Sub(n.clock.Now()), 0))
 }
 
-func (*named) commit(context.Context) error { return nil }
+func (*dnsName) commit(context.Context) error { return nil }
 
-func (*named) delete(context.Context) error { return nil }
+func (*dnsName) delete(context.Context) error { return nil }

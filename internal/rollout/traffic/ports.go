@@ -13,7 +13,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Ports tells the health gate where the App's instances get their connections.
+// This file works out the ports on which an App's instances receive connections, and warns if the software doesn't listen on one of them.
+
+// Ports returns the ports on which the App's instances receive connections, for use by the health gate.
 func (r *Router) Ports() health.Traffic {
 	return health.Traffic{EndpointPorts: r.route.targetPorts(), Published: r.route.App.Ports, ProxyPorts: r.route.typePorts(), Proxied: r.dependents.Proxied}
 }
@@ -31,6 +33,7 @@ func (r Route) ports() []int {
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
+// typePorts returns the ports on which the App type's software is known to listen, if the type declares any.
 func (r Route) typePorts() []int {
 	if known, ok := r.Type.(renderer.Ports); ok {
 		return known.Ports(r.App)
@@ -55,8 +58,8 @@ func tcpTargets(ports []app.Port) (all []int) {
 	return all
 }
 
-// WarnOfClosedTargets warns if an instance doesn't listen on a target port after the endpoint or the published ports were switched. It skips
-// the App type's own ports, the health check port, and ranges, of which software uses only a part.
+// WarnOfClosedTargets warns if this apply has pointed the endpoint or a published port at a port on which the instance doesn't listen. It skips the
+// App type's own ports and the health check port. It also skips port ranges, because software often uses only a part of a range.
 func (r *Router) WarnOfClosedTargets(ctx context.Context, instance string) {
 	check := func(port int, title, advice string) {
 		if port == r.route.App.Health.Port() || slices.Contains(r.route.typePorts(), port) {
@@ -66,6 +69,7 @@ func (r *Router) WarnOfClosedTargets(ctx context.Context, instance string) {
 			r.warn(title, "%s %s the port that the software listens on.", hint, advice)
 		}
 	}
+
 	for _, port := range r.route.targetPorts() {
 		if r.Switched() {
 			check(port, "Endpoint port is closed", "Set target in endpoint.ports to")
@@ -78,17 +82,20 @@ func (r *Router) WarnOfClosedTargets(ctx context.Context, instance string) {
 	}
 }
 
-// ClosedPort returns a hint if the instance isn't listening on port. It returns nil if the instance has no open ports at all.
+// ClosedPort returns a message for the user if the instance listens on other TCP ports, but not on port. Otherwise, or if the open ports can't be
+// read, it returns nil.
 func (r *Router) ClosedPort(ctx context.Context, instance string, port int) []string {
 	if port == 0 {
 		return nil
 	}
+
 	ctx, stop := context.WithTimeout(ctx, retry.ShortCheckTimeout)
 	defer stop()
 	open, err := sockets.Open(ctx, r.incus, instance)
 	if err != nil || len(open.TCP) == 0 || slices.Contains(open.TCP, port) {
 		return nil
 	}
+
 	list := strings.Trim(strings.ReplaceAll(fmt.Sprint(open.TCP), " ", ", "), "[]")
 	return []string{fmt.Sprintf("%s accepts connections on port %s, but not on port %d.", instance, list, port)}
 }

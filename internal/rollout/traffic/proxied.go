@@ -6,27 +6,31 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Proxied reports whether other Apps are configured with the addresses of this App's instances. It assumes so if it can't find out.
+// Proxied reports whether other Apps, such as reverse proxies, are configured with the addresses of this App's instances. It returns true if it
+// can't find out.
 func (a *announcer) Proxied(ctx context.Context) bool {
 	d, err := a.Upstreams.dependencies(ctx)
 	return err != nil || len(d.of(a.App)) > 0
 }
 
-// leavesOnlyIdle reports whether the App has dependents, and the reload of each leaves only requests and idle connections. That is so for a
-// renderer.Proxy with the user's own configuration. Its sites keep WebSockets open instead, and other types close their idle connections.
-func (a *announcer) leavesOnlyIdle(ctx context.Context) bool {
+// reloadsLeaveOnlyIdleConnections reports whether the App has dependents, and each of them is a proxy that, after a reload, holds only two kinds of
+// connection to an old instance: requests in progress and idle connections.
+//
+// That is true of a renderer.Proxy that runs the user's own configuration. A proxy with generated sites keeps WebSockets open as well, and other App
+// types close their idle connections.
+func (a *announcer) reloadsLeaveOnlyIdleConnections(ctx context.Context) bool {
 	d, err := a.Upstreams.dependencies(ctx)
 	if err != nil {
 		return false
 	}
 
-	users := d.of(a.App)
-	for _, instances := range users {
+	dependents := d.of(a.App)
+	for _, instances := range dependents {
 		dependent, kind, err := a.Upstreams.dependentOf(instances[0].config, instances[0].tags)
 		proxy, isProxy := kind.(renderer.Proxy)
 		if err != nil || !isProxy || len(proxy.Sites(dependent.app, a.App)) > 0 {
 			return false
 		}
 	}
-	return len(users) > 0
+	return len(dependents) > 0
 }

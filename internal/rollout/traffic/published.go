@@ -8,7 +8,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// published is the ports of the server that route to the App.
+// This file connects the Router to package publish, which routes the host ports in the argument `ports` to instances. That package uses NAT where
+// possible, and otherwise a relay: a process on the host that forwards connections, and cuts them when it is removed.
+
+// published implements the interface address for the App's published ports.
 type published struct{ *publish.Publisher }
 
 func (p published) point(ctx context.Context, from, to *inventory.Instance) error {
@@ -21,18 +24,19 @@ func (p published) release(ctx context.Context, i *inventory.Instance) error {
 
 func (p published) commit(ctx context.Context) error { return p.Open(ctx) }
 
-// delete does nothing, because the ports end with the instances.
+// delete does nothing, because the devices that publish the ports are deleted together with their instances.
 func (published) delete(context.Context) error { return nil }
 
-// TryPorts returns an error if a process of the server has a port that is new to the App. It changes nothing for clients.
+// TryPorts returns an error if a port that is new to the App is already in use on the host. It doesn't affect clients.
 func (r *Router) TryPorts(ctx context.Context) error { return r.route.Ports.Try(ctx) }
 
-// TryPortsIn is TryPorts with the help of another container.
+// TryPortsIn is like TryPorts, for an App without a running container. It tests the ports of the planned instance future from the temporary
+// container named helper.
 func (r *Router) TryPortsIn(ctx context.Context, helper string, future publish.Backend, project inventory.Project) error {
 	return r.route.Ports.TryIn(ctx, helper, future, project)
 }
 
-// OpenPorts makes the published ports of each node route to one promoted instance. It ends ClosePorts.
+// OpenPorts routes the published ports of each node to a promoted instance, and warns about ports that then don't respond. It undoes ClosePorts.
 func (r *Router) OpenPorts(ctx context.Context) error {
 	detached, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
@@ -45,7 +49,7 @@ func (r *Router) OpenPorts(ctx context.Context) error {
 	return nil
 }
 
-// ReopenPorts is OpenPorts at the end of a rollback.
+// ReopenPorts is like OpenPorts, for the end of a rollback: replicas that the apply was going to remove may get the ports too.
 func (r *Router) ReopenPorts(ctx context.Context) error {
 	r.route.Ports.KeepAll()
 	return r.OpenPorts(ctx)
@@ -54,36 +58,38 @@ func (r *Router) ReopenPorts(ctx context.Context) error {
 // ClosePorts closes the published ports, and keeps them closed until OpenPorts.
 func (r *Router) ClosePorts(ctx context.Context) error { return r.route.Ports.Close(ctx) }
 
-// ClosePortsAtOnce is ClosePorts that also cuts the connections through relays.
+// ClosePortsAtOnce is like ClosePorts, but also cuts the open connections that go through relays.
 func (r *Router) ClosePortsAtOnce(ctx context.Context) error { return r.route.Ports.CloseAtOnce(ctx) }
 
-// CloseRelays completes ClosePorts or Vacate for an instance, after its connections have had their time to finish.
+// CloseRelays removes the relays that ClosePorts or Vacate has left on an instance. Call it after their connections have had time to finish.
 func (r *Router) CloseRelays(ctx context.Context, i *inventory.Instance) error {
 	return r.route.Ports.CloseRelays(ctx, i.Name)
 }
 
-// ReopenPortsOf gives an old instance its published ports before it is healthy.
+// ReopenPortsOf gives an old instance its published ports back, without waiting until it is healthy.
 func (r *Router) ReopenPortsOf(ctx context.Context, i *inventory.Instance) error {
 	detached, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 	return r.route.Ports.Reopen(detached, i)
 }
 
-// KeepPorts is ClosePorts for an instance whose successor gets PassOnPorts.
+// KeepPorts is like ClosePorts, but leaves the NAT devices in place, so that PassOnPorts can give them to the instance's successor.
 func (r *Router) KeepPorts(ctx context.Context) error { return r.route.Ports.CloseAllButNAT(ctx) }
 
-// PassOnPorts returns the devices with which the successor of an instance starts.
+// PassOnPorts returns the NAT devices of from. A successor that starts with them gets clients as soon as it listens.
 func (r *Router) PassOnPorts(from *inventory.Instance, successor string) map[string]map[string]string {
 	return r.route.Ports.PassOn(from, successor)
 }
 
-// Vacate takes the published ports from an instance that is about to stop.
+// Vacate takes the published ports from an instance that is about to stop. It moves them to another instance of the node, or else closes them.
 func (r *Router) Vacate(ctx context.Context, i *inventory.Instance) error {
 	return r.route.Ports.Vacate(ctx, i)
 }
 
-// Retract takes the published ports from an instance that is about to be demoted. If no other instance of its node can have them, they close
-// only if it stops before the old instance returns. A lasting failure is a warning, because the rollback must go on.
+// Retract takes the published ports from an instance that is being rolled back. If no other instance of its node can take them, they are closed only
+// if stopsFirst is set, which means that the instance stops before the old instance is started again.
+//
+// Retract returns only temporary errors. Other errors become a warning, because the rollback must continue.
 func (r *Router) Retract(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
 	err := r.route.Ports.Retract(ctx, i, stopsFirst)
 	if err == nil || retry.Temporary(err) {

@@ -20,7 +20,7 @@ type Incus interface {
 	ExecInstance(ctx context.Context, name string, post incus.ExecPost) (incus.ExecResult, error)
 }
 
-// Route says how clients reach an App. For an App that is being destroyed, only Before and Ports are set.
+// Route describes how clients reach an App. For an App that is being destroyed, only Before and Ports are set.
 type Route struct {
 	Before       inventory.App // the App when the apply began
 	App          renderer.App
@@ -28,32 +28,37 @@ type Route struct {
 	Endpoint     *app.Endpoint // nil for none
 	Previous     *app.Endpoint // the endpoint in the previous configuration; nil for none
 	Network      string
-	Attached     *incus.Network // see Endpoint.Attached
-	Ports        *publish.Publisher
-	Names        Names // nil for none
+	Attached     *incus.Network     // see Endpoint.Attached
+	Ports        *publish.Publisher // manages the published ports of the host
+	Names        Names              // the DNS server with the App's name; nil for none
 	DrainTimeout time.Duration
 	// Outdated reports whether an instance has the previous configuration and is being replaced.
 	Outdated func(*inventory.Instance) bool
 }
 
-// address is an address of an App that outlives its instances.
+// address is a way for clients to reach an App that stays the same when instances are replaced: an endpoint (a network forward or load balancer),
+// the published ports, a VRRP address or a DNS name.
 type address interface {
-	// point sends new connections to an instance. If from is not nil, it moves only the connections that no third instance gets.
+	// point sends new connections to the instance to. If from is not nil, point leaves the address alone if it routes to a third instance.
 	point(ctx context.Context, from, to *inventory.Instance) error
-	// release makes sure that an instance gets no new connections after they were moved.
+	// release makes sure that an instance gets no more new connections, after point has sent them elsewhere.
 	release(ctx context.Context, i *inventory.Instance) error
-	// commit deletes what the configuration no longer has, and makes sure that the latest switch is in force.
+	// commit deletes the parts of the address that are no longer configured, and makes sure that the latest switch has taken effect.
 	commit(ctx context.Context) error
+	// delete deletes the address.
 	delete(ctx context.Context) error
 }
 
-// Router decides which instances of an App get connections, from its addresses and from the Apps that use it as an upstream. Each apply has
-// its own Router, and must close it.
+// Router decides which instances of an App get connections. Connections come from two sources: the App's addresses, and dependent Apps, which use
+// this App as an upstream and are configured with the IP addresses of its instances.
+//
+// By default, dependent Apps use the instances whose tags mark them as active. Add, Withdraw, Keep and Hide override that for single instances. Each
+// apply has its own Router, and must close it.
 type Router struct {
 	route      Route
 	incus      Incus
 	endpoint   *Endpoint
-	switcher   endpoint // the forward or the load balancer of endpoint
+	switcher   endpoint // implements the endpoint as a network forward or as a load balancer
 	addresses  []address
 	dependents *announcer
 	warn       func(title, format string, args ...any)
@@ -66,24 +71,25 @@ func NewRouter(server Incus, u *Upstreams, route Route, warn func(title, format 
 		Want: route.Endpoint, Previous: route.Previous, Network: route.Network, Before: route.Before, Outdated: route.Outdated, mu: make(turn, 1),
 	}
 	r := &Router{route: route, incus: server, endpoint: endpoint, warn: warn, dependents: &announcer{Upstreams: u, App: route.Before.Name, Warn: warn}}
+
 	if yielder, ok := route.Type.(renderer.Yielder); ok {
 		r.addresses = append(r.addresses, floating{yielder, route.App, u})
 	}
 	r.switcher = endpoint.kind()
 	r.addresses = append(r.addresses, r.switcher, published{route.Ports})
 	if route.Names != nil {
-		r.addresses = append(r.addresses, &named{Names: route.Names, clock: u.Clock})
+		r.addresses = append(r.addresses, &dnsName{Names: route.Names, clock: u.Clock})
 	}
 	return r
 }
 
-// Close makes dependent Apps follow the tags of all instances again.
+// Close removes all overrides of this Router, so that dependent Apps use the active instances again.
 func (r *Router) Close() { r.dependents.Close() }
 
-// Observed replaces Route.Before after the App was read again.
+// Observed updates the endpoint's view of the App after the App was read from the server again.
 func (r *Router) Observed(a inventory.App) { r.endpoint.Before = a }
 
-func (r *Router) each(do func(address) error) error {
+func (r *Router) eachAddress(do func(address) error) error {
 	for _, a := range r.addresses {
 		if err := do(a); err != nil {
 			return err
@@ -92,17 +98,17 @@ func (r *Router) each(do func(address) error) error {
 	return nil
 }
 
-// Point sends the connections to the App's addresses to an instance. It creates an endpoint that is missing.
+// Point makes all of the App's addresses send new connections to an instance. It creates the endpoint if that is missing.
 func (r *Router) Point(ctx context.Context, to *inventory.Instance) error {
-	return r.each(func(a address) error { return a.point(ctx, nil, to) })
+	return r.eachAddress(func(a address) error { return a.point(ctx, nil, to) })
 }
 
-// Redirect sends the connections that an instance gets from the App's addresses to another instance.
+// Redirect switches those of the App's addresses that route to one instance over to another instance. It doesn't update dependent Apps.
 func (r *Router) Redirect(ctx context.Context, from, to *inventory.Instance) error {
-	return r.each(func(a address) error { return a.point(ctx, from, to) })
+	return r.eachAddress(func(a address) error { return a.point(ctx, from, to) })
 }
 
-// Move sends all new connections of an instance to its successor.
+// Move is like Redirect, but also updates dependent Apps, so that the successor gets all new connections of from.
 func (r *Router) Move(ctx context.Context, from, to *inventory.Instance) error {
 	if err := r.Redirect(ctx, from, to); err != nil {
 		return err
@@ -110,7 +116,7 @@ func (r *Router) Move(ctx context.Context, from, to *inventory.Instance) error {
 	return r.dependents.Announce(ctx, []*inventory.Instance{to}, []*inventory.Instance{from})
 }
 
-// Add makes dependent Apps use an instance beside the others, even if it is not promoted.
+// Add makes dependent Apps use an instance in addition to the others, even if it is not promoted.
 func (r *Router) Add(ctx context.Context, i *inventory.Instance) error {
 	r.dependents.Include(i)
 	return r.dependents.Announce(ctx, []*inventory.Instance{i}, nil)
@@ -124,12 +130,12 @@ func (r *Router) Withdraw(ctx context.Context, instances ...*inventory.Instance)
 	return r.dependents.Announce(ctx, nil, instances)
 }
 
-// Rejoin adds an instance that was started again to a load balancer.
+// Rejoin adds a restarted instance back to the App's load balancer, if there is one.
 func (r *Router) Rejoin(ctx context.Context, i *inventory.Instance) error {
 	return r.switcher.rejoin(ctx, i)
 }
 
-// Announce tells dependent Apps which instances serve now. A failure is only a warning.
+// Announce updates dependent Apps with the instances that serve now. A failure is only a warning.
 func (r *Router) Announce(ctx context.Context) { r.dependents.AnnounceAll(ctx) }
 
 // Keep lets dependent Apps go on using an instance that is about to be demoted.
@@ -141,20 +147,20 @@ func (r *Router) Hide(i *inventory.Instance) { r.dependents.Exclude(i) }
 // Reset undoes Add, Withdraw, Keep and Hide: from the next announcement on, dependent Apps use the instances only if they are active.
 func (r *Router) Reset(instances ...string) { r.dependents.ByTags(instances...) }
 
-// Repair makes the endpoint use running instances of a if its targets are gone or stopped.
+// Repair points the endpoint at running instances of the App if its targets are gone or stopped. a is the App's current state.
 func (r *Router) Repair(ctx context.Context, a inventory.App) error { return r.switcher.repair(ctx, a) }
 
-// Confirm makes sure that the latest switch is in force.
+// Confirm makes sure that the latest switch of the endpoint has taken effect.
 func (r *Router) Confirm(ctx context.Context) error { return r.switcher.confirmSwitch(ctx) }
 
-// Commit deletes the addresses that are no longer configured, and makes sure that the latest switch is in force.
+// Commit deletes the addresses that are no longer configured, and makes sure that the latest switch has taken effect.
 func (r *Router) Commit(ctx context.Context) error {
-	return r.each(func(a address) error { return a.commit(ctx) })
+	return r.eachAddress(func(a address) error { return a.commit(ctx) })
 }
 
 // Delete deletes the App's addresses.
 func (r *Router) Delete(ctx context.Context) error {
-	return r.each(func(a address) error { return a.delete(ctx) })
+	return r.eachAddress(func(a address) error { return a.delete(ctx) })
 }
 
 // Abandon tells dependent Apps that the App is being destroyed. A failure is only a warning.
@@ -180,7 +186,8 @@ func (r *Router) RoutesTo(ctx context.Context, i *inventory.Instance) (bool, err
 	return r.switcher.leadsTo(ctx, i)
 }
 
-// Refresh updates one of the App's own instances if the replicas of its upstreams have changed.
+// Refresh reconfigures one of the App's own instances if the replicas of its upstreams have changed. It does nothing for an instance whose files
+// don't contain upstream addresses.
 func (r *Router) Refresh(ctx context.Context, i *inventory.Instance) error {
 	if i == nil || i.Config[app.KeyBinding] == "" {
 		return nil

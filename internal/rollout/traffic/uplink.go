@@ -17,45 +17,52 @@ type Uplinks interface {
 	UseProject(name string) *incus.Client
 }
 
-// checkUplink returns the problems of a load balancer's address on an OVN network. If the client may not read the uplink, Incus checks the
-// address when it creates the load balancer.
+// checkUplink checks that a load balancer on an OVN network can use the address listen. The address must be reachable through the network's uplink,
+// the network that connects it to the outside, and must not be in use there. If the client isn't allowed to read the uplink, the check is left to
+// Incus, which runs it when it creates the load balancer.
 func checkUplink(ctx context.Context, server Uplinks, network *incus.Network, listen string) ([]inventory.Problem, error) {
-	problem := func(notice, format string, args ...any) ([]inventory.Problem, error) {
-		return []inventory.Problem{{WarningTitle: notice, Err: fmt.Errorf(format, args...)}}, nil
+	problem := func(warningTitle, format string, args ...any) ([]inventory.Problem, error) {
+		return []inventory.Problem{{WarningTitle: warningTitle, Err: fmt.Errorf(format, args...)}}, nil
 	}
+
 	ip, _ := netip.ParseAddr(listen)
-	name, key := network.Config["network"], family(ip)
-	if _, err := netip.ParsePrefix(network.Config[key+".address"]); err != nil {
-		return problem("", "network %q has no %s.address, so it can't forward %s: set this key, or choose another listen address", network.Name, key, listen)
+	uplinkName, ipVersion := network.Config["network"], family(ip)
+	if _, err := netip.ParsePrefix(network.Config[ipVersion+".address"]); err != nil {
+		return problem("", "network %q has no %s.address, so it can't forward %s: set this key, or choose another listen address",
+			network.Name, ipVersion, listen)
 	}
-	if name == "" || name == "none" {
+	if uplinkName == "" || uplinkName == "none" {
 		return problem("", "OVN network %q has no uplink, so it can't have a load balancer: choose another network, or remove endpoint", network.Name)
 	}
-	router := network.Config["volatile.network."+key+".address"]
-	uplink, err := server.UseProject("default").GetNetwork(ctx, name)
+
+	router := network.Config["volatile.network."+ipVersion+".address"]
+	uplink, err := server.UseProject("default").GetNetwork(ctx, uplinkName)
+	isHidden := errors.Is(err, incus.ErrForbidden) || errors.Is(err, incus.ErrNotFound) || (err == nil && len(uplink.Config) == 0)
 	switch {
-	case errors.Is(err, incus.ErrForbidden), errors.Is(err, incus.ErrNotFound), err == nil && len(uplink.Config) == 0, listen == router:
+	case isHidden, listen == router:
 		return nil, nil
 	case err != nil:
 		return nil, err
 	}
-	gateway, err := netip.ParsePrefix(uplink.Config[key+".gateway"])
+
+	gateway, err := netip.ParsePrefix(uplink.Config[ipVersion+".gateway"])
 	if err != nil {
-		gateway, _ = netip.ParsePrefix(uplink.Config[key+".address"])
+		gateway, _ = netip.ParsePrefix(uplink.Config[ipVersion+".address"])
 	}
-	switch routes := uplink.Config[key+".routes"]; {
+	switch routes := uplink.Config[ipVersion+".routes"]; {
 	case !gateway.Contains(ip) && !inPrefixes(routes, ip):
 		return problem("", "listen address %s is outside the routes of uplink %q (%s.routes = %q) and outside its subnet: "+
-			"choose an address in one of them, or add the address to the routes", ip, name, key, routes)
+			"choose an address in one of them, or add the address to the routes", ip, uplinkName, ipVersion, routes)
 	case !gateway.Contains(ip) && uplink.Config["ovn.ingress_mode"] != "routed":
 		// OVN 25.03 announces such an address once, so it works for some seconds even without the route.
 		return problem("Endpoint needs a route", "listen address %s is outside the subnet of uplink %q, so OVN doesn't answer neighbor requests for it. "+
 			"On the uplink's gateway, route the address through %s, the router of network %q. Or choose an address in the uplink's subnet",
-			ip, name, router, network.Name)
+			ip, uplinkName, router, network.Name)
 	case gateway.Addr() == ip:
-		return problem("", "listen address %s is the gateway of uplink %q: choose another address", ip, name)
-	case inRanges(uplink.Config[key+".ovn.ranges"], ip):
-		return problem("", "listen address %s is in %s.ovn.ranges of uplink %q, so an OVN network may get it too: choose another address", ip, key, name)
+		return problem("", "listen address %s is the gateway of uplink %q: choose another address", ip, uplinkName)
+	case inRanges(uplink.Config[ipVersion+".ovn.ranges"], ip):
+		return problem("", "listen address %s is in %s.ovn.ranges of uplink %q, so an OVN network may get it too: choose another address",
+			ip, ipVersion, uplinkName)
 	case uplink.Type == "bridge" && gateway.Contains(ip):
 		if err := listenable(listen, uplink); err != nil {
 			return problem("", "%w", err)
