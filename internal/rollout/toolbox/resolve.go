@@ -10,24 +10,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// maxLinks is the limit of Linux.
+// maxLinks is the maximum number of symbolic links to follow in one path. Linux has the same limit.
 const maxLinks = 40
 
-// Resolve returns a path of the server without symbolic links. Its end doesn't have to exist.
+// Resolve returns a host path with all symbolic links resolved. The last components of the path don't have to exist. It mounts each parent folder in
+// turn to read the link in it, because a link's target refers to the host's file system and can't be followed inside the toolbox.
 func (t *Toolbox) Resolve(ctx context.Context, source string) (string, error) {
 	return resolve(source, func(folder, name string) (string, error) {
-		at, err := t.mountAsRoot(ctx, folder)
-		if says(err, "Missing source path") {
+		mountPath, err := t.mountAsRoot(ctx, folder)
+		if errorContains(err, "Missing source path") {
 			return "", nil
 		}
 		if err != nil {
 			return "", err
 		}
-		return t.Run(ctx, launcher.Readlink, path.Join(at, name), incus.ExecPost{})
+		return t.Run(ctx, launcher.Readlink, path.Join(mountPath, name), incus.ExecPost{})
 	})
 }
 
-// resolve follows the links in a path. readLink returns "" for a name that is no link.
+// resolve follows the symbolic links in a path, one component at a time. readLink returns the target of the link name in folder, or "" if name is
+// not a link.
 func resolve(source string, readLink func(folder, name string) (string, error)) (string, error) {
 	resolved := "/"
 	rest := source

@@ -14,58 +14,62 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 )
 
-// Storage is the shared storage of a stack, as one node has it.
+// Storage gives access, from one node, to a stack's shared storage: a host folder or NFS export in which each volume is a subfolder.
 type Storage struct {
-	tools      *Toolbox
-	export, at string
+	toolbox   *Toolbox
+	export    string // the value of shared_storage
+	mountPath string // the path at which the storage is mounted in the toolbox
 }
 
-// UseStorage is Use for the value of shared_storage; see launcher.Export.
-func UseStorage(ctx context.Context, instances *instance.Client, at Host, export string, use func(Storage) error) error {
+// UseStorage starts a toolbox, mounts the shared storage in it, calls use, and deletes the toolbox. export is the value of the argument
+// shared_storage, either a host path or an NFS export; see launcher.Export. UseStorage returns ErrMissing if the host path doesn't exist.
+func UseStorage(ctx context.Context, instances *instance.Client, host Host, export string, use func(Storage) error) error {
 	mount := func(t *Toolbox) (string, error) { return t.mountAsRoot(ctx, export) }
 	if share, isNFS := launcher.Export(export); isNFS {
 		share.Path = VolumePath
-		at.shares = []launcher.Share{share}
-		at.volume = renderer.Tmpfs{Path: share.Path}.Device()
+		host.shares = []launcher.Share{share}
+		host.volume = renderer.Tmpfs{Path: share.Path}.Device()
 		mount = func(t *Toolbox) (string, error) { return share.Path, t.awaitShare(ctx, share.Path) }
 	}
 
-	return Use(ctx, instances, at, func(t *Toolbox) error {
-		top, err := mount(t)
-		if says(err, "Missing source path") {
+	return Use(ctx, instances, host, func(t *Toolbox) error {
+		mountPath, err := mount(t)
+		if errorContains(err, "Missing source path") {
 			return ErrMissing
 		}
 		if err != nil {
 			return err
 		}
-		return use(Storage{tools: t, export: export, at: top})
+		return use(Storage{toolbox: t, export: export, mountPath: mountPath})
 	})
 }
 
-func (t *Toolbox) awaitShare(ctx context.Context, at string) error {
-	if _, err := t.Run(ctx, launcher.Await, at, incus.ExecPost{}); err != nil {
+// awaitShare waits until an NFS share is mounted. If that fails, the error includes the container's last output, which may give the cause.
+func (t *Toolbox) awaitShare(ctx context.Context, mountPath string) error {
+	if _, err := t.Run(ctx, launcher.Await, mountPath, incus.ExecPost{}); err != nil {
 		return fmt.Errorf("%w: %s", err, cmp.Or(t.instances.LastOutput(ctx, t.name, false), "no cause is known"))
 	}
 	return nil
 }
 
-// Do runs a command of launcher.Toolbox for a folder whose name begins with the export.
+// Do runs the launcher.Toolbox command tool on a folder of the storage. As in all methods of Storage, folder must begin with the export.
 func (s Storage) Do(ctx context.Context, tool, folder string) error {
 	_, err := s.Is(ctx, tool, folder)
 	return err
 }
 
-// Is returns the answer of launcher.Missing or launcher.Empty.
+// Is runs the test launcher.Missing or launcher.Empty on a folder, and returns the result. These commands print their own name for true.
 func (s Storage) Is(ctx context.Context, tool, folder string) (bool, error) {
-	answer, err := s.run(ctx, tool, folder)
-	return answer == tool, err
+	output, err := s.run(ctx, tool, folder)
+	return output == tool, err
 }
 
 func (s Storage) run(ctx context.Context, tool, folder string) (string, error) {
-	return s.tools.Run(ctx, tool, path.Join(s.at, strings.TrimPrefix(folder, s.export)), incus.ExecPost{})
+	return s.toolbox.Run(ctx, tool, path.Join(s.mountPath, strings.TrimPrefix(folder, s.export)), incus.ExecPost{})
 }
 
-// Inspect returns what the folder of a volume has. wanted is the mark that it should have.
+// Inspect reports whether the folder of a volume exists and contains files, and how it is marked. A mark records whose data a folder holds. A folder
+// can have several, and wanted is the mark that the caller expects; see dataloss.Mark.Among.
 func (s Storage) Inspect(ctx context.Context, folder string, wanted dataloss.Mark) (dataloss.Found, error) {
 	missing, err := s.Is(ctx, launcher.Missing, folder)
 	if err != nil || missing {
@@ -84,7 +88,7 @@ func (s Storage) Inspect(ctx context.Context, folder string, wanted dataloss.Mar
 	return dataloss.Found{Content: dataloss.ContentIf(!empty), Mark: wanted.Among(marks)}, err
 }
 
-// Mark gives the folder of a volume one more mark.
+// Mark adds a mark to the folder of a volume. Existing marks stay.
 func (s Storage) Mark(ctx context.Context, folder string, m dataloss.Mark) error {
 	return s.Do(ctx, launcher.Mark, path.Join(folder, launcher.MarkPrefix+m.String()))
 }

@@ -1,5 +1,6 @@
-// Package toolbox runs a temporary container without an image or a network. Incus has no request for the files of a server, so the provider
-// mounts them there, and uses the commands of launcher.Toolbox.
+// Package toolbox gives the provider access to files on an Incus host. Incus has no API for such files, so the provider starts a toolbox: a
+// temporary container without an image or a network. It mounts the host's paths into the container as disk devices, and works on them with the
+// commands of launcher.Toolbox, the only program in the container.
 package toolbox
 
 import (
@@ -20,29 +21,32 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// Host says where a toolbox runs.
+// Host specifies where a toolbox runs, and with which settings.
 type Host struct {
-	Owner string // whose lock the caller holds. Each owner has at most one toolbox.
+	Owner string // the App or stack whose lock the caller holds; each owner has at most one toolbox at a time
 	Node  string // empty for a standalone server
-	// Config and Devices come from an instance that the project allows. The toolbox takes the root disk, and what a project may require.
+	// Config and Devices come from an instance that the project allows. The toolbox copies the root disk, and the settings that a project may
+	// require of every instance.
 	Config  map[string]string
 	Devices map[string]map[string]string
 
-	volume map[string]string // a disk device; nil for none
-	shares []launcher.Share
+	volume map[string]string // the disk device to attach at creation; nil for none
+	shares []launcher.Share  // the NFS shares to mount
 }
 
-// VolumePath is where a toolbox has the volume of WithVolume. It is the first of its disks.
+// VolumePath is the path at which a toolbox mounts the volume given to WithVolume. It is the path of the first disk; see nextDiskName.
 const VolumePath = "/disk1"
 
-// WithVolume returns the place of a toolbox that has a custom volume from its start. Incus 7.0.2 doesn't count a running container among the
-// users of a volume that it is just getting. If exactly one other instance has that volume, Incus then refuses to shift its owners.
+// WithVolume returns a copy of p for a toolbox that is created with a custom volume attached.
+//
+// Attaching the volume later can fail. Incus 7.0.2 doesn't count a running container among the users of a volume that is just being attached to it.
+// If exactly one other instance uses that volume, Incus then refuses to shift the owners of its files.
 func (p Host) WithVolume(pool, name string) Host {
 	p.volume = map[string]string{"type": "disk", "pool": pool, "source": name, "path": VolumePath}
 	return p
 }
 
-// Root returns the root disk.
+// Root returns the root disk among p.Devices, or nil if there is none.
 func (p Host) Root() map[string]string {
 	for _, device := range p.Devices {
 		if device["type"] == "disk" && device["path"] == "/" {
@@ -52,44 +56,45 @@ func (p Host) Root() map[string]string {
 	return nil
 }
 
-// Toolbox is a running container.
+// Toolbox is a running toolbox container. It is not safe for concurrent use.
 type Toolbox struct {
-	instances *instance.Client
-	name      string
-	mounts    int
-	maps      map[string]bool // whether a kind of file system has ID-mapped mounts
+	instances    *instance.Client
+	name         string
+	diskCount    int             // the number of disk devices added so far
+	idMapSupport map[string]bool // caches the results of canIDMap, keyed by file system type
 }
 
-// ErrNoLauncher means that a toolbox has no program.
+// ErrNoLauncher means that the provider was built without the launcher binary for the host's architecture, so a toolbox has no program to run.
 var ErrNoLauncher = errors.New("this build of the provider has no launcher")
 
 // Use starts a toolbox, calls use, and deletes the toolbox.
-func Use(ctx context.Context, instances *instance.Client, at Host, use func(*Toolbox) error) error {
-	t, remove, err := open(ctx, instances, at)
+func Use(ctx context.Context, instances *instance.Client, host Host, use func(*Toolbox) error) error {
+	t, remove, err := create(ctx, instances, host)
 	if err == nil {
 		err = use(t)
 	}
 	return errors.Join(err, remove())
 }
 
-// open starts a toolbox. The caller must call remove, also after an error.
-func open(ctx context.Context, instances *instance.Client, at Host) (_ *Toolbox, remove func() error, _ error) {
-	t := &Toolbox{instances: instances, name: temporary.ToolboxName(at.Owner), maps: map[string]bool{}}
-	post := temporary.Toolbox(t.name, at.Owner, at.Config, at.Devices)
-	if len(at.shares) > 0 {
-		post.Config[renderer.SignalKey] = strings.Join(lxc.ShareLines(at.shares), "\n")
+// create creates and starts a toolbox. The caller must call remove, even after an error.
+func create(ctx context.Context, instances *instance.Client, host Host) (_ *Toolbox, remove func() error, _ error) {
+	t := &Toolbox{instances: instances, name: temporary.ToolboxName(host.Owner), idMapSupport: map[string]bool{}}
+	post := temporary.Toolbox(t.name, host.Owner, host.Config, host.Devices)
+	if len(host.shares) > 0 {
+		post.Config[renderer.SignalKey] = strings.Join(lxc.ShareLines(host.shares), "\n")
 	}
-	if at.volume != nil {
-		post.Devices[t.nextDisk()] = at.volume
+	if host.volume != nil {
+		post.Devices[t.nextDiskName()] = host.volume
 	}
 
-	creation, err := instances.Create(ctx, at.Node, post, instances.Clock.Now().Add(retry.OperationTimeout))
+	creation, err := instances.Create(ctx, host.Node, post, instances.Clock.Now().Add(retry.OperationTimeout))
 	if err == nil {
 		err = t.start(ctx)
 	}
 	if err != nil {
 		err = fmt.Errorf("could not start the temporary container %s: %w", t.name, err)
 	}
+
 	return t, func() error {
 		ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteTimeout)
 		defer stop()
@@ -97,13 +102,14 @@ func open(ctx context.Context, instances *instance.Client, at Host) (_ *Toolbox,
 	}, err
 }
 
-// Name returns the name of the instance.
+// Name returns the name of the container.
 func (t *Toolbox) Name() string { return t.name }
 
 func (t *Toolbox) remove(ctx context.Context) error {
 	return retry.WhileTemporary(ctx, t.instances.Clock, func() error { return t.instances.Discard(ctx, t.name) })
 }
 
+// start copies the launcher binary into the empty container, and starts the container.
 func (t *Toolbox) start(ctx context.Context) error {
 	raw, _, err := t.instances.Incus.GetInstance(ctx, t.name)
 	if err != nil {
@@ -119,14 +125,15 @@ func (t *Toolbox) start(ctx context.Context) error {
 	return t.instances.Start(ctx, t.name)
 }
 
-func (t *Toolbox) nextDisk() string {
-	t.mounts++
-	return fmt.Sprint("disk", t.mounts)
+func (t *Toolbox) nextDiskName() string {
+	t.diskCount++
+	return fmt.Sprint("disk", t.diskCount)
 }
 
-// Mount adds a disk device for a path of the server, and returns its path in the toolbox. It chooses one if the device has none.
+// Mount adds a disk device for a host path, and returns the path at which it is mounted in the toolbox. If the device has no "path", Mount chooses
+// one.
 func (t *Toolbox) Mount(ctx context.Context, device map[string]string) (string, error) {
-	name, device := t.nextDisk(), maps.Clone(device)
+	name, device := t.nextDiskName(), maps.Clone(device)
 	device["type"], device["path"] = "disk", cmp.Or(device["path"], "/"+name)
 	return device["path"], t.instances.Change(ctx, t.name, func(raw *incus.Instance) incus.InstancePut {
 		put := raw.Put()
@@ -136,7 +143,8 @@ func (t *Toolbox) Mount(ctx context.Context, device map[string]string) (string, 
 	})
 }
 
-// Run runs a command of launcher.Toolbox, and returns its output. streams may have its input and its output.
+// Run runs the launcher.Toolbox command tool on a path in the toolbox, and returns its standard output. streams can supply the command's input and
+// output streams. A non-zero exit status is an error.
 func (t *Toolbox) Run(ctx context.Context, tool, path string, streams incus.ExecPost) (string, error) {
 	streams.Command, streams.Cwd = []string{launcher.Toolbox, tool, path}, "/"
 	result, err := t.instances.Exec(ctx, t.name, streams)

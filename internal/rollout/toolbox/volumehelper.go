@@ -10,22 +10,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 )
 
-// VolumeHelper returns an incus.VolumeHelper that uses the toolbox of an owner, for one volume at a time. like returns its Host, on any node.
-func VolumeHelper(instances *instance.Client, like func(context.Context) (Host, error)) incus.VolumeHelper {
-	turn := semaphore.NewWeighted(1)
+// VolumeHelper returns an incus.VolumeHelper, a function that makes a custom volume accessible as the root folder of a temporary container. That
+// container is a toolbox. getHost returns its settings, except for the node, which depends on the volume.
+//
+// An owner can have only one toolbox, so each call of the helper waits until the container of the previous call has been deleted.
+func VolumeHelper(instances *instance.Client, getHost func(context.Context) (Host, error)) incus.VolumeHelper {
+	lock := semaphore.NewWeighted(1)
 	return func(ctx context.Context, member, pool, volume string) (string, func(), error) {
-		at, err := like(ctx)
+		host, err := getHost(ctx)
 		if err == nil {
-			err = turn.Acquire(ctx, 1)
+			err = lock.Acquire(ctx, 1)
 		}
 		if err != nil {
 			return "", nil, err
 		}
-		at.Node = member
-		t, remove, err := open(ctx, instances, at.WithVolume(pool, volume))
+
+		host.Node = member
+		t, remove, err := create(ctx, instances, host.WithVolume(pool, volume))
 		deleteHelper := func() {
-			_ = remove() // the next toolbox reports it, and the sweeper of the next apply deletes it
-			turn.Release(1)
+			_ = remove() // creating the next toolbox reports a leftover container, and the next apply deletes it
+			lock.Release(1)
 		}
 		if err == nil {
 			_, err = t.Run(ctx, launcher.Enter, VolumePath, incus.ExecPost{})
