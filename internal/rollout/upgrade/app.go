@@ -23,27 +23,30 @@ type Incus interface {
 	DialExec(ctx context.Context, name string, post incus.ExecPost, ready func(said string) bool) (net.Conn, error)
 }
 
-// App is an App whose type supports major upgrades, during one apply.
+// App holds the state and the clients for upgrading one App during one apply. The App's type must implement renderer.Upgrader.
 type App struct {
 	*members.Cluster
 	Upgrader renderer.Upgrader
 	Incus    Incus
 	Site     site.Site
-	Points   *restore.Store
+	Points   *restore.Store // the App's restore points
 	// Restart starts an instance of the old version, and waits until the App type finds it healthy.
 	Restart func(context.Context, *inventory.Instance) (*inventory.Instance, error)
 }
 
+// setRole tags an instance with its role in the upgrade, or removes the tag if role is empty. It also removes app.KeyStopping.
 func (a *App) setRole(ctx context.Context, i *inventory.Instance, role app.UpgradeRole) error {
 	return a.Instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyUpgrade: string(role), app.KeyStopping: ""})
 }
 
+// tagStopping sets app.KeyStopping, or removes it if value is empty. The tag records that a stop may be in progress, which Incus completes even if
+// the apply is killed.
 func (a *App) tagStopping(ctx context.Context, i *inventory.Instance, value string) error {
 	return a.Instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyStopping: value})
 }
 
-// describe returns the error message, including the output of the failed command, if any.
-func describe(err error) string {
+// errorWithOutput returns the error message, including the output of the failed command, if any.
+func errorWithOutput(err error) string {
 	var failed *renderer.OutputError
 	if errors.As(err, &failed) {
 		return err.Error() + ": " + failed.Output

@@ -22,7 +22,7 @@ func Check(ctx context.Context, p plan.Plan, m *members.Cluster) []inventory.Pro
 		_, err = checkWriter(ctx, m)
 	}
 	if err != nil {
-		return []inventory.Problem{{Err: fmt.Errorf("can't upgrade from %s to %s: %s", p.From, p.To, describe(err))}}
+		return []inventory.Problem{{Err: fmt.Errorf("can't upgrade from %s to %s: %s", p.From, p.To, errorWithOutput(err))}}
 	}
 	return nil
 }

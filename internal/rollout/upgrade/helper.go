@@ -86,7 +86,7 @@ func (u *Upgrade) rehearse(ctx context.Context) error {
 	}
 	// The rehearsal can't measure how long the real instances take to stop and start.
 	// Assume that they take as long as the rehearsal did, but cap this estimate at one minute.
-	took := a.Clock.Now().Sub(u.cloned)
+	took := a.Clock.Now().Sub(u.cloneStartedAt)
 	least := took + a.Want.Rollout.MinHealthyTime
 	expected := (least + min(took, time.Minute)).Round(time.Second)
 	a.Log(ctx, "the rehearsal succeeded; expect a downtime of about "+retry.Seconds(least)+" to "+retry.Text(expected), app.IsStep())
@@ -129,7 +129,7 @@ func (u *Upgrade) upgradeData(ctx context.Context) error {
 // startOnClones clones the writer's volumes, and starts the helper with them.
 func (u *Upgrade) startOnClones(ctx context.Context) error {
 	a := u.app
-	u.cloned = a.Clock.Now()
+	u.cloneStartedAt = a.Clock.Now()
 	clones, err := u.Writer.Volumes.Clone(ctx)
 	if err != nil {
 		return err

@@ -11,15 +11,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Resolve handles an unfinished upgrade. If the new instance is promoted, it deletes the old instances. Otherwise it rolls back.
+// This file ends a major upgrade, which may have been begun by an earlier apply that was interrupted. Resolve deletes the old instances or rolls
+// back, Finish runs the final steps on the new version, and Abandon prepares the App for being destroyed instead.
+
+// Resolve handles an unfinished upgrade. If the new writer is promoted, it deletes the old instances. Otherwise it rolls the upgrade back.
 func (a *App) Resolve(ctx context.Context) error {
 	if err := checkReachable(a.Seen); err != nil {
 		return err
 	}
 	upgraded := a.Seen.Upgraded()
 	if upgraded == nil {
-		return a.back(ctx, a.Seen)
+		return a.rollBack(ctx, a.Seen)
 	}
+
 	old := a.Seen.WithRole(app.OldStandby, app.OldWriter)
 	for _, i := range old {
 		if i.Running() || i.WasSuspended() {
@@ -27,6 +31,7 @@ func (a *App) Resolve(ctx context.Context) error {
 				"Save these changes, stop the instance, and run `incus config unset %s %s`", i.Name, upgraded.Name, i.Name, app.KeyHeld)
 		}
 	}
+
 	a.Router.Announce(ctx)
 	for _, i := range old {
 		if err := a.retire(ctx, i, upgraded); err != nil {
@@ -36,7 +41,8 @@ func (a *App) Resolve(ctx context.Context) error {
 	return nil
 }
 
-// retire deletes an instance of the old version. It keeps the volumes of the writer.
+// retire deletes an instance of the old version. The volumes of a standby are deleted too, while those of the writer are kept for
+// rollout.keep_old_for. upgraded is the new writer.
 func (a *App) retire(ctx context.Context, i, upgraded *inventory.Instance) error {
 	if i.Tags.Upgrade == app.OldStandby {
 		if err := a.Volumes.DiscardDuplicates(ctx, i, upgraded); err != nil {
@@ -47,6 +53,7 @@ func (a *App) retire(ctx context.Context, i, upgraded *inventory.Instance) error
 		}
 		return a.Volumes.DeleteGeneration(ctx, i)
 	}
+
 	names, err := a.Volumes.KeepReplaced(ctx, i)
 	if err != nil {
 		return err
@@ -56,26 +63,28 @@ func (a *App) retire(ctx context.Context, i, upgraded *inventory.Instance) error
 	return a.Instances.Delete(ctx, i)
 }
 
-// Finish runs the user's health check with check, and then the App type's final steps. If there is no upgrade to finish, it deletes the
-// data of old major versions once keep_old_for has passed.
+// Finish completes an upgrade: it calls check to run the user's health check, runs the App type's final steps, and removes the role tag. Failures of
+// the first two are only warnings. If there is no upgrade to finish, Finish deletes the data of old major versions once keep_old_for has passed.
 func (a *App) Finish(ctx context.Context, check func(ctx context.Context, key, instance string) error) error {
-	i := a.Seen.Upgraded()
-	if i == nil {
+	upgraded := a.Seen.Upgraded()
+	if upgraded == nil {
 		if err := a.Volumes.DeleteReplaced(ctx, a.Clock.Now().Add(-a.Want.Rollout.KeepOldFor)); err != nil {
 			a.Warn("Cleanup incomplete", "could not delete the data of old major versions: %s. The next apply that changes the App retries this.", err)
 		}
 		return nil
 	}
+
 	const title = "Work left after the upgrade"
-	key := i.Tags.Replica
+	key := upgraded.Tags.Replica
 	name := a.Plan.Instances()[key] // this apply may have replaced the instance
 	a.Log(ctx, "finish the upgrade of "+name, app.IsStep())
 	if err := check(ctx, key, name); err != nil { // the health gate skipped the user's check, because the instance was rejecting clients
 		a.Warn(title, "%s runs the new version, but its health check fails: %s.", name, err)
 	}
+
 	notes, err := a.Upgrader.FinishUpgrade(ctx, a.Instances, a.Want.AppOf(key), name)
 	if err != nil {
-		a.Warn(title, "%s. Do this by hand.", describe(err))
+		a.Warn(title, "%s. Do this by hand.", errorWithOutput(err))
 	}
 	if len(notes) > 0 {
 		a.Warn(title, "%s", strings.Join(notes, "\n"))
@@ -83,20 +92,22 @@ func (a *App) Finish(ctx context.Context, check func(ctx context.Context, key, i
 	return a.Instances.Tag(ctx, name, a.Plan.Rendered[key].Spec.InPlace.Description, map[string]string{app.KeyUpgrade: ""})
 }
 
-// Abandon tags the volumes of an unfinished upgrade before a destroy, so that a new App doesn't mix the data of two major versions.
+// Abandon is called before an App with an unfinished upgrade is destroyed. Volumes can outlive the App, so it marks those of one version as
+// discarded or replaced, to keep a new App from mixing the data of two major versions. The old version's data stays current unless the new writer
+// was promoted.
 func Abandon(ctx context.Context, volumes *volume.Store, seen inventory.App) error {
 	upgraded := seen.Upgraded()
 	for _, i := range seen.WithRole(app.OldStandby, app.OldWriter) {
 		var err error
-		switch next := seen.WithRole(app.NewWriter); {
-		case upgraded == nil && len(next) > 0 && i.Tags.Upgrade == app.OldWriter:
-			err = volumes.DiscardDuplicates(ctx, next[0], i)
+		switch newWriters := seen.WithRole(app.NewWriter); {
+		case upgraded == nil && len(newWriters) > 0 && i.Tags.Upgrade == app.OldWriter:
+			err = volumes.DiscardDuplicates(ctx, newWriters[0], i) // the volumes of the new writer, which was not promoted
 		case upgraded == nil && i.Tags.Upgrade == app.OldWriter:
-			err = volumes.DiscardClones(ctx, i)
+			err = volumes.DiscardClones(ctx, i) // the copies that were made for the upgrade
 		case upgraded == nil, i.Running(), i.WasSuspended(): // keep its volumes: they may have the latest data
 		case i.Tags.Upgrade == app.OldStandby:
 			err = volumes.DiscardDuplicates(ctx, i, upgraded)
-		default:
+		default: // the old writer, after the new writer was promoted
 			_, err = volumes.KeepReplaced(ctx, i)
 		}
 		if err != nil {

@@ -17,17 +17,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
+// This file prepares a major upgrade and stops the old instances. The steps that convert the data are in helper.go.
+
 // Writer describes the replica that an upgrade replaces.
 type Writer struct {
 	Task    plan.Task
 	App     renderer.App  // the configuration of the new instance, which rejects clients
-	Want    plan.Rendered // App, rendered
+	Want    plan.Rendered // the instance spec rendered from App
 	Volumes *volume.Set
 }
 
-// Rollout is the ordinary rollout of the writer, which runs the other steps of the upgrade.
+// Rollout is the ordinary rollout of the writer's replica. It runs the steps that are not specific to upgrades, such as creating the new instance.
 type Rollout interface {
-	// Post returns the request that would create the new instance. If idle is set, the instance runs no software.
+	// Post returns the request that would create the new instance. If idle is set, that instance doesn't start the software.
 	Post(idle bool) incus.InstancesPost
 	// Stopping records that the downtime begins.
 	Stopping()
@@ -37,14 +39,14 @@ type Rollout interface {
 type Upgrade struct {
 	Writer Writer
 
-	app       *App
-	rollout   Rollout
-	standbys  []plan.Task
-	helper    string // name of the temporary instance that upgrades copies of the data
-	creation  *instance.Creation
-	converter renderer.Converter
-	cloned    time.Time // when the latest copy began
-	stopping  bool      // an old instance may have been asked to stop
+	app            *App
+	rollout        Rollout
+	standbys       []plan.Task
+	helper         string // name of the temporary instance that upgrades copies of the data
+	creation       *instance.Creation
+	converter      renderer.Converter
+	cloneStartedAt time.Time // when the latest copy of the volumes began
+	stopping       bool      // an old instance may have been asked to stop
 }
 
 // Begin checks that the planned upgrade is possible, and finds the writer. It changes nothing.
@@ -58,16 +60,18 @@ func (a *App) Begin(ctx context.Context) (*Upgrade, error) {
 	if err != nil {
 		return nil, err
 	}
-	closed := a.Want.DesiredState
-	closed.App, closed.Overrides = a.Upgrader.WithoutClients(closed.AppOf(writer.Replica)), nil
-	rendered, err := plan.Render(a.Type, closed)
+
+	withoutClients := a.Want.DesiredState
+	withoutClients.App, withoutClients.Overrides = a.Upgrader.WithoutClients(withoutClients.AppOf(writer.Replica)), nil
+	rendered, err := plan.Render(a.Type, withoutClients)
 	if err != nil {
 		return nil, err
 	}
+
 	u := &Upgrade{app: a, helper: a.Want.App.Name + "-upgrade"}
 	for _, t := range a.Plan.Tasks {
 		if t.Replica.Key == writer.Replica {
-			u.Writer = Writer{Task: t, App: closed.App, Want: rendered[writer.Replica], Volumes: a.volumesOf(t)}
+			u.Writer = Writer{Task: t, App: withoutClients.App, Want: rendered[writer.Replica], Volumes: a.volumesOf(t)}
 		} else {
 			u.standbys = append(u.standbys, t)
 		}
@@ -76,12 +80,12 @@ func (a *App) Begin(ctx context.Context) (*Upgrade, error) {
 	return u, nil
 }
 
-// volumesOf returns the volumes of a task's old instance. An upgrade moves no replica.
+// volumesOf returns the volumes of a task's old instance. They are on that instance's node, because an upgrade never moves a replica.
 func (a *App) volumesOf(t plan.Task) *volume.Set {
 	return a.Volumes.Of(volume.Replica{Key: t.Replica.Key, Node: t.Current.Node, Generation: t.Generation, Current: t.Current})
 }
 
-// Steps returns the function of each step that only an upgrade has.
+// Steps returns the implementations of the plan steps that are specific to an upgrade, for r to call.
 func (u *Upgrade) Steps(r Rollout) map[plan.Step]func(context.Context) error {
 	u.rollout = r
 	return map[plan.Step]func(context.Context) error{
@@ -104,6 +108,7 @@ func (u *Upgrade) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := a.setRole(ctx, u.Writer.Task.Current, app.OldWriter); err != nil {
 		return err
 	}
@@ -115,7 +120,8 @@ func (u *Upgrade) prepare(ctx context.Context) error {
 	return u.createHelper(ctx)
 }
 
-// stopStandbys stops and suspends all other replicas, so that none of them is promoted while the writer is stopped, even after a reboot.
+// stopStandbys stops all replicas except the writer, so that none of them is promoted while the writer is stopped. It also suspends them, which
+// keeps them from starting again, even after a reboot.
 func (u *Upgrade) stopStandbys(ctx context.Context) error {
 	if err := u.checkStillWriter(ctx); err != nil {
 		return err
@@ -125,6 +131,7 @@ func (u *Upgrade) stopStandbys(ctx context.Context) error {
 	u.stopping = true
 	u.rollout.Stopping()
 	a := u.app
+
 	var group errgroup.Group // no context: even if one stop fails, the others must finish before the rollback
 	for _, t := range u.standbys {
 		group.Go(func() error {
@@ -140,13 +147,14 @@ func (u *Upgrade) stopStandbys(ctx context.Context) error {
 	return group.Wait()
 }
 
-// stopWriter stops the old instance, but never by force: a crash would lose what the software has not saved yet.
+// stopWriter stops the old writer, but never by force, because that would lose data that the software has not saved yet.
 func (u *Upgrade) stopWriter(ctx context.Context) error {
 	if err := u.checkStillWriter(ctx); err != nil {
 		return err
 	}
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
+
 	old := u.Writer.Task.Current
 	if err := u.app.tagStopping(ctx, old, "true"); err != nil {
 		return err
