@@ -7,12 +7,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
 
-// Checkpoint copies the simulator, so that a table needs its set-up only once. Each call of the result returns to that copy, except for the
-// clock and the Violations. Call both in a bubble.
+// Checkpoint saves the state of the simulator, so that the cases of a table-driven test can share one set-up. Each call of rewind restores that
+// state, except for the clock and s.Violations. Both functions must be called in a synctest bubble.
 func (s *Sim) Checkpoint() (rewind func()) {
 	synctest.Wait()
-	server := s.Server.Checkpoint()
-	software := incustest.Keep(append(slices.Clone(s.AlsoKept),
+	restoreServer := s.Server.Checkpoint()
+	restoreSoftware := incustest.Keep(append(slices.Clone(s.AlsoKept),
 		&s.Desired, &s.Health, &s.MayStop, &s.Started, &s.Data, &s.Loaded,
 		&s.Quorum.Voters, &s.Quorum.Leader, &s.Quorum.Guard, &s.Quorum.Promotions,
 		&s.Database.writers, &s.Database.rows, &s.Database.major,
@@ -20,7 +20,7 @@ func (s *Sim) Checkpoint() (rewind func()) {
 
 	return func() {
 		synctest.Wait()
-		server()
-		software()
+		restoreServer()
+		restoreSoftware()
 	}
 }

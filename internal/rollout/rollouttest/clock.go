@@ -8,7 +8,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// MortalClock is the clock of a process that a test may kill. Each of its waits fails from then on, so it stops instead of retrying.
+// MortalClock is the clock of a provider process that a test can kill through the fake server. After the kill, every Sleep returns an error, so that
+// the engine gives up instead of retrying its failed requests.
 type MortalClock struct {
 	retry.Clock
 	Server *incustest.Server

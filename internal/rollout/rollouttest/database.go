@@ -17,7 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Versions of the simulated database.
+// Versions of the simulated database. An upgrade to one of the last three fails at the step in its name.
 const (
 	OldMajor        = "16.4"
 	OldMajorPatched = "16.5"
@@ -28,7 +28,7 @@ const (
 	FailsGate       = "17.9"
 )
 
-// accessFile contains "reject" if a server rejects clients.
+// accessFile is the configuration file of a database server. If it contains "reject", the server rejects clients.
 const accessFile = "/etc/database/access"
 
 // Database simulates software that has one writer, and that must convert its data for a new major version, such as PostgreSQL. The running
@@ -39,10 +39,10 @@ const accessFile = "/etc/database/access"
 //   - clients reach a writer that lacks a row
 type Database struct {
 	FakeType
-	s *Sim
+	sim *Sim
 
 	mu      sync.Mutex
-	writers map[int]string // by major version; names include the generation
+	writers map[int]string // the name of the writer, including its generation, keyed by major version
 	rows    int            // number of rows that clients have written
 	major   int            // highest major version that an active instance has had
 }
@@ -54,34 +54,38 @@ var (
 	_ renderer.Upgrader  = (*Database)(nil)
 )
 
-// tables is the content of a volume. major is 0 if no version can read it.
-type tables struct{ major, rows int }
+// volumeData is the simulated content of a data volume. major is the version that can read the data, or 0 if none can.
+type volumeData struct{ major, rows int }
 
-const tablesFormat = "major version %d, %d rows"
+// volumeDataFormat is how volumeData is stored as the text content of a fake volume.
+const volumeDataFormat = "major version %d, %d rows"
 
 // databaseServer is a running instance of the database.
 type databaseServer struct {
 	incus.Instance
-	tables
+	volumeData
 }
 
-// AsDatabase turns the App into a database with the version OldMajor. One replica is recreated in an update; several switch over.
+// AsDatabase configures the simulated App as a database with the version OldMajor. With one replica, an update recreates the instance. With several,
+// it uses a switchover.
 func (s *Sim) AsDatabase(replicas int) {
 	for _, v := range []string{OldMajor, OldMajorPatched, NewMajor, NewMajorPatched, FailsRehearsal, FailsConversion, FailsGate} {
 		s.Server.AddImage("web/"+v, v)
 	}
+
 	s.Desired = s.To(OldMajor)
 	s.Desired.App.Type = s.Database.Type().Name
 	s.Desired.Rollout.AllowDowntime, s.Desired.Rollout.KeepOldFor = true, 24*time.Hour
 	s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
 	s.Scaled(replicas)
-	others := s.MayStop
+
+	previousMayStop := s.MayStop
 	s.MayStop = func(i incus.Instance) bool { // an upgrade and a recreate update have downtime
-		return replicas == 1 || i.Config[app.KeyUpgrade] != "" || (others != nil && others(i))
+		return replicas == 1 || i.Config[app.KeyUpgrade] != "" || (previousMayStop != nil && previousMayStop(i))
 	}
 }
 
-// Type has the name of an App type whose version rules include major upgrades.
+// Type implements renderer.Renderer. It uses the name and the version rules of PostgreSQL, because those include major upgrades.
 func (*Database) Type() renderer.Type {
 	return renderer.Type{Name: "postgres", Versions: version.PostgreSQL, Class: app.Asymmetric}
 }
@@ -102,18 +106,18 @@ func (*Database) Desired(a renderer.App, id app.Identity) (renderer.Spec, error)
 
 // Reload implements renderer.Reloader.
 func (d *Database) Reload(ctx context.Context, machine renderer.Machine, _ renderer.App, instance string, spec renderer.Spec) error {
-	defer d.serve()
+	defer d.simulateWrite()
 	return machine.PushFile(ctx, instance, spec.InPlace.Files[0])
 }
 
 // Healthy implements renderer.Renderer.
 func (d *Database) Healthy(ctx context.Context, look renderer.Prober, a renderer.App, t renderer.Target) error {
-	d.serve()
-	i, _ := d.s.Server.Instance(t.Instance)
+	d.simulateWrite()
+	i, _ := d.sim.Server.Instance(t.Instance)
 	switch {
 	case i.Config[app.KeyVersion] == FailsGate:
 		return errors.New("the server has crashed")
-	case d.read(i).major == 0:
+	case d.readData(i).major == 0:
 		return errors.New("has no data")
 	}
 	return d.FakeType.Healthy(ctx, look, a, t)
@@ -131,29 +135,30 @@ func (d *Database) Preflight(_ context.Context, c renderer.Cluster, step rendere
 func (d *Database) Join(_ context.Context, c renderer.Cluster) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	i, _ := d.s.Server.Instance(c.Self.Instance)
-	if d.read(i).major != 0 {
+	i, _ := d.sim.Server.Instance(c.Self.Instance)
+	if d.readData(i).major != 0 {
 		return nil
 	}
+
 	if c.Forming {
 		defer clear(d.writers) // so that the writer doesn't depend on the order in which the servers join
 	}
 	if writer, ok := d.elect(d.servers())[majorOf(i)]; ok {
-		return d.write(i, writer.tables)
+		return d.writeData(i, writer.volumeData)
 	}
 	if !c.Forming {
 		return fmt.Errorf("no writer has major version %d", majorOf(i))
 	}
-	return d.write(i, tables{major: majorOf(i)})
+	return d.writeData(i, volumeData{major: majorOf(i)})
 }
 
 // Promote implements renderer.Renderer.
 func (d *Database) Promote(_ context.Context, h renderer.Handover) error {
-	d.serve()
+	d.simulateWrite()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	from, _ := d.s.Server.Instance(h.Blue.Instance)
-	to, _ := d.s.Server.Instance(h.Green.Instance)
+	from, _ := d.sim.Server.Instance(h.Blue.Instance)
+	to, _ := d.sim.Server.Instance(h.Green.Instance)
 	if d.writers[majorOf(to)] == withGeneration(from) {
 		d.writers[majorOf(to)] = withGeneration(to)
 	}
@@ -181,49 +186,50 @@ func (d *Database) runsServer(i incus.Instance) bool {
 
 func (d *Database) content(i incus.Instance) string {
 	node, pool := DataPlace(i)
-	content, _ := d.s.Server.VolumeContentOn(node, pool, i.Devices["data"]["source"])
+	content, _ := d.sim.Server.VolumeContentOn(node, pool, i.Devices["data"]["source"])
 	return content
 }
 
-func (d *Database) read(i incus.Instance) (t tables) {
-	if _, err := fmt.Sscanf(d.content(i), tablesFormat, &t.major, &t.rows); err != nil {
-		return tables{}
+func (d *Database) readData(i incus.Instance) (t volumeData) {
+	if _, err := fmt.Sscanf(d.content(i), volumeDataFormat, &t.major, &t.rows); err != nil {
+		return volumeData{}
 	}
 	return t
 }
 
-func (d *Database) write(i incus.Instance, t tables) error {
+func (d *Database) writeData(i incus.Instance, t volumeData) error {
 	node, pool := DataPlace(i)
-	return d.s.Server.SetVolumeContentOn(node, pool, i.Devices["data"]["source"], fmt.Sprintf(tablesFormat, t.major, t.rows))
+	return d.sim.Server.SetVolumeContentOn(node, pool, i.Devices["data"]["source"], fmt.Sprintf(volumeDataFormat, t.major, t.rows))
 }
 
-// servers returns the running instances that can read their data. It also updates major.
+// servers returns the running instances that can read their data. It also updates d.major.
 func (d *Database) servers() (all []databaseServer) {
-	for _, i := range d.s.Server.Instances() {
+	for _, i := range d.sim.Server.Instances() {
 		if !d.runsServer(i) {
 			continue
 		}
 		if i.Config[app.KeyPhase] == string(app.Active) {
 			d.major = max(d.major, majorOf(i))
 		}
-		if t := d.read(i); i.Running() && t.major == majorOf(i) {
+		if t := d.readData(i); i.Running() && t.major == majorOf(i) {
 			all = append(all, databaseServer{i, t})
 		}
 	}
 	return all
 }
 
-// elect returns the writer of each major version. Among equals, the last server wins, so that the writer is not always the first replica.
+// elect returns the writer of each major version, and records it in d.writers. A writer that is still running keeps its role. Otherwise the server
+// with the most rows wins, and among equals the last one, so that the writer is not always the first replica.
 func (d *Database) elect(servers []databaseServer) map[int]databaseServer {
 	writers := map[int]databaseServer{}
-	for _, one := range servers {
-		if best, ok := writers[one.major]; !ok || one.rows >= best.rows {
-			writers[one.major] = one
+	for _, server := range servers {
+		if best, ok := writers[server.major]; !ok || server.rows >= best.rows {
+			writers[server.major] = server
 		}
 	}
-	for _, one := range servers {
-		if d.writers[one.major] == withGeneration(one.Instance) {
-			writers[one.major] = one
+	for _, server := range servers {
+		if d.writers[server.major] == withGeneration(server.Instance) {
+			writers[server.major] = server
 		}
 	}
 	for major, writer := range writers {
@@ -232,71 +238,79 @@ func (d *Database) elect(servers []databaseServer) map[int]databaseServer {
 	return writers
 }
 
-// serve lets the clients write a row, if a writer accepts them.
-func (d *Database) serve() {
+// simulateWrite simulates a client that writes one row, if a writer accepts clients, and replicates the row. It reports a violation if two writers
+// accept clients, or if the writer has lost rows.
+func (d *Database) simulateWrite() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	servers := d.servers()
-	var open []databaseServer
+	var accepting []databaseServer
 	for _, writer := range d.elect(servers) {
-		if access, _, _ := d.s.Server.File(writer.Name, accessFile); string(access) != "reject" {
-			open = append(open, writer)
+		if access, _, _ := d.sim.Server.File(writer.Name, accessFile); string(access) != "reject" {
+			accepting = append(accepting, writer)
 		}
 	}
-	if len(open) > 1 {
-		d.s.Violated("%s and %s accept clients at the same time", open[0].Name, open[1].Name)
+	if len(accepting) > 1 {
+		d.sim.Violated("%s and %s accept clients at the same time", accepting[0].Name, accepting[1].Name)
 	}
-	if len(open) != 1 {
+	if len(accepting) != 1 {
 		return
 	}
-	writer := open[0]
+
+	writer := accepting[0]
 	if writer.rows < d.rows {
-		d.s.Violated("rows are lost: %s (%s) accepts clients with %d of %d rows", writer.Name, writer.Config[app.KeyVersion], writer.rows, d.rows)
+		d.sim.Violated("rows are lost: %s (%s) accepts clients with %d of %d rows", writer.Name, writer.Config[app.KeyVersion], writer.rows, d.rows)
 	}
-	if !d.onTrial(writer.Instance) {
+	if !d.mayLoseWrites(writer.Instance) {
 		writer.rows++
 		d.rows = writer.rows
 	}
-	for _, one := range servers {
-		if one.major != writer.major {
+	for _, server := range servers {
+		if server.major != writer.major {
 			continue
 		}
-		if err := d.write(one.Instance, writer.tables); err != nil {
-			d.s.Violated("%v", err)
+		if err := d.writeData(server.Instance, writer.volumeData); err != nil {
+			d.sim.Violated("%v", err)
 		}
 	}
 }
 
-// onTrial reports whether a rollback may discard what clients write to an instance. That is documented for a new App and for a recreate
-// update, but never allowed in a major upgrade.
-func (d *Database) onTrial(i incus.Instance) bool {
+// mayLoseWrites reports whether a rollback may discard what clients write to an instance. That is documented behavior for a new App and for a
+// recreate update, but is never allowed in a major upgrade.
+func (d *Database) mayLoseWrites(i incus.Instance) bool {
 	if i.Config[app.KeyUpgrade] != "" {
 		return false
 	}
-	return i.Config[app.KeyPhase] != string(app.Active) || slices.ContainsFunc(d.s.Server.Instances(), func(other incus.Instance) bool {
+
+	isRollbackTarget := func(other incus.Instance) bool {
 		return d.runsServer(other) && other.Config[app.KeyReplica] == i.Config[app.KeyReplica] && other.Name != i.Name && majorOf(other) == majorOf(i)
-	})
+	}
+	return i.Config[app.KeyPhase] != string(app.Active) || slices.ContainsFunc(d.sim.Server.Instances(), isRollbackTarget)
 }
 
-// starts reports a violation if an instance starts on data that it can't read.
-func (d *Database) starts(i incus.Instance) {
-	if content := d.content(i); d.runsServer(i) && content != "" && d.read(i).major != majorOf(i) {
-		d.s.Violated("%s (%s) was started on a volume with %q", i.Name, i.Config[app.KeyVersion], content)
+// onStart reports a violation if an instance starts on data that it can't read.
+func (d *Database) onStart(i incus.Instance) {
+	if content := d.content(i); d.runsServer(i) && content != "" && d.readData(i).major != majorOf(i) {
+		d.sim.Violated("%s (%s) was started on a volume with %q", i.Name, i.Config[app.KeyVersion], content)
 	}
 }
 
-// stops lets the clients write a last row before an upgrade stops a server. Copies and standbys that are older lack this row.
-func (d *Database) stops(i incus.Instance) {
+// onStop writes one last row before an upgrade stops a writer. An upgrade that used an earlier copy of the data, or a standby that was stopped
+// earlier, would lose this row and so cause a violation.
+func (d *Database) onStop(i incus.Instance) {
 	if role := app.UpgradeRole(i.Config[app.KeyUpgrade]); d.runsServer(i) && (role == app.OldWriter || role == app.NewWriter) {
-		d.serve()
+		d.simulateWrite()
 	}
 }
 
-// UsableVersion returns a version that can read the App's data. Once an instance of the new major version was active, there is no way back.
+// UsableVersion returns a version that can read the App's data: NewMajor once an instance of that major version has been active, and otherwise
+// OldMajor.
 func (d *Database) UsableVersion() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.servers(); strings.HasPrefix(NewMajor, fmt.Sprint(d.major, ".")) {
+	d.servers() // updates d.major
+	if strings.HasPrefix(NewMajor, fmt.Sprint(d.major, ".")) {
 		return NewMajor
 	}
 	return OldMajor
@@ -307,28 +321,29 @@ func (d *Database) Check() {
 	d.mu.Lock()
 	before := d.rows
 	d.mu.Unlock()
-	d.serve()
+	d.simulateWrite()
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.rows == before {
-		d.s.Violated("clients can't write: %s", d.s.Has())
+		d.sim.Violated("clients can't write: %s", d.sim.Has())
 	}
-	for _, i := range d.s.Server.Instances() {
+	for _, i := range d.sim.Server.Instances() {
 		if i.Config[app.KeyType] != d.Type().Name {
 			continue
 		}
-		if got, want := d.read(i), (tables{d.major, d.rows}); got != want {
-			d.s.Violated("%s has the data %+v, want %+v", i.Name, got, want)
+		if got, want := d.readData(i), (volumeData{d.major, d.rows}); got != want {
+			d.sim.Violated("%s has the data %+v, want %+v", i.Name, got, want)
 		}
 		for _, key := range []string{app.KeyUpgrade, app.KeyStopping, app.KeyHeld} {
 			if i.Config[key] != "" {
-				d.s.Violated("%s still has the tag %s = %s", i.Name, key, i.Config[key])
+				d.sim.Violated("%s still has the tag %s = %s", i.Name, key, i.Config[key])
 			}
 		}
 	}
 }
 
-// IsOldData reports whether a volume is kept because it has the data of an earlier major version.
+// IsOldData reports whether a volume is kept on purpose after an upgrade, because it holds the data of the earlier major version.
 func (d *Database) IsOldData(v incus.StorageVolume) bool {
 	return v.Config[app.KeyReplacedAt] != "" && d.UsableVersion() == NewMajor
 }
@@ -341,7 +356,8 @@ func (s *Sim) MustCreateDatabase(replicas int) {
 	s.Database.Check()
 }
 
-// CheckDatabase checks that the App consists of one running instance for each replica, with the version and all rows.
+// CheckDatabase reports a violation unless each replica has exactly one instance, which is active and runs the given version, the endpoint points to
+// an instance, and Database.Check passes.
 func (s *Sim) CheckDatabase(version string) {
 	var want, got []string
 	for _, m := range s.Desired.ReplicaList() {
@@ -353,8 +369,10 @@ func (s *Sim) CheckDatabase(version string) {
 	if slices.Sort(got); !slices.Equal(got, want) {
 		s.Violated("the instances are %q, want %q", got, want)
 	}
+
 	forward, _ := s.Server.Forward(incustest.DefaultNetwork, Listen)
-	if len(forward.Ports) == 0 || !slices.ContainsFunc(s.Names(), func(name string) bool { return s.Server.Address(name) == forward.Ports[0].TargetAddress }) {
+	isTarget := func(name string) bool { return s.Server.Address(name) == forward.Ports[0].TargetAddress }
+	if len(forward.Ports) == 0 || !slices.ContainsFunc(s.Names(), isTarget) {
 		s.Violated("the endpoint points to no instance: %s", s.Has())
 	}
 	s.Database.Check()

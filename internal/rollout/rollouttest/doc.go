@@ -1,3 +1,3 @@
-// Package rollouttest simulates Apps for tests of the engine. Sim connects an engine to an in-memory Incus server, provides App types that
-// behave like real software, and reports broken invariants. Run it in a testing/synctest bubble, so that waiting takes no time.
+// Package rollouttest simulates Apps for tests of the rollout engine. Sim connects an engine to an in-memory Incus server, provides App types that
+// behave like real software, and records broken invariants as violations. Run it in a testing/synctest bubble, so that waiting takes no time.
 package rollouttest

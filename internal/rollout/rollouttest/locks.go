@@ -9,7 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
-// NewLeases returns a new client for locks, like that of a separate process.
+// NewLeases returns a lock client with its own connection to the simulated server, as a separate provider process would have.
 func (s *Sim) NewLeases(holder string) *lease.Leases {
 	client := s.Server.Client(s.T)
 	return &lease.Leases{
@@ -18,7 +18,7 @@ func (s *Sim) NewLeases(holder string) *lease.Leases {
 	}
 }
 
-// Acquire takes the lock of the App web and keeps renewing it.
+// Acquire takes the lock of the simulated App "web" for the apply with the ID run, and keeps renewing it in the background.
 func Acquire(t *testing.T, l *lease.Leases, run string) *lease.Lease {
 	t.Helper()
 	held, err := l.Take(t.Context(), "", "web", run)
@@ -27,21 +27,22 @@ func Acquire(t *testing.T, l *lease.Leases, run string) *lease.Lease {
 	return held
 }
 
-// ahead is a server whose clock is ahead of the other servers' clocks.
-type ahead struct {
+// skewedProfiles wraps the store for locks, which are Incus profiles, and shifts the server time that it reports.
+type skewedProfiles struct {
 	lease.Profiles
-	by time.Duration
+	offset time.Duration
 }
 
-func (a ahead) GetProfilesAt(ctx context.Context) ([]incus.Profile, time.Time, error) {
+// GetProfilesAt implements lease.Profiles.
+func (a skewedProfiles) GetProfilesAt(ctx context.Context) ([]incus.Profile, time.Time, error) {
 	all, now, err := a.Profiles.GetProfilesAt(ctx)
-	return all, now.Add(a.by), err
+	return all, now.Add(a.offset), err
 }
 
-// NewLeasesAhead returns a client for locks that uses a server whose clock is ahead.
+// NewLeasesAhead is like NewLeases, but simulates a cluster node whose clock is ahead of the other nodes by the given duration.
 func (s *Sim) NewLeasesAhead(holder string, by time.Duration) *lease.Leases {
 	l := s.NewLeases(holder)
 	profiles := l.Profiles
-	l.Profiles = func(project string) lease.Profiles { return ahead{profiles(project), by} }
+	l.Profiles = func(project string) lease.Profiles { return skewedProfiles{profiles(project), by} }
 	return l
 }

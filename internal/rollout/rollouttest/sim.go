@@ -72,7 +72,7 @@ func New(t *testing.T, replicas int, options ...incustest.Option) *Sim {
 	}
 	s.Server.OnStart = func(i incus.Instance) error {
 		s.starts(i)
-		s.Database.starts(i)
+		s.Database.onStart(i)
 		s.Mu.Lock()
 		defer s.Mu.Unlock()
 		s.Started[i.Name] = time.Now()
@@ -89,10 +89,10 @@ func New(t *testing.T, replicas int, options ...incustest.Option) *Sim {
 		return nil
 	}
 	s.Quorum = &Quorum{s: s, Voters: map[string]bool{}}
-	s.Database = &Database{s: s, writers: map[int]string{}}
+	s.Database = &Database{sim: s, writers: map[int]string{}}
 	s.Server.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
 		s.Quorum.stops(i)
-		s.Database.stops(i)
+		s.Database.onStop(i)
 		forward, ok := s.Server.ForwardInForce(incustest.DefaultNetwork, Listen)
 		if ok && len(forward.Ports) > 0 && forward.Ports[0].TargetAddress == s.Server.Address(i.Name) && (s.MayStop == nil || !s.MayStop(i)) {
 			s.Violated("%s was stopped while the endpoint pointed to it", i.Name)
