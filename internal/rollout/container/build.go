@@ -8,18 +8,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// BuildProblems returns what a new container loses if this build of the provider has no launcher for its architecture.
+// BuildProblems checks that this build of the provider includes a launcher for the architecture. A missing launcher is an error if the options restrict
+// the container's privileges, because only the launcher can enforce them. Otherwise it is a warning, and only if rebuilding the provider would help.
 func BuildProblems(architecture string, o launcher.Options) []inventory.Problem {
 	if binary.For(architecture) != "" {
 		return nil
 	}
-	return withoutBuild(architecture, o)
+	return missingLauncherProblems(architecture, o)
 }
 
-func withoutBuild(architecture string, o launcher.Options) []inventory.Problem {
+func missingLauncherProblems(architecture string, o launcher.Options) []inventory.Problem {
 	const install = "A plain `go build` or `go install` leaves it out. Run `make install` in a clone of the provider, and then `terraform init -upgrade`"
 	buildable := binary.Builds[architecture] != ""
 	restricts := o.Dropped != 0 || o.NoNewPrivileges
+
 	switch {
 	case restricts && buildable:
 		return []inventory.Problem{inventory.Refusal("cap_drop and no-new-privileges need the launcher, but this build of the provider has none for %s. %s",

@@ -24,7 +24,7 @@ func TestBuildWithoutALauncherRefusesWhatWouldLeaveMorePrivileges(t *testing.T) 
 		{"s390x", launcher.Options{Dropped: 1}, "", "remove cap_drop"},
 		{"x86_64", launcher.Options{}, noLauncher, "make install"},
 	} {
-		got := withoutBuild(c.architecture, c.options)
+		got := missingLauncherProblems(c.architecture, c.options)
 		if len(got) != 1 || got[0].WarningTitle != c.notice || !strings.Contains(got[0].Err.Error(), c.text) {
 			t.Errorf("%+v: got %v", c, got)
 		}

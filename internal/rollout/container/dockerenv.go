@@ -9,19 +9,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// DockerEnv is the empty file by which software tells that it runs in a container. Some then keeps its data in another folder.
+// DockerEnv is the empty file that Docker creates in every container. Software checks for it to detect that it runs in a container, and some software
+// then keeps its data in a different folder.
 const DockerEnv = "/.dockerenv"
 
-// generalTypes are the App types that run any software. The others tell theirs where its data is.
+// generalTypes are the App types that run arbitrary software. The other types configure the data folder of their software explicitly.
 var generalTypes = []string{"generic-stateful", "generic-stateless", "web-app", "instance"}
 
-// addsDockerEnv reports whether the provider gives DockerEnv to the new containers of an App.
+// addsDockerEnv reports whether the provider creates DockerEnv in the new containers of an App.
 func addsDockerEnv(a renderer.App) bool {
-	written := slices.ContainsFunc(a.Files, func(f renderer.File) bool { return f.Path == DockerEnv })
-	return slices.Contains(generalTypes, a.Type) && !app.IsAgent(a.Config) && !written
+	userProvidesFile := slices.ContainsFunc(a.Files, func(f renderer.File) bool { return f.Path == DockerEnv })
+	return slices.Contains(generalTypes, a.Type) && !app.IsAgent(a.Config) && !userProvidesFile
 }
 
-// LackingDockerEnv returns the instances without DockerEnv that a plan replaces with instances that have it.
+// LackingDockerEnv returns the names of the instances that don't have DockerEnv, and that the plan replaces with instances that do.
 func LackingDockerEnv(a renderer.App, p plan.Plan, seen inventory.App) (names []string) {
 	for _, t := range p.Tasks {
 		replica := seen.Replicas[t.Replica.Key]
@@ -35,7 +36,7 @@ func LackingDockerEnv(a renderer.App, p plan.Plan, seen inventory.App) (names []
 	return names
 }
 
-// DockerEnvWarnings returns the notice about the instances of LackingDockerEnv.
+// DockerEnvWarnings warns that the replacements of the named instances may look for their data in another folder. The names come from LackingDockerEnv.
 func DockerEnvWarnings(names []string) []inventory.Problem {
 	if len(names) == 0 {
 		return nil

@@ -8,17 +8,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// personalize gives an instance what depends on its replica and its node, and so is in no hash. It returns the lines of raw.lxc for that.
-func personalize(spec renderer.Spec, config map[string]string, settings *launcher.Settings) (lines []string) {
+// applyIdentity sets the values that differ from instance to instance, and are therefore not part of the spec's hash: the host name, and variables with
+// Docker Swarm templates. It writes the expanded variables to settings, and returns the raw.lxc line for the host name if one is needed.
+func applyIdentity(spec renderer.Spec, config map[string]string, settings *launcher.Settings) (lines []string) {
 	id := app.IdentityOf(config)
 	id.Node, id.Instance = config["environment.HOMELABOPS_NODE"], config["environment.HOMELABOPS_INSTANCE"]
 	service := config[app.KeyStack] + "_" + config[app.KeyService]
-	for name, value := range variables(spec) {
+
+	for name, value := range specVariables(spec) {
 		if settings.Templates && app.HasTemplate(value) {
 			settings.Variables[name] = id.FillTemplates(value, service)
 		}
 	}
-	// RabbitMQ, for one, would ignore its data under the host name of a stand-in.
+
+	// An instance that substitutes for one on an offline node has a different name, but keeps the usual host name. RabbitMQ, for example, would ignore
+	// its data under another host name.
 	hostname := cmp.Or(id.FillTemplates(settings.Hostname, service), app.UsualName(id.App, id.Instance, id.Node))
 	if hostname != id.Instance {
 		lines = append(lines, "lxc.uts.name = "+hostname)

@@ -6,11 +6,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lxc"
 )
 
-// Only Incus can restart a container whose process 1 was killed. But Incus 7.0 then restarts it after each end, except for a stop through its API,
-// which the container can't reach. So a hook on the server requests that stop when the program has ended with status 0.
+// This file implements Compose's `restart: on-failure`. Restarts have to be left to Incus, because nothing else can restart a container whose process 1
+// was killed. However, Incus 7.0 then restarts the container after every exit, unless it was stopped through the API, which the container can't reach.
+// So a hook on the server requests that stop when the program has exited with status 0.
 
-// stopCompletedJob sleeps on a lock that the launcher holds while its program runs. It reads nothing of the container but the name of
-// process 1. It must end with the container, or LXC can't delete its cgroup. Incus's own hook has the folder of the server.
+// stopCompletedJob is the shell script of that hook. It blocks on a lock that the launcher holds while the program runs. The launcher signals success by
+// changing its process name to launcher.Completed, and that name is all that the script reads from the container.
+//
+// The script must exit when the container does, or LXC can't delete the container's cgroup. It finds the server's INCUS_DIR in the command line of
+// Incus's own post-stop hook.
 const stopCompletedJob = `PATH=` + renderer.ServerPath + `;
 	pause() { [ -e /proc/$LXC_PID/ns/mnt ] && [ $((left -= 1)) -gt 0 ] && sleep 0.05; };
 	completed() { [ -e /proc/$LXC_PID/ns/mnt ] && read -r name </proc/$LXC_PID/comm && [ "$name" = ` + launcher.Completed + ` ]; };
@@ -25,7 +29,7 @@ const stopCompletedJob = `PATH=` + renderer.ServerPath + `;
 		while pause; do true; done;
 	done`
 
-// jobLines returns the lines of raw.lxc for a service that is restarted only after a failure.
+// jobLines returns the raw.lxc line that installs the hook, if the service is restarted only after a failure.
 func jobLines(o launcher.Options) []string {
 	if !o.OnFailure {
 		return nil

@@ -18,26 +18,33 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lxc"
 )
 
-// withoutLauncher returns why a new container can't start with the launcher; empty if it can.
-func (s *Setup) withoutLauncher(spec renderer.Spec) string {
-	switch command := s.arguments(spec); {
+// This file decides whether a new container starts through the launcher (see the package comment), builds the launcher's settings, and produces the
+// raw.lxc lines that make LXC run the launcher.
+
+// whyNoLauncher returns the reason why a new container can't use the launcher, or "" if it can.
+func (s *Setup) whyNoLauncher(spec renderer.Spec) string {
+	switch command := s.commandLine(spec); {
 	case s.launcher == "":
 		return fmt.Sprintf("this build of the provider has no launcher for %s. `make install` builds it for x86, ARM and RISC-V", s.Image.Architecture)
 	case len(command) == 0:
 		return "the command of the image is unknown"
-	case lxc.SetsCommand(spec.Config[renderer.SignalKey] + "\n" + fromProfiles(s.Site, renderer.SignalKey)):
+	case lxc.SetsCommand(spec.Config[renderer.SignalKey] + "\n" + profileValue(s.Site, renderer.SignalKey)):
 		return "raw.lxc sets the command"
 	case !AllowsLowLevel(s.Site) && (isInit(command) || spec.Config[renderer.CommandKey] != "" || !s.Site.Server.HasExtension("instance_oci_entrypoint")):
-		return forbidsLowLevel(s.Site)
+		return lowLevelForbiddenText(s.Site)
 	}
 	return ""
 }
 
-// checkLauncher returns an error if a setting would be lost.
+// checkLauncher returns an error if the spec uses a feature that needs the launcher although the container can't use it, or if the launcher's settings
+// are too large for the environment variable that carries them.
 func (s *Setup) checkLauncher(spec renderer.Spec) error {
-	settings, why := s.settings(spec), s.withoutLauncher(spec)
-	breaks := slices.ContainsFunc(slices.Collect(maps.Values(settings.Variables)), func(value string) bool { return strings.ContainsAny(value, "\r\n") })
-	written := slices.Concat(spec.Container.Command, spec.Container.Args)
+	settings, why := s.launcherSettings(spec), s.whyNoLauncher(spec)
+	hasLineBreak := func(value string) bool { return strings.ContainsAny(value, "\r\n") }
+	hasMultilineVariable := slices.ContainsFunc(slices.Collect(maps.Values(settings.Variables)), hasLineBreak)
+	needsFilesOrHooks := len(settings.Hosts)+len(settings.Staged)+len(settings.PostStart)+len(settings.PreStop) > 0
+	configuredCommand := slices.Concat(spec.Container.Command, spec.Container.Args)
+
 	switch size := len(launcher.Variable + "=" + settings.Text()); {
 	case why == "" && size > launcher.MaxText:
 		return tooLarge("the command, with the hooks and the variables that have line breaks,", size)
@@ -45,133 +52,142 @@ func (s *Setup) checkLauncher(spec renderer.Spec) error {
 		return fmt.Errorf("a volume on NFS or SMB needs the launcher, but %s", why)
 	case why != "" && len(settings.Docker.Paths) > 0:
 		return fmt.Errorf("a mount of Docker's socket needs the launcher, but %s", why)
-	case why != "" && (breaks || len(settings.Hosts)+len(settings.Staged)+len(settings.PostStart)+len(settings.PreStop) > 0 || !lxc.CanPass(settings.Command)):
+	case why != "" && (hasMultilineVariable || needsFilesOrHooks || !lxc.CanPass(settings.Command)):
 		return fmt.Errorf("files in a tmpfs or in a folder of the server, extra_hosts, hooks, "+
 			"and text with line breaks or both kinds of quotes need the launcher, but %s", why)
-	case why != "" && !s.Site.Server.HasExtension(keepsArguments) && slices.ContainsFunc(written, getsBackslashes):
+	case why != "" && !s.Site.Server.HasExtension(fixedStartExtension) && slices.ContainsFunc(configuredCommand, isMangledByIncus):
 		return fmt.Errorf("before Incus 7.0.2 and 7.3, special characters in the command need the launcher, but %s. Put the command into a script", why)
 	}
 	return nil
 }
 
-// keepsArguments is an API extension that came with the releases of Incus that pass all arguments unchanged, and wait for DHCP.
-const keepsArguments = "network_allocations_network"
+// fixedStartExtension is an API extension that serves only to detect the Incus version. It arrived in the same releases (7.0.2 and 7.3) in which Incus
+// began to pass all arguments unchanged, and to wait for DHCP before it starts the program.
+const fixedStartExtension = "network_allocations_network"
 
-// getsBackslashes reports whether Incus 7.0.1 changes an argument. It quotes the argument for a shell, but LXC knows only quotes
-// around a whole word. Since 6.14, parentheses are safe.
-func getsBackslashes(argument string) bool {
+// isMangledByIncus reports whether Incus 7.0.1 would add backslashes to an argument. Incus quotes arguments for a shell, but LXC understands only quotes
+// around a whole word. Parentheses have been safe since Incus 6.14.
+func isMangledByIncus(argument string) bool {
 	quoted := strings.NewReplacer(`\(`, "(", `\)`, ")").Replace(shellquote.Join(argument))
 	return quoted != argument && quoted != "'"+argument+"'"
 }
 
-// shells end at once without an input. An App that runs nothing else is there for `incus exec`.
+// shells exit immediately if they have no input. An App whose command is a bare shell exists for `incus exec`, so it gets the console as its input.
 var shells = []string{"sh", "bash", "ash", "dash", "zsh"}
 
-// settings returns what the launcher needs to know.
-func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
+// launcherSettings builds the settings that are passed to the launcher of a new container.
+func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 	c := spec.Container
-	l := launcher.Settings{Command: s.arguments(spec), Variables: map[string]string{}, Options: c.Options}
-	l.Shares = withoutOptions(l.Shares)
-	l.AwaitsAddress = !s.Site.Server.HasExtension(keepsArguments) && s.networks.gateway != ""
-	s.derive(spec, &l)
-	s.correctVariables(spec, &l)
-	l.Stdin = l.Stdin || (!s.App.IsService() && len(l.Command) == 1 && slices.Contains(shells, path.Base(l.Command[0])))
-	for name, value := range variables(spec) {
-		if !incusPasses(value) {
-			l.Variables[name] = value
+	settings := launcher.Settings{Command: s.commandLine(spec), Variables: map[string]string{}, Options: c.Options}
+	settings.Shares = withoutMountOptions(settings.Shares)
+	settings.AwaitsAddress = !s.Site.Server.HasExtension(fixedStartExtension) && s.networks.gateway != ""
+	s.addDefaultVariables(spec, &settings)
+	s.correctVariables(spec, &settings)
+	isBareShell := len(settings.Command) == 1 && slices.Contains(shells, path.Base(settings.Command[0]))
+	settings.Stdin = settings.Stdin || (!s.App.IsService() && isBareShell)
+	for name, value := range specVariables(spec) {
+		if !incusCanPass(value) {
+			settings.Variables[name] = value
 		}
 	}
-	if !AllowsLowLevel(s.Site) { // LXC's init starts the launcher, as the user
-		l.Dropped, l.Groups = 0, nil
-		return l
+
+	// Without raw.lxc, LXC's init starts the launcher as the container's user, so the remaining settings don't apply.
+	if !AllowsLowLevel(s.Site) {
+		settings.Dropped, settings.Groups = 0, nil
+		return settings
 	}
-	l.User, l.Dir = s.user(spec), cmp.Or(c.WorkingDir, configured(s.Site, spec, "oci.cwd"), s.process.dir)
-	l.Init = (c.Init || c.PrefersInit) && !isInit(l.Command)
-	if l.OnFailure {
-		l.StopSignal = s.signal(spec)
+
+	settings.User, settings.Dir = s.launcherUser(spec), cmp.Or(c.WorkingDir, configValue(s.Site, spec, "oci.cwd"), s.process.dir)
+	settings.Init = (c.Init || c.PrefersInit) && !isInit(settings.Command)
+	if settings.OnFailure {
+		settings.StopSignal = s.stopSignal(spec)
 	}
 	if own := s.unusualPath(spec); own != "" {
-		l.Variables["PATH"] = own
+		settings.Variables["PATH"] = own
 	}
-	s.completeMode(spec, &l)
-	s.addWatcher(spec, &l)
-	l.HoldsRelays = s.HasClients
-	l.DockerDNS = s.usesDockerDNS(spec)
-	l.FormerDNS = s.formerDNS
-	l.AwaitsDevices = slices.ContainsFunc(slices.Collect(maps.Values(spec.Devices)), isPlugged)
-	l.Daemon = l.Init && c.Init && !s.App.IsService()
-	if c.User == "" { // otherwise the launcher looks them up
-		l.Groups = slices.Concat(l.Groups, s.groups(spec))
+
+	s.addNetworkModeSettings(spec, &settings)
+	s.addWatcher(spec, &settings)
+	settings.HoldsRelays = s.HasClients
+	settings.DockerDNS = s.usesDockerDNS(spec)
+	settings.FormerDNS = s.formerDNS
+	settings.AwaitsDevices = slices.ContainsFunc(slices.Collect(maps.Values(spec.Devices)), isRequiredHostDevice)
+	settings.Daemon = settings.Init && c.Init && !s.App.IsService()
+
+	if c.User == "" { // if a user is configured, the launcher looks up that user's groups itself
+		settings.Groups = slices.Concat(settings.Groups, s.supplementaryGroups(spec))
 	}
 	for _, host := range c.Hosts {
-		l.Hosts = append(l.Hosts, strings.Replace(host.Address, renderer.HostGateway, s.networks.gateway, 1)+"\t"+host.Name)
+		settings.Hosts = append(settings.Hosts, strings.Replace(host.Address, renderer.HostGateway, s.networks.gateway, 1)+"\t"+host.Name)
 	}
 	for _, f := range spec.Files {
 		if f.ReadOnly {
-			l.ReadOnly = append(l.ReadOnly, f.Path)
+			settings.ReadOnly = append(settings.ReadOnly, f.Path)
 		}
 	}
-	return l
+	return settings
 }
 
-// addWatcher needs the program as process 1, because LXC's init would wait for the watcher. The provider's own agents need none.
-func (s *Setup) addWatcher(spec renderer.Spec, l *launcher.Settings) {
+// addWatcher enables the watcher, a second process that runs the health checks inside the container. The image's program must be process 1 for that,
+// because LXC's init would wait for the watcher to exit. The provider's own agents (backup, Docker socket, monitor) need no watcher.
+func (s *Setup) addWatcher(spec renderer.Spec, settings *launcher.Settings) {
 	if app.IsAgent(s.App.Config) {
 		return
 	}
 
-	l.Watched = true
-	l.TakesTurns = true
-	l.HeedsFence = s.App.IsService()
-	l.HaltSignal = s.signal(spec)
-	l.HidesReady = s.Site.Mode == fleet.Cluster && configured(s.Site, spec, "cluster.evacuate") != "stop"
+	settings.Watched = true
+	settings.TakesTurns = true
+	settings.HeedsFence = s.App.IsService()
+	settings.HaltSignal = s.stopSignal(spec)
+	settings.HidesReady = s.Site.Mode == fleet.Cluster && configValue(s.Site, spec, "cluster.evacuate") != "stop"
 	if own := s.App.Health; s.App.IsService() && own != nil && own.Exec != nil {
-		l.Healthcheck = s.App.Reveal(own.Exec.Command...)
+		settings.Healthcheck = s.App.Reveal(own.Exec.Command...)
 	}
 }
 
-// derive completes the variables that the user hasn't set. Incus sets TERM, and takes HOME from the image's user even if the image has a value.
-// Up to 7.0.1 and 7.3, it also drops the image's empty variables.
-func (s *Setup) derive(spec renderer.Spec, l *launcher.Settings) {
-	ofImage := map[string]string{"HOSTNAME": s.process.variables["HOSTNAME"]}
+// addDefaultVariables makes the launcher set the variables that the user hasn't set and that Incus gets wrong. Incus sets TERM, and takes HOME from the
+// image's user even if the image defines HOME. Up to 7.0.1 and 7.3, Incus also drops the image's empty variables.
+func (s *Setup) addDefaultVariables(spec renderer.Spec, settings *launcher.Settings) {
+	imageVariables := map[string]string{"HOSTNAME": s.process.variables["HOSTNAME"]}
 	if s.Image.Config != nil {
-		ofImage = s.Image.Config.Env
+		imageVariables = s.Image.Config.Env
 	}
 
-	for name, value := range ofImage {
-		if value == "" && s.Image.Config != nil && !s.setsVariable(spec, name) && !slices.Contains(l.Unset, name) {
-			l.Variables[name] = ""
+	for name, value := range imageVariables {
+		if value == "" && s.Image.Config != nil && !s.userSetsVariable(spec, name) && !slices.Contains(settings.Unset, name) {
+			settings.Variables[name] = ""
 		}
 	}
 	for _, name := range []string{"HOSTNAME", "TERM", "HOME"} {
 		switch {
-		case s.setsVariable(spec, name):
-		case ofImage[name] != "":
-			l.Variables[name] = ofImage[name]
+		case s.userSetsVariable(spec, name):
+		case imageVariables[name] != "":
+			settings.Variables[name] = imageVariables[name]
 		case name != "HOME" || s.App.IsService() || spec.Container.NamesUser():
-			l.Derived = append(l.Derived, name)
+			settings.Derived = append(settings.Derived, name)
 		}
 	}
 }
 
-// setsVariable reports whether the user has given a variable a value.
-func (s *Setup) setsVariable(spec renderer.Spec, name string) bool {
-	_, given := variables(spec)[name]
-	return given || fromProfiles(s.Site, "environment."+name) != ""
+// userSetsVariable reports whether the spec or a profile sets an environment variable.
+func (s *Setup) userSetsVariable(spec renderer.Spec, name string) bool {
+	_, given := specVariables(spec)[name]
+	return given || profileValue(s.Site, "environment."+name) != ""
 }
 
-// unusualPath returns the container's PATH if the server's programs are not in it. LXC 6.0 runs its hooks, such as that of lxcfs, on the server
-// but with that PATH. So LXC gets another one, and the launcher sets this one.
+// unusualPath returns the container's PATH if it lacks /usr/bin, and "" otherwise. LXC 6.0 runs its hooks, such as the lxcfs hook, on the server but
+// with the container's PATH, so they would not find the server's programs. In that case LXC gets a standard PATH, and the launcher restores the
+// container's own.
 func (s *Setup) unusualPath(spec renderer.Spec) string {
-	own := cmp.Or(variables(spec)["PATH"], fromProfiles(s.Site, "environment.PATH"), s.process.variables["PATH"])
+	own := cmp.Or(specVariables(spec)["PATH"], profileValue(s.Site, "environment.PATH"), s.process.variables["PATH"])
 	if slices.Contains(strings.Split(own, ":"), "/usr/bin") {
 		return ""
 	}
 	return own
 }
 
-// variables returns all variables of a spec.
-func variables(spec renderer.Spec) map[string]string {
+// specVariables returns all environment variables of a spec, including the hidden ones.
+func specVariables(spec renderer.Spec) map[string]string {
 	all := map[string]string{}
 	for key, value := range spec.Config {
 		if name, is := strings.CutPrefix(key, "environment."); is {
@@ -182,36 +198,42 @@ func variables(spec renderer.Spec) map[string]string {
 	return all
 }
 
-// incusPasses reports whether a variable can have a value. Incus 7.0.2 stores no empty values, and refuses line breaks.
-func incusPasses(value string) bool { return value != "" && !strings.ContainsAny(value, "\r\n") }
+// incusCanPass reports whether Incus can pass a value in an environment variable. Incus 7.0.2 drops empty values and rejects line breaks.
+func incusCanPass(value string) bool { return value != "" && !strings.ContainsAny(value, "\r\n") }
 
-// launch makes a new container start with the launcher. It returns the lines of raw.lxc for that. The oci.* keys go on describing the program.
-func (s *Setup) launch(spec renderer.Spec, config map[string]string) []string {
-	if s.withoutLauncher(spec) != "" {
+// configureLauncher stores the launcher's settings in config, and returns the raw.lxc lines that start the launcher. It returns nil if the container
+// can't use the launcher. Where possible, the oci.* keys keep describing the image's program rather than the launcher.
+func (s *Setup) configureLauncher(spec renderer.Spec, config map[string]string) []string {
+	if s.whyNoLauncher(spec) != "" {
 		return nil
 	}
-	settings := s.settings(spec)
-	personal := personalize(spec, config, &settings)
+
+	settings := s.launcherSettings(spec)
+	identityLines := applyIdentity(spec, config, &settings)
 	config[launcher.Key] = settings.Text()
-	if !AllowsLowLevel(s.Site) || !lxc.CanPass(settings.Command) { // Incus 7.0.2 would refuse to start
+	if !AllowsLowLevel(s.Site) || !lxc.CanPass(settings.Command) { // Incus 7.0.2 won't start with a command that LXC can't pass
 		config[renderer.CommandKey] = cmp.Or(spec.Config[renderer.CommandKey], launcher.Path)
 	}
+
 	lines := []string{lxc.MainProcess([]string{launcher.Path})}
 	if settings.User != "" {
 		lines = append(lines, "lxc.init.uid = 0", "lxc.init.gid = 0")
 	}
-	if settings.Dir != "" { // it may not exist yet
+	if settings.Dir != "" { // the working directory may not exist yet
 		lines = append(lines, "lxc.init.cwd = /")
 	}
 	if s.unusualPath(spec) != "" {
 		lines = append(lines, "lxc.environment = PATH="+renderer.ServerPath)
 	}
-	const lowPorts = "sysctl.net.ipv4.ip_unprivileged_port_start" // Incus sets it after the user's value
-	if port, err := strconv.Atoi(configured(s.Site, spec, "linux."+lowPorts)); err == nil {
+
+	// Incus sets this sysctl after it has applied the user's value, so repeat the user's value in raw.lxc.
+	const lowPorts = "sysctl.net.ipv4.ip_unprivileged_port_start"
+	if port, err := strconv.Atoi(configValue(s.Site, spec, "linux."+lowPorts)); err == nil {
 		lines = append(lines, fmt.Sprintf("lxc.%s = %d", lowPorts, port))
 	}
+
 	options := spec.Container.Options
-	return slices.Concat(lines, personal, s.joinLines(spec), lxc.ShareLines(options.Shares), jobLines(options), s.natLines())
+	return slices.Concat(lines, identityLines, s.sharedNetworkLines(spec), lxc.ShareLines(options.Shares), jobLines(options), s.natLines())
 }
 
 // Files returns the files that a new container needs besides those of its spec.
@@ -222,17 +244,19 @@ func (s *Setup) Files(spec renderer.Spec) (all []renderer.File) {
 	if addsDockerEnv(s.App) {
 		all = append(all, renderer.File{Path: DockerEnv, Mode: 0o755})
 	}
-	if s.keepsRun(spec) {
+	if s.needsRunMarker(spec) {
 		all = append(all, renderer.File{Path: renderer.KeepsRun})
 	}
-	if s.withoutLauncher(spec) == "" {
-		all = append(all, renderer.File{Path: launcher.Path, Content: s.launcher, Mode: 0o755, ForUser: s.settings(spec).User == ""}) // it sets its own time
+	if s.whyNoLauncher(spec) == "" {
+		// With ForUser, the container's user owns the file, so that a launcher that doesn't start as root can still set the file's time.
+		all = append(all, renderer.File{Path: launcher.Path, Content: s.launcher, Mode: 0o755, ForUser: s.launcherSettings(spec).User == ""})
 	}
 	return all
 }
 
-// keepsRun reports whether a service needs renderer.KeepsRun, to have the /run of its image with its owner. With read_only, a tmpfs is of more use.
-func (s *Setup) keepsRun(spec renderer.Spec) bool {
-	has := slices.ContainsFunc(spec.Files, func(f renderer.File) bool { return f.Path == renderer.KeepsRun })
-	return s.App.IsService() && !has && !strings.Contains(spec.Config[renderer.SignalKey], renderer.ReadOnlyRoot)
+// needsRunMarker reports whether a service needs the file renderer.KeepsRun, which stops Incus from covering an empty /run with a tmpfs. The service
+// then keeps the image's /run and its owner, as in Docker. With a read-only root file system, the tmpfs is more useful.
+func (s *Setup) needsRunMarker(spec renderer.Spec) bool {
+	alreadyPresent := slices.ContainsFunc(spec.Files, func(f renderer.File) bool { return f.Path == renderer.KeepsRun })
+	return s.App.IsService() && !alreadyPresent && !strings.Contains(spec.Config[renderer.SignalKey], renderer.ReadOnlyRoot)
 }

@@ -12,13 +12,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 )
 
-// cleanNAT runs the launcher on the server, as launcher.NATCleaner. The container can change that file, so only a private copy with the right
-// digest runs. The copy is in the folder of the pool, because others are often mounted with noexec. On ZFS and LVM, that folder is on the
-// system's disk. If that has noexec too, the copy is beside the root folder of the container, whose disk it keeps busy a moment longer.
-// The hook runs the empty file to find that out, because BusyBox's test -x overlooks noexec.
+// This file installs an LXC start hook that runs a copy of the launcher on the server, in the role of launcher.NATCleaner. That process removes stale
+// connection tracking entries for the container's ports. On request (launcher.Wait), it also makes clients wait during an update, so that their
+// connections aren't refused.
+
+// natCleanerScript is the shell script of the hook. natLines fills in SIZE and DIGEST. The script also works with BusyBox.
 //
-// The hook opens the file before the container runs, which could put a link in its place. It also works with the programs of BusyBox.
-const cleanNAT = `PATH=` + renderer.ServerPath + `;
+// The container can modify its launcher file, so the script runs only a private copy whose digest it has verified. It opens the file before the
+// container runs, because the container could replace the file with a symbolic link.
+//
+// The copy goes into the storage pool's folder, because other folders are often mounted noexec. On ZFS and LVM, that folder is on the system disk. If it
+// is noexec too, the copy goes next to the container's root folder, where it keeps the container's disk busy a moment longer. To detect noexec, the
+// script executes the still empty copy, because BusyBox's `test -x` ignores noexec.
+const natCleanerScript = `PATH=` + renderer.ServerPath + `;
 	root=${LXC_ROOTFS_PATH#dir:};
 	file=$root` + launcher.Path + `;
 	run() {
@@ -35,27 +41,28 @@ const cleanNAT = `PATH=` + renderer.ServerPath + `;
 	exec 3<"$file" </dev/null >/dev/null 2>&1;
 	(said=$(run 2>&1); [ -z "$said" ] || printf "could not clean the NAT of the server, or make clients wait: %s\n" "$said" >>"$LXC_CONSOLE_LOGPATH") &`
 
-// cleanerArguments are the first process of the container, and the folder that Incus has for it. Releases up to 5d182c05 pass only the former.
+// cleanerArguments are the PID of the container's first process and Incus's folder for the container. Provider releases up to 5d182c05 pass only the
+// PID, so ServesWaits uses this text to recognize the newer hook.
 const cleanerArguments = `$LXC_PID "${root%/*}"`
 
-// ServesWaits reports whether an instance with some configuration carries out a launcher.Wait while it runs.
+// ServesWaits reports whether the instance with this configuration has a NAT cleaner that can make clients wait; see launcher.Wait.
 func ServesWaits(config map[string]string) bool {
 	return strings.Contains(config[renderer.SignalKey], cleanerArguments)
 }
 
-// MayKeepRelays reports whether an instance may stop with its relays, so that their connections can finish. The launchers up to bb7b1b59 make
-// clients wait only at a port without a relay.
+// MayKeepRelays reports whether an instance may be stopped with its relays (proxy devices without NAT) still in place, so that their connections can
+// finish. Launchers up to bb7b1b59 can make clients wait only at a port that has no relay.
 func MayKeepRelays(config map[string]string) bool {
 	settings, _ := launcher.Parse(config[launcher.Key])
 	return settings.HoldsRelays || !ServesWaits(config)
 }
 
-// natLines returns the lines of raw.lxc for an instance that clients reach through the server's NAT, or through a proxy.
+// natLines returns the raw.lxc line that installs the hook, if clients reach the instance through the server's NAT or through a proxy.
 func (s *Setup) natLines() []string {
 	if !s.HasClients {
 		return nil
 	}
 
 	values := strings.NewReplacer("SIZE", strconv.Itoa(len(s.launcher)), "DIGEST", fmt.Sprintf("%x", sha256.Sum256([]byte(s.launcher))))
-	return []string{lxc.StartHook(values.Replace(cleanNAT))}
+	return []string{lxc.StartHook(values.Replace(natCleanerScript))}
 }

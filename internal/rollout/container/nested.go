@@ -12,25 +12,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/site"
 )
 
-// NestDisks lets a new container see the disks inside its folders of the server. That needs the launcher, as root.
+// This file handles nested mounts: disks whose mount point lies inside a folder that is mounted from the server. Incus may mount the folder over such a
+// disk, which hides the disk's files.
+
+// NestDisks hands the nested disks of a new container to its launcher, which mounts them so that they are visible. It does nothing unless the container
+// has a launcher that runs as root.
 func (s *Setup) NestDisks(ctx context.Context, instances *instance.Client, name string, spec renderer.Spec) error {
-	if s == nil || s.withoutLauncher(spec) != "" || !AllowsLowLevel(s.Site) {
+	if s == nil || s.whyNoLauncher(spec) != "" || !AllowsLowLevel(s.Site) {
 		return nil
 	}
-	if app.IsAgent(s.App.Config) || !instance.HasNestedDisks(devicesOf(s.Site, spec)) { // an agent changes its own disks
+	if app.IsAgent(s.App.Config) || !instance.HasNestedDisks(expandedDevices(s.Site, spec)) { // the provider's agents manage their own disks
 		return nil
 	}
 	return instances.NestDisks(ctx, name)
 }
 
-// NestingWarnings warns of the disks that NestDisks can't help. Only the start shows whether they are hidden, because a volume may have mapped owners.
+// NestingWarnings warns about nested disks that may be hidden in an instance that NestDisks doesn't cover. These are not errors, because a volume may
+// turn out to have mapped owners, so only starting the instance shows whether the disk is really hidden.
 func NestingWarnings(s site.Site, a renderer.App, spec renderer.Spec, containerImage bool) (all []inventory.Problem) {
-	isHelped := containerImage && AllowsLowLevel(s)
-	if isHelped || a.VM || app.IsTrue(configured(s, spec, "security.privileged")) {
+	launcherMountsDisks := containerImage && AllowsLowLevel(s)
+	if launcherMountsDisks || a.VM || app.IsTrue(configValue(s, spec, "security.privileged")) {
 		return nil
 	}
 
-	devices := devicesOf(s, spec)
+	devices := expandedDevices(s, spec)
 	for _, folder := range slices.Sorted(maps.Keys(devices)) {
 		for _, name := range instance.DisksBelow(devices[folder], spec.Devices) {
 			if app.IsTrue(devices[folder]["shift"]) && !app.IsTrue(devices[name]["shift"]) {

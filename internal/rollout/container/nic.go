@@ -15,7 +15,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
 )
 
-// turnOffIPv6 sets ipv6.address = none on the devices of networks without IPv6. Otherwise Incus 7.0 waits 5 seconds for DHCPv6 at each start.
+// This file speeds up the start of containers on bridges without IPv6. Incus 7.0 waits 5 seconds for DHCPv6 at every start, unless the network device
+// has ipv6.address = none.
+
+// turnOffIPv6 sets ipv6.address = none on the devices that connect to a bridge without IPv6. A device that comes from a profile is first copied to the
+// instance, and is listed in app.KeyNICs.
 func (n networks) turnOffIPv6(config map[string]string, devices map[string]map[string]string) {
 	var copies []string
 	for name, nic := range n.withoutIPv6 {
@@ -33,25 +37,30 @@ func (n networks) turnOffIPv6(config map[string]string, devices map[string]map[s
 	}
 }
 
-// Create creates an instance, with its log. If the server refuses the ipv6.address = none that Setup.Configure has added, as releases before 7.0.2 do,
-// it tries again with the plain devices. No API extension tells the releases apart.
+// Create creates an instance and the volume for its log.
+//
+// Incus releases before 7.0.2 reject the ipv6.address = none that Setup.Configure adds, and no API extension identifies them. So after that error,
+// Create tries again with plainDevices, the devices as they were before Setup.Configure.
 func Create(
-	ctx context.Context, c *instance.Client, node string, post incus.InstancesPost, plain map[string]map[string]string, deadline time.Time,
+	ctx context.Context, c *instance.Client, node string, post incus.InstancesPost, plainDevices map[string]map[string]string, deadline time.Time,
 ) (*instance.Creation, error) {
 	if err := logs.Provide(ctx, c.Incus.UseTarget(node), post); err != nil {
 		return nil, fmt.Errorf("could not create the volume for its log: %w", err)
 	}
+
 	creation, err := c.Create(ctx, node, post, deadline)
 	if err == nil || !strings.Contains(err.Error(), `Cannot specify "ipv6.address"`) {
 		return creation, err
 	}
+
+	// Carry over the log device and the fixed address, which plainDevices lacks.
 	if log := post.Devices[app.LogDevice]; log != nil {
-		plain[app.LogDevice] = log
+		plainDevices[app.LogDevice] = log
 	}
-	if address := inventory.FixedAddress(post.Devices); address != inventory.FixedAddress(plain) && plain["eth0"] != nil {
-		plain = inventory.WithAddress(plain, address)
+	if address := inventory.FixedAddress(post.Devices); address != inventory.FixedAddress(plainDevices) && plainDevices["eth0"] != nil {
+		plainDevices = inventory.WithAddress(plainDevices, address)
 	}
-	post.Devices, post.Config = plain, maps.Clone(post.Config)
+	post.Devices, post.Config = plainDevices, maps.Clone(post.Config)
 	delete(post.Config, app.KeyNICs)
 	return c.Create(ctx, node, post, deadline)
 }

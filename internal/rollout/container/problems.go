@@ -22,12 +22,17 @@ const (
 	groupsMissing = "Supplementary groups are missing"
 )
 
+// allowLowLevel is the advice in messages about a project that forbids raw.lxc.
 const allowLowLevel = "set restricted.containers.lowlevel = allow on the project"
 
-// Problems returns the ways in which a new container would not run as its spec and its image say. image is nil if it is unknown.
+// Problems returns errors and warnings about the ways in which a new container would not run as its spec and its image specify. image is nil if the
+// image's configuration is unknown.
 func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inventory.Problem {
-	all := slices.Concat(modeProblems(where, spec), shareProblems(where, spec))
-	add := func(notice string, err error) { all = append(all, inventory.Problem{WarningTitle: notice, Err: err}) }
+	all := slices.Concat(networkModeProblems(where, spec), shareProblems(where, spec))
+	add := func(warningTitle string, err error) {
+		all = append(all, inventory.Problem{WarningTitle: warningTitle, Err: err})
+	}
+
 	c := spec.Container
 	switch {
 	case c.Args == nil || len(c.Command) > 0:
@@ -43,13 +48,16 @@ func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inv
 	if AllowsLowLevel(where) {
 		return all
 	}
-	all = append(all, restrictions(where, spec)...)
+
+	// The remaining problems arise only in a project that forbids raw.lxc.
+	all = append(all, restrictedProjectProblems(where, spec)...)
 	user := c.User
 	if image != nil {
 		user = cmp.Or(user, image.User)
 	}
-	if why := forbidsLowLevel(where); !strings.Contains(user, ":") && !slices.Contains([]string{"", "0", "root"}, user) {
-		devices := devicesOf(where, spec)
+	isNonRootWithoutGroup := !strings.Contains(user, ":") && !slices.Contains([]string{"", "0", "root"}, user)
+	if why := lowLevelForbiddenText(where); isNonRootWithoutGroup {
+		devices := expandedDevices(where, spec)
 		for _, name := range slices.Sorted(maps.Keys(devices)) {
 			if gid := devices[name]["gid"]; gid != "" && devices[name]["uid"] == "" {
 				add(groupsMissing, fmt.Errorf("device %q belongs to group %s, but user %q gets no supplementary groups, because %s. "+
@@ -60,12 +68,13 @@ func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inv
 	return all
 }
 
-// restrictions returns the problems of a container in a project that forbids raw.lxc.
-func restrictions(s site.Site, spec renderer.Spec) []inventory.Problem {
-	forbids := forbidsLowLevel(s)
+// restrictedProjectProblems returns the features that a container loses in a project that forbids raw.lxc.
+func restrictedProjectProblems(s site.Site, spec renderer.Spec) []inventory.Problem {
+	forbids := lowLevelForbiddenText(s)
 	all := []inventory.Problem{{WarningTitle: shortStop, Err: fmt.Errorf("%s, so Incus kills instances one second after it has asked them to stop, "+
 		"regardless of stop_signal and stop_timeout. Software that needs more time to save its data can lose data. "+
 		"The image's program is also not process 1, so a daemon that outlives it keeps the instance running. To avoid this, %s", forbids, allowLowLevel)}}
+
 	if o := spec.Container.Options; o.Dropped != 0 || len(o.Groups) > 0 {
 		all = append(all, inventory.Problem{
 			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, which cap_drop and group_add need. To avoid this, %s", forbids, allowLowLevel),
@@ -88,13 +97,13 @@ func restrictions(s site.Site, spec renderer.Spec) []inventory.Problem {
 	return all
 }
 
-func forbidsLowLevel(s site.Site) string {
+func lowLevelForbiddenText(s site.Site) string {
 	return fmt.Sprintf("project %s does not allow low-level settings", s.Project)
 }
 
-// checkSizes refuses what Linux can't pass to a program.
+// checkSizes returns an error if an environment variable or the command is larger than Linux can pass to a program.
 func checkSizes(spec renderer.Spec) error {
-	all := variables(spec)
+	all := specVariables(spec)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if size := len(name + "=" + all[name]); size > launcher.MaxText {
 			return tooLarge("the variable "+name, size)
@@ -110,22 +119,23 @@ func tooLarge(what string, size int) error {
 	return fmt.Errorf("%s has %d bytes, but Linux passes at most %d to a program. Put the text into a file", what, size, launcher.MaxText)
 }
 
-// Warnings returns the notices of Problems, and those that only the server's copy of the image reveals.
+// Warnings returns the warnings of Problems, plus those that can be detected only once the image is on the server.
 func (s *Setup) Warnings() []inventory.Problem {
 	if s == nil {
 		return nil
 	}
+
 	spec := s.specs[0]
 	all := Problems(s.Site, spec, s.Image.Config)
-	if why := s.withoutLauncher(spec); why != "" {
+	if why := s.whyNoLauncher(spec); why != "" {
 		all = append(all, inventory.Problem{WarningTitle: noLauncher, Err: fmt.Errorf("%s. So the program gets a terminal as its input, and neither "+
 			"empty variables nor supplementary groups. Incus gives up on it after ten restarts in a minute. "+
 			"In a stack, cap_drop, security_opt, umask and on-failure have no effect", why)})
 	}
-	if uid, _ := s.User(spec); uid != 0 && !AllowsLowLevel(s.Site) && len(s.groups(spec)) > 0 {
+	if uid, _ := s.User(spec); uid != 0 && !AllowsLowLevel(s.Site) && len(s.supplementaryGroups(spec)) > 0 {
 		all = append(all, inventory.Problem{WarningTitle: groupsMissing, Err: fmt.Errorf("the container's user doesn't get its supplementary groups (%s), "+
 			"because %s. If the software needs one of them, add it to `user`, as in \"USER:%s\"",
-			strings.Join(s.groups(spec), ", "), forbidsLowLevel(s.Site), s.groups(spec)[0])})
+			strings.Join(s.supplementaryGroups(spec), ", "), lowLevelForbiddenText(s.Site), s.supplementaryGroups(spec)[0])})
 	}
 	return all
 }

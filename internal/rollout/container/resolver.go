@@ -14,13 +14,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// usesDockerDNS reports whether a new container gets Docker's name server. A service with servers of its own keeps them, since the launcher could
-// forward to only one.
+// usesDockerDNS reports whether a new container gets a name server at Docker's address 127.0.0.11, which the launcher provides. A service that
+// configures its own name servers keeps them, because the launcher could forward to only one of them.
 func (s *Setup) usesDockerDNS(spec renderer.Spec) bool {
-	return s.App.IsService() && configured(s.Site, spec, "oci.dns.nameservers") == ""
+	return s.App.IsService() && configValue(s.Site, spec, "oci.dns.nameservers") == ""
 }
 
-// readFormerDNS returns the addresses of bridges that earlier instances of a service have had as their name server.
+// readFormerDNS returns the bridge addresses that earlier instances of a service used as their name server. The software may have stored such an
+// address, so the launcher keeps it working.
 func readFormerDNS(ctx context.Context, server Incus, tasks []plan.Task) ([]netip.Addr, error) {
 	var all []netip.Addr
 	for _, t := range tasks {

@@ -15,34 +15,39 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Incus 7.5.1 keeps one copy of all images that have the same files, with the settings of the first. This file gives an instance those of its own.
+// This file works around image deduplication in Incus 7.5.1. Images with identical files share one copy on the server, and that copy has the settings
+// (command, user, variables) of the image that was downloaded first. A later image that gets this copy is called "reused". The functions here give a
+// container of a reused image the settings of its own image.
 
-// correctProcess replaces what the server says about a reused image with what its registry says.
+// correctProcess rebuilds s.process from the image's configuration in the registry, and records which variables differ in the server's copy.
 func (s *Setup) correctProcess(ctx context.Context, instances *instance.Client) error {
-	own := s.Image.Config
-	found, err := readImage(ctx, instances, s.reader())
+	imageConfig := s.Image.Config
+	found, err := readImageAccounts(ctx, instances, s.tempInstanceRequest())
 	if err != nil {
 		return fmt.Errorf("could not read the files of the image in a temporary instance: %w", err)
 	}
-	user, err := launcher.FindAccount(cmp.Or(own.User, "0"), nil, found.passwd, found.group)
+	user, err := launcher.FindAccount(cmp.Or(imageConfig.User, "0"), nil, found.passwd, found.group)
 	if err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
 
-	old := s.process
-	s.process = process{
-		command: slices.Concat(own.Entrypoint, own.Command), signal: own.StopSignal, dir: cmp.Or(own.WorkingDir, "/"), user: *user, complete: true,
-		variables: map[string]string{"PATH": old.variables["PATH"], "TERM": old.variables["TERM"], "HOME": cmp.Or(user.Home, old.variables["HOME"])},
+	serverCopy := s.process
+	s.process = imageProcess{
+		command: slices.Concat(imageConfig.Entrypoint, imageConfig.Command), signal: imageConfig.StopSignal,
+		dir: cmp.Or(imageConfig.WorkingDir, "/"), user: *user, complete: true,
+		variables: map[string]string{
+			"PATH": serverCopy.variables["PATH"], "TERM": serverCopy.variables["TERM"], "HOME": cmp.Or(user.Home, serverCopy.variables["HOME"]),
+		},
 	}
-	maps.Copy(s.process.variables, own.Env)
+	maps.Copy(s.process.variables, imageConfig.Env)
 
-	for name := range old.variables {
+	for name := range serverCopy.variables {
 		if _, stays := s.process.variables[name]; !stays {
 			s.process.outdated = append(s.process.outdated, name)
 		}
 	}
 	for name, value := range s.process.variables {
-		if value != old.variables[name] {
+		if value != serverCopy.variables[name] {
 			s.process.outdated = append(s.process.outdated, name)
 		}
 	}
@@ -50,17 +55,18 @@ func (s *Setup) correctProcess(ctx context.Context, instances *instance.Client) 
 	return nil
 }
 
-// correctKeys sets the keys that Incus would take from its copy of a reused image. They also count for health checks and `incus exec`.
+// correctKeys explicitly sets the configuration keys that Incus would otherwise take from the server's copy. Unlike the launcher's settings, these keys
+// also apply to health checks and `incus exec`.
 func (s *Setup) correctKeys(spec renderer.Spec, config map[string]string) {
 	p := s.process
 	own := renderer.Container{Command: p.command, WorkingDir: p.dir, User: fmt.Sprintf("%d:%d", p.user.UID, p.user.GID)}
 	for key, value := range own.Config() {
-		config[key] = cmp.Or(config[key], fromProfiles(s.Site, key), value)
+		config[key] = cmp.Or(config[key], profileValue(s.Site, key), value)
 	}
 
 	var keys []string
 	for _, name := range p.outdated {
-		if incusPasses(p.variables[name]) && !s.setsVariable(spec, name) {
+		if incusCanPass(p.variables[name]) && !s.userSetsVariable(spec, name) {
 			config["environment."+name] = p.variables[name]
 			keys = append(keys, "environment."+name)
 		}
@@ -70,16 +76,17 @@ func (s *Setup) correctKeys(spec renderer.Spec, config map[string]string) {
 	}
 }
 
-// correctVariables makes the launcher do what no key can.
-func (s *Setup) correctVariables(spec renderer.Spec, l *launcher.Settings) {
+// correctVariables has the launcher make the corrections that a configuration key can't express: unsetting a variable that only the server's copy
+// defines, and setting a value that Incus can't pass.
+func (s *Setup) correctVariables(spec renderer.Spec, settings *launcher.Settings) {
 	for _, name := range s.process.outdated {
 		value, stays := s.process.variables[name]
 		switch {
-		case s.setsVariable(spec, name), slices.Contains(l.Unset, name), slices.Contains(l.Derived, name):
+		case s.userSetsVariable(spec, name), slices.Contains(settings.Unset, name), slices.Contains(settings.Derived, name):
 		case !stays:
-			l.Unset = append(slices.Clone(l.Unset), name)
-		case !incusPasses(value):
-			l.Variables[name] = value
+			settings.Unset = append(slices.Clone(settings.Unset), name)
+		case !incusCanPass(value):
+			settings.Variables[name] = value
 		}
 	}
 }

@@ -1,5 +1,11 @@
-// Package container makes the instance of a container image run as the image says: its command, stop signal, user and environment.
-// It adds settings to new instances only. None of them is part of a hash.
+// Package container configures an Incus instance that is created from an OCI (Docker) image, so that it runs as it would in Docker: with the right
+// command, stop signal, user and environment.
+//
+// Most of that work is done by the launcher, a small program that the provider copies into the container. The launcher starts first, prepares what
+// Docker would, and then runs the image's program. Starting it usually takes low-level LXC settings (raw.lxc), which a restricted Incus project may
+// forbid.
+//
+// The package adds settings to new instances only. They are not part of the hashes that a plan compares, so they never cause a replacement.
 package container
 
 import (
@@ -33,7 +39,7 @@ type Incus interface {
 	GetImageRuntime(ctx context.Context, fingerprint string) (*incus.ImageRuntime, error)
 }
 
-// Inputs are the facts of an apply from which its containers are prepared.
+// Inputs holds the facts about an apply that Prepare needs.
 type Inputs struct {
 	Site  site.Site
 	App   renderer.App
@@ -41,66 +47,71 @@ type Inputs struct {
 	Image image.Image
 	Run   string // ID of the apply
 
-	HasClients bool // see plan.DesiredState.HasClients
-	WithoutLog bool // see package logs
+	HasClients bool // clients reach the instances through the server's NAT or a proxy; see plan.DesiredState.HasClients
+	WithoutLog bool // don't attach a volume for the container's log; see package logs
 }
 
-// Setup has all that is needed to configure the new containers of an apply. A nil Setup changes nothing.
+// Setup holds everything that is needed to configure the new containers of an apply. A nil Setup is valid and changes nothing.
 type Setup struct {
 	Inputs
 	first    plan.Task       // the first task that creates an instance
-	specs    []renderer.Spec // of the new instances; they have the same user
+	specs    []renderer.Spec // the specs of the new instances, which all have the same user
 	networks networks
-	process  process
-	account  *launcher.Account // the user whom the specs name; nil if they have no user, or a numeric one
-	launcher string            // the program; empty if there is none for the image
+	process  imageProcess      // the image's defaults for the main process
+	account  *launcher.Account // the user that the specs name; nil if they set no user, or a numeric one
+	launcher string            // the launcher's executable; empty if there is none for the image's architecture
 
-	lanIsBridge bool
-	server      []string // see launcher.Settings
-	formerDNS   []netip.Addr
+	lanIsBridge     bool         // see the function of the same name
+	serverAddresses []string     // see launcher.Settings.Server
+	formerDNS       []netip.Addr // see readFormerDNS
 }
 
-// Prepare reads the image and the networks, and leaves nothing on the server. It returns nil if the plan creates no instance of a container
-// image. The error is inventory.ErrRefused if the image can't run as the App says.
-func Prepare(ctx context.Context, server Incus, instances *instance.Client, q Inputs) (*Setup, error) {
-	tasks := slices.DeleteFunc(slices.Clone(q.Plan.Tasks), func(t plan.Task) bool { return !t.Creates() })
-	if !q.Image.Container || len(tasks) == 0 {
+// Prepare reads the image and the networks that the new containers will use. It may create a temporary instance, but deletes it again. It returns nil if
+// the plan creates no instance of a container image, and inventory.ErrRefused if the image can't run as the App is configured.
+func Prepare(ctx context.Context, server Incus, instances *instance.Client, inputs Inputs) (*Setup, error) {
+	tasks := slices.DeleteFunc(slices.Clone(inputs.Plan.Tasks), func(t plan.Task) bool { return !t.Creates() })
+	if !inputs.Image.Container || len(tasks) == 0 {
 		return nil, nil
 	}
-	s := &Setup{Inputs: q, first: tasks[0], launcher: binary.For(q.Image.Architecture)}
+
+	s := &Setup{Inputs: inputs, first: tasks[0], launcher: binary.For(inputs.Image.Architecture)}
 	for _, t := range tasks {
-		s.specs = append(s.specs, q.Plan.Rendered[t.Replica.Key].Spec)
+		s.specs = append(s.specs, inputs.Plan.Rendered[t.Replica.Key].Spec)
 	}
+
 	var err error
-	s.networks, err = readNetworks(ctx, server, devicesOf(q.Site, s.specs...))
+	s.networks, err = readNetworks(ctx, server, expandedDevices(inputs.Site, s.specs...))
 	if err != nil {
 		return nil, err
 	}
 	if s.usesDockerDNS(s.specs[0]) {
-		s.formerDNS, err = readFormerDNS(ctx, server, q.Plan.Tasks)
+		s.formerDNS, err = readFormerDNS(ctx, server, inputs.Plan.Tasks)
 		if err != nil {
 			return nil, err
 		}
 	}
+
 	s.lanIsBridge = lanIsBridge(ctx, server, s.specs[0])
 	if s.specs[0].Container.Options.Network.LAN != nil && !s.lanIsBridge {
-		s.server = s.readServer(ctx, instances)
+		s.serverAddresses = s.readServerAddresses(ctx, instances)
 	}
-	s.process, err = readProcess(ctx, server, q.Image)
+
+	s.process, err = readImageProcess(ctx, server, inputs.Image)
 	if err != nil {
 		instances.Log(ctx, "could not read the configuration of the image from the server", map[string]any{"error": err.Error()})
 	}
-	if q.Image.Reused {
+	if inputs.Image.Reused {
 		if err := s.correctProcess(ctx, instances); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, spec := range s.specs {
-		if err := s.check(spec); err != nil {
+		if err := s.validate(spec); err != nil {
 			return nil, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 		}
 	}
-	if err := s.inspect(ctx, instances); err != nil {
+	if err := s.resolveAccount(ctx, instances); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -111,9 +122,10 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	if s == nil {
 		return
 	}
+
 	own := renderer.Container{User: s.Owner(spec), WorkingDir: spec.Container.WorkingDir}
 	if spec.Container.ChangesCommand() {
-		own.Command = s.arguments(spec)
+		own.Command = s.commandLine(spec)
 	}
 	for key, value := range own.Config() {
 		config[key] = cmp.Or(spec.Config[key], value)
@@ -121,41 +133,46 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	if s.Image.Reused {
 		s.correctKeys(spec, config)
 	}
+
 	for name, value := range spec.Hidden {
-		if incusPasses(value) {
+		if incusCanPass(value) {
 			config["environment."+name] = value
 		}
 	}
 	if addsDockerEnv(s.App) {
 		config[app.KeyDockerEnv] = "true"
 	}
-	lines := s.launch(spec, config)
+
+	lines := s.configureLauncher(spec, config)
 	if AllowsLowLevel(s.Site) {
-		config[renderer.SignalKey] = renderer.RawLXC(s.signal(spec), s.App.Container.StopSignal != "", lines,
-			fromProfiles(s.Site, renderer.SignalKey), spec.Config[renderer.SignalKey])
+		config[renderer.SignalKey] = renderer.RawLXC(s.stopSignal(spec), s.App.Container.StopSignal != "", lines,
+			profileValue(s.Site, renderer.SignalKey), spec.Config[renderer.SignalKey])
 	}
 	if keepsLog := AllowsLowLevel(s.Site) && len(lines) > 0 && !s.WithoutLog && !app.IsAgent(config); keepsLog {
-		logs.Attach(s.Site, config, devices, s.build())
+		logs.Attach(s.Site, config, devices, s.imageLabel())
 	}
-	s.showAdopted(devices)
-	connectDocker(spec.Container.Options.Docker, devices)
+
+	s.addAdoptedFolders(devices)
+	addDockerSocket(spec.Container.Options.Docker, devices)
 	s.networks.turnOffIPv6(config, devices)
-	s.fitLAN(devices)
-	leaveToLauncher(config, devices)
+	s.bridgeLANDevice(devices)
+	delegateDeviceWait(config, devices)
 }
 
-// showAdopted adds an app.AdoptedDevice for each volume that has taken the place of a folder.
-func (s *Setup) showAdopted(devices map[string]map[string]string) {
+// addAdoptedFolders mounts the original host folder of each volume that has replaced such a folder; see app.AdoptedDevice.
+func (s *Setup) addAdoptedFolders(devices map[string]map[string]string) {
 	for _, v := range s.App.Volumes {
-		if v.Common != nil && v.Common.Folder != "" && v.Name == v.Common.Key && AllowsLowLevel(s.Site) { // once for each volume
+		replacesFolder := v.Common != nil && v.Common.Folder != ""
+		if replacesFolder && v.Name == v.Common.Key && AllowsLowLevel(s.Site) { // a volume may have several mounts, but gets only one device
 			name, device := app.AdoptedDevice(v.Common.Folder, v.Common.Name(), v.Name)
 			devices[name] = device
 		}
 	}
 }
 
-// connectDocker adds the device for Docker's socket. Unlike a device of the user, it ties the service to no node.
-func connectDocker(d launcher.Docker, devices map[string]map[string]string) {
+// addDockerSocket adds the proxy device for Docker's socket, if the service mounts that socket. Unlike a device that the user configures, this one does
+// not pin the service to a node.
+func addDockerSocket(d launcher.Docker, devices map[string]map[string]string) {
 	if d.Server == "" {
 		return
 	}
@@ -165,8 +182,8 @@ func connectDocker(d launcher.Docker, devices map[string]map[string]string) {
 	}
 }
 
-// build names the image in a log: its version or else its tag, and the beginning of its digest.
-func (s *Setup) build() string {
+// imageLabel identifies the image in the container's log: its version (or else its tag) and the beginning of its digest.
+func (s *Setup) imageLabel() string {
 	name, _, _ := strings.Cut(path.Base(s.App.Image), "@")
 	text := cmp.Or(s.Image.Version, name[strings.LastIndex(name, ":")+1:])
 	if _, digest, known := strings.Cut(s.Image.Tags()[app.KeyDigest], ":"); known {
@@ -175,17 +192,18 @@ func (s *Setup) build() string {
 	return text
 }
 
-// Idle changes the configuration of a new instance so that it starts none of the image's software. LXC's init then reaps the processes
-// that commands leave behind.
+// Idle changes the configuration of a new instance so that it only sleeps, instead of starting the image's software. The instance runs without the
+// launcher, so that LXC's init reaps the processes that executed commands leave behind.
 func (s *Setup) Idle(spec renderer.Spec, config map[string]string) {
 	if s == nil {
 		return
 	}
+
 	spec.Container = renderer.Container{Command: []string{"/bin/sleep", "365d"}, WorkingDir: "/", User: spec.Container.User}
 	plain := *s
 	plain.launcher = ""
 	plain.Configure(spec, config, map[string]map[string]string{})
 	delete(config, launcher.Key)
-	maps.Copy(config, renderer.Container{Command: spec.Container.Command, WorkingDir: "/"}.Config()) // also if the argument config sets them
+	maps.Copy(config, renderer.Container{Command: spec.Container.Command, WorkingDir: "/"}.Config()) // overrides the `config` argument too
 	delete(config, app.KeyNICs)
 }

@@ -13,13 +13,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/site"
 )
 
+// This file reads what a container inherits from its target environment (site.Site): the project's restrictions, the profiles and the networks.
+
 // AllowsLowLevel reports whether the project allows raw.lxc.
 func AllowsLowLevel(s site.Site) bool {
 	return !s.Rules.Restricted() || s.Rules.Config[project.LowLevelKey(false)] == "allow"
 }
 
-// fromProfiles returns the value that the profiles give to a key.
-func fromProfiles(s site.Site, key string) string {
+// profileValue returns the value of a configuration key in the profiles, or "" if no profile sets it.
+func profileValue(s site.Site, key string) string {
 	value := ""
 	for _, profile := range s.Profiles { // later profiles override earlier ones
 		value = cmp.Or(profile.Config[key], value)
@@ -27,13 +29,13 @@ func fromProfiles(s site.Site, key string) string {
 	return value
 }
 
-// configured returns the value that the argument config or the profiles give to a key.
-func configured(s site.Site, spec renderer.Spec, key string) string {
-	return cmp.Or(spec.Config[key], fromProfiles(s, key))
+// configValue returns the value of a configuration key in the spec, or else in the profiles.
+func configValue(s site.Site, spec renderer.Spec, key string) string {
+	return cmp.Or(spec.Config[key], profileValue(s, key))
 }
 
-// devicesOf returns the devices of the profiles, overridden by those of the specs.
-func devicesOf(s site.Site, specs ...renderer.Spec) map[string]map[string]string {
+// expandedDevices returns the devices of the profiles, overridden by the devices of the specs.
+func expandedDevices(s site.Site, specs ...renderer.Spec) map[string]map[string]string {
 	all := map[string]map[string]string{}
 	for _, profile := range s.Profiles {
 		maps.Copy(all, profile.Devices)
@@ -44,9 +46,9 @@ func devicesOf(s site.Site, specs ...renderer.Spec) map[string]map[string]string
 	return all
 }
 
-// networks describes the managed networks of the containers.
+// networks describes the managed bridges that the new containers connect to.
 type networks struct {
-	withoutIPv6 map[string]map[string]string // the network devices that connect to a bridge without IPv6
+	withoutIPv6 map[string]map[string]string // the network devices that connect to a bridge without IPv6, by name
 	gateway     string                       // address of the server on the first bridge; empty if there is none
 }
 

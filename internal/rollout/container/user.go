@@ -12,7 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Owner returns the numeric form of the spec's user, "UID" or "UID:GID". It is empty for the image's user.
+// Owner returns the user that the spec configures, in the numeric form "UID" or "UID:GID". It returns "" if the spec keeps the image's user.
 func (s *Setup) Owner(spec renderer.Spec) string {
 	if s == nil || s.account == nil {
 		return spec.Container.User
@@ -20,7 +20,8 @@ func (s *Setup) Owner(spec renderer.Spec) string {
 	return fmt.Sprintf("%d:%d", s.account.UID, s.account.GID)
 }
 
-// User returns the user and the group that the software probably runs as. Many images start as root, and then switch to PUID and PGID.
+// User returns the UID and GID that the software probably runs as. It takes the variables PUID and PGID into account, because many images start as root
+// and then switch to these IDs.
 func (s *Setup) User(spec renderer.Spec) (uid, gid int) {
 	if s == nil {
 		return 0, 0
@@ -33,13 +34,15 @@ func (s *Setup) User(spec renderer.Spec) (uid, gid int) {
 	return s.process.user.UID, s.process.user.GID
 }
 
-// user returns the user whom the launcher becomes, as launcher.Settings has it; empty if the image's user is unknown.
-func (s *Setup) user(spec renderer.Spec) string {
+// launcherUser returns the user that the launcher switches to, in the format of launcher.Settings.User. It returns "" if that depends on the image's
+// user and the image's user is unknown.
+func (s *Setup) launcherUser(spec renderer.Spec) string {
 	c := spec.Container
 	if c.NamesUser() || (c.User != "" && s.App.IsService()) {
 		return c.User
 	}
-	id := func(key string) string { return cmp.Or(c.Config()[key], configured(s.Site, spec, key)) }
+
+	id := func(key string) string { return cmp.Or(c.Config()[key], configValue(s.Site, spec, key)) }
 	uid, gid := id("oci.uid"), id("oci.gid")
 	if !s.process.complete && (uid == "" || gid == "") {
 		return ""
@@ -47,10 +50,10 @@ func (s *Setup) user(spec renderer.Spec) string {
 	return cmp.Or(uid, strconv.Itoa(s.process.user.UID)) + ":" + cmp.Or(gid, strconv.Itoa(s.process.user.GID))
 }
 
-// groups returns the supplementary groups that the image gives to the user of the main process.
-func (s *Setup) groups(spec renderer.Spec) (all []string) {
+// supplementaryGroups returns the IDs of the supplementary groups that the image assigns to the user of the main process.
+func (s *Setup) supplementaryGroups(spec renderer.Spec) (all []string) {
 	a := cmp.Or(s.account, &launcher.Account{})
-	if spec.Container.User == "" && configured(s.Site, spec, "oci.uid") == "" {
+	if spec.Container.User == "" && configValue(s.Site, spec, "oci.uid") == "" {
 		a = &s.process.user
 	}
 	for _, id := range a.Groups {
@@ -61,12 +64,14 @@ func (s *Setup) groups(spec renderer.Spec) (all []string) {
 	return all
 }
 
-// GiveSecrets makes the user of a new container the owner of the secret files that have no other owner.
+// GiveSecrets makes the user of a new container the owner of the secret files, and of the files marked ForUser, unless they already have an owner other
+// than root. It modifies files in place.
 func (s *Setup) GiveSecrets(ctx context.Context, server Incus, instance string, files []renderer.File) error {
 	unowned := func(f renderer.File) bool { return (renderer.IsUserSecret(f) || f.ForUser) && f.UID == 0 }
 	if s == nil || !slices.ContainsFunc(files, unowned) {
 		return nil
 	}
+
 	raw, _, err := server.GetInstance(ctx, instance)
 	if err != nil {
 		return fmt.Errorf("could not find out which user instance %s runs as: %w", instance, err)

@@ -17,16 +17,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// contents holds the facts that were read from the files of an image.
-type contents struct{ passwd, group string }
+// This file resolves user and group names by reading /etc/passwd and /etc/group from the image. Incus gives access to the files of an image only through
+// an instance, so a temporary instance is created for that.
 
-// inspect looks into the image if the specs name a user or a group. New volumes need the numbers, and a wrong name must stop no instance.
-func (s *Setup) inspect(ctx context.Context, instances *instance.Client) error {
+// accountFiles holds the contents of an image's /etc/passwd and /etc/group. A missing file is empty.
+type accountFiles struct{ passwd, group string }
+
+// resolveAccount looks up the user and the groups in the image, if the specs give any of them by name. This happens early because new volumes need the
+// numeric IDs, and because an unknown name must fail the apply before any instance is stopped.
+func (s *Setup) resolveAccount(ctx context.Context, instances *instance.Client) error {
 	c := s.specs[0].Container
-	if !c.NamesUser() && strings.Trim(strings.Join(c.Options.Groups, ""), "0123456789") == "" {
+	groupsAreNumeric := strings.Trim(strings.Join(c.Options.Groups, ""), "0123456789") == ""
+	if !c.NamesUser() && groupsAreNumeric {
 		return nil
 	}
-	found, err := readImage(ctx, instances, s.reader())
+
+	found, err := readImageAccounts(ctx, instances, s.tempInstanceRequest())
 	if err != nil {
 		return fmt.Errorf("could not read the files of the image in a temporary instance: %w", err)
 	}
@@ -40,9 +46,9 @@ func (s *Setup) inspect(ctx context.Context, instances *instance.Client) error {
 	return nil
 }
 
-// reader returns the request for a temporary instance, because Incus shows the files of an image only in an instance. It never starts,
-// and has only a root disk. It is tagged as a candidate, so that the next apply deletes it if this one is killed.
-func (s *Setup) reader() incus.InstancesPost {
+// tempInstanceRequest returns the request that creates the temporary instance. The instance is never started and has only a root disk. It is tagged as a
+// candidate, so that the next apply deletes it if this apply is killed.
+func (s *Setup) tempInstanceRequest() incus.InstancesPost {
 	spec, want := s.specs[0], s.Plan.Rendered[s.first.Replica.Key]
 	tags := app.Tags{
 		App: s.App.Name, Type: s.App.Type, Replica: s.first.Replica.Key, Generation: s.first.Generation, Phase: app.Candidate,
@@ -52,16 +58,18 @@ func (s *Setup) reader() incus.InstancesPost {
 	maps.Copy(config, tags.Config())
 	maps.Copy(config, s.Image.Tags())
 	for key, value := range spec.InPlace.Config {
-		if app.IsLimit(key) { // a project with limits requires them
+		if app.IsLimit(key) { // a project with limits requires them on every instance
 			config[key] = value
 		}
 	}
-	devices := devicesOf(s.Site, spec)
+
+	devices := expandedDevices(s.Site, spec)
 	for name, device := range devices {
 		if device["type"] != "disk" || device["path"] != "/" {
 			devices[name] = map[string]string{"type": "none"}
 		}
 	}
+
 	return incus.InstancesPost{
 		Name: tags.App + "-read-" + strings.ToLower(s.Run[max(0, len(s.Run)-6):]), Type: "container",
 		Source:      incus.InstanceSource{Type: "image", Fingerprint: tags.Image},
@@ -69,29 +77,32 @@ func (s *Setup) reader() incus.InstancesPost {
 	}
 }
 
-func readImage(ctx context.Context, instances *instance.Client, post incus.InstancesPost) (found contents, err error) {
+// readImageAccounts creates the temporary instance, reads its account files, and deletes the instance again, even after an error or a cancellation.
+func readImageAccounts(ctx context.Context, instances *instance.Client, post incus.InstancesPost) (found accountFiles, err error) {
 	creation, err := instances.Create(ctx, "", post, instances.Clock.Now().Add(retry.OperationTimeout))
 	if err == nil {
 		err = retry.WhileTemporary(ctx, instances.Clock, func() (err error) {
-			found, err = readContents(ctx, instances, post.Name)
+			found, err = readAccountFiles(ctx, instances, post.Name)
 			return err
 		})
 	}
 	if errors.Is(err, inventory.ErrExists) {
-		return found, err
+		return found, err // the name belongs to another instance, which must not be deleted
 	}
+
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteTimeout)
 	defer stop()
 	return found, errors.Join(err, instances.Await(ctx, post.Name, creation), instances.Discard(ctx, post.Name))
 }
 
-func readContents(ctx context.Context, instances *instance.Client, name string) (contents, error) {
+func readAccountFiles(ctx context.Context, instances *instance.Client, name string) (accountFiles, error) {
 	files, err := instances.Incus.OpenInstanceFiles(ctx, name)
 	if err != nil {
-		return contents{}, err
+		return accountFiles{}, err
 	}
 	defer files.Close()
-	var found contents
+
+	var found accountFiles
 	for path, into := range map[string]*string{"/etc/passwd": &found.passwd, "/etc/group": &found.group} {
 		*into, err = files.Read(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

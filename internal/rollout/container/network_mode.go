@@ -18,16 +18,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/site"
 )
 
-// modeProblems returns why a container can't have its launcher.Network.
-func modeProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem) {
+// This file implements Compose's network_mode and macvlan networks (see launcher.Network). A service can share the network namespace of another service
+// (Network.Joins), offer its own namespace to others (Network.Lends), or have a second interface on the home network (Network.LAN).
+
+// networkModeProblems returns the reasons why a container can't have the network mode that its spec asks for.
+func networkModeProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem) {
 	n := spec.Container.Options.Network
 	refuse := func(format string, args ...any) {
 		all = append(all, inventory.Problem{Err: fmt.Errorf(format, args...)})
 	}
+
 	if n.Special() && !AllowsLowLevel(where) {
-		refuse("%s, which network_mode and macvlan networks need: %s", forbidsLowLevel(where), allowLowLevel)
+		refuse("%s, which network_mode and macvlan networks need: %s", lowLevelForbiddenText(where), allowLowLevel)
 	}
-	devices := devicesOf(where, spec)
+
+	devices := expandedDevices(where, spec)
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		if n.Joins != "" && name != "eth0" && devices[name]["type"] == "nic" {
 			refuse(`it has the network of %s, so it can't have the device %q. Set devices = { %[2]q = { type = "none" } } in its overrides`, n.Joins, name)
@@ -36,30 +41,32 @@ func modeProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem)
 	return all
 }
 
-// completeMode adds what the launcher needs for its launcher.Network.
-func (s *Setup) completeMode(spec renderer.Spec, l *launcher.Settings) {
-	n := l.Network
+// addNetworkModeSettings adds the settings that the launcher needs for the container's network mode.
+func (s *Setup) addNetworkModeSettings(spec renderer.Spec, settings *launcher.Settings) {
+	n := settings.Network
 	if n.LAN != nil {
-		l.Bridge = s.networks.gateway
-		l.Server = s.server
+		settings.Bridge = s.networks.gateway
+		settings.Server = s.serverAddresses
 	}
 	if n.Joins != "" && s.Site.Boot.Restart(spec) != "false" {
-		l.StopSignal = s.signal(spec)
-		l.StopSeconds = int(cmp.Or(s.App.Lifecycle.StopTimeout, retry.StopTimeout).Seconds())
+		settings.StopSignal = s.stopSignal(spec)
+		settings.StopSeconds = int(cmp.Or(s.App.Lifecycle.StopTimeout, retry.StopTimeout).Seconds())
 	}
+
+	// If the services that share this container's network wait until it is healthy, the launcher needs the health check's command.
 	switch own, image := s.App.Health, s.Image.Config; {
 	case n.Lends != launcher.LendsWhenHealthy:
 	case own != nil && own.Exec != nil:
-		l.Check = s.App.Reveal(own.Exec.Command...)
+		settings.Check = s.App.Reveal(own.Exec.Command...)
 	case image != nil && image.Health != nil && !s.App.IgnoresImageCheck:
-		l.Check = image.Health.Command
+		settings.Check = image.Health.Command
 	}
 }
 
-// checkMode returns an error if a container would start without the network that it needs.
-func (s *Setup) checkMode(spec renderer.Spec) error {
+// checkNetworkMode returns an error if the network mode needs the launcher or the image's health check, and that is unavailable.
+func (s *Setup) checkNetworkMode(spec renderer.Spec) error {
 	n := spec.Container.Options.Network
-	if why := s.withoutLauncher(spec); why != "" && n.Special() {
+	if why := s.whyNoLauncher(spec); why != "" && n.Special() {
 		return fmt.Errorf("network_mode and macvlan networks need the launcher, but %s", why)
 	}
 	hasCommand := s.App.Health != nil && s.App.Health.Exec != nil
@@ -69,10 +76,12 @@ func (s *Setup) checkMode(spec renderer.Spec) error {
 	return nil
 }
 
-// joinLines returns the lines of raw.lxc that start a container in the network of another. It keeps its own users, because LXC 6.0.4 would
-// otherwise leave its root disk unmapped. So it may neither change that network nor mount a sysfs for it, and gets parts of the server's /sys.
-// All of that would include the cgroups of other containers. The hook would start a second DHCP client.
-func (s *Setup) joinLines(spec renderer.Spec) []string {
+// sharedNetworkLines returns the raw.lxc lines that start a container in the network namespace of another container.
+//
+// The container keeps its own user namespace, because LXC 6.0.4 would otherwise leave its root disk unmapped. As a result, it may neither change the
+// network's sysctls nor mount a sysfs for the network, so it gets parts of the server's /sys instead. The whole of /sys would expose the cgroups of
+// other containers. The start-host hook is cleared because it would start a second DHCP client.
+func (s *Setup) sharedNetworkLines(spec renderer.Spec) []string {
 	name := spec.Container.Options.Network.Joins
 	if name == "" {
 		return nil
@@ -80,6 +89,7 @@ func (s *Setup) joinLines(spec renderer.Spec) []string {
 	if project := s.Site.Project; project != "" && project != "default" {
 		name = project + "_" + name
 	}
+
 	lines := []string{
 		"lxc.namespace.share.net = " + name, "lxc.hook.start-host =",
 		"lxc.sysctl.net.ipv4.ping_group_range =", "lxc.sysctl.net.ipv4.ip_unprivileged_port_start =",
@@ -92,19 +102,22 @@ func (s *Setup) joinLines(spec renderer.Spec) []string {
 	return lines
 }
 
-// lanIsBridge reports whether the device on the home network should be a port of its parent. Unlike with macvlan, the server then reaches it.
+// lanIsBridge reports whether the macvlan device on the home network should become a bridged device, because its parent is a bridge. The server can
+// reach a bridged device, but not a macvlan device.
 func lanIsBridge(ctx context.Context, server Incus, spec renderer.Spec) bool {
 	lan := spec.Container.Options.Network.LAN
 	device := spec.Devices[launcher.LANDevice]
-	if lan == nil || lan.Publishes || device["nictype"] != "macvlan" || device["vlan"]+device["mode"] != "" {
+	isPlainMacvlan := device["nictype"] == "macvlan" && device["vlan"]+device["mode"] == ""
+	if lan == nil || lan.Publishes || !isPlainMacvlan {
 		return false
 	}
 	parent, err := server.GetNetwork(ctx, device["parent"])
-	return err == nil && parent.Type == "bridge" // macvlan works on any parent
+	return err == nil && parent.Type == "bridge" // after an error, keep macvlan, which works on any parent
 }
 
-// readServer returns the IPv4 addresses that the node of the first instance has outside Incus's bridges, as far as the client may see them.
-func (s *Setup) readServer(ctx context.Context, instances *instance.Client) (all []string) {
+// readServerAddresses returns the IPv4 addresses of the node that will run the first new instance, except those on Incus's own bridges. The result is
+// limited to the addresses that the client has permission to see.
+func (s *Setup) readServerAddresses(ctx context.Context, instances *instance.Client) (all []string) {
 	node := ""
 	if s.Site.Mode == fleet.Cluster {
 		node = s.first.Replica.Node
@@ -122,7 +135,8 @@ func (s *Setup) readServer(ctx context.Context, instances *instance.Client) (all
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
-func (s *Setup) fitLAN(devices map[string]map[string]string) {
+// bridgeLANDevice turns the macvlan device on the home network into a bridged device, if lanIsBridge has decided so.
+func (s *Setup) bridgeLANDevice(devices map[string]map[string]string) {
 	if device := devices[launcher.LANDevice]; s.lanIsBridge && device != nil {
 		devices[launcher.LANDevice] = app.Adapted(device, map[string]string{"nictype": "bridged"})
 	}
