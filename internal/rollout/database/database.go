@@ -1,5 +1,5 @@
-// Package database notices if a container would start, or has started, a new database in place of one with data. The official images
-// initialize a database if they find none, and then pass each health check.
+// Package database detects when a container would initialize, or has initialized, an empty database instead of opening the existing data. A health gate
+// can't detect that: the official database images create a new database if they find none, and then pass every health check.
 package database
 
 import (
@@ -15,13 +15,13 @@ import (
 // Database describes a container's database software and data folder.
 type Database struct {
 	Software string
-	Folder   string // of its data
+	Folder   string // the data directory
 
-	witnesses []string // files in that folder that only an initialization writes
-	ofCopy    []string // files which show that the data comes from another server
+	initMarkers []string // files in Folder that are written only when a database is initialized
+	copyMarkers []string // files in Folder which show that the data was copied from another server
 }
 
-// Of reads the variables of a container. The result is zero if it has no database.
+// Of identifies the database of a container from its environment variables. It returns the zero value if the container runs no known database.
 func Of(env map[string]string) Database {
 	switch software := version.DatabaseOf(env).Software; {
 	case software == "PostgreSQL":
@@ -36,9 +36,10 @@ func Of(env map[string]string) Database {
 	return Database{}
 }
 
-func envOf(i *inventory.Instance, ofImage map[string]string) map[string]string {
+// envOf returns the environment variables of an instance: those of its image, overridden by the instance's configuration.
+func envOf(i *inventory.Instance, imageEnv map[string]string) map[string]string {
 	env := map[string]string{}
-	maps.Copy(env, ofImage)
+	maps.Copy(env, imageEnv)
 	for key, value := range i.Config {
 		if name, is := strings.CutPrefix(key, "environment."); is {
 			env[name] = value
@@ -47,8 +48,8 @@ func envOf(i *inventory.Instance, ofImage map[string]string) map[string]string {
 	return env
 }
 
-// mountsOf returns the source of each writable volume and folder of an instance, by its path.
-func mountsOf(i *inventory.Instance) map[string]string {
+// dataMounts returns the source of each writable volume and host folder of an instance, keyed by mount path.
+func dataMounts(i *inventory.Instance) map[string]string {
 	all := map[string]string{}
 	for name, device := range i.Devices {
 		device = app.AsWritten(device)
@@ -59,8 +60,8 @@ func mountsOf(i *inventory.Instance) map[string]string {
 	return all
 }
 
-// mountOf returns the path of the mount that has a folder; empty for none.
-func mountOf(mounts map[string]string, folder string) (found string) {
+// containingMount returns the path of the innermost mount that contains folder, or "" if there is none.
+func containingMount(mounts map[string]string, folder string) (found string) {
 	for at := range mounts {
 		if app.Within(folder, at) && len(at) > len(found) {
 			found = at

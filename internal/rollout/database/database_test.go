@@ -19,7 +19,7 @@ import (
 
 var began = time.Unix(1_800_000_000, 0)
 
-// files has the age of each file at the start.
+// files is a fake Server. It maps each file's path to the file's age at the start of the instance.
 type files map[string]time.Duration
 
 func (f files) FileTimes(_ context.Context, _ incus.FileTree, patterns []string) (map[string]time.Time, error) {
@@ -38,7 +38,7 @@ func (files) GetImageRuntime(context.Context, string) (*incus.ImageRuntime, erro
 	return &incus.ImageRuntime{}, nil
 }
 
-// container reads variables such as A=1, mounts such as db:/data, and the word "service".
+// container builds an instance from a list of words: variables such as A=1, mounts such as db:/data, and the word "service".
 func container(text string) *inventory.Instance {
 	if text == "" {
 		return nil

@@ -12,34 +12,38 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// CheckEarlier returns an error if an App could not open the database in a restore point or a backup. env has the variables of its image, and
-// volumes the tags that each volume has had at that time, by its name.
+// CheckEarlier returns an error if the App, as it is configured now, could not open the database in a restore point or a backup. That is the case if the
+// data is from an incompatible major version, or if its volume is now mounted at a path where the software would not find it.
+//
+// env holds the environment variables of the App's image. volumes holds the tags that each volume had at the time of the restore point or backup, keyed
+// by volume name.
 func CheckEarlier(want plan.Request, env map[string]string, volumes map[string]map[string]string) error {
 	env = inventory.Patched(env, want.App.Environment)
-	d, next := Of(env), version.DatabaseOf(env)
+	d, imageDatabase := Of(env), version.DatabaseOf(env)
 	if d.Software == "" {
 		return nil
 	}
 
 	for _, v := range want.App.Volumes {
+		// The tags record which image last ran on the volume, and with which mounts.
 		name := want.VolumeName("0", v)
 		tags := volumes[name]
-		then, _ := plan.ParseHistory(tags).OwnBuild(want.App.Config[app.KeyService])
-		at := mountOf(then.Mounts, d.Folder)
+		lastBuild, _ := plan.ParseHistory(tags).OwnBuild(want.App.Config[app.KeyService])
+		oldMountPath := containingMount(lastBuild.Mounts, d.Folder)
 
 		software, release, _ := strings.Cut(tags[app.KeyData], " ")
-		isOtherMajor := version.Database{Software: software, Version: release}.Refusal(next, want.Start.Accepts, "") != ""
+		isOtherMajor := version.Database{Software: software, Version: release}.Refusal(imageDatabase, want.Start.Accepts, "") != ""
 		if isOtherMajor && app.Overlap(v.Path, d.Folder) {
 			return fmt.Errorf("has the data of %s %s, but the image of %s has %s. Restore it with the image %q and the mounts of that time, and then upgrade",
-				software, release, want.App.Name, next.Version, then.Image)
+				software, release, want.App.Name, imageDatabase.Version, lastBuild.Image)
 		}
 
-		fits := slices.ContainsFunc(want.App.Volumes, func(mount renderer.Volume) bool {
-			return want.VolumeName("0", mount) == name && (mount.Path == at || mount.Path == d.Folder)
+		isStillFound := slices.ContainsFunc(want.App.Volumes, func(mount renderer.Volume) bool {
+			return want.VolumeName("0", mount) == name && (mount.Path == oldMountPath || mount.Path == d.Folder)
 		})
-		if then.Mounts[at] == name && !fits {
+		if lastBuild.Mounts[oldMountPath] == name && !isStillFound {
 			return fmt.Errorf("has the database of %s in a volume that was at another path, so %s would not find it. Mount that volume at %s in place of %s",
-				want.App.Name, d.Software, at, v.Path)
+				want.App.Name, d.Software, oldMountPath, v.Path)
 		}
 	}
 	return nil

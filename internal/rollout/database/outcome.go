@@ -16,25 +16,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// ErrInitialized means that a new database has taken the place of one with data.
+// This file checks, after a new instance has started, whether it created an empty database although it should have found existing data. The evidence is
+// the modification time of marker files that the database software writes only when it initializes a database.
+
+// ErrInitialized means that an instance has created an empty database instead of opening the existing one.
 var ErrInitialized = errors.New("has initialized a new, empty database")
 
 // NewInstance describes an instance that has just passed its health gate.
 type NewInstance struct {
-	New, Old *inventory.Instance // Old may be nil
-	Image    map[string]string   // the variables of the image of New. Since Incus 7.0.2, an instance doesn't show them.
-	Within   time.Duration       // the longest time since then
-	Empty    []string            // see plan.Startup
-	Returns  bool                // to a restore point
+	New, Old *inventory.Instance // Old is the instance that New replaces, or nil
+	Image    map[string]string   // environment variables of New's image, which Incus has not listed on the instance since 7.0.2
+	Within   time.Duration       // upper bound on the time that has passed since New started
+	Empty    []string            // paths at which the user allows a start without data; see plan.Startup
+	Returns  bool                // the apply returns to a restore point
 }
 
-// Server reads instances and images.
+// Server is the part of Incus's API that Check uses.
 type Server interface {
 	GetImageRuntime(ctx context.Context, fingerprint string) (*incus.ImageRuntime, error)
 	FileTimes(ctx context.Context, t incus.FileTree, patterns []string) (map[string]time.Time, error)
 }
 
-// Check returns ErrInitialized if the new instance has made a database, although it should have found one.
+// Check returns ErrInitialized if the new instance has initialized a database although there is existing data: either an older database in another
+// folder of its mounts, or the database of the old instance.
 func (s NewInstance) Check(ctx context.Context, server Server) error {
 	d := Of(envOf(s.New, s.Image))
 	mayBeEmpty := slices.ContainsFunc(s.Empty, func(at string) bool { return app.Overlap(at, d.Folder) })
@@ -43,96 +47,103 @@ func (s NewInstance) Check(ctx context.Context, server Server) error {
 	}
 
 	tree := incus.FileTree{Instance: s.New.Name}
-	times, err := server.FileTimes(ctx, tree, below(d.Folder, slices.Concat(d.witnesses, d.ofCopy)))
+	times, err := server.FileTimes(ctx, tree, joinEach(d.Folder, slices.Concat(d.initMarkers, d.copyMarkers)))
 	if err != nil || !s.hasInitialized(d, times) {
 		return err
 	}
 
-	times, err = server.FileTimes(ctx, tree, s.otherFolders(d))
+	// The database is new. That is an error only if there is evidence of an earlier one.
+	times, err = server.FileTimes(ctx, tree, s.earlierDatabasePatterns(d))
 	if err != nil {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(times)) {
-		if !s.hasWritten(times[name]) {
-			return s.failure(d, "there is an earlier one in "+strings.TrimSuffix(name, "/"+d.witnesses[0]))
+		if !s.writtenSinceStart(times[name]) {
+			return s.initializedError(d, "there is an earlier one in "+strings.TrimSuffix(name, "/"+d.initMarkers[0]))
 		}
 	}
 	if s.Old == nil {
 		return nil
 	}
 
-	oldEnv := envOf(s.Old, s.Image) // if the old image is gone
+	oldEnv := envOf(s.Old, s.Image) // fallback in case the old image has been deleted
 	if image, err := server.GetImageRuntime(ctx, s.Old.Tags.Image); err == nil {
 		oldEnv = envOf(s.Old, image.Env)
 	}
 	if s.hadDatabase(d, oldEnv) {
-		return s.failure(d, "the old instance has had one in "+Of(oldEnv).Folder)
+		return s.initializedError(d, "the old instance has had one in "+Of(oldEnv).Folder)
 	}
 	return nil
 }
 
-func below(folder string, names []string) (all []string) {
+func joinEach(folder string, names []string) (all []string) {
 	for _, name := range names {
 		all = append(all, path.Join(folder, name))
 	}
 	return all
 }
 
-// hasWritten reports whether a time of a file is from this start. A later one is from before the server's clock was set back.
-func (s NewInstance) hasWritten(at time.Time) bool {
+// writtenSinceStart reports whether a file's modification time falls into the current run of the new instance. A time after that window means that the
+// file was written before the server's clock was set back.
+func (s NewInstance) writtenSinceStart(at time.Time) bool {
 	began := s.New.LastStart.Truncate(time.Second)
 	return !at.Before(began) && at.Before(began.Add(s.Within))
 }
 
+// hasInitialized reports whether the marker files show a freshly initialized database: at least one exists, all were written since the start, and none
+// marks a copy from another server. times holds the modification times of the existing marker files, keyed by path.
 func (s NewInstance) hasInitialized(d Database, times map[string]time.Time) bool {
 	for name, at := range times {
-		if slices.Contains(d.ofCopy, path.Base(name)) || !s.hasWritten(at) {
+		if slices.Contains(d.copyMarkers, path.Base(name)) || !s.writtenSinceStart(at) {
 			return false
 		}
 	}
 	return len(times) > 0
 }
 
-// otherFolders returns the patterns for a database that another version or another mount has left. An App sets data aside at another path,
-// and a folder of the server may have anything.
-func (s NewInstance) otherFolders(d Database) (patterns []string) {
-	for at, source := range mountsOf(s.New) {
-		ofStack := s.service() != "" && !path.IsAbs(source)
-		if app.Overlap(at, d.Folder) || ofStack {
-			patterns = append(patterns, below(at, []string{d.witnesses[0], "*/" + d.witnesses[0], "*/docker/" + d.witnesses[0]})...)
+// earlierDatabasePatterns returns glob patterns for the marker file of a database that another version or another mount path has left behind. It
+// searches the mounts that overlap the data directory, and all volumes of a stack's service. The other mounts are skipped, because an App may
+// deliberately keep old data at another path, and a host folder may contain anything.
+func (s NewInstance) earlierDatabasePatterns(d Database) (patterns []string) {
+	for at, source := range dataMounts(s.New) {
+		isServiceVolume := s.service() != "" && !path.IsAbs(source)
+		if app.Overlap(at, d.Folder) || isServiceVolume {
+			patterns = append(patterns, joinEach(at, []string{d.initMarkers[0], "*/" + d.initMarkers[0], "*/docker/" + d.initMarkers[0]})...)
 		}
 	}
 	return patterns
 }
 
+// service returns the name of the instance's Compose service, or "" if the instance is not part of a stack.
 func (s NewInstance) service() string { return s.New.Config[app.KeyService] }
 
-// hadDatabase reports whether the old instance has had data that the new one has to open.
+// hadDatabase reports whether the old instance had a database on a mount, and the new instance was expected to open that database.
 func (s NewInstance) hadDatabase(d Database, oldEnv map[string]string) bool {
-	before, now := mountsOf(s.Old), mountsOf(s.New)
+	oldMounts, newMounts := dataMounts(s.Old), dataMounts(s.New)
 	old := Of(oldEnv)
-	source := before[mountOf(before, old.Folder)]
-	if old.Software != d.Software || source == "" {
+	oldSource := oldMounts[containingMount(oldMounts, old.Folder)]
+	if old.Software != d.Software || oldSource == "" {
 		return false
 	}
 	if s.Returns {
 		return true
 	}
 
-	// The user has accepted another major version, which needs a new database. Some images convert the data into one.
+	// If the major version has changed, the user has accepted that, and a new database is expected. Some images convert the old data into it.
 	if version.DatabaseOf(oldEnv).Refusal(version.DatabaseOf(envOf(s.New, s.Image)), "", "") != "" {
 		return false
 	}
-	// An App has no start_empty: it gets another volume.
-	next := now[mountOf(now, d.Folder)]
-	return s.service() != "" || next == "" || next == source
+
+	// Only a service has the start_empty setting. For a standalone App, mounting a different volume is the way to ask for an empty database.
+	newSource := newMounts[containingMount(newMounts, d.Folder)]
+	return s.service() != "" || newSource == "" || newSource == oldSource
 }
 
-func (s NewInstance) failure(d Database, although string) error {
-	otherwise := "give it a new volume"
+func (s NewInstance) initializedError(d Database, evidence string) error {
+	howToStartEmpty := "give it a new volume"
 	if s.service() != "" {
-		otherwise = fmt.Sprintf("set overrides = { %q = { start_empty = [%q] } }", s.service(), d.Folder)
+		howToStartEmpty = fmt.Sprintf("set overrides = { %q = { start_empty = [%q] } }", s.service(), d.Folder)
 	}
 	return fmt.Errorf("%s %w in %s, although %s. Mount its data so that it is in %[3]s. To start without the data, %[5]s",
-		d.Software, ErrInitialized, d.Folder, although, otherwise)
+		d.Software, ErrInitialized, d.Folder, evidence, howToStartEmpty)
 }
