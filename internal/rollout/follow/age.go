@@ -8,62 +8,73 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
+// This file implements min_age, which delays an update until the new build has existed for a minimum time.
+
 const timeLayout = "2006-01-02 15:04 UTC"
 
-// EligibleAt returns when a build that counts from a moment has MinAge. A nightly job may come seconds early, and must not wait another night.
+// EligibleAt returns the time at which a build is old enough, if its age counts from since. It subtracts a small tolerance, so that a nightly job that
+// runs a few seconds early doesn't have to wait for another night.
 func EligibleAt(since time.Time, minAge time.Duration) time.Time {
 	return since.Add(minAge - min(time.Hour, minAge/24))
 }
 
-// newestOfAge returns the newest build of a moved tag that has MinAge, or else the present one. The warnings are about the later builds.
-func (p Policy) newestOfAge(t Tag, all map[string]Record) (Build, app.Warnings) {
+// newestEligible returns the newest pending build of a moved tag that has reached MinAge, or the running build if there is none. The warnings describe
+// the newer builds that are still too young or that the registry has deleted. all holds the records of all the workload's images.
+func (p Policy) newestEligible(t Tag, all map[string]Record) (Build, app.Warnings) {
 	chosen := t.Present
 	var (
-		young []PendingBuild
-		lost  app.Warnings
+		young           []PendingBuild
+		deletedWarnings app.Warnings
 	)
-	for _, s := range t.Pending {
-		s = t.withItsRelease(s, all)
-		isOldEnough := !t.Checked.Before(EligibleAt(s.Since, p.MinAge))
+
+	for _, build := range t.Pending {
+		build = t.alignWithRelease(build, all)
+		isOldEnough := !t.Checked.Before(EligibleAt(build.Since, p.MinAge))
 		switch {
-		case isOldEnough && s.Gone:
-			lost = app.Warnings{app.Warningf(app.HeldTitle, "%q is not updated to %s: the registry has deleted that release since the tag "+
-				"moved on. If it always does, no build reaches min_age. Lower min_age, or follow a tag that moves less often.", t.Image, s.Build)}
+		case isOldEnough && build.Gone:
+			deletedWarnings = app.Warnings{app.Warningf(app.HeldTitle, "%q is not updated to %s: the registry has deleted that release since the tag "+
+				"moved on. If it always does, no build reaches min_age. Lower min_age, or follow a tag that moves less often.", t.Image, build.Build)}
 		case isOldEnough:
-			chosen = s.Build
-			lost = nil
-		case !s.Gone:
-			young = append(young, s)
+			chosen = build.Build
+			deletedWarnings = nil
+		case !build.Gone:
+			young = append(young, build)
 		}
 	}
 
 	if len(young) == 0 || p.OnlyTroubles {
-		return chosen, lost
+		return chosen, deletedWarnings
 	}
-	return chosen, append(lost, p.waitingFor(t, young)...)
+	return chosen, append(deletedWarnings, p.waitingWarnings(t, young)...)
 }
 
-// withItsRelease gives a build the age of the youngest build of its release, so that a server and its worker move together.
-func (t Tag) withItsRelease(s PendingBuild, all map[string]Record) PendingBuild {
-	hasNewVersion := s.Version != t.Present.Version
+// alignWithRelease adjusts a pending build so that the images of one release, such as a server and its worker, are updated together. Another image
+// belongs to the same release if it runs the same version and has a pending build with the same version. The result gets the age of the youngest of
+// these builds, and counts as deleted if the registry has deleted that version of any of the images.
+func (t Tag) alignWithRelease(build PendingBuild, all map[string]Record) PendingBuild {
+	hasNewVersion := build.Version != t.Present.Version
 	for image, other := range all {
-		at := slices.IndexFunc(other.Pending, func(o PendingBuild) bool { return o.Version == s.Version && (hasNewVersion || o.Seen.Equal(s.Seen)) })
+		// Rebuilds of the running version can't be matched by version alone, so they must also have been found by the same refresh.
+		at := slices.IndexFunc(other.Pending, func(o PendingBuild) bool {
+			return o.Version == build.Version && (hasNewVersion || o.Seen.Equal(build.Seen))
+		})
 		if image == t.Image || other.Present.Version != t.Present.Version || at < 0 {
 			continue
 		}
 
-		if since := other.Pending[at].Since; since.After(s.Since) {
-			s.Since = since
+		if since := other.Pending[at].Since; since.After(build.Since) {
+			build.Since = since
 		}
-		remains := slices.ContainsFunc(other.Pending, func(o PendingBuild) bool { return o.Version == s.Version && !o.Gone })
-		s.Gone = s.Gone || !remains
+		remains := slices.ContainsFunc(other.Pending, func(o PendingBuild) bool { return o.Version == build.Version && !o.Gone })
+		build.Gone = build.Gone || !remains
 	}
-	return s
+	return build
 }
 
-func (p Policy) waitingFor(t Tag, young []PendingBuild) app.Warnings {
+// waitingWarnings tells the user when the builds that are still too young will be eligible. young is ordered oldest first.
+func (p Policy) waitingWarnings(t Tag, young []PendingBuild) app.Warnings {
 	until := func(s PendingBuild) string {
-		return EligibleAt(s.Since, p.MinAge).Add(time.Minute - 1).UTC().Format(timeLayout)
+		return EligibleAt(s.Since, p.MinAge).Add(time.Minute - 1).UTC().Format(timeLayout) // rounded up to a full minute
 	}
 	next, last := young[0], young[len(young)-1]
 

@@ -14,7 +14,7 @@ var threeDays = Policy{MinAge: 72 * time.Hour}
 func noObjection(Tag) string { return "" }
 
 func TestWhichBuildIsOldEnough(t *testing.T) {
-	// A letter is a build, and a position is a day from the 1st on. A day with a dot has no apply.
+	// Each character is one day, starting on the 1st. A letter names a build, and a dot is a day without an apply.
 	for _, c := range []struct {
 		what, tag, runs string
 		created         time.Time
@@ -40,7 +40,7 @@ func TestWhichBuildIsOldEnough(t *testing.T) {
 				continue
 			}
 			record.Latest = Build{Digest: string(build), Created: c.created}
-			record.sight(day(n+1).Add(-time.Duration(n)*time.Second), day(1), threeDays.MinAge) // each night a little earlier
+			record.addPending(day(n+1).Add(-time.Duration(n)*time.Second), day(1), threeDays.MinAge) // each night a little earlier
 			tag := threeDays.Decide(map[string]Record{"web": record}, noObjection)[0]
 			record.Advance(tag.Latest)
 			runs[n] = tag.Latest.Digest[0]
@@ -138,7 +138,7 @@ func TestWhatARefreshRecords(t *testing.T) {
 		{"a successor of twice the age", "c", threeDays, []PendingBuild{seenOn(2, "b"), seenOn(4, "c")}, day(9), now, "c"},
 	} {
 		record := Record{Present: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: c.pending, Checked: c.before}
-		record.sight(now, day(1), c.policy.MinAge)
+		record.addPending(now, day(1), c.policy.MinAge)
 
 		var kept []string
 		for _, s := range record.Pending {

@@ -13,12 +13,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
+// This file determines whether a workload has persistent data. The update rules are stricter for such a workload, because a new major version may
+// convert the data.
+
 // HasData reports whether an App, or a service of a stack, can write to anything that outlives its instances.
 func (r *Record) HasData(a renderer.App) bool {
 	return len(a.Volumes) > 0 || WritesOutside(a) || r.DataDevice
 }
 
-// RecordDevices sets DataDevice. Only the server knows the devices of profiles, and a plan can't ask it.
+// RecordDevices sets r.DataDevice from the devices of the App's instances. The result is stored because only the server knows the devices that come from
+// profiles, and the plan must decide without querying the server.
 func (r *Record) RecordDevices(seen inventory.App) {
 	r.DataDevice = false
 	for _, i := range seen.Instances() {
@@ -26,13 +30,14 @@ func (r *Record) RecordDevices(seen inventory.App) {
 	}
 }
 
-// WritesOutside reports whether an App has a disk that it can write to, other than its managed volumes and those of profiles.
+// WritesOutside reports whether an App can write to storage outside the volumes that the provider manages: a disk device, a network share or a
+// pre-existing volume. It ignores the devices of profiles; see ProfilesHoldData.
 func WritesOutside(a renderer.App) bool {
 	isExisting := func(v renderer.Volume) bool { return v.Existing != "" }
 	return app.HoldsData(a.Devices) || len(a.Container.Options.WrittenShares()) > 0 || slices.ContainsFunc(a.Volumes, isExisting)
 }
 
-// ProfilesHoldData reports whether any of some profiles has such a disk.
+// ProfilesHoldData reports whether any of the named profiles has a disk device that can hold persistent data.
 func ProfilesHoldData(ctx context.Context, e *rollout.Engine, names []string) (bool, error) {
 	for _, name := range names {
 		profile, _, err := e.Incus.GetProfile(ctx, name)

@@ -4,7 +4,8 @@ import (
 	"context"
 )
 
-// Moved compares the build that has a digest with the one to which the tag refers. It reads no manifest unless their digests differ.
+// Moved reports whether the tag now points to a different image than the build with the given digest. If the tag still has that digest, Moved reads no
+// manifest and returns zero builds.
 func (s Source) Moved(ctx context.Context, digest string) (present, latest Build, moved bool, err error) {
 	now, err := s.engine.Registry.Digest(ctx, s.Name)
 	if err != nil || now == digest {
@@ -13,5 +14,5 @@ func (s Source) Moved(ctx context.Context, digest string) (present, latest Build
 
 	present, _ = s.read(ctx, digest) // the registry may have deleted it
 	latest, err = s.read(ctx, now)
-	return present, latest, !latest.is(present), err
+	return present, latest, !latest.isSameImage(present), err
 }

@@ -14,41 +14,43 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Record tracks the tag of the image in Terraform's state. It is stored in private state.
+// Record is what the provider remembers about one followed tag between runs. It is stored in Terraform's private state.
 type Record struct {
-	Present  Build      `json:"present"`            // what the workload runs; zero if unknown
-	Latest   Build      `json:"latest"`             // what the tag referred to at the last refresh; zero if the registry didn't say
+	Present  Build      `json:"present"`            // the build that the workload runs; zero if unknown
+	Latest   Build      `json:"latest"`             // the tag's build at the last refresh; zero if it could not be read
 	Rejected *Rejection `json:"rejected,omitempty"` // the last build that was rolled back
-	// DataDevice is set if an instance has a device with data, also from a profile.
+	// DataDevice is set if an instance has a device with persistent data, including a device from a profile.
 	DataDevice bool `json:"data_device,omitempty"`
 	// Unchecked is set if the tag may have moved, but the last refresh could not read it.
 	Unchecked bool `json:"unchecked,omitempty"`
-	// Pending has the builds that the tag has had after Present, oldest first.
+	// Pending lists the builds that the tag has pointed to after Present, oldest first.
 	Pending []PendingBuild `json:"pending,omitempty"`
-	// Checked is when the tag was read. A plan has no other clock.
+	// Checked is when the tag was read. Plans use it as the current time, so that repeated plans give the same result.
 	Checked time.Time `json:"checked,omitzero"`
 }
 
 // Rejection is a build that was rolled back.
 type Rejection struct {
 	Build
-	Retry string `json:"retry,omitempty"` // the argument follow_tag_retry at that time
+	Retry string `json:"retry,omitempty"` // the value of follow_tag_retry at the time of the rollback
 }
 
-// Refresh asks the registry for the tag. digest and fingerprint identify the image that the workload runs, and digest may be empty.
-// After an error, the Record is valid and has no Latest.
+// Refresh queries the registry and updates Latest and Present. digest and the Incus fingerprint identify the image that the workload runs; digest may be
+// empty. After an error, the Record is still valid, and Latest is zero.
 func (r *Record) Refresh(ctx context.Context, s Source, digest, fingerprint string) error {
 	latest, err := s.engine.Registry.Digest(ctx, s.Name)
 	found := Build{}
 	if err == nil {
-		found, err = r.build(ctx, s, latest)
+		found, err = r.lookUpBuild(ctx, s, latest)
 	}
 	r.Latest = found
 	r.Unchecked = err != nil && !errors.Is(err, registry.ErrNotFound)
 	if err != nil {
 		r.Latest = Build{}
 	}
-	if err == nil && digest == "" { // instances of earlier releases have no digest
+
+	// Instances that earlier provider releases created have no recorded digest. Use the fingerprint to find out whether they run the latest build.
+	if err == nil && digest == "" {
 		if config, err := s.config(ctx, latest); err == nil && image.HasFingerprint(config, fingerprint) {
 			digest = latest
 		}
@@ -57,22 +59,23 @@ func (r *Record) Refresh(ctx context.Context, s Source, digest, fingerprint stri
 	return err
 }
 
-// Runs records that the workload runs a digest.
+// Runs records that the workload runs the build with the given digest.
 func (r *Record) Runs(ctx context.Context, s Source, digest string) {
 	present := Build{}
 	if digest != "" {
-		present, _ = r.build(ctx, s, digest) // registries delete builds that have lost their tag; the version is then unknown
+		present, _ = r.lookUpBuild(ctx, s, digest) // registries delete builds that have lost their tag; the version is then unknown
 	}
 	r.Advance(present)
 }
 
-// build returns the build with a digest. It sends no request if the Record has the build.
-func (r *Record) build(ctx context.Context, s Source, digest string) (Build, error) {
+// lookUpBuild returns the build with the given digest. It queries the registry only if the Record lacks complete information about that build.
+func (r *Record) lookUpBuild(ctx context.Context, s Source, digest string) (Build, error) {
 	known := r.Known(digest)
-	lacksVersion := known.Version == "" && r.Latest.Version != "" // an earlier release has understood fewer labels
+	lacksVersion := known.Version == "" && r.Latest.Version != "" // an earlier provider release may have understood fewer version labels
 	if known.Database != nil && !lacksVersion {
 		return known, nil
 	}
+
 	found, err := s.read(ctx, digest)
 	if err != nil && known.Content != "" {
 		return known, nil
@@ -80,33 +83,33 @@ func (r *Record) build(ctx context.Context, s Source, digest string) (Build, err
 	return found, err
 }
 
-// Known returns what the Record knows about a digest.
+// Known returns the recorded build with the given digest. If there is none, only the Digest of the result is set.
 func (r *Record) Known(digest string) Build {
 	for _, b := range []Build{r.Latest, r.Present} {
 		if b.Digest == digest {
 			return b
 		}
 	}
-	if at := r.indexOf(Build{Digest: digest}); at >= 0 {
+	if at := r.pendingIndex(Build{Digest: digest}); at >= 0 {
 		return r.Pending[at].Build
 	}
 	return Build{Digest: digest}
 }
 
-// Reject records that a digest was rolled back.
+// Reject records that the update to a digest was rolled back, so that it is not tried again. retry is the current value of follow_tag_retry.
 func (r *Record) Reject(digest, retry string) {
 	r.Rejected = &Rejection{r.Known(digest), retry}
-	r.Pending = r.Pending[max(0, r.indexOf(r.Rejected.Build)):] // an earlier one may have failed too
+	r.Pending = r.Pending[max(0, r.pendingIndex(r.Rejected.Build)):] // drop the older pending builds, which may have failed too
 }
 
-// Recall takes the rejection from an instance, if the Record has never seen the tag. That is so after a restore or an import.
+// Recall recovers the rejected build from an instance's tags if the Record has never been refreshed, as is the case after a restore or an import.
 func (r *Record) Recall(i *inventory.Instance, retry string) {
 	if i != nil && i.Config[app.KeyRejected] != "" && r.Checked.IsZero() && r.Rejected == nil {
 		r.Reject(i.Config[app.KeyRejected], retry)
 	}
 }
 
-// Retry forgets the rejection if the argument follow_tag_retry has a new value.
+// Retry clears the rejection if follow_tag_retry has been set to a new value.
 func (r *Record) Retry(retry string) {
 	if r.Rejected != nil && retry != "" && retry != r.Rejected.Retry {
 		r.Rejected = nil
@@ -116,15 +119,17 @@ func (r *Record) Retry(retry string) {
 // Rejects reports whether a digest was rolled back.
 func (r *Record) Rejects(digest string) bool { return r.Rejected != nil && r.Rejected.Digest == digest }
 
-// Newest returns the newest active instance that has the desired configuration, or nil. The other replicas are to get its image: an
-// update may have been interrupted, or may have skipped an offline node.
+// Newest returns the newest active instance that already has the desired configuration, or nil. The other replicas should get the image of that
+// instance, because an update may have been interrupted, or may have skipped an offline node.
 //
-// An instance with a rejected build counts only if the workload has data, which that build may have converted.
-func (r *Record) Newest(seen inventory.App, rendered map[string]plan.Rendered, data bool) *inventory.Instance {
+// An instance with a rejected build counts only if the workload has data, because that build may already have converted the data.
+func (r *Record) Newest(seen inventory.App, rendered map[string]plan.Rendered, hasData bool) *inventory.Instance {
 	var all []*inventory.Instance
 	for _, key := range seen.Keys() {
 		want, wanted := rendered[key]
-		if i := seen.Replicas[key].Active; wanted && i != nil && i.Tags.Spec == want.Cold && (data || !r.Rejects(i.Tags.Digest)) {
+		i := seen.Replicas[key].Active
+		isUpToDate := wanted && i != nil && i.Tags.Spec == want.Cold
+		if isUpToDate && (hasData || !r.Rejects(i.Tags.Digest)) {
 			all = append(all, i)
 		}
 	}

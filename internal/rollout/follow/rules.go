@@ -16,38 +16,45 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Policy says how a workload follows its tags.
+// This file decides whether a workload is updated to the latest build of a moved tag, or is held back on its running build.
+
+// Policy holds the settings with which a workload follows its tags.
 type Policy struct {
-	Retry   string // the argument follow_tag_retry
-	OfStack bool   // a stack has other names for its arguments
-	MinAge  time.Duration
-	// OnlyTroubles leaves out the warning that a build waits for MinAge. The nightly job reports each warning of its last plan.
+	Retry   string        // the follow_tag_retry argument
+	OfStack bool          // the workload is a stack, whose arguments have different names in messages
+	MinAge  time.Duration // the min_age argument
+	// OnlyTroubles suppresses the warning that a build is waiting for MinAge. It is meant for the nightly update job, which reports every warning of its
+	// final plan.
 	OnlyTroubles bool
 }
 
-// Tag is the decision about the tag of an image. Its Latest is the newest build that is old enough.
+// Tag is the decision about the tag of one image. In the embedded Record, Latest is replaced by the newest build that is old enough.
 type Tag struct {
 	Record
 	Image string
-	Held  string       // why its latest build must not run
-	Later app.Warnings // about the builds after that one
+	Held  string       // why the workload is not updated to Latest; empty if nothing holds it back
+	Later app.Warnings // warnings about the builds that are newer than Latest
 }
 
-// Moved reports whether the tag refers to another image than the build that the workload runs.
-func (r *Record) Moved() bool { return r.Latest.Digest != "" && !r.Latest.is(r.Present) }
+// Moved reports whether the tag points to a different image than the one that the workload runs.
+func (r *Record) Moved() bool { return r.Latest.Digest != "" && !r.Latest.isSameImage(r.Present) }
 
-func (r *Record) rolledBack() bool { return r.Rejected != nil && r.Latest.is(r.Rejected.Build) }
+// latestIsRejected reports whether an update to the latest build has already been rolled back.
+func (r *Record) latestIsRejected() bool {
+	return r.Rejected != nil && r.Latest.isSameImage(r.Rejected.Build)
+}
 
-// Decide decides about all images of a workload. objection returns the Update.Objection to a moved tag.
+// Decide returns a decision for each image of a workload. records is keyed by image name. Decide calls objection for each moved tag, to get the result
+// of Update.HoldReason for that update.
 func (p Policy) Decide(records map[string]Record, objection func(Tag) string) (all []Tag) {
 	for _, image := range slices.Sorted(maps.Keys(records)) {
 		tag := Tag{Record: records[image], Image: image}
 		tag.Retry(p.Retry)
-		if p.MinAge > 0 && tag.Moved() && !tag.rolledBack() {
-			tag.Latest, tag.Later = p.newestOfAge(tag, records)
+		if p.MinAge > 0 && tag.Moved() && !tag.latestIsRejected() {
+			tag.Latest, tag.Later = p.newestEligible(tag, records)
 		}
 
-		if tag.rolledBack() {
+		if tag.latestIsRejected() {
 			tag.Held = p.whyRejected()
 		} else if tag.Moved() {
 			tag.Held = objection(tag)
@@ -55,16 +62,18 @@ func (p Policy) Decide(records map[string]Record, objection func(Tag) string) (a
 		all = append(all, tag)
 	}
 
-	alone := slices.Clone(all)
-	for n, tag := range alone {
+	// Images may depend on each other, so a second pass holds back the updates that must wait for another image.
+	firstPass := slices.Clone(all)
+	for n, tag := range firstPass {
 		if tag.Moved() && tag.Held == "" {
-			all[n].Held = tag.whyWaits(alone)
+			all[n].Held = tag.whyWaits(firstPass)
 		}
 	}
 	return all
 }
 
-// whyWaits names an image that stays, and that may need the same release, as a worker needs that of its server. It is empty for none.
+// whyWaits returns the reason why this update must wait for another image, or "" if it need not. Two images may have to run the same release, like a
+// server and its worker, so the update waits if another image is held back at the same versions or could not be checked.
 func (t Tag) whyWaits(all []Tag) string {
 	for _, other := range all {
 		if other.Unchecked && !strings.Contains(other.Image, "@") {
@@ -81,50 +90,53 @@ func (t Tag) whyWaits(all []Tag) string {
 
 func (p Policy) whyRejected() string {
 	if p.OfStack {
-		return "this build was rolled back. To try it again, set follow_tags_retry" + newValue
+		return "this build was rolled back. To try it again, set follow_tags_retry" + newValueAdvice
 	}
-	return "this build was rolled back or refused. To try it again, set follow_tag_retry" + newValue
+	return "this build was rolled back or refused. To try it again, set follow_tag_retry" + newValueAdvice
 }
 
-const newValue = " to a new value, such as today's date."
+const newValueAdvice = " to a new value, such as today's date."
 
-// Update is an update that a moved tag calls for.
+// Update describes the update from the running build to the latest build of a moved tag.
 type Update struct {
-	From, To string    // the versions in the images; empty if unknown
+	From, To string    // the versions that the old and the new image declare; empty if unknown
 	Tagged   bool      // the tag contains a version
-	Asked    bool      // the user has changed the argument "version"
-	Data     bool      // the workload has data
-	Plan     plan.Plan // with the new image
-	Without  plan.Plan // with the present image
-	// Database and NextDatabase describe the database software of the present and of the new image.
+	Asked    bool      // the user has changed the `version` argument
+	Data     bool      // the workload has persistent data
+	Plan     plan.Plan // the plan with the new image
+	Without  plan.Plan // the plan with the running image
+	// Database and NextDatabase describe the database software in the running image and in the new image.
 	Database, NextDatabase version.Database
-	Written                string // the argument "version"
+	Written                string // the `version` argument
 }
 
 // HoldReason returns why the update must wait for the user, and what the user can do. It returns "" if the update may run unattended.
 //
-// Plans know only the version in the tag or in the argument "version". A user accepts a major version by setting that argument.
+// A plan.Plan knows only the version in the tag or in the `version` argument, not the version inside the image. The user accepts a new major version by
+// setting that argument.
 func (u Update) HoldReason() string {
 	p := u.Plan
 	from := cmp.Or(u.From, p.From)
 	step := version.CheckStep(p.Versions, from, u.To)
 	upgrades := p.Strategy == plan.MajorUpgrade
 	accepted := p.To != "" && version.SameMajor(p.Versions, p.To, u.To)
-	accept := fmt.Sprintf("To update, read the release notes and set `version` to %q, or put that version into `image`", u.To)
-	converts := u.Database.Refusal(u.NextDatabase, u.Written, fmt.Sprintf("`version` to %q", u.NextDatabase.Version))
+	howToAccept := fmt.Sprintf("To update, read the release notes and set `version` to %q, or put that version into `image`", u.To)
+	databaseRefusal := u.Database.Refusal(u.NextDatabase, u.Written, fmt.Sprintf("`version` to %q", u.NextDatabase.Version))
+
 	switch {
 	case u.Asked && accepted && p.Strategy == plan.Refused:
-		return "" // the plan fails, as for any other change that the user has made
+		return "" // let the plan fail, as it would for any other change that the user has made
 	case !step.Allowed:
 		return step.Refusal()
-	case u.Data && p.Versions == nil && converts != "": // `version` alone would not do. An App type with a policy knows better
-		return converts
+	// Setting `version` alone would not make the data usable. If the App type has a version policy, that policy takes precedence.
+	case u.Data && p.Versions == nil && databaseRefusal != "":
+		return databaseRefusal
 	case u.To == "" && p.Class.Peers() && !u.Tagged:
 		return "the new image doesn't say which version it contains. Use a tag with a version"
 	case u.To != "" && u.Data && !accepted && from == "":
-		return "the running version is unknown, so this may be a major update. " + accept
+		return "the running version is unknown, so this may be a major update. " + howToAccept
 	case u.Data && !accepted && !version.SameMajor(p.Versions, from, u.To):
-		return fmt.Sprintf("this is another major version than %s, and may convert the data. %s", from, accept)
+		return fmt.Sprintf("this is another major version than %s, and may convert the data. %s", from, howToAccept)
 	case step.Upgrade && !upgrades:
 		return fmt.Sprintf("this requires a major upgrade. First set `version` to the running version %q and apply. Then set it to %q", from, u.To)
 	case p.Strategy == plan.Refused:
@@ -135,25 +147,26 @@ func (u Update) HoldReason() string {
 	return ""
 }
 
-// RejectFailed rejects the build of a failed update, and says so in err. An apply that the user has cancelled says nothing about the build.
+// RejectFailed marks the build of a failed update as rejected, and adds an explanation to the rollout.Failure in err. It does nothing if the failure is
+// no evidence against the build, for example if the user has cancelled the apply.
 func (p Policy) RejectFailed(ctx context.Context, err error, r *Record, want plan.Request) {
-	// ErrGate and ErrSettle come without a rollback if some replicas were updated.
+	// ErrGate and ErrSettle are listed because there is no rollback if some replicas have already been updated.
 	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage, rollout.ErrRehearsal}
-	counts := slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
+	blamesBuild := slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 	var failure *rollout.Failure
-	if ctx.Err() != nil || !counts || !errors.As(err, &failure) {
+	if ctx.Err() != nil || !blamesBuild || !errors.As(err, &failure) {
 		return
 	}
 
 	r.Reject(want.Expected.Digest, p.Retry)
 	argument := "follow_tag_retry"
-	now := fmt.Sprintf("The build %s is not tried again until the tag moves.", r.Rejected.Build)
+	consequence := fmt.Sprintf("The build %s is not tried again until the tag moves.", r.Rejected.Build)
 	if p.OfStack {
 		argument = "follow_tags_retry"
-		now = fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or %s changes.", r.Rejected.Build, want.App.Image, argument)
+		consequence = fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or %s changes.", r.Rejected.Build, want.App.Image, argument)
 	}
-	failure.Now = append(failure.Now, now)
+	failure.Now = append(failure.Now, consequence)
 	if !errors.Is(err, rollout.ErrRollbackFailed) {
-		failure.Advice = "Wait for a fixed build, or fix the cause and set " + argument + newValue
+		failure.Advice = "Wait for a fixed build, or fix the cause and set " + argument + newValueAdvice
 	}
 }

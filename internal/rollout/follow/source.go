@@ -16,23 +16,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 )
 
-// Build is one of the images to which a tag has referred.
+// Build is one of the images that a tag has pointed to.
 type Build struct {
 	Digest  string `json:"digest"`
-	Version string `json:"version,omitempty"` // empty if the image doesn't say
-	// Content identifies the image for the server's architecture. Digest also changes if only the image for another architecture does.
-	// Content is empty if the image could not be read.
+	Version string `json:"version,omitempty"` // empty if the image declares no version
+	// Content is a hash of the image for the server's architecture, or empty if the image could not be read. Digest alone can't show that two builds
+	// differ, because it also changes if only the image for another architecture does.
 	Content string `json:"content,omitempty"`
-	// Database is nil if the image could not be read, or if an earlier release has read it.
+	// Database is nil if the image could not be read, or if an earlier provider release has recorded the build.
 	Database *version.Database `json:"database,omitempty"`
-	Created  time.Time         `json:"created,omitzero"` // as the image claims
+	Created  time.Time         `json:"created,omitzero"` // the creation date that the image claims
 }
 
-func (b Build) is(other Build) bool {
+// isSameImage reports whether two builds are the same image for the server's architecture.
+func (b Build) isSameImage(other Build) bool {
 	return b.Digest == other.Digest || (b.Content != "" && b.Content == other.Content)
 }
 
-// Contains returns the database in the image; zero for none, and if that is unknown.
+// Contains returns the database software in the image. It returns the zero value if there is none, or if that is unknown.
 func (b Build) Contains() version.Database { return *cmp.Or(b.Database, &version.Database{}) }
 
 // String returns the version and the beginning of the digest.
@@ -43,19 +44,20 @@ func (b Build) String() string {
 	return fmt.Sprintf("%s (%.19s)", b.Version, b.Digest)
 }
 
-// Source reads the builds of a tag.
+// Source reads the builds of one image from its registry.
 type Source struct {
 	Name   registry.Name
 	engine *rollout.Engine
 	kind   renderer.Renderer
 }
 
-// SourceOf returns the registry of an image. It reports false if the image is in none.
+// SourceOf returns the Source for an image name. It returns false if the image does not come from a registry that the provider can query.
 func SourceOf(e *rollout.Engine, name string, kind renderer.Renderer) (Source, bool) {
 	at, inRegistry := image.RegistryName(name, e.Remotes)
 	return Source{Name: at, engine: e, kind: kind}, inRegistry && e.Registry != nil && kind != nil
 }
 
+// config fetches the configuration of the image with the given digest or tag, for the server's architecture.
 func (s Source) config(ctx context.Context, digest string) (*app.ImageConfig, error) {
 	server, err := s.engine.Incus.GetServer(ctx)
 	if err != nil {
@@ -66,12 +68,13 @@ func (s Source) config(ctx context.Context, digest string) (*app.ImageConfig, er
 	return s.engine.Registry.Config(ctx, name, server.Environment.Architectures...)
 }
 
-// read returns the build with a digest. If that fails, the result has only the digest.
+// read fetches the build with the given digest. After an error, only the Digest of the result is set.
 func (s Source) read(ctx context.Context, digest string) (Build, error) {
 	config, err := s.config(ctx, digest)
 	if err != nil {
 		return Build{Digest: digest}, err
 	}
+
 	content := *config
 	content.Digest = ""
 	text, err := json.Marshal(content)
@@ -82,7 +85,7 @@ func (s Source) read(ctx context.Context, digest string) (Build, error) {
 	}, err
 }
 
-// Created returns when the image with a tag or a digest was built; zero if that is unknown.
+// Created returns when the image with the given tag or digest was built, or the zero time if that is unknown.
 func (s Source) Created(ctx context.Context, reference string) time.Time {
 	config, err := s.config(ctx, reference)
 	if err != nil || config.Created.Year() < 2000 { // reproducible builds claim 1970 or 1980

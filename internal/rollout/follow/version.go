@@ -16,73 +16,78 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Awaits reports whether the argument "version" accepts another build than the present one. Instances of the present build don't get it.
-func (r *Record) Awaits(written string) bool {
-	if written == "" || r.Present.hasVersion(written) {
+// This file handles images whose name contains no version, such as "app:latest". Their version is known only from the metadata of each build.
+
+// Awaits reports whether the `version` argument, whose value is configured, refers to a build other than the running one. The user sets it that way to
+// accept an update, so the value must not be applied to the instances of the running build.
+func (r *Record) Awaits(configured string) bool {
+	if configured == "" || r.Present.hasVersion(configured) {
 		return false
 	}
 
-	wasRejected := r.Rejected != nil && r.Rejected.hasVersion(written)
-	isPending := slices.ContainsFunc(r.Pending, func(s PendingBuild) bool { return s.hasVersion(written) })
-	isKnown := wasRejected || isPending || r.Latest.hasVersion(written)
-	return isKnown || !version.SameMajor(nil, written, r.Present.Version)
+	wasRejected := r.Rejected != nil && r.Rejected.hasVersion(configured)
+	isPending := slices.ContainsFunc(r.Pending, func(s PendingBuild) bool { return s.hasVersion(configured) })
+	isKnown := wasRejected || isPending || r.Latest.hasVersion(configured)
+	return isKnown || !version.SameMajor(nil, configured, r.Present.Version)
 }
 
-// hasVersion reports whether a text is the build's version, or its first numbers.
+// hasVersion reports whether text is the build's version or its leading components. For example, "1.2" matches 1.2.3, but not 1.20.
 func (b Build) hasVersion(text string) bool {
 	rest, begins := strings.CutPrefix(strings.TrimPrefix(b.Version, "v"), strings.TrimPrefix(text, "v"))
 	return begins && strings.IndexAny(rest, "0123456789") != 0
 }
 
-// ShownVersions returns the versions that a plan shows for two builds of an image. The labels of the builds count only if they fit the tag,
-// because the instances get no other version. Otherwise both have the configured one.
+// ShownVersions returns the versions that a plan displays for an update of the named image. from and to are the versions that the two builds declare. A
+// declared version that doesn't fit the image's tag is replaced by the configured version, because the instances won't get it either.
 func ShownVersions(name, from, to, configured string) (shownFrom, shownTo string) {
 	ref, _ := version.ParseImage(name)
-	shown := func(told string) string {
-		if told == "" || image.FitsTag(ref, told) {
-			return told
+	shown := func(declared string) string {
+		if declared == "" || image.FitsTag(ref, declared) {
+			return declared
 		}
 		return configured
 	}
 	return shown(from), shown(to)
 }
 
-// VersionWarnings names the changes of version that only the images tell, and the followed images whose major versions can't be held back.
+// VersionWarnings reports version changes that are visible only in the images' metadata. If the workload has data, it also warns about followed images
+// that declare no version, because their major updates can't be held back.
 func VersionWarnings(ctx context.Context, e *rollout.Engine, apps []rollout.Planned) (all []inventory.Problem) {
 	hasData := slices.ContainsFunc(apps, func(a rollout.Planned) bool { return mayConvertData(e, a) })
 	for _, a := range apps {
-		all = append(all, versionBehindName(ctx, e, a, hasData)...)
+		all = append(all, implicitVersionProblems(ctx, e, a, hasData)...)
 	}
 	if !hasData {
 		return all
 	}
 
 	for _, a := range apps {
-		begins := a.Want.Prior.Config == nil || !a.Want.Prior.Config.FollowTag
-		isDue := begins || a.Plan.Has(plan.Create, plan.Replace)
-		if !a.Want.FollowTag || !isDue || !lacksVersion(ctx, e, a.Want) {
+		startsFollowing := a.Want.Prior.Config == nil || !a.Want.Prior.Config.FollowTag
+		shouldWarn := startsFollowing || a.Plan.Has(plan.Create, plan.Replace)
+		if !a.Want.FollowTag || !shouldWarn || !lacksVersion(ctx, e, a.Want) {
 			continue
 		}
 
-		notice := inventory.Warning("Followed image has no version", "%q doesn't say which version it contains. A new major version is "+
+		warning := inventory.Warning("Followed image has no version", "%q doesn't say which version it contains. A new major version is "+
 			"therefore not held back, although it may convert the data. To avoid that, follow a tag that names the major version", a.Want.App.Image)
 		if !a.Plan.ChangesDigest(a.Want.Expected) {
-			notice.Kind = app.Once
+			warning.Kind = app.Once
 		}
-		all = append(all, notice)
+		all = append(all, warning)
 	}
 	return all
 }
 
-// versionBehindName classifies an edit to an image whose name tells no version, such as "latest". The values of a plan can't depend on the
-// registry, so the plan can't keep the old build. It refuses a major version that a followed tag would hold back.
-func versionBehindName(ctx context.Context, e *rollout.Engine, a rollout.Planned, hasData bool) []inventory.Problem {
+// implicitVersionProblems reports the version change that results when the user edits `image` to a name without a version, such as "latest". Normally
+// that is a warning. It is an error if follow_tag would hold back such an update: the plan can't keep the old build here, because planned values must
+// not depend on the registry.
+func implicitVersionProblems(ctx context.Context, e *rollout.Engine, a rollout.Planned, hasData bool) []inventory.Problem {
 	before, from := a.Want.Prior.Config, a.Plan.From
 	isEdited := before != nil && !a.Want.HasImage(before.App.Image) && a.Plan.Has(plan.Replace)
 	if !isEdited || from == "" || a.Plan.RestorePoint != "" {
 		return nil
 	}
-	build, isRead := buildBehindName(ctx, e, a.Want)
+	build, isRead := readUnversionedBuild(ctx, e, a.Want)
 	if !isRead || build.Version == "" || build.Version == from {
 		return nil
 	}
@@ -101,6 +106,7 @@ func versionBehindName(ctx context.Context, e *rollout.Engine, a rollout.Planned
 		a.Want.App.Image, plan.VersionText(from, build.Version, change))}
 }
 
+// mayConvertData reports whether a new version of the App could convert persistent data, either its own or data that it keeps in another App.
 func mayConvertData(e *rollout.Engine, a rollout.Planned) bool {
 	var record Record
 	record.RecordDevices(a.Seen)
@@ -112,20 +118,22 @@ func mayConvertData(e *rollout.Engine, a rollout.Planned) bool {
 	return err == nil && !a.Want.App.IsService() && preflight.ConnectsByName(kind, a.Want.App, a.Plan)
 }
 
-// lacksVersion reports whether neither the name of an image nor its build has a version.
+// lacksVersion reports whether neither the name of an image nor its metadata contains a version. Images that are pinned to a digest, and known
+// databases, don't count.
 func lacksVersion(ctx context.Context, e *rollout.Engine, want plan.Request) bool {
-	build, isRead := buildBehindName(ctx, e, want)
+	build, isRead := readUnversionedBuild(ctx, e, want)
 	return isRead && !strings.Contains(want.App.Image, "@") && build.Version == "" && build.Contains().Software == ""
 }
 
-// buildBehindName reads the build of an image whose name has no version. Other checks report an image that can't be read.
-func buildBehindName(ctx context.Context, e *rollout.Engine, want plan.Request) (_ Build, isRead bool) {
+// readUnversionedBuild fetches the build of an image whose name contains no version. isRead is false if the name has a version, or if the image can't be
+// read, which other checks report.
+func readUnversionedBuild(ctx context.Context, e *rollout.Engine, want plan.Request) (_ Build, isRead bool) {
 	kind, err := e.Types.Get(want.App.Type)
 	source, inRegistry := SourceOf(e, want.App.Image, kind)
 	if err != nil || !inRegistry {
 		return Build{}, false
 	}
-	name, _ := version.ParseImage(want.App.Image) // SourceOf has checked it
+	name, _ := version.ParseImage(want.App.Image) // SourceOf has validated the name
 	if _, err := version.ParseFor(kind.Type().Versions, name.Tag); err == nil || name.Version != "" {
 		return Build{}, false
 	}

@@ -15,21 +15,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Inheritor is a workload without instances that starts on the data of earlier ones.
-type Inheritor struct {
-	Last     plan.Build // what has last run on the data
-	Tried    bool       // Last was never promoted, so it is no build to roll back to
-	SameName bool       // its image has the name that Last had
-	Follows  bool       // it follows its tag
-	Written  string     // the argument "version"
-	Plan     plan.Plan  // only Versions and Class count
+// This file chooses the build for a workload that is created on existing data, for example after a destroy that kept the volumes. The tag may have moved
+// since the data was last used, and there is no running instance to roll back to.
 
-	// Set by Read. A build that could not be read has no Content.
+// Inheritor is a workload that has no instances, and that starts on the data of earlier instances. Fill in the first group of fields, and then call Read
+// and Choose.
+type Inheritor struct {
+	Last     plan.Build // the build that last ran on the data
+	Tried    bool       // Last was never promoted, so it is not a safe build to roll back to
+	SameName bool       // the configured image has the same name as the image of Last
+	Follows  bool       // follow_tag is set
+	Written  string     // the `version` argument
+	Plan     plan.Plan  // only the fields Versions and Class are used
+
+	// Read sets the remaining fields. Before is the registry's description of Last, and Next is the build that the configured image name points to now.
+	// A build that could not be read has no Content.
 	Before, Next Build
 	Gone         bool // the registry no longer has Last
 }
 
-// Read asks the registry about the last build, and about the build to which the name of an image refers now.
+// Read fetches the last build from the registry, and the build that the image name points to now.
 func (h *Inheritor) Read(ctx context.Context, e *rollout.Engine, kind renderer.Renderer, name string) {
 	s, inRegistry := SourceOf(e, name, kind)
 	if !inRegistry {
@@ -38,35 +43,37 @@ func (h *Inheritor) Read(ctx context.Context, e *rollout.Engine, kind renderer.R
 	}
 
 	var record Record
-	_ = record.Refresh(ctx, s, "", h.Last.Fingerprint) // Next stays empty
+	_ = record.Refresh(ctx, s, "", h.Last.Fingerprint) // after an error, Next stays empty
 	h.Next = record.Latest
 	h.Before = record.Present
 	if h.Before.Digest != "" {
 		return
 	}
 
+	// The tag doesn't point to the last build, or could not be read, so look that build up by its digest.
 	h.Gone = h.Last.Digest == ""
 	if !h.Gone {
 		var err error
-		h.Before, err = record.build(ctx, s, h.Last.Digest)
+		h.Before, err = record.lookUpBuild(ctx, s, h.Last.Digest)
 		h.Gone = errors.Is(err, registry.ErrNotFound)
 	}
 }
 
-// Choice is the build with which a Inheritor starts. The zero value is the build that its image's name refers to.
+// Choice is the build that an Inheritor starts with. The zero value means the build that the image name points to now.
 type Choice struct {
-	Digest  string // the last build, if it stays
-	Held    string // why it stays although the tag has moved
+	Digest  string // digest of the last build, if the workload stays on it
+	Held    string // why the workload stays on the last build although the tag has moved
 	Refusal string // why the Inheritor must not start
 }
 
-// AwaitsRunningBuild is Choice.Held for an update that the rules allow.
+// AwaitsRunningBuild is the value of Choice.Held if the update is allowed, and is only postponed until the last build runs again.
 const AwaitsRunningBuild = "an update needs a running build to roll back to. Apply again to update"
 
-// Choose applies the rules of an update to a start. A start has no old instance to roll back to, so the last build stays if there is any doubt.
+// Choose decides which build starts on the data, by the same rules as for an update. There is no old instance to roll back to, so it keeps the last
+// build if there is any doubt.
 func (h Inheritor) Choose() Choice {
 	if !h.SameName {
-		return Choice{Refusal: h.refusal()}
+		return Choice{Refusal: h.incompatibility()}
 	}
 	if h.Next.Digest == "" && h.Gone {
 		return Choice{}
@@ -74,11 +81,11 @@ func (h Inheritor) Choose() Choice {
 	if h.Next.Digest == "" {
 		return Choice{Digest: h.Last.Digest}
 	}
-	if h.Next.is(h.Before) {
+	if h.Next.isSameImage(h.Before) {
 		return Choice{}
 	}
 
-	objection := strings.TrimSuffix(h.update().HoldReason(), ".")
+	objection := strings.TrimSuffix(h.asUpdate().HoldReason(), ".")
 	if h.Gone && objection != "" {
 		const gone = "the registry no longer has the build that has last run on its data"
 		return Choice{Refusal: fmt.Sprintf("%s, and the image is now %s: %s", gone, h.Next, objection)}
@@ -88,21 +95,22 @@ func (h Inheritor) Choose() Choice {
 	}
 
 	record := Record{Present: Build{Version: h.Last.Version}, Latest: h.Next}
-	asked := record.Awaits(h.Written)
+	userAccepted := record.Awaits(h.Written)
 	canRollBack := !h.Gone && !h.Tried
-	if h.Follows && canRollBack && !asked {
+	if h.Follows && canRollBack && !userAccepted {
 		return Choice{Digest: h.Last.Digest, Held: AwaitsRunningBuild}
 	}
 	return Choice{}
 }
 
-// Warning tells the user that an image is held back.
+// Warning tells the user why the named image starts with its last build instead of the latest one.
 func (h Inheritor) Warning(name, why string) app.Warning {
 	return app.Warningf(app.HeldTitle, "%q starts as %s, which has last run on the data. It is not updated to %s: %s.",
 		name, h.Before, h.Next, why)
 }
 
-func (h Inheritor) update() Update {
+// asUpdate describes the step from the last build to the next one as an Update, so that the update rules can be applied.
+func (h Inheritor) asUpdate() Update {
 	p := plan.Plan{Versions: h.Plan.Versions, Class: h.Plan.Class, To: h.Written}
 	return Update{
 		From: cmp.Or(h.Before.Version, h.Last.Version), To: h.Next.Version, Tagged: h.Written != "", Data: true, Plan: p, Without: p,
@@ -110,9 +118,9 @@ func (h Inheritor) update() Update {
 	}
 }
 
-// refusal returns why an image that the user has chosen can't use the data.
-func (h Inheritor) refusal() string {
-	u := h.update()
+// incompatibility returns the reason why a different image that the user has configured can't use the data, or "" if it can.
+func (h Inheritor) incompatibility() string {
+	u := h.asUpdate()
 	to := cmp.Or(h.Written, u.To)
 	step := version.CheckStep(u.Plan.Versions, u.From, to)
 	if !step.Allowed {
@@ -121,7 +129,7 @@ func (h Inheritor) refusal() string {
 	if step.Upgrade {
 		return fmt.Sprintf("its data is from version %s, and needs a major upgrade for version %s. First apply with version %[1]s, then change it", u.From, to)
 	}
-	if u.Plan.Versions != nil { // an App type with a policy knows better
+	if u.Plan.Versions != nil { // the App type's version policy takes precedence over the generic database rules
 		return ""
 	}
 	return u.Database.Refusal(u.NextDatabase, h.Written, fmt.Sprintf("`version` to %q", u.NextDatabase.Version))

@@ -68,7 +68,7 @@ func TestWhichAppWaitsForItsBackup(t *testing.T) {
 	}{{1, 0, true}, {1, 1, false}, {0, 0, false}} {
 		var a renderer.App
 		a.Volumes = make([]renderer.Volume, c.wanted)
-		if got := (past{volumes: make([]volume.Stored, c.kept)}).lacksVolumesOf(a); got != c.waits {
+		if got := (dataHistory{volumes: make([]volume.Stored, c.kept)}).lacksVolumesOf(a); got != c.waits {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}

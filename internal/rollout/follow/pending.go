@@ -1,0 +1,109 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// This file maintains Record.Pending, the list of builds that a tag has pointed to since the running build. min_age needs this history, because a tag
+// that moves often never points to a build that is old enough.
+
+// PendingBuild is a build that a refresh has found at the tag, and that the workload doesn't run yet.
+type PendingBuild struct {
+	Build
+	Seen  time.Time `json:"seen"`           // time of the first refresh that found the build
+	Since time.Time `json:"since"`          // time from which the build's age counts
+	Gone  bool      `json:"gone,omitempty"` // the registry has deleted the build
+}
+
+// maxNightlyJobDuration is the longest time that the nightly update job may take from its apply to its final plan.
+const maxNightlyJobDuration = 6 * time.Hour
+
+// Track updates the pending builds, and must be called after Refresh. It also runs if min_age is not set, because the next plan may set it. All images
+// of a stack must be given the same now, so that they become old enough together.
+func (r *Record) Track(ctx context.Context, s Source, p Policy, now time.Time, running *inventory.Instance) {
+	if r.Latest.Digest == "" {
+		return
+	}
+
+	now = now.UTC().Truncate(time.Second)
+	installed := now
+	if running != nil {
+		installed = running.Created
+	}
+
+	before := r.Checked
+	r.addPending(now, installed, p.MinAge)
+	// For the final plan of the nightly job, keep the time of its apply. A build that has become eligible since then is not an overdue update.
+	if p.OnlyTroubles && now.Sub(before) < maxNightlyJobDuration {
+		r.Checked = before
+	}
+
+	// Registries may delete a build once the tag has moved on, so check that the older pending builds still exist.
+	for n := range len(r.Pending) - 1 {
+		s.Name.Reference = r.Pending[n].Digest
+		_, err := s.engine.Registry.Digest(ctx, s.Name)
+		r.Pending[n].Gone = errors.Is(err, registry.ErrNotFound)
+	}
+}
+
+// addPending makes Latest the last entry of Pending, and updates Checked. If the tag has returned to an earlier pending build, the builds after that one
+// count as withdrawn and are dropped. installed is when the running instance was created.
+func (r *Record) addPending(now, installed time.Time, minAge time.Duration) {
+	if !r.Moved() {
+		r.Pending = nil
+		if minAge > 0 && now.Sub(r.Checked) > time.Hour { // at most hourly, because every new value changes the Terraform state
+			r.Checked = now
+		}
+		return
+	}
+
+	found := PendingBuild{Build: r.Latest, Seen: now, Since: ageStart(r.Latest.Created, cmp.Or(r.Checked, installed), now)}
+	if at := r.pendingIndex(r.Latest); at >= 0 {
+		found.Seen = r.Pending[at].Seen
+		found.Since = r.Pending[at].Since
+		r.Pending = r.Pending[:at]
+	}
+	r.Pending = append(r.Pending, found)
+
+	r.Checked = found.Seen
+	if minAge > 0 {
+		r.Checked = now
+	}
+
+	// Drop a build once its successor has been known for twice minAge. A single minAge is not enough, because the successor may also have to wait for
+	// another image.
+	for len(r.Pending) > 1 && now.Sub(r.Pending[1].Seen)/2 >= minAge {
+		r.Pending = r.Pending[1:]
+	}
+}
+
+// ageStart returns the time from which a build's age counts. It trusts the build's creation date only if that lies between the last check and now, when
+// the tag can have moved. Reproducible images claim the year 1970, or the date of a commit.
+func ageStart(created, lastCheck, now time.Time) time.Time {
+	if created.After(lastCheck) && created.Before(now) {
+		return created
+	}
+	return now
+}
+
+// Advance records that the workload now runs the given build. Only the builds that are known to be newer stay pending.
+func (r *Record) Advance(to Build) {
+	if at := r.pendingIndex(to); at >= 0 {
+		r.Pending = r.Pending[at+1:]
+	} else if !to.isSameImage(r.Present) {
+		r.Pending = nil
+	}
+	r.Present = to
+}
+
+// pendingIndex returns the position of a build in Pending, or -1.
+func (r *Record) pendingIndex(b Build) int {
+	return slices.IndexFunc(r.Pending, func(s PendingBuild) bool { return s.isSameImage(b) })
+}
