@@ -1,4 +1,5 @@
-// Package gate has what a started instance must pass, with the restarts that Docker would give it.
+// Package gate runs the health gate of a started instance: the period for which its health checks must pass before it may be promoted. Package health
+// does the checking. This package adds the restarts that Docker would give to a program that exits while it is starting.
 package gate
 
 import (
@@ -20,88 +21,101 @@ import (
 type Gate struct {
 	Checker   *health.Checker
 	Instances *instance.Client
-	Turn      *schedule.App
+	Turn      *schedule.App // coordinates the start with the other Apps of the rollout
 	Warn      func(title, format string, args ...any)
 }
 
-// Limits say how long an instance must be healthy, and by when.
+// Limits specifies for how long an instance must be healthy, and how much time and how many restarts it gets to achieve that.
 type Limits struct {
 	MinHealthy time.Duration
-	Limit      time.Duration // that Deadline stands for in messages
+	Limit      time.Duration // length of the period that ends at Deadline, as shown in messages
 	Deadline   time.Time
-	Retries    int // how often its program may exit before it is healthy
+	Retries    int // how often the program is restarted if it exits before it is healthy
 }
 
-// Passage is how an instance has passed.
+// Passage describes how an instance passed its gate.
 type Passage struct {
-	Since time.Time // it has been healthy
-	Exits int       // of its program, that count against Limits.Retries
+	Since time.Time // when the instance became healthy
+	Exits int       // number of exits of the program that counted against Limits.Retries
 }
 
-// Pass waits until an instance has passed. It starts a program again that exits before it has been healthy. An exit is free while a loose
-// upstream is not ready.
-func (g Gate) Pass(ctx context.Context, s *health.Monitored, l Limits) (p Passage, err error) {
+// Pass waits until an instance has passed its health gate, and restarts the instance if its program exits before it has ever been healthy.
+//
+// An exit does not count against Limits.Retries while a loose upstream is not ready. A loose upstream is a dependency that this App did not wait for,
+// because it may itself become healthy only once this App runs.
+func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits) (passage Passage, err error) {
 	clock := g.Instances.Clock
 	for starts := 1; ; starts++ {
-		p.Since, err = g.Checker.Await(ctx, s, l.MinHealthy, l.Limit, l.Deadline)
+		passage.Since, err = g.Checker.Await(ctx, target, limits.MinHealthy, limits.Limit, limits.Deadline)
 		if err == nil && starts > 1 {
-			g.Warn("Started again", "the program of %s exited before it was healthy, and became healthy at start number %d.", s.Name, starts)
+			g.Warn("Started again", "the program of %s exited before it was healthy, and became healthy at start number %d.", target.Name, starts)
 		}
-		early := g.Turn.IsEarly()
-		exitedAtStart := errors.Is(err, health.ErrExited) && !g.Checker.Proven(s)
-		hasTries := early || p.Exits < l.Retries
-		if !exitedAtStart || !hasTries || !clock.Now().Before(l.Deadline) {
-			return p, err
+
+		upstreamPending := g.Turn.IsEarly()
+		exitedAtStart := errors.Is(err, health.ErrExited) && !g.Checker.Proven(target)
+		mayRetry := upstreamPending || passage.Exits < limits.Retries
+		if !exitedAtStart || !mayRetry || !clock.Now().Before(limits.Deadline) {
+			return passage, err
 		}
-		g.Instances.Log(ctx, s.Name+" has exited; start it again", app.IsStep())
+
+		g.Instances.Log(ctx, target.Name+" has exited; start it again", app.IsStep())
 		g.Turn.RecordExit()
-		if early {
-			l.Deadline = g.awaitLoose(ctx, l)
+		if upstreamPending {
+			limits.Deadline = g.awaitLooseUpstreams(ctx, limits)
 		} else {
-			p.Exits++
+			passage.Exits++
 			g.Turn.AwaitNeighbours(ctx)
 		}
-		s.Restarted()
-		if err := retry.WhileBusy(ctx, clock, l.Deadline, func() error { return g.Instances.Start(ctx, s.Name) }); err != nil {
-			return p, retry.ExplainCancel(err)
+
+		target.Restarted()
+		if err := retry.WhileBusy(ctx, clock, limits.Deadline, func() error { return g.Instances.Start(ctx, target.Name) }); err != nil {
+			return passage, retry.ExplainCancel(err)
 		}
 	}
 }
 
-// awaitLoose waits for the loose upstreams, and returns the deadline from then on. If theirs follows their work, it may end after this one.
-func (g Gate) awaitLoose(ctx context.Context, l Limits) time.Time {
+// awaitLooseUpstreams waits until the loose upstreams are ready, and returns the gate's deadline from then on. If deadlines are extended while instances
+// make progress (Checker.Work is set), an upstream may need longer than this gate's deadline. The wait is then longer too, and the gate gets its full
+// time again afterwards.
+func (g Gate) awaitLooseUpstreams(ctx context.Context, limits Limits) time.Time {
 	if g.Checker.Work == nil {
-		g.Turn.AwaitLoose(ctx, l.Deadline)
-		return l.Deadline
+		g.Turn.AwaitLoose(ctx, limits.Deadline)
+		return limits.Deadline
 	}
 
-	g.Turn.AwaitLoose(ctx, l.Deadline.Add(verdict.WritingLimit))
-	return g.Instances.Clock.Now().Add(l.Limit)
+	g.Turn.AwaitLoose(ctx, limits.Deadline.Add(verdict.WritingLimit))
+	return g.Instances.Clock.Now().Add(limits.Limit)
 }
 
-// RecordPass tells the Apps that wait for an instance if its check proves only that it runs.
+// RecordPass informs the dependent Apps if an instance passed only because it keeps running. Such an instance may not be serving yet, so they wait for
+// it to listen on a port.
 func (g Gate) RecordPass(s *health.Monitored) {
 	if !g.Checker.Checked(s) && s.Seen.Running() {
 		g.Turn.RecordUnchecked(s.Name)
 	}
 }
 
-// TimeForGuess returns how long new instances may take to listen on a guessed port before the gate does without it; 0 if they must listen.
+// TimeForGuess returns how long the gate waits for new instances to listen on a guessed port before it gives up on that check. The provider guesses a
+// port if neither the user nor the image defines a health check.
+//
+// A result of 0 means that the gate never gives up, because the port is known to be right: it is no guess, or a current instance has listened on it.
 func (g Gate) TimeForGuess(ctx context.Context, want plan.Request, seen inventory.App) time.Duration {
 	limit := min(retry.GuessTimeout, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2)
 	if want.Start.Listens {
 		limit = 0
 	}
+
 	for _, replica := range seen.Replicas {
 		switch i := replica.Active; {
 		case i == nil:
-		case i.Config[app.KeyUnanswered] == "":
+		case i.Config[app.KeyUnanswered] == "": // the instance answered on the port during its own gate
 			limit = 0
 		case !i.Running():
-		case g.Checker.ListensNow(ctx, i):
+		case g.Checker.ListensNow(ctx, i): // it has begun to listen since then
 			limit = 0
-			_ = g.Instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyUnanswered: ""}) // the next apply tries again
-		default:
+			// If removing the tag fails, the next apply tries again.
+			_ = g.Instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyUnanswered: ""})
+		default: // the running instance still doesn't listen, so its successor probably won't either
 			limit = min(limit, time.Second)
 		}
 	}
