@@ -11,6 +11,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
+// This file contains the loops that wait for an instance: to pass its health gate, to get an address, or to be healthy after a reload.
+
 // progressInterval is how often a health gate logs its progress while nothing changes.
 const progressInterval = 5 * time.Second
 
@@ -22,32 +24,41 @@ func (e GateError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e GateError) Unwrap() error { return e.Err }
 
-// deadlineError is ErrTimeout with a text of its own.
+// deadlineError matches ErrTimeout in errors.Is, but has its own message.
 type deadlineError struct{ error }
 
 func (deadlineError) Is(target error) bool { return target == ErrTimeout }
 
-// Await waits until an instance has been healthy for minHealthy, and returns the time at which it became healthy. It gives up at
-// the deadline, which ends a time of limit, unless the group makes progress.
+// Await runs the health gate: it waits until an instance has been healthy for minHealthy without interruption, and returns the time at which the
+// instance became healthy.
+//
+// It gives up at deadline, which is the end of a period of length limit. The deadline is extended while the instances of the rollout make progress, such
+// as during a data migration; see deadlineAdjuster.
 func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit time.Duration, deadline time.Time) (time.Time, error) {
 	gate, began := Gate{MinHealthy: minHealthy, Deadline: deadline}, c.Reader.Clock.Now()
-	gate.OnWait = c.progress(ctx, s.Name, &gate)
-	timer := c.newTimer(s.Name, &gate, deadline.Add(-limit), limit)
-	s.longestWait = max(limit-minHealthy, 0) / 3 // that leaves time for a second check
-	err := Wait(ctx, c.Reader.Clock, &gate, func(waited time.Duration) time.Duration {
+	gate.OnWait = c.progressLogger(ctx, s.Name, &gate)
+	adjuster := c.newDeadlineAdjuster(s.Name, &gate, deadline.Add(-limit), limit)
+	// Limit how long a check may wait for the health checks that the instance runs by itself, so that there is time for a second check.
+	s.longestWait = max(limit-minHealthy, 0) / 3
+
+	nextInterval := func(waited time.Duration) time.Duration {
 		interval := c.Interval
+		isHealthy := !gate.Since().IsZero()
 		switch {
-		case !gate.Since().IsZero() && s.Urgent && !c.Checked(s): // only a request to Incus, and an exit prolongs the downtime
+		case isHealthy && s.Urgent && !c.Checked(s):
+			// Such a check costs only one request to Incus, and an exit that goes unnoticed prolongs the downtime.
 			return min(interval, retry.CheckInterval/2)
-		case !gate.Since().IsZero():
+		case isHealthy:
 			return interval
 		case s.Urgent && waited < retry.DowntimeCheckFor:
 			return min(interval, retry.DowntimeCheckInterval)
 		}
-		return min(interval, retry.CheckInterval, max(retry.CheckInterval/4, waited)) // short pauses at first, for software that starts quickly
-	}, func(ctx context.Context) error {
+		return min(interval, retry.CheckInterval, max(retry.CheckInterval/4, waited)) // short intervals at first, for software that starts quickly
+	}
+
+	check := func(ctx context.Context) error {
 		unhealthy := c.Check(ctx, s)
-		if s.ended {
+		if s.ended { // a program that has completed successfully can't stay healthy any longer
 			gate.MinHealthy = 0
 		}
 		if unhealthy == nil && s.OnPass != nil {
@@ -56,37 +67,41 @@ func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit tim
 		if unhealthy != nil && s.OnFail != nil {
 			s.OnFail()
 		}
+
 		if unhealthy != nil && !IsTerminal(unhealthy) && c.Reader.Clock.Now().Sub(began) >= retry.UnwatchedStart {
-			timer.judge(ctx, verdict.Evidence{IsUnhealthy: true})
+			adjuster.adjust(ctx, verdict.Evidence{IsUnhealthy: true})
 		}
 		if unhealthy != nil && !s.answered && !IsTerminal(unhealthy) {
-			return c.neverHealthy(s, c.Reader.Clock.Now().Sub(began), unhealthy)
+			return c.handleNeverHealthy(s, c.Reader.Clock.Now().Sub(began), unhealthy)
 		}
 		return unhealthy
-	})
+	}
+
+	err := Wait(ctx, c.Reader.Clock, &gate, nextInterval, check)
 	switch {
 	case err == nil:
 		c.Log(ctx, s.Name+" passed its health gate", nil)
 		return gate.Since(), nil
 	case errors.Is(err, ErrTimeout):
-		seen := "the latest one failed"
+		outcome := "the latest one failed"
 		if !gate.Since().IsZero() {
-			seen = fmt.Sprintf("the instance became healthy at %s, less than %s before the deadline",
+			outcome = fmt.Sprintf("the instance became healthy at %s, less than %s before the deadline",
 				gate.Since().UTC().Format(time.RFC3339), retry.Text(minHealthy))
 		}
 		err = fmt.Errorf("the instance was not ready within %s. Its health checks must pass continuously for %s, but %s",
-			timer.allowed(), retry.Text(minHealthy), seen)
-		err = GateError{s.explainAddress(WithLast(deadlineError{err}, gate.Last()))}
+			adjuster.allowedTimeText(), retry.Text(minHealthy), outcome)
+		err = GateError{s.withFirewallAdvice(WithLast(deadlineError{err}, gate.Last()))}
 	case IsTerminal(err):
-		err = GateError{s.explainAddress(err)}
+		err = GateError{s.withFirewallAdvice(err)}
 	default:
 		err = WithLast(retry.ExplainCancel(err), gate.Last())
 	}
 	return time.Time{}, err
 }
 
-// progress returns a function for Gate.OnWait. It logs when the instance becomes healthy or unhealthy, and every progressInterval.
-func (c *Checker) progress(ctx context.Context, instance string, gate *Gate) func(time.Time) {
+// progressLogger returns a function for Gate.OnWait. The function logs whenever the instance becomes healthy or unhealthy, and otherwise once per
+// progressInterval.
+func (c *Checker) progressLogger(ctx context.Context, instance string, gate *Gate) func(time.Time) {
 	var since time.Time
 	logged := c.Reader.Clock.Now() // delay the first log line: checks usually fail while the instance starts
 	return func(now time.Time) {
@@ -117,7 +132,8 @@ func (c *Checker) AwaitAddress(ctx context.Context, s *Monitored, deadline time.
 	return WithLast(retry.ExplainCancel(err), gate.Last())
 }
 
-// AwaitReload waits until a reloaded instance is healthy, then monitors it for the settle time. A valid configuration can still be wrong.
+// AwaitReload waits until an instance is healthy after it has reloaded its configuration, and then monitors it for the duration settle. This is needed
+// because a configuration that the software accepts can still break it.
 func (c *Checker) AwaitReload(ctx context.Context, s *Monitored, settle time.Duration) error {
 	gate := Gate{Deadline: c.Reader.Clock.Now().Add(retry.ReloadTimeout)}
 	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckInterval), func(ctx context.Context) error { return c.Check(ctx, s) })

@@ -173,10 +173,10 @@ func (c *Checker) Check(ctx context.Context, s *Monitored) error {
 }
 
 func (c *Checker) ownCheck(ctx context.Context, s *Monitored) error {
-	decided, unhealthy := c.ending(ctx, s)
+	decided, unhealthy := c.checkCompletion(ctx, s)
 	if !decided {
 		if unhealthy = c.running(ctx, s); unhealthy != nil {
-			if decided, ending := c.ending(ctx, s); decided { // it has ended during the check
+			if decided, ending := c.checkCompletion(ctx, s); decided { // it has ended during the check
 				unhealthy = ending
 			}
 		}
@@ -187,11 +187,11 @@ func (c *Checker) ownCheck(ctx context.Context, s *Monitored) error {
 // running checks an instance that should be running.
 func (c *Checker) running(ctx context.Context, s *Monitored) error {
 	unhealthy := c.check(ctx, s, s.App)
-	if s.Previous != nil && (unhealthy != nil || unchecked(c.Type, s.App, s.Seen)) {
+	if s.Previous != nil && (unhealthy != nil || hasNoCheck(c.Type, s.App, s.Seen)) {
 		unhealthy = c.check(ctx, s, *s.Previous)
 	}
 	if !IsTerminal(unhealthy) {
-		unhealthy = cmp.Or(c.sameProcess(ctx, s, unhealthy == nil), unhealthy)
+		unhealthy = cmp.Or(c.checkNotRestarted(ctx, s, unhealthy == nil), unhealthy)
 	}
 	return unhealthy
 }
@@ -202,19 +202,19 @@ func (c *Checker) check(ctx context.Context, s *Monitored, a renderer.App) error
 	}
 	running, ok := c.Type.(renderer.Running)
 	onlyRuns := ok && running.RunningIsHealthy(a)
-	fresh := s.Seen == nil || s.Seen.IPv4 == "" || onlyRuns || unchecked(c.Type, a, s.Seen)
+	fresh := s.Seen == nil || s.Seen.IPv4 == "" || onlyRuns || hasNoCheck(c.Type, a, s.Seen)
 	if fresh {
 		if err := c.Refresh(ctx, s); err != nil {
 			return err
 		}
 	}
-	if err := c.leased(ctx, s); err != nil {
+	if err := c.checkDHCPLease(ctx, s); err != nil {
 		return err
 	}
 	unhealthy := errors.New("cloud-init is still running")
 	if onlyRuns || !c.settingUp(ctx, s) {
 		unhealthy = c.probe(ctx, s, a)
-		s.setup.done = s.setup.done || (unhealthy == nil && !unchecked(c.Type, a, s.Seen))
+		s.setup.done = s.setup.done || (unhealthy == nil && !hasNoCheck(c.Type, a, s.Seen))
 	}
 	if unhealthy == nil && c.Listen != "" && s.Seen.AddressFor(c.Listen) == "" {
 		unhealthy = fmt.Errorf("the instance needs an address of the same IP version as the endpoint %s, but has none yet", c.Listen)
@@ -222,11 +222,11 @@ func (c *Checker) check(ctx context.Context, s *Monitored, a renderer.App) error
 	if unhealthy == nil && usesImage(c.Type, a) && s.Run != "" && len(s.Seen.Addresses()) == 0 && c.Traffic.Proxied(ctx) {
 		unhealthy = errors.New("other Apps need the address of the instance")
 	}
-	if unhealthy == nil && (onlyRuns || unchecked(c.Type, a, s.Seen)) {
-		unhealthy = cmp.Or(c.booted(s), c.launched(ctx, s))
+	if unhealthy == nil && (onlyRuns || hasNoCheck(c.Type, a, s.Seen)) {
+		unhealthy = cmp.Or(c.checkBooted(s), c.checkLauncherWaiting(ctx, s))
 	}
 	if unhealthy == nil {
-		unhealthy = c.reachable(ctx, s)
+		unhealthy = c.checkListenAddresses(ctx, s)
 	}
 	if unhealthy == nil || ctx.Err() != nil {
 		return unhealthy
@@ -291,5 +291,5 @@ func (c *Checker) StaysHealthy(ctx context.Context, s *Monitored, healthy, inter
 
 // Checked reports whether the check of an instance asks for more than that it runs.
 func (c *Checker) Checked(s *Monitored) bool {
-	return s.Unanswered == 0 && !unchecked(c.Type, s.App, s.Seen)
+	return s.Unanswered == 0 && !hasNoCheck(c.Type, s.App, s.Seen)
 }

@@ -9,16 +9,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// mayEnd reports whether the instance may have app.KeyEnds.
+// This file checks instances whose main process is allowed or required to exit, such as a one-off job in a stack. They have the tag app.KeyEnds, and
+// count as healthy once they have exited with status 0.
+
+// mayEnd reports whether the App's current or previous configuration allows the main process to exit.
 func (s *Monitored) mayEnd() bool {
 	return s.App.Config[app.KeyEnds] != "" || (s.Previous != nil && s.Previous.Config[app.KeyEnds] != "")
 }
 
-// ending checks an instance whose main process may end. decided is false if the ordinary check applies.
-func (c *Checker) ending(ctx context.Context, s *Monitored) (decided bool, unhealthy error) {
+// checkCompletion checks an instance whose main process may exit. If decided is true, unhealthy is the result of the health check. Otherwise the caller
+// must run the ordinary check.
+func (c *Checker) checkCompletion(ctx context.Context, s *Monitored) (decided bool, unhealthy error) {
 	if !s.mayEnd() {
 		return false, nil
 	}
+
 	i, err := c.Reader.Instance(ctx, c.App, s.Name)
 	switch {
 	case err != nil:
@@ -31,14 +36,16 @@ func (c *Checker) ending(ctx context.Context, s *Monitored) (decided bool, unhea
 	case i.Running():
 		return false, nil
 	}
+
+	// The instance has stopped, so its exit status decides.
 	s.Seen, s.stoppedSince = i, time.Time{}
-	unhealthy = c.exitStatus(ctx, s.Name)
+	unhealthy = c.checkExitStatus(ctx, s.Name)
 	s.ended = unhealthy == nil
 	return true, unhealthy
 }
 
-// exitStatus returns an error unless the main process of a stopped instance has ended with status 0.
-func (c *Checker) exitStatus(ctx context.Context, instance string) error {
+// checkExitStatus returns an error unless the main process of a stopped instance has exited with status 0.
+func (c *Checker) checkExitStatus(ctx context.Context, instance string) error {
 	switch failure, known, err := c.Instances.GetInstanceExit(ctx, instance); {
 	case err != nil:
 		return fmt.Errorf("could not read the exit status of %s: %w", instance, err)

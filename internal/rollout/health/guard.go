@@ -8,18 +8,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Guard returns a renderer.Prober whose connections refuse writes once checkLock fails.
-func Guard(look renderer.Prober, checkLock func(context.Context) error) renderer.Prober {
-	return guarded{look, checkLock}
+// Guard wraps a prober so that its connections call checkLock before they are opened and before every write, and fail if checkLock does. This keeps an
+// apply that has lost the App's lock from sending further commands to the App's instances.
+func Guard(prober renderer.Prober, checkLock func(context.Context) error) renderer.Prober {
+	return guardedProber{prober, checkLock}
 }
 
-type guarded struct {
+type guardedProber struct {
 	renderer.Prober
 	checkLock func(context.Context) error
 }
 
 // Dial implements renderer.Dialer.
-func (g guarded) Dial(ctx context.Context, t renderer.Target, port int) (net.Conn, error) {
+func (g guardedProber) Dial(ctx context.Context, t renderer.Target, port int) (net.Conn, error) {
 	if err := g.checkLock(ctx); err != nil {
 		return nil, err
 	}

@@ -12,27 +12,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Without a check from the user or the image, the provider guesses a port. That guess is required only once it has been right.
+// This file handles guessed health checks. If neither the user nor the image defines a check, the provider guesses a TCP port and checks that it is
+// open. The guess may be wrong, so an instance that never listens on the port can still be promoted. It is then tagged with app.KeyUnanswered. Once an
+// instance has listened on the port, its successors must do so too.
 
-// guessedPort returns the port of an instance's check, or 0 if the check is no guess.
+// guessedPort returns the port of an instance's guessed health check, or 0 if the check is not guessed.
 func guessedPort(kind renderer.Renderer, a renderer.App, i *inventory.Instance) int {
 	if a.HealthGuessed {
 		return a.Health.Port()
 	}
-	return checkOfInstance(kind, a, i).health().Port()
+	return storedImageCheck(kind, a, i).health().Port()
 }
 
-// excused reports whether an instance was promoted without an answer on its guessed port.
-func excused(kind renderer.Renderer, a renderer.App, i *inventory.Instance) bool {
+// isExemptFromGuess reports whether an instance was promoted although it never listened on its guessed port.
+func isExemptFromGuess(kind renderer.Renderer, a renderer.App, i *inventory.Instance) bool {
 	return i != nil && i.Config[app.KeyUnanswered] != "" && guessedPort(kind, a, i) != 0
 }
 
+// withoutCheck returns a copy of the App that has no health check, not even one from its image.
 func withoutCheck(a renderer.App) renderer.App {
 	a.Health, a.IgnoresImageCheck = nil, true
 	return a
 }
 
-// ListensNow reports whether an instance with app.KeyUnanswered has begun to listen on that port.
+// ListensNow reports whether an instance has begun to listen on the port in its app.KeyUnanswered tag.
 func (c *Checker) ListensNow(ctx context.Context, i *inventory.Instance) bool {
 	ctx, stop := context.WithTimeout(ctx, c.Timeout)
 	defer stop()
@@ -40,8 +43,9 @@ func (c *Checker) ListensNow(ctx context.Context, i *inventory.Instance) bool {
 	return c.Look.TCP(ctx, TargetOf(i), renderer.TCPProbe{Port: port}) == nil
 }
 
-// neverHealthy decides about an instance whose checks have failed for some time, and never passed. It returns the error of the check.
-func (c *Checker) neverHealthy(s *Monitored, waited time.Duration, unhealthy error) error {
+// handleNeverHealthy handles a failed check of an instance that has not passed any check yet, and returns the error to report for it. After s.Patience,
+// the error becomes terminal. After s.GuessUntil, the guessed port is given up, so that later checks skip it.
+func (c *Checker) handleNeverHealthy(s *Monitored, waited time.Duration, unhealthy error) error {
 	switch {
 	case s.Patience > 0 && waited >= s.Patience:
 		return AsTerminal(WithLast(fmt.Errorf("its healthcheck has used up its retries after %s. If the software needs longer, set start_period there, "+

@@ -13,6 +13,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
+// This file derives a health check from an image, for Apps that configure none: the image's HEALTHCHECK command, or else a TCP probe of its first
+// exposed port.
+
 const (
 	// imageTimeout is Docker's default for the timeout of a HEALTHCHECK.
 	imageTimeout = 30 * time.Second
@@ -20,16 +23,17 @@ const (
 	maxImagePorts = 64
 )
 
-// imageCheck is the health check that follows from an image. It is the value of app.KeyHealth, so that each instance is checked as its own image
-// says, without a request to the registry. The zero value means that a running instance is healthy.
+// imageCheck is the health check that is derived from an image. It is stored as JSON in the instance's app.KeyHealth tag, so that each instance is
+// checked according to its own image, without a request to the registry. The zero value means that a running instance counts as healthy.
 type imageCheck struct {
 	Command []string      `json:"command,omitempty"`
-	Timeout time.Duration `json:"timeout,omitempty"` // of the command, in nanoseconds
-	Ports   []int         `json:"ports,omitempty"`   // without a command, the first is checked
+	Timeout time.Duration `json:"timeout,omitempty"` // timeout of the command, in nanoseconds
+	Ports   []int         `json:"ports,omitempty"`   // exposed TCP ports; the first one is probed if there is no command
 	app.Timing
 }
 
-func checkOfImage(image *app.ImageConfig) imageCheck {
+// checkFromImage derives the check from an image's configuration, which may be nil.
+func checkFromImage(image *app.ImageConfig) imageCheck {
 	if image == nil {
 		return imageCheck{}
 	}
@@ -41,21 +45,22 @@ func checkOfImage(image *app.ImageConfig) imageCheck {
 	return c
 }
 
-// checkOfInstance returns the check of an instance's image, or the zero value if the App has another check.
-func checkOfInstance(kind renderer.Renderer, a renderer.App, i *inventory.Instance) imageCheck {
+// storedImageCheck returns the image check from an instance's tag. It returns the zero value if there is none, or if the App doesn't use it.
+func storedImageCheck(kind renderer.Renderer, a renderer.App, i *inventory.Instance) imageCheck {
 	var c imageCheck
-	if !usesImage(kind, a) || a.IgnoresImageCheck || i == nil || json.Unmarshal([]byte(i.Config[app.KeyHealth]), &c) != nil {
+	applies := usesImage(kind, a) && !a.IgnoresImageCheck && i != nil
+	if !applies || json.Unmarshal([]byte(i.Config[app.KeyHealth]), &c) != nil {
 		return imageCheck{}
 	}
 	return c
 }
 
-// usesImage reports whether the App takes its health check from the image. kind is nil in a destroy.
+// usesImage reports whether the App takes its health check from the image. kind, the App type, is nil during a destroy.
 func usesImage(kind renderer.Renderer, a renderer.App) bool {
 	return a.Health == nil && kind != nil && kind.Type().HealthFromImage
 }
 
-// health returns the check; nil if there is none.
+// health converts the check to a renderer.Health. It returns nil if the image provides no check.
 func (c imageCheck) health() *renderer.Health {
 	switch {
 	case len(c.Command) > 0:
@@ -66,12 +71,13 @@ func (c imageCheck) health() *renderer.Health {
 	return nil
 }
 
-// ImageTags returns the tags that record the health check of a new instance's image. It does so even if the App has its own check, because
-// removing that check replaces no instance. If image is nil, the check comes from the old instance, provided that it has the same image.
+// ImageTags returns the tags that record the image's health check on a new instance. The check is recorded even if the App has its own, because the user
+// can remove the App's check later without replacing the instance. If the image's configuration is unknown (nil), the check is copied from the old
+// instance, provided that it has the same image.
 func ImageTags(kind renderer.Renderer, image *app.ImageConfig, fingerprint string, old *inventory.Instance) map[string]string {
-	c := checkOfImage(image)
+	c := checkFromImage(image)
 	if image == nil && old != nil && old.Tags.Image == fingerprint {
-		c = checkOfInstance(kind, renderer.App{}, old)
+		c = storedImageCheck(kind, renderer.App{}, old)
 	}
 	if !kind.Type().HealthFromImage || c.health() == nil {
 		return nil
@@ -80,65 +86,68 @@ func ImageTags(kind renderer.Renderer, image *app.ImageConfig, fingerprint strin
 	return map[string]string{app.KeyHealth: string(text)}
 }
 
-// ImagePorts returns the TCP ports of an instance's image, if the App has no health check that names a port.
+// ImagePorts returns the TCP ports that an instance's image exposes, but only if the App takes its health check from the image.
 func ImagePorts(kind renderer.Renderer, a renderer.App, i *inventory.Instance) []int {
-	return checkOfInstance(kind, a, i).Ports
+	return storedImageCheck(kind, a, i).Ports
 }
 
-// ExposedPorts returns the TCP ports of an instance's image, whatever its check is.
+// ExposedPorts returns the TCP ports that an instance's image exposes, regardless of the App's health check.
 func ExposedPorts(i *inventory.Instance) []int {
 	var c imageCheck
-	_ = json.Unmarshal([]byte(i.Config[app.KeyHealth]), &c) // the image may have none
+	_ = json.Unmarshal([]byte(i.Config[app.KeyHealth]), &c) // the tag is missing if the image provides no check
 	return c.Ports
 }
 
-// unchecked reports whether neither the App nor the instance's image has a health check.
-func unchecked(kind renderer.Renderer, a renderer.App, i *inventory.Instance) bool {
-	return excused(kind, a, i) || (usesImage(kind, a) && checkOfInstance(kind, a, i).health() == nil)
+// hasNoCheck reports whether an instance has no effective health check: neither the App nor the image provides one, or a guessed port was given up.
+func hasNoCheck(kind renderer.Renderer, a renderer.App, i *inventory.Instance) bool {
+	return isExemptFromGuess(kind, a, i) || (usesImage(kind, a) && storedImageCheck(kind, a, i).health() == nil)
 }
 
-// Probe runs the health check of a running instance once: the user's, else that of the App type or of the instance's image.
-func Probe(ctx context.Context, look renderer.Prober, kind renderer.Renderer, a renderer.App, i *inventory.Instance, timeout time.Duration) error {
-	if excused(kind, a, i) {
+// Probe runs the health check of a running instance once. It uses the user's check if there is one, and otherwise the check of the App type or of the
+// instance's image.
+func Probe(ctx context.Context, prober renderer.Prober, kind renderer.Renderer, a renderer.App, i *inventory.Instance, timeout time.Duration) error {
+	if isExemptFromGuess(kind, a, i) {
 		return nil
 	}
-	ctx, stop := renderer.WithCheckTimeout(ctx, timeoutOf(kind, a, i, timeout))
+	ctx, stop := renderer.WithCheckTimeout(ctx, checkTimeout(kind, a, i, timeout))
 	defer stop()
-	return probeTarget(ctx, look, kind, a, i, TargetOf(i))
+	return probeTarget(ctx, prober, kind, a, i, TargetOf(i))
 }
 
-// timeoutOf prefers the timeout of the image's check to the App's default.
-func timeoutOf(kind renderer.Renderer, a renderer.App, i *inventory.Instance, ofApp time.Duration) time.Duration {
+// checkTimeout returns the timeout of one check: appTimeout if the user has set it, otherwise the image's timeout, with appTimeout as the default.
+func checkTimeout(kind renderer.Renderer, a renderer.App, i *inventory.Instance, appTimeout time.Duration) time.Duration {
 	if a.HealthTimeoutSet {
-		return ofApp
+		return appTimeout
 	}
-	return cmp.Or(checkOfInstance(kind, a, i).Timeout, ofApp)
+	return cmp.Or(storedImageCheck(kind, a, i).Timeout, appTimeout)
 }
 
-func probeTarget(ctx context.Context, look renderer.Prober, kind renderer.Renderer, a renderer.App, i *inventory.Instance, t renderer.Target) error {
-	c := checkOfInstance(kind, a, i)
+// probeTarget runs the image's check against t if that check applies, and otherwise lets the App type run the check.
+func probeTarget(ctx context.Context, prober renderer.Prober, kind renderer.Renderer, a renderer.App, i *inventory.Instance, t renderer.Target) error {
+	c := storedImageCheck(kind, a, i)
 	if c.health() == nil {
-		return kind.Healthy(ctx, look, a, t)
+		return kind.Healthy(ctx, prober, a, t)
 	}
-	if err := c.health().Probe(ctx, look, t); err != nil {
+	if err := c.health().Probe(ctx, prober, t); err != nil {
 		return fmt.Errorf("%w. This check comes from the image; the argument health replaces it", err)
 	}
 	return nil
 }
 
-// UnreadCheck returns an error if a new instance would lose the check that its predecessor has from its image, only because the
-// registry could not be read. fingerprint identifies the new image.
+// UnreadCheck is for a new image whose configuration could not be read from the registry. It returns an error if the old instance takes its health check
+// from its image, because the new instance would silently have no check. fingerprint identifies the new image.
 func UnreadCheck(kind renderer.Renderer, a renderer.App, fingerprint string, old *inventory.Instance) error {
-	if checkOfInstance(kind, a, old).health() == nil || old.Tags.Image == fingerprint {
+	if storedImageCheck(kind, a, old).health() == nil || old.Tags.Image == fingerprint {
 		return nil
 	}
 	return errors.New("the health check comes from the image, but the provider can't read the new image's configuration from its registry. " +
 		"Without it, a broken version would not be rolled back. Apply again when the registry can be reached, or set health")
 }
 
-// RemovedCheck warns if the user removes the health check of an instance whose image has none to take its place.
-func RemovedCheck(kind renderer.Renderer, was, a renderer.App, i *inventory.Instance) []inventory.Problem {
-	if was.Health == nil || i == nil || !unchecked(kind, a, i) {
+// RemovedCheck warns if the user removes an App's health check and the instance's image has no check to take its place. previous is the App's
+// configuration before the change.
+func RemovedCheck(kind renderer.Renderer, previous, a renderer.App, i *inventory.Instance) []inventory.Problem {
+	if previous.Health == nil || i == nil || !hasNoCheck(kind, a, i) {
 		return nil
 	}
 	return Update{Kind: kind, App: a}.Warnings()

@@ -10,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file has what a plan says about the gate of an App. A stack uses the same words.
+// This file produces the warnings with which a plan describes the health gate of an App. Stacks reuse the exported titles and texts.
 
 // Titles of warnings.
 const (
@@ -20,26 +20,27 @@ const (
 )
 
 const (
-	// RiskToData is followed by a line with AdvisedCheck.
+	// RiskToData is the warning for an update that can change data but has only a weak health check. AdvisedCheck follows it on the next line.
 	RiskToData = "the update can change data, but the gate sees at most that a port is open. A version that runs but doesn't work is not rolled back. " +
 		"Add this line, and replace the capitals so that the check fails unless the software works:"
-	// AdvisedCheck is the argument that gives a workload a check.
+	// AdvisedCheck is a template for the health argument, which the user can copy.
 	AdvisedCheck = `health = { exec = { command = ["PROGRAM", "ARGUMENT"] } }`
 )
 
-// Update holds the inputs for the notices of an App that gets new instances.
+// Update describes a planned change that gives an App new instances.
 type Update struct {
 	Kind        renderer.Renderer
 	App         renderer.App
-	Image       *app.ImageConfig // nil if it is unknown
-	Pages       page.Pages       // of the old version
-	Replaces    bool
-	HasDowntime bool // only then does the plan have a warning that describes the update
+	Image       *app.ImageConfig // the new image's configuration; nil if it is unknown
+	Pages       page.Pages       // the HTTP responses of the old version, with which the page check compares the new version
+	Replaces    bool             // existing instances are replaced
+	HasDowntime bool             // the plan describes an update in a warning only if it has downtime
 }
 
-// Warnings says that pages will judge the new instances, or else warns if their image has too weak a check.
+// Warnings returns at most one warning. If the page check applies to an update with downtime, the warning lists what that check requires. If there is no
+// page check, the warning reports that the health check from the image is missing or too weak.
 func (u Update) Warnings() []inventory.Problem {
-	c := checkOfImage(u.Image)
+	check := checkFromImage(u.Image)
 	hasPages := u.Replaces && slices.ContainsFunc(u.Pages, page.Page.IsAvailable)
 	hasData := len(u.App.Volumes) > 0 || app.HasDataDisk(u.App.Devices)
 
@@ -48,20 +49,21 @@ func (u Update) Warnings() []inventory.Problem {
 	case hasPages && u.HasDowntime:
 		demands := strings.Join(u.Pages.RequirementsText(), ", and ")
 		p = inventory.Warning(GateTitle, "the new instance passes if it is healthy, and %s", demands).As(app.Routine)
-	case hasPages, !usesImage(u.Kind, u.App), len(c.Command) > 0:
+	case hasPages, !usesImage(u.Kind, u.App), len(check.Command) > 0: // the gate has a meaningful check
 		return nil
 	case u.Replaces && hasData:
 		p = inventory.Warning(NoCheckTitle, "%s\n  %s\nFor a web application, use http instead of exec", RiskToData, AdvisedCheck)
-	case len(c.Ports) > 0:
+	case len(check.Ports) > 0: // an open port is enough if no data is at risk
 		return nil
 	default:
-		p = u.unchecked()
+		p = u.noCheckWarning()
 	}
 	p.OfImage = true
 	return []inventory.Problem{p}
 }
 
-func (u Update) unchecked() inventory.Problem {
+// noCheckWarning returns the warning for an image that provides no health check at all.
+func (u Update) noCheckWarning() inventory.Problem {
 	why := "the image has no HEALTHCHECK and exposes no TCP port"
 	if u.Image == nil {
 		why = "the provider knows no health check of this image"

@@ -16,36 +16,40 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has the page check. It follows an instance's own check, because a page may need the services that wait for that.
+// This file implements the page check, which catches a new version that passes its health check but serves errors. Before an update, the provider
+// records the old version's open ports and HTTP responses ("pages") as a baseline. The page check sends the same requests to the new instance, and
+// package verdict compares the results.
+//
+// The page check runs after the instance's own health check, because a page may depend on services that start only once that check has passed.
 
 // PageSettings holds a Checker's settings for the page check.
 type PageSettings struct {
 	Dial       func(renderer.Target) page.Dial
-	Files      sockets.Files
-	MinHealthy time.Duration // for a page that has failed
-	Limit      time.Duration // how long a page may fail
-	// Turn has room for one visit. The Apps of a group share it, because a request to one may be passed on to another.
+	Files      sockets.Files // reads which ports are open in an instance
+	MinHealthy time.Duration // how long a page must keep working after it has failed
+	Limit      time.Duration // how long a page may keep failing
+	// Turn is a semaphore that allows one page probe at a time. The Apps of a rollout share it, because one App may forward a request to another.
 	Turn chan struct{}
-	// Down names the stacks and Apps behind a proxy that have not served without a break since a time.
+	// Down returns the stacks and Apps behind a reverse proxy that have been unavailable at any moment after since.
 	Down func(ctx context.Context, since time.Time) []string
 }
 
 // PageResults holds the results of the page check of an instance.
 type PageResults struct {
-	Answers  page.Pages        // the latest ones
-	Doubts   []verdict.Finding // about these
-	Unjudged []verdict.Finding // their pages are not asked again
+	Answers  page.Pages        // the latest responses
+	Doubts   []verdict.Finding // differences in these responses that a working version could also show
+	Unjudged []verdict.Finding // failures that an unavailable backend may have caused; their ports are no longer checked
 
-	changed time.Time // see verdict.Wait
+	changed time.Time // when a response last differed from the one before
 }
 
-// PageError means that a page or a port doesn't work, although it has worked before.
+// PageError means that a page or a port that worked in the old version doesn't work in the new one.
 type PageError struct{ verdict.Finding }
 
 func (e PageError) Error() string { return e.Text }
 
-// yardstick returns what the instance is still held against.
-func (s *Monitored) yardstick() page.Pages {
+// baseline returns the old version's responses that the instance is still compared with.
+func (s *Monitored) baseline() page.Pages {
 	if s.ended {
 		return nil
 	}
@@ -56,27 +60,29 @@ func (s *Monitored) yardstick() page.Pages {
 
 // ProbePages checks the pages and the ports once.
 func (c *Checker) ProbePages(ctx context.Context, s *Monitored) error {
-	if !s.yardstick().HaveRequirements() {
+	if !s.baseline().HaveRequirements() {
 		return nil
 	}
-	if err := c.findAddress(ctx, s); err != nil {
+	if err := c.refreshIfNoAddress(ctx, s); err != nil {
 		return err
 	}
 
 	s.Visits.Answers = page.ProbeAll(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working(), page.CheckTimeout)
-	return s.note(verdict.Of(c.evidence(ctx, s)))
+	return s.recordVerdict(verdict.Of(c.gatherEvidence(ctx, s)))
 }
 
-func (c *Checker) findAddress(ctx context.Context, s *Monitored) error {
+// refreshIfNoAddress reads the instance from Incus again, unless an address is already known.
+func (c *Checker) refreshIfNoAddress(ctx context.Context, s *Monitored) error {
 	if s.Seen != nil && len(s.Seen.Addresses()) > 0 {
 		return nil
 	}
 	return c.Refresh(ctx, s)
 }
 
-// evidence reads what the latest answers leave open.
-func (c *Checker) evidence(ctx context.Context, s *Monitored) verdict.Evidence {
-	e := verdict.Evidence{Before: s.yardstick(), Answers: s.Visits.Answers, IsChecked: c.Checked(s)}
+// gatherEvidence assembles the input for verdict.Of. It reads the open ports and the state of the backends only if the latest responses are inconclusive
+// without them.
+func (c *Checker) gatherEvidence(ctx context.Context, s *Monitored) verdict.Evidence {
+	e := verdict.Evidence{Before: s.baseline(), Answers: s.Visits.Answers, IsChecked: c.Checked(s)}
 	e.Wait.Changed = s.Visits.changed
 
 	hasClosedPage := slices.ContainsFunc(e.Answers, func(p page.Page) bool { return errors.Is(p.Failure, page.ErrClosed) })
@@ -91,8 +97,8 @@ func (c *Checker) evidence(ctx context.Context, s *Monitored) verdict.Evidence {
 	return e
 }
 
-// note returns the first fault of a verdict.
-func (s *Monitored) note(v verdict.Verdict) error {
+// recordVerdict stores the findings of a verdict in s.Visits, and returns the first fault as a PageError.
+func (s *Monitored) recordVerdict(v verdict.Verdict) error {
 	s.Visits.Doubts = v.Doubts
 	s.Visits.Unjudged = append(s.Visits.Unjudged, v.Unjudged...)
 	if len(v.Faults) == 0 {
@@ -101,42 +107,45 @@ func (s *Monitored) note(v verdict.Verdict) error {
 	return PageError{v.Faults[0]}
 }
 
-// AwaitPages returns after one request if the pages work. Otherwise the software may be migrating its data, and must pass a whole gate with them.
+// AwaitPages waits until the pages of an instance work. If they work at the first attempt, it returns immediately. Otherwise the software may still be
+// migrating its data, so the instance must pass a full health gate that includes the pages.
 func (c *Checker) AwaitPages(ctx context.Context, s *Monitored) error {
-	if !s.yardstick().HaveRequirements() {
+	if !s.baseline().HaveRequirements() {
 		return nil
 	}
 
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	w := &pageWait{checker: c, subject: s}
-	defer w.endVisit()
-	w.gate.OnWait = c.progress(ctx, s.Name, &w.gate)
-	pause := func(waited time.Duration) time.Duration { // each request is a line in the log, which also has the cause
+	w := &pageWait{checker: c, target: s}
+	defer w.endPageProbe()
+	w.gate.OnWait = c.progressLogger(ctx, s.Name, &w.gate)
+	// Back off, because every request adds a line to the instance's log and could crowd out the cause of the failure.
+	nextInterval := func(waited time.Duration) time.Duration {
 		return min(max(retry.CheckInterval, waited/5), retry.MaxPageInterval)
 	}
 
-	err := Wait(ctx, c.Reader.Clock, &w.gate, pause, w.check)
+	err := Wait(ctx, c.Reader.Clock, &w.gate, nextInterval, w.check)
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, ErrTimeout):
-		return GateError{withComplaint(ctx, s.Name, WithLast(w.timeout(), w.gate.Last()))}
+		return GateError{withPageExcerpt(ctx, s.Name, WithLast(w.timeoutError(), w.gate.Last()))}
 	case IsTerminal(err):
 		return GateError{err}
 	}
 	return WithLast(retry.ExplainCancel(err), w.gate.Last())
 }
 
-// maxComplaint is in bytes.
-const maxComplaint = 800
+// maxPageExcerpt is the maximum number of bytes that an error message quotes from a failing page.
+const maxPageExcerpt = 800
 
-func withComplaint(ctx context.Context, instance string, err error) error {
+// withPageExcerpt appends the error text that a failing page displays to err, with secrets masked.
+func withPageExcerpt(ctx context.Context, instance string, err error) error {
 	var broken PageError
 	if !errors.As(err, &broken) || broken.Complaint == "" {
 		return err
 	}
 
 	words := strings.Fields(mask.Quote(ctx, instance, broken.Complaint))
-	return fmt.Errorf("%w.\nThe page says: %s", err, mask.Shorten(strings.Join(words, " "), maxComplaint))
+	return fmt.Errorf("%w.\nThe page says: %s", err, mask.Shorten(strings.Join(words, " "), maxPageExcerpt))
 }

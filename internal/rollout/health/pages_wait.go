@@ -11,118 +11,128 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// pageWait is one call of AwaitPages.
+// This file contains the polling steps of Checker.AwaitPages, which waits until the HTTP pages that worked in the old version also work in the new
+// instance. The requests run in the background, so that a slow response can span several steps while the instance's own health check continues.
+
+// pageWait holds the state of one call to AwaitPages.
 type pageWait struct {
-	checker *Checker
-	subject *Monitored
-	gate    Gate
-	timer   *timer                // nil until a check has failed
-	checked time.Time             // when the latest check has ended
-	visit   *page.BackgroundProbe // nil unless a request is open
+	checker   *Checker
+	target    *Monitored
+	gate      Gate
+	adjuster  *deadlineAdjuster     // nil until a check has failed
+	lastCheck time.Time             // when the latest check finished
+	pageProbe *page.BackgroundProbe // the running page probe, or nil
 }
 
-var errNoTurn = errors.New("its page is asked when another one has answered")
+// errProbeQueued means that the probe could not start because another instance holds PageSettings.Turn.
+var errProbeQueued = errors.New("its page is asked when another one has answered")
 
+// check performs one polling step, and adjusts the gate to its result. The gate starts with a MinHealthy of zero, so it passes immediately if the first
+// step succeeds.
 func (w *pageWait) check(ctx context.Context) error {
-	c, s := w.checker, w.subject
-	evidence, unhealthy := w.look(ctx)
-	if w.timer == nil && unhealthy == nil {
+	c, s := w.checker, w.target
+	evidence, unhealthy := w.probe(ctx)
+	if w.adjuster == nil && unhealthy == nil {
 		return nil
 	}
 
 	now := c.Reader.Clock.Now()
 	s.History.Add(now, unhealthy)
-	isQueued := errors.Is(unhealthy, errNoTurn)
-	if w.timer == nil {
-		w.timer = c.newTimer(s.Name, &w.gate, now, c.Visitor.Limit)
-	} else if isQueued { // that is not its own time
-		w.timer.began = w.timer.began.Add(now.Sub(w.checked))
+	isQueued := errors.Is(unhealthy, errProbeQueued)
+	if w.adjuster == nil {
+		w.adjuster = c.newDeadlineAdjuster(s.Name, &w.gate, now, c.Visitor.Limit)
+	} else if isQueued { // time spent in the queue doesn't count against the deadline
+		w.adjuster.began = w.adjuster.began.Add(now.Sub(w.lastCheck))
 	}
-	w.checked = now
+	w.lastCheck = now
 	if unhealthy == nil || IsTerminal(unhealthy) {
 		return unhealthy
 	}
 
-	hasFailed := w.visit == nil && !isQueued // a slow answer is no failure
+	hasFailed := w.pageProbe == nil && !isQueued // a response that is merely slow is not a failure
 	if hasFailed && !s.MayRestart {
 		w.gate.MinHealthy = c.Visitor.MinHealthy
 	}
-	w.timer.judge(ctx, evidence)
-	if hasFailed && s.MayRestart {
-		w.gate.Deadline = w.timer.began.Add(retry.ReconnectTimeout)
+	w.adjuster.adjust(ctx, evidence)
+	if hasFailed && s.MayRestart { // give up early, because the caller will restart the instance
+		w.gate.Deadline = w.adjuster.began.Add(retry.ReconnectTimeout)
 	}
 	return unhealthy
 }
 
-// look leaves out the instance's own check the first time, because it has just passed that.
-func (w *pageWait) look(ctx context.Context) (verdict.Evidence, error) {
-	c, s := w.checker, w.subject
+// probe runs the instance's own health check and then the page check. It skips the own check on the first call, because the instance has just passed it.
+func (w *pageWait) probe(ctx context.Context) (verdict.Evidence, error) {
+	c, s := w.checker, w.target
 	var unhealthy error
-	if w.timer != nil {
+	if w.adjuster != nil {
 		unhealthy = c.ownCheck(ctx, s)
 	}
-	if unhealthy == nil && w.visit == nil {
-		unhealthy = w.beginVisit(ctx)
+	if unhealthy == nil && w.pageProbe == nil {
+		unhealthy = w.startPageProbe(ctx)
 	}
-	if w.visit != nil && !IsTerminal(unhealthy) {
-		w.collect(ctx)
+	if w.pageProbe != nil && !IsTerminal(unhealthy) {
+		w.collectResponses(ctx)
 	}
 	if unhealthy != nil {
 		return verdict.Evidence{IsUnhealthy: true}, unhealthy
 	}
 
-	evidence := c.evidence(ctx, s)
-	return evidence, s.note(verdict.Of(evidence))
+	evidence := c.gatherEvidence(ctx, s)
+	return evidence, s.recordVerdict(verdict.Of(evidence))
 }
 
-func (w *pageWait) beginVisit(ctx context.Context) error {
-	const noLimit = 24 * time.Hour // the end of the wait closes the request
+// startPageProbe acquires the shared semaphore and starts the requests in the background.
+func (w *pageWait) startPageProbe(ctx context.Context) error {
+	const noLimit = 24 * time.Hour // the requests are cancelled when AwaitPages returns
 
-	c, s := w.checker, w.subject
-	if err := c.findAddress(ctx, s); err != nil {
+	c, s := w.checker, w.target
+	if err := c.refreshIfNoAddress(ctx, s); err != nil {
 		return err
 	}
-	queuing, stop := context.WithTimeout(ctx, retry.MaxPageInterval) // its own check goes on meanwhile
+
+	// Wait only briefly for the semaphore, so that the instance's own health check keeps running in the meantime.
+	queuing, stop := context.WithTimeout(ctx, retry.MaxPageInterval)
 	defer stop()
 	select {
 	case c.Visitor.Turn <- struct{}{}:
 	case <-queuing.Done():
-		return errNoTurn
+		return errProbeQueued
 	}
 
-	w.visit = page.StartProbe(ctx, c.Visitor.Dial(s.Target()), s.yardstick().Working().WithRetry().Updated(s.Visits.Answers), noLimit)
+	w.pageProbe = page.StartProbe(ctx, c.Visitor.Dial(s.Target()), s.baseline().Working().WithRetry().Updated(s.Visits.Answers), noLimit)
 	return nil
 }
 
-// collect notes the answers. A request that takes long stays open for the next check.
-func (w *pageWait) collect(ctx context.Context) {
-	seen := &w.subject.Visits
-	answers, isOver := w.visit.Wait(ctx, retry.MaxPageInterval)
-	if !answers.HaveSameResponses(seen.Answers) {
-		seen.changed = w.checker.Reader.Clock.Now()
+// collectResponses records the responses that have arrived. A slow request stays open for the next step.
+func (w *pageWait) collectResponses(ctx context.Context) {
+	results := &w.target.Visits
+	answers, isOver := w.pageProbe.Wait(ctx, retry.MaxPageInterval)
+	if !answers.HaveSameResponses(results.Answers) {
+		results.changed = w.checker.Reader.Clock.Now()
 	}
-	seen.Answers = answers
+	results.Answers = answers
 
 	if isOver {
-		w.endVisit()
+		w.endPageProbe()
 	}
 }
 
-func (w *pageWait) endVisit() {
-	if w.visit != nil {
-		w.visit = nil
+// endPageProbe releases the shared semaphore if a probe holds it.
+func (w *pageWait) endPageProbe() {
+	if w.pageProbe != nil {
+		w.pageProbe = nil
 		<-w.checker.Visitor.Turn
 	}
 }
 
-// timeout says why the wait has ended.
-func (w *pageWait) timeout() error {
+// timeoutError explains why the wait has timed out.
+func (w *pageWait) timeoutError() error {
 	broken, _ := errors.AsType[PageError](w.gate.Last())
 	switch {
-	case w.timer.timing == verdict.Idle:
+	case w.adjuster.timing == verdict.Idle:
 		return fmt.Errorf("its page has worked before, but has had the same error for %s, without a sign of work", retry.Text(verdict.IdleLimit))
 	case broken.IsClosed:
-		return fmt.Errorf("port %d was open before, but did not open again within %s", broken.Port, w.timer.allowed())
+		return fmt.Errorf("port %d was open before, but did not open again within %s", broken.Port, w.adjuster.allowedTimeText())
 	}
-	return fmt.Errorf("its page has worked before, but did not work again within %s", w.timer.allowed())
+	return fmt.Errorf("its page has worked before, but did not work again within %s", w.adjuster.allowedTimeText())
 }

@@ -13,7 +13,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Instances reads an instance without its runtime state, which is four times faster on Incus 6.0.4.
+// This file tracks the main process of an instance across health checks. It detects failures that a single check can miss: a restart between two checks,
+// a program that has not been started yet, and a virtual machine that has not booted.
+
+// Instances is the part of Incus's API that this file uses. GetInstance omits the runtime state, which makes it four times faster on Incus 6.0.4.
 type Instances interface {
 	GetInstance(ctx context.Context, name string) (*incus.Instance, string, error)
 	GetInstanceExit(ctx context.Context, name string) (failure string, known bool, err error)
@@ -34,19 +37,24 @@ func (s *Monitored) Startup() time.Duration {
 	return s.process.startup
 }
 
-// Proven reports whether the latest process of an instance has passed a check that asks for more than that it runs.
+// Proven reports whether the latest process of an instance has passed a real health check, as opposed to merely running.
 func (c *Checker) Proven(s *Monitored) bool { return !s.process.started.IsZero() && c.Checked(s) }
 
 // ErrRestarting means that the program of an instance keeps exiting.
 var ErrRestarting = errors.New("its program has exited several times, and waits for its next start")
 
-// launched returns ErrRestarting while the launcher delays a start. Incus shows such an instance as running.
-func (c *Checker) launched(ctx context.Context, s *Monitored) error {
-	settings, launches := launcher.Parse(s.Seen.Config[launcher.Key])
-	startsAtOnce := s.Run != "" && !settings.Network.Special() && len(settings.Shares) == 0 // sameProcess notices the restarts of a new instance
-	if !launches || startsAtOnce {
+// checkLauncherWaiting returns an error while the launcher, the provider's program that starts the software in a container, is delaying the start. Incus
+// shows such an instance as running. The error is ErrRestarting for the backoff after repeated exits, and otherwise names the network, share or device
+// that the launcher is waiting for.
+func (c *Checker) checkLauncherWaiting(ctx context.Context, s *Monitored) error {
+	settings, hasLauncher := launcher.Parse(s.Seen.Config[launcher.Key])
+
+	// A new instance without special networks or shares is not checked here, because checkNotRestarted detects its restarts.
+	startsAtOnce := s.Run != "" && !settings.Network.Special() && len(settings.Shares) == 0
+	if !hasLauncher || startsAtOnce {
 		return nil
 	}
+
 	switch text, _, _ := c.ReadFile(ctx, s.Name, launcher.Waiting); {
 	case text == "":
 		return nil
@@ -58,9 +66,10 @@ func (c *Checker) launched(ctx context.Context, s *Monitored) error {
 	return ErrRestarting
 }
 
-// IsRestartable reports whether the launcher wants Incus to restart it. It is false for an instance that has ended, which must stay stopped.
+// IsRestartable reports whether the launcher has marked the instance as one that Incus should restart. It returns false for an instance whose program
+// has completed, which must stay stopped.
 func (c *Checker) IsRestartable(ctx context.Context, s *Monitored) bool {
-	const tries = 3 // the ports are closed meanwhile
+	const tries = 3 // only a few, because the instance's ports are closed in the meantime
 	for try := 1; ; try++ {
 		text, _, err := c.ReadFile(ctx, s.Name, launcher.Restartable)
 		if !retry.Temporary(err) || try == tries || c.Reader.Clock.Sleep(ctx, retry.BusyDelay) != nil {
@@ -71,19 +80,19 @@ func (c *Checker) IsRestartable(ctx context.Context, s *Monitored) bool {
 
 var errRestarted = errors.New("was restarted after it had become healthy")
 
-// HasExited reports whether an error of a check says that the main process has ended, whether or not the instance runs again.
+// HasExited reports whether the error of a check means that the main process has exited, even if the instance is running again.
 func HasExited(err error) bool { return errors.Is(err, ErrExited) || errors.Is(err, errRestarted) }
 
-// sameProcess returns an error if the instance was restarted since it first passed a check. Software that comes back between two checks
-// would otherwise look healthy.
-func (c *Checker) sameProcess(ctx context.Context, s *Monitored, passed bool) error {
+// checkNotRestarted returns an error if the instance was restarted after it first passed a check. Without it, software that crashes and comes back
+// between two checks would look healthy. passed is the result of the current check; the first pass records the start time for later comparisons.
+func (c *Checker) checkNotRestarted(ctx context.Context, s *Monitored, passed bool) error {
 	p := &s.process
 	if !passed && p.started.IsZero() {
 		return nil
 	}
 	raw, _, err := c.Instances.GetInstance(ctx, s.Name)
 	if err != nil || (s.Run != "" && raw.Config[app.KeyRun] != s.Run) {
-		return nil // the next check compares again, and See reports an instance that is gone or taken
+		return nil // the next check compares again, and Refresh reports an instance that was deleted or replaced by another apply
 	}
 	switch {
 	case p.started.IsZero():
@@ -96,6 +105,7 @@ func (c *Checker) sameProcess(ctx context.Context, s *Monitored, passed bool) er
 	case p.started.Equal(raw.LastUsedAt):
 		return nil
 	}
+
 	err = fmt.Errorf("instance %s %w: its main process exited, or it was rebooted", s.Name, errRestarted)
 	if s.UsesCloudInit() { // cloud-init may reboot as its last step
 		p.started = time.Time{}
@@ -110,7 +120,7 @@ func (c *Checker) StillRuns(ctx context.Context, s *Monitored) error {
 	if err != nil || s.process.started.IsZero() || (raw.Running() && s.process.started.Equal(raw.LastUsedAt)) {
 		return nil // a failed request proves nothing about an instance that has passed all its checks
 	}
-	if raw.Config[app.KeyEnds] != "" && c.exitStatus(ctx, s.Name) == nil {
+	if raw.Config[app.KeyEnds] != "" && c.checkExitStatus(ctx, s.Name) == nil {
 		return nil
 	}
 	return fmt.Errorf("instance %s has stopped or restarted while other instances were updated", s.Name)
@@ -119,9 +129,9 @@ func (c *Checker) StillRuns(ctx context.Context, s *Monitored) error {
 var errNoAgent = errors.New("the Incus agent in the virtual machine does not respond, so the image may not have booted. " +
 	"If the image has no agent, set the argument health")
 
-// booted returns an error while a virtual machine may not have booted. QEMU also runs if the image can't boot; only the agent proves that it
-// did. Some images have no agent, so booted gives up after c.AgentWait, unless s.NeedsAgent is set.
-func (c *Checker) booted(s *Monitored) error {
+// checkBooted returns an error while a virtual machine may not have booted. QEMU runs even if the image can't boot, so only a response from the Incus
+// agent proves a successful boot. Some images have no agent, so after c.AgentWait the machine is accepted anyway, unless s.NeedsAgent is set.
+func (c *Checker) checkBooted(s *Monitored) error {
 	switch i := s.Seen; {
 	case !i.VM || i.Agent || s.Agentless || !s.process.started.IsZero():
 		return nil

@@ -10,22 +10,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// timer moves the deadline of a gate as the verdicts say.
-type timer struct {
+// deadlineAdjuster moves the deadline of a health gate while an instance is failing its checks. Package verdict decides on the deadline: it is extended
+// while the instances write data or log progress, as in a migration, and cut short if they are idle with an unchanging error.
+type deadlineAdjuster struct {
 	checker  *Checker
 	instance string
 	gate     *Gate
-	began    time.Time
-	limit    time.Duration
-	timing   verdict.Timing // of the latest verdict
+	began    time.Time      // start of the period that limit measures
+	limit    time.Duration  // the configured time until the deadline
+	timing   verdict.Timing // the reason for the current deadline
 }
 
-func (c *Checker) newTimer(instance string, gate *Gate, began time.Time, limit time.Duration) *timer {
-	return &timer{checker: c, instance: instance, gate: gate, began: began, limit: limit}
+func (c *Checker) newDeadlineAdjuster(instance string, gate *Gate, began time.Time, limit time.Duration) *deadlineAdjuster {
+	return &deadlineAdjuster{checker: c, instance: instance, gate: gate, began: began, limit: limit}
 }
 
-// judge completes the evidence against an instance that fails with the time and the work.
-func (t *timer) judge(ctx context.Context, e verdict.Evidence) {
+// adjust sets the gate's deadline after a failed check. e describes the failure; adjust adds the elapsed time and the activity of the instances.
+func (t *deadlineAdjuster) adjust(ctx context.Context, e verdict.Evidence) {
 	c := t.checker
 	if c.Work != nil {
 		e.Work = c.Work(ctx)
@@ -42,7 +43,7 @@ func (t *timer) judge(ctx context.Context, e verdict.Evidence) {
 	t.timing = v.Timing
 }
 
-func (t *timer) log(ctx context.Context, timing verdict.Timing) {
+func (t *deadlineAdjuster) log(ctx context.Context, timing verdict.Timing) {
 	switch timing {
 	case verdict.Writing:
 		t.checker.Log(ctx, fmt.Sprintf("%s gets more time while data is written or steps are logged, up to %s", t.instance, retry.Text(verdict.WritingLimit)), app.IsStep())
@@ -52,8 +53,8 @@ func (t *timer) log(ctx context.Context, timing verdict.Timing) {
 	}
 }
 
-// allowed describes the time that the instance has had.
-func (t *timer) allowed() string {
+// allowedTimeText describes, for an error message, how much time the instance was given.
+func (t *deadlineAdjuster) allowedTimeText() string {
 	if t.timing == verdict.Writing {
 		return retry.Seconds(t.gate.Deadline.Sub(t.began)) + ", which includes more time for the data that was written or the steps that were logged"
 	}

@@ -15,40 +15,42 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file turns the check of the health gate into the one that an instance runs by itself.
+// This file converts an App's health check into a launcher.Watch: the probes that a watcher process inside the instance keeps running after the apply
+// has finished. The conversion runs the check against a fake prober that only records the probes.
 
 var (
-	// dockerTiming has the defaults of a healthcheck.
+	// dockerTiming holds Docker's defaults for a HEALTHCHECK or a Compose healthcheck.
 	dockerTiming = app.Timing{Interval: 30 * time.Second, Retries: 3}
-	// ownTiming is for the other checks. Their authors have said nothing about the time for a start.
-	ownTiming = app.Timing{Interval: 10 * time.Second, Retries: 3, StartPeriod: time.Minute}
+	// defaultTiming applies to all other checks. It includes a start period, because these checks don't specify how long a start may take.
+	defaultTiming = app.Timing{Interval: 10 * time.Second, Retries: 3, StartPeriod: time.Minute}
 )
 
-// WatchOf returns the check of an instance with a configuration, and its timing. It has no probes if only the provider can run the check.
+// WatchOf returns the probes and the timing for the watcher of the instance with the given configuration. The result has no probes if the check can't
+// run inside the instance. Fields that are not set in timing are taken from the image, or else from the defaults.
 func WatchOf(ctx context.Context, kind renderer.Renderer, a renderer.App, config map[string]string, timing app.Timing, timeout time.Duration) launcher.Watch {
 	if needsPeers(kind, a) || config[app.KeyEnds] == app.MustEnd {
 		return launcher.Watch{}
 	}
 
-	var seen recorder
+	var recorded probeRecorder
 	i := &inventory.Instance{Config: config}
-	if Probe(ctx, &seen, kind, a, i, timeout) != nil || len(seen.probes) == 0 {
+	if Probe(ctx, &recorded, kind, a, i, timeout) != nil || len(recorded.probes) == 0 {
 		return launcher.Watch{}
 	}
 
-	ofImage := checkOfInstance(kind, a, i)
-	standard := ownTiming
-	if len(ofImage.Command) > 0 || slices.ContainsFunc(seen.probes, func(p launcher.Probe) bool { return p.Healthcheck }) {
-		standard = dockerTiming
+	fromImage := storedImageCheck(kind, a, i)
+	defaults := defaultTiming
+	if len(fromImage.Command) > 0 || slices.ContainsFunc(recorded.probes, func(p launcher.Probe) bool { return p.Healthcheck }) {
+		defaults = dockerTiming
 	}
-	timing = timing.Or(ofImage.Timing).Or(standard)
+	timing = timing.Or(fromImage.Timing).Or(defaults)
 	return launcher.Watch{
-		Probes: seen.probes, Timeout: seen.timeout,
+		Probes: recorded.probes, Timeout: recorded.timeout,
 		Interval: timing.Interval, Retries: timing.Retries, StartPeriod: timing.StartPeriod, StartInterval: timing.StartInterval,
 	}
 }
 
-// needsPeers reports whether the instances of an App form a cluster. Those of some types do so only if there are several.
+// needsPeers reports whether the instances of an App form a cluster. For some App types, that depends on the number of replicas.
 func needsPeers(kind renderer.Renderer, a renderer.App) bool {
 	_, isClustered := kind.(renderer.Clustered)
 	if classer, varies := kind.(renderer.Classer); varies && isClustered {
@@ -57,40 +59,43 @@ func needsPeers(kind renderer.Renderer, a renderer.App) bool {
 	return isClustered
 }
 
-// probe is Probe for the gate. It takes turns with the instance's watcher, if the check is a command.
+// probe runs one health check for the gate, like Probe. If the check is a command and the instance's launcher supports it, the command runs through the
+// launcher, which takes turns between the gate's checks and the watcher's.
 func (c *Checker) probe(ctx context.Context, s *Monitored, a renderer.App) error {
 	settings, _ := launcher.Parse(s.Seen.Config[launcher.Key])
-	own := cmp.Or(a.Health, checkOfInstance(c.Type, a, s.Seen).health())
-	if !settings.TakesTurns || own == nil || own.Exec == nil || needsPeers(c.Type, a) {
+	check := cmp.Or(a.Health, storedImageCheck(c.Type, a, s.Seen).health())
+	isCommand := check != nil && check.Exec != nil
+	if !settings.TakesTurns || !isCommand || needsPeers(c.Type, a) {
 		return Probe(ctx, c.Look, c.Type, a, s.Seen, c.Timeout)
 	}
 
-	turns := WatchOf(ctx, c.Type, a, s.Seen.Config, c.Timing, c.Timeout).Schedule().Within(s.longestWait)
-	turns.Timeout = timeoutOf(c.Type, a, s.Seen, c.Timeout)
+	schedule := WatchOf(ctx, c.Type, a, s.Seen.Config, c.Timing, c.Timeout).Schedule().Within(s.longestWait)
+	schedule.Timeout = checkTimeout(c.Type, a, s.Seen, c.Timeout)
 	target := s.Target()
-	target.Process.Prefix = []string{launcher.Path, launcher.Check, turns.Text()}
+	target.Process.Prefix = []string{launcher.Path, launcher.Check, schedule.Text()}
 
-	ctx, stop := renderer.WithCheckTimeout(ctx, turns.Longest())
+	ctx, stop := renderer.WithCheckTimeout(ctx, schedule.Longest())
 	defer stop()
 	return probeTarget(ctx, c.Look, c.Type, a, s.Seen, target)
 }
 
-// recorder is a renderer.Prober that lets each probe pass, and notes it.
-type recorder struct {
+// probeRecorder is a renderer.Prober that records each probe instead of running it, and reports success. Probes that the watcher can't run fail with
+// errUnsupportedProbe.
+type probeRecorder struct {
 	probes  []launcher.Probe
 	timeout time.Duration
 }
 
-var errNoProbe = errors.New("the launcher has no such probe")
+var errUnsupportedProbe = errors.New("the launcher has no such probe")
 
-func (r *recorder) add(ctx context.Context, p launcher.Probe) error {
+func (r *probeRecorder) add(ctx context.Context, p launcher.Probe) error {
 	r.probes = append(r.probes, p)
 	r.timeout = renderer.CheckTimeout(ctx)
 	return nil
 }
 
 // HTTP implements renderer.Prober.
-func (r *recorder) HTTP(ctx context.Context, _ renderer.Target, p renderer.HTTPProbe) error {
+func (r *probeRecorder) HTTP(ctx context.Context, _ renderer.Target, p renderer.HTTPProbe) error {
 	address, err := url.Parse("http://instance" + p.Path)
 	if err != nil {
 		return err
@@ -99,12 +104,13 @@ func (r *recorder) HTTP(ctx context.Context, _ renderer.Target, p renderer.HTTPP
 }
 
 // TCP implements renderer.Prober.
-func (r *recorder) TCP(ctx context.Context, _ renderer.Target, p renderer.TCPProbe) error {
+func (r *probeRecorder) TCP(ctx context.Context, _ renderer.Target, p renderer.TCPProbe) error {
 	return r.add(ctx, launcher.Probe{Listens: p.Port})
 }
 
 // Exec implements renderer.Prober.
-func (r *recorder) Exec(ctx context.Context, _ renderer.Target, p renderer.ExecProbe) error {
+func (r *probeRecorder) Exec(ctx context.Context, _ renderer.Target, p renderer.ExecProbe) error {
+	// A command that may contain a secret must not be stored in a tag. The watcher takes it from launcher.Settings.Healthcheck instead.
 	if mayHaveSecret := p.Shown != ""; mayHaveSecret {
 		return r.add(ctx, launcher.Probe{Healthcheck: true})
 	}
@@ -112,16 +118,16 @@ func (r *recorder) Exec(ctx context.Context, _ renderer.Target, p renderer.ExecP
 }
 
 // Dial implements renderer.Prober.
-func (*recorder) Dial(context.Context, renderer.Target, int) (net.Conn, error) {
-	return nil, errNoProbe
+func (*probeRecorder) Dial(context.Context, renderer.Target, int) (net.Conn, error) {
+	return nil, errUnsupportedProbe
 }
 
 // FileAge implements renderer.Prober.
-func (*recorder) FileAge(context.Context, string, string) (time.Duration, error) {
-	return 0, errNoProbe
+func (*probeRecorder) FileAge(context.Context, string, string) (time.Duration, error) {
+	return 0, errUnsupportedProbe
 }
 
 // ReadFiles implements renderer.Prober.
-func (*recorder) ReadFiles(context.Context, string, ...string) ([]byte, error) {
-	return nil, errNoProbe
+func (*probeRecorder) ReadFiles(context.Context, string, ...string) ([]byte, error) {
+	return nil, errUnsupportedProbe
 }
