@@ -1,5 +1,8 @@
-// Package hostpath fits the devices of a new container to what its server has at their paths, so that it sees what it would see in Docker.
-// The result is part of no hash: see app.KeyFitted.
+// Package hostpath makes the bind mounts of a new container behave as they do in Docker. It inspects each mounted path on the server through a temporary
+// helper container (package toolbox), and then adapts the Incus devices: it maps file owners, includes nested file systems, and expands a folder in /dev
+// into its device nodes.
+//
+// These adaptations are not part of the hashes that a plan compares; see app.KeyFitted.
 package hostpath
 
 import (
@@ -22,19 +25,19 @@ import (
 
 // Container is a container that is about to be created.
 type Container struct {
-	Paths   map[string]renderer.HostPath
-	Devices map[string]map[string]string // Fit changes the map, but not its elements
-	Config  map[string]string            // with that of its profiles
-	Old     *inventory.Instance          // nil for none
+	Paths   map[string]renderer.HostPath // the kind of each host path, by device name
+	Devices map[string]map[string]string // Fit adds and replaces entries, but never modifies the inner maps
+	Config  map[string]string            // includes the configuration from profiles
+	Old     *inventory.Instance          // the instance that this container replaces, or nil
 	Warn    func(title, format string, args ...any)
 }
 
-// Fit changes the devices, and creates missing folders.
+// Fit adapts c.Devices to the paths on the server, and creates missing folders where Docker would.
 func (c Container) Fit(ctx context.Context, tools *toolbox.Toolbox) error {
 	for _, name := range slices.Sorted(maps.Keys(c.Paths)) {
 		fit, source := c.fitFolder, c.Devices[name]["source"]
 		if c.Paths[name] == renderer.DeviceFolder {
-			fit = c.fitNodes
+			fit = c.fitDeviceFolder
 		}
 		if err := fit(ctx, tools, name); err != nil {
 			return fmt.Errorf("%s: %w", source, err)
@@ -43,11 +46,14 @@ func (c Container) Fit(ctx context.Context, tools *toolbox.Toolbox) error {
 	return nil
 }
 
+// fitFolder adapts the disk device with the given name, after creating its source folder if necessary.
 func (c Container) fitFolder(ctx context.Context, tools *toolbox.Toolbox, name string) error {
 	source := c.Devices[name]["source"]
 	found, err := tools.Inspect(ctx, source)
-	had := c.Old != nil && c.Old.OwnDevices[name]["source"] == source // if it is missing now, a share is probably not mounted
-	if errors.Is(err, toolbox.ErrMissing) && c.Paths[name] == renderer.CreatedFolder && !had {
+
+	// If the old instance mounted this path and it is missing now, a network share is probably not mounted, so don't create an empty folder.
+	wasMounted := c.Old != nil && c.Old.OwnDevices[name]["source"] == source
+	if errors.Is(err, toolbox.ErrMissing) && c.Paths[name] == renderer.CreatedFolder && !wasMounted {
 		if err := tools.Create(ctx, source); err != nil {
 			return fmt.Errorf("%w, and could not be created: %w", toolbox.ErrMissing, err)
 		}
@@ -57,53 +63,62 @@ func (c Container) fitFolder(ctx context.Context, tools *toolbox.Toolbox, name s
 	if err != nil {
 		return err
 	}
-	if had && len(found.FileSystems) > 1 && c.Old.OwnDevices[name][app.KeyFitted] == "" && c.Old.OwnDevices[name]["readonly"] == "" {
+
+	// An old device that was not adapted did not include the nested file systems, so the service may have written below their mount points.
+	gainsFileSystems := wasMounted && len(found.FileSystems) > 1 && c.Old.OwnDevices[name][app.KeyFitted] == ""
+	if gainsFileSystems && c.Old.OwnDevices[name]["readonly"] == "" {
 		c.Warn("Files may be hidden", "the service now sees the file systems below %[1]s, such as %[2]s. They cover what it has written there before. "+
 			"To see that, run `mount --bind %[1]s FOLDER` on the server.", source, path.Join(source, found.FileSystems[1].Path))
 	}
-	return c.arrange(name, found)
+	return c.mountTree(name, found)
 }
 
-// arrange mounts a path with all that is below it. Incus 7.0 has no recursive mount that is read-only, or that maps only some of its file
-// systems. Each file system then gets a device.
-func (c Container) arrange(name string, found toolbox.Path) error {
-	written := c.Devices[name]
-	privileged, readOnly := app.IsTrue(c.Config["security.privileged"]), app.IsTrue(written["readonly"])
+// mountTree sets up the devices that mount a path together with all file systems below it. It uses one recursive mount if possible. Incus 7.0 can't make
+// a recursive mount read-only, or map the owners (shift) of only some of its file systems, so in these cases each file system gets its own device.
+//
+// If the owners of a file system can't be mapped, mountTree warns, or returns an error if the container could not access the path.
+func (c Container) mountTree(name string, found toolbox.Path) error {
+	configured := c.Devices[name]
+	privileged, readOnly := app.IsTrue(c.Config["security.privileged"]), app.IsTrue(configured["readonly"])
 	shift := func(f toolbox.FileSystem) string { return map[bool]string{true: "true"}[f.Maps] }
+
 	changes := map[string]string{"shift": shift(found.FileSystems[0])}
-	if readOnly && written["propagation"] == "" {
-		changes["propagation"] = "private" // a later mount would be writable
+	if readOnly && configured["propagation"] == "" {
+		changes["propagation"] = "private" // otherwise a file system that the server mounts later would be writable
 	}
-	if found.Folder && !readOnly && (privileged || !slices.ContainsFunc(found.FileSystems, func(f toolbox.FileSystem) bool { return !f.Maps })) {
+	canMapAll := !slices.ContainsFunc(found.FileSystems, func(f toolbox.FileSystem) bool { return !f.Maps })
+	if found.Folder && !readOnly && (privileged || canMapAll) {
 		changes["recursive"], found.FileSystems = "true", nil
 	}
-	c.Devices[name] = app.Adapted(written, changes)
+	c.Devices[name] = app.Adapted(configured, changes)
+
 	for n, f := range found.FileSystems {
-		source, at := path.Join(written["source"], f.Path), path.Join(written["path"], f.Path)
-		if n > 0 {
-			if c.covers(written["path"], at) {
+		source, at := path.Join(configured["source"], f.Path), path.Join(configured["path"], f.Path)
+		if n > 0 { // the first file system is mounted by the original device
+			if c.isCoveredByMount(configured["path"], at) {
 				continue
 			}
 			changes["source"] = source
 			changes["path"] = at
 			changes["shift"] = shift(f)
-			c.addPart(name, inventory.Patched(written, changes))
+			c.addPart(name, inventory.Patched(configured, changes))
 		}
+
 		why := fmt.Sprintf("Incus can't mount this file system (%s) with its owners here", f.Kind)
 		switch {
 		case f.Maps || privileged || c.Config["raw.idmap"] != "":
 		case n == 0 && (f.Denied == launcher.Unreadable || (f.Denied != "" && !readOnly)):
-			return fmt.Errorf("it would be %s, because %s. %s", f.Denied, why, c.advice())
-		case written[app.KeyShared] == "": // in shared storage, the service has created the files
+			return fmt.Errorf("it would be %s, because %s. %s", f.Denied, why, c.ownersAdvice())
+		case configured[app.KeyShared] == "": // no warning for shared storage, where the service itself has created the files
 			c.Warn("Owners are not mapped", "%s: %s. Its files seem to belong to user 65534, and the service has the rights of any other user. %s",
-				source, why, c.advice())
+				source, why, c.ownersAdvice())
 		}
 	}
 	return nil
 }
 
-// covers reports whether the user has mounted something else over a path below a folder.
-func (c Container) covers(folder, at string) bool {
+// isCoveredByMount reports whether the path at is hidden by another device that the user has mounted below folder.
+func (c Container) isCoveredByMount(folder, at string) bool {
 	for _, device := range c.Devices {
 		if device[app.KeyPartOf] == "" && strings.HasPrefix(device["path"], folder+"/") && app.Within(at, device["path"]) {
 			return true
@@ -112,14 +127,14 @@ func (c Container) covers(folder, at string) bool {
 	return false
 }
 
-func (c Container) advice() string {
+func (c Container) ownersAdvice() string {
 	if c.Config[app.KeyService] == "" {
 		return "Let all users write to it, or mount the share for the user that is root in containers (see /etc/subuid)."
 	}
 	return OwnersAdvice(c.Config[app.KeyService])
 }
 
-// OwnersAdvice says how a service gets the owners of a share.
+// OwnersAdvice returns instructions for letting a service see the real file owners on a network share.
 func OwnersAdvice(service string) string {
 	return fmt.Sprintf(`To give the service all users of the server, as Docker does, set:
 
@@ -132,26 +147,29 @@ If the service runs as the user who owns the share, such as 1000, this is safer:
 For the latter, if /etc/subuid and /etc/subgid have a line for root, add root:1000:1 to both.`, service)
 }
 
-// fitNodes replaces a folder in /dev with its devices. A container may open only those that Incus has created.
-func (c Container) fitNodes(ctx context.Context, tools *toolbox.Toolbox, name string) error {
-	written := c.Devices[name]
-	at, err := tools.Mount(ctx, map[string]string{"source": written["source"], "readonly": "true"})
+// fitDeviceFolder replaces the mount of a folder in /dev with one device for each device node in the folder. A plain mount would not work, because a
+// container may open only the device nodes that Incus has created.
+func (c Container) fitDeviceFolder(ctx context.Context, tools *toolbox.Toolbox, name string) error {
+	configured := c.Devices[name]
+	at, err := tools.Mount(ctx, map[string]string{"source": configured["source"], "readonly": "true"})
 	if err != nil {
 		return err
 	}
+
 	nodes, err := tools.Run(ctx, launcher.Nodes, at, incus.ExecPost{})
-	c.Devices[name] = app.Adapted(written, map[string]string{"type": "none", "source": "", "path": ""})
+	c.Devices[name] = app.Adapted(configured, map[string]string{"type": "none", "source": "", "path": ""})
 	for node := range strings.Lines(nodes) {
 		node = strings.TrimSuffix(node, "\n")
 		c.addPart(name, map[string]string{
-			"type": "unix-char", "source": path.Join(written["source"], node), "path": path.Join(written["path"], node), "mode": "0666",
+			"type": "unix-char", "source": path.Join(configured["source"], node), "path": path.Join(configured["path"], node), "mode": "0666",
 		})
 	}
 	return err
 }
 
-// addPart adds a device for a part of another one. The container still starts if the server loses that part.
-func (c Container) addPart(of string, device map[string]string) {
-	device["required"], device[app.KeyPartOf] = "false", of
+// addPart adds a device that provides one part, a file system or a device node, of the configured device named parent. The device is optional, so that
+// the container still starts if that part disappears from the server.
+func (c Container) addPart(parent string, device map[string]string) {
+	device["required"], device[app.KeyPartOf] = "false", parent
 	c.Devices[fmt.Sprintf("part.%.6x", sha256.Sum256([]byte(device["path"])))] = device
 }
