@@ -24,15 +24,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file has the App of a link.
+// This file defines the App that runs a link, and creates and deletes such Apps through the rollout engine.
 
-// buildVariable makes the engine replace a link of another build. It doesn't hash the program, and it changes tags in place.
+// buildVariable is an environment variable that holds the digest of the link program, so that a new build replaces the link. Nothing else would trigger
+// that: the engine doesn't hash the program file, and it updates tags in place.
 const buildVariable = "HOMELABOPS_LINK_BUILD"
 
-func (s *Placement) settings() string {
-	shared := s.Bridge.Link
-	settings := link.Settings{Address: netip.PrefixFrom(shared.Address, s.Bridge.Gateway.Bits()), Gateway: s.Bridge.Gateway.Addr()}
-	if own, has := shared.Nodes[s.Node.Name]; has {
+// settingsJSON returns the link.Settings that the link reads from its environment at startup.
+func (p *Placement) settingsJSON() string {
+	shared := p.Bridge.Link
+	settings := link.Settings{Address: netip.PrefixFrom(shared.Address, p.Bridge.Gateway.Bits()), Gateway: p.Bridge.Gateway.Addr()}
+	if own, has := shared.Nodes[p.Node.Name]; has {
 		settings.Tunnel = &link.Tunnel{Own: own.Own, Port: shared.Port, Plain: shared.Plain}
 		settings.Learns = shared.Learns
 	}
@@ -40,14 +42,16 @@ func (s *Placement) settings() string {
 	return string(text)
 }
 
-func (s *Placement) devices() map[string]map[string]string {
-	shared := s.Bridge.Link
-	all := map[string]map[string]string{"eth0": {"type": "nic", "name": "eth0", "network": s.Bridge.Name, "ipv4.address": shared.Address.String()}}
+// devices returns the link's network device and, if the link has a tunnel, the TUN device and the UDP port forward for it.
+func (p *Placement) devices() map[string]map[string]string {
+	shared := p.Bridge.Link
+	all := map[string]map[string]string{"eth0": {"type": "nic", "name": "eth0", "network": p.Bridge.Name, "ipv4.address": shared.Address.String()}}
 	if shared.MAC != "" {
 		all["eth0"]["hwaddr"] = shared.MAC
 	}
-	if own, has := shared.Nodes[s.Node.Name]; has {
-		all["tun"] = map[string]string{"type": "unix-char", "path": "/dev/net/tun", "mode": "0666"} // without udev, that of the node may be private
+	if own, has := shared.Nodes[p.Node.Name]; has {
+		// Set the mode explicitly, because on a node without udev, /dev/net/tun may be accessible only to root.
+		all["tun"] = map[string]string{"type": "unix-char", "path": "/dev/net/tun", "mode": "0666"}
 		all["tunnel"] = map[string]string{
 			"type": "proxy", "nat": "true",
 			"listen":  "udp:" + netip.AddrPortFrom(own.Endpoint, shared.Port).String(),
@@ -57,93 +61,98 @@ func (s *Placement) devices() map[string]map[string]string {
 	return all
 }
 
-// isCurrent reports whether the link runs as this provider would create it.
-func (s *Placement) isCurrent() bool {
-	program, err := binary.For(s.Node.Architecture)
-	return s.Fits() && (err != nil || s.Instances[0].Config[app.KeyLinkBuild] == program.Digest) // after an error, this provider has no other
+// isCurrent reports whether the link runs with the right settings and with this provider's build of the link program. If the provider has no build for
+// the node's architecture, any build is accepted.
+func (p *Placement) isCurrent() bool {
+	program, err := binary.For(p.Node.Architecture)
+	return p.Fits() && (err != nil || p.Instances[0].Config[app.KeyLinkBuild] == program.Digest)
 }
 
-// Fits reports whether the link runs with the right settings, whatever its build.
-func (s *Placement) Fits() bool {
-	if len(s.Instances) != 1 {
+// Fits reports whether the link runs with the right settings, regardless of its build.
+func (p *Placement) Fits() bool {
+	if len(p.Instances) != 1 {
 		return false
 	}
-	raw := s.Instances[0]
-	hasSettings := raw.Config["environment."+link.Variable] == s.settings() && maps.Equal(raw.Devices["tunnel"], s.devices()["tunnel"])
-	keepsRunning := raw.Running() && raw.Config[app.KeyPaused] == "" // an interrupted destroy may have turned its restarts off
-	return keepsRunning && raw.Name == s.Name() && raw.Config[app.KeyPhase] == string(app.Active) && hasSettings
+	raw := p.Instances[0]
+	hasSettings := raw.Config["environment."+link.Variable] == p.settingsJSON() && maps.Equal(raw.Devices["tunnel"], p.devices()["tunnel"])
+	keepsRunning := raw.Running() && raw.Config[app.KeyPaused] == "" // an interrupted destroy may have disabled its automatic restarts
+	return keepsRunning && raw.Name == p.Name() && raw.Config[app.KeyPhase] == string(app.Active) && hasSettings
 }
 
-// request returns the App of a link. like has the root disk of the services, and the limits that the project requires.
-func (s *Placement) request(owner Owner, like toolbox.Host) (plan.Request, error) {
-	program, err := binary.For(s.Node.Architecture)
+// request returns the rollout request for the link's App. template provides the root disk that the owner's services use, and the resource limits that
+// the project requires.
+func (p *Placement) request(owner Owner, template toolbox.Host) (plan.Request, error) {
+	program, err := binary.For(p.Node.Architecture)
 	a := renderer.App{AppSpec: renderer.AppSpec{
-		Name: s.Name(), Type: generic.Stateless{}.Type().Name, Image: plan.NoImage, Replicas: 1, StableName: true,
-		Description: owner.description(), Profiles: []string{}, Network: s.Bridge.Name, StoragePool: like.Root()["pool"], Devices: s.devices(),
-		Environment: map[string]string{link.Variable: s.settings(), buildVariable: program.Digest},
+		Name: p.Name(), Type: generic.Stateless{}.Type().Name, Image: plan.NoImage, Replicas: 1, StableName: true,
+		Description: owner.description(), Profiles: []string{}, Network: p.Bridge.Name, StoragePool: template.Root()["pool"], Devices: p.devices(),
+		Environment: map[string]string{link.Variable: p.settingsJSON(), buildVariable: program.Digest},
 		Files:       []renderer.File{{Path: link.Program, Content: program.Content, Mode: 0o755, Secret: true}},
 		Health:      &renderer.Health{Exec: &renderer.ExecProbe{Command: []string{link.Program, link.ReadStatus}}},
 		Limits:      map[string]string{},
 		Config: map[string]string{
-			app.KeyLinkOf: owner.Tag, app.KeyLink: s.Bridge.Name, app.KeyLinkBuild: program.Digest,
-			inventory.BootKey: "true", inventory.StopPriorityKey: "-1", // services need it until they have stopped
+			app.KeyLinkOf: owner.Tag, app.KeyLink: p.Bridge.Name, app.KeyLinkBuild: program.Digest,
+			inventory.BootKey: "true", inventory.StopPriorityKey: "-1", // stop last, because the services need the link until they have stopped
 		},
 	}}
-	for key, value := range like.Config {
+	for key, value := range template.Config {
 		if app.IsLimit(key) {
 			a.Limits[key] = value
 		}
 	}
+
 	want := plan.DesiredState{
 		App: a, Replicas: app.Replicas{Count: 1}, OnFailure: plan.Undo, OfflineNodes: plan.FailOffline,
 		Rollout: plan.Policy{HealthyDeadline: time.Minute, AllowDowntime: true}, Health: plan.HealthChecks{Interval: time.Second, Timeout: time.Minute},
 	}
-	if s.Clustered {
-		want.Node = s.Node.Name
+	if p.Clustered {
+		want.Node = p.Node.Name
 		want.App.Config["cluster.evacuate"] = "stop"
 	}
-	served := slices.ContainsFunc(s.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyPhase] == string(app.Active) })
-	return plan.Request{DesiredState: want, Prior: plan.Prior{New: !served}}, err
+
+	hasActiveInstance := slices.ContainsFunc(p.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyPhase] == string(app.Active) })
+	return plan.Request{DesiredState: want, Prior: plan.Prior{New: !hasActiveInstance}}, err
 }
 
-// withoutLeases returns the engine for the Apps of links. The lock of their owner covers them.
-func withoutLeases(e *rollout.Engine) *rollout.Engine {
+// withoutLocking returns a copy of the engine that takes no locks. The Apps of links are already covered by the lock of their owner.
+func withoutLocking(e *rollout.Engine) *rollout.Engine {
 	own := *e
 	own.Leases = nil
 	return &own
 }
 
-// start makes a link run, and asks for its key.
-func (l *Set) start(ctx context.Context, s *Placement, beside []plan.Request) error {
-	if !s.isCurrent() {
-		like, err := l.Engine.HostLike(ctx, beside)
+// start creates or replaces a link unless it is current, and then reads its tunnel key.
+func (l *Set) start(ctx context.Context, p *Placement, beside []plan.Request) error {
+	if !p.isCurrent() {
+		template, err := l.Engine.HostLike(ctx, beside)
 		if err != nil {
 			return err
 		}
-		want, err := s.request(l.Owner, like)
+		want, err := p.request(l.Owner, template)
 		if err != nil {
 			return err
 		}
-		if _, err := withoutLeases(l.Engine).Apply(ctx, want); err != nil {
+		if _, err := withoutLocking(l.Engine).Apply(ctx, want); err != nil {
 			return CauseOf(err)
 		}
 	}
-	status, err := l.run(ctx, s, link.ReadStatus, nil)
-	s.key = status.Key
+
+	status, err := l.runCommand(ctx, p, link.ReadStatus, nil)
+	p.key = status.Key
 	return err
 }
 
-// Delete deletes the Apps of some links.
+// Delete deletes the Apps that the given link instances belong to.
 func Delete(ctx context.Context, e *rollout.Engine, links []incus.Instance) error {
 	var calls errgroup.Group
-	calls.SetLimit(linksAtOnce)
+	calls.SetLimit(maxConcurrentLinks)
 	names := map[string]bool{}
 	for _, raw := range links {
 		names[raw.Config[app.KeyApp]] = true
 	}
 	for name := range names {
 		calls.Go(func() error {
-			if _, err := withoutLeases(e).Destroy(ctx, name, inventory.App{}); err != nil {
+			if _, err := withoutLocking(e).Destroy(ctx, name, inventory.App{}); err != nil {
 				return fmt.Errorf("link %s: %w", name, CauseOf(err))
 			}
 			return nil
@@ -152,7 +161,8 @@ func Delete(ctx context.Context, e *rollout.Engine, links []incus.Instance) erro
 	return calls.Wait()
 }
 
-// CauseOf leaves out what a failure says about the App of a link, which the user doesn't know.
+// CauseOf reduces a rollout.Failure to the failed operation and its cause. The rest of the message describes the link's App, which is an implementation
+// detail that the user doesn't know about.
 func CauseOf(err error) error {
 	if f := (*rollout.Failure)(nil); errors.As(err, &f) {
 		return fmt.Errorf("could not %s: %w", f.Doing, f.Cause)

@@ -17,12 +17,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has what an apply tells the links.
+// This file sends the runtime configuration (addresses, names and peers) to running links, by executing commands in their containers.
 
-func (l *Set) configOf(s *Placement) link.Config {
-	c := l.Content(s.Bridge)
+// desiredConfig returns the configuration for one link. Its peers are the links of the same bridge on the other nodes.
+func (l *Set) desiredConfig(p *Placement) link.Config {
+	c := l.Content(p.Bridge)
 	for _, other := range slices.Concat(l.Sites, l.Away) {
-		if end, has := s.Bridge.Link.Nodes[other.Node.Name]; has && other != s && other.Bridge.Name == s.Bridge.Name {
+		if end, has := p.Bridge.Link.Nodes[other.Node.Name]; has && other != p && other.Bridge.Name == p.Bridge.Name {
 			c.Peers = append(c.Peers, link.Peer{Node: other.Node.Name, Endpoint: end.Endpoint, Own: end.Own, Key: other.key, Away: !other.Node.Online()})
 		}
 	}
@@ -30,69 +31,72 @@ func (l *Set) configOf(s *Placement) link.Config {
 	return c
 }
 
-func textOf(c link.Config) []byte {
+func configJSON(c link.Config) []byte {
 	text, _ := json.Marshal(c) // can't fail for strings and addresses
 	return text
 }
 
-// digestOf ignores Peer.Away, so that an evacuation is no drift.
-func digestOf(c link.Config) string {
+// configDigest returns a hash of a configuration. It ignores Peer.Away, so that evacuating a node doesn't show up as drift.
+func configDigest(c link.Config) string {
 	c.Peers = slices.Clone(c.Peers)
 	for n := range c.Peers {
 		c.Peers[n].Away = false
 	}
-	return fmt.Sprintf("%.8x", sha256.Sum256(textOf(c)))
+	return fmt.Sprintf("%.8x", sha256.Sum256(configJSON(c)))
 }
 
-// configure writes the tags last, so that a refresh after a kill finds them outdated.
-func (l *Set) configure(ctx context.Context, s *Placement) error {
-	c := l.configOf(s)
-	s.told = "" // the command may take effect even if it returns an error
-	if _, err := l.run(ctx, s, link.Configure, textOf(c)); err != nil {
+// configure sends a link its configuration, and records the digest and the link's key in tags. The tags are written last, so that if the apply is killed
+// in between, the next refresh sees the link as outdated.
+func (l *Set) configure(ctx context.Context, p *Placement) error {
+	c := l.desiredConfig(p)
+	p.sentDigest = "" // the command may take effect even if it returns an error
+	if _, err := l.runCommand(ctx, p, link.Configure, configJSON(c)); err != nil {
 		return err
 	}
-	s.told = digestOf(c)
-	tags := map[string]string{app.KeyLinkKey: s.key, app.KeyLinkConfig: s.told}
+	p.sentDigest = configDigest(c)
+
+	tags := map[string]string{app.KeyLinkKey: p.key, app.KeyLinkConfig: p.sentDigest}
 	return retry.WhileTemporary(ctx, l.Engine.Clock, func() error {
-		return l.Engine.Instances().Tag(ctx, s.Name(), l.Owner.description(), tags)
+		return l.Engine.Instances().Tag(ctx, p.Name(), l.Owner.description(), tags)
 	})
 }
 
-// Await returns an error unless each link hears all others.
+// Await waits until every link receives packets from all its peers, and returns an error that names the silent nodes otherwise.
 func (l *Set) Await(ctx context.Context) error {
-	return l.each(ctx, func(ctx context.Context, s *Placement) error {
-		if len(l.configOf(s).Peers) == 0 {
+	return l.forEachOnline(ctx, func(ctx context.Context, p *Placement) error {
+		if len(l.desiredConfig(p).Peers) == 0 {
 			return nil
 		}
-		status, err := l.run(ctx, s, link.AwaitPeers, nil)
+		status, err := l.runCommand(ctx, p, link.AwaitPeers, nil)
 		if err != nil || len(status.Silent) == 0 {
 			return err
 		}
 		return fmt.Errorf("node %s hears nothing from %s at UDP port %d. Check that the nodes are up, and allow the UDP ports %d to %d between them",
-			s.Node.Name, inventory.Joined(status.Silent), s.Bridge.Link.Port, network.FirstPort, network.LastPort)
+			p.Node.Name, inventory.Joined(status.Silent), p.Bridge.Link.Port, network.FirstPort, network.LastPort)
 	})
 }
 
-// Update configures the links whose Content has changed.
+// Update reconfigures the links whose configuration has changed since this Set last sent it.
 func (l *Set) Update(ctx context.Context) error {
-	return l.each(ctx, func(ctx context.Context, s *Placement) error {
-		if s.told == digestOf(l.configOf(s)) {
+	return l.forEachOnline(ctx, func(ctx context.Context, p *Placement) error {
+		if p.sentDigest == configDigest(l.desiredConfig(p)) {
 			return nil
 		}
-		return l.configure(ctx, s)
+		return l.configure(ctx, p)
 	})
 }
 
-// runTries allows for a link that Incus is restarting, and for a busy Incus 7.0.2, which may lose the output of a command.
-const runTries = 3
+// commandAttempts is how often a command is tried. Incus may be restarting the link, and a busy Incus 7.0.2 may lose the output of a command.
+const commandAttempts = 3
 
-// run runs a command of a link. All of them can be repeated.
-func (l *Set) run(ctx context.Context, s *Placement, command string, input []byte) (status link.Status, err error) {
+// runCommand executes a command of the link program in a link's container, and returns the status that it prints. All commands are idempotent, so they
+// can be retried.
+func (l *Set) runCommand(ctx context.Context, p *Placement, command string, input []byte) (status link.Status, err error) {
 	ctx, stop := context.WithTimeout(ctx, retry.OperationTimeout)
 	defer stop()
 	for try := 1; ; try++ {
 		post := incus.ExecPost{Command: []string{link.Program, command}, Cwd: "/", Stdin: bytes.NewReader(input)}
-		result, err := l.Engine.Instances().Exec(ctx, s.Name(), post)
+		result, err := l.Engine.Instances().Exec(ctx, p.Name(), post)
 		switch {
 		case err != nil:
 		case result.ExitCode != 0:
@@ -100,7 +104,7 @@ func (l *Set) run(ctx context.Context, s *Placement, command string, input []byt
 		default:
 			err = json.Unmarshal(result.Stdout, &status)
 		}
-		if err == nil || try == runTries || l.Engine.Clock.Sleep(ctx, retry.RetryDelay) != nil {
+		if err == nil || try == commandAttempts || l.Engine.Clock.Sleep(ctx, retry.RetryDelay) != nil {
 			return status, err
 		}
 	}

@@ -1,4 +1,6 @@
-// Package links keeps the links of a stack or of a homelabops_network running; see package link. Each link is an App of its own.
+// Package links deploys and configures the links of a stack or of a homelabops_network. A link is a small helper container that runs on each node,
+// attached to a bridge. It resolves the names of replicas, and tunnels packets to the instances on other nodes; see package link. Each link is deployed
+// as an App of its own.
 package links
 
 import (
@@ -18,112 +20,114 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Owner is the stack or the network that has some links.
+// Owner is the stack or the network that a set of links belongs to.
 type Owner struct {
-	Tag  string // the value of app.KeyLinkOf
-	Text string // such as "stack shop"
+	Tag  string // identifies the owner in the links' app.KeyLinkOf tag
+	Text string // names the owner for users, such as "stack shop"
 }
 
 func (o Owner) description() string { return "link of " + o.Text }
 
-// Of returns the links that have a value of app.KeyLinkOf.
+// Of returns the link instances in a project that belong to the owner with the given Owner.Tag.
 func Of(project inventory.Project, tag string) []incus.Instance {
 	return project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyLinkOf] == tag })
 }
 
-// Placement is the place of one link.
+// Placement describes one required link: its bridge, its node, and the instances that currently exist for it.
 type Placement struct {
 	Bridge    network.Addressed
 	Node      fleet.Node
 	Clustered bool
 	Instances []incus.Instance // several after an interrupted update
 
-	key  string
-	told string // the digest of the configuration that it has
+	key        string // the public key of the link's tunnel, which its peers need
+	sentDigest string // digest of the configuration that this apply has sent to the link; empty if unknown
 }
 
-// PlacementsOf returns a site for each node.
+// PlacementsOf returns the placement of a bridge's link for each node.
 func PlacementsOf(bridge network.Addressed, nodes fleet.Fleet, project inventory.Project) (all []*Placement) {
 	for _, node := range nodes.Nodes {
-		s := &Placement{Bridge: bridge, Node: node, Clustered: nodes.Mode == fleet.Cluster}
-		s.Instances = project.OfApp(s.Name())
-		if len(s.Instances) == 1 { // an offline node doesn't tell
-			s.key = s.Instances[0].Config[app.KeyLinkKey]
+		p := &Placement{Bridge: bridge, Node: node, Clustered: nodes.Mode == fleet.Cluster}
+		p.Instances = project.OfApp(p.Name())
+		if len(p.Instances) == 1 { // take the key from the tag, because a link on an offline node can't be queried
+			p.key = p.Instances[0].Config[app.KeyLinkKey]
 		}
-		all = append(all, s)
+		all = append(all, p)
 	}
 	return all
 }
 
 // Name returns the name of the link's App and instance.
-func (s *Placement) Name() string {
-	if !s.Clustered {
-		return app.LinkName(s.Bridge.Name, "")
+func (p *Placement) Name() string {
+	if !p.Clustered {
+		return app.LinkName(p.Bridge.Name, "")
 	}
-	return app.LinkName(s.Bridge.Name, s.Node.Name)
+	return app.LinkName(p.Bridge.Name, p.Node.Name)
 }
 
-// Set is the links that an owner needs.
+// Set is the set of links that an owner needs.
 type Set struct {
 	Engine *rollout.Engine
 	Owner  Owner
-	// Content returns the addresses and the names for the links of a bridge.
+	// Content returns the addresses and names that the links of a bridge must be configured with.
 	Content func(network.Addressed) link.Config
 
-	Sites   []*Placement
-	Away    []*Placement     // on the nodes that are offline or evacuated
-	surplus []incus.Instance // on no bridge or node that needs one
+	Sites   []*Placement     // the links on online nodes
+	Away    []*Placement     // the links on nodes that are offline or evacuated
+	surplus []incus.Instance // existing links that are no longer needed
 }
 
-// NewSet compares the links in a project with those that are needed.
+// NewSet compares the owner's existing links in a project with the needed ones.
 func NewSet(e *rollout.Engine, owner Owner, project inventory.Project, needed []*Placement, content func(network.Addressed) link.Config) Set {
 	l := Set{Engine: e, Owner: owner, Content: content, surplus: Of(project, owner.Tag)}
-	for _, s := range needed {
-		l.surplus = slices.DeleteFunc(l.surplus, func(raw incus.Instance) bool { return raw.Config[app.KeyApp] == s.Name() })
-		if s.Node.Online() {
-			l.Sites = append(l.Sites, s)
+	for _, p := range needed {
+		l.surplus = slices.DeleteFunc(l.surplus, func(raw incus.Instance) bool { return raw.Config[app.KeyApp] == p.Name() })
+		if p.Node.Online() {
+			l.Sites = append(l.Sites, p)
 		} else {
-			l.Away = append(l.Away, s)
+			l.Away = append(l.Away, p)
 		}
 	}
 	return l
 }
 
-// Match reports whether all links run, are of this provider, and have their configuration.
+// Match reports whether Provide has nothing to change: there are no surplus links, and each link on an online node runs this provider's build of the
+// link program with the right configuration.
 func (l *Set) Match() bool {
-	isOutdated := func(s *Placement) bool {
-		return !s.isCurrent() || s.Instances[0].Config[app.KeyLinkConfig] != digestOf(l.configOf(s))
+	isOutdated := func(p *Placement) bool {
+		return !p.isCurrent() || p.Instances[0].Config[app.KeyLinkConfig] != configDigest(l.desiredConfig(p))
 	}
 	return len(l.surplus) == 0 && !slices.ContainsFunc(l.Sites, isOutdated)
 }
 
-// HasOtherBuild reports whether Provide replaces a link that works.
+// HasOtherBuild reports whether Provide would replace a working link only because it runs a different build of the link program.
 func (l *Set) HasOtherBuild() bool {
-	return slices.ContainsFunc(l.Sites, func(s *Placement) bool { return s.Fits() && !s.isCurrent() })
+	return slices.ContainsFunc(l.Sites, func(p *Placement) bool { return p.Fits() && !p.isCurrent() })
 }
 
-// Provide makes the links match. A new link gets the root disk of the Apps beside it.
+// Provide deletes the surplus links, creates or replaces the missing and outdated ones, and configures all of them. beside holds the requests of the
+// owner's Apps, from which a new link takes the storage pool of its root disk.
 func (l *Set) Provide(ctx context.Context, beside []plan.Request) error {
 	if err := Delete(ctx, l.Engine, l.surplus); err != nil {
 		return err
 	}
-	if err := l.each(ctx, func(ctx context.Context, s *Placement) error { return l.start(ctx, s, beside) }); err != nil {
+	if err := l.forEachOnline(ctx, func(ctx context.Context, p *Placement) error { return l.start(ctx, p, beside) }); err != nil {
 		return err
 	}
-	return l.each(ctx, l.configure)
+	return l.forEachOnline(ctx, l.configure)
 }
 
-// linksAtOnce leaves a small server the time for the links that run.
-const linksAtOnce = 3
+// maxConcurrentLinks limits how many links are changed at once, so that a small server has capacity left for the running links.
+const maxConcurrentLinks = 3
 
-// each waits for all calls, also after an error.
-func (l *Set) each(ctx context.Context, do func(context.Context, *Placement) error) error {
+// forEachOnline calls do concurrently for the links on online nodes. It waits for all calls even if one fails, and returns the first error.
+func (l *Set) forEachOnline(ctx context.Context, do func(context.Context, *Placement) error) error {
 	var calls errgroup.Group
-	calls.SetLimit(linksAtOnce)
-	for _, s := range l.Sites {
+	calls.SetLimit(maxConcurrentLinks)
+	for _, p := range l.Sites {
 		calls.Go(func() error {
-			if err := do(ctx, s); err != nil {
-				return fmt.Errorf("link %s: %w", s.Name(), err)
+			if err := do(ctx, p); err != nil {
+				return fmt.Errorf("link %s: %w", p.Name(), err)
 			}
 			return nil
 		})
