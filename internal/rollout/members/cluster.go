@@ -1,4 +1,5 @@
-// Package members changes the membership of an App whose instances form a cluster. The App type defines how an instance joins and leaves.
+// Package members manages the membership of an App whose instances form a cluster, such as etcd, Galera or PostgreSQL. It decides when an instance
+// joins, leaves or hands over leadership. The App type implements these operations for its software; see renderer.Clustered.
 package members
 
 import (
@@ -26,12 +27,12 @@ type Type interface {
 	renderer.Clustered
 }
 
-// Cluster is the cluster of one App, even if the App has a single replica.
+// Cluster manages the cluster of one App during a plan or an apply. It is used even if the App has a single replica.
 type Cluster struct {
 	Type Type
 	Want plan.Request
 	Plan plan.Plan
-	Seen inventory.App // the App when the apply began
+	Seen inventory.App // the App as it was when the apply began
 
 	Reader    inventory.Reader
 	Instances *instance.Client
@@ -42,22 +43,23 @@ type Cluster struct {
 	Clock     retry.Clock
 	Log       func(ctx context.Context, message string, fields map[string]any)
 	Warn      func(title, format string, args ...any)
-	// LastKnown returns what the apply knows of the App. The server reports only the names of instances on offline nodes.
+	// LastKnown returns the apply's latest view of the App. It fills in the instances on offline nodes, for which the server reports only the names.
 	LastKnown func() inventory.App
 
-	recovering bool // members were down when Recover was called
-	founding   sync.Once
-	foundErr   error
+	recovering    bool      // members were down when Recover was called
+	bootstrapOnce sync.Once // see bootstrap
+	bootstrapErr  error
 }
 
-// Read reads the App's instances from Incus. Instances on offline nodes count as stopped. Cluster.Self, the instance about to change, is
-// identified by its replica key and instance name. Pass an empty name if it doesn't exist yet.
+// Read reads the App's instances from Incus, and returns the view of the cluster that the App type works with. Instances on offline nodes count as
+// stopped. The replica key and the instance name select the result's Self, the instance that is about to change. Pass an empty name if that instance
+// doesn't exist yet.
 func (m *Cluster) Read(ctx context.Context, key, name string) (renderer.Cluster, error) {
 	a, err := m.readApp(ctx)
 	if err != nil {
 		return renderer.Cluster{}, err
 	}
-	c := m.of(a, key, name)
+	c := m.clusterView(a, key, name)
 	if name != "" && c.Self.Instance == "" {
 		return c, fmt.Errorf("instance %s was deleted or changed by another user or process", name)
 	}
@@ -76,19 +78,22 @@ func (m *Cluster) readApp(ctx context.Context) (inventory.App, error) {
 	return a, nil
 }
 
-func (m *Cluster) of(a inventory.App, key, name string) renderer.Cluster {
+// clusterView converts the App's instances to a renderer.Cluster. key and name are as for Read.
+func (m *Cluster) clusterView(a inventory.App, key, name string) renderer.Cluster {
 	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Instances, Look: m.Look}
 	c.Replicas = slices.Collect(maps.Keys(m.Plan.Rendered))
 	if !m.Plan.Reforms() {
 		c.Replicas = slices.AppendSeq(c.Replicas, maps.Keys(m.Want.Prior.Generations))
 	}
+
 	for _, key := range a.Keys() {
 		replica := a.Replicas[key]
 		for _, i := range replica.Instances() {
-			if m.Plan.Reforms() && i.Tags.Generation < m.Plan.Tasks[0].Generation { // the two clusters must not meet
+			// If the plan replaces the cluster as a whole, hide the old instances, so that the old and the new cluster never connect.
+			if m.Plan.Reforms() && i.Tags.Generation < m.Plan.Tasks[0].Generation {
 				continue
 			}
-			p := peer(key, i)
+			p := newPeer(key, i)
 			p.Active = i == replica.Active
 			c.Peers = append(c.Peers, p)
 			if i.Name == name {
@@ -99,7 +104,7 @@ func (m *Cluster) of(a inventory.App, key, name string) renderer.Cluster {
 	return c
 }
 
-func peer(key string, i *inventory.Instance) renderer.Peer {
+func newPeer(key string, i *inventory.Instance) renderer.Peer {
 	return renderer.Peer{Target: health.TargetOf(i), Replica: key, Generation: i.Tags.Generation, Running: i.Running(), Node: i.Node}
 }
 
@@ -112,7 +117,7 @@ func (m *Cluster) Tolerates(ctx context.Context, key, name string, change render
 	return m.Type.Preflight(ctx, c, change)
 }
 
-// ToleratesNew is Tolerates for a task that creates an instance.
+// ToleratesNew calls Tolerates for a task that creates an instance, with the kind of change that the task amounts to: add, replace or repair.
 func (m *Cluster) ToleratesNew(ctx context.Context, t plan.Task) error {
 	name, change := "", renderer.StepAdd
 	if _, known := m.Want.Prior.Generations[t.Replica.Key]; known {
@@ -127,8 +132,8 @@ func (m *Cluster) ToleratesNew(ctx context.Context, t plan.Task) error {
 	return m.Tolerates(ctx, t.Replica.Key, name, change)
 }
 
-// MayHaveOwnWrites reports whether the running instance that a task replaces may have the only copy of some writes, as a former primary that
-// is cut off does. It looks again, because the plan may be old.
+// MayHaveOwnWrites reports whether the running instance that a task replaces may hold the only copy of some writes, like a former primary that is cut
+// off from the cluster. It inspects the cluster again, because the plan may be out of date.
 func (m *Cluster) MayHaveOwnWrites(ctx context.Context, t plan.Task) (bool, error) {
 	inspector, isInspector := m.Type.(renderer.Inspector)
 	if !isInspector || t.Current == nil || !t.Current.Running() || len(t.Current.Mounts) == 0 {
@@ -143,42 +148,46 @@ func (m *Cluster) MayHaveOwnWrites(ctx context.Context, t plan.Task) (bool, erro
 	return isMember && member.Condition != renderer.Healthy && !member.Expendable, nil
 }
 
-// Join waits until a started instance has an address, and makes it a member.
+// Join waits until a started instance has an address, and then adds it to the cluster. It bootstraps a new cluster first if necessary.
 func (m *Cluster) Join(ctx context.Context, key string, s *health.Monitored, deadline time.Time) error {
 	if err := m.Checker.AwaitAddress(ctx, s, deadline); err != nil {
 		return err
 	}
+
 	c, err := m.Read(ctx, key, s.Name)
 	if err != nil {
 		return err
 	}
 	c.App, c.DataElsewhere = s.App, m.Plan.Forming && m.Volumes.DataElsewhere(key, s.Seen)
 	c.Restored = m.Plan.RestorePoint != "" || m.Volumes.Restored() || c.App.Alone
-	if err := m.found(ctx, c, deadline); err != nil {
+	if err := m.bootstrap(ctx, c, deadline); err != nil {
 		return err
 	}
 	return m.Type.Join(ctx, c)
 }
 
-// Leave removes an instance permanently from the cluster.
+// Leave permanently removes an instance from the cluster. It marks the instance's volumes as unneeded, unless they may hold the only copy of some data.
 func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) error {
 	a, err := m.readApp(ctx)
 	if err != nil {
 		return err
 	}
-	c := m.of(a, key, "")
-	c.Self = peer(key, i)
+	c := m.clusterView(a, key, "")
+	c.Self = newPeer(key, i)
 	for _, p := range c.Peers {
 		if p.Instance == i.Name {
 			c.Self = p
 		}
 	}
+
 	if err := m.Instances.ExpectExit(ctx, i); err != nil { // etcd exits when its member is removed
 		return err
 	}
 	if err := m.Type.Leave(ctx, c); err != nil || m.Plan.Forming { // while the cluster is forming, no other member has the data
 		return err
 	}
+
+	// A successor with the tag app.KeyRebuilds names a broken member whose volumes must be kept.
 	if slices.ContainsFunc(a.Instances(), func(next *inventory.Instance) bool { return next.Config[app.KeyRebuilds] == i.Name }) {
 		m.warnOfKeptVolumes(i)
 		return nil
@@ -186,6 +195,7 @@ func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) 
 	return m.Volumes.MarkUnneeded(ctx, i)
 }
 
+// warnOfKeptVolumes tells the user that the volumes of a broken member were kept, and how to delete them.
 func (m *Cluster) warnOfKeptVolumes(broken *inventory.Instance) {
 	for _, device := range slices.Sorted(maps.Keys(broken.Mounts)) {
 		mount := broken.Mounts[device]
@@ -202,8 +212,8 @@ func (m *Cluster) warnOfKeptVolumes(broken *inventory.Instance) {
 	}
 }
 
-// MayLead reports whether an instance that is not the active one of its replica may have a role that HandOver must take away. In a cluster
-// of voters, Leave does that.
+// MayLead reports whether an instance that is no longer, or not yet, the active instance of its replica may be the leader, and so needs HandOver before
+// it is deleted. It returns false in a quorum-based cluster, where Leave transfers the leadership.
 func (m *Cluster) MayLead(i *inventory.Instance) bool {
 	return i.Running() && m.Plan.Class != app.QuorumMember
 }
@@ -215,6 +225,7 @@ func (m *Cluster) HandOver(ctx context.Context, key, from string) error {
 	if err != nil {
 		return err
 	}
+
 	rank := func(p renderer.Peer) int {
 		switch _, configured := m.Plan.Rendered[p.Replica]; {
 		case p.Replica == key:
@@ -228,6 +239,7 @@ func (m *Cluster) HandOver(ctx context.Context, key, from string) error {
 	if len(successors) == 0 {
 		return nil
 	}
+
 	to := slices.MinFunc(successors, func(a, b renderer.Peer) int { return rank(a) - rank(b) })
 	err = m.Type.Promote(ctx, renderer.Handover{
 		App: c.App, Replica: to.Replica, Generation: to.Generation, Blue: c.Self.Target, Green: to.Target, Peers: c.Peers, Machine: m.Instances, Look: m.Look,
@@ -238,24 +250,25 @@ func (m *Cluster) HandOver(ctx context.Context, key, from string) error {
 	return nil
 }
 
-// Order returns the keys of the replicas to replace, in the order that the App type chooses: the leader is last. If an earlier apply left a
-// candidate, its replica comes first, because the cluster tolerates only one change at a time.
+// Order returns the keys of the replicas to replace, in the order that the App type chooses, with the leader last. If an earlier apply left a candidate
+// behind, its replica comes first, because the cluster tolerates only one change at a time.
 func (m *Cluster) Order(ctx context.Context) ([]string, error) {
-	var keys, begun []string
+	var keys, inProgress []string
 	for _, t := range m.Plan.Tasks {
 		if t.Action != plan.Replace {
 			continue
 		}
 		if keys = append(keys, t.Replica.Key); t.Candidate != nil {
-			begun = append(begun, t.Replica.Key)
+			inProgress = append(inProgress, t.Replica.Key)
 		}
 	}
 	if len(keys) < 2 {
 		return keys, nil
 	}
+
 	sorted, err := m.LeaderLast(ctx, keys)
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(begun, slices.DeleteFunc(sorted, func(key string) bool { return slices.Contains(begun, key) })), nil
+	return slices.Concat(inProgress, slices.DeleteFunc(sorted, func(key string) bool { return slices.Contains(inProgress, key) })), nil
 }

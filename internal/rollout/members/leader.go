@@ -10,10 +10,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Follower is a member that doesn't lead.
+// Follower is a member of the cluster that is not the leader.
 type Follower struct {
 	renderer.Peer
-	Unready error // why it can't take the leader's role now; nil if it can
+	Unready error // why the member can't become the leader now; nil if it can
 }
 
 // Leader returns the leader and the other members. The leader is the zero value if the App type has no such role.
@@ -44,7 +44,7 @@ func (m *Cluster) Leader(ctx context.Context) (leader renderer.Peer, others []Fo
 	return leader, others, nil
 }
 
-// LeaderLast sorts the keys of replicas in the order that the App type chooses for an update.
+// LeaderLast sorts replica keys into the order in which the App type wants them updated, which puts the leader last.
 func (m *Cluster) LeaderLast(ctx context.Context, keys []string) ([]string, error) {
 	c, err := m.Read(ctx, keys[0], "")
 	if err != nil {
@@ -62,7 +62,7 @@ func (m *Cluster) LeaderLast(ctx context.Context, keys []string) ([]string, erro
 	return sorted, nil
 }
 
-// HandOverTo makes the App type transfer the leader's role to one of some members, preferably the first.
+// HandOverTo makes the App type transfer the leadership to one of the successors, preferably the first. successors must not be empty.
 func (m *Cluster) HandOverTo(ctx context.Context, leader renderer.Peer, successors []renderer.Peer) error {
 	first := successors[0]
 	return m.Type.Promote(ctx, renderer.Handover{

@@ -16,8 +16,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// down describes each member that is stopped or gone. It returns nil unless the App type is a renderer.Recoverer.
-func (m *Cluster) down() (all []string) {
+// This file repairs a cluster whose members were stopped or deleted outside Terraform, before an apply makes its own changes.
+
+// downMembers returns a description of each member that is stopped or deleted. It returns nil unless the App type is a renderer.Recoverer.
+func (m *Cluster) downMembers() (all []string) {
 	if _, ok := m.Type.(renderer.Recoverer); !ok || m.Plan.Forming {
 		return nil
 	}
@@ -36,17 +38,20 @@ func (m *Cluster) down() (all []string) {
 func (m *Cluster) RecoveryWarnings(ctx context.Context) []inventory.Problem {
 	const title = "Cluster members are down"
 	recoverer, ok := m.Type.(renderer.Recoverer)
-	if ok && m.Plan.Forming && !m.Plan.Reforms() && len(m.Want.Prior.Generations) > 0 {
+	allMembersDeleted := m.Plan.Forming && !m.Plan.Reforms() && len(m.Want.Prior.Generations) > 0
+	if ok && allMembersDeleted {
 		return []inventory.Problem{{WarningTitle: title, Err: errors.New("all members were deleted. The apply creates a new cluster. " +
 			"The cluster starts empty unless the App's volumes or an upstream still have the data")}}
 	}
-	down := m.down()
+
+	down := m.downMembers()
 	if len(down) == 0 {
 		return nil
 	}
 	ctx, stop := context.WithTimeout(ctx, retry.RecoveryTimeout)
 	defer stop()
-	return []inventory.Problem{{WarningTitle: title, Err: fmt.Errorf("%s.\n\n%s", strings.Join(down, ", "), recoverer.Recovery(ctx, m.of(m.Seen, "", "")))}}
+	recovery := recoverer.Recovery(ctx, m.clusterView(m.Seen, "", ""))
+	return []inventory.Problem{{WarningTitle: title, Err: fmt.Errorf("%s.\n\n%s", strings.Join(down, ", "), recovery)}}
 }
 
 // Recover starts all stopped members if the App type is a renderer.Recoverer. Even members that will be deleted are started, because they
@@ -57,17 +62,19 @@ func (m *Cluster) Recover(ctx context.Context) {
 	if !ok || m.Plan.Forming {
 		return
 	}
-	m.recovering = len(m.down()) > 0
+
+	m.recovering = len(m.downMembers()) > 0
 	for _, t := range m.Plan.Tasks {
 		for _, i := range append([]*inventory.Instance{t.Current}, t.Discard...) {
 			if i == nil || i.Running() || i.Frozen() || t.Action == plan.Skip {
 				continue
 			}
-			if err := m.start(ctx, t, i); err != nil && i == t.Current { // no warning for a leftover candidate, which may be only partly created
+			if err := m.startMember(ctx, t, i); err != nil && i == t.Current { // no warning for a leftover candidate, which may be only partly created
 				m.Warn(title, "could not start %s: %s.", i.Name, err)
 			}
 		}
 	}
+
 	if len(m.Seen.Hidden) > 0 || m.Plan.Has(plan.Skip) {
 		return // the App type could mistake a member on an offline node for a deleted one
 	}
@@ -80,7 +87,8 @@ func (m *Cluster) Recover(ctx context.Context) {
 	}
 }
 
-func (m *Cluster) start(ctx context.Context, t plan.Task, i *inventory.Instance) error {
+// startMember starts a stopped instance, and waits until it has an address.
+func (m *Cluster) startMember(ctx context.Context, t plan.Task, i *inventory.Instance) error {
 	m.Log(ctx, "start "+i.Name, app.IsStep())
 	if i == t.Current && len(m.Want.App.Upstreams) > 0 {
 		m.Router.TryRefresh(ctx, i) // the instance may read the addresses of its upstreams only when it starts
@@ -88,8 +96,11 @@ func (m *Cluster) start(ctx context.Context, t plan.Task, i *inventory.Instance)
 	if err := m.Instances.Start(ctx, i.Name); err != nil {
 		return err
 	}
-	// It counts as stopped if a later step will start the instance, so that the step still waits for it to become healthy.
-	if i != t.Current || (t.Action != plan.Start && !t.WasStopped()) {
+
+	// If a later step of the plan was going to start this instance, leave its recorded state as stopped, so that the step still waits for it to become
+	// healthy.
+	startedByLaterStep := i == t.Current && (t.Action == plan.Start || t.WasStopped())
+	if !startedByLaterStep {
 		i.State = inventory.Running
 	}
 	return m.Checker.AwaitAddress(ctx, &health.Monitored{Name: i.Name, Started: true}, m.Clock.Now().Add(m.Want.Rollout.HealthyDeadline))
@@ -107,7 +118,7 @@ func (m *Cluster) ForgetDeleted(ctx context.Context) (key string, err error) {
 			continue
 		}
 		deleted := &inventory.Instance{Name: app.InstanceName(m.Want.App.Name, false, key, known[key])}
-		if err := m.expel(ctx, key, deleted); err != nil {
+		if err := m.removeFromCluster(ctx, key, deleted); err != nil {
 			return key, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 		}
 	}

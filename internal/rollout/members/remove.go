@@ -10,8 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// DeleteReplaced deletes the members that an earlier apply has replaced, and skips candidates. One of them may still be the leader. Other
-// changes must wait for this, because a cluster tolerates only one change at a time.
+// DeleteReplaced deletes the leftover members that an earlier apply has replaced but not deleted. It skips candidates. A leftover member may still be
+// the leader, in which case it hands over first. This must happen before any other change, because a cluster tolerates only one change at a time.
 func (m *Cluster) DeleteReplaced(ctx context.Context, leftovers []*inventory.Instance) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
@@ -19,10 +19,10 @@ func (m *Cluster) DeleteReplaced(ctx context.Context, leftovers []*inventory.Ins
 		if i.Tags.Phase == app.Candidate {
 			continue
 		}
-		if err := m.release(ctx, i, m.MayLead(i)); err != nil {
+		if err := m.drainMember(ctx, i, m.MayLead(i)); err != nil {
 			return err
 		}
-		if err := m.delete(ctx, i); err != nil {
+		if err := m.deleteMember(ctx, i); err != nil {
 			return err
 		}
 	}
@@ -36,19 +36,20 @@ func (m *Cluster) Remove(ctx context.Context, i *inventory.Instance) error {
 	if err := m.Tolerates(ctx, i.Tags.Replica, i.Name, renderer.StepRemove); err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
-	if err := m.release(ctx, i, true); err != nil {
+	if err := m.drainMember(ctx, i, true); err != nil {
 		return err
 	}
+
 	// The instance is about to leave its cluster for good. It must not count as active if this apply is interrupted and the user adds the
 	// replica back.
 	if err := m.Instances.Demote(ctx, i, false); err != nil {
 		return err
 	}
-	return m.delete(ctx, i)
+	return m.deleteMember(ctx, i)
 }
 
-// release takes the connections away from a member, and if handOver is set, its leadership.
-func (m *Cluster) release(ctx context.Context, i *inventory.Instance, handOver bool) error {
+// drainMember moves client traffic away from a member and waits for its connections to finish. If handOver is set, it first transfers the leadership.
+func (m *Cluster) drainMember(ctx context.Context, i *inventory.Instance, handOver bool) error {
 	if handOver {
 		if err := m.HandOver(ctx, i.Tags.Replica, i.Name); err != nil {
 			return err
@@ -60,9 +61,9 @@ func (m *Cluster) release(ctx context.Context, i *inventory.Instance, handOver b
 	return m.Router.Drain(ctx, i)
 }
 
-// delete ends the membership of an instance, and deletes it with its volumes.
-func (m *Cluster) delete(ctx context.Context, i *inventory.Instance) error {
-	if err := m.expel(ctx, i.Tags.Replica, i); err != nil {
+// deleteMember removes an instance from the cluster, and deletes it together with its volumes.
+func (m *Cluster) deleteMember(ctx context.Context, i *inventory.Instance) error {
+	if err := m.removeFromCluster(ctx, i.Tags.Replica, i); err != nil {
 		return err
 	}
 	if err := m.Instances.Delete(ctx, i); err != nil {
@@ -71,8 +72,8 @@ func (m *Cluster) delete(ctx context.Context, i *inventory.Instance) error {
 	return m.Volumes.DeleteGeneration(ctx, i)
 }
 
-// expel is Leave outside the steps of a strategy, with its own log line and error text.
-func (m *Cluster) expel(ctx context.Context, key string, i *inventory.Instance) error {
+// removeFromCluster calls Leave, and adds a log line and context to the error. It is for removals that are not a step of an update strategy.
+func (m *Cluster) removeFromCluster(ctx context.Context, key string, i *inventory.Instance) error {
 	m.Log(ctx, "remove "+i.Name+" from its cluster", app.IsStep())
 	if err := m.Leave(ctx, key, i); err != nil {
 		return fmt.Errorf("could not remove %s from the App's cluster: %w", i.Name, err)

@@ -14,29 +14,35 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// found lets a renderer.Seeder start a new cluster. Only the first call does that, and the others wait for its result.
-func (m *Cluster) found(ctx context.Context, c renderer.Cluster, deadline time.Time) error {
+// This file handles the creation of a new cluster for App types that implement renderer.Seeder. In such a cluster, one member may start with existing
+// data, which the other members then copy.
+
+// bootstrap lets the App type start a new cluster, if the plan creates one or returns to a restore point. Every joining instance calls it, but only the
+// first call does the work. The other calls wait for its result.
+func (m *Cluster) bootstrap(ctx context.Context, c renderer.Cluster, deadline time.Time) error {
 	seeder, ok := m.Type.(renderer.Seeder)
 	isNew := m.Plan.Forming || m.Plan.RestorePoint != ""
 	if !ok || !isNew || c.Self.Active {
 		return nil
 	}
 
-	m.founding.Do(func() {
+	m.bootstrapOnce.Do(func() {
 		limit := m.Want.Rollout.HealthyDeadline
-		late := fmt.Errorf("the cluster has not started within %s. If its data needs more time, raise rollout.healthy_deadline", retry.Text(limit))
-		ctx, stop := context.WithTimeoutCause(ctx, deadline.Sub(m.Clock.Now()), late)
+		timeoutErr := fmt.Errorf("the cluster has not started within %s. If its data needs more time, raise rollout.healthy_deadline", retry.Text(limit))
+		ctx, stop := context.WithTimeoutCause(ctx, deadline.Sub(m.Clock.Now()), timeoutErr)
 		defer stop()
 
 		c.Self = renderer.Peer{}
-		m.foundErr = seeder.Found(ctx, c)
+		m.bootstrapErr = seeder.Found(ctx, c)
 	})
-	return m.foundErr
+	return m.bootstrapErr
 }
 
-// VolumeProblems refuses a new cluster that would leave out the volume of an earlier member. That member may have had the latest data.
+// VolumeProblems returns an error if a new cluster would start without the volume of an earlier member, because that volume may hold the latest data.
 func (m *Cluster) VolumeProblems(ctx context.Context) ([]inventory.Problem, error) {
-	if _, seeds := m.Type.(renderer.Seeder); !seeds || !m.Plan.Forming || m.Plan.Reforms() || len(m.Want.App.Volumes) == 0 {
+	_, isSeeder := m.Type.(renderer.Seeder)
+	isNewCluster := m.Plan.Forming && !m.Plan.Reforms()
+	if !isSeeder || !isNewCluster || len(m.Want.App.Volumes) == 0 {
 		return nil, nil
 	}
 	all, err := m.Volumes.OfMembers(ctx)
@@ -54,12 +60,13 @@ func (m *Cluster) VolumeProblems(ctx context.Context) ([]inventory.Problem, erro
 		"that doesn't begin with %q", strings.Join(left, ", "), m.Want.App.Name+"-")}, nil
 }
 
-// leftOut names the volumes that outlast their App, and that none of some replicas gets.
-func leftOut(ofMembers []volume.Stored, replicas map[string]plan.Rendered) (names []string) {
-	for _, v := range ofMembers {
+// leftOut returns the names and locations of the retained volumes that belong to none of the configured replicas. Volumes of candidates, which have
+// never served, don't count.
+func leftOut(memberVolumes []volume.Stored, replicas map[string]plan.Rendered) (names []string) {
+	for _, v := range memberVolumes {
 		_, configured := replicas[v.Config[app.KeyReplica]]
-		stays := v.Config[app.KeyRetain] != "false" && v.Config[app.KeyPhase] != string(app.Candidate)
-		if !configured && stays {
+		isRetained := v.Config[app.KeyRetain] != "false" && v.Config[app.KeyPhase] != string(app.Candidate)
+		if !configured && isRetained {
 			names = append(names, fmt.Sprintf("%s in %s", v.Name, v.Location))
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
+// This file checks version skew: whether the version of an App's new instances is compatible with the other Apps that are part of the same cluster.
+
 const skewNotChecked = "Version skew not checked"
 
 // SkewProblems returns a problem if the other Apps in the cluster don't support the version of the new instances. If the cluster can't be
@@ -20,12 +22,12 @@ func (m *Cluster) SkewProblems(ctx context.Context) []inventory.Problem {
 		return nil
 	}
 	planned := m.Want.Others.Versions
-	verdict, err := checker.CheckSkew(ctx, m.of(m.Seen, m.Plan.Tasks[0].Replica.Key, ""), planned)
+	verdict, err := checker.CheckSkew(ctx, m.clusterView(m.Seen, m.Plan.Tasks[0].Replica.Key, ""), planned)
 	switch {
-	case err != nil && planned != nil:
+	case err != nil && planned != nil: // planned is set only while planning
 		err = fmt.Errorf("could not check the version skew: %w. The apply tries again before it creates an instance", err)
 		return []inventory.Problem{{WarningTitle: skewNotChecked, Err: err}}
-	case err != nil && len(m.down()) > 0:
+	case err != nil && len(m.downMembers()) > 0:
 		return nil // RecheckSkew tries again after the stopped instances have started
 	case err != nil:
 		return []inventory.Problem{{Err: fmt.Errorf("could not check the version skew: %w", err)}}
