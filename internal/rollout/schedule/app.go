@@ -9,94 +9,101 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Needs holds the facts about an App that decide its turn.
+// This file lets the Apps of a concurrent stage wait for each other. Each App signals its progress through one-time events, on which the Apps that
+// depend on it block.
+//
+// A "loose" upstream is a dependency that may itself become healthy only once the dependent App runs. Waiting until it is ready could deadlock, so the
+// dependent App waits for it only briefly.
+
+// Needs describes the dependencies of an App, which determine when it may proceed.
 type Needs struct {
 	Name      string
 	Upstreams []string
-	Former    []string      // the upstreams of the instance that stops
-	Loose     []string      // see plan.Startup
-	Patience  time.Duration // for an upstream without a check to listen
+	Former    []string      // the upstreams of the old instance, which is being stopped
+	Loose     []string      // the loose upstreams; see plan.Startup
+	Patience  time.Duration // how long to wait for an upstream without a health check to listen on a port
 
 	Clock retry.Clock
-	// Listens reports whether an instance listens on any port, or never will.
+	// Listens reports whether there is no need to wait for an instance any longer: it listens on some port, or it never will.
 	Listens func(ctx context.Context, instance string) bool
 }
 
-// App is an App of a group, with how far it has come in the present stage.
+// App is one App of a group, together with its progress in the current stage.
 type App struct {
 	Needs
 	*progress
 }
 
-// NewApp returns an App that has not begun.
+// NewApp returns an App that has made no progress yet.
 func NewApp(needs Needs) *App { return &App{needs, newProgress()} }
 
-// event is something that happens once, and for which others can wait.
+// event is a one-time signal that other goroutines can wait for. Its context is cancelled when the event fires.
 type event struct {
 	context.Context
-	happen context.CancelFunc
+	fire context.CancelFunc
 }
 
 func newEvent() event {
-	ctx, happen := context.WithCancel(context.Background())
-	return event{ctx, happen}
+	ctx, fire := context.WithCancel(context.Background())
+	return event{ctx, fire}
 }
 
-func (e event) happened() bool { return e.Err() != nil }
+func (e event) hasFired() bool { return e.Err() != nil }
 
-// progress is how far an App has come in a stage that runs for several Apps at once. Each event implies those before it.
+// progress records how far an App has come in a concurrent stage. The events fire in the order of the fields.
 type progress struct {
-	begun event // it no longer waits for its upstreams
-	tried event // it has passed a check, or has exited
-	ready event // each of its instances has passed a check, or the App has left the stage
+	begun event // the App has finished waiting for its upstreams
+	tried event // the App has passed a health check, or its program has exited
+	ready event // all of the App's instances have passed a health check, or the App has finished the stage
 
-	loose, others []*progress
-	unchecked     atomic.Pointer[string] // see RecordUnchecked
+	loose, others []*progress            // the App's loose upstreams, and the Apps of the group that it doesn't wait for
+	unchecked     atomic.Pointer[string] // name of an instance without a real health check; see RecordUnchecked
 }
 
 func newProgress() *progress {
 	return &progress{begun: newEvent(), tried: newEvent(), ready: newEvent()}
 }
 
-// RecordReady lets the Apps go on that wait for this one.
+// RecordReady unblocks the Apps that are waiting for this App.
 func (a *App) RecordReady() {
-	a.begun.happen()
-	a.tried.happen()
-	a.ready.happen()
+	a.begun.fire()
+	a.tried.fire()
+	a.ready.fire()
 }
 
 // RecordExit records that the App's program has exited before it was healthy.
-func (a *App) RecordExit() { a.tried.happen() }
+func (a *App) RecordExit() { a.tried.fire() }
 
-// RecordUnchecked records an instance whose check has proved only that it runs.
+// RecordUnchecked records that an instance has passed its gate only because it keeps running. Dependent Apps then wait for it to listen on a port.
 func (a *App) RecordUnchecked(instance string) { a.unchecked.Store(&instance) }
 
 // IsEarly reports whether a loose upstream is not ready yet.
 func (a *App) IsEarly() bool {
-	return slices.ContainsFunc(a.loose, func(upstream *progress) bool { return !upstream.ready.happened() })
+	return slices.ContainsFunc(a.loose, func(upstream *progress) bool { return !upstream.ready.hasFired() })
 }
 
-// AwaitLoose waits until the loose upstreams are ready.
+// AwaitLoose waits until the loose upstreams are ready, or until the deadline.
 func (a *App) AwaitLoose(ctx context.Context, deadline time.Time) {
 	for _, upstream := range a.loose {
 		a.waitFor(ctx, upstream.ready, deadline)
 	}
 }
 
-// AwaitNeighbours gives the Apps that are starting a moment. A program may have exited because it could not reach one of them.
+// AwaitNeighbours waits briefly for the other Apps that are starting. It is called before a restart, because the program may have exited when it could
+// not reach one of them.
 func (a *App) AwaitNeighbours(ctx context.Context) {
-	_ = a.Clock.Sleep(ctx, retry.DowntimeCheckInterval) // those that have waited for this App begin now
+	_ = a.Clock.Sleep(ctx, retry.DowntimeCheckInterval) // give the Apps that were waiting for this App time to begin
 	deadline := a.Clock.Now().Add(retry.NeighbourTimeout)
 	for _, other := range a.others {
-		if other.begun.happened() {
+		if other.begun.hasFired() {
 			a.waitFor(ctx, other.tried, deadline)
 		}
 	}
 }
 
-// waitFor waits for an event, until a deadline.
+// waitFor waits until the event fires, the deadline passes, or ctx is cancelled.
 func (a *App) waitFor(ctx context.Context, e event, deadline time.Time) {
-	if e.happened() {
+	if e.hasFired() {
 		return
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -105,34 +112,37 @@ func (a *App) waitFor(ctx context.Context, e event, deadline time.Time) {
 	_ = a.Clock.Sleep(ctx, deadline.Sub(a.Clock.Now())) // the caller's next step reports a cancellation
 }
 
-// awaitUpstreams waits until the upstreams among the earlier Apps have passed their first check. It waits only briefly for a loose one.
+// awaitUpstreams waits until the App's upstreams have passed their first health check, but only briefly for loose upstreams. It considers only the
+// upstreams that precede the App in group.
 func (a *App) awaitUpstreams(ctx context.Context, group []*App) {
-	at := slices.Index(group, a)
+	ownIndex := slices.Index(group, a)
 	for n, other := range group {
-		switch named := n < at && slices.Contains(a.Upstreams, other.Name); {
-		case named && slices.Contains(a.Loose, other.Name):
+		switch isUpstream := n < ownIndex && slices.Contains(a.Upstreams, other.Name); {
+		case isUpstream && slices.Contains(a.Loose, other.Name):
 			<-other.begun.Done()
 			a.loose = append(a.loose, other.progress)
-		case named:
+		case isUpstream:
 			<-other.ready.Done()
-		case n != at:
+		case n != ownIndex:
 			a.others = append(a.others, other.progress)
 		}
 	}
+
 	deadline := a.Clock.Now().Add(retry.NeighbourTimeout)
 	for _, upstream := range a.loose {
 		a.waitFor(ctx, upstream.tried, deadline)
 	}
+
 	deadline = a.Clock.Now().Add(a.Patience)
-	for _, other := range group[:at] {
+	for _, other := range group[:ownIndex] {
 		if name := other.unchecked.Load(); name != nil && slices.Contains(a.Upstreams, other.Name) {
 			a.awaitListener(ctx, *name, deadline)
 		}
 	}
-	a.begun.happen()
+	a.begun.fire()
 }
 
-// awaitListener waits for an upstream without a check, which passes its gate before it can serve.
+// awaitListener waits until an upstream's instance listens on a port. An instance without a health check passes its gate before it can serve.
 func (a *App) awaitListener(ctx context.Context, instance string, deadline time.Time) {
 	for a.Clock.Now().Before(deadline) {
 		if a.Listens(ctx, instance) || a.Clock.Sleep(ctx, retry.CheckInterval/2) != nil {
@@ -141,6 +151,7 @@ func (a *App) awaitListener(ctx context.Context, instance string, deadline time.
 	}
 }
 
+// awaitDependents waits for those of the later Apps that depend on this App, in their new or their old configuration.
 func (a *App) awaitDependents(later []*App) {
 	for _, other := range later {
 		if slices.Contains(other.Upstreams, a.Name) || slices.Contains(other.Former, a.Name) {

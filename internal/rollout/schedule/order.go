@@ -1,4 +1,6 @@
-// Package schedule decides when a stage of a rollout is called for which App of a group, and what a starting App waits for.
+// Package schedule orders the work of a rollout that covers a group of Apps, such as the services of a stack. A rollout consists of stages, and each
+// stage calls a function for the Apps of the group: one after the other, concurrently, or in dependency order. The Apps that an App depends on are its
+// upstreams.
 package schedule
 
 import (
@@ -8,23 +10,26 @@ import (
 	"sync"
 )
 
-// Order says for which Apps a stage is called, and when. The first failure ends the stage, and cancels the calls that run at the same time.
+// Order specifies for which Apps a stage is called, and when. Except with Regardless, the first failure ends the stage and cancels the calls that are
+// still running.
 type Order int
 
-// The values of Order.
+// The values of Order. Together and all later values are concurrent.
 const (
-	Once       Order = iota // for the first App, on behalf of all
+	Once       Order = iota // only the first App, on behalf of all
 	InTurn                  // one App after the other
-	Backward                // the same, from the last App
+	Backward                // one after the other, starting with the last App
 	Regardless              // like InTurn, but a failure doesn't end the stage
 	Together                // all at the same time
-	// An App waits only for the first passing check of its upstreams. As in Compose, it may need another one without saying so.
+	// AlongUpstreams starts each App as soon as its upstreams have passed their first health check. It doesn't wait for their whole gate, because, as in
+	// Compose, an App may need another App without declaring that.
 	AlongUpstreams
-	AgainstUpstreams // an App waits for those that have it as an upstream
+	AgainstUpstreams // each App waits until the Apps that depend on it are done
 )
 
-// Run calls do with the index of each App. It returns the index of the first one for which that has failed.
-// If the Apps run at the same time, do must check first whether its context is cancelled.
+// Run calls do with the index of each App. If a call fails, Run returns the index of the first App that failed, and the error.
+//
+// In a concurrent order, do is also called after another App has failed, so it must first check whether its context is cancelled.
 func (o Order) Run(ctx context.Context, apps []*App, do func(ctx context.Context, index int) error) (failed int, err error) {
 	var indexes []int
 	for n := range apps {
@@ -36,14 +41,15 @@ func (o Order) Run(ctx context.Context, apps []*App, do func(ctx context.Context
 	case Backward, AgainstUpstreams:
 		slices.Reverse(indexes)
 	}
+
 	if o.IsConcurrent(len(apps)) {
 		return o.runConcurrently(ctx, apps, indexes, do)
 	}
 	for _, n := range indexes {
-		if one := do(ctx, n); one != nil && err == nil {
-			failed, err = n, one
-		} else if one != nil {
-			err = errors.Join(err, one)
+		if callErr := do(ctx, n); callErr != nil && err == nil {
+			failed, err = n, callErr
+		} else if callErr != nil {
+			err = errors.Join(err, callErr)
 		}
 		if err != nil && o != Regardless {
 			break
@@ -52,7 +58,7 @@ func (o Order) Run(ctx context.Context, apps []*App, do func(ctx context.Context
 	return failed, err
 }
 
-// IsConcurrent reports whether so many Apps run at the same time.
+// IsConcurrent reports whether this order runs the given number of Apps concurrently.
 func (o Order) IsConcurrent(apps int) bool { return o >= Together && apps > 1 }
 
 func (o Order) runConcurrently(ctx context.Context, apps []*App, indexes []int, do func(context.Context, int) error) (failed int, err error) {
@@ -62,6 +68,7 @@ func (o Order) runConcurrently(ctx context.Context, apps []*App, indexes []int, 
 		calls sync.WaitGroup
 		mu    sync.Mutex
 	)
+
 	for _, a := range apps {
 		a.progress = newProgress()
 	}
@@ -74,11 +81,11 @@ func (o Order) runConcurrently(ctx context.Context, apps []*App, indexes []int, 
 			case AgainstUpstreams:
 				apps[n].awaitDependents(apps[n+1:])
 			}
-			mine := do(ctx, n)
+			callErr := do(ctx, n)
 			mu.Lock()
 			defer mu.Unlock()
-			if mine != nil && err == nil {
-				failed, err = n, mine
+			if callErr != nil && err == nil {
+				failed, err = n, callErr
 				cancel()
 			}
 		})
