@@ -15,34 +15,40 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Target describes the result of an update in place.
+// Target describes the state that an update in place gives to an existing instance.
 type Target struct {
-	Want    plan.Rendered // what to write: Planned, or in a rollback the previous configuration
-	Planned plan.Rendered
-	Version string // empty to keep the instance's
+	Want    plan.Rendered // the configuration to write: the same as Planned, or the previous configuration during a rollback
+	Planned plan.Rendered // the configuration that the plan asks for
+	Version string        // the new version tag; empty to keep the instance's tag
 	Boot    boot.Defaults
 	Volumes []volume.Volume
 }
 
-// Put returns the request that changes an instance. It preserves unrelated settings.
+// Put returns the request that updates the instance raw to the target. It preserves the settings that the provider doesn't manage.
 func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	spec := inventory.SpecFor(c.Want.Spec, raw.Config)
 	put := raw.Put()
 	put.Config, put.Devices = maps.Clone(inventory.Given(raw)), maps.Clone(put.Devices)
+
+	// Remove the managed keys that the target no longer sets.
 	maps.DeleteFunc(put.Config, func(key, _ string) bool {
 		_, wanted := spec.InPlace.Config[key]
-		return !wanted && (app.IsLimit(key) || key == app.KeyUses || key == app.KeyRestores || key == app.KeyPorts || key == app.KeyBackup)
+		isManaged := app.IsLimit(key) || key == app.KeyUses || key == app.KeyRestores || key == app.KeyPorts || key == app.KeyBackup
+		return !wanted && isManaged
 	})
-	for key := range c.Planned.Previous.Config() { // user.* and boot.* keys that the App no longer sets
-		_, cold := spec.Config[key]
-		if _, wanted := spec.InPlace.Config[key]; !wanted && !cold && key != app.KeyStopTimeout &&
-			(strings.HasPrefix(key, "user.") || renderer.IsBootKey(key)) {
+	for key := range c.Planned.Previous.Config() {
+		_, inConfig := spec.Config[key]
+		_, inPlaceConfig := spec.InPlace.Config[key]
+		isUserOrBootKey := strings.HasPrefix(key, "user.") || renderer.IsBootKey(key)
+		if !inPlaceConfig && !inConfig && key != app.KeyStopTimeout && isUserOrBootKey {
 			delete(put.Config, key)
 		}
 	}
 	if _, set := c.Planned.Spec.InPlace.Config[renderer.RestartKey]; set {
-		delete(put.Config, renderer.RestartKey) // a rollback returns to the default
+		delete(put.Config, renderer.RestartKey) // so that a rollback returns to the default
 	}
+
+	// Write the target's keys, and the tags with its hashes and version.
 	put.Config = inventory.Patched(put.Config, c.Boot.Keys(spec, put.Config))
 	maps.Copy(put.Config, spec.Config)
 	if given, set := spec.Config[renderer.SignalKey]; set {
@@ -54,19 +60,22 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	if c.Version != "" && raw.Config[app.KeyOwnVersion] == "" {
 		put.Config[app.KeyVersion] = c.Version
 	}
+
+	// Keep the fence profiles, which the provider attaches in addition to the configured profiles; see app.FenceName.
 	fences := slices.DeleteFunc(slices.Clone(raw.Profiles), func(name string) bool { return !app.IsFence(name) })
 	put.Description, put.Profiles = spec.InPlace.Description, append(slices.Clone(spec.Profiles), fences...)
+
 	if put.Devices == nil && len(spec.Devices) > 0 {
 		put.Devices = map[string]map[string]string{}
 	}
 	for _, name := range c.Want.Previous.Devices() {
 		delete(put.Devices, name) // a profile may provide this device now
 	}
-	all := Devices(c.Planned.Spec, c.Volumes)
-	container.KeepWithoutIPv6(raw, put.Config, all)
-	for name, device := range all {
-		all[name] = app.AdaptedLike(raw.Devices[name], device)
+	devices := Devices(c.Planned.Spec, c.Volumes)
+	container.KeepWithoutIPv6(raw, put.Config, devices)
+	for name, device := range devices {
+		devices[name] = app.AdaptedLike(raw.Devices[name], device)
 	}
-	maps.Copy(put.Devices, all)
+	maps.Copy(put.Devices, devices)
 	return put
 }

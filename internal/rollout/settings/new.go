@@ -1,4 +1,4 @@
-// Package settings builds the configuration and the devices that the engine writes to an instance. It sends no requests.
+// Package settings builds the Incus configuration and devices that a rollout writes to a new or an updated instance. It sends no requests.
 package settings
 
 import (
@@ -21,37 +21,38 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Candidate describes a new instance.
+// Candidate describes a new instance. An instance is a candidate until it has passed its health gate and is promoted.
 type Candidate struct {
-	Name       string // at its creation; Identity has the final name
+	Name       string // the name at creation; Identity holds the final name
 	Identity   app.Identity
-	Kind       renderer.Renderer
+	Kind       renderer.Renderer // the App type
 	Want       plan.Rendered
 	VM         bool
-	Old        *inventory.Instance // the instance that it replaces; nil for none
+	Old        *inventory.Instance // the instance that the candidate replaces, or nil
 	Image      image.Image
 	Containers *container.Setup
 	Boot       boot.Defaults
 	Volumes    []volume.Volume
 	Upstreams  inventory.Upstreams
 	Term       int64             // see app.Tags
-	Tags       map[string]string // further tags; empty values are left out
+	Tags       map[string]string // additional tags; empty values are left out
 	NoBoot     bool              // the instance must not start when the server boots
-	Spot       plan.Placement
+	Spot       plan.Placement    // provides the fixed address and the fence profile, if any
 }
 
 // Post returns the request that creates the instance.
 func (c Candidate) Post() incus.InstancesPost {
 	spec := c.Want.Spec
-	config, was := map[string]string{}, map[string]string{}
+	config, oldConfig := map[string]string{}, map[string]string{}
 	if c.Old != nil {
-		was = c.Old.Config
-		config = addedUserKeys(was, c.Want.Previous.Config())
+		oldConfig = c.Old.Config
+		config = addedUserKeys(oldConfig, c.Want.Previous.Config())
 	}
-	config = inventory.Patched(config, c.Boot.Keys(spec, was))
+	config = inventory.Patched(config, c.Boot.Keys(spec, oldConfig))
 	maps.Copy(config, spec.Config)
 	maps.Copy(config, spec.InPlace.Config)
 	maps.Copy(config, plan.IdentityConfig(c.Kind, c.Identity))
+
 	tags := app.Tags{
 		App: c.Identity.App, Type: c.Kind.Type().Name, Replica: c.Identity.Replica, Generation: c.Identity.Generation,
 		Image: c.Image.Fingerprint, Version: c.Image.Version, Spec: c.Want.Cold, InPlace: c.Want.InPlace, Phase: app.Candidate, Term: c.Term,
@@ -61,12 +62,15 @@ func (c Candidate) Post() incus.InstancesPost {
 	maps.Copy(config, health.ImageTags(c.Kind, c.Image.Config, c.Image.Fingerprint, c.Old))
 	maps.Copy(config, traffic.UpstreamTags(spec.InPlace.Binding, c.Upstreams))
 	config = inventory.Patched(config, c.Tags)
+
 	if c.Boot.Restarts {
-		config[renderer.RestartKey] = "false" // whatever the user or a profile has set: a restart would run a failing version again
+		// Override the user and the profiles until the promotion, because an automatic restart would run a failing version again.
+		config[renderer.RestartKey] = "false"
 	}
 	if c.NoBoot {
 		config[inventory.BootKey] = inventory.NoBoot
 	}
+
 	devices := Devices(spec, c.Volumes)
 	c.Containers.Configure(spec, config, devices)
 	if c.Spot.Address.IsValid() {
@@ -76,6 +80,7 @@ func (c Candidate) Post() incus.InstancesPost {
 	if c.Spot.Fence != "" {
 		profiles = append(slices.Clone(profiles), c.Spot.Fence)
 	}
+
 	source := incus.InstanceSource{Type: "image", Fingerprint: c.Image.Fingerprint}
 	if c.Image.Fingerprint == "" { // see plan.NoImage
 		source.Type = "none"
@@ -90,7 +95,8 @@ func (c Candidate) Post() incus.InstancesPost {
 	}
 }
 
-// Promotion returns the keys that make a candidate active. An empty value removes its key. startup is how long it took to become healthy.
+// Promotion returns the configuration keys that turn a candidate into the active instance. An empty value means that the key is removed. startup is how
+// long the candidate took to become healthy.
 func Promotion(spec renderer.Spec, defaults boot.Defaults, startup time.Duration) map[string]string {
 	config := map[string]string{
 		app.KeyPhase: string(app.Active), inventory.BootKey: spec.Config[inventory.BootKey], app.KeyStartup: strconv.Itoa(int(startup.Seconds())),
@@ -115,7 +121,7 @@ func Devices(spec renderer.Spec, volumes []volume.Volume) map[string]map[string]
 	return all
 }
 
-// addedUserKeys returns the user.* keys of an instance that were added outside Terraform. configured has the keys that Terraform has set.
+// addedUserKeys returns the user.* keys in an instance's config that were added outside Terraform. configured holds the keys that Terraform has set.
 func addedUserKeys(config, configured map[string]string) map[string]string {
 	added := map[string]string{}
 	for key, value := range config {
