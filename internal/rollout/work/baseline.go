@@ -2,7 +2,9 @@ package work
 
 import "time"
 
-// rates are what an instance does in a minute.
+// This file computes the baseline: the normal activity of each replica before the update, with which its later activity is compared.
+
+// rates holds the resource usage of an instance per minute.
 type rates struct {
 	cpu           float64 // seconds
 	read, written float64 // bytes
@@ -13,25 +15,26 @@ func (c counters) perMinute(span time.Duration) rates {
 }
 
 const (
-	// shortestWindow is the least time between two samples that gives a rate.
+	// shortestWindow is the minimum time between two samples from which a rate is computed.
 	shortestWindow = 300 * time.Millisecond
-	// settledAge is the age from which the start of an instance no longer dominates its average.
+	// settledAge is the uptime after which the work of starting up no longer dominates an instance's average.
 	settledAge = time.Hour
-	// peakFactor is how far the present rate may exceed the average before it counts as a burst.
+	// peakFactor is the factor by which the current rate may exceed the average before it counts as a burst.
 	peakFactor = 4
 )
 
-// baselinesOf returns what each replica did before the update, from one or two samples.
+// computeBaselines returns the baseline of each replica, keyed by Instance.Replica, from one or two samples that were taken before the update.
 //
-// The time between the samples is only seconds, so it may catch a burst, such as a checkpoint of a database, or miss a program that writes twice a
-// minute. The average since the start therefore bounds the present rate on both sides.
-func baselinesOf(before []sample) map[string]rates {
+// The samples are only seconds apart, so the current rate may include a burst, such as a database checkpoint, or miss a program that writes twice a
+// minute. The average since the instance started therefore limits it: the baseline is at most peakFactor times the average and, after settledAge, at
+// least the average.
+func computeBaselines(before []sample) map[string]rates {
 	if len(before) == 0 {
 		return nil
 	}
 	first, last := before[0], before[len(before)-1]
 	window := last.at.Sub(first.at)
-	grown := growth(before)
+	grown := increases(before)
 
 	all := map[string]rates{}
 	for i, total := range first.counters {

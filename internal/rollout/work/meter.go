@@ -15,68 +15,71 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
+// This file collects the samples, by reading /proc in each instance.
+
 const (
-	samplePause = 4 * time.Second
-	sampleLimit = 10 * time.Second
+	minSampleInterval = 4 * time.Second // Signs returns its previous result if it is called again sooner
+	sampleTimeout     = 10 * time.Second
 )
 
-// Files reads /proc of an instance. The counters of Incus itself have no disk, or need the right to read all metrics of the server.
+// Files reads files in an instance's /proc. The counters that Incus itself provides either lack disk I/O, or require permission to read all metrics of
+// the server.
 type Files interface {
 	sockets.Files
 	ReadInstanceProcesses(ctx context.Context, instance string, files ...string) ([]byte, error)
 }
 
-// Instance is a running instance of the rollout's group.
+// Instance is a running instance of one of the Apps in the rollout.
 type Instance struct {
 	Name    string
-	Replica string // identifies its App and its replica, which its successor shares
-	Started int64  // in Unix time
-	IsNew   bool   // the rollout has created it
+	Replica string // identifies the App and the replica; an instance and its replacement have the same value
+	Started int64  // start time, in Unix seconds
+	IsNew   bool   // this rollout has created the instance
 }
 
-// Meter watches the instances of one rollout. All their gates share it.
+// Meter measures the activity of the instances of one rollout. The health gates of all these instances share it, and may call it concurrently.
 type Meter struct {
 	files  Files
 	clock  retry.Clock
 	list   func(context.Context) ([]Instance, error)
 	output func(ctx context.Context, instance string) string
 
-	turn     chan struct{} // guards the rest
-	before   []sample      // from before the update
-	samples  []sample
+	lock     chan struct{} // used as a mutex for the fields below
+	before   []sample      // taken before the update
+	samples  []sample      // taken by Signs during the last minute
 	progress progress
-	signs    verdict.Work
+	signs    verdict.Work // the latest result of Signs
 }
 
 // NewMeter returns a Meter for the instances that list returns. output returns the latest lines that an instance has logged.
 func NewMeter(files Files, clock retry.Clock, list func(context.Context) ([]Instance, error), output func(context.Context, string) string) *Meter {
-	return &Meter{files: files, clock: clock, list: list, output: output, turn: make(chan struct{}, 1), progress: progress{}}
+	return &Meter{files: files, clock: clock, list: list, output: output, lock: make(chan struct{}, 1), progress: progress{}}
 }
 
-// SampleBefore reads the counters of instances that still do their usual work. One call gives their averages since they started, and a second one
-// their present rates.
+// SampleBefore takes a sample for the baseline, and must be called while the instances still do their usual work. One call yields their averages since
+// they started, and a second call adds their current rates.
 func (m *Meter) SampleBefore(ctx context.Context, instances []Instance) {
-	m.turn <- struct{}{}
-	defer func() { <-m.turn }()
-	m.before = append(m.before, m.sample(ctx, instances, m.readProcesses))
+	m.lock <- struct{}{}
+	defer func() { <-m.lock }()
+	m.before = append(m.before, m.takeSample(ctx, instances, m.readProcesses))
 }
 
-// Signs reads the counters, unless it has just done so. It knows only what has happened since its first call.
+// Signs takes a sample and returns the signs of work over the last minute. It can only detect activity since its first call.
 func (m *Meter) Signs(ctx context.Context) verdict.Work {
-	m.turn <- struct{}{}
-	defer func() { <-m.turn }()
-	if len(m.samples) > 0 && m.clock.Now().Sub(m.samples[len(m.samples)-1].at) < samplePause {
+	m.lock <- struct{}{}
+	defer func() { <-m.lock }()
+	if len(m.samples) > 0 && m.clock.Now().Sub(m.samples[len(m.samples)-1].at) < minSampleInterval {
 		return m.signs
 	}
 
-	ctx, stop := context.WithTimeout(ctx, sampleLimit)
+	ctx, stop := context.WithTimeout(ctx, sampleTimeout)
 	defer stop()
 	instances, err := m.list(ctx)
-	latest := m.sample(ctx, instances, m.read)
+	latest := m.takeSample(ctx, instances, m.readAll)
 	latest.isComplete = err == nil && len(latest.counters) == len(instances)
 	m.samples = lastMinute(append(m.samples, latest))
 
-	signs := signsOf(m.samples, baselinesOf(m.before))
+	signs := evaluate(m.samples, computeBaselines(m.before))
 	if signs.Advanced.IsZero() {
 		signs.Advanced = m.signs.Advanced
 	}
@@ -89,23 +92,24 @@ func (m *Meter) Signs(ctx context.Context) verdict.Work {
 	return signs
 }
 
-type reader func(ctx context.Context, instance string) (counters, []sockets.Socket, error)
+// readFunc reads the counters of an instance, and possibly its sockets.
+type readFunc func(ctx context.Context, instance string) (counters, []sockets.Socket, error)
 
-// sample leaves out the instances that can't be read.
-func (m *Meter) sample(ctx context.Context, instances []Instance, read reader) sample {
-	ctx, stop := context.WithTimeout(ctx, sampleLimit)
+// takeSample reads all instances concurrently. It leaves out the instances that can't be read.
+func (m *Meter) takeSample(ctx context.Context, instances []Instance, read readFunc) sample {
+	ctx, stop := context.WithTimeout(ctx, sampleTimeout)
 	defer stop()
 	s := sample{counters: map[Instance]counters{}}
 
 	var (
-		guard   sync.Mutex
+		mu      sync.Mutex
 		reading sync.WaitGroup
 	)
 	for _, i := range instances {
 		reading.Go(func() {
 			c, open, err := read(ctx, i.Name)
-			guard.Lock()
-			defer guard.Unlock()
+			mu.Lock()
+			defer mu.Unlock()
 			if err == nil {
 				s.counters[i] = c
 				s.sockets = append(s.sockets, open...)
@@ -118,6 +122,7 @@ func (m *Meter) sample(ctx context.Context, instances []Instance, read reader) s
 	return s
 }
 
+// readProcesses is a readFunc that reads only the CPU and disk counters.
 func (m *Meter) readProcesses(ctx context.Context, instance string) (counters, []sockets.Socket, error) {
 	processes, err := m.files.ReadInstanceProcesses(ctx, instance, "stat", "io")
 	if err != nil {
@@ -127,7 +132,8 @@ func (m *Meter) readProcesses(ctx context.Context, instance string) (counters, [
 	return c, nil, err
 }
 
-func (m *Meter) read(ctx context.Context, instance string) (counters, []sockets.Socket, error) {
+// readAll is a readFunc that also reads the failed connection attempts and the sockets.
+func (m *Meter) readAll(ctx context.Context, instance string) (counters, []sockets.Socket, error) {
 	c, _, err := m.readProcesses(ctx, instance)
 	if err != nil {
 		return counters{}, nil, err
@@ -142,12 +148,13 @@ func (m *Meter) read(ctx context.Context, instance string) (counters, []sockets.
 }
 
 var (
-	// statLine matches utime, stime, cutime and cstime in proc_pid_stat(5). The name of a process may have any character.
+	// statLine captures utime, stime, cutime and cstime; see proc_pid_stat(5). The process name in parentheses may contain any character.
 	statLine = regexp.MustCompile(`(?m)^\d+ \(.*\)(?: \S+){11} (\d+) (\d+) (\d+) (\d+) `)
 	ioLine   = regexp.MustCompile(`(?m)^(read|write)_bytes: (\d+)$`)
 )
 
-// parseProcesses adds up the files stat and io. A parent's files include the children that have ended.
+// parseProcesses sums the counters in the concatenated /proc/PID/stat and /proc/PID/io files of all processes. The counters of a parent include those of
+// its children that have exited.
 func parseProcesses(text string) (c counters, err error) {
 	const tick = 10 * time.Millisecond
 	stats := statLine.FindAllStringSubmatch(text, -1)
@@ -158,20 +165,21 @@ func parseProcesses(text string) (c counters, err error) {
 
 	for _, match := range stats {
 		for _, ticks := range match[1:] {
-			c.cpu += time.Duration(number(ticks)) * tick
+			c.cpu += time.Duration(parseInt(ticks)) * tick
 		}
 	}
 	for _, match := range ios {
 		if match[1] == "read" {
-			c.read += number(match[2])
+			c.read += parseInt(match[2])
 		} else {
-			c.written += number(match[2])
+			c.written += parseInt(match[2])
 		}
 	}
 	return c, nil
 }
 
-// parseRefused reads /proc/net/snmp, which has a line with names and one with values for each protocol.
+// parseRefused returns the number of failed TCP connection attempts in /proc/net/snmp. For each protocol, that file has one line with column names and
+// one with values.
 func parseRefused(text string) int64 {
 	column := -1
 	for line := range strings.Lines(text) {
@@ -180,13 +188,13 @@ func parseRefused(text string) int64 {
 		case column < 0:
 			column = slices.Index(fields, "AttemptFails")
 		case column < len(fields):
-			return number(fields[column])
+			return parseInt(fields[column])
 		}
 	}
 	return 0
 }
 
-func number(text string) int64 {
+func parseInt(text string) int64 {
 	n, _ := strconv.ParseInt(text, 10, 64) // the kernel writes only numbers there
 	return n
 }

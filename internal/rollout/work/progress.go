@@ -5,42 +5,47 @@ import (
 	"strings"
 )
 
+// This file detects progress in an instance's log. A migration may write little data, but it often logs a step counter or a percentage. Other new output
+// doesn't count as progress, because a broken version keeps logging too.
+
 var (
 	// stepCount matches "step 30 of 33", "[30/33]" and "91%".
 	stepCount = regexp.MustCompile(`(?:^|[\s\[(])(\d{1,12})(?:(?: of | ?/ ?)(\d{1,12})(?:$|[\s\]):,]|\.+(?:\s|$))|(?:\.\d+)? ?%)`)
-	colours   = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
-	// repetition matches the lines of a program that counts its attempts.
-	repetition = regexp.MustCompile(`(?i)retr(y|ies)|attempt|\btr(y|ies|ying)\b|wait|\berror\b|failed to|refused`)
+	// ansiEscape matches terminal escape sequences, such as colours.
+	ansiEscape = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
+	// retryLine matches lines about retries and errors, in which a rising number counts attempts rather than progress.
+	retryLine = regexp.MustCompile(`(?i)retr(y|ies)|attempt|\btr(y|ies|ying)\b|wait|\berror\b|failed to|refused`)
 )
 
-// latestLines is how much of an output may have the latest count.
+// latestLines is the number of lines at the end of the output that are searched for step counters.
 const latestLines = 50
 
-// progress has the highest step that an instance has logged of each total.
-type progress map[countKey]int64
+// progress holds the highest step that has been logged for each counter.
+type progress map[counterKey]int64
 
-type countKey struct {
+// counterKey identifies a step counter by its instance and its total, such as 33 in "step 30 of 33". Percentages have the total 100.
+type counterKey struct {
 	instance string
 	total    int64
 }
 
-// advances reports whether an instance has logged a further step since the last call. A migration may write little, but often counts its steps.
-// Other new output doesn't count, because a broken version keeps logging too.
+// advances records the step counters in an instance's output, and reports whether any of them is higher than in an earlier call. A counter that appears
+// for the first time is not progress yet.
 func (p progress) advances(instance, output string) bool {
 	lines := strings.FieldsFunc(output, func(r rune) bool { return r == '\n' || r == '\r' }) // a progress bar redraws its line
 	highest := progress{}
 	for _, line := range lines[max(len(lines)-latestLines, 0):] {
-		line = colours.ReplaceAllString(line, "")
+		line = ansiEscape.ReplaceAllString(line, "")
 		match := stepCount.FindStringSubmatch(line)
-		if match == nil || repetition.MatchString(line) {
+		if match == nil || retryLine.MatchString(line) {
 			continue
 		}
 
-		key := countKey{instance, 100}
+		key := counterKey{instance, 100}
 		if match[2] != "" {
-			key.total = number(match[2])
+			key.total = parseInt(match[2])
 		}
-		if step := number(match[1]); step <= key.total {
+		if step := parseInt(match[1]); step <= key.total {
 			highest[key] = max(highest[key], step)
 		}
 	}

@@ -1,4 +1,6 @@
-// Package work reads the counters of the instances of a stack, and reports whether they do more than before the update.
+// Package work detects whether the instances of a rollout are doing real work, such as a data migration, while a new instance is not healthy yet. It
+// samples their CPU, disk and network counters and compares the rates with those from before the update. The health gate uses the result to extend its
+// deadline for a busy instance, and to give up early on an idle one.
 package work
 
 import (
@@ -9,8 +11,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 )
 
-// What an instance must do in a minute to count as working, on top of twice its baseline. Under our requests, a broken Heimdall takes up to 2 s
-// and writes 3 MB. While it migrates, it takes 7 s and writes 6 MB.
+// This file evaluates the samples of the last minute.
+
+// An instance counts as busy if, per minute, it exceeds twice its baseline by one of these amounts. They are chosen from measurements of the web
+// application Heimdall: while it serves the provider's probes, a broken version uses up to 2 s of CPU time and writes 3 MB, whereas a migrating version
+// uses 7 s and writes 6 MB.
 const (
 	busyCPU   = 4 * time.Second
 	busyBytes = 5_000_000
@@ -20,19 +25,20 @@ const (
 type sample struct {
 	at         time.Time
 	counters   map[Instance]counters
-	sockets    []sockets.Socket // of all instances
-	isComplete bool             // no instance is missing
+	sockets    []sockets.Socket // the sockets of all instances together
+	isComplete bool             // every instance could be read
 }
 
-// counters are the sums over the processes of an instance.
+// counters holds cumulative totals over all processes of an instance.
 type counters struct {
 	cpu           time.Duration
-	read, written int64 // bytes on disks
-	refused       int64 // connections that it has tried in vain
+	read, written int64 // bytes of disk I/O
+	refused       int64 // failed outgoing TCP connection attempts
 }
 
-// plus adds the growth between two readings. A sum falls if an instance restarts, or if a process ends whose parent is outside of it.
-func (c counters) plus(before, after counters) counters {
+// addIncrease returns c plus the increase between two readings. It ignores decreases, which happen when an instance restarts, or when a process exits
+// whose parent is outside the instance.
+func (c counters) addIncrease(before, after counters) counters {
 	c.cpu += max(after.cpu-before.cpu, 0)
 	c.read += max(after.read-before.read, 0)
 	c.written += max(after.written-before.written, 0)
@@ -40,7 +46,7 @@ func (c counters) plus(before, after counters) counters {
 	return c
 }
 
-// lastMinute drops the samples before the latest one that is a minute old.
+// lastMinute drops old samples. It keeps the newest sample that is at least a minute old, so that the result spans a full minute if possible.
 func lastMinute(samples []sample) []sample {
 	now := samples[len(samples)-1].at
 	for len(samples) > 1 && now.Sub(samples[1].at) >= verdict.IdleLimit {
@@ -49,43 +55,47 @@ func lastMinute(samples []sample) []sample {
 	return samples
 }
 
-// signsOf judges the result of lastMinute.
-func signsOf(samples []sample, baselines map[string]rates) verdict.Work {
+// evaluate derives the signs of work from the result of lastMinute. baselines holds the rates from before the update, keyed by Instance.Replica.
+func evaluate(samples []sample, baselines map[string]rates) verdict.Work {
 	last := samples[len(samples)-1]
 	span := last.at.Sub(samples[0].at)
 
-	w := verdict.Work{IsQuiet: span >= verdict.IdleLimit}
+	signs := verdict.Work{IsQuiet: span >= verdict.IdleLimit}
 	for _, s := range samples {
-		w.IsQuiet = w.IsQuiet && s.isComplete
-		w.ReachesOut = w.ReachesOut || connectsOutside(s.sockets)
+		signs.IsQuiet = signs.IsQuiet && s.isComplete
+		signs.ReachesOut = signs.ReachesOut || connectsOutside(s.sockets)
 	}
 
-	for i, c := range growth(samples) {
-		now := c.perMinute(max(span, time.Minute))
-		usual := baselines[i.Replica]
-		if i.IsNew { // the old instance needed that for its clients, and a migration may need no more
-			usual.cpu = 0
-			usual.read = 0
+	for i, c := range increases(samples) {
+		current := c.perMinute(max(span, time.Minute))
+		baseline := baselines[i.Replica]
+		// The old instance's CPU time and reads came from serving clients. A migration may use no more than that, so a new instance gets no baseline for
+		// them.
+		if i.IsNew {
+			baseline.cpu = 0
+			baseline.read = 0
 		}
-		writes := now.written >= busyBytes+2*usual.written
+
+		writes := current.written >= busyBytes+2*baseline.written
 		if writes {
-			w.Advanced = last.at
+			signs.Advanced = last.at
 		}
-		if writes || now.read >= busyBytes+2*usual.read || now.cpu >= busyCPU.Seconds()+2*usual.cpu {
-			w.IsQuiet = false
+		if writes || current.read >= busyBytes+2*baseline.read || current.cpu >= busyCPU.Seconds()+2*baseline.cpu {
+			signs.IsQuiet = false
 		}
-		w.ReachesOut = w.ReachesOut || c.refused > 0
+		signs.ReachesOut = signs.ReachesOut || c.refused > 0
 	}
-	return w
+	return signs
 }
 
-func growth(samples []sample) map[Instance]counters {
+// increases returns how much the counters of each instance have grown over the samples.
+func increases(samples []sample) map[Instance]counters {
 	all := map[Instance]counters{}
 	previous := map[Instance]counters{}
 	for _, s := range samples {
 		for i, now := range s.counters {
 			if before, isKnown := previous[i]; isKnown {
-				all[i] = all[i].plus(before, now)
+				all[i] = all[i].addIncrease(before, now)
 			}
 			previous[i] = now
 		}
@@ -93,17 +103,18 @@ func growth(samples []sample) map[Instance]counters {
 	return all
 }
 
-// connectsOutside reports whether a connection has neither end at a port of the stack. Those to web servers are mostly checks for updates.
+// connectsOutside reports whether there is a connection to something outside the stack, such as an external database. A connection counts as internal if
+// the stack listens on the port of either end. Ports 80 and 443 are ignored, because such connections are mostly update checks.
 func connectsOutside(all []sockets.Socket) bool {
-	isOurs := map[uint16]bool{}
+	isListening := map[uint16]bool{}
 	for _, s := range all {
 		if s.State == sockets.Listening {
-			isOurs[s.Local.Port()] = true
+			isListening[s.Local.Port()] = true
 		}
 	}
 
 	return slices.ContainsFunc(all, func(s sockets.Socket) bool {
 		to := s.Remote.Port()
-		return !isOurs[s.Local.Port()] && !isOurs[to] && to != 80 && to != 443
+		return !isListening[s.Local.Port()] && !isListening[to] && to != 80 && to != 443
 	})
 }

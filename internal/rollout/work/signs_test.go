@@ -68,11 +68,11 @@ func TestSignsOfWork(t *testing.T) {
 				c.edit(n, &s)
 			}
 			samples = lastMinute(append(samples, s))
-			sum = sum.plus(counters{}, c.each)
+			sum = sum.addIncrease(counters{}, c.each)
 		}
 
 		got := busy
-		switch w := signsOf(samples, map[string]rates{web.Replica: c.usual}); {
+		switch w := evaluate(samples, map[string]rates{web.Replica: c.usual}); {
 		case w.IsQuiet && !w.Advanced.IsZero():
 			got = "quiet, and writes"
 		case w.ReachesOut:
@@ -126,7 +126,7 @@ func TestWhatAnInstanceUsuallyWrites(t *testing.T) {
 			{at: at, counters: map[Instance]counters{web: {written: c.total * megabyte}}},
 			{at: at.Add(6 * time.Second), counters: map[Instance]counters{web: {written: (c.total + c.inSixSeconds) * megabyte}}},
 		}
-		if got := baselinesOf(before)[web.Replica].written / megabyte; got != c.want {
+		if got := computeBaselines(before)[web.Replica].written / megabyte; got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
