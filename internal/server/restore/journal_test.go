@@ -25,18 +25,22 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// interruptedUpdate leaves the App web with a journal. Its volume has "old" in the restore point, and "new" since.
-func interruptedUpdate(t *testing.T, j Journal, tags map[string]string) (*Store, *incustest.Server) {
-	t.Helper()
-	server := incustest.New()
+func storeOn(t *testing.T, server *incustest.Server) *Store {
 	client := server.Client(t)
 	clock, silent := retry.SystemClock{}, func(context.Context, string, map[string]any) {}
-	s := &Store{
+	return &Store{
 		Incus:     client,
 		Reader:    inventory.Reader{Incus: client, Clock: clock},
 		Instances: &instance.Client{Incus: client, Clock: clock, Log: silent},
 		Volumes:   volume.StoreOf(volume.Env{Incus: client, Clock: clock, Log: silent, Warn: func(string, string, ...any) {}}, "default", inventory.App{}),
 	}
+}
+
+// interruptedUpdate leaves the App web with a journal. Its volume has "old" in the restore point, and "new" since.
+func interruptedUpdate(t *testing.T, j Journal, tags map[string]string) (*Store, *incustest.Server) {
+	t.Helper()
+	server := incustest.New()
+	s, client := storeOn(t, server), server.Client(t)
 
 	config := app.Tags{App: "web", Type: "generic", Replica: "0", Phase: app.Active}.Config()
 	source := incus.InstanceSource{Type: "image", Fingerprint: server.AddImage("web", "1")}

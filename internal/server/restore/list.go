@@ -81,17 +81,19 @@ func mountedVolume(i *inventory.Instance, device string) Volume {
 // incomplete and leftover restore points.
 func (s *Store) readPoints(ctx context.Context, owner string, present []Volume) ([]Point, error) {
 	collector, cache := pointCollector{owner, map[string]*Point{}}, s.newVolumeCache()
-	var volumes []Volume
-	for _, v := range present {
-		if v.Pool == "" { // the profile that determines the pool doesn't exist yet
+	hasNoPool := func(v Volume) bool { return v.Pool == "" } // the profile that determines the pool doesn't exist yet
+	present = appendLocations(nil, slices.DeleteFunc(slices.Clone(present), hasNoPool))
+	isPresent := func(v Volume) bool { return slices.ContainsFunc(present, v.sameAs) }
+
+	// The loop appends the further volumes that the records name. Such a volume is no longer mounted, and may have moved before that, so the
+	// records can disagree about its location. The loop tries each location until it finds snapshots.
+	volumes := slices.Clone(present)
+	var found []Volume
+	for n := 0; n < len(volumes); n++ {
+		if n >= len(present) && slices.ContainsFunc(found, volumes[n].sameAs) {
 			continue
 		}
-		if !slices.ContainsFunc(volumes, func(other Volume) bool { return other.Name == v.Name && other.location() == v.location() }) {
-			volumes = append(volumes, v)
-		}
-	}
 
-	for n := 0; n < len(volumes); n++ { // the loop appends the further volumes that the records name
 		holders, err := s.snapshotLocations(ctx, cache, volumes[n])
 		if err != nil {
 			return nil, err
@@ -109,7 +111,8 @@ func (s *Store) readPoints(ctx context.Context, owner string, present []Volume) 
 				if err != nil {
 					return nil, err
 				}
-				volumes = appendUnique(volumes, named)
+				found = appendUnique(found, []Volume{v})
+				volumes = appendLocations(volumes, slices.DeleteFunc(slices.Clone(named), isPresent))
 			}
 		}
 	}
@@ -139,6 +142,16 @@ func (s *Store) snapshotLocations(ctx context.Context, cache *volumeCache, v Vol
 func appendUnique(all, more []Volume) []Volume {
 	for _, v := range more {
 		if !slices.ContainsFunc(all, v.sameAs) {
+			all = append(all, v)
+		}
+	}
+	return all
+}
+
+// appendLocations is like appendUnique, but also appends a volume that all contains only at another location.
+func appendLocations(all, more []Volume) []Volume {
+	for _, v := range more {
+		if !slices.ContainsFunc(all, func(other Volume) bool { return other.Name == v.Name && other.location() == v.location() }) {
 			all = append(all, v)
 		}
 	}
