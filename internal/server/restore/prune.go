@@ -112,8 +112,7 @@ func expectedPoint(changes []PlannedApp, volumes []Volume) []Point {
 	for _, c := range changes {
 		i, expected := newestInstance(c.Seen), c.expectedApp()
 		takesPoint = takesPoint || (c.Plan.Has(plan.Replace) && !c.Want.StartsFirst()) || c.Plan.Joint
-		changesImage := i != nil && expected.Fingerprint != i.Tags.Image && (expected.Digest == "" || expected.Digest != i.Tags.Digest)
-		if changesImage && c.Plan.Has(plan.Replace) {
+		if i != nil && c.Plan.Has(plan.Replace) && expectsOtherBuild(expected, i) {
 			p.Reason = Update
 		}
 	}
@@ -122,6 +121,14 @@ func expectedPoint(changes []PlannedApp, volumes []Volume) []Point {
 	}
 	p.Volumes = appendUnique(nil, volumes)
 	return []Point{p.asTaken()}
+}
+
+// expectsOtherBuild predicts the result of Next.DiffersFrom in the apply. The fingerprint of an image is unknown until it is downloaded.
+func expectsOtherBuild(expected App, i *inventory.Instance) bool {
+	if expected.Fingerprint == "" {
+		return expected.Digest == "" || expected.Digest != i.Tags.Digest
+	}
+	return Next{Fingerprint: expected.Fingerprint, Digest: expected.Digest}.DiffersFrom(i)
 }
 
 // pendingFailedPoint returns the restore point in which an interrupted rollback has yet to save the data of the failed version, if there is one. The

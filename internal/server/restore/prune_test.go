@@ -3,8 +3,29 @@ package restore
 import (
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
+
+func TestWhichBuildAPlanExpectsToBeNew(t *testing.T) {
+	running := &inventory.Instance{Tags: app.Tags{Image: "files", Digest: "old"}}
+	for _, c := range []struct {
+		expected App
+		isNew    bool
+	}{
+		{App{}, true},
+		{App{Digest: "old"}, false},
+		{App{Digest: "new"}, true},
+		{App{Fingerprint: "files"}, false},
+		{App{Fingerprint: "files", Digest: "new"}, true},
+		{App{Fingerprint: "other files"}, true},
+	} {
+		if got := expectsOtherBuild(c.expected, running); got != c.isNew {
+			t.Errorf("%+v: got %t", c.expected, got)
+		}
+	}
+}
 
 func TestWhichSurplusRestorePointAnApplyDeletes(t *testing.T) {
 	update := Pruning{changes: []PlannedApp{{}}, kept: []string{"unnamed"}}
