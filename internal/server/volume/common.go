@@ -20,13 +20,15 @@ import (
 // volume with more users wins, and a tie is an error.
 func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, error) {
 	volumes, err := s.Where(ctx, nil, NamesOf(owner), func(v Stored) bool { return v.Config[app.KeyStack] == owner })
+	slices.SortStableFunc(volumes, func(a, b Stored) int { return len(b.UsedBy) - len(a.UsedBy) })
+
 	all := map[string]Stored{}
 	for _, v := range volumes {
 		switch other, isDuplicate := all[v.Name]; {
 		case v.Name != owner+"-"+v.Config[app.KeyVolume]: // skip copies, which have the same tags under another name
 		case isDuplicate && len(other.UsedBy) == len(v.UsedBy):
 			return nil, fmt.Errorf("%s and %s both have the volume %s. Rename or delete the outdated one", other.Location, v.Location, v.Name)
-		case !isDuplicate || len(other.UsedBy) < len(v.UsedBy):
+		case !isDuplicate:
 			all[v.Name] = v
 		}
 	}

@@ -21,7 +21,7 @@ func (s *Store) perGeneration(v renderer.Volume) bool {
 }
 
 // deleteLeftover deletes a leftover volume, so that an instance joining the cluster can start with an empty one. It deletes only volumes that
-// were never promoted or that Forgo marked as unneeded. Other volumes hold data of an earlier cluster, so it returns an error for them.
+// were never promoted or that MarkUnneeded marked as unneeded. Other volumes hold data of an earlier cluster, so it returns an error for them.
 func (s *Set) deleteLeftover(ctx context.Context, have *incus.StorageVolume, v Volume) (deleted bool, err error) {
 	switch {
 	case !s.store.perGeneration(v.Want) || !s.Joins || s.Candidate != nil || have.Config[app.KeyRun] == s.store.Run:
@@ -119,7 +119,7 @@ func (s *Store) setPhase(ctx context.Context, at Incus, pool, name string, phase
 	return nil
 }
 
-// DeleteGeneration cleans up after an instance is deleted. It deletes the instance's volumes if they were never promoted, or if Forgo has
+// DeleteGeneration cleans up after an instance is deleted. It deletes the instance's volumes if they were never promoted, or if MarkUnneeded has
 // marked them as unneeded.
 func (s *Store) DeleteGeneration(ctx context.Context, i *inventory.Instance) error {
 	at := s.on(i.Node)
@@ -208,7 +208,7 @@ func (v Stored) newerThan(other Stored) bool {
 	return app.VolumeGeneration(v.Name) > app.VolumeGeneration(other.Name)
 }
 
-// DeleteUnusedGenerations cleans up after interrupted applies: it deletes unattached volumes that were never promoted, or that Forgo has marked
+// DeleteUnusedGenerations cleans up after interrupted applies: it deletes unattached volumes that were never promoted, or that MarkUnneeded has marked
 // as unneeded.
 func (s *Store) DeleteUnusedGenerations(ctx context.Context) error {
 	if len(s.Volumes) == 0 {

@@ -143,7 +143,7 @@ func (s *Store) findExisting(ctx context.Context, v Volume) ([]inventory.Locatio
 	return places, nil
 }
 
-// placeOf converts a volume's pool and location to a Place. Incus may report "none" instead of a node.
+// placeOf converts a volume's pool and location to a Location. Incus may report "none" instead of a node.
 func placeOf(pool, location string) inventory.Location {
 	if location == "none" {
 		location = ""
