@@ -11,7 +11,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
 )
 
@@ -40,7 +39,7 @@ func (n networks) turnOffIPv6(config map[string]string, devices map[string]map[s
 // Create creates an instance and the volume for its log.
 //
 // Incus releases before 7.0.2 reject the ipv6.address = none that Setup.Configure adds, and no API extension identifies them. So after that error,
-// Create tries again with plainDevices, the devices as they were before Setup.Configure.
+// Create tries again without that setting. plainDevices are the devices as they were before Setup.Configure.
 func Create(
 	ctx context.Context, c *instance.Client, node string, post incus.InstancesPost, plainDevices map[string]map[string]string, deadline time.Time,
 ) (*instance.Creation, error) {
@@ -53,16 +52,24 @@ func Create(
 		return creation, err
 	}
 
-	// Carry over the log device and the fixed address, which plainDevices lacks.
-	if log := post.Devices[app.LogDevice]; log != nil {
-		plainDevices[app.LogDevice] = log
+	return c.Create(ctx, node, restoreIPv6(post, plainDevices), deadline)
+}
+
+// restoreIPv6 undoes turnOffIPv6, and keeps all other changes to the devices.
+func restoreIPv6(post incus.InstancesPost, plainDevices map[string]map[string]string) incus.InstancesPost {
+	post.Devices, post.Config = maps.Clone(post.Devices), maps.Clone(post.Config)
+	for name := range strings.SplitSeq(post.Config[app.KeyNICs], ",") {
+		delete(post.Devices, name)
 	}
-	if address := inventory.FixedAddress(post.Devices); address != inventory.FixedAddress(plainDevices) && plainDevices["eth0"] != nil {
-		plainDevices = inventory.WithAddress(plainDevices, address)
-	}
-	post.Devices, post.Config = plainDevices, maps.Clone(post.Config)
 	delete(post.Config, app.KeyNICs)
-	return c.Create(ctx, node, post, deadline)
+
+	for name, device := range post.Devices {
+		if device["ipv6.address"] == "none" && plainDevices[name]["ipv6.address"] != "none" {
+			post.Devices[name] = maps.Clone(device)
+			delete(post.Devices[name], "ipv6.address")
+		}
+	}
+	return post
 }
 
 // KeepWithoutIPv6 preserves ipv6.address = none on NICs during an update in place, because removing it would interrupt the network.
