@@ -79,7 +79,7 @@ func (r *rig) comparePause() {
 	r.must(err)
 	var status backup.Status
 	r.must(json.Unmarshal([]byte(agent.Config["user.backup.shop"]), &status))
-	compare("backup of 2 GB: pause", 1.3, status.Pause, floor).section = backups
+	compare("pause of the application during a backup of 2 GB", 1.3, status.Pause, floor).section = backups
 }
 
 // BenchmarkDataBackup backs up a stack with two volumes to a folder of the server. Plain restic runs in the same container, on the live volume.
@@ -116,14 +116,14 @@ func BenchmarkDataBackup(b *testing.B) {
 		var here, floor time.Duration
 		for _, which := range []string{"first", "second"} {
 			inTurn(pair, func() { here = r.inAgent("backup now") }, func() { floor = r.inAgent(plain + "backup /live") })
-			compare("backup of 2 GB: "+which, goals[which], here, floor).section = backups
+			compare(which+" backup of the same 2 GB", goals[which], here, floor).section = backups
 			r.comparePause()
 		}
 		inTurn(pair, func() { here = copyOf("latest") }, func() {
 			floor = r.inAgent(plain + "restore latest --target /restored; sync")
 			r.inAgent("rm -r /restored")
 		})
-		compare("backup of 2 GB: restore", 1.2, here, empty+floor).section = backups
+		compare("restore of a backup of 2 GB", 1.2, here, empty+floor).section = backups
 	}
 	r.run(r.Destroy)
 }

@@ -102,11 +102,11 @@ func (w twins) measureClients(pair int) {
 		w.b.Fatalf("the plan doesn't say that clients wait:\n%s", output)
 	}
 	for _, way := range slices.Sorted(maps.Keys(ways)) {
-		compareFailures("new image: failed requests "+way, here[way], there[way])
-		beside("new image: median wait of waiting clients "+way, " s", 0, here[way].MedianWait().Seconds(), there[way].MedianWait().Seconds())
-		beside("new image: longest wait "+way, " s", 0, here[way].Slowest.Seconds(), there[way].Slowest.Seconds())
+		compareFailures("update: failed requests "+way, here[way], there[way])
+		beside("update: median wait of waiting clients "+way, " s", 0, here[way].MedianWait().Seconds(), there[way].MedianWait().Seconds())
+		beside("update: longest wait "+way, " s", 0, here[way].Slowest.Seconds(), there[way].Slowest.Seconds())
 	}
-	compareFailures("new image: failed requests "+otherSite, here[otherSite], there[otherSite])
+	compareFailures("update: failed requests "+otherSite, here[otherSite], there[otherSite])
 
 	w.set(3, 1)
 	here = w.visit(false, func() {
@@ -117,11 +117,11 @@ func (w twins) measureClients(pair int) {
 		}
 	})
 	for _, way := range slices.Sorted(maps.Keys(ways)) {
-		record("a release that exits at once: failed requests "+way, "", mostFailures, float64(here[way].Failed)).section = withDefaults
+		record("rollback of a crashing version: failed requests "+way, "", mostFailures, float64(here[way].Failed)).section = withDefaults
 	}
 	atPort := here["at the port"]
-	record("a release that exits at once: median wait of waiting clients at the port", " s", 0, atPort.MedianWait().Seconds()).section = withDefaults
-	record("a release that exits at once: longest wait at the port", " s", 0, atPort.Slowest.Seconds()).section = withDefaults
+	record("rollback of a crashing version: median wait of waiting clients at the port", " s", 0, atPort.MedianWait().Seconds()).section = withDefaults
+	record("rollback of a crashing version: longest wait at the port", " s", 0, atPort.Slowest.Seconds()).section = withDefaults
 }
 
 // mostFailures is the goal for failed requests.

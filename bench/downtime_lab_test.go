@@ -60,7 +60,7 @@ func BenchmarkRecreate(b *testing.B) {
 			floor = r.downtime(up, func() { cleanUp = r.restart("bench0") })
 			cleanUp()
 		})
-		compare("downtime of an App with data", 1.15, provider, floor).section = recreated
+		compare("downtime of an update of an App with a volume", 1.15, provider, floor).section = recreated
 		r.compareEstimate("an App with data", output, provider)
 	}
 	r.run(r.Destroy)
@@ -87,7 +87,8 @@ func BenchmarkSwitch(b *testing.B) {
 		}
 		checked, err := time.Parse("2006-01-02T15:04:05.000Z0700", logged[1])
 		r.must(err)
-		record("switch of an endpoint, without a failed request", " ms", 0, float64(result.First[version].Sub(checked).Milliseconds())).section = switched
+		milliseconds := float64(result.First[version].Sub(checked).Milliseconds())
+		record("time to switch traffic to a healthy new version, with no failed request", " ms", 0, milliseconds).section = switched
 	}
 	r.run(r.Destroy)
 }

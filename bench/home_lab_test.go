@@ -138,7 +138,7 @@ func (h *home) note(what string, goal float64, took time.Duration, small *home) 
 		fmt.Printf("%s: %.2f s\n", name, took.Seconds())
 		return
 	}
-	compare(fmt.Sprintf("%s, beside %d stacks", name, smallHome), goal, took, small.took[what]).section = wholeHome
+	compare(fmt.Sprintf("%s, compared with a home of %d", name, smallHome), goal, took, small.took[what]).section = wholeHome
 }
 
 // inDocker returns how long Compose takes to create all projects, ten at a time as Terraform does, and to find one unchanged.
@@ -176,20 +176,20 @@ func (h *home) measureCreateAndPlan(small *home) {
 		if h.size != largeHome {
 			goal = 0
 		}
-		compare(fmt.Sprintf("%d stacks: %s, beside Docker", h.size, what), goal, here, there).section = wholeHome
+		compare(fmt.Sprintf("%d stacks: %s, compared with Docker", h.size, what), goal, here, there).section = wholeHome
 	}
 
 	var created time.Duration
 	h.has(h.size-1, 0, "null")
 	provider, _ := h.usage(func() { created = h.counted("create all", h.Apply) })
 	h.awaitAll()
-	besideDocker("create all", 1.5, created, createInDocker)
-	record(fmt.Sprint(h.size, " stacks: memory of the provider"), " MB", 0, provider).section = wholeHome
+	besideDocker("create all stacks", 1.5, created, createInDocker)
+	record(fmt.Sprint(h.size, " stacks: memory of the provider while it creates them"), " MB", 0, provider).section = wholeHome
 
 	for range 3 {
 		each := h.counted("plan", h.Plan) / time.Duration(h.size)
-		h.note("plan for each stack", 1.5, each, small)
-		besideDocker("plan for each stack", 0.33, each, unchangedInDocker)
+		h.note("plan time per stack", 1.5, each, small)
+		besideDocker("plan time per stack", 0.33, each, unchangedInDocker)
 	}
 	server := float64(field(fmt.Sprint("/proc/", h.lab.Server().Pid(), "/status"), "VmRSS:", 0)) * 1024 / 1e6
 	record(fmt.Sprint(h.size, " stacks: memory of Incus"), " MB", 0, server).section = wholeHome
@@ -215,7 +215,7 @@ func (h *home) measureStatus() {
 			h.must(err)
 			there = time.Since(began)
 		})
-		compare(fmt.Sprint(h.size, " stacks: `homelabops status`, beside `incus list`"), goal, here, there).section = wholeHome
+		compare(fmt.Sprint(h.size, " stacks: `homelabops status`, compared with `incus list`"), goal, here, there).section = wholeHome
 	}
 }
 
@@ -227,21 +227,21 @@ func (h *home) measureOneStack(small *home) {
 
 	h.release(h.size-1, 1)
 	h.has(h.size, 0, "null")
-	h.note("add one", 1.5, h.counted("add one", alone), small)
+	h.note("add one stack", 1.5, h.counted("add one", alone), small)
 	h.release(h.size-1, 2)
 	visitors := load.StartVisitors(h.b.Context(), nil, h.url(h.size-1))
-	h.note("update one", 1.5, h.counted("update one", alone), small)
+	h.note("update one stack", 1.5, h.counted("update one", alone), small)
 	visits := visitors.Stop()
 	fmt.Println(visits)
-	record(fmt.Sprint(h.size, " stacks: its failed requests"), "", mostFailures, float64(visits.Failed)).section = wholeHome
-	record(fmt.Sprint(h.size, " stacks: its longest wait"), " s", 0, visits.Slowest.Seconds()).section = wholeHome
+	record(fmt.Sprint(h.size, " stacks: failed requests to a stack during its update"), "", mostFailures, float64(visits.Failed)).section = wholeHome
+	record(fmt.Sprint(h.size, " stacks: longest wait for a stack during its update"), " s", 0, visits.Slowest.Seconds()).section = wholeHome
 	h.has(h.size-1, 0, "null")
-	h.note("remove one", 0, h.counted("remove one", alone), small)
+	h.note("remove one stack", 0, h.counted("remove one", alone), small)
 
 	result := requests.Stop()
 	fmt.Println(result)
-	record(fmt.Sprint(h.size, " stacks: failed requests to another stack meanwhile"), "", 0, float64(result.Failed)).section = wholeHome
-	record(fmt.Sprint(h.size, " stacks: slowest of them"), " s", 0, result.Slowest.Seconds())
+	record(fmt.Sprint(h.size, " stacks: failed requests to a stack while others change"), "", 0, float64(result.Failed)).section = wholeHome
+	record(fmt.Sprint(h.size, " stacks: slowest request to a stack while others change"), " s", 0, result.Slowest.Seconds())
 }
 
 // measureAllStacks gives each figure for one stack, so that it would be the same for all sizes if nothing grew.
@@ -249,14 +249,14 @@ func (h *home) measureAllStacks(small *home) {
 	apps := h.size - 1
 	each := func(what string, count int, took time.Duration) {
 		fmt.Printf("%s of %d: %s\n", what, count, took)
-		h.note(what+", for each stack", 0, took/time.Duration(count), small)
+		h.note(what+", time per stack", 0, took/time.Duration(count), small)
 	}
 
 	moved := min(10, apps)
 	for n := range moved {
 		h.release(n, 2)
 	}
-	each("update ten or all", moved, h.run(h.Apply).Took)
+	each("update up to ten in one apply", moved, h.run(h.Apply).Took)
 
 	began := time.Now()
 	h.must(h.lab.Reboot(h.b.Context()))

@@ -93,10 +93,10 @@ func BenchmarkLink(b *testing.B) {
 		kilobytes := field("/proc/"+column(link, "p")+"/status", "VmRSS:", 0)
 		record("memory of "+what, " MB", goal, float64(kilobytes)*1024/1e6).section = links
 	}
-	memory := func(when string, goal float64) { memoryOf("hl-shop-.*-link-m2", "a link "+when, goal) }
+	memory := func(when string, goal float64) { memoryOf("hl-shop-.*-link-m2", "a stack's link "+when, goal) }
 	time.Sleep(3 * time.Minute) // the garbage of a link reaches its usual level
 	memory("at rest", 30)
-	memoryOf("site-link-m2", "the link of a network at rest", 25)
+	memoryOf("site-link-m2", "the link of a `homelabops_network` at rest", 25)
 
 	program := filepath.Join(b.TempDir(), "wireguard-go")
 	r.must(exec.CommandContext(b.Context(), "go", "build", "-o", program, "golang.zx2c4.com/wireguard").Run())
@@ -117,12 +117,12 @@ func BenchmarkLink(b *testing.B) {
 		inTurn(pair,
 			func() { linked = between("shop-near", "shop-far") },
 			func() { bare = transfer(near.NetworkNamespace(), far.NetworkNamespace(), far.address) })
-		compare("1 GB between services on two nodes", 1.11, linked, bare).section = links
+		compare("send 1 GB between services on two nodes, compared with plain WireGuard", 1.11, linked, bare).section = links
 
 		inTurn(pair, func() { ofApp = between("pair-m1-g0", "pair-m2-g0") }, func() { linked = between("shop-near", "shop-far") })
-		compare("1 GB between Apps on two nodes, beside those services", 1.11, ofApp, linked).section = links
+		compare("send 1 GB between Apps on two nodes, compared with services of a stack", 1.11, ofApp, linked).section = links
 	}
-	memory("just after that", 0)
+	memory("right after it has carried several GB", 0)
 	time.Sleep(65 * time.Second)
-	memory("a minute later", 30)
+	memory("a minute after it has carried several GB", 30)
 }

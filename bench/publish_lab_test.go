@@ -19,19 +19,19 @@ import (
 type section struct{ title, comparedWith string }
 
 var (
-	besideDocker = section{"Beside Docker", "Docker"}
-	withDefaults = section{"With default settings", "Docker"}
-	wholeHome    = section{"A whole home", "beside"}
+	besideDocker = section{"A stack compared with Docker Compose", "Docker"}
+	withDefaults = section{"What clients notice with default settings", "Docker"}
+	wholeHome    = section{"A whole home", "comparison"}
 	atRest       = section{"At rest", "Docker"}
-	manyApps     = section{"Many Apps", "floor"}
-	switched     = section{"An App without data", "floor"}
-	recreated    = section{"An App with data", "floor"}
-	links        = section{"Between nodes", "floor"}
-	largeVolume  = section{"A large volume", "floor"}
-	imports      = section{"Imports", "floor"}
-	backups      = section{"Backups", "floor"}
-	stackUpgrade = section{"PostgreSQL in a stack", "floor"}
-	appUpgrade   = section{"PostgreSQL as an App", "floor"}
+	manyApps     = section{"Many Apps", "without the provider"}
+	switched     = section{"An App without data", "without the provider"}
+	recreated    = section{"An App with data", "without the provider"}
+	links        = section{"Between nodes", "without the provider"}
+	largeVolume  = section{"A large volume", "without the provider"}
+	imports      = section{"Imports", "without the provider"}
+	backups      = section{"Backups", "without the provider"}
+	stackUpgrade = section{"PostgreSQL in a stack", "without the provider"}
+	appUpgrade   = section{"PostgreSQL as an App", "without the provider"}
 
 	published = []section{
 		besideDocker, withDefaults, wholeHome, atRest, manyApps, switched, recreated, links, largeVolume, imports, backups, stackUpgrade, appUpgrade,
@@ -46,20 +46,26 @@ const (
 	heading     = "\n## "
 )
 
-// table returns the rows of this run as Markdown; "" if it has none.
-func (s section) table() string {
+// table returns the rows of this run as Markdown; "" if it has none. The goals are for developers, so RESULTS.md leaves them out.
+func (s section) table(withGoals bool) string {
+	header := []string{"measured", "this provider", cmp.Or(s.comparedWith, "floor"), "result", "range"}
+	if withGoals {
+		header = append(header, "goal")
+	}
+	line := func(cells []string) string { return "| " + strings.Join(cells[:len(header)], " | ") + " |\n" }
+
 	var text string
 	for _, r := range rows {
 		if r.section == s {
-			text += r.String()
+			text += line(r.cells())
 		}
 	}
 	if text == "" {
 		return ""
 	}
 
-	const columns = "| measured | this provider | %s | result | spread | goal |\n| --- | --- | --- | --- | --- | --- |\n"
-	return heading + cmp.Or(s.title, "For developers") + "\n\n" + fmt.Sprintf(columns, cmp.Or(s.comparedWith, "floor")) + text
+	rule := slices.Repeat([]string{"---"}, len(header))
+	return heading + cmp.Or(s.title, "For developers") + "\n\n" + line(header) + line(rule) + text
 }
 
 // tableIn returns the section as a document has it; "" if it has none.
@@ -82,7 +88,7 @@ func TestMain(m *testing.M) {
 	origin := machineAndVersions()
 	fmt.Print(origin)
 	for _, s := range slices.Concat(published, []section{onlyPrinted}) {
-		fmt.Print(s.table())
+		fmt.Print(s.table(true))
 	}
 
 	if failed {
@@ -112,7 +118,7 @@ func publish(origin string) error {
 
 	text := introduction + origin
 	for _, s := range published {
-		text += cmp.Or(s.table(), s.tableIn(old))
+		text += cmp.Or(s.table(false), s.tableIn(old))
 	}
 	return os.WriteFile(resultsFile, []byte(text), 0o644)
 }

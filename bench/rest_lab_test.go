@@ -81,7 +81,7 @@ func BenchmarkAtRest(b *testing.B) {
 	}
 	w.run(w.Destroy)
 
-	compare("60 services: CPU time in a minute", 1, here, there).section = atRest
-	record("memory of a launcher that it doesn't share", " MB", 4, median(own)).section = atRest
-	record("of that, what the kernel can't drop", " MB", 0, median(anonymous)).section = atRest
+	compare("60 idle services with health checks: CPU time per minute", 1, here, there).section = atRest
+	record("extra memory per container, for the launcher", " MB", 4, median(own)).section = atRest
+	record("extra memory per container that the kernel can't reclaim", " MB", 0, median(anonymous)).section = atRest
 }

@@ -58,7 +58,8 @@ func median(values []float64) float64 {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
-func (r *row) String() string {
+// cells returns the columns of the row in a table. The last one is the goal.
+func (r *row) cells() []string {
 	format := "%.0f"
 	if r.unit == "×" || r.unit == " s" || r.unit == " %" {
 		format = "%.2f"
@@ -72,10 +73,10 @@ func (r *row) String() string {
 		provider, floor = fmt.Sprintf(column, median(r.provider)), fmt.Sprintf(column, median(r.floor))
 	}
 	if len(r.results) > 1 {
-		spread = fmt.Sprintf(format+" to "+format+" in %d", slices.Min(r.results), slices.Max(r.results), len(r.results))
+		spread = fmt.Sprintf(format+" to "+format+" in %d runs", slices.Min(r.results), slices.Max(r.results), len(r.results))
 	}
 	if r.goal > 0 {
 		goal = fmt.Sprintf("%v%s: %s", r.goal, r.unit, map[bool]string{true: "met", false: "**missed**"}[median(r.results) <= r.goal])
 	}
-	return fmt.Sprintf("| %s | %s | %s | "+format+"%s | %s | %s |\n", r.what, provider, floor, median(r.results), r.unit, spread, goal)
+	return []string{r.what, provider, floor, fmt.Sprintf(format, median(r.results)) + r.unit, spread, goal}
 }

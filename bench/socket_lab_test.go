@@ -53,7 +53,7 @@ func (h *home) measureSocket() {
 		return h.Apply(ctx, "-target=homelabops_docker_socket.home")
 	}
 	note := func(what, unit string, goal, result float64) {
-		name := fmt.Sprint(h.size, " stacks: Docker's socket, ", what)
+		name := fmt.Sprint(h.size, " stacks: ", what)
 		record(name, unit, goal, result).section = wholeHome
 		fmt.Printf("%s: %.2f%s\n", name, result, unit)
 	}
@@ -61,7 +61,7 @@ func (h *home) measureSocket() {
 	h.run(alone)
 
 	for range 5 {
-		note("a list", " ms", 50, h.listContainers().Seconds()*1000)
+		note("time to list the containers through Docker's socket", " ms", 50, h.listContainers().Seconds()*1000)
 	}
 
 	agent := h.agentProcess()
@@ -70,8 +70,8 @@ func (h *home) measureSocket() {
 	}
 	before := percentOfACore(agent)
 	time.Sleep(restingTime)
-	note("CPU of its agent at rest", " %", 1, percentOfACore(agent)-before)
-	note("memory of its agent", " MB", 40, float64(field(agent+"/status", "VmRSS:", 0))*1024/1e6)
+	note("idle CPU of the agent behind Docker's socket", " %", 1, percentOfACore(agent)-before)
+	note("memory of the agent behind Docker's socket", " MB", 40, float64(field(agent+"/status", "VmRSS:", 0))*1024/1e6)
 
 	h.write("socket.tf", "")
 	h.run(alone)

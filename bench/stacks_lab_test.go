@@ -117,13 +117,13 @@ func (w twins) measureLikeDocker(pair int) {
 	var here, there time.Duration
 	w.set(1, 1)
 	inTurn(pair, func() { here = w.closedHere(webPort, w.apply) }, func() { there = w.up() })
-	compareWithDocker(w.what+": from nothing", 1.2, here, there)
+	compareWithDocker(w.what+": first deployment, until the port answers", 1.2, here, there)
 	inTurn(pair, func() { here = w.run(w.Plan).Took }, func() { there = w.up() })
-	compareWithDocker(w.what+": nothing to change", 1, here, there)
+	compareWithDocker(w.what+": a plan without changes", 1, here, there)
 
 	w.set(2, 1)
 	inTurn(pair, func() { here = w.closedHere(webPort, w.apply) }, func() { there = w.closedInDocker(webPort) })
-	compareWithDocker(w.what+": port closed, new image", map[string]float64{threeServices.what: 1.8}[w.what], here, there)
+	compareWithDocker(w.what+": downtime of an update with a restore point", map[string]float64{threeServices.what: 1.8}[w.what], here, there)
 
 	w.set(2, 2)
 	failed := 0.0
@@ -137,8 +137,8 @@ func (w twins) measureLikeDocker(pair int) {
 	}
 	replaceAlone := func() { here = w.closedHere(cachePort, w.apply) }
 	inTurn(pair, func() { w.downtime(other, replaceAlone) }, func() { there = w.closedInDocker(cachePort) })
-	compareWithDocker(w.what+": port closed, a service that is replaced alone", 0, here, there)
-	record(w.what+": failed requests to another service meanwhile", "", 0, failed).section = besideDocker
+	compareWithDocker(w.what+": downtime of a service that is replaced alone", 0, here, there)
+	record(w.what+": failed requests to a service while another is replaced", "", 0, failed).section = besideDocker
 }
 
 // BenchmarkBesideDocker creates, plans and updates two projects, here and in a real Docker.

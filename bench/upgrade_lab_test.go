@@ -70,7 +70,7 @@ func BenchmarkDataStackUpgrade(b *testing.B) {
 		down := r.downtime(answers, func() { output = apply(name, "17.6") })
 
 		const what = "a stack's major upgrade of 1 GB"
-		compare("downtime of "+what+", beside pg_dumpall and psql", 1, down, byHand).section = stackUpgrade
+		compare("downtime of "+what+", compared with pg_dumpall and psql", 1, down, byHand).section = stackUpgrade
 		r.compareEstimate(what, output, down)
 		r.run(r.Destroy)
 		for _, volume := range []string{"-db", "-byhand"} { // the pool is too small for those of all pairs
