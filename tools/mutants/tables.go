@@ -42,7 +42,7 @@ var tables = []table{
 	{path: "internal/cli/space/leftover_test.go", rules: []string{"leftover.go"}},
 
 	// Who gets an address on a homelabops_network, and which bridge stays on its node.
-	{path: "internal/server/addresses/ledger_test.go", rules: []string{"ledger.go", "sight.go"}},
+	{path: "internal/server/addresses/allocations_test.go", rules: []string{"allocations.go", "observe.go"}},
 	{path: "internal/server/network/local_test.go", rules: []string{"local.go"}},
 
 	// The storage of a volume, and whether its data is elsewhere.
@@ -62,7 +62,7 @@ var tables = []table{
 	// Whether a database has found its data.
 	{
 		path:  "internal/rollout/database/database_test.go",
-		rules: []string{"outcome.go hasWritten hasInitialized otherFolders hadDatabase", "earlier.go"},
+		rules: []string{"outcome.go writtenSinceStart hasInitialized earlierDatabasePatterns hadDatabase", "earlier.go"},
 		excuses: map[string]string{
 			`CheckEarlier: d.Software == "" is false`: "no mount has the empty folder, and no version differs from none",
 		},
@@ -75,13 +75,13 @@ var tables = []table{
 	// What a rollback does.
 	{
 		path:  "internal/rollout/undo_test.go",
-		rules: []string{"undo_new.go discardsData keepsData hasCopies", "undo.go oldWaits", "strategy.go"},
+		rules: []string{"undo_new.go discardsData keepsData hasCopies", "undo.go oldStoppedForNew", "strategy.go"},
 	},
 	{
 		path:  "internal/rollout/commit_test.go",
-		rules: []string{"group.go revokeKeeping"},
+		rules: []string{"group.go revokeCommit"},
 		excuses: map[string]string{
-			`revokeKeeping: !b.group.promised is false`: "before the commit, it writes the tags that the instance has",
+			`revokeCommit: !b.group.commitSent is false`: "before the commit, it writes the tags that the instance has",
 		},
 	},
 	{path: "internal/rollout/recreate_disks_test.go", rules: []string{"recreate_disks.go"}},
@@ -91,14 +91,14 @@ var tables = []table{
 		path:  "internal/server/restore/journal_test.go",
 		rules: []string{"journal.go prepareRestore"},
 		excuses: map[string]string{
-			`prepareRestore: !steps.noteRestoring is false`: savesRequests,
+			`prepareRestore: !steps.recordRestoring is false`: savesRequests,
 		},
 	},
 	{path: "internal/server/restore/added_test.go", rules: []string{"added.go"}},
 
 	// Restore points.
 	{path: "internal/server/restore/check_test.go", rules: []string{"check.go strategyProblems returnProblems versionProblems volumeProblems"}},
-	{path: "internal/server/restore/upstream_test.go", rules: []string{"upstream.go binding sharingProblems whyNotRestorable"}},
+	{path: "internal/server/restore/upstream_test.go", rules: []string{"upstream.go softenIfUnaffected sharingProblems whyNotRestorable"}},
 	{
 		path:  "internal/server/volume/point_test.go",
 		rules: []string{"point.go Return", "zfs.go blockers", "exchange.go exchangeable"},
@@ -107,7 +107,7 @@ var tables = []table{
 			`blockers: len(later) == 0 is false`: savesRequests,
 		},
 	},
-	{path: "internal/server/restore/outside_test.go", rules: []string{"outside.go", "change.go configured", "point.go is"}},
+	{path: "internal/server/restore/outside_test.go", rules: []string{"outside.go", "change.go configured", "point.go sameAs"}},
 	{path: "internal/server/restore/prune_test.go", rules: []string{"prune.go mayDelete returns", "interrupted.go discards"}},
 	{path: "internal/server/restore/retention_test.go", rules: []string{"retention.go"}},
 	{
@@ -156,14 +156,14 @@ var tables = []table{
 		},
 	},
 	{path: "internal/rollout/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
-	{path: "internal/rollout/history_test.go", rules: []string{"history.go tried"}},
+	{path: "internal/rollout/history_test.go", rules: []string{"history.go writableCandidates"}},
 	{path: "internal/server/plan/history_test.go", rules: []string{"history.go LastBuildOnData"}},
-	{path: "internal/rollout/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
-	{path: "internal/rollout/follow/heir_app_test.go", rules: []string{"heir_app.go mayStartOnData addsReplicas decidingBuild lacksVolumesOf"}},
+	{path: "internal/rollout/follow/inheritor_test.go", rules: []string{"inheritor.go Choose incompatibility"}},
+	{path: "internal/rollout/follow/inherit_app_test.go", rules: []string{"inherit_app.go mayStartOnData addsReplicas decidingBuild lacksVolumesOf"}},
 	{path: "internal/rollout/follow/rules_test.go", rules: []string{"rules.go whyWaits HoldReason"}},
 
 	// Which build is old enough for min_age.
-	{path: "internal/rollout/follow/age_test.go", rules: []string{"age.go", "sighting.go sight beginOfAge Advance", "rules.go Decide"}},
+	{path: "internal/rollout/follow/age_test.go", rules: []string{"age.go", "pending.go addPending ageStart Advance", "rules.go Decide"}},
 
 	// Which answers of Incus an apply may use again.
 	{path: "internal/incus/memory_test.go", rules: []string{"memory.go outdates isFleeting"}},
@@ -175,7 +175,7 @@ var tables = []table{
 	{path: "internal/app/dataloss/start_test.go", rules: []string{"start.go", "mark.go"}},
 
 	// Edits of an App that could leave its data behind, or start a wrong version on it.
-	{path: "internal/rollout/preflight/emptied_test.go", rules: []string{"emptied.go holderOf takeovers", "folders.go hiddenPath"}},
+	{path: "internal/rollout/preflight/emptied_test.go", rules: []string{"emptied.go containingMount volumeChanges", "folders.go hiddenPath"}},
 	{path: "internal/rollout/preflight/folders_test.go", rules: []string{"folders.go hiddenFolders"}},
 	{path: "internal/rollout/preflight/volumes_test.go", rules: []string{"volumes.go dataProblems dataElsewhere isOnlyElsewhere"}},
 	{path: "internal/provider/workload/replacement_test.go", rules: []string{"replacement.go predecessorOf replacementBlocker"}},
@@ -222,7 +222,7 @@ var tables = []table{
 	},
 
 	// A new name.
-	{path: "internal/rollout/rename_test.go", rules: []string{"rename.go sort obstacle"}},
+	{path: "internal/rollout/rename_test.go", rules: []string{"rename.go classify obstacle"}},
 	{path: "internal/provider/workload/rename_test.go", rules: []string{"rename.go whyNotRenamed judge", "replacement.go checkRenamedClass"}},
 
 	// Other nodes.
@@ -266,7 +266,7 @@ var tables = []table{
 
 	// Who may reach whom.
 	{path: "internal/server/volume/name_test.go", rules: []string{"name.go NamesOf"}},
-	{path: "internal/server/network/allocate_test.go", rules: []string{"allocate.go keepsVacant claims"}},
+	{path: "internal/server/network/allocate_test.go", rules: []string{"allocate.go keepsVacantSlot claimsSlot"}},
 	{path: "internal/guest/launcher/nat/nat_test.go", rules: []string{"nat.go leadsTo Classify isAstray covers"}},
 	{path: "internal/guest/launcher/nat/wait_test.go", rules: []string{"wait.go", "instance.go", "closed.go destinationOf"}},
 	{path: "internal/server/network/surplus_test.go", rules: []string{"surplus.go"}},
@@ -274,13 +274,15 @@ var tables = []table{
 	{
 		path: "internal/server/network/firewall_test.go",
 		rules: []string{
-			"firewall.go isOfMembers openTo openTunnel attached addressesOf hasHidden guards has admit rules destinationOf", "segment.go namesFor config",
-			"hub.go acl", "roster.go entryOf assignHubs sharedNetworks", "connect.go neighboursOf editOf", "senders.go",
+			"firewall.go isPeerOrTunnelRule allowPeers allowTunnel isAttached appDestination mayHaveOfflineInstance protectsInstance protectsApp " +
+				"upstreamRules ingressRules destinationOf",
+			"bridge.go namesVisibleTo desiredConfig",
+			"hub.go acl", "roster.go newRosterEntry assignHubs sharedNetworks", "connect.go neighboursOf aclEdit", "spoofing.go",
 		},
 		excuses: map[string]string{
-			`admit: !f.has(other) is false`:       "rules asks the same",
-			`admit: len(upstreams) == 0 is false`: "it only saves a request",
-			`config: gateway.IsValid() is true`:   "only the creation of a bridge has no address, and Connect writes these keys after it",
+			`upstreamRules: !f.protectsApp(other) is false`: "ingressRules asks the same",
+			`upstreamRules: len(upstreams) == 0 is false`:   "it only saves a request",
+			`desiredConfig: gateway.IsValid() is true`:      "only the creation of a bridge has no address, and Connect writes these keys after it",
 		},
 	},
 	{
