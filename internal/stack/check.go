@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
-// findings has the fields of Work that the checks give it. A check only adds to them, so none depends on another.
+// findings collects the results of the checks, which Inspect copies into Work. Checks only add to it, so no check depends on another.
 type findings struct {
 	warnings app.Warnings
 	folders  []deploy.Folder
@@ -21,42 +21,44 @@ type findings struct {
 	move     *move.Move
 }
 
-// check finds what the requests need of nodes and folders, and refuses those that would leave data behind.
+// check validates the requests before anything is modified. It returns an error if the change is unsafe, for example because a service would lose
+// access to its data. It also collects warnings, the folders that the apply must verify, and any move of data to another node.
 func check(ctx context.Context, e *rollout.Engine, files fileReader, known facts, wanted requests) (found findings, err error) {
-	d := wanted.deployment
-	nodes := nodeChecker{change: known.change, resolved: known.resolved, deployed: known.deployed, deployment: d, engine: e, found: &found}
+	deployment := wanted.deployment
+	nodes := nodeChecker{change: known.change, resolved: known.resolved, deployed: known.deployed, deployment: deployment, engine: e, found: &found}
 	if known.resolved.cluster != nil {
 		if err := nodes.checkMove(ctx); err != nil {
 			return found, err
 		}
 	}
 
-	ofAdoptions, unadoptable := checkAdoptions(ctx, e, known.change, known.deployed, d.Pools)
-	found.warnings.Add(slices.Concat(ofAdoptions, wanted.storage.warnings)...)
-	err = cmp.Or(known.checkEnv(), unadoptable, wanted.storage.refusal, nodes.checkImportNodes(), nodes.checkOfflineNodes(ctx, known.nodes),
-		checkVolumeNames(known.resolved, known.deployed.volumes, d.Services), known.change.checkFixedAddresses())
+	adoptionWarnings, adoptionErr := checkAdoptions(ctx, e, known.change, known.deployed, deployment.Pools)
+	found.warnings.Add(slices.Concat(adoptionWarnings, wanted.storage.warnings)...)
+	err = cmp.Or(known.checkEnv(), adoptionErr, wanted.storage.refusal, nodes.checkImportNodes(), nodes.checkOfflineNodes(ctx, known.nodes),
+		checkVolumeNames(known.resolved, known.deployed.volumes, deployment.Services), known.change.checkFixedAddresses())
 	if err != nil {
 		return found, err
 	}
 
-	ofSocket, err := known.checkSecretLabels(ctx, e)
+	socketWarnings, err := known.checkSecretLabels(ctx, e)
 	if err != nil {
 		return found, err
 	}
-	found.warnings.Add(ofSocket...)
+	found.warnings.Add(socketWarnings...)
 
-	mounts := mountChecker{facts: known, imports: d.Imports, files: files, found: &found}
+	mounts := mountChecker{facts: known, imports: deployment.Imports, files: files, found: &found}
 	if err := mounts.checkRemounts(ctx, wanted.remounts); err != nil {
 		return found, err
 	}
-	found.warnings.Add(leftFolderNotices(known.deployed, known.change.Services, d.Imports)...)
-	found.warnings.Add(leftReplicaNotices(known.deployed, known.change.Services)...)
-	found.warnings.Add(known.leftVolumeNotices()...)
-	err = mounts.checkParts(ctx)
+	found.warnings.Add(unmountedFolderWarnings(known.deployed, known.change.Services, deployment.Imports)...)
+	found.warnings.Add(removedReplicaWarnings(known.deployed, known.change.Services)...)
+	found.warnings.Add(known.leftoverVolumeWarnings()...)
+	err = mounts.checkSubpaths(ctx)
 	return found, err
 }
 
-// checkEnv refuses to go on without the variables of .env. Git often ignores that file, so another clone lacks it.
+// checkEnv rejects new instances if the .env file is missing and the running stack uses variables from it that are now unset. The file is often
+// ignored by Git, so another clone of the configuration may lack it.
 func (f facts) checkEnv() error {
 	env := f.resolved.Project.Env
 	if !env.Missing || !f.change.GetsInstances() {
@@ -76,6 +78,7 @@ func (f facts) checkEnv() error {
 	return nil
 }
 
+// refuse returns a validation error that wraps inventory.ErrRefused.
 func refuse(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", inventory.ErrRefused, fmt.Sprintf(format, args...))
 }

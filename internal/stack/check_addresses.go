@@ -5,7 +5,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// checkFixedAddresses refuses an ipv4_address that another instance still has when the new one is created.
+// checkFixedAddresses returns an error if a new instance needs an ipv4_address that another instance of the stack still holds at the time when the
+// new instance is created.
 func (c Change) checkFixedAddresses() error {
 	for _, s := range c.Services {
 		address := inventory.FixedAddress(s.Want.App.Devices)
@@ -17,7 +18,8 @@ func (c Change) checkFixedAddresses() error {
 			for _, t := range holder.Plan.Tasks {
 				i := t.Current
 				hasAddress := i != nil && inventory.FixedAddress(i.Devices) == address && inventory.ManagedNetwork(i.Devices) == s.Want.App.Network
-				// A replaced instance gives up its address in the downtime, in which a replacement with a fixed address is created.
+				// An instance that is being replaced releases its address during the downtime, which is also when a replacement with a fixed address
+				// is created.
 				isFreed := t.Action == plan.Replace && s.Plan.Has(plan.Replace) && (holder.Name == s.Name || c.StopsService(holder))
 				if hasAddress && !isFreed {
 					return refuse("service %q can't get the ipv4_address %s, because %s keeps that address during this apply. Choose another address. "+

@@ -20,20 +20,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file keeps services from the stale data in a folder whose place a volume has taken.
+// This file protects services from stale data in adopted folders. Adopting a folder of the server (argument adopt_folders) copies it into a volume,
+// which the services mount from then on. The original folder stays on the server but receives no more writes, so anything that mounts or copies it
+// later would get outdated data.
 
-const goesStale = "The folder gets no new data from then on, which matters to your own backups and shares of it. " +
+// staleFolderText is appended to the warning that announces an adoption.
+const staleFolderText = "The folder gets no new data from then on, which matters to your own backups and shares of it. " +
 	"A file with a hard link outside the folder becomes a copy of its own, and a service can make no such link any more."
 
-// topOf returns the entry of adopt_folders for a volume; empty for none.
-func (b blueprint) topOf(v renderer.Volume) string {
+// adoptedRootOf returns the entry of adopt_folders that covers the folder which v replaces, or "" if v replaces no folder.
+func (b appBuilder) adoptedRootOf(v renderer.Volume) string {
 	if v.Common.Folder == "" {
 		return ""
 	}
 	return app.Scope{Folders: b.Input.Adopted}.FolderOf(v.Common.Folder)
 }
 
-// FolderUses returns the folders that the services mount after the change, and those that it adopts.
+// FolderUses returns the server folders that the services mount after the change, and the folders that the change newly adopts.
 func (c Change) FolderUses() (all []app.FolderUse) {
 	for _, s := range c.Services {
 		if s.StaysStopped() {
@@ -49,7 +52,8 @@ func (c Change) FolderUses() (all []app.FolderUse) {
 	return all
 }
 
-// CheckFolders returns inventory.ErrRefused if two owners would no longer share a folder, because one of them adopts it.
+// CheckFolders compares the folders of one stack or App (own) with the folders of all others. It returns inventory.ErrRefused if two owners would
+// stop sharing their files because one of them adopts the folder. Mounting a parent of an adopted folder only causes a warning.
 func CheckFolders(own, others []app.FolderUse) (warnings app.Warnings, err error) {
 	for _, a := range own {
 		for _, b := range others {
@@ -73,7 +77,8 @@ func CheckFolders(own, others []app.FolderUse) (warnings app.Warnings, err error
 	return warnings, nil
 }
 
-// checkAdoptions refuses the folders that are new to the stack, if their data is in a volume or is about to be.
+// checkAdoptions checks the folders that the stack newly mounts or adopts. It returns an error if such a folder conflicts with an adoption by another
+// owner, or if a volume has already replaced the folder.
 func checkAdoptions(ctx context.Context, e *rollout.Engine, c Change, before deployed, pools []string) (app.Warnings, error) {
 	uses := slices.DeleteFunc(c.FolderUses(), before.usesAlready)
 	if len(uses) == 0 {
@@ -91,7 +96,7 @@ func checkAdoptions(ctx context.Context, e *rollout.Engine, c Change, before dep
 	return warnings, before.checkStale(ctx, e.Volumes(pools), uses)
 }
 
-// usesOfOthers returns the folders that the instances outside one stack use.
+// usesOfOthers returns the folders used by the instances outside the given stack, except for the provider's agents and temporary instances.
 func usesOfOthers(project inventory.Project, stack string) (all []app.FolderUse) {
 	for _, raw := range project.Instances {
 		owner := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp], raw.Name)
@@ -102,6 +107,7 @@ func usesOfOthers(project inventory.Project, stack string) (all []app.FolderUse)
 	return all
 }
 
+// usesAlready reports whether an existing service already uses the folder in the same way.
 func (p deployed) usesAlready(use app.FolderUse) bool {
 	return p.now.any(func(s *Service) bool {
 		config, _ := s.Config()
@@ -109,7 +115,8 @@ func (p deployed) usesAlready(use app.FolderUse) bool {
 	})
 }
 
-// checkStale refuses to mount or to copy a folder whose later data is in a volume, also if another stack has only kept that.
+// checkStale returns an error if one of uses would mount or copy a folder whose newer data is in a volume. That includes volumes that another stack
+// has left behind.
 func (p deployed) checkStale(ctx context.Context, store *volume.Store, uses []app.FolderUse) error {
 	volumes, err := store.Named(ctx, nil, func(name string) bool {
 		return slices.ContainsFunc(uses, func(use app.FolderUse) bool { return mayHaveAdopted(name, use) })
@@ -128,7 +135,8 @@ func (p deployed) checkStale(ctx context.Context, store *volume.Store, uses []ap
 	return nil
 }
 
-// mayHaveAdopted judges by the name of a volume, because reading all volumes is slow.
+// mayHaveAdopted reports whether the name of a volume suggests that it has adopted a folder which overlaps use.Path. It serves as a filter, because
+// reading all volumes is slow.
 func mayHaveAdopted(volume string, use app.FolderUse) bool {
 	for folder := use.Path; folder != "/"; folder = path.Dir(folder) {
 		if strings.HasSuffix(volume, "-"+compose.VolumeKey(folder)) {
@@ -138,7 +146,7 @@ func mayHaveAdopted(volume string, use app.FolderUse) bool {
 	return use.Adopted && strings.Contains(volume, "-"+compose.KeyPrefix(use.Path))
 }
 
-// isStale reports whether a volume has later data than a use would get from its folder.
+// isStale reports whether the volume holds newer data than use would get from its folder.
 func (p deployed) isStale(use app.FolderUse, have volume.Stored) bool {
 	if !p.hasAdopted(have) {
 		return false
@@ -158,11 +166,12 @@ func refuseStale(use app.FolderUse, have volume.Stored) error {
 		use.Path, have.Name, have.Config[app.KeyAdopted], app.Manual+"guides/move-from-docker.md#the-way-back", have.Pool, app.KeyAdopted)
 }
 
-// WrittenFolders warns of the adopted folders that something has changed since their copy. It leaves out those that it can't read.
+// WrittenFolders warns about adopted folders that were modified after they were copied into their volume, because no service sees those
+// modifications. Folders that cannot be read are skipped.
 func (all Services) WrittenFolders(ctx context.Context, server *incus.Client) (warnings app.Warnings) {
 	seen := map[string]bool{}
 	for _, s := range all.Sorted() {
-		if !s.showsFiles() {
+		if !s.hasReadableMounts() {
 			continue
 		}
 
@@ -173,7 +182,7 @@ func (all Services) WrittenFolders(ctx context.Context, server *incus.Client) (w
 				continue
 			}
 			seen[m.Volume] = true
-			if file := laterFile(ctx, server.UseTarget(cmp.Or(s.Nodes()...)), i, m); file != "" {
+			if file := findModifiedFile(ctx, server.UseTarget(cmp.Or(s.Nodes()...)), i, m); file != "" {
 				warnings = append(warnings, app.Warningf("Adopted folder was changed", "%s was changed after volume %s has taken its "+
 					"place, and no service gets that change. Stop what writes there, such as Docker, and copy what you need into the service. "+
 					"To end this warning, run `incus storage volume unset %s %[2]s %[4]s`.", s.Adopted[m.Volume]+file, m.Volume, m.Pool, app.KeyLastWrite))
@@ -183,8 +192,9 @@ func (all Services) WrittenFolders(ctx context.Context, server *incus.Client) (w
 	return warnings
 }
 
-// laterFile returns a path in the folder of a volume, with a leading slash, that has changed since its copy; empty for none.
-func laterFile(ctx context.Context, server *incus.Client, i *inventory.Instance, m inventory.Mount) string {
+// findModifiedFile returns a file in the adopted folder of mount m that was modified after the copy. The path is relative to the folder and begins with a
+// slash. The result is "" if there is no such file or the folder cannot be read.
+func findModifiedFile(ctx context.Context, server *incus.Client, i *inventory.Instance, m inventory.Mount) string {
 	have, _, err := server.GetStoragePoolVolume(ctx, m.Pool, m.Volume)
 	if err != nil {
 		return ""

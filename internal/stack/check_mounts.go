@@ -13,9 +13,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// This file gives package dataloss the changes of the mounts and their evidence. check_mounts_text.go words its verdicts.
+// This file checks whether a changed mount (type remount) would cut a service off from its data. It describes each remount to package dataloss, which
+// decides whether to accept it, warn or reject it. check_mounts_text.go turns that verdict into a message.
 
-// mountChecker looks for the data that the new mounts of a stack would leave behind.
+// mountChecker looks for data that the services would no longer see with their new mounts.
 type mountChecker struct {
 	facts   facts
 	imports []deploy.Import
@@ -33,16 +34,19 @@ func (c mountChecker) checkRemounts(ctx context.Context, remounts []remount) err
 	return nil
 }
 
+// checkRemount records the warnings for one remount, and returns an error if the remount must be rejected.
 func (c mountChecker) checkRemount(ctx context.Context, m remount) error {
 	change := dataloss.Change{
 		From: m.from.kind(), To: m.to.kind(), WasReadOnly: m.from.volume.ReadOnly, Import: c.importOf(m), Target: c.facts.deployed.targetOf(m),
 	}
-	if m.to.inStack() && change.Import == dataloss.NoImport {
+	if m.to.inStackVolume() && change.Import == dataloss.NoImport {
 		if err := c.facts.resolved.checkTilde(m.service, m.before, m.to.volume); err != nil {
 			return err
 		}
 	}
 
+	// Reading files needs requests to the server, so dataloss.Resolve calls these readers only when it needs their result. oldFile is an example of
+	// the old data, for error messages.
 	var oldFile string
 	verdict, err := dataloss.Resolve(change, dataloss.Readers{
 		Old: func() (_ dataloss.Content, err error) {
@@ -58,10 +62,11 @@ func (c mountChecker) checkRemount(ctx context.Context, m remount) error {
 		return err
 	}
 
-	c.note(verdict, m)
+	c.recordVerdict(verdict, m)
 	return c.facts.refusalOf(verdict, m, oldFile)
 }
 
+// contentOf converts the result of a search for a file into a dataloss.Content. An empty file name means that nothing was found.
 func contentOf(file string, err error) (dataloss.Content, error) {
 	if errors.Is(err, incus.ErrUnsupported) {
 		return dataloss.Unreadable, nil
@@ -69,13 +74,14 @@ func contentOf(file string, err error) (dataloss.Content, error) {
 	return dataloss.ContentIf(file != ""), err
 }
 
+// kind classifies the location for package dataloss.
 func (p location) kind() dataloss.Kind {
 	switch {
 	case p.folder == "":
 		return dataloss.RootDisk
 	case p.shared:
 		return dataloss.Shared
-	case p.inStack():
+	case p.inStackVolume():
 		return dataloss.Volume
 	case p.onServer():
 		return dataloss.Folder
@@ -85,9 +91,10 @@ func (p location) kind() dataloss.Kind {
 	return dataloss.External
 }
 
+// importOf reports whether an import (import_from) fills the new volume of m, and whether it puts the old data at the path where the service expects it.
 func (c mountChecker) importOf(m remount) dataloss.Import {
-	fills := func(i deploy.Import) bool { return i.Volume.Common.Name() == m.to.holder() }
-	if !m.to.inStack() || !slices.ContainsFunc(c.imports, fills) {
+	fills := func(i deploy.Import) bool { return i.Volume.Common.Name() == m.to.storageName() }
+	if !m.to.inStackVolume() || !slices.ContainsFunc(c.imports, fills) {
 		return dataloss.NoImport
 	}
 
@@ -99,21 +106,21 @@ func (c mountChecker) importOf(m remount) dataloss.Import {
 	return dataloss.Imported
 }
 
-// targetOf reports whether the new mount may hold stale data. If a service goes from a folder or a share to an existing volume that no service
-// mounts, that volume counts as outdated.
+// targetOf classifies the new mount of m by whether it may hold stale data. For example, if a service switches from a folder or a network share to an
+// existing volume that no service mounts, that volume counts as outdated.
 func (p deployed) targetOf(m remount) dataloss.Target {
-	staleFolder := p.volumes[m.from.holder()].Config[keyLeftShared] // the folder in shared storage that the old volume has replaced
-	have, exists := p.stored(m.to.holder())
+	staleFolder := p.volumes[m.from.storageName()].Config[keyLeftShared] // the folder in shared storage that the old volume has replaced
+	have, exists := p.stored(m.to.storageName())
 	isOfReplica := p.volumes[have.Name].Name == ""
 
 	switch {
 	case m.to.shared && app.Within(m.to.source(), staleFolder):
 		return dataloss.Outdated
-	case !m.to.inStack(), !exists:
+	case !m.to.inStackVolume(), !exists:
 		return dataloss.InUse
-	case m.from.inStack() && len(have.UsedBy) == 0:
+	case m.from.inStackVolume() && len(have.UsedBy) == 0:
 		return dataloss.Unused
-	case m.from.inStack(), isOfReplica:
+	case m.from.inStackVolume(), isOfReplica:
 		return dataloss.InUse
 	case p.isUnfinished(have):
 		return dataloss.Unfinished

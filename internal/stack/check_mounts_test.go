@@ -86,7 +86,7 @@ func checkerWithVolumes(t *testing.T) mountChecker {
 	client := serverWithInstances(t)
 	var w mountChecker
 	w.facts.deployed.volumes = map[string]volume.Stored{}
-	w.facts.written = map[string]string{"shop-imported": "imported"}
+	w.facts.composeKeys = map[string]string{"shop-imported": "imported"}
 	w.facts.resolved.Input.Name = "shop"
 	w.facts.resolved.Project = &compose.Project{Folders: map[string]string{"home": "~/data", "imported": "~/imported"}}
 	w.facts.resolved.Storage = map[string]Storage{"imported": {From: "/srv"}}

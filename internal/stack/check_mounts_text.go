@@ -15,8 +15,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// note adds the warning of a verdict, and the folder that the apply has to look into.
-func (c mountChecker) note(verdict dataloss.Verdict, m remount) {
+// This file turns the verdicts of package dataloss about changed mounts (see check_mounts.go) into warnings and errors. Most of the code builds the
+// instructions that tell the user how to keep the data.
+
+// recordVerdict records the warning for a verdict, if there is one. For dataloss.CheckInApply, it also records the folder in which the apply must find files.
+func (c mountChecker) recordVerdict(verdict dataloss.Verdict, m remount) {
 	const notCopied, becomes = "Data is not copied to the folder", "in service %s, %s becomes %s, and has the data of %s now. "
 	const copyFirst = becomes + "Copy that data there before the apply, while the service is stopped."
 	warnings := &c.found.warnings
@@ -45,10 +48,10 @@ func (c mountChecker) note(verdict dataloss.Verdict, m remount) {
 	}
 }
 
-// refusalOf returns nil unless the verdict is a refusal. oldFile is an example of the data.
+// refusalOf returns the error for a verdict that rejects the remount, or nil for any other verdict. oldFile is an example of the data that is at risk.
 func (f facts) refusalOf(verdict dataloss.Verdict, m remount, oldFile string) error {
 	switch {
-	case verdict == dataloss.RefuseEmpty && m.from.inStack():
+	case verdict == dataloss.RefuseEmpty && m.from.inStackVolume():
 		return emptiedError(m, oldFile, f.stepsToKeep(m))
 	case verdict == dataloss.RefuseEmpty:
 		return m.refusal("would be empty, but has the data of "+m.from.String()+" now", f.importSteps(m))
@@ -63,69 +66,73 @@ func (f facts) refusalOf(verdict dataloss.Verdict, m remount, oldFile string) er
 	return nil
 }
 
+// outdatedError returns the error for a new mount that holds older data than the current mount.
 func (f facts) outdatedError(m remount) error {
 	if !m.to.shared {
-		have := f.deployed.volumes[m.to.holder()]
+		have := f.deployed.volumes[m.to.storageName()]
 		return m.refusal(fmt.Sprintf("would get the earlier data of volume %s, but has the data of %s now", have.Name, m.from),
 			fmt.Sprintf("run `incus storage volume rename %s %s old-%[2]s`, and fill the new volume with import_from", have.Pool, have.Name))
 	}
 
-	local := f.deployed.volumes[m.from.holder()]
+	local := f.deployed.volumes[m.from.storageName()]
 	return m.refusal(fmt.Sprintf("would get the earlier data of %s, but has the data of %s now", m.to.source(), m.from),
 		fmt.Sprintf("move that folder away, run `incus storage volume unset --project %s %s %s %s`, and %s",
 			f.resolved.Network.Project, local.Pool, local.Name, keyLeftShared, f.stepsToShare(m)))
 }
 
-// droppedError is for a VOLUME with data that the new image no longer has.
-func (b blueprint) droppedError(m remount, oldFile string) error {
+// droppedError returns the error for a path with data that the old image declares as a VOLUME and the new image does not.
+func (b appBuilder) droppedError(m remount, oldFile string) error {
 	if m.from.shared {
 		return m.refusal("is no VOLUME of the new image, but has the data of "+m.from.source(),
 			fmt.Sprintf("mount a volume with the key %s where the new image has its data", path.Base(m.from.source())))
 	}
-	if b.isOfReplica(m.from) {
+	if b.isInReplicaVolume(m.from) {
 		return emptiedError(m, oldFile, "keep the previous image, because the new one has no VOLUME there")
 	}
-	return emptiedError(m, oldFile, nameSteps(m))
+	return emptiedError(m, oldFile, stepsToNameVolume(m))
 }
 
+// refusal returns an error that states the problem with the mount, the steps to keep the data, and how to start without the data.
 func (m remount) refusal(problem, steps string) error {
 	return fmt.Errorf("%w: %s %s. To keep using the data, %s. To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the data is kept",
 		inventory.ErrRefused, m.at, problem, steps, m.service)
 }
 
+// emptiedError returns the error for a mount that would be empty although its current volume contains files. data is one of those files.
 func emptiedError(m remount, data, steps string) error {
 	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in %s. To keep using the data, %s. "+
 		"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the old volume is kept",
 		inventory.ErrRefused, m.at, data, m.from, steps, m.service)
 }
 
-// stepsToKeep says how the new mount gets the data.
+// stepsToKeep returns the instructions for getting the data of the old volume into the new mount.
 func (f facts) stepsToKeep(m remount) string {
 	whole := m.from.folder == "/" && m.to.folder == "/"
 	switch {
 	case m.from.volume.IsFile(), m.to.volume.IsFile():
 		return "copy the file from the running service to its new place beside the Compose file, with `homelabops cp`"
-	case whole && (f.resolved.isOfReplica(m.from) || f.resolved.isOfReplica(m.to)):
-		return f.copySteps(m)
+	case whole && (f.resolved.isInReplicaVolume(m.from) || f.resolved.isInReplicaVolume(m.to)):
+		return f.stepsToCopyVolume(m)
 	case whole:
-		return nameSteps(m)
-	case m.from.holder() != m.to.holder():
+		return stepsToNameVolume(m)
+	case m.from.storageName() != m.to.storageName():
 		return fmt.Sprintf("first mount %s at another path, copy the files there inside the running service, and then apply this change", m.to)
 	}
 	return "undo this change, move the files inside the running service to where the new mount expects them, and apply again"
 }
 
-func nameSteps(m remount) string {
+// stepsToNameVolume returns the instructions for keeping the old volume by referring to its name in the Compose file.
+func stepsToNameVolume(m remount) string {
 	old := m.from.volume.Common
 	return fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", m.at, old.Owner, old.Key)
 }
 
-// copySteps has the commands that copy a volume of a replica to one of the stack, or the other way round.
-func (f facts) copySteps(m remount) string {
-	from, _ := f.deployed.stored(m.from.holder())
+// stepsToCopyVolume returns the instructions for copying a per-replica volume to a volume of the whole stack, or the reverse.
+func (f facts) stepsToCopyVolume(m remount) string {
+	from, _ := f.deployed.stored(m.from.storageName())
 	to := m.to.volume.Common
 	tags := map[string]string{app.KeyStack: to.Owner, app.KeyVolume: to.Key, app.KeyApp: "", app.KeyReplica: ""}
-	if f.resolved.isOfReplica(m.to) {
+	if f.resolved.isInReplicaVolume(m.to) {
 		tags = map[string]string{app.KeyStack: "", app.KeyVolume: m.to.volume.Name, app.KeyApp: to.Owner, app.KeyReplica: m.replica}
 	}
 	var pairs []string
@@ -148,11 +155,11 @@ func (f facts) copySteps(m remount) string {
 		first, from.Pool, from.Name, to.Name(), copyTarget, strings.Join(pairs, " "), target)
 }
 
-// importSteps says how a volume gets the data of a remount.
+// importSteps returns the instructions for importing the data of a server folder or a network share into the new volume.
 func (f facts) importSteps(m remount) string {
-	key := f.written[m.to.holder()]
+	key := f.composeKeys[m.to.storageName()]
 	source, fits := strings.CutSuffix(m.from.folder, strings.TrimSuffix(m.to.folder, "/"))
-	have, exists := f.deployed.volumes[m.to.holder()]
+	have, exists := f.deployed.volumes[m.to.storageName()]
 	switch {
 	case m.to.volume.IsFile():
 		return "copy the file from the running service to its new place beside the Compose file, with `homelabops cp`"
@@ -165,6 +172,7 @@ func (f facts) importSteps(m remount) string {
 		f.resolved.asWritten(key), source)
 }
 
+// stepsToShare returns the instructions for copying the data into shared storage.
 func (f facts) stepsToShare(m remount) string {
 	steps := "keep its clients away until the apply has ended, and copy the data there"
 	if views := f.deployed.now.viewsOf(m.from); len(views) > 0 && m.to.onServer() {
@@ -172,11 +180,12 @@ func (f facts) stepsToShare(m remount) string {
 		steps += fmt.Sprintf(", such as with `mkdir -p %s && %s | tar -x --numeric-owner -C %[1]s` on a node", shellquote.Join(m.to.folder), pack)
 	}
 
-	if key := f.written[m.from.holder()]; f.resolved.storageChoices[key].shared {
-		steps += ". Or leave it where it is, with " + f.resolved.localLine(key)
+	if key := f.composeKeys[m.from.storageName()]; f.resolved.storageChoices[key].shared {
+		steps += ". Or leave it where it is, with " + f.resolved.localVolumeSnippet(key)
 	}
 	return steps
 }
 
-// isOfReplica reports whether a location is in the own volume of a replica; see withVolumesOf.
-func (b blueprint) isOfReplica(p location) bool { return p.volume.Common.Owner != b.Input.Name }
+// isInReplicaVolume reports whether the location is in a per-replica volume. Such a volume is owned by the service's App instead of the stack; see
+// withReplicaVolumes.
+func (b appBuilder) isInReplicaVolume(p location) bool { return p.volume.Common.Owner != b.Input.Name }

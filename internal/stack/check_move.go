@@ -17,12 +17,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
-// This file has what a plan checks and says when services go to other nodes.
+// This file holds the checks and warnings for services that move to other nodes of a cluster. Volumes can move with them, but the folders and devices
+// of a node cannot, and clients on other nodes may lose access.
 
-// nodeChecker checks what a change needs of the nodes of a cluster.
+// nodeChecker checks what a change requires of the nodes of a cluster.
 type nodeChecker struct {
 	change     Change
-	resolved   blueprint // see facts
+	resolved   appBuilder // see facts.resolved
 	deployed   deployed
 	deployment deploy.Stack
 	engine     *rollout.Engine
@@ -30,7 +31,7 @@ type nodeChecker struct {
 	found *findings
 }
 
-// checkMove finds whether the data goes to another node, and what that needs.
+// checkMove determines whether the stack's volumes must move to another node, checks that they can, and stores the result in c.found.move.
 func (c nodeChecker) checkMove(ctx context.Context) error {
 	d := c.deployment
 	for _, want := range d.Services {
@@ -42,6 +43,7 @@ func (c nodeChecker) checkMove(ctx context.Context) error {
 		Abandons: recordsOf(c.change.abandons), Retires: recordsOf(c.change.retires),
 	}
 
+	// Volumes only move when the stack is created or recreated.
 	kind := c.change.Strategy.Kind
 	if c.change.prior != nil && !c.change.GetsInstances() {
 		return nil
@@ -58,10 +60,10 @@ func (c nodeChecker) checkMove(ctx context.Context) error {
 	return err
 }
 
-// givesUpNode reports whether this change or an earlier one goes on without an offline node.
-func (c Change) givesUpNode() bool { return len(c.abandons)+len(c.reserved) > 0 }
+// abandonsNode reports whether this change or an earlier one abandons an offline node, that is, continues without the instances there.
+func (c Change) abandonsNode() bool { return len(c.abandons)+len(c.reserved) > 0 }
 
-// Nodes returns the nodes of the active instances of a service; none on a standalone server.
+// Nodes returns the nodes of the service's active instances, sorted. The result is empty on a standalone server.
 func (s *Service) Nodes() (nodes []string) {
 	for _, replica := range s.Seen.Replicas {
 		if replica.Active != nil && len(s.Seen.Nodes) > 0 {
@@ -71,7 +73,8 @@ func (s *Service) Nodes() (nodes []string) {
 	return slices.Compact(slices.Sorted(slices.Values(nodes)))
 }
 
-// checkServerPaths keeps a service that changes its node from getting a new, empty folder there.
+// checkServerPaths handles a service that moves to another node and uses folders or devices of the server. It adds a warning, and makes the apply
+// verify that the folders have files on the new node, so that the service doesn't start on an empty folder.
 func (c nodeChecker) checkServerPaths(want plan.Request) {
 	former := c.resolved.formerNodes(want.App.Name)
 	if len(former) == 0 || want.Replicas.PerNode {
@@ -79,17 +82,22 @@ func (c nodeChecker) checkServerPaths(want plan.Request) {
 	}
 	from, service := former[0], want.App.Config[app.KeyService]
 	for _, to := range c.resolved.placed.NodesOf(service) {
-		if slices.Contains(former, to) || len(ofServer(want.App.Devices)) == 0 {
+		if slices.Contains(former, to) || len(nodeResources(want.App.Devices)) == 0 {
 			continue
 		}
 		c.found.warnings.Addf("Folders and devices don't move", "service %s gets what node %s has as %s. Put them there before the apply.",
-			service, to, strings.Join(ofServer(want.App.Devices), ", "))
+			service, to, strings.Join(nodeResources(want.App.Devices), ", "))
 		for _, device := range want.App.Devices {
 			source, isData := app.ServerData(device)
 			isData = isData && device[app.KeyShared] == ""
-			if !isData || (c.change.losesData(c.deployed) && c.resolved.RestoresBackup && c.resolved.Backup.FolderOf(source) != "") {
+			if !isData {
 				continue
 			}
+			comesFromBackup := c.change.losesData(c.deployed) && c.resolved.RestoresBackup && c.resolved.Backup.FolderOf(source) != ""
+			if comesFromBackup {
+				continue
+			}
+
 			folder := deploy.Folder{Path: source, Node: to, From: from, Refusal: refuse("service %s uses %s of node %s, but on node %s that is missing or "+
 				"empty. Copy or mount it there. To start without its files, put any file into it", service, source, from, to)}
 			if c.resolved.cluster.IsOffline(from) {
@@ -100,7 +108,8 @@ func (c nodeChecker) checkServerPaths(want plan.Request) {
 	}
 }
 
-// checkImportNodes refuses to import a folder on another node than the one on which a service uses it.
+// checkImportNodes returns an error if a folder would be imported on a different node than the one on which a service currently uses it. The same
+// path on another node is a different folder.
 func (c nodeChecker) checkImportNodes() error {
 	for _, one := range c.deployment.Imports {
 		var nodes []string
@@ -121,8 +130,9 @@ func (c nodeChecker) checkImportNodes() error {
 	return nil
 }
 
-// formerNodes returns where the App of a service has run. An interrupted apply may have abandoned all its instances.
-func (b blueprint) formerNodes(name string) []string {
+// formerNodes returns the nodes on which the named App has run. If the App has no instances, it falls back to the instances on offline nodes, because
+// an interrupted apply may have abandoned all of them.
+func (b appBuilder) formerNodes(name string) []string {
 	nodes := cmp.Or(b.formerServices[name], &Service{}).Nodes()
 	for _, found := range b.cluster.Copies {
 		if len(nodes) == 0 && slices.ContainsFunc(found.Instances, func(instance string) bool { return mayBelongTo(name, instance) }) {
@@ -132,10 +142,12 @@ func (b blueprint) formerNodes(name string) []string {
 	return nodes
 }
 
-// mayBelongTo judges by the name of an instance, which is all that an offline node tells.
+// mayBelongTo reports whether an instance may belong to an App. It can only go by the name, because nothing else is known about an instance on an
+// offline node.
 func mayBelongTo(app, instance string) bool { return strings.HasPrefix(instance+"-", app+"-") }
 
-// warnOfClients names the Apps and stacks that use a service and would no longer reach it. Without the overlay, a bridge ends at its node.
+// warnOfClients warns about Apps and stacks that use a service of this stack but could not reach it from their node. This concerns stacks that are
+// pinned to a node, because without an overlay network a bridge is local to its node.
 func (c nodeChecker) warnOfClients(ctx context.Context) error {
 	if c.resolved.spans || c.resolved.Network.Uplink != "" {
 		return nil

@@ -15,20 +15,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
-// This file has the checks of a stack whose nodes are offline.
+// This file holds the checks for a stack in a cluster with offline nodes. The stack can "abandon" its instances on such a node and start new ones
+// elsewhere, but only if the old and the new instances cannot interfere with each other. A fence (see app.FenceName) keeps the old instances from
+// starting when their node returns.
 
-// Outage is the loss of a node on which the configuration has services run.
+// Outage describes an offline or evacuated node that prevents the stack from being changed.
 type Outage struct {
 	Node     string
-	Offline  bool // otherwise it is evacuated
+	Offline  bool // false if the node is evacuated
 	Services []string
-	Pinned   bool // by the argument node
+	Pinned   bool // the argument `node` pins the stack to this node
 	Drained  bool
 	HasData  bool   // the node has the volumes of the stack
-	Obstacle string // why the stack can't leave the node, although that is drained
+	Obstacle string // why the stack can't leave the node, although it is in drain_nodes
 }
 
-// evacuation returns nil unless a node of the services is evacuated.
+// evacuation returns an Outage if a replica is on a node that is evacuated or unreachable, and nil otherwise.
 func (all Services) evacuation() *Outage {
 	for _, s := range all.Sorted() {
 		for _, r := range s.Seen.Replicas {
@@ -40,7 +42,7 @@ func (all Services) evacuation() *Outage {
 	return nil
 }
 
-// String says what has happened, and what the user can do.
+// String describes the outage and tells the user what to do.
 func (o Outage) String() string {
 	switch {
 	case !o.Offline && !o.Pinned && !o.Drained:
@@ -72,8 +74,8 @@ func (o Outage) String() string {
 	return text + ". To go on without it, set " + strings.Join(lines, ", and ")
 }
 
-// checkNodes returns an error if the nodes are not as the plan has seen them, or can't take the replicas.
-func (b blueprint) checkNodes(now fleet.Fleet) error {
+// checkNodes returns an error if a node that should run replicas is not online, or if a relevant node has changed its status since the plan was made.
+func (b appBuilder) checkNodes(now fleet.Fleet) error {
 	for _, n := range now.Nodes {
 		hasReplicas := len(b.placed.ServicesOn(n.Name)) > 0
 		switch then := b.cluster.node(n.Name); {
@@ -91,25 +93,27 @@ func (b blueprint) checkNodes(now fleet.Fleet) error {
 	return nil
 }
 
-// checkAbandons returns an error unless the stack can run beside the copies that it leaves.
+// checkAbandons returns an error if the change abandons instances on an offline node, and starting new ones elsewhere is unsafe.
 func (c Change) checkAbandons() error {
 	for _, found := range c.abandons {
-		if why := c.whyNotBeside(found); why != "" && c.cluster.IsOffline(found.Node) {
+		if why := c.whyCannotAbandon(found); why != "" && c.cluster.IsOffline(found.Node) {
 			return refuse("it can't start elsewhere while node %s is offline: %s. %s", found.Node, why, move.RemovalAdvice(found.Node))
 		}
 	}
 	return nil
 }
 
-// whyNotDrained says why drain_nodes doesn't take the stack off an offline node; empty if only a restore or another node is missing.
-func (b blueprint) whyNotDrained(found Copy) string {
+// whyCannotDrain returns the reason why drain_nodes cannot take the stack off the node of found. It returns "" if the stack only needs a restore or
+// another node to go to.
+func (b appBuilder) whyCannotDrain(found Copy) string {
 	if found.Node == b.placed.Data && b.cluster.node(found.Node).Evacuated {
 		return "the data of an evacuated node is not given up"
 	}
-	return b.whyNotBeside(found)
+	return b.whyCannotAbandon(found)
 }
 
-func (b blueprint) whyNotBeside(found Copy) string {
+// whyCannotAbandon returns the reason why new instances must not start while the instances of found still exist, or "" if they may.
+func (b appBuilder) whyCannotAbandon(found Copy) string {
 	joinsNetwork := func(s compose.Service) bool { return s.App.Container.Options.Network.Joins != "" }
 	switch {
 	case b.Network.Uplink != "":
@@ -121,14 +125,16 @@ func (b blueprint) whyNotBeside(found Copy) string {
 	}
 
 	for _, s := range b.formerServices.Sorted() {
-		if why := s.whyNotElsewhere(found.Node); why != "" {
+		if why := s.whyCannotStartElsewhere(found.Node); why != "" {
 			return why
 		}
 	}
 	return ""
 }
 
-func (s *Service) whyNotElsewhere(node string) string {
+// whyCannotStartElsewhere returns the reason why the service must not start on another node, or "" if it may. An offline node may only be cut off from the
+// cluster, so its instances may still write to storage that other nodes use too.
+func (s *Service) whyCannotStartElsewhere(node string) string {
 	for _, i := range s.Seen.Instances() {
 		if i.Node == node && s.OwnsShare {
 			return "if it is only cut off, service " + s.Name + " may still write to its share"
@@ -142,7 +148,8 @@ func (s *Service) whyNotElsewhere(node string) string {
 	return ""
 }
 
-// lostVolumes returns the volumes of services that have lost their instances, and which no node that is in use has.
+// lostVolumes returns the names of the volumes whose service has lost its instances, and which are missing from the available nodes or are only
+// partly restored.
 func (c Change) lostVolumes(p deployed) (names []string) {
 	for name, s := range c.formerServices {
 		if now := p.now[name]; now == nil || now.Seen.First() == nil {
@@ -156,19 +163,20 @@ func (c Change) lostVolumes(p deployed) (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// losesData returns Work.LostData.
+// losesData reports whether the stack has lost volumes together with a node. It is the value of Work.LostData.
 func (c Change) losesData(p deployed) bool {
-	return len(c.lostVolumes(p)) > 0 && (c.givesUpNode() || c.spans)
+	return len(c.lostVolumes(p)) > 0 && (c.abandonsNode() || c.spans)
 }
 
-// checkLostData refuses to start the services of a lost node on empty volumes without a word of the user.
+// checkLostData returns an error if services would start on empty volumes because their node is lost, unless the user has chosen to restore a backup
+// or to start empty.
 func (c Change) checkLostData(p deployed, dataNode string) error {
 	lost := c.lostVolumes(p)
-	gaveUp := c.givesUpNode()
+	gaveUp := c.abandonsNode()
 	for _, found := range c.retires {
 		returns := found.Recorded && found.Node == dataNode
 		if len(lost) > 0 && !gaveUp && returns {
-			return p.refuseReturn(found)
+			return p.returnedNodeError(found)
 		}
 	}
 
@@ -183,13 +191,14 @@ func (c Change) checkLostData(p deployed, dataNode string) error {
 		"remove it with `incus cluster remove --force`, destroy the stack, and apply to start empty", inventory.Joined(lost))
 }
 
-// refuseReturn says how to undo a start on another node that was interrupted.
-func (p deployed) refuseReturn(found Copy) error {
-	var standIns []string
+// returnedNodeError returns the error for a node that came back after an interrupted apply had abandoned it. The message lists the commands that put the
+// old instances back into use.
+func (p deployed) returnedNodeError(found Copy) error {
+	var substitutes []string
 	for _, s := range p.now.Sorted() {
 		for _, i := range s.Seen.Instances() {
 			if strings.Contains(i.Name, app.SubstituteName("", i.Node)) {
-				standIns = append(standIns, i.Name)
+				substitutes = append(substitutes, i.Name)
 			}
 		}
 	}
@@ -198,14 +207,14 @@ func (p deployed) refuseReturn(found Copy) error {
 	if found.Idles {
 		commands += ". Stop those that run"
 	}
-	if len(standIns) > 0 {
-		commands = fmt.Sprintf("`incus delete --force --project %s %s`, and then %s", found.Project, strings.Join(standIns, " "), commands)
+	if len(substitutes) > 0 {
+		commands = fmt.Sprintf("`incus delete --force --project %s %s`, and then %s", found.Project, strings.Join(substitutes, " "), commands)
 	}
 	return refuse("an interrupted apply has given up its instances on node %s, which is back. To use them and their data again, run %s. "+
 		"To go on from the backup, choose another node", found.Node, commands)
 }
 
-// checkOfflineNodes refuses a change that needs another network or firewall while any node is offline.
+// checkOfflineNodes returns an error if the change modifies the stack's network or firewall while any node is offline, because Incus does not allow that.
 func (c nodeChecker) checkOfflineNodes(ctx context.Context, nodes fleet.Fleet) error {
 	if len(nodes.Offline()) == 0 {
 		return nil
@@ -217,7 +226,7 @@ func (c nodeChecker) checkOfflineNodes(ctx context.Context, nodes fleet.Fleet) e
 	return NetworkIsFixed(nodes, "the services, their networks or their published ports change")
 }
 
-// changesFirewall reports whether a request opens or closes a port of its service for other machines.
+// changesFirewall reports whether the request changes which ports of the service are open to other machines.
 func (c nodeChecker) changesFirewall(want plan.Request) bool {
 	var present []string
 	if now := c.deployed.now[want.App.Name]; now != nil && now.Seen.First() != nil {
@@ -228,6 +237,7 @@ func (c nodeChecker) changesFirewall(want plan.Request) bool {
 	return !slices.Equal(present, openPorts(want.App.Ports))
 }
 
+// openPorts returns the sorted target ports, as "protocol/port", that are published on an address other than loopback.
 func openPorts(ports []app.Published) (open []string) {
 	for _, p := range ports {
 		if !p.Address.IsLoopback() {
@@ -237,7 +247,8 @@ func openPorts(ports []app.Published) (open []string) {
 	return slices.Compact(slices.Sorted(slices.Values(open)))
 }
 
-// NetworkIsFixed returns inventory.ErrRefused if a node is offline. why says what needs a change of the stack's network.
+// NetworkIsFixed returns inventory.ErrRefused if a node is offline, because networks cannot be changed then. why is the reason that the stack's
+// network has to change, and begins the message.
 func NetworkIsFixed(nodes fleet.Fleet, why string) error {
 	if len(nodes.Offline()) == 0 {
 		return nil

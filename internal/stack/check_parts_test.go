@@ -49,11 +49,11 @@ func TestWhichNewPartOfAnAdoptedFolderWouldBeEmpty(t *testing.T) {
 	}{
 		{what: "a file that the volume has", after: partOf("data", "/rows")},
 		{what: "a file that it lacks", after: partOf("data", "/app.conf"), refuses: refused},
-		{what: "a new folder", after: partOf("data", "/late"), seenBy: "idle", warns: whereData},
-		{what: "a folder that no instance shows", after: partOf("data", "/late"), warns: whereData},
+		{what: "a new folder", after: partOf("data", "/late"), seenBy: "idle", warns: folderTitle},
+		{what: "a folder that no instance shows", after: partOf("data", "/late"), warns: folderTitle},
 		{what: "a folder that has files on the server", after: partOf("data", "/late"), seenBy: "writer", refuses: refused},
-		{what: "a folder that the instance no longer mounts", after: partOf("data", "/late"), seenBy: "writer", isUnmounted: true, warns: whereData},
-		{what: "a folder that is named like a file", after: partOf("data", "/sites.d.conf"), warns: whereData},
+		{what: "a folder that the instance no longer mounts", after: partOf("data", "/late"), seenBy: "writer", isUnmounted: true, warns: folderTitle},
+		{what: "a folder that is named like a file", after: partOf("data", "/sites.d.conf"), warns: folderTitle},
 		{what: "a part that is mounted already", before: partOf("data", "/app.conf"), after: partOf("data", "/app.conf")},
 		{what: "another part is mounted", before: partOf("data", "/rows"), after: partOf("data", "/app.conf"), refuses: refused},
 		{what: "that part of another folder is", before: partOf("more", "/app.conf"), after: partOf("data", "/app.conf"), refuses: refused},
@@ -78,7 +78,7 @@ func TestWhichNewPartOfAnAdoptedFolderWouldBeEmpty(t *testing.T) {
 		w.facts.change.Services = make([]ServiceChange, 1)
 		w.facts.change.Services[0].Want.App.Volumes = []renderer.Volume{c.after}
 
-		if err := w.checkParts(t.Context()); !says(err, c.refuses) || titlesOf(w.found.warnings) != c.warns {
+		if err := w.checkSubpaths(t.Context()); !says(err, c.refuses) || titlesOf(w.found.warnings) != c.warns {
 			t.Errorf("%s: it warns %q, and refuses with %v", c.what, w.found.warnings, err)
 		}
 	}

@@ -12,8 +12,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// checkSecretLabels refuses to hide another service from Docker's socket, and warns of the labels that the socket leaves out. It does nothing
-// unless the project has a socket, or the stack names one.
+// This file holds the checks for homelabops_docker_socket, which emulates the Docker API so that proxies such as Traefik can discover services by
+// their labels. Labels that contain secrets are withheld from the socket, which can hide a service from it altogether.
+
+// checkSecretLabels returns an error if labels with secrets would newly hide a service from the Docker socket, and warns about the labels that the
+// socket withholds. It does nothing unless the Incus project has a socket or the stack refers to one.
 func (f facts) checkSecretLabels(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	services := f.resolved.Project.Services
 	if !slices.ContainsFunc(services, func(s compose.Service) bool { return len(s.Listing().Secret) > 0 }) {
@@ -37,7 +40,7 @@ func (f facts) checkSecretLabels(ctx context.Context, e *rollout.Engine) (warnin
 	return warnings, nil
 }
 
-// isHidden reports whether a service exists, and Docker's socket lists none of its instances.
+// isHidden reports whether the service exists and the Docker socket lists none of its instances. s may be nil.
 func (s *Service) isHidden() bool {
 	return s != nil && !slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool {
 		l, isKnown := listing.Of(i.Config)
@@ -45,7 +48,7 @@ func (s *Service) isHidden() bool {
 	})
 }
 
-// MissingSockets warns of the services of a stack whose Docker socket doesn't exist.
+// MissingSockets warns about the services of a stack that mount a Docker socket which doesn't exist.
 func MissingSockets(project inventory.Project, stack string) (warnings app.Warnings) {
 	for _, raw := range project.OfOwner(stack) {
 		if project.LacksSocket(raw) {

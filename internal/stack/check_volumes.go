@@ -10,12 +10,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// checkVolumeNames returns an error if two volumes of the files would become one, or if a volume lacks the local files that it starts with.
-func checkVolumeNames(b blueprint, volumes map[string]volume.Stored, wants []plan.Request) error {
+// checkVolumeNames returns an error if two different Compose volumes would map to the same Incus volume, or if a new volume should be filled from a
+// local folder that is missing.
+func checkVolumeNames(b appBuilder, volumes map[string]volume.Stored, wants []plan.Request) error {
 	named := map[string]string{}
 	for _, want := range wants {
 		for _, v := range want.App.Volumes {
-			if v.Common == nil || len(want.ReplicaList()) == 0 { // a removed service leaves its volumes to others
+			if v.Common == nil || len(want.ReplicaList()) == 0 { // other services may take over the volumes of a removed service
 				continue
 			}
 			if other, there := named[v.Common.Name()]; there && other != v.Common.Named {
@@ -33,7 +34,8 @@ func checkVolumeNames(b blueprint, volumes map[string]volume.Stored, wants []pla
 	return b.checkSharedNames()
 }
 
-func (b blueprint) checkSharedNames() error {
+// checkSharedNames returns an error if two different Compose volumes would map to the same folder in shared storage.
+func (b appBuilder) checkSharedNames() error {
 	named := map[string]string{}
 	folders := b.sharedFolders()
 	for _, key := range slices.Sorted(maps.Keys(folders)) {

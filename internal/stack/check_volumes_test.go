@@ -31,7 +31,7 @@ func TestWhichVolumesWouldBeMixedOrLackTheirFiles(t *testing.T) {
 		{"a backup has them", []plan.Request{mounting(1, "lost", "")}, true, ""},
 		{"the volume has them already", []plan.Request{mounting(1, "kept", "")}, false, ""},
 	} {
-		b := blueprint{Project: &compose.Project{Absent: map[string]error{"lost": absent, "kept": absent}}}
+		b := appBuilder{Project: &compose.Project{Absent: map[string]error{"lost": absent, "kept": absent}}}
 		b.RestoresBackup = c.restores
 		if err := checkVolumeNames(b, map[string]volume.Stored{"shop-kept": {}}, c.wants); !says(err, c.refuses) {
 			t.Errorf("%s: got %v", c.what, err)
@@ -76,7 +76,7 @@ func TestWhichHomeFolderOfAnEarlierReleaseWouldBeLost(t *testing.T) {
 		{"at another path", "~/data", "/root/data", "/srv", false},
 		{"no disk of the server", "~/data", "", "/opt", false},
 	} {
-		b := blueprint{Project: &compose.Project{Folders: map[string]string{"data": c.written}}}
+		b := appBuilder{Project: &compose.Project{Folders: map[string]string{"data": c.written}}}
 		var before renderer.App
 		before.Devices = map[string]map[string]string{"data": {"type": "disk", "source": c.source, "path": c.at}}
 		if err := b.checkTilde("web", before, inVolume("data").volume); (err != nil) != c.isRefused {

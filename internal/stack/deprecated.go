@@ -17,18 +17,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// 4a513180 copied a writable file into each instance that mounts it. Such a stack stays as it is until it next stops. Each file then moves to
-// its volume.
+// This file keeps stacks working that earlier versions of the provider created. Those versions are identified by their commit, such as 4a513180.
+//
+// Most of the file is about writable single-file mounts. Version 4a513180 copied such a file into each instance that mounts it, whereas it now lives
+// in a volume. An old stack stays as it is until its instances are next replaced, and each file then moves into its volume.
 
-// keepsFilesInInstances reports whether the stack may run without the volumes of its writable files.
+// keepsFilesInInstances reports whether no existing service mounts one of the volumes for writable files, so that the stack may still keep those
+// files in its instances.
 func (d *Draft) keepsFilesInInstances(known Services) bool {
 	return !known.any(func(s *Service) bool {
 		return slices.ContainsFunc(d.Project.FileVolumes(), func(name string) bool { return slices.Contains(s.Volumes, name) })
 	})
 }
 
-// modeNotices names the files that lose their readers when a stack of 4a513180 is first replaced.
-func (c Change) modeNotices() (all app.Warnings) {
+// privateFileWarnings warns about files that other users can no longer read once the instances created by version 4a513180 are replaced.
+func (c Change) privateFileWarnings() (all app.Warnings) {
 	for _, s := range c.Services {
 		if s.before == nil || s.before.level() > compose.FirstLevel || c.level == compose.FirstLevel {
 			continue
@@ -50,8 +53,9 @@ func (c Change) modeNotices() (all app.Warnings) {
 	return all
 }
 
-// checkTilde refuses to put an empty volume in the place of a home folder. For ~ in an included file, 4a513180 has mounted a folder of the server.
-func (b blueprint) checkTilde(service string, before renderer.App, v renderer.Volume) error {
+// checkTilde returns an error if volume v would replace a mounted home folder of the server. Version 4a513180 resolved ~ in an included Compose file
+// to a folder of the server, whereas such a path is now a volume, which would start empty.
+func (b appBuilder) checkTilde(service string, before renderer.App, v renderer.Volume) error {
 	folder := b.Project.Folders[v.Common.Key]
 	for _, device := range before.Devices {
 		if strings.HasPrefix(folder, "~") && app.IsHostPath(device) && device["path"] == v.Path {
@@ -62,26 +66,31 @@ func (b blueprint) checkTilde(service string, before renderer.App, v renderer.Vo
 	return nil
 }
 
-// movedFile is a writable file that moves from instances to a volume.
+// movedFile is a writable file that moves from the instances into a volume. Each service has its own copy so far, and one of the copies becomes the
+// file that all services share.
 type movedFile struct {
-	targets map[string]string // the path in the volume for the copy of each App
-	found   *incus.FoundFile  // the copy that the services get; nil if it is unknown
+	targets map[string]string // by App name: the path in the volume at which the App's copy is saved
+	found   *incus.FoundFile  // the copy that becomes the shared file; nil if it could not be read
 	copied  map[string]string // see renderer.CommonVolume.Copied
 }
 
+// movedFiles holds all files that the change moves into volumes, and the related warnings.
 type movedFiles struct {
 	byVolume map[string]*movedFile
 	warnings app.Warnings
 }
 
-// findMovedFiles also warns of the writable files whose changes end with their instances.
+// findMovedFiles finds the writable files that move from replaced instances into volumes. It also warns about modified files that get no volume,
+// because they are deleted together with their instance.
 func (r reader) findMovedFiles(ctx context.Context) movedFiles {
 	all := movedFiles{byVolume: map[string]*movedFile{}}
 	for _, s := range r.change.Services {
 		now := r.deployed.now[s.Want.App.Name]
-		if now == nil || now.record == nil || now.Seen.First() == nil || (!s.Removed() && !s.Plan.Has(plan.Replace)) {
+		hasInstance := now != nil && now.record != nil && now.Seen.First() != nil
+		if !hasInstance || (!s.Removed() && !s.Plan.Has(plan.Replace)) {
 			continue
 		}
+
 		before := now.record.Config.load().App
 		writable := slices.DeleteFunc(slices.Clone(before.Files), func(f renderer.File) bool { return !f.ForUser || !compose.MayBeData(f.Path) })
 		if len(writable) == 0 {
@@ -103,7 +112,8 @@ func (r reader) findMovedFiles(ctx context.Context) movedFiles {
 	return all
 }
 
-// addCopy adds the copy of a service. The first one that its service has changed becomes the file of all services.
+// addCopy registers the copy of a file that service s has in its instance. pushed is the digest of the file as it was originally written there. The
+// first modified copy becomes the shared file. All other copies are saved next to it, with the App's name as a suffix.
 func (all *movedFiles) addCopy(s ServiceChange, v renderer.Volume, found *incus.FoundFile, pushed string) {
 	name, self := v.Common.Name(), s.Want.App.Name
 	m := cmp.Or(all.byVolume[name], &movedFile{targets: map[string]string{}})
@@ -117,6 +127,8 @@ func (all *movedFiles) addCopy(s ServiceChange, v renderer.Volume, found *incus.
 		}
 		return
 	}
+
+	// This copy becomes the shared file.
 	for other := range m.targets {
 		m.targets[other] = renderer.OnlyFile + "." + other
 	}
@@ -128,7 +140,7 @@ func (all *movedFiles) addCopy(s ServiceChange, v renderer.Volume, found *incus.
 	}
 }
 
-// filesOf reads the files that a service has got. It leaves out those that it can't read.
+// filesOf reads the files that the provider wrote into the service's instance, keyed by path. Files that cannot be read are left out.
 func (r reader) filesOf(ctx context.Context, now *Service, before renderer.App) map[string]*incus.FoundFile {
 	i, all := now.Seen.First(), map[string]*incus.FoundFile{}
 	for _, f := range before.Files {
@@ -140,11 +152,13 @@ func (r reader) filesOf(ctx context.Context, now *Service, before renderer.App) 
 	return all
 }
 
-// maxDoubts limits the files for which pushedDigests tries both possibilities.
-const maxDoubts = 8
+// maxAmbiguousFiles limits the number of files for which pushedDigests tries two digests, because each such file doubles the number of combinations.
+const maxAmbiguousFiles = 8
 
-// pushedDigests returns the digest of each file as a service has got it, by its path; nil if that is unknown. The record has only a digest of them
-// all. Unless both sides have changed a file, it was either what the instance has now, or what the local file has.
+// pushedDigests returns the digest that each file had when the provider wrote it into the instance, keyed by path, or nil if that cannot be determined.
+//
+// The service's record only stores one combined digest of all files. Unless a file was modified both locally and in the instance, its original
+// content equals one of those two versions. So the function tries all combinations until one matches the combined digest.
 func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map[string]*incus.FoundFile) map[string]string {
 	local, digests := compose.ContentOf(s.Want.App), map[string]string{}
 	for _, v := range before.Volumes {
@@ -154,12 +168,13 @@ func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map
 			}
 		}
 	}
+
 	guesses := []map[string]string{digests}
 	for _, f := range before.Files {
 		digests := []string{local[f.Path]}
 		if present := found[f.Path]; present != nil {
 			f.Content = present.Content
-			if f.Digest() != local[f.Path] && len(guesses) < 1<<maxDoubts {
+			if f.Digest() != local[f.Path] && len(guesses) < 1<<maxAmbiguousFiles {
 				digests = append(digests, f.Digest())
 			}
 		}
@@ -172,6 +187,7 @@ func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map
 		}
 		guesses = more
 	}
+
 	for _, guess := range guesses {
 		if shortDigests(map[string]string{"files": compose.ContentDigest(guess)})["files"] == now.Keys["files"] {
 			return guess
@@ -180,7 +196,8 @@ func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map
 	return nil
 }
 
-// withFormerPWD returns the project of a stack that runs with compose.Input.PWDOfFile; nil for any other. now is nil if it can't be read without.
+// withFormerPWD returns the project loaded with compose.Input.PWDOfFile if the existing stack depends on that former meaning of ${PWD}, and nil
+// otherwise. now is the project loaded without the option, or nil if that failed.
 func withFormerPWD(ctx context.Context, in compose.Input, now *compose.Project, known Services) *compose.Project {
 	if len(known) == 0 || (now != nil && !now.NestsPWD) {
 		return nil
@@ -190,7 +207,7 @@ func withFormerPWD(ctx context.Context, in compose.Input, now *compose.Project, 
 	if err != nil {
 		return nil
 	}
-	if now != nil && !known.any(func(s *Service) bool { return s.hasOnlyFrom(former, now) }) {
+	if now != nil && !known.any(func(s *Service) bool { return s.matchesOnlyFirst(former, now) }) {
 		return nil
 	}
 
@@ -199,8 +216,9 @@ func withFormerPWD(ctx context.Context, in compose.Input, now *compose.Project, 
 	return former
 }
 
-// hasOnlyFrom reports whether the service has a volume or the value of a key that one reading gives it, and the other doesn't.
-func (s *Service) hasOnlyFrom(one, other *compose.Project) bool {
+// matchesOnlyFirst reports whether the existing service has a volume or a key value that matches the first project but not the second. The two projects
+// come from the same files, loaded with different options.
+func (s *Service) matchesOnlyFirst(one, other *compose.Project) bool {
 	inOne, _ := one.Service(s.Name)
 	inOther, _ := other.Service(s.Name)
 	otherKeys := shortDigests(inOther.Keys)

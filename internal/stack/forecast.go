@@ -22,14 +22,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// Forecast holds the findings that only a plan has.
+// This file and the other forecast files produce the warnings that only a plan shows, such as the expected downtime, the placement of the replicas
+// and the health checks that will decide on the update. An apply skips them.
+
+// Forecast holds the findings that are only computed for a plan.
 type Forecast struct {
-	Services []rollout.Planned // with their present instances
+	Services []rollout.Planned // planned against the instances that exist now
 	Warnings app.Warnings
-	Problems []inventory.Problem // of the engine's checks
+	Problems []inventory.Problem // found by the rollout engine's preflight checks
 }
 
-// Forecast also returns warnings after an error.
+// Forecast computes the findings for a plan. If it returns an error, the result still contains the warnings collected up to then.
 func (w *Work) Forecast(ctx context.Context) (Forecast, error) {
 	c := &forecaster{facts: w.facts, deployment: w.Deployment, engine: w.engine, files: fileReader{deployed: w.facts.deployed, client: w.files}}
 	services, problems, err := c.forecast(ctx)
@@ -49,11 +52,11 @@ type forecaster struct {
 func (c *forecaster) forecast(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
 	c.warnOfConflicts(ctx)
 	c.warnings.Add(app.GoneVolumes(c.facts.goneVolumes())...)
-	c.warnings.Add(c.facts.placementNotice()...)
-	c.warnings.Add(c.facts.storageNotice()...)
-	c.warnings.Add(c.facts.shareSafeNotices()...)
-	c.warnings.Add(permissionNotices(c.facts.change.Services, c.facts.deployed.now)...)
-	c.warnOfCopies(ctx)
+	c.warnings.Add(c.facts.placementWarnings()...)
+	c.warnings.Add(c.facts.storageWarnings()...)
+	c.warnings.Add(c.facts.shareSafeWarnings()...)
+	c.warnings.Add(permissionWarnings(c.facts.change.Services, c.facts.deployed.now)...)
+	c.warnOfImportSizes(ctx)
 	c.warnOfUpgrades(ctx)
 
 	if err := c.checkBridges(ctx); err != nil {
@@ -69,30 +72,30 @@ func (c *forecaster) forecast(ctx context.Context) ([]rollout.Planned, []invento
 	}
 
 	for n := range services {
-		services[n].Want.App.Upstreams = nil // they are all in the stack
+		services[n].Want.App.Upstreams = nil // all upstreams are services of this stack
 	}
 	all, err := c.engine.Preflight(ctx, services...)
 	bringsBridge := slices.ContainsFunc(c.deployment.Services, func(want plan.Request) bool { return c.lacksBridge(want.App) })
 	return services, slices.DeleteFunc(all, func(p inventory.Problem) bool {
-		return p.OfImage || (bringsBridge && errors.Is(p.Err, publish.ErrNoNetwork)) // the stack reads its images itself
+		return p.OfImage || (bringsBridge && errors.Is(p.Err, publish.ErrNoNetwork)) // this package reports image problems itself
 	}), err
 }
 
-// planAgain plans each service with its present instances.
+// planAgain plans each service against the instances that exist now, as input for the engine's checks and estimates.
 func (c *forecaster) planAgain(ctx context.Context) (services []rollout.Planned, err error) {
 	for _, want := range c.deployment.Services {
 		seen, err := c.engine.Observe(ctx, want.App.Name, inventory.App{})
 		if err != nil {
 			return nil, err
 		}
-		if c.lacksBridge(want.App) { // without the stack's network, the engine would check nothing else
+		if c.lacksBridge(want.App) { // the engine would report the missing bridge and skip its other checks
 			want.App.Network = ""
 			want.Endpoint = nil
 			want.App.Devices = maps.Clone(want.App.Devices)
 			delete(want.App.Devices, "eth0")
 		}
-		if len(c.facts.unread) > 0 {
-			want.App.Container.Args = nil // they need the image, about which the plan has a warning
+		if len(c.facts.imageErrors) > 0 {
+			want.App.Container.Args = nil // checking the arguments needs the image, and the plan already warns that it is unreadable
 		}
 		p, err := plan.Of(Kind, want, seen)
 		if err != nil {
@@ -103,10 +106,11 @@ func (c *forecaster) planAgain(ctx context.Context) (services []rollout.Planned,
 	return services, nil
 }
 
+// warnOfDowntime adds a warning that lists the services which the update stops, with an estimate of the downtime.
 func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Planned) error {
 	kind := c.facts.change.Strategy.Kind
 	if kind == plan.StackRolling {
-		c.warnings.Add(c.facts.change.rollingNotices()...)
+		c.warnings.Add(c.facts.change.rollingWarnings()...)
 		return nil
 	}
 	if !c.facts.change.GetsInstances() || c.facts.change.losesData(c.facts.deployed) {
@@ -142,7 +146,7 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 	names := strings.Join(stopped, ", ")
 	subject := fmt.Sprintf("A part of stack %q", c.facts.resolved.Input.Name)
 	purpose := ""
-	if c.facts.takesPoint() {
+	if c.facts.takesRestorePoint() {
 		purpose = app.ForRestorePoint
 	}
 
@@ -169,7 +173,7 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 	return nil
 }
 
-// goneVolumes returns the volumes that were deleted with their instances, and that the change creates again.
+// goneVolumes returns the volumes that were deleted together with their instances, and that the change creates again, empty.
 func (f facts) goneVolumes() []string {
 	if f.change.RestoresBackup {
 		return nil
@@ -180,8 +184,8 @@ func (f facts) goneVolumes() []string {
 	})
 }
 
-// takesPoint reports whether the change leaves a restore point. That consists of snapshots of volumes, so it needs one that exists.
-func (f facts) takesPoint() bool {
+// takesRestorePoint reports whether the change creates a restore point. A restore point consists of volume snapshots, so at least one volume must exist.
+func (f facts) takesRestorePoint() bool {
 	exists := func(name string) bool {
 		_, found := f.deployed.stored(name)
 		return found
@@ -189,7 +193,7 @@ func (f facts) takesPoint() bool {
 	return f.change.Strategy.Kind == plan.StackRecreate && slices.ContainsFunc(f.mountedVolumes(), exists)
 }
 
-// mountedVolumes returns the names of the volumes that the services have after the change.
+// mountedVolumes returns the names of the volumes that the services mount after the change.
 func (f facts) mountedVolumes() (names []string) {
 	for _, s := range f.resolved.Project.Services {
 		want, _ := f.resolved.desired(s, f.images[s.Name])
@@ -202,7 +206,7 @@ func (f facts) mountedVolumes() (names []string) {
 	return names
 }
 
-// rollbackLimits says how the update differs from one whose rollback loses nothing. caches are the services that have no volume.
+// rollbackLimits describes what a rollback of this update could not restore, or returns "". caches names the services that have no volume.
 func (f facts) rollbackLimits(caches []string) string {
 	var all []string
 	switch {
@@ -225,12 +229,13 @@ func (f facts) hasLocalVolumes() bool {
 	})
 }
 
-// lacksBridge reports whether the apply may have to create the bridge of an App.
+// lacksBridge reports whether the App's bridge may not exist yet, so that the apply has to create it.
 func (c *forecaster) lacksBridge(a renderer.App) bool {
 	usesNetwork := func(m network.Member) bool { return c.facts.resolved.Network.On(m.Bridge).Name() == a.Network }
 	return !c.deployment.Partial && !slices.ContainsFunc(c.deployment.Former, usesNetwork)
 }
 
+// checkBridges warns about subnets of the stack that are already in use.
 func (c *forecaster) checkBridges(ctx context.Context) error {
 	conflicts, err := c.facts.resolved.Network.Check(ctx, c.engine.Incus, c.deployment.Layout)
 	for _, text := range conflicts {
@@ -239,7 +244,7 @@ func (c *forecaster) checkBridges(ctx context.Context) error {
 	return err
 }
 
-// warnOfUpgrades says what each upgrade does, and how much space it needs.
+// warnOfUpgrades describes each major upgrade of PostgreSQL and the space that it needs, and warns if the pool has too little.
 func (c *forecaster) warnOfUpgrades(ctx context.Context) {
 	for _, u := range c.facts.upgrades() {
 		have, need := c.facts.deployed.volumes[u.Volume.Name()], 2*u.size
@@ -260,21 +265,22 @@ func (c *forecaster) warnOfUpgrades(ctx context.Context) {
 	}
 }
 
-// placementNotice says where the services run.
-func (f facts) placementNotice() app.Warnings {
+// placementWarnings lists the nodes of the services if the change adds, removes or moves replicas. For a stack on a single server, it instead lists the
+// placement settings that have no effect.
+func (f facts) placementWarnings() app.Warnings {
 	const title = "Placement"
 	if !f.resolved.spans {
-		var ruled []string
+		var ignored []string
 		for _, s := range f.resolved.Project.Services {
 			if s.Deploy.Global || len(s.Deploy.Constraints) > 0 || s.Deploy.MaxPerNode > 0 {
-				ruled = append(ruled, "the placement of "+s.Name)
+				ignored = append(ignored, "the placement of "+s.Name)
 			}
 		}
-		ruled = append(ruled, each(f.resolved.Project.Overlays, func(key string) string { return "the overlay network " + key })...)
-		if len(ruled) == 0 {
+		ignored = append(ignored, each(f.resolved.Project.Overlays, func(key string) string { return "the overlay network " + key })...)
+		if len(ignored) == 0 {
 			return nil
 		}
-		text := fmt.Sprintf("all replicas run on one server. So these have no effect: %s.", strings.Join(ruled, ", "))
+		text := fmt.Sprintf("all replicas run on one server. So these have no effect: %s.", strings.Join(ignored, ", "))
 		if f.resolved.cluster != nil {
 			text += " To use all nodes, remove node."
 		}
@@ -293,14 +299,15 @@ func (f facts) placementNotice() app.Warnings {
 	if f.hasLocalVolumes() {
 		text += ". Local volumes are on " + f.resolved.placed.Data
 	}
-	return append(f.crowdingNotices(), app.Warningf(title, "%s. A port is published only on the nodes of its service.", text))
+	return append(f.singleNodeWarnings(), app.Warningf(title, "%s. A port is published only on the nodes of its service.", text))
 }
 
-// crowdingNotices says why the replicas of a service share one node, if its file doesn't show that.
-func (f facts) crowdingNotices() (all app.Warnings) {
+// singleNodeWarnings warns about services whose replicas all run on one node because the image declares a VOLUME. The user cannot see that cause in the
+// Compose file.
+func (f facts) singleNodeWarnings() (all app.Warnings) {
 	for _, s := range f.resolved.Project.Services {
 		a, _ := f.resolved.appOf(s, f.images[s.Name])
-		ofImage := slices.DeleteFunc(a.Volumes, func(v renderer.Volume) bool { return !isOwn(v) })
+		ofImage := slices.DeleteFunc(a.Volumes, func(v renderer.Volume) bool { return !isPerReplica(v) })
 		if s.App.Replicas < 2 || len(ofImage) == 0 || len(f.resolved.placed.NodesOf(s.Name)) != 1 {
 			continue
 		}

@@ -13,10 +13,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// This file has what a plan says about the files that the apply copies.
+// This file holds the plan's warnings about files that the apply copies into volumes and instances: the space they need, changed permissions, and
+// conflicts with files that a service has modified.
 
-// warnOfCopies says how much space the imports from folders take.
-func (c *forecaster) warnOfCopies(ctx context.Context) {
+// warnOfImportSizes reports how much space each import from a server folder needs.
+func (c *forecaster) warnOfImportSizes(ctx context.Context) {
 	for _, i := range c.deployment.Imports {
 		if !deploy.IsArchive(i.From) {
 			c.warnings.Addf("Copy needs space", "volume %s needs %s for the copy of %s.", i.Volume.Common.Name(), c.files.sizeOf(ctx, i.From), i.From)
@@ -24,15 +25,16 @@ func (c *forecaster) warnOfCopies(ctx context.Context) {
 	}
 }
 
-// permissionNotices names the files whose permissions cause an update. Copying a configuration may change them unnoticed. If that happens to a
-// saved plan, Terraform blames the provider, which can't tell that plan from a new one.
-func permissionNotices(services []ServiceChange, running Services) (warnings app.Warnings) {
+// permissionWarnings warns about local files whose permissions have changed since the last apply, which causes an update. Copying a configuration to
+// another place can change permissions unnoticed. If that happens between saving a plan and applying it, Terraform reports a bug in the provider, and
+// the provider cannot tell that case from a new plan.
+func permissionWarnings(services []ServiceChange, running Services) (warnings app.Warnings) {
 	for _, s := range services {
 		now := running[s.Want.App.Name]
 		if s.Removed() || now == nil || now.record == nil || s.Plan.Empty() {
 			continue
 		}
-		if paths := now.record.withOtherPermissions(s.Want.App); len(paths) > 0 {
+		if paths := now.record.pathsWithChangedPermissions(s.Want.App); len(paths) > 0 {
 			warnings.Addf("Permissions have changed", "the local files for %s in service %s have other permissions than at the last apply. "+
 				"If that is a mistake, undo it. A saved plan from before that change fails as an inconsistent final plan: plan again.",
 				inventory.Joined(paths), s.Name)
@@ -41,8 +43,9 @@ func permissionNotices(services []ServiceChange, running Services) (warnings app
 	return warnings
 }
 
-// withOtherPermissions returns the paths in the instance whose files have become private, public or executable, or are no longer so.
-func (r *record) withOtherPermissions(a renderer.App) (paths []string) {
+// pathsWithChangedPermissions returns the paths, as seen in the instance, of the files whose permissions in a differ from the record. For files in volumes,
+// it only detects whether a file is private and whether it is executable.
+func (r *record) pathsWithChangedPermissions(a renderer.App) (paths []string) {
 	for _, before := range r.Config.load().App.Files {
 		if slices.ContainsFunc(a.Files, func(f renderer.File) bool { return f.Path == before.Path && f.Permissions() != before.Permissions() }) {
 			paths = append(paths, before.Path)
@@ -56,9 +59,10 @@ func (r *record) withOtherPermissions(a renderer.App) (paths []string) {
 		name, private := v.Common.Name(), compose.PrivatePaths(v.Common)
 		for _, f := range v.Common.Files {
 			copied, existed := r.Copied[name][f.Path]
-			hidden := slices.Contains(private, f.Path) != slices.Contains(r.Private[name], f.Path)
+			privacyChanged := slices.Contains(private, f.Path) != slices.Contains(r.Private[name], f.Path)
+			// The digest covers the executable bit, so a file that differs only in that bit matches once the bit is inverted.
 			switch {
-			case !existed || (!hidden && copied != withOtherExecutable(f).Digest()):
+			case !existed || (!privacyChanged && copied != toggleExecutable(f).Digest()):
 			case v.IsFile():
 				paths = append(paths, v.Path)
 			default:
@@ -69,13 +73,13 @@ func (r *record) withOtherPermissions(a renderer.App) (paths []string) {
 	return paths
 }
 
-// withOtherExecutable returns a file that is executable if f is not, and the other way round.
-func withOtherExecutable(f renderer.File) renderer.File {
+// toggleExecutable returns f with its executable bits inverted.
+func toggleExecutable(f renderer.File) renderer.File {
 	f.Mode = f.Permissions() ^ 0o111
 	return f
 }
 
-// warnOfConflicts names the files to be copied or deleted that a service has changed.
+// warnOfConflicts warns about files that the apply would overwrite or delete in a volume, and that a service has modified.
 func (c *forecaster) warnOfConflicts(ctx context.Context) {
 	seen := map[string]bool{}
 	for _, want := range c.deployment.Services {
@@ -93,11 +97,12 @@ func (c *forecaster) warnOfConflicts(ctx context.Context) {
 				c.warnings.Addf("Files not compared", "could not look whether a service has changed the files that volume %s gets: %s "+
 					"The apply keeps a copy of each such file.", name, err.Error()+".")
 			}
-			c.warnings.Add(conflictNotices(v, found)...)
+			c.warnings.Add(conflictWarnings(v, found)...)
 		}
 	}
 }
 
+// findFiles reads the given paths from the named volume. For a file that is about to move from an instance into the volume, it returns the instance's copy.
 func (c *forecaster) findFiles(ctx context.Context, name string, paths []string) (map[string]*incus.FoundFile, error) {
 	if moved, moves := c.facts.moved.byVolume[name]; moves {
 		return map[string]*incus.FoundFile{renderer.OnlyFile: moved.found}, nil
@@ -109,7 +114,8 @@ func (c *forecaster) findFiles(ctx context.Context, name string, paths []string)
 	return c.files.client.FindFiles(ctx, incus.FileTree{Pool: have.Pool, Volume: name, Member: have.Node}, paths)
 }
 
-func conflictNotices(v renderer.Volume, found map[string]*incus.FoundFile) (warnings app.Warnings) {
+// conflictWarnings returns the warnings of warnOfConflicts for one volume. found holds the files that are in the volume now.
+func conflictWarnings(v renderer.Volume, found map[string]*incus.FoundFile) (warnings app.Warnings) {
 	for _, f := range v.Common.Files {
 		if found[f.Path] == nil {
 			continue

@@ -15,16 +15,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file has what a plan says about the health gates.
+// This file holds the plan's warnings about health gates. A health gate consists of the checks that a new instance must pass before it is promoted:
+// the service's health check, and HTTP requests to its pages, whose responses are compared with those of the old version.
 
-// judged is a service with all that will judge it.
-type judged struct {
+// gatedService is a service together with the checks that decide whether its update succeeds.
+type gatedService struct {
 	ServiceChange
-	gate  compose.Gate // the zero value unless it gets a new instance, whose image is known
+	gate  compose.Gate // the health check; zero unless the service gets a new instance and its image is known
 	pages page.Pages
 }
 
-// warnOfGates asks the pages, if the plan needs them.
+// warnOfGates describes the health gates, and warns about gates that prove little. It sends HTTP requests to the running services, but only if a
+// service gets a new instance or has the argument `page`.
 func (c *forecaster) warnOfGates(ctx context.Context, services []rollout.Planned) {
 	isJudged := func(s ServiceChange) bool {
 		return s.Plan.Has(plan.Create, plan.Replace) || s.Want.Page.Mode == page.Requested
@@ -34,31 +36,31 @@ func (c *forecaster) warnOfGates(ctx context.Context, services []rollout.Planned
 	}
 
 	pages := c.engine.BaselinePages(ctx, services...)
-	var all []judged
+	var all []gatedService
 	for _, s := range c.facts.change.Services {
 		if s.Removed() || s.StaysStopped() {
 			continue
 		}
 
-		one := judged{ServiceChange: s, pages: pages[s.Want.App.Name]}
+		one := gatedService{ServiceChange: s, pages: pages[s.Want.App.Name]}
 		if facts := c.facts.images[s.Name]; facts.Digest != "" && s.Plan.Has(plan.Create, plan.Replace) {
 			_, one.gate = c.facts.resolved.appOf(*s.service, facts)
 		}
 		all = append(all, one)
 	}
-	c.warnings.Add(slices.Concat(c.facts.change.gateNotice(all), c.facts.change.weakGateNotice(all), unansweredNotices(all))...)
+	c.warnings.Add(slices.Concat(c.facts.change.gateWarnings(all), c.facts.change.weakGateWarnings(all), missingPageWarnings(all))...)
 }
 
-// gateNotice says how an update is judged.
-func (c Change) gateNotice(all []judged) app.Warnings {
-	isUpdated := func(s judged) bool { return s.gate.Text != "" && !c.onlyMoves(s.ServiceChange) }
+// gateWarnings lists the conditions that each service must meet for the update to succeed.
+func (c Change) gateWarnings(all []gatedService) app.Warnings {
+	isUpdated := func(s gatedService) bool { return s.gate.Text != "" && !c.onlyMoves(s.ServiceChange) }
 	if c.prior == nil || !slices.ContainsFunc(all, isUpdated) {
 		return nil
 	}
 
 	var lines []string
 	for _, s := range all {
-		line := strings.Join(s.demands(), ", and ")
+		line := strings.Join(s.conditions(), ", and ")
 		if broken := s.pages.Broken(); len(broken) > 0 && len(s.pages.RequirementsText()) == 0 && isUpdated(s) {
 			line += fmt.Sprintf(". Its %s %s now, so it proves nothing", broken[0], broken[0].ResponseText())
 		}
@@ -69,21 +71,23 @@ func (c Change) gateNotice(all []judged) app.Warnings {
 	return app.Warnings{{Title: health.GateTitle, Text: strings.Join(lines, "; ") + ".", Kind: app.Routine}}
 }
 
-func (s judged) demands() []string {
+// conditions returns the conditions of the service's health gate as phrases, without duplicates.
+func (s gatedService) conditions() []string {
 	if s.gate.Text == "" {
 		return s.pages.RequirementsText()
 	}
 	return append([]string{s.gate.Text}, slices.DeleteFunc(s.pages.RequirementsText(), func(text string) bool { return text == s.gate.Text })...)
 }
 
-// weakGateNotice names the services whose failure may go unnoticed. If an update can damage data that way, it is a warning of its own.
-func (c Change) weakGateNotice(all []judged) app.Warnings {
+// weakGateWarnings warns about services whose health gate may not detect a broken version. If such a version could damage data, the warning is more
+// prominent and suggests a check for each service.
+func (c Change) weakGateWarnings(all []gatedService) app.Warnings {
 	var names, checks []string
 	shown := app.Once
 	for _, s := range all {
-		risksData := c.replaces(s.Name) && !c.onlyMoves(s.ServiceChange) && c.leadsToData(s.ServiceChange, map[string]bool{})
+		risksData := c.replaces(s.Name) && !c.onlyMoves(s.ServiceChange) && c.canWriteData(s.ServiceChange, map[string]bool{})
 		isWeak := s.gate.Proof == compose.OnlyRuns || (s.gate.Proof == compose.OnlyPort && risksData)
-		if !isWeak || slices.ContainsFunc(all, s.showsOnPageOf) {
+		if !isWeak || slices.ContainsFunc(all, s.failureBreaksPageOf) {
 			continue
 		}
 
@@ -92,7 +96,7 @@ func (c Change) weakGateNotice(all []judged) app.Warnings {
 			shown = app.Routine
 		}
 		if risksData {
-			checks = append(checks, fmt.Sprintf("%q = { %s }", s.Name, s.advisedCheck()))
+			checks = append(checks, fmt.Sprintf("%q = { %s }", s.Name, s.suggestedCheck()))
 		}
 	}
 	if len(names) == 0 {
@@ -108,19 +112,19 @@ func (c Change) weakGateNotice(all []judged) app.Warnings {
 	return app.Warnings{{Title: health.NoCheckTitle, About: names, Text: text}}
 }
 
-// advisedCheck prefers a page if the service speaks HTTP, but has no page where it was asked.
-func (s judged) advisedCheck() string {
+// suggestedCheck returns the override to suggest to the user: a page check if the service responds to HTTP, and otherwise a general health check.
+func (s gatedService) suggestedCheck() string {
 	if len(s.pages.Working()) > 0 {
 		return `page = { host = "DOMAIN", path = "/PATH" }`
 	}
 	return health.AdvisedCheck
 }
 
-// showsOnPageOf reports whether a failure of the service would break a page: its own, that of the web server in front of it, or that of an
-// application whose database it is.
-func (s judged) showsOnPageOf(other judged) bool {
+// failureBreaksPageOf reports whether a failure of s would break a working page of other. That is the case if other is s itself, a web server in front of
+// s, or an application whose database is s.
+func (s gatedService) failureBreaksPageOf(other gatedService) bool {
 	switch {
-	case !slices.ContainsFunc(other.pages, page.Page.IsAvailable): // a web server answers 400 and 404 by itself
+	case !slices.ContainsFunc(other.pages, page.Page.IsAvailable): // a web server returns 400 and 404 even if its backend is broken
 		return false
 	case other.Name == s.Name, other.Want.App.Name == s.Want.App.Container.Options.Network.Joins:
 		return true
@@ -130,8 +134,8 @@ func (s judged) showsOnPageOf(other judged) bool {
 	return s.service.Database || !other.hasData() || s.sharesVolumeWith(other.ServiceChange)
 }
 
-// unansweredNotices warns of each argument page that has no effect.
-func unansweredNotices(all []judged) (warnings app.Warnings) {
+// missingPageWarnings warns about each service whose argument `page` has no effect because no working page was found.
+func missingPageWarnings(all []gatedService) (warnings app.Warnings) {
 	for _, s := range all {
 		if s.Want.Page.Mode == page.Requested && s.before != nil && len(s.pages.Working()) == 0 {
 			text := s.Name + " has the argument page, but no working page was found. Check path and host, and name its port in ports or expose."
@@ -141,7 +145,7 @@ func unansweredNotices(all []judged) (warnings app.Warnings) {
 	return warnings
 }
 
-// earlyClientsText says who reaches a new version before its health gate has passed; empty if no client does.
+// earlyClientsText returns a sentence about the other stacks that can reach a new version before it has passed its health gate, or "" if there are none.
 func (c Change) earlyClientsText() string {
 	var stacks []string
 	for _, s := range c.Services {

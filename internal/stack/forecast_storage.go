@@ -10,15 +10,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// storageNotice repeats itself only if a volume changes its storage. Each update names the data that its rollback leaves out.
-func (f facts) storageNotice() app.Warnings {
+// storageWarnings tells the user which volumes are local and which are in shared storage. It is shown again only if a volume changes its storage,
+// because the downtime warning of each update already mentions the data that a rollback leaves out.
+func (f facts) storageWarnings() app.Warnings {
 	if text := f.storageText(); text != "" {
 		return app.Warnings{{Title: "Storage of the volumes", Text: text, Kind: app.Once}}
 	}
 	return nil
 }
 
-// storageText says where each volume lives, and why; empty without shared_storage.
+// storageText lists where each volume is stored and why. It returns "" if shared_storage is not set.
 func (f facts) storageText() string {
 	switch {
 	case f.resolved.SharedStorage == "":
@@ -37,7 +38,7 @@ func (f facts) storageText() string {
 	for _, s := range f.resolved.Project.Services {
 		a, _ := f.resolved.appOf(s, f.images[s.Name])
 		for _, v := range a.Volumes {
-			if isOwn(v) {
+			if isPerReplica(v) {
 				lines = append(lines, fmt.Sprintf("  %s:%s: local (each replica has its own)", s.Name, v.Path))
 			}
 		}

@@ -11,10 +11,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file keeps a stack at the compose.Level of its instances, so that an upgrade of the provider replaces none of them. The stack moves to the
+// This file makes sure that upgrading the provider replaces no instances. A newer provider may honor Compose settings that an older one ignored, and
+// a compose.Level identifies the set of settings that take effect. A stack stays at the level with which its instances were created, and moves to the
 // latest level with the first update that creates an instance anyway.
 
-// level returns the level at which the files were read for the service.
+// level returns the level at which the Compose files were read for the service. Older records have only flags instead of the level.
 func (s summary) level() compose.Level {
 	switch {
 	case s.Level != 0:
@@ -29,7 +30,7 @@ func (s summary) level() compose.Level {
 	return compose.FirstLevel
 }
 
-// setLevel also sets the flags that earlier releases read instead of the level.
+// setLevel stores the level, and also the flags that earlier releases read instead.
 func (s *summary) setLevel(level compose.Level) {
 	s.Level = level
 	s.Options = level >= compose.OptionsLevel
@@ -46,16 +47,17 @@ func (all Services) level() compose.Level {
 	return level
 }
 
-// earlierReading is the project at the highest level that still gives a stack its present instances.
-type earlierReading struct {
+// projectAtLevel is the Compose project loaded at the highest level that does not change the stack's existing instances.
+type projectAtLevel struct {
 	project *compose.Project // nil if the files have no setting that the stack's level ignores
 	level   compose.Level
 }
 
-// readAtStoredLevel ignores a reading that fails. The stack then moves to the latest level.
-func (d *Draft) readAtStoredLevel(ctx context.Context, known Services) earlierReading {
+// readAtStoredLevel loads the Compose files again without the settings that the existing stack ignores. If loading fails, it returns the zero value,
+// and the stack moves to the latest level.
+func (d *Draft) readAtStoredLevel(ctx context.Context, known Services) projectAtLevel {
 	if len(known) == 0 {
-		return earlierReading{}
+		return projectAtLevel{}
 	}
 
 	var levels []compose.Level
@@ -70,13 +72,14 @@ func (d *Draft) readAtStoredLevel(ctx context.Context, known Services) earlierRe
 		input := d.Input
 		input.Level = level
 		if project, err := compose.Load(ctx, input); err == nil {
-			return earlierReading{project, level}
+			return projectAtLevel{project, level}
 		}
 	}
-	return earlierReading{}
+	return projectAtLevel{}
 }
 
-// planAtStoredLevel returns the change of a stack that keeps its instances, and so its level. It reports false if the stack moves to the latest level.
+// planAtStoredLevel plans the stack without the settings that its level ignores. It returns false if the stack moves to the latest level instead,
+// because the level makes no difference or the change creates instances anyway.
 func (d *Draft) planAtStoredLevel(prior *Prior, known Memory) (Change, bool) {
 	if prior == nil {
 		return Change{}, false
@@ -101,11 +104,12 @@ func (d *Draft) planAtStoredLevel(prior *Prior, known Memory) (Change, bool) {
 	for _, setting := range d.Project.Above(known.Services.level()) {
 		waiting = append(waiting, setting.Text)
 	}
-	c.Warnings.Add(d.waitingNotices(waiting, level)...)
+	c.Warnings.Add(d.pendingKeyWarnings(waiting, level)...)
 	return c, true
 }
 
-func (d *Draft) waitingNotices(keys []string, level compose.Level) (all app.Warnings) {
+// pendingKeyWarnings warns about the Compose keys that only take effect once the stack moves to the latest level.
+func (d *Draft) pendingKeyWarnings(keys []string, level compose.Level) (all app.Warnings) {
 	const title = "Compose keys not yet in effect"
 	if len(keys) > 0 {
 		all.Addf(title, "an earlier provider has created the instances, and has ignored %s. "+

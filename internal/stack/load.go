@@ -8,15 +8,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// Draft is the arguments of a stack with its files.
+// Draft holds the arguments of a stack together with its parsed Compose files. It is the input for planning.
 type Draft struct {
 	Arguments
 	Project *compose.Project
 
-	earlier earlierReading
+	earlier projectAtLevel
 }
 
-// Load reads the files of a stack. known has its present services, which an earlier release may have created.
+// Load reads the Compose files of a stack. known holds the existing services. If an earlier release of the provider created them, that affects how
+// the files are interpreted.
 func Load(ctx context.Context, a Arguments, known Services) (*Draft, error) {
 	a.Input.Project = a.Network.Project
 	a.Input.Copied = known.adoptedFolders()
@@ -34,6 +35,7 @@ func Load(ctx context.Context, a Arguments, known Services) (*Draft, error) {
 	return d, d.checkOverlay()
 }
 
+// checkOverlay returns an error if a stack on an overlay network (argument uplink) uses features that the overlay does not support.
 func (d *Draft) checkOverlay() error {
 	if d.Network.Uplink == "" {
 		return nil

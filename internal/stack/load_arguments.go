@@ -24,15 +24,15 @@ type Arguments struct {
 	SecretsVersion int64
 	Overrides      map[string]Override // by service
 	Storage        map[string]Storage  // by the key of the volume
-	SharedStorage  string              // a path of the nodes, or an export such as "nas:/export"; empty for none
+	SharedStorage  string              // a path on all nodes, or an NFS export such as "nas:/export"; empty if unset
 	Policy         plan.Policy
 	DefaultChecks  plan.HealthChecks
 	OnFailure      plan.OnFailure
 	Backup         app.Backup
-	RestoresBackup bool // new volumes get the data of a backup
-	StartsEmpty    bool // the user has said that they don't
+	RestoresBackup bool // new volumes are filled from a backup
+	StartsEmpty    bool // the user has chosen to start with empty volumes instead of a backup
 	Profiles       []string
-	Listen         string // the address of the ports on an overlay
+	Listen         string // listen_address, on which ports are published if the stack uses an overlay
 	Node           string
 	Drained        []string // drain_nodes of the provider
 	Replaced       bool     // see plan.Prior
@@ -40,16 +40,16 @@ type Arguments struct {
 	RestorePoint   string
 	FollowTags     bool
 	Follow         follow.Policy
-	Packed         string // all of them but the secrets, to be stored for an import
+	Packed         string // all arguments except the secrets, serialized and stored for `terraform import`
 }
 
 // Override holds the settings of a service for which Compose has no key.
 type Override struct {
 	Version    string
-	UpgradeTo  string // a major version of PostgreSQL
+	UpgradeTo  string // the major version of PostgreSQL to which the data may be upgraded
 	StartEmpty []string
 	Health     *renderer.Health
-	Page       *page.Settings // nil if the user has written none
+	Page       *page.Settings // nil if unset
 	Checks     plan.HealthChecks
 	HasTimeout bool          // the user has set Checks.Timeout
 	Interval   time.Duration // Checks.Interval if the user has set it; otherwise 0
@@ -58,28 +58,28 @@ type Override struct {
 	Devices    map[string]map[string]string
 }
 
-// Storage is an element of the argument volumes.
+// Storage holds the settings of one volume, from the argument `volumes`.
 type Storage struct {
-	Written string // its key as the user has written it
+	Written string // the key in `volumes`, as the user wrote it
 	Size    string
 	Pool    string
 	From    string // import_from
-	Local   string // why it is not in shared storage
+	Local   string // the user's reason to keep the volume out of shared storage; empty if unset
 	Accepts string // accept_data
 }
 
-// FromDocker is the value of import_from for the volume of the same project in Docker.
+// FromDocker is the value of import_from that imports the volume which Docker has created for the same Compose project.
 const FromDocker = "docker"
 
-// Prior describes a stack as Terraform's state has it.
+// Prior describes a stack as it is recorded in the Terraform state.
 type Prior struct {
-	Digest       string // of the project
+	Digest       string // digest of the Compose project
 	RestorePoint string
-	Applied      bool // false after an import
-	Edited       bool // the arguments or the files have changed since
+	Applied      bool // false directly after `terraform import`
+	Edited       bool // the arguments or the Compose files have changed since the last apply
 }
 
-// imports reports whether any volume has import_from, or takes the place of a folder.
+// imports reports whether any volume is filled from elsewhere, through import_from or adopt_folders.
 func (a Arguments) imports() bool {
 	return len(a.Input.Imported)+len(a.Input.Adopted) > 0
 }

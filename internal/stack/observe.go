@@ -19,20 +19,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// Service describes an existing service. Its JSON names are part of app.Format.
+// Service describes an existing service of a stack. It is saved in Terraform's private state, so its JSON names are part of app.Format.
 type Service struct {
 	summary
-	Ended bool `json:"ended,omitempty"` // see plan.Request
-	// Listings has the digests of its instances' listings. It is empty unless the project has a homelabops_docker_socket.
+	Ended bool `json:"ended,omitempty"` // the service's program has exited normally; see plan.Request.Ended
+	// Listings holds the digests of the entries that the Docker socket serves for the instances. It is empty unless the Incus project has a
+	// homelabops_docker_socket.
 	Listings []string `json:"listings,omitempty"`
 
 	Seen     inventory.App            `json:"-"`
-	Rendered map[string]plan.Rendered `json:"-"` // of Config; nil unless the instances have its hashes
+	Rendered map[string]plan.Rendered `json:"-"` // Config, rendered for each replica; nil unless its hashes match the instances
 
-	record *record // nil if it comes from private state, or if no instance has one
+	record *record // nil if the Service comes from private state, or if no instance has a record
 }
 
-// Config returns the configuration that is stored on the instances. It reports false if none is known.
+// Config returns the configuration that is stored on the service's instances. It returns false if there is none.
 func (s *Service) Config() (plan.DesiredState, bool) {
 	if s.record == nil {
 		return plan.DesiredState{}, false
@@ -40,7 +41,7 @@ func (s *Service) Config() (plan.DesiredState, bool) {
 	return s.record.Config.load(), true
 }
 
-// CheckableConfig is Config for a caller that runs the health check. It leaves out a check whose command needs a secret, which is not stored.
+// CheckableConfig is like Config, for callers that run the health check. It omits a check whose command needs a secret, because secrets are not stored.
 func (s *Service) CheckableConfig() (plan.DesiredState, bool) {
 	want, stored := s.Config()
 	if h := want.App.Health; h != nil && h.Exec != nil && renderer.HasPlaceholder(strings.Join(h.Exec.Command, " ")) {
@@ -49,7 +50,7 @@ func (s *Service) CheckableConfig() (plan.DesiredState, bool) {
 	return want, stored
 }
 
-// Services holds the services of a stack, by the name of their App. That name stays if "db_1" is renamed to "db-1".
+// Services holds the services of a stack, keyed by App name. The App name stays the same if a service "db_1" is renamed to "db-1".
 type Services map[string]*Service
 
 // Sorted returns the services in the order in which they start.
@@ -57,9 +58,10 @@ func (all Services) Sorted() []*Service {
 	return slices.SortedFunc(maps.Values(all), func(a, b *Service) int { return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.Name, b.Name)) })
 }
 
+// any reports whether has returns true for at least one service.
 func (all Services) any(has func(*Service) bool) bool { return slices.ContainsFunc(all.Sorted(), has) }
 
-// Stored returns what the instances say about the whole stack. It reports false if none has a record.
+// Stored returns the data about the whole stack that is stored on its instances. It returns false if no instance has a record.
 func (all Services) Stored() (Stored, bool) {
 	for _, s := range all.Sorted() {
 		if s.record != nil {
@@ -69,13 +71,14 @@ func (all Services) Stored() (Stored, bool) {
 	return Stored{}, false
 }
 
-// Stored holds the records from which an import rebuilds the state.
+// Stored holds the data from which `terraform import` rebuilds the state.
 type Stored struct {
 	Arguments string // see Arguments.Packed
-	Digest    string // of the project
+	Digest    string // digest of the Compose project
 }
 
-// Expected returns the names of the services that the stack should have, also of those without instances. A name may be repeated.
+// Expected returns the names of the services that the stack should have according to the records, including services without instances. The result
+// may contain duplicates.
 func (all Services) Expected() (names []string) {
 	for _, s := range all {
 		if s.record != nil {
@@ -90,12 +93,13 @@ func (all Services) Empty() bool {
 	return !slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return !s.Seen.Empty() })
 }
 
-// Observe reads the services of a stack. A service of prior that has lost its instances keeps its summary.
+// Observe reads the services of a stack from the server. A service in prior that has lost its instances stays in the result, with its previous summary.
 func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Services) (Services, error) {
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
 		return nil, err
 	}
+
 	all := Services{}
 	for name, s := range prior {
 		all[name] = &Service{summary: s.summary, Seen: s.Seen}
@@ -105,7 +109,8 @@ func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Service
 			all[name] = &Service{summary: summary{Name: raw.Config[app.KeyService]}, Seen: inventory.App{Type: compose.AppType}}
 		}
 	}
-	var reads errgroup.Group // at the same time, they share their lists
+
+	var reads errgroup.Group // concurrent reads share their list requests
 	for name, s := range all {
 		reads.Go(func() (err error) {
 			s.Seen, err = e.Observe(ctx, name, s.Seen)
@@ -115,11 +120,12 @@ func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Service
 	if err := reads.Wait(); err != nil {
 		return nil, err
 	}
+
 	mayBeOurs := func(i *inventory.Instance) bool { return i.Unreachable() || i.Config[app.KeyStack] == stack }
 	for name, s := range all {
 		if instances := s.Seen.Instances(); len(instances) > 0 && !slices.ContainsFunc(instances, mayBeOurs) {
 			delete(all, name) // another resource has taken the name since
-		} else if err := s.complete(ctx, e); err != nil {
+		} else if err := s.readDetails(ctx, e); err != nil {
 			return nil, err
 		}
 	}
@@ -127,12 +133,13 @@ func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Service
 	return all, nil
 }
 
-// wasInterrupted reports whether any service has what an apply leaves if it doesn't end.
+// wasInterrupted reports whether any service shows traces of an apply that did not finish.
 func (all Services) wasInterrupted() bool {
 	return slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return s.Seen.WasInterrupted() })
 }
 
-// explainDrift extends inventory.Instance.Interrupted to the stack, because an apply also closes the ports of the services that stay.
+// explainDrift marks the drift of all services as possibly caused by an interrupted apply if any one service was interrupted. An apply also closes
+// the ports of services that it does not otherwise change.
 func (all Services) explainDrift() {
 	interrupted := all.wasInterrupted()
 	for _, s := range all {
@@ -142,13 +149,15 @@ func (all Services) explainDrift() {
 	}
 }
 
-// complete reads the record of a service, and finds its drift and whether it has ended.
-func (s *Service) complete(ctx context.Context, e *rollout.Engine) (err error) {
+// readDetails fills in the fields of s that derive from its instances: the record, any drift from the recorded configuration, and whether the service's
+// program has ended normally.
+func (s *Service) readDetails(ctx context.Context, e *rollout.Engine) (err error) {
 	first := s.Seen.First()
 	s.record, err = parseRecord(s.Seen.Arguments())
 	if err != nil || first == nil {
 		return err
 	}
+
 	s.Listings = listingsOf(s.Seen)
 	if s.record != nil {
 		s.summary = s.record.Summary
@@ -158,35 +167,38 @@ func (s *Service) complete(ctx context.Context, e *rollout.Engine) (err error) {
 			plan.FindDrift(s.Seen, rendered)
 		}
 	}
+
+	// The service has ended if each stopped instance is known to have exited successfully, and was not stopped by the provider.
 	stopped := slices.DeleteFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Running() })
 	s.Ended = len(stopped) > 0
 	for _, i := range stopped {
-		failure, known := "", i.Config[app.KeyEnds] == app.MustEnd // it was promoted only after it had ended
+		failure, known := "", i.Config[app.KeyEnds] == app.MustEnd // such an instance is only promoted after it has exited successfully
 		if i.Config[app.KeyEnds] == app.MayEnd {
 			var unread error
 			failure, known, unread = e.Incus.GetInstanceExit(ctx, i.Name)
-			known = known && unread == nil // a reboot may delete the log. The service then runs again.
+			known = known && unread == nil // a reboot may delete the log, and the service then runs again
 		}
 		s.Ended = s.Ended && known && failure == "" && !i.Frozen() && !i.Suspended && !i.Halted
 	}
 	return nil
 }
 
-// Memory is the private state of a stack. Plans use it instead of the server, because Terraform plans twice and the results must match.
+// Memory is the Terraform private state of a stack. Plans are computed from it instead of from the server, because Terraform plans again during the
+// apply and both results must match.
 type Memory struct {
 	Format   int                       `json:"format"`
 	Services Services                  `json:"services"`
 	Cluster  *Cluster                  `json:"cluster,omitempty"`
-	Tags     map[string]*follow.Record `json:"tags,omitempty"` // by image, so that the services of an image move together
+	Tags     map[string]*follow.Record `json:"tags,omitempty"` // keyed by image, so that its services update together
 	Room     restore.Room              `json:"room,omitzero"`
 }
 
-// WasCreated reports whether the stack exists, and its creation has ended.
+// WasCreated reports whether the stack exists and its creation has finished.
 func (all Services) WasCreated() bool {
 	return !all.Empty() && !all.any(func(s *Service) bool { return s.Seen.Unfinished() })
 }
 
-// adoptedFolders returns the value of compose.Input.Copied.
+// adoptedFolders returns the server folders that volumes have already replaced, for compose.Input.Copied.
 func (all Services) adoptedFolders() (folders []string) {
 	for _, s := range all.Sorted() {
 		folders = slices.AppendSeq(folders, maps.Values(s.Adopted))
@@ -194,8 +206,8 @@ func (all Services) adoptedFolders() (folders []string) {
 	return folders
 }
 
-// showsFiles reports whether the files in the mounts of a service can be read.
-func (s *Service) showsFiles() bool {
+// hasReadableMounts reports whether the service has a running instance through which its mounts can be read.
+func (s *Service) hasReadableMounts() bool {
 	i := s.Seen.First()
 	return i != nil && i.Running() && !i.Frozen()
 }

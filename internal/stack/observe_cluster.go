@@ -18,17 +18,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
 
-// Cluster describes the cluster of a stack for a plan. Private state has it, so its JSON names never change.
+// Cluster is the state of an Incus cluster that is needed to plan a stack. It is saved in private state, so its JSON names must never change.
 type Cluster struct {
 	Nodes       []placement.Node `json:"nodes"`
-	Pools       map[string]Reach `json:"pools"` // a pool that is missing is local
+	Pools       map[string]Reach `json:"pools"` // pools that are not listed are local to each node
 	DefaultPool string           `json:"default_pool"`
 	Data        string           `json:"data,omitempty"` // the node that has the local volumes of the stack
 	Copies      []Copy           `json:"copies,omitempty"`
-	Unsettled   bool             `json:"unsettled,omitempty"` // a move has left volumes on a second node
+	Unsettled   bool             `json:"unsettled,omitempty"` // an interrupted move has left volumes on a second node
 }
 
-// Reach says how the nodes share a pool.
+// Reach describes which nodes can use a volume in a storage pool that is not local.
 type Reach string
 
 // The values of Reach.
@@ -37,14 +37,16 @@ const (
 	allAtOnce  Reach = "all nodes"
 )
 
-// Copy lists the instances of a stack on a node that is offline, or was when an apply abandoned it.
+// Copy describes the instances and volumes that a stack has on an offline or evacuated node. An apply may abandon them and start the stack elsewhere.
+// The Copy then stays on record until the node returns and a later apply deletes the instances.
 type Copy struct {
 	inventory.Abandoned
-	Recorded bool `json:"recorded,omitempty"` // it is abandoned already
-	Fenced   bool `json:"fenced,omitempty"`   // all its instances have the fence
-	Running  bool `json:"running,omitempty"`  // the node is back, and has kept it running
+	Recorded bool `json:"recorded,omitempty"` // an earlier apply has abandoned it
+	Fenced   bool `json:"fenced,omitempty"`   // all its instances have the profile that can block their start; see app.FenceName
+	Running  bool `json:"running,omitempty"`  // the node is back online, and the instances never stopped
 }
 
+// node returns the named node. A node that is not in the cluster gets the status app.NodeRemoved.
 func (c *Cluster) node(name string) placement.Node {
 	at := slices.IndexFunc(c.Nodes, func(n placement.Node) bool { return n.Name == name })
 	if at < 0 {
@@ -53,10 +55,10 @@ func (c *Cluster) node(name string) placement.Node {
 	return c.Nodes[at]
 }
 
-// IsOffline reports whether a node doesn't answer.
+// IsOffline reports whether the named node is offline.
 func (c *Cluster) IsOffline(name string) bool { return c.node(name).Status == app.NodeOffline }
 
-// Offline returns the nodes that don't answer; none for a nil Cluster.
+// Offline returns the names of the offline nodes. c may be nil.
 func (c *Cluster) Offline() (names []string) {
 	for _, n := range cmp.Or(c, &Cluster{}).Nodes {
 		if c.IsOffline(n.Name) {
@@ -70,21 +72,24 @@ func (c *Cluster) Offline() (names []string) {
 type ClusterSettings struct {
 	Stack, ManagerGroup, StoragePool string
 	Profiles                         []string
-	Apps                             []string // of the files. An earlier stack may have left the volumes of their replicas.
+	Apps                             []string // from the Compose files; an earlier stack may have left their per-replica volumes
 }
 
-// ReadCluster returns nil for a standalone server. services are those that Observe has found.
+// ReadCluster reads the nodes and pools of the cluster, and where the stack has its data. It returns nil for a standalone server. services is the
+// result of Observe.
 func ReadCluster(ctx context.Context, e *rollout.Engine, at ClusterSettings, services Services) (*Cluster, error) {
 	nodes, err := fleet.Read(ctx, e.Incus)
 	if err != nil || nodes.Mode != fleet.Cluster {
 		return nil, err
 	}
+
 	c := &Cluster{Nodes: nodesOf(nodes, at.ManagerGroup), Pools: map[string]Reach{}}
 	profiles, err := e.Incus.GetProfiles(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("could not list the profiles: %w", err)
 	}
 	c.DefaultPool = cmp.Or(at.StoragePool, rootPool(profiles, at.Profiles))
+
 	known := []string{c.DefaultPool}
 	for _, s := range services {
 		known = append(known, s.Seen.MountedPools()...)
@@ -100,6 +105,7 @@ func ReadCluster(ctx context.Context, e *rollout.Engine, at ClusterSettings, ser
 			c.Pools[pool.Name] = allAtOnce
 		}
 	}
+
 	volumes, err := e.Volumes(known).OfStack(ctx, at.Stack, slices.AppendSeq(slices.Clone(at.Apps), maps.Keys(services)))
 	if err != nil {
 		return nil, err
@@ -109,6 +115,7 @@ func ReadCluster(ctx context.Context, e *rollout.Engine, at ClusterSettings, ser
 	return c, c.readCopies(ctx, e, at.Stack, services, volumes, profiles)
 }
 
+// nodesOf converts the nodes for package placement. The "user.*" configuration keys of a node become its labels.
 func nodesOf(nodes fleet.Fleet, managerGroup string) (all []placement.Node) {
 	for _, n := range nodes.Nodes {
 		one := placement.Node{
@@ -125,7 +132,7 @@ func nodesOf(nodes fleet.Fleet, managerGroup string) (all []placement.Node) {
 	return all
 }
 
-// rootPool returns the pool that some profiles give to a root disk. The last one wins.
+// rootPool returns the pool of the root disk that results from the named profiles. Later profiles override earlier ones.
 func rootPool(all []incus.Profile, names []string) (pool string) {
 	for _, name := range names {
 		for _, profile := range all {
@@ -137,7 +144,7 @@ func rootPool(all []incus.Profile, names []string) (pool string) {
 	return pool
 }
 
-// dataNode prefers the volumes that are in use.
+// dataNode returns the node that holds the stack's data, or "" if there is none. If several nodes have volumes, it prefers a node whose volume is in use.
 func dataNode(volumes []volume.Classified) (node string) {
 	for _, v := range volumes {
 		switch {

@@ -17,7 +17,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// LearnSecrets is a mask.Learn for the instance of a service. d is nil if the files are not read, as in a destroy.
+// This file determines whether the secrets of an existing instance are known, so that they can be masked in output from that instance, such as logs.
+// Secret values are not recorded, so the current values only help if the instance was created with the same ones.
+
+// LearnSecrets implements mask.Learn for the instance of a service. It reports whether the mask in ctx now covers all secrets of the instance. d is
+// nil if the Compose files are not loaded, as during a destroy.
 func LearnSecrets(ctx context.Context, instances *instance.Client, raw *incus.Instance, d *Draft) bool {
 	r, _ := parseRecord(raw.Config[app.KeyArguments])
 	if r == nil {
@@ -32,20 +36,20 @@ func LearnSecrets(ctx context.Context, instances *instance.Client, raw *incus.In
 		compose.HideVariables(m, had)
 		for _, name := range slices.Sorted(maps.Keys(had.Environment)) {
 			changed := now == nil || now.App.Environment[name] != had.Environment[name]
-			m.Variable(name, had.Environment[name], changed) // it may be from an env file
+			m.Variable(name, had.Environment[name], changed) // the value may come from an env file
 		}
 		return true
 	}
 
-	if now == nil || !r.sameTexts(*now) {
+	if now == nil || !r.sameSecretSettings(*now) {
 		return false
 	}
 	a := now.App
 	a.Variables = d.Secrets
-	return hasTexts(raw, a) && hasFiles(ctx, instances, raw.Name, a)
+	return settingsHaveCurrentSecrets(raw, a) && filesHaveCurrentSecrets(ctx, instances, raw.Name, a)
 }
 
-// serviceOf returns the service of an App; nil if there is none, or no Draft.
+// serviceOf returns the Compose service with the given App name, or nil if there is none. d may be nil.
 func (d *Draft) serviceOf(name string) *compose.Service {
 	if d == nil {
 		return nil
@@ -58,13 +62,15 @@ func (d *Draft) serviceOf(name string) *compose.Service {
 	return nil
 }
 
-// embedsSecrets reports whether a secret may be in a file of the service, or be a part of a longer text. The instance doesn't tell which part.
+// embedsSecrets reports whether a secret may be in a file of the service or inside a longer string. In that case, the instance does not reveal which
+// part is the secret.
 func (r *record) embedsSecrets() bool {
 	return r.Summary.Secrets != "" || r.Summary.Keys["secrets"] != "" || len(r.Env) > 0
 }
 
-// sameTexts reports whether a service still has all that can carry a secret, apart from the values of secrets_wo.
-func (r *record) sameTexts(now compose.Service) bool {
+// sameSecretSettings reports whether all settings that can contain a secret are the same in the record and in now. It does not compare the values of
+// secrets_wo.
+func (r *record) sameSecretSettings(now compose.Service) bool {
 	keys := shortDigests(now.Keys)
 	changed := slices.ContainsFunc([]string{"command", "entrypoint", "files", "post_start", "pre_stop"}, func(key string) bool {
 		return keys[key] != r.Summary.Keys[key]
@@ -72,8 +78,8 @@ func (r *record) sameTexts(now compose.Service) bool {
 	return !changed && maps.Equal(r.Config.App.Environment, now.App.Environment)
 }
 
-// hasTexts reports whether the variables and the commands of an instance have the present values of secrets_wo.
-func hasTexts(raw *incus.Instance, a renderer.App) bool {
+// settingsHaveCurrentSecrets reports whether the environment variables and commands of the instance contain the current values of secrets_wo.
+func settingsHaveCurrentSecrets(raw *incus.Instance, a renderer.App) bool {
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	withoutLauncher, _ := shellquote.Split(raw.Config[renderer.CommandKey])
 	has := textsOf(settings.Variables, settings.Options, settings.Command, withoutLauncher)
@@ -91,7 +97,7 @@ func hasTexts(raw *incus.Instance, a renderer.App) bool {
 	return true
 }
 
-// textsOf returns each variable as NAME=value, and each word of the commands and the hooks.
+// textsOf returns the strings that may contain a secret: each variable as NAME=value, and each word of the commands and the hooks.
 func textsOf(variables map[string]string, options launcher.Options, commands ...[]string) []string {
 	all := slices.Concat(commands...)
 	for name, value := range variables {
@@ -103,8 +109,8 @@ func textsOf(variables map[string]string, options launcher.Options, commands ...
 	return all
 }
 
-// hasFiles is hasTexts for configs and secrets.
-func hasFiles(ctx context.Context, instances *instance.Client, name string, a renderer.App) bool {
+// filesHaveCurrentSecrets reports whether the instance's files from Compose configs and secrets contain the current values of secrets_wo.
+func filesHaveCurrentSecrets(ctx context.Context, instances *instance.Client, name string, a renderer.App) bool {
 	for _, f := range a.Files {
 		if !renderer.HasPlaceholder(f.Content) {
 			continue

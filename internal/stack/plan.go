@@ -12,7 +12,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// Plan returns the change from what the last refresh has found. prior is nil for a new stack. It does no I/O, and changes none of its inputs.
+// Plan computes the change from the state that the last refresh found (known) to the configuration. prior is nil for a new stack. Plan does no I/O
+// and does not modify its inputs.
 func (d *Draft) Plan(prior *Prior, known Memory) Change {
 	if c, keepsLevel := d.planAtStoredLevel(prior, known); keepsLevel {
 		return c
@@ -20,13 +21,13 @@ func (d *Draft) Plan(prior *Prior, known Memory) Change {
 	return d.planProject(d.Project, compose.Latest, prior, known)
 }
 
-// planner makes a Change. Nothing else writes to one.
+// planner builds a Change step by step. Other code treats a Change as read-only.
 type planner struct{ Change }
 
-// planProject plans the files as they were read at a level.
+// planProject plans a Compose project that was loaded at the given compatibility level; see level.go.
 func (d *Draft) planProject(project *compose.Project, level compose.Level, prior *Prior, known Memory) Change {
 	p := planner{Change{prior: prior, known: known}}
-	p.blueprint = blueprint{
+	p.appBuilder = appBuilder{
 		Arguments: d.Arguments, Project: project, level: level,
 		formerServices: known.Services, cluster: known.Cluster,
 		keys: knownVolumes(d.Input.Name, known.Services), sharedKeys: knownFolders(d.Input.Name, known.Services),
@@ -48,23 +49,25 @@ func (d *Draft) planProject(project *compose.Project, level compose.Level, prior
 	return p.Change
 }
 
-// formerFacts returns what the present image of a service says. If the image changes, so does the hash, whatever the new one says.
-func (p *planner) formerFacts(s compose.Service) compose.Image {
+// currentImage returns the metadata of the image that the service currently runs. Planning cannot read a new image, and does not need to: a new image
+// changes the service's hash regardless of its metadata.
+func (p *planner) currentImage(s compose.Service) compose.Image {
 	return cmp.Or(p.formerServices[s.App.Name], &Service{}).Facts
 }
 
-// chooseNodes places the replicas, and decides what becomes of the copies on offline nodes.
+// chooseNodes assigns the replicas to nodes, and decides what happens to the stack's instances on offline nodes. It sets p.Refusal or p.Outage if
+// planning cannot continue.
 func (p *planner) chooseNodes() {
 	var err error
 	p.lost = p.lostNodes()
-	p.blueprint, err = p.withNodes(p.formerFacts)
+	p.appBuilder, err = p.withNodes(p.currentImage)
 	if err != nil {
 		p.Refusal = fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 		return
 	}
 
 	if p.cluster != nil {
-		p.sortCopies()
+		p.classifyCopies()
 		p.warnOfStaying()
 		p.warnOfManagers()
 		p.known.Services = p.known.Services.without(p.abandons)
@@ -72,12 +75,12 @@ func (p *planner) chooseNodes() {
 	p.Outage = cmp.Or(p.Outage, p.known.Services.evacuation())
 }
 
-// planServices plans each service on its own.
+// planServices plans each service independently of the others, including the services that are no longer in the Compose files.
 func (p *planner) planServices() {
 	removed := maps.Clone(p.known.Services)
 	for _, one := range p.Project.Services {
-		s := ServiceChange{Name: one.Name, service: &one, before: removed[one.App.Name], sharesSafely: p.sharesSafely(one, p.formerFacts(one))}
-		s.Want.DesiredState, _ = p.desired(one, p.formerFacts(one))
+		s := ServiceChange{Name: one.Name, service: &one, before: removed[one.App.Name], sharesSafely: p.sharesSafely(one, p.currentImage(one))}
+		s.Want.DesiredState, _ = p.desired(one, p.currentImage(one))
 		p.Services = append(p.Services, s)
 		delete(removed, one.App.Name)
 	}
@@ -95,7 +98,8 @@ func (p *planner) planServices() {
 	}
 }
 
-// runningBuild returns the build that the stack runs under the name of a service's image, also for another service.
+// runningBuild returns the build that the stack already runs for the image name of s, so that the service keeps that build even if the tag has moved.
+// The build may come from another service with the same image.
 func (c Change) runningBuild(s ServiceChange) plan.Expected {
 	if c.restores() {
 		return plan.Expected{}
@@ -113,7 +117,7 @@ func (c Change) runningBuild(s ServiceChange) plan.Expected {
 	return plan.Expected{}
 }
 
-// decide returns a service with the plan for what it wants.
+// decide computes s.Plan from s.Want and the service's existing instances, and returns the updated s.
 func (c Change) decide(s ServiceChange) ServiceChange {
 	s.Want.RestorePoint = c.RestorePoint
 	s.Want.Prior = plan.Prior{New: s.seen().First() == nil, Replaced: c.Replaced, App: s.seen(), RestorePoint: c.RestorePoint}
@@ -125,12 +129,13 @@ func (c Change) decide(s ServiceChange) ServiceChange {
 		s.Want.Prior.Version = s.before.Version
 	}
 
-	rendered, _ := plan.RenderChange(Kind, s.Want) // the generic types can't fail
+	rendered, _ := plan.RenderChange(Kind, s.Want) // rendering never fails for the generic App types
 	s.Plan = plan.Decide(Kind, s.Want, s.seen(), rendered)
-	return c.keptStopped(s)
+	return c.applyStopped(s)
 }
 
-// passOnStrategy tells the engine the strategy. The services that roll then take other steps.
+// passOnStrategy copies the stack's strategy into the request of each service. Services that get a rolling update are planned again, because their
+// steps differ. It also warns if a requested rolling update is not possible.
 func (p *planner) passOnStrategy() {
 	rolls := p.Strategy.Kind == plan.StackRolling
 	for n, s := range p.Services {

@@ -7,16 +7,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// This file has what a proxy and the home network need to know about a service.
+// This file provides the addresses, labels and ports of a service, which users need to configure a reverse proxy or their home network.
 
-// Addresses holds the fixed addresses of a service. They are empty if it has none.
+// Addresses holds the fixed addresses of a service. A field is empty if the service has no such address.
 type Addresses struct {
 	MAC    string
 	LAN    string
 	Leased bool // LAN comes from DHCP
 }
 
-// AddressesOf returns those of the App of a service.
+// AddressesOf returns the addresses that are configured for the App of a service.
 func AddressesOf(a renderer.App) Addresses {
 	lan := a.Container.Options.Network.LAN
 	if lan == nil {
@@ -26,7 +26,7 @@ func AddressesOf(a renderer.App) Addresses {
 	return Addresses{MAC: a.Devices[launcher.LANDevice]["hwaddr"], LAN: fixed, Leased: fixed == ""}
 }
 
-// Addresses returns those of the service, with its present lease.
+// Addresses returns the addresses of the existing service, including its current DHCP address on the LAN.
 func (s *Service) Addresses() Addresses {
 	config, _ := s.Config()
 	all := AddressesOf(config.App)
@@ -40,16 +40,17 @@ func (s *Service) Addresses() Addresses {
 	return all
 }
 
-// Labels returns those of the service; see compose.Service.
+// Labels returns the Compose labels of the service; see compose.Service.Labels.
 func (s ServiceChange) Labels() map[string]*string { return s.service.Labels }
 
-// LowestPort returns the lowest port that the service exposes; 0 for none. With a new image, only Work.LowestPort knows it.
+// LowestPort returns the lowest port that the service exposes, or 0 if there is none. known is false if the port depends on an image that has not
+// been read yet. Use Work.LowestPort in that case.
 func (s ServiceChange) LowestPort() (port int, known bool) {
 	if s.before == nil || s.before.Facts.Digest == "" {
 		return 0, false
 	}
 
 	port = s.service.LowestPort(s.before.Facts)
-	isOfFile := port != 0 && port == s.service.Exposed // if a new image has a lower one, the next change takes that
+	isOfFile := port != 0 && port == s.service.Exposed // if a new image exposes a lower port, the next change picks it up
 	return port, s.keepsImage() || isOfFile
 }

@@ -13,45 +13,48 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// Change is the plan of a stack. It follows from configuration, files and state alone. A plan prints it, an apply runs it, and neither changes it.
+// Change is the plan for a stack. It is computed from the arguments, the Compose files and the Terraform state, without querying the server. A
+// Terraform plan displays it and an apply carries it out, and neither modifies it.
 type Change struct {
-	blueprint
+	appBuilder
 	Strategy Strategy
 	Services []ServiceChange // in the order in which they start; removed services last
 	Warnings app.Warnings
-	// Unattended is set if only moved tags cause new instances.
+	// Unattended is set if instances are only replaced because an image tag has moved to a new build.
 	Unattended bool
-	// Outage is set if the stack can't be changed now, and Refusal if it can't be placed. Services is then empty.
+	// Outage is set if an unavailable node blocks the change, and Refusal if the replicas cannot be placed. Services is empty in both cases.
 	Outage  *Outage
 	Refusal error
 
-	prior             *Prior // nil for a new stack
-	isRestored        bool   // the backup has given the stack all the volumes that it has
-	known             Memory // without what the change abandons
+	prior      *Prior // nil for a new stack
+	isRestored bool   // all existing volumes were just restored from the backup
+	known      Memory // the private state, without the instances that the change abandons
+	// abandons holds the instances on unavailable nodes that the change gives up. retires holds the abandoned instances that it deletes.
 	abandons, retires []Copy
 }
 
-// ServiceChange is the plan of one service.
+// ServiceChange is the plan for one service.
 type ServiceChange struct {
 	Name string
 	Want plan.Request
 	Plan plan.Plan
 
-	service      *compose.Service // nil if it is removed
-	before       *Service         // nil if it is new
-	movedTag     *follow.Record   // nil unless it gets the latest build of its tag
-	sharesSafely bool             // a second instance may have all its mounts
-	stop         stop
-	movesFirst   bool // its replicas only change their nodes, without downtime, and before any other service stops
+	service      *compose.Service // nil if the service is removed
+	before       *Service         // nil if the service is new
+	movedTag     *follow.Record   // nil unless the service is updated to the latest build of its tag
+	sharesSafely bool             // a second instance may use all of the service's mounts at the same time
+	stop         stopMode
+	// movesFirst is set if the replicas only move to other nodes. They do so without downtime, before any other service stops.
+	movesFirst bool
 }
 
-// Removed reports whether the files no longer have the service.
+// Removed reports whether the service is no longer in the Compose files.
 func (s ServiceChange) Removed() bool { return s.service == nil }
 
-// MayEnd reports whether the program of a service that stays may end without a failure.
+// MayEnd reports whether the service's program may exit without that being a failure. It must not be called for a removed service.
 func (s ServiceChange) MayEnd() bool { return s.service.Ends != "" }
 
-// FirstInstance returns the name of its first instance after the change; empty if all replicas wait for their node.
+// FirstInstance returns the name of the service's first instance after the change, or "" if all replicas are waiting for an offline node.
 func (s ServiceChange) FirstInstance() string {
 	at := slices.IndexFunc(s.Plan.Tasks, func(t plan.Task) bool { return t.Action != plan.Skip })
 	if at < 0 {
@@ -60,10 +63,10 @@ func (s ServiceChange) FirstInstance() string {
 	return s.Plan.Tasks[at].Instance
 }
 
-// PlannedVersion returns the version of the service after the change; empty if only its instances can tell.
+// PlannedVersion returns the version of the service after the change, or "" if the version is only known once the new instances exist.
 func (s ServiceChange) PlannedVersion() string {
 	if s.keepsOwnVersion() {
-		return s.presentVersion()
+		return s.currentVersion()
 	}
 	if ref, _ := version.ParseImage(s.Want.App.Image); s.Plan.ReadsVersion && s.movedTag != nil && image.FitsTag(ref, s.movedTag.Latest.Version) {
 		return s.movedTag.Latest.Version
@@ -74,23 +77,25 @@ func (s ServiceChange) PlannedVersion() string {
 	return s.Want.App.Version
 }
 
+// keepsOwnVersion reports whether the service keeps a version that was read from its instance instead of from the configuration.
 func (s ServiceChange) keepsOwnVersion() bool {
 	i := s.seen().First()
 	readsItAgain := s.Plan.ReadsVersion && s.Plan.RestorePoint == ""
 	return i != nil && i.Tags.OwnVersion && s.keepsImage() && (readsItAgain || !s.Plan.Has(plan.Create, plan.Replace))
 }
 
-// presentVersion returns the version of a service that is not new.
-func (s ServiceChange) presentVersion() string {
+// currentVersion returns the current version of the service. It must not be called for a new service.
+func (s ServiceChange) currentVersion() string {
 	if i := s.seen().First(); i != nil && i.Tags.Version != "" {
 		return i.Tags.Version
 	}
 	return s.before.Version
 }
 
-// Waits reports whether the service has no instance after the change, because its node is lost.
+// Waits reports whether the service has no instance after the change because its node is offline.
 func (s ServiceChange) Waits() bool { return s.FirstInstance() == "" }
 
+// seen returns the observed state of the service's App, which is empty for a new service.
 func (s ServiceChange) seen() inventory.App {
 	if s.before == nil {
 		return inventory.App{Name: s.Want.App.Name}
@@ -98,39 +103,40 @@ func (s ServiceChange) seen() inventory.App {
 	return s.before.Seen
 }
 
-// staying returns the services that the files have.
-func (c Change) staying() []ServiceChange {
+// remainingServices returns the services that are in the Compose files, that is, all but the removed ones.
+func (c Change) remainingServices() []ServiceChange {
 	return slices.DeleteFunc(slices.Clone(c.Services), ServiceChange.Removed)
 }
 
-// leaving returns the present services that the files no longer have.
-func (c Change) leaving(now Services) []*Service {
+// removedServices returns the services in now that are no longer in the Compose files.
+func (c Change) removedServices(now Services) []*Service {
 	rest := maps.Clone(now)
-	for _, s := range c.staying() {
+	for _, s := range c.remainingServices() {
 		delete(rest, s.Want.App.Name)
 	}
 	return rest.Sorted()
 }
 
-// restores reports whether the change returns to a restore point.
+// restores reports whether the change returns the stack to a restore point.
 func (c Change) restores() bool {
 	return c.applied() && c.RestorePoint != "" && c.RestorePoint != c.prior.RestorePoint
 }
 
-// applied is false for a new stack, and for one that was just imported. A forgotten restore_point must not rewind their data.
+// applied reports whether the stack has been applied before. It is false for a new or freshly imported stack, whose data must not be rewound by a
+// restore_point that was left in the configuration.
 func (c Change) applied() bool { return c.prior != nil && c.prior.Applied }
 
-// GetsInstances reports whether the change gives an existing stack new instances. See StopsService for which services are down meanwhile.
+// GetsInstances reports whether the change creates or replaces instances of an existing stack. StopsService tells which services are down meanwhile.
 func (c Change) GetsInstances() bool {
 	return c.prior != nil && slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Create, plan.Replace) })
 }
 
-// OutdatesBackup reports whether the latest backup may not fit the stack after the change.
+// OutdatesBackup reports whether the latest backup may no longer match the stack after the change.
 func (c Change) OutdatesBackup() bool {
 	return c.restores() || (c.GetsInstances() && c.Project.Digest != c.prior.Digest)
 }
 
-// Repairs reports whether the change starts a service that should be running.
+// Repairs reports whether the change starts a stopped service that should be running.
 func (c Change) Repairs() bool {
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Start) })
 }

@@ -15,9 +15,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file finds what a stack has on offline and evacuated nodes, and decides whether a change abandons it.
+// This file finds the instances and volumes that a stack has on offline or evacuated nodes (type Copy), and decides what a change does with them. The
+// change can abandon a copy, which means continuing without it, and retire it once the node responds again, which deletes its instances. A fence is
+// an Incus profile that keeps abandoned instances from starting; see app.FenceName.
 
-// readCopies sets c.Copies.
+// readCopies sets c.Copies to the copies that earlier applies have abandoned, plus those found on nodes that are unavailable now.
 func (c *Cluster) readCopies(
 	ctx context.Context, e *rollout.Engine, stack string, services Services, volumes []volume.Classified, profiles []incus.Profile,
 ) error {
@@ -29,34 +31,37 @@ func (c *Cluster) readCopies(
 	if err != nil {
 		return err
 	}
+
 	for _, a := range recorded {
 		if a.Stack == stack {
 			c.Copies = append(c.Copies, Copy{Abandoned: a, Recorded: true, Running: slices.ContainsFunc(project.Abandoned, a.StillServes)})
 		}
 	}
+
 	for _, n := range c.Nodes {
 		node := n.Name
-		isEvacuated := n.Status == app.NodeEvacuated && c.Data != node // its data could move, but the stack could not return to it
+		isEvacuated := n.Status == app.NodeEvacuated && c.Data != node // skip the data node: the data could move, but the stack could not return
 		if !c.IsOffline(node) && !isEvacuated {
 			continue
 		}
 
 		found := Copy{Abandoned: inventory.Abandoned{Project: cmp.Or(e.Incus.Project(), "default"), Stack: stack, Node: node}, Fenced: true}
-		found.Idles = true
+		found.Idles = true // like Fenced, true until an instance shows otherwise
 		fenced := usersOf(profiles, found.Fence().Name)
 		for _, raw := range project.Instances {
 			hasFence := slices.Contains(fenced, raw.Name)
 			if raw.Location == node && (hasFence || services.mayHave(raw.Name)) {
 				found.Instances = append(found.Instances, raw.Name)
 				found.Fenced = found.Fenced && hasFence
-				found.Idles = found.Idles && services.heedsFence(raw.Name)
+				found.Idles = found.Idles && services.obeysFence(raw.Name)
 			}
 		}
+
 		matters := len(found.Instances) > 0 || c.Data == node
 		for _, v := range volumes {
 			if v.Node == node && v.State != volume.Abandoned {
 				found.Volumes = append(found.Volumes, v.Name)
-				matters = matters || v.State == volume.Superseded // only the instances tell that it is outdated
+				matters = matters || v.State == volume.Superseded // only the instances show that such a volume is outdated
 			}
 		}
 		if isEvacuated {
@@ -69,7 +74,7 @@ func (c *Cluster) readCopies(
 	return nil
 }
 
-// usersOf returns the instances that have a profile.
+// usersOf returns the names of the instances that use the named profile.
 func usersOf(profiles []incus.Profile, name string) (instances []string) {
 	for _, profile := range profiles {
 		for _, user := range profile.UsedBy {
@@ -81,51 +86,53 @@ func usersOf(profiles []incus.Profile, name string) (instances []string) {
 	return instances
 }
 
-// mayHave reports whether an instance on an offline node may be that of a service.
+// mayHave reports whether the named instance on an offline node may belong to one of the services.
 func (all Services) mayHave(instance string) bool {
 	return slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return slices.Contains(s.Seen.Unreachable(), instance) })
 }
 
-func (all Services) heedsFence(instance string) bool {
+// obeysFence reports whether the launcher in the named instance obeys the fence by itself; see inventory.Abandoned.Idles.
+func (all Services) obeysFence(instance string) bool {
 	return all.any(func(s *Service) bool {
 		_, i := s.Seen.Find(instance)
 		return i != nil && i.HeedsFence
 	})
 }
 
-// anyUnfencedOn reports whether a node has an instance that is not among the fenced ones.
+// anyUnfencedOn reports whether a service has an instance on the node that is not listed in fenced.
 func (all Services) anyUnfencedOn(node string, fenced []string) bool {
 	return all.any(func(s *Service) bool {
 		return slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Node == node && !slices.Contains(fenced, i.Name) })
 	})
 }
 
-// without returns the services as they are when some copies are abandoned.
+// without returns a copy of the services that omits the instances on the nodes of the given copies.
 func (all Services) without(copies []Copy) Services {
 	rest := Services{}
 	for name, s := range all {
-		one := *s
-		one.Seen.Replicas = map[string]*inventory.Replica{}
+		service := *s
+		service.Seen.Replicas = map[string]*inventory.Replica{}
 		for key, replica := range s.Seen.Replicas {
 			staying := slices.DeleteFunc(replica.Instances(), func(i *inventory.Instance) bool {
 				return slices.ContainsFunc(copies, func(c Copy) bool { return c.Node == i.Node })
 			})
 			switch {
 			case len(staying) == len(replica.Instances()) && len(copies) > 0:
-				one.Seen.Replicas[key] = s.Seen.WithoutCommit(replica)
+				service.Seen.Replicas[key] = s.Seen.WithoutCommit(replica)
 			case len(staying) == len(replica.Instances()):
-				one.Seen.Replicas[key] = replica
+				service.Seen.Replicas[key] = replica
 			case len(staying) > 0:
-				one.Seen.Replicas[key] = inventory.Arrange(staying)
+				service.Seen.Replicas[key] = inventory.Arrange(staying)
 			}
 		}
-		rest[name] = &one
+		rest[name] = &service
 	}
 	return rest
 }
 
-// sortCopies decides what the change does with each Copy. A node is given up only if nothing is placed there.
-func (p *planner) sortCopies() {
+// classifyCopies decides for each Copy whether the change abandons it, retires it, or is blocked by it (p.Outage). A node is only abandoned if no replica
+// is placed there.
+func (p *planner) classifyCopies() {
 	for _, found := range p.cluster.Copies {
 		switch needed := p.placed.ServicesOn(found.Node); {
 		case found.Recorded && !p.cluster.IsOffline(found.Node):
@@ -137,9 +144,9 @@ func (p *planner) sortCopies() {
 			p.Outage.Drained = slices.Contains(p.Drained, found.Node)
 			p.Outage.HasData = found.Node == p.placed.Data && p.cluster.Data == found.Node
 			if p.Outage.Drained {
-				p.Outage.Obstacle = p.whyNotDrained(found)
+				p.Outage.Obstacle = p.whyCannotDrain(found)
 			}
-		case p.cluster.node(found.Node).Status == app.NodeEvacuated: // that has stopped its instances, and they can be deleted at once
+		case p.cluster.node(found.Node).Status == app.NodeEvacuated: // the instances are stopped, and can be deleted right away
 			p.abandons = append(p.abandons, found)
 			p.retires = append(p.retires, found)
 		default:
@@ -153,8 +160,8 @@ func recordsOf(copies []Copy) []inventory.Abandoned {
 	return each(copies, func(c Copy) inventory.Abandoned { return c.Abandoned })
 }
 
-// tidies says what the change cleans up after earlier applies; empty for nothing.
-func (c Change) tidies() string {
+// cleanupText describes the leftovers of earlier applies that the change cleans up, or returns "" if there are none.
+func (c Change) cleanupText() string {
 	switch {
 	case len(c.retires) > 0:
 		return "the abandoned copy on " + c.retires[0].Node
@@ -164,7 +171,8 @@ func (c Change) tidies() string {
 	return ""
 }
 
-func (c Change) copyNotices() (all app.Warnings) {
+// copyWarnings warns about the copies that the change abandons or retires.
+func (c Change) copyWarnings() (all app.Warnings) {
 	for _, found := range c.abandons {
 		if !c.cluster.IsOffline(found.Node) {
 			continue
@@ -189,6 +197,7 @@ func (c Change) copyNotices() (all app.Warnings) {
 	return all
 }
 
+// contents lists the instances of the copy for a message, or its volumes if it has no instances.
 func (c Copy) contents() string {
 	if len(c.Instances) == 0 {
 		return "the volumes " + inventory.Joined(c.Volumes)

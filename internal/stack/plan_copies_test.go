@@ -32,7 +32,7 @@ func TestWhichCopyOnAnotherNodeIsGivenUp(t *testing.T) {
 			change.prior = &Prior{}
 		}
 
-		change.sortCopies()
+		change.classifyCopies()
 
 		got := fmt.Sprint(len(change.abandons), len(change.reserved), len(change.retires), change.Outage != nil && change.Outage.Offline)
 		want := map[string]string{
@@ -59,7 +59,7 @@ func TestWhenAnOutageAdvisesARestore(t *testing.T) {
 		change.cluster = &Cluster{Data: c.volumesOn, Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline}}, Copies: copyOn("m2")}
 		change.placed = placement.Placement{Data: c.dataPlacedOn, Replicas: map[string]map[string]string{"web": {"0": "m2"}}}
 
-		change.sortCopies()
+		change.classifyCopies()
 
 		if text := change.Outage.String(); strings.Contains(text, "backup.restore") != c.advises {
 			t.Errorf("%s: it says %q", c.what, text)
@@ -75,7 +75,7 @@ func TestOutageSaysWhyADrainLeavesTheStackOnItsNode(t *testing.T) {
 		change.cluster = &Cluster{Data: "m2", Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline, Evacuated: true}}, Copies: copyOn("m2")}
 		change.placed = placement.Placement{Data: "m2", Replicas: map[string]map[string]string{"db": {"0": "m2"}}}
 
-		change.sortCopies()
+		change.classifyCopies()
 
 		if text := change.Outage.String(); !strings.Contains(text, want) {
 			t.Errorf("with %s drained, it says %q", drained, text)
@@ -98,7 +98,7 @@ func TestWhenTheDataOfAStackMoves(t *testing.T) {
 		{"on a node that is given up", &Cluster{Data: "m2"}, lost("m2"), false},
 		{"while a third node is given up", &Cluster{Data: "m2"}, lost("m3"), true},
 	} {
-		change := Change{blueprint: blueprint{cluster: c.cluster, placed: placement.Placement{Data: "m1"}}, abandons: c.abandons}
+		change := Change{appBuilder: appBuilder{cluster: c.cluster, placed: placement.Placement{Data: "m1"}}, abandons: c.abandons}
 		if got := change.movesData(); got != c.moves {
 			t.Errorf("%s: the data moves: %t", c.what, got)
 		}

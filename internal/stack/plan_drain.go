@@ -8,27 +8,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file decides how replicas leave a node: because it is drained or lost, or to be spread evenly again.
+// This file decides how replicas leave a node. They leave if the node is listed in drain_nodes or is lost (offline, and no longer waited for), or in
+// order to spread evenly over the cluster again.
 
-// canLeave reports whether the stack can go on without what it has on a node.
-func (b blueprint) canLeave(node string) bool {
+// canLeave reports whether the stack can continue without its instances on the node.
+func (b appBuilder) canLeave(node string) bool {
 	at := slices.IndexFunc(b.cluster.Copies, func(found Copy) bool { return found.Node == node })
 	if at >= 0 {
 		found := b.cluster.Copies[at]
-		return found.Recorded || !b.cluster.IsOffline(node) || b.whyNotBeside(found) == ""
+		return found.Recorded || !b.cluster.IsOffline(node) || b.whyCannotAbandon(found) == ""
 	}
 
 	hasInstances := b.formerServices.any(func(s *Service) bool { return slices.Contains(s.Nodes(), node) })
 	return b.cluster.node(node).Online() || !hasInstances
 }
 
-// lostNodes returns the offline nodes whose replicas don't hold up the change. A node may only reboot, so the stack waits for it until the user
-// edits the stack, or until drain_nodes takes a replica off it.
+// lostNodes returns the offline nodes that the change does not wait for. An offline node may just be rebooting, so the stack waits for it until the
+// user edits the stack or drain_nodes moves a replica off the node.
 func (p *planner) lostNodes() (nodes []string) {
 	if p.cluster == nil || p.prior == nil {
 		return nil
 	}
-	drained, _ := p.withNodes(p.formerFacts) // the caller reports the error
+	drained, _ := p.withNodes(p.currentImage) // the caller reports the error
 
 	for _, found := range p.cluster.Copies {
 		leaves := slices.Contains(p.Drained, found.Node) && drained.takesReplicaOff(found.Node)
@@ -39,7 +40,8 @@ func (p *planner) lostNodes() (nodes []string) {
 	return nodes
 }
 
-func (b blueprint) takesReplicaOff(node string) bool {
+// takesReplicaOff reports whether the placement removes an existing replica from the node.
+func (b appBuilder) takesReplicaOff(node string) bool {
 	return b.formerServices.any(func(s *Service) bool {
 		for key, replica := range s.Seen.Replicas {
 			if replica.Active != nil && replica.Active.Node == node && b.placed.Replicas[s.Name][key] != node {
@@ -50,7 +52,7 @@ func (b blueprint) takesReplicaOff(node string) bool {
 	})
 }
 
-// warnOfStaying names the services that can't leave a drained or a lost node.
+// warnOfStaying warns about services that cannot leave a drained or lost node.
 func (p *planner) warnOfStaying() {
 	for _, node := range p.Drained {
 		for _, name := range p.placed.ServicesOn(node) {
@@ -68,9 +70,10 @@ func (p *planner) warnOfStaying() {
 	}
 }
 
+// whyStays returns the reason why the named service cannot leave its node, as a phrase for a warning.
 func (p *planner) whyStays(name string) string {
 	s := p.Project.Services[slices.IndexFunc(p.Project.Services, func(s compose.Service) bool { return s.Name == name })]
-	placementOf := p.placementOf(s, p.formerFacts(s))
+	placementOf := p.placementOf(s, p.currentImage(s))
 	switch {
 	case p.Node != "":
 		return "the stack has the argument node"
@@ -84,7 +87,7 @@ func (p *planner) whyStays(name string) string {
 	return "no other node is left"
 }
 
-// waiting returns the services that have no instance after the change, because their node is lost.
+// waiting returns the existing services that have no instance after the change because their node is lost.
 func (c Change) waiting() Services {
 	all := Services{}
 	for _, s := range c.Services {
@@ -95,7 +98,8 @@ func (c Change) waiting() Services {
 	return all
 }
 
-// onlyMoves reports whether a service without data gets or loses instances only because of their nodes.
+// onlyMoves reports whether the service gains, loses or replaces instances only because of their placement on nodes, and has no data that ties it to
+// a node.
 func (c Change) onlyMoves(s ServiceChange) bool {
 	if !c.spans || s.Removed() || s.before == nil || !s.changesReplicas() {
 		return false
@@ -103,11 +107,12 @@ func (c Change) onlyMoves(s ServiceChange) bool {
 
 	isSame := s.keepsImage() && maps.Equal(s.before.Keys, shortDigests(s.service.Keys)) && s.before.Bridge == c.bridges[s.Want.App.Name]
 	hasOtherReason := slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Replace && !t.OnlyMoves })
-	isFree := !s.hasData() || s.takesDataAlong()
-	return isSame && !hasOtherReason && isFree && !s.isAwaited() && !s.seen().Halted()
+	isFree := !s.hasData() || s.hasPortableData()
+	return isSame && !hasOtherReason && isFree && !s.restartsDependents() && !s.seen().Halted()
 }
 
-// findMovers sets ServiceChange.movesFirst. A new instance may need the other services, so those have to run.
+// findMovers sets ServiceChange.movesFirst for the services that can move to other nodes without downtime. It sets nothing if any service is down,
+// because a new instance may depend on the other services.
 func (p *planner) findMovers() {
 	isDown := func(s ServiceChange) bool {
 		return s.Plan.Has(plan.Start) || (s.Plan.Has(plan.Create) && !p.onlyMoves(s))
@@ -117,7 +122,7 @@ func (p *planner) findMovers() {
 	}
 
 	for n, s := range p.Services {
-		if !p.onlyMoves(s) || s.obstacle() != "" {
+		if !p.onlyMoves(s) || s.whyCannotRoll() != "" {
 			continue
 		}
 		onlyLoses := !s.Plan.Has(plan.Create, plan.Replace)

@@ -9,9 +9,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// exposureNotices names the existing services that more clients can reach after the change. The attribute endpoints has the published ports.
-func (c Change) exposureNotices() (all app.Warnings) {
-	for _, s := range c.staying() {
+// exposureWarnings warns about existing services that more clients can reach after the change, because they join the LAN or a network shared with
+// other stacks. Published ports need no warning, because the plan shows them in the attribute `endpoints`.
+func (c Change) exposureWarnings() (all app.Warnings) {
+	for _, s := range c.remainingServices() {
 		if s.before == nil || s.before.record == nil || s.before.level() < compose.SwarmLevel {
 			continue
 		}

@@ -14,7 +14,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// followTags plans the updates that moved tags call for. The services of one image move together, or not at all.
+// This file implements the following of image tags: if a tag now points to a new build, the services with that image are updated to it. An update can
+// be held back, for example if it is unsafe for the data. Package follow has the rules, and Memory.Tags the state.
+
+// followTags plans an update for each image whose tag has moved. Services with the same image are updated together or not at all.
 func (p *planner) followTags() {
 	if !p.followsTags() {
 		return
@@ -43,9 +46,10 @@ func (p *planner) followTags() {
 	p.keepVersions()
 }
 
+// runs reports whether the service uses the image and is not kept stopped.
 func (s ServiceChange) runs(image string) bool { return s.Want.App.Image == image && !s.StaysStopped() }
 
-// followedTags returns the records of the images that services run.
+// followedTags returns the tag records of the images that are in use, keyed by image.
 func (c Change) followedTags() map[string]follow.Record {
 	all := map[string]follow.Record{}
 	for image, record := range c.known.Tags {
@@ -56,7 +60,7 @@ func (c Change) followedTags() map[string]follow.Record {
 	return all
 }
 
-// keepVersions leaves a service its version while the one in overrides belongs to a build which it doesn't get.
+// keepVersions keeps the current version for each service whose `version` override refers to a build that the service does not get in this change.
 func (p *planner) keepVersions() {
 	p.Overrides = maps.Clone(p.Overrides)
 	for n, s := range p.Services {
@@ -75,7 +79,7 @@ func (p *planner) keepVersions() {
 
 func (c Change) followsTags() bool { return c.FollowTags && !c.restores() }
 
-// whyHeld says why the services of an image don't get the latest build of its tag; empty if they do.
+// whyHeld returns the reason why the services with the tag's image must not be updated to its latest build, or "" if they may.
 func (c Change) whyHeld(tag follow.Tag) string {
 	for _, s := range c.Services {
 		if !s.runs(tag.Image) {
@@ -94,18 +98,19 @@ func (c Change) whyHeld(tag follow.Tag) string {
 	return ""
 }
 
-// updateOf returns the update of a service to the latest build of its tag. A new version can convert the data of any service.
+// updateOf describes the update of a service to the latest build of its tag, for package follow. The update counts as affecting data if any service
+// of the stack has data, because a new version can migrate the data of other services too.
 func (c Change) updateOf(s ServiceChange, record *follow.Record) follow.Update {
 	u := follow.Update{
 		From: record.Present.Version, To: record.Latest.Version, Plan: s.Plan, Without: s.Plan,
 		Database: record.Present.Contains(), NextDatabase: record.Latest.Contains(), Written: c.Overrides[s.Name].Version,
 	}
 	if s.before != nil {
-		u.Database = c.databaseOf(s) // the registry may have deleted that build
+		u.Database = c.databaseOf(s) // the registry may no longer have the current build
 	}
-	if c.consents(s.Name, u.NextDatabase) && u.Database.Precedes(u.NextDatabase) {
+	if c.allowsUpgrade(s.Name, u.NextDatabase) && u.Database.Precedes(u.NextDatabase) {
 		u.Written = cmp.Or(u.To, u.NextDatabase.Version)
-		u.Database = u.NextDatabase // the upgrade makes it so
+		u.Database = u.NextDatabase // the major upgrade converts the data to the new version
 	}
 	u.Plan.To = u.Written
 	u.Data = u.Database.Software != "" || slices.ContainsFunc(c.Services, func(other ServiceChange) bool {
@@ -114,16 +119,17 @@ func (c Change) updateOf(s ServiceChange, record *follow.Record) follow.Update {
 	return u
 }
 
-// joinsOtherStacks reports whether a service is on a shared network. Its database may then be in another stack.
+// joinsOtherStacks reports whether the service is on a network shared with other stacks. Its database may then be in another stack.
 func (c Change) joinsOtherStacks(s ServiceChange) bool {
 	return !s.Removed() && network.AnyIsShared(c.Input.Name, s.service.Segment.Networks)
 }
 
-// RecordApply records which builds the apply of a change has given up. It may add to the text of err, which is the outcome of that apply.
+// RecordApply updates the private state after an apply of c. It records the builds that failed, so that they are not installed again, and, if
+// committed is set, the builds that now run. err is the result of the apply, and RecordApply may add to its message.
 func (m *Memory) RecordApply(ctx context.Context, c Change, committed bool, err error) {
 	m.Tags = maps.Clone(m.Tags)
 	for image, record := range m.Tags {
-		m.Tags[image] = new(*record) // the change has the old one
+		m.Tags[image] = new(*record) // copy the record, because c still refers to the original
 		if c.followsTags() {
 			m.Tags[image].Retry(c.Follow.Retry)
 		}
@@ -143,15 +149,15 @@ func (m *Memory) RecordApply(ctx context.Context, c Change, committed bool, err 
 			m.Tags[s.Want.App.Image].Advance(s.movedTag.Latest)
 		}
 	}
-	m.noteReturn(c)
-	m.Services = c.waiting() // the server has all others
+	m.rejectRevertedBuilds(c)
+	m.Services = c.waiting() // all other services can be read from the server
 	if !c.FollowTags {
 		m.Tags = nil
 	}
 }
 
-// noteReturn records that the builds which a return to a restore point has left are not installed again.
-func (m *Memory) noteReturn(c Change) {
+// rejectRevertedBuilds marks the builds that ran before a return to a restore point as rejected, so that following the tag does not install them again.
+func (m *Memory) rejectRevertedBuilds(c Change) {
 	if !c.restores() {
 		return
 	}

@@ -12,19 +12,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// Each apply writes the listing of a service. An outdated one is a change of its own only if the project has a socket that reads it.
+// This file handles listings. A listing is the entry, with labels and ports, that homelabops_docker_socket serves for a service to proxies such as
+// Traefik. Every apply writes the listing, but an outdated listing only causes a change by itself if the Incus project has such a socket.
 
-// listingOf returns the value of listing.Key for a service.
-func (b blueprint) listingOf(s compose.Service, image compose.Image) string {
+// listingOf returns the listing of a service, as the value for the configuration key listing.Key.
+func (b appBuilder) listingOf(s compose.Service, image compose.Image) string {
 	return s.ListingWith(image).Reveal(renderer.App{Variables: b.Secrets}.Reveal).Text()
 }
 
-// socketsIn returns the agents of the project's sockets.
+// socketsIn returns the instances that serve a Docker socket in the project.
 func socketsIn(project inventory.Project) (agents []incus.Instance) {
 	return project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyDockerSocket] != "" })
 }
 
-// listingsOf returns the value of Service.Listings.
+// listingsOf returns the digests of the listings of an App's active instances, or nil if the project has no socket.
 func listingsOf(seen inventory.App) (digests []string) {
 	if len(socketsIn(seen.Project)) == 0 {
 		return nil
@@ -34,10 +35,10 @@ func listingsOf(seen inventory.App) (digests []string) {
 			digests = append(digests, listing.Digest(i.Config[listing.Key]))
 		}
 	}
-	return sortedOnce(digests)
+	return sortedUnique(digests)
 }
 
-// hasOutdatedListing reports whether a socket tells something else about a service than its files do.
+// hasOutdatedListing reports whether the socket serves a listing for the service that differs from the Compose files.
 func (s ServiceChange) hasOutdatedListing() bool {
 	if s.before == nil {
 		return false
@@ -46,9 +47,10 @@ func (s ServiceChange) hasOutdatedListing() bool {
 	return slices.ContainsFunc(s.before.Listings, func(digest string) bool { return digest != wanted })
 }
 
-// closeRoutes sets ClosesRoutes in the requests of the services that stay, which are in the order of Change.staying. It returns the warning for that.
+// closeRoutes sets ClosesRoutes in the request of each service that proxies must not route to during the update, so that no version is served under
+// the labels of another version. It returns a warning about those services. wants must be in the order of Change.remainingServices.
 func (f facts) closeRoutes(wants []plan.Request) app.Warnings {
-	services := f.change.staying()
+	services := f.change.remainingServices()
 	var updates []listing.Update
 	for n, s := range services {
 		u := listing.Update{Replaces: s.Plan.Has(plan.Replace)}

@@ -18,10 +18,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// bridges has the bridge of each service, by the name of its App.
+// This file assigns the services to network bridges, and describes each service to package network: the names that resolve to it, its addresses, and
+// the networks that it may use.
+
+// bridges maps the App name of each service to its bridge.
 type bridges map[string]network.Bridge
 
-// main returns the value of the attribute network.
+// main returns the name of the stack's main network, which is the first of its bridges or else n itself. It is the value of the attribute `network`.
 func (all bridges) main(n network.Network) string {
 	if len(all) > 0 {
 		n = n.On(slices.MinFunc(slices.Collect(maps.Values(all)), network.Bridge.Compare))
@@ -29,7 +32,7 @@ func (all bridges) main(n network.Network) string {
 	return n.Name()
 }
 
-// MainNetwork returns the name of the present main bridge, or of the overlay.
+// MainNetwork returns the name of the stack's current main bridge, or of its overlay network.
 func (all Services) MainNetwork(n network.Network) string { return all.bridges().main(n) }
 
 // MainNetwork returns the name of the main bridge after the change, or of the overlay.
@@ -45,7 +48,7 @@ func (all Services) bridges() bridges {
 	return found
 }
 
-// assignBridges sets p.bridges.
+// assignBridges sets p.bridges, with one bridge for each network segment of the Compose project. It warns if an existing service changes its bridge.
 func (p *planner) assignBridges() {
 	if p.Input.Overlay {
 		return
@@ -71,8 +74,8 @@ func (p *planner) assignBridges() {
 	}
 }
 
-// attach puts the App of a service on its bridge.
-func (b blueprint) attach(s compose.Service, a *renderer.App) {
+// attach connects the App of a service to its bridge. It adds an explicit eth0 device only if the service has settings for that device.
+func (b appBuilder) attach(s compose.Service, a *renderer.App) {
 	a.Network = b.Network.On(b.bridges[a.Name]).Name()
 	own := maps.Clone(s.NIC)
 	if s.Segment.Address.IsValid() {
@@ -84,7 +87,8 @@ func (b blueprint) attach(s compose.Service, a *renderer.App) {
 	}
 }
 
-func (b blueprint) access(s compose.Service) network.Access {
+// access returns the networks and the addressing mode of a service, for package network.
+func (b appBuilder) access(s compose.Service) network.Access {
 	at := s.Segment
 	exact := at.Address.IsValid() || (at.Index == 0 && b.Input.Subnet.IsValid())
 	return network.Access{
@@ -93,31 +97,35 @@ func (b blueprint) access(s compose.Service) network.Access {
 	}
 }
 
-// hasSpareAddresses reports whether a new instance of a service can start beside the old one. On a cluster, replicas need that to change their nodes.
-func (b blueprint) hasSpareAddresses(s compose.Service) bool {
+// hasSpareAddresses reports whether each replica gets a second address, so that a new instance can start while the old one still runs. Rolling
+// updates need that, and so do replicas that move between cluster nodes.
+func (b appBuilder) hasSpareAddresses(s compose.Service) bool {
 	if s.Deploy.StartsFirst {
 		return true
 	}
-	if !b.spans || !s.Deploy.Pooled || s.Deploy.Global || s.Segment.Gateway.IsValid() { // a subnet of the user may have no room
+	if !b.spans || !s.Deploy.Pooled || s.Deploy.Global || s.Segment.Gateway.IsValid() { // a user-defined subnet may be too small
 		return false
 	}
 	return !b.hasOfflineNode() || cmp.Or(b.formerServices[s.App.Name], &Service{}).Spare
 }
 
-// member returns a service as a member of its bridge. Its aliases resolve to the instance first, to the one whose network that shares, or to
-// all its replicas. With fixed addresses, no name depends on an instance.
+// member describes the recorded service as a member of its bridge, including its DNS names. first is the name of the service's first instance.
+//
+// The service's aliases resolve to that instance, to the service whose network namespace it joins, or to all of its replicas. If the stack uses fixed
+// addresses, a stable name is used instead of first, so that no name depends on a particular instance.
 func (r *record) member(first string, seen inventory.App) network.Member {
 	m := network.Member{App: r.Config.App.Name, Bridge: r.Summary.Bridge, Access: r.Access, Names: map[string]string{}}
-	lender := r.Config.App.Container.Options.Network.Joins
+	namespaceOwner := r.Config.App.Container.Options.Network.Joins
 	if want := r.Config.load(); m.Addressed && want.Replicas.PerNode {
 		first = m.App
 	} else if m.Addressed {
 		first = app.StableName(m.App, want.Replicas.Single(), "0")
 	}
-	if lender == "" {
+	if namespaceOwner == "" {
 		m.Replicas = r.addresses(seen)
 		m.PerNode = r.Config.Replicas.PerNode
 	}
+
 	if m.Spare && !r.Config.Replicas.PerNode {
 		m.Reserved = r.possibleNames()
 	}
@@ -126,12 +134,12 @@ func (r *record) member(first string, seen inventory.App) network.Member {
 		m.Names[name] = name
 	}
 	for _, alias := range append([]string{first, cmp.Or(r.host(), first)}, r.Aliases...) {
-		m.Names[alias] = cmp.Or(lender, first)
+		m.Names[alias] = cmp.Or(namespaceOwner, first)
 		if m.Pooled {
 			m.Names[alias] = alias
 		}
 	}
-	if lender != "" { // other bridges learn by themselves only the names that are no alias
+	if namespaceOwner != "" { // other bridges only discover names that are not aliases, so list this one explicitly
 		m.Networks = maps.Clone(m.Networks)
 		for name, names := range m.Networks {
 			m.Networks[name] = append(slices.Clone(names), first)
@@ -140,7 +148,7 @@ func (r *record) member(first string, seen inventory.App) network.Member {
 	return m
 }
 
-// possibleNames returns the names of the replicas of a service for any number of them, without those that another service has.
+// possibleNames returns the names that the service's replicas could have with any replica count, except for names that belong to another service.
 func (r *record) possibleNames() []string {
 	a := r.Config.App
 	names := []string{a.Name}
@@ -160,10 +168,10 @@ func (r *record) host() string {
 	return r.Config.App.Name
 }
 
-// Host returns the name that resolves to all replicas, on any node. It is empty if the service has only the name of its instance.
+// Host returns the DNS name that resolves to all replicas from any node. It returns "" if the service is only reachable by the name of its instance.
 func (s *Service) Host() string { return s.record.host() }
 
-// HostOf returns what Service.Host will be after any apply.
+// HostOf returns the value that Service.Host will have after the change is applied.
 func (c Change) HostOf(s ServiceChange) string {
 	if !c.addressed {
 		return ""
@@ -171,7 +179,8 @@ func (c Change) HostOf(s ServiceChange) string {
 	return s.Want.App.Name
 }
 
-// addresses returns the value of network.Member.Replicas.
+// addresses returns the current address of each replica, keyed by its stable name, for network.Member.Replicas. A replica without an instance gets
+// the zero address.
 func (r *record) addresses(seen inventory.App) map[string]netip.Addr {
 	want, all := r.Config.load(), map[string]netip.Addr{}
 	for _, replica := range want.ReplicaList() {
@@ -185,7 +194,7 @@ func (r *record) addresses(seen inventory.App) map[string]netip.Addr {
 	return all
 }
 
-// Layout returns the network that the present instances need.
+// Layout returns the network layout that the existing instances need.
 func (all Services) Layout() (l network.Layout) {
 	for _, s := range all.Sorted() {
 		if i := s.Seen.First(); i != nil && s.record != nil {
@@ -195,7 +204,8 @@ func (all Services) Layout() (l network.Layout) {
 	return l
 }
 
-// NetworkMatches reports whether the bridges and their links suit the present instances. While a node is offline, no apply could repair them.
+// NetworkMatches reports whether the stack's bridges and the links between them match what the existing instances need. It returns true while a node
+// is offline, because no apply could repair the network then.
 func (all Services) NetworkMatches(ctx context.Context, e *rollout.Engine, n network.Network, on *Cluster) (bool, error) {
 	if len(on.Offline()) > 0 {
 		return true, nil

@@ -13,10 +13,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
 
-// This file gives the replicas their nodes. Package placement decides; plan_ties.go finds what keeps services together.
+// This file assigns replicas to cluster nodes. It prepares the input for package placement, which makes the decision, and applies the result.
+// plan_ties.go finds the services that must share a node.
 
-// withNodes returns the blueprint with the node of each replica. imageOf returns the image of a service.
-func (b blueprint) withNodes(imageOf func(compose.Service) compose.Image) (blueprint, error) {
+// withNodes returns a copy of b in which the storage of each volume, the addressing mode and the node of each replica are decided. imageOf returns
+// the metadata of a service's image.
+func (b appBuilder) withNodes(imageOf func(compose.Service) compose.Image) (appBuilder, error) {
 	b.addressed = slices.ContainsFunc(b.Project.Services, func(s compose.Service) bool { return s.Deploy.Pooled })
 	if b.cluster == nil {
 		b.addressed = b.addressed || b.usesFixedAddresses()
@@ -42,11 +44,11 @@ func (b blueprint) withNodes(imageOf func(compose.Service) compose.Image) (bluep
 }
 
 // hasOfflineNode reports whether any node of the cluster is offline. Incus then refuses to change a bridge.
-func (b blueprint) hasOfflineNode() bool { return b.cluster != nil && len(b.cluster.Offline()) > 0 }
+func (b appBuilder) hasOfflineNode() bool { return b.cluster != nil && len(b.cluster.Offline()) > 0 }
 
-// spansNodes reports whether the stack's network reaches all nodes. If the user has just set `node`, it still does so until all nodes
-// are online.
-func (b blueprint) spansNodes() bool {
+// spansNodes reports whether the stack's network reaches all nodes, which is the case unless `node` is set. If the user has just set `node`, the
+// network keeps spanning the cluster until all nodes are online.
+func (b appBuilder) spansNodes() bool {
 	if b.Node == "" {
 		return true
 	}
@@ -54,20 +56,20 @@ func (b blueprint) spansNodes() bool {
 	return hasSpanned && b.hasOfflineNode()
 }
 
-// usesFixedAddresses reports whether a stack on one node uses fixed addresses. Its names then outlast a stop, and a failover needs them.
-// On a cluster, the stack gets them once all nodes are online.
-func (b blueprint) usesFixedAddresses() bool {
+// usesFixedAddresses reports whether a stack on a single node uses fixed addresses. With fixed addresses, DNS names keep resolving while an instance
+// is stopped, and a failover requires them. On a cluster, a stack only switches to them while all nodes are online.
+func (b appBuilder) usesFixedAddresses() bool {
 	if b.formerServices.any(func(s *Service) bool { return s.Addressed }) {
 		return true
 	}
 
-	isOnOverlay := b.Network.Uplink != ""          // OVN has addresses of its own
-	staysAsBefore := b.level == compose.FirstLevel // other addresses would replace its instances, only because the provider is newer
+	isOnOverlay := b.Network.Uplink != ""          // OVN assigns its own addresses
+	staysAsBefore := b.level == compose.FirstLevel // switching would replace instances just because the provider is newer
 	return !isOnOverlay && !staysAsBefore && !b.hasOfflineNode()
 }
 
 // placementInput describes the stack for package placement.
-func (b blueprint) placementInput(imageOf func(compose.Service) compose.Image) (placement.Stack, error) {
+func (b appBuilder) placementInput(imageOf func(compose.Service) compose.Image) (placement.Stack, error) {
 	input := placement.Stack{Nodes: b.cluster.Nodes, Pinned: b.Node, Data: b.cluster.Data, Lost: b.lost}
 	input.Drained = slices.DeleteFunc(slices.Clone(b.Drained), func(node string) bool { return !b.canLeave(node) })
 	input.Restores = b.RestoresBackup || b.StartsEmpty
@@ -82,7 +84,7 @@ func (b blueprint) placementInput(imageOf func(compose.Service) compose.Image) (
 }
 
 // placementOf describes one service for package placement.
-func (b blueprint) placementOf(s compose.Service, image compose.Image) placement.Service {
+func (b appBuilder) placementOf(s compose.Service, image compose.Image) placement.Service {
 	p := placement.Service{Rules: s.Deploy.Rules, Name: s.Name, Replicas: s.App.Replicas, Ties: b.tiesOf(s, image), Present: map[string]string{}}
 	p.Global = p.Global && b.spans
 	before := b.formerServices[s.App.Name]
@@ -98,29 +100,30 @@ func (b blueprint) placementOf(s compose.Service, image compose.Image) placement
 	p.KeepsNodes = p.Global && b.hasOfflineNode()
 	p.Rebalances = b.mayRebalance(s, before)
 
-	// A bound replica stays on a drained node. A stopped service is bound, because it starts no instance elsewhere. A service with ties
-	// moves with its group, unless it uses a folder or a device of its node.
+	// A bound replica stays on its node even if the node is drained. A stopped service is bound because it starts no instance elsewhere. A service
+	// with ties moves together with the services it is tied to, unless it uses a folder or a device of its node.
 	if len(p.Ties) == 0 {
 		p.Bound = b.Overrides[s.Name].Stopped
 	} else {
-		p.Bound = len(b.serverPartsOf(s)) > 0
+		p.Bound = len(b.nodeResourcesOf(s)) > 0
 	}
 	return p
 }
 
-// mayRebalance reports whether replicas may change their nodes only to spread better. That must cost no downtime of its own.
-func (b blueprint) mayRebalance(s compose.Service, before *Service) bool {
+// mayRebalance reports whether replicas may move just to be spread more evenly. That is only allowed if it causes no additional downtime.
+func (b appBuilder) mayRebalance(s compose.Service, before *Service) bool {
 	isReplacedAnyway := !before.Spans || !maps.Equal(before.Keys, shortDigests(s.Keys))
 	if isReplacedAnyway {
 		return true
 	}
 
 	keepsRunning := !b.Overrides[s.Name].Stopped && s.Ends == ""
-	startsBesideOld := before.Spare && len(b.serverPartsOf(s)) == 0
+	startsBesideOld := before.Spare && len(b.nodeResourcesOf(s)) == 0
 	return keepsRunning && startsBesideOld && !s.Followed
 }
 
-// warnOfManagers warns if node.role == manager fits several nodes. Docker allows that, but a user may rely on one address or one disk.
+// warnOfManagers warns if the constraint node.role == manager matches several nodes. Docker allows that, but the user may be relying on the address
+// or the disk of one particular node.
 func (p *planner) warnOfManagers() {
 	var managers, services []string
 	for _, node := range p.cluster.Nodes {
@@ -141,8 +144,9 @@ func (p *planner) warnOfManagers() {
 	}
 }
 
-// replicate gives a service its replicas. Each gets its node, its fence (see app.FenceName), and the names of its abandoned instances.
-func (b blueprint) replicate(s compose.Service, want *plan.DesiredState) {
+// setReplicas sets the replicas of a service in want. Each replica gets its node, the profile that can fence it off if the node is abandoned (see
+// app.FenceName), and the names that abandoned instances still occupy.
+func (b appBuilder) setReplicas(s compose.Service, want *plan.DesiredState) {
 	want.SharesSafely = s.Deploy.SharesSafely
 	if s.Deploy.Global && b.spans {
 		want.Replicas = app.Replicas{PerNode: true}
@@ -161,8 +165,8 @@ func (b blueprint) replicate(s compose.Service, want *plan.DesiredState) {
 	}
 }
 
-// nodesOfGlobal returns the nodes of a global service, with the offline ones for which it waits.
-func (b blueprint) nodesOfGlobal(service string) []string {
+// nodesOfGlobal returns the nodes of a global service (one replica per node), including the offline nodes that it waits for.
+func (b appBuilder) nodesOfGlobal(service string) []string {
 	nodes := slices.AppendSeq(b.placed.NodesOf(service), maps.Values(b.placed.Waiting[service]))
 	return slices.Sorted(slices.Values(nodes))
 }
@@ -175,9 +179,9 @@ func (s ServiceChange) leavesNode() bool {
 }
 
 // OnCluster reports whether the server is a cluster.
-func (b blueprint) OnCluster() bool { return b.cluster != nil }
+func (b appBuilder) OnCluster() bool { return b.cluster != nil }
 
-// movesData reports whether the local volumes go to another node.
+// movesData reports whether the stack's local volumes move to another node. Volumes on an abandoned node do not move.
 func (c Change) movesData() bool {
 	if c.cluster == nil || c.cluster.Data == "" {
 		return false

@@ -10,19 +10,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// In a rolling update, the new instances of some services start beside the old ones. Nothing stops, so there is no restore point.
+// This file decides whether a change can be a rolling update, in which new instances start while the old ones still serve. No service stops, so a
+// rolling update has no restore point.
 
+// changesReplicas reports whether the change creates, replaces or removes an instance of the service.
 func (s ServiceChange) changesReplicas() bool {
 	return s.Plan.Has(plan.Create, plan.Replace, plan.Remove)
 }
 
-// asksToRoll reports whether the file allows a rolling update. A global service also gains and loses nodes that way.
+// asksToRoll reports whether the service requests a rolling update, normally with `order: start-first`. Replicas that only move between nodes, and a
+// global service that only gains or loses nodes, are also rolled.
 func (s ServiceChange) asksToRoll() bool {
 	return !s.Removed() && (s.movesFirst || s.service.Deploy.StartsFirst || (s.service.Deploy.Global && !s.Plan.Has(plan.Replace)))
 }
 
-// obstacle says why a service that asks for it can't roll; empty if it can.
-func (s ServiceChange) obstacle() string {
+// whyCannotRoll returns the reason why a service that requests a rolling update cannot get one, or "" if it can.
+func (s ServiceChange) whyCannotRoll() string {
 	switch {
 	case s.seen().First() == nil:
 		return "it has no instance yet"
@@ -32,18 +35,18 @@ func (s ServiceChange) obstacle() string {
 		return ""
 	case !s.sharesSafely:
 		return "the old and the new instance would write to the same volume or folder. If the software allows that, say why in share_safe"
-	case s.scarceDevice() != "":
-		return "only one instance can have " + s.scarceDevice()
+	case s.exclusiveDevice() != "":
+		return "only one instance can have " + s.exclusiveDevice()
 	case s.changesMounts(), s.changesIDs():
 		return "the update changes its volumes"
-	case s.isAwaited(), s.Want.App.Container.Options.Network.Special():
+	case s.restartsDependents(), s.Want.App.Container.Options.Network.Special():
 		return "other services must start again after it, or share its network"
 	}
 	return ""
 }
 
-// scarceDevice describes a device, other than a disk, that two instances can't have; empty for none.
-func (s ServiceChange) scarceDevice() string {
+// exclusiveDevice describes a device of the service, other than a disk, that only one instance can use at a time. It returns "" if there is none.
+func (s ServiceChange) exclusiveDevice() string {
 	devices := s.Want.App.Devices
 	for _, one := range app.ExclusiveResources(devices) {
 		if devices[one.Device]["type"] != "disk" {
@@ -53,7 +56,7 @@ func (s ServiceChange) scarceDevice() string {
 	return ""
 }
 
-// whyNotRolling says why the change can't be a rolling update; empty if it can.
+// whyNotRolling returns the reason why the change as a whole cannot be a rolling update, or "" if it can.
 func (c Change) whyNotRolling() string {
 	for _, s := range c.Services {
 		suspended := slices.ContainsFunc(s.seen().Instances(), func(i *inventory.Instance) bool { return i.Suspended || i.Halted })
@@ -63,8 +66,8 @@ func (c Change) whyNotRolling() string {
 		case !s.changesReplicas():
 		case !s.asksToRoll():
 			return fmt.Sprintf("service %s changes too, and has no order: start-first", s.Name)
-		case s.obstacle() != "":
-			return fmt.Sprintf("service %s can't start first: %s", s.Name, s.obstacle())
+		case s.whyCannotRoll() != "":
+			return fmt.Sprintf("service %s can't start first: %s", s.Name, s.whyCannotRoll())
 		case s.before.Bridge != c.bridges[s.Want.App.Name]:
 			return "its networks change"
 		}
@@ -75,20 +78,21 @@ func (c Change) whyNotRolling() string {
 	return ""
 }
 
-// wantsRolling reports whether a service that changes asks for a rolling update.
+// wantsRolling reports whether any service with changed replicas requests a rolling update.
 func (c Change) wantsRolling() bool {
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.changesReplicas() && s.asksToRoll() })
 }
 
-// roll applies update_config to a request that rolls.
-func (s ServiceChange) roll(want *plan.Request) {
+// applyUpdateConfig copies the parallelism and the delay from the service's update_config into want, if the service gets a rolling update.
+func (s ServiceChange) applyUpdateConfig(want *plan.Request) {
 	if update := s.service.Deploy; want.StartsFirst() {
 		want.Rollout.MaxParallel = update.Parallelism
 		want.Rollout.SettleTime = max(want.Rollout.SettleTime, update.Pause)
 	}
 }
 
-func (c Change) rollingNotices() app.Warnings {
+// rollingWarnings warns that a rolling update takes no restore point.
+func (c Change) rollingWarnings() app.Warnings {
 	var names []string
 	for _, s := range c.Services {
 		if s.Want.StartsFirst() && !s.movesFirst {

@@ -9,25 +9,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file has the facts about one service from which plan_strategy.go and plan_rolling.go decide.
+// This file holds predicates about a single service, mostly about its access to data. plan_strategy.go and plan_rolling.go use them to decide which
+// services must stop for an update.
 
-// isAwaited reports whether other services must start again after this one.
-func (s ServiceChange) isAwaited() bool { return s.service.Followed || s.service.Ends == app.MustEnd }
+// restartsDependents reports whether other services must restart after this service is updated, because they ask for that or wait for it to complete.
+func (s ServiceChange) restartsDependents() bool {
+	return s.service.Followed || s.service.Ends == app.MustEnd
+}
 
-// hasData reports whether a service has a volume, or writes outside them.
+// hasData reports whether the service mounts a volume, or can write to a server folder or a network share.
 func (s ServiceChange) hasData() bool { return len(s.Want.App.Volumes) > 0 || s.writesOutside() }
 
-// writesData is hasData without the volumes that it only reads.
+// writesData is like hasData, but ignores read-only volumes.
 func (s ServiceChange) writesData() bool {
 	return s.writesOutside() || slices.ContainsFunc(s.Want.App.Volumes, func(v renderer.Volume) bool { return !v.ReadOnly })
 }
 
-// writesOutside reports whether a service can write to a folder of the server or to a share.
+// writesOutside reports whether the service can write to a server folder or a network share.
 func (s ServiceChange) writesOutside() bool {
 	return app.HasDataDisk(s.Want.App.Devices) || len(s.Want.App.Container.Options.WrittenShares()) > 0
 }
 
-// sharesVolumeWith reports whether another service has one of its volumes, before or after the change.
+// sharesVolumeWith reports whether other mounts one of the current volumes of s, before or after the change. s must not be a new service.
 func (s ServiceChange) sharesVolumeWith(other ServiceChange) bool {
 	isOwn := func(name string) bool { return slices.Contains(s.before.Volumes, name) }
 	if other.before != nil && slices.ContainsFunc(other.before.Volumes, isOwn) {
@@ -36,11 +39,13 @@ func (s ServiceChange) sharesVolumeWith(other ServiceChange) bool {
 	return slices.ContainsFunc(other.Want.App.Volumes, func(v renderer.Volume) bool { return isOwn(other.Want.VolumeName("0", v)) })
 }
 
+// keepsImage reports whether the service exists and keeps both its image name and its build.
 func (s ServiceChange) keepsImage() bool {
 	return s.before != nil && s.before.Image == s.Want.App.Image && s.movedTag == nil
 }
 
-// changesMounts reports whether the mounts of a service or their local files change. The provider may then write to its volumes.
+// changesMounts reports whether the service's mounts, or the local files that are copied into them, change. The provider may then write to the
+// service's volumes.
 func (s ServiceChange) changesMounts() bool {
 	if s.changesSharedFolders() {
 		return true
@@ -51,23 +56,25 @@ func (s ServiceChange) changesMounts() bool {
 		slices.ContainsFunc([]string{"files", "volumes", "modes", "adopt_folders"}, func(key string) bool { return now[key] != s.before.Keys[key] })
 }
 
-// changesIDs reports whether the volumes of the service may need other settings, which Incus changes only while nothing uses them.
+// changesIDs reports whether the service's volumes may need different settings for mapping user IDs. Incus only changes those while no instance uses
+// the volume.
 func (s ServiceChange) changesIDs() bool {
 	return len(s.Want.App.Volumes) > 0 && (volume.HasOwnIDs(s.Want.App.Config) || !slices.Equal(s.Want.App.Profiles, []string{"default"}))
 }
 
-// leadsToData reports whether a service can write to a volume or a folder, itself or through the services that it reaches.
-func (c Change) leadsToData(s ServiceChange, seen map[string]bool) bool {
+// canWriteData reports whether the service can write to a volume or a folder, either directly or through the services that it can reach. seen holds
+// the services already visited, and should initially be empty.
+func (c Change) canWriteData(s ServiceChange, seen map[string]bool) bool {
 	if seen[s.Name] || s.Removed() {
 		return false
 	}
 	seen[s.Name] = true
 	for key := range c.Overrides[s.Name].Config {
-		if strings.HasPrefix(key, "environment.") { // it may name any service
+		if strings.HasPrefix(key, "environment.") { // the variable may refer to any service
 			return true
 		}
 	}
 	return s.writesData() || slices.ContainsFunc(c.Services, func(other ServiceChange) bool {
-		return slices.Contains(s.service.Reaches, other.Name) && c.leadsToData(other, seen)
+		return slices.Contains(s.service.Reaches, other.Name) && c.canWriteData(other, seen)
 	})
 }

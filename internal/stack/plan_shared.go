@@ -13,47 +13,50 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file gives the services their volumes in shared_storage.
+// This file maps Compose volumes to folders in shared storage (argument shared_storage), which all cluster nodes can reach. plan_storage.go has the
+// rules for which volumes go there.
 
-// sharedFolder returns the folder of the stack in shared storage; empty if it uses none.
-func (b blueprint) sharedFolder() string {
+// sharedFolder returns the stack's top-level folder in shared storage, or "" if the stack does not use shared storage.
+func (b appBuilder) sharedFolder() string {
 	if b.SharedStorage == "" || b.cluster == nil || b.Node != "" {
 		return ""
 	}
 	return path.Join(b.SharedStorage, cmp.Or(b.Network.Project, "default"), b.Input.Name)
 }
 
-// withStorageChoices returns the blueprint with the storage of each volume. facts returns what the image of a service says.
-func (b blueprint) withStorageChoices(facts func(compose.Service) compose.Image) (blueprint, error) {
+// withStorageChoices returns a copy of b in which each volume is assigned to local or shared storage. imageOf returns the metadata of a service's image.
+func (b appBuilder) withStorageChoices(imageOf func(compose.Service) compose.Image) (appBuilder, error) {
 	if b.sharedFolder() == "" {
 		return b, nil
 	}
 
-	users := each(b.Project.Services, func(s compose.Service) volumeUser { return b.volumeUser(s, facts(s)) })
+	users := each(b.Project.Services, func(s compose.Service) volumeUser { return b.volumeUser(s, imageOf(s)) })
 	b.storageChoices = chooseStorage(users, b.Storage)
 	if len(b.sharedFolders()) > 0 {
 		b.Backup = b.Backup.WithShared(b.sharedFolder())
 	}
 
 	for _, s := range b.Project.Services {
-		if err := b.checkShared(s, facts(s)); err != nil {
+		if err := b.checkShared(s, imageOf(s)); err != nil {
 			return b, fmt.Errorf("service %q: %w", s.Name, err)
 		}
 	}
 	return b, nil
 }
 
-// otherDatabases matches the images of those that compose.Service.Database lacks. A further name would move the volumes of running stacks.
+// otherDatabases matches database images that compose.Service.Database does not cover. Adding a name would move the volumes of running stacks out of
+// shared storage.
 var otherDatabases = regexp.MustCompile(`/(cassandra|clickhouse(-server)?|cockroach|couchdb|elasticsearch|etcd|influxdb|meilisearch|mongodb|` +
 	`mssql/server|neo4j|opensearch|percona(-server)?|prometheus|qdrant|victoria-metrics)$`)
 
-func (b blueprint) volumeUser(s compose.Service, image compose.Image) volumeUser {
+// volumeUser collects the properties of a service that chooseStorage needs.
+func (b appBuilder) volumeUser(s compose.Service, image compose.Image) volumeUser {
 	runsDatabase := image.Software != "" && !s.RunsNoServer(image)
 	runsDatabase = runsDatabase || otherDatabases.MatchString(repositoryOf(s.App.Image))
-	u := volumeUser{name: s.Name, rules: s.Deploy.Rules, database: s.Database || runsDatabase, ofServer: b.partsThatPin(s)}
+	u := volumeUser{name: s.Name, rules: s.Deploy.Rules, database: s.Database || runsDatabase, nodeResources: b.pinningResources(s)}
 
 	a := s.App
-	if !s.Deploy.Global { // each of its replicas has its own VOLUME
+	if !s.Deploy.Global { // in a global service, the image's VOLUMEs are per replica and never shared
 		a, _ = s.WithImage(image)
 		b.dropCovered(&a, len(s.App.Volumes))
 	}
@@ -65,8 +68,8 @@ func (b blueprint) volumeUser(s compose.Service, image compose.Image) volumeUser
 	return u
 }
 
-// sharedFolders returns the folder of each shared volume, by its key.
-func (b blueprint) sharedFolders() map[string]string {
+// sharedFolders returns the folder of each volume in shared storage, keyed by volume key.
+func (b appBuilder) sharedFolders() map[string]string {
 	all := map[string]string{}
 	for key, h := range b.storageChoices {
 		if h.shared {
@@ -76,8 +79,9 @@ func (b blueprint) sharedFolders() map[string]string {
 	return all
 }
 
-// checkShared refuses what only shared storage makes possible. Package compose has refused a fixed number of writers.
-func (b blueprint) checkShared(s compose.Service, image compose.Image) error {
+// checkShared returns an error for the problems that only arise in shared storage: a global service whose replicas all write to one volume, and an
+// NFS mount that hides another mount. Package compose has already rejected multiple writers with a fixed replica count.
+func (b appBuilder) checkShared(s compose.Service, image compose.Image) error {
 	a, _ := s.WithImage(image)
 	a = compose.WithShared(a, b.sharedFolders())
 	if written := b.exclusiveVolumes(s, a); s.Deploy.Global && len(written) > 0 {
@@ -88,14 +92,14 @@ func (b blueprint) checkShared(s compose.Service, image compose.Image) error {
 	for _, v := range a.Container.Options.Shared {
 		if at := compose.HiddenBy(a, v.Path); at != "" {
 			return fmt.Errorf("on NFS, the volume at %s would hide the mount at %s. Mount one of the two elsewhere, or set %s",
-				v.Path, at, b.localLine(b.keyOfShared(v)))
+				v.Path, at, b.localVolumeSnippet(b.keyOfShared(v)))
 		}
 	}
 	return nil
 }
 
-// exclusiveVolumes returns the keys of the shared volumes to which a service writes, unless the user allows a second writer.
-func (b blueprint) exclusiveVolumes(s compose.Service, a renderer.App) (keys []string) {
+// exclusiveVolumes returns the keys of the volumes in shared storage that the service writes to, except those for which share_safe allows several writers.
+func (b appBuilder) exclusiveVolumes(s compose.Service, a renderer.App) (keys []string) {
 	for _, v := range a.Container.Options.Shared {
 		if key := b.keyOfShared(v); !v.ReadOnly && b.Input.WhyShareSafe(s.Name, key) == "" {
 			keys = append(keys, key)
@@ -104,8 +108,8 @@ func (b blueprint) exclusiveVolumes(s compose.Service, a renderer.App) (keys []s
 	return keys
 }
 
-// keyOfShared returns the key that a volume in shared storage has in the files.
-func (b blueprint) keyOfShared(v launcher.SharedVolume) string {
+// keyOfShared returns the key in the Compose files of a volume in shared storage.
+func (b appBuilder) keyOfShared(v launcher.SharedVolume) string {
 	folders := b.sharedFolders()
 	for _, key := range slices.Sorted(maps.Keys(folders)) {
 		if folders[key] == v.Folder {
@@ -115,19 +119,20 @@ func (b blueprint) keyOfShared(v launcher.SharedVolume) string {
 	return v.Key()
 }
 
-// changesSharedFolders reports whether a service gets other folders in shared storage.
+// changesSharedFolders reports whether the service mounts different folders in shared storage after the change.
 func (s ServiceChange) changesSharedFolders() bool {
 	return !slices.Equal(s.before.Shared, s.Want.App.Container.Options.SharedFolders())
 }
 
-// takesDataAlong reports whether all data of a service is in shared storage, and a second instance may use it.
-func (s ServiceChange) takesDataAlong() bool {
+// hasPortableData reports whether the service can move to another node together with its data: all of the data is in shared storage, and a second
+// instance may use it at the same time.
+func (s ServiceChange) hasPortableData() bool {
 	isElsewhere := func(p location) bool { return !p.shared && !p.volume.ReadOnly }
 	onlyShared := len(s.Want.App.Volumes) == 0 && !slices.ContainsFunc(mountsOf(s.Want.App), isElsewhere)
 	return onlyShared && len(s.before.Shared) > 0 && s.sharesSafely
 }
 
-// localLine returns the argument that keeps a volume out of shared storage.
-func (b blueprint) localLine(key string) string {
+// localVolumeSnippet returns the Terraform snippet that keeps a volume out of shared storage, for use in messages.
+func (b appBuilder) localVolumeSnippet(key string) string {
 	return fmt.Sprintf(`volumes = { %q = { local = "…" } }`, b.asWritten(key))
 }

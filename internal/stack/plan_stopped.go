@@ -10,47 +10,50 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file has the services with running = false. Such a service keeps its instances, and its changes wait for its next start.
+// This file handles services with `running = false`. Such a service keeps its stopped instances, and changes to its configuration are deferred until
+// it is started again.
 
-// stop says how running = false affects a service in a change.
-type stop int
+// stopMode describes how `running = false` affects a service in a change.
+type stopMode int
 
 const (
-	notStopped  stop = iota
-	asItIs           // its instances stay
-	withWaiting      // they stay, although its files have changed
-	afterStart       // it can't do without new instances, which have to pass their health gate first
+	notStopped                stopMode = iota
+	stoppedUnchanged                   // the service keeps its instances
+	stoppedWithPendingChanges          // the service keeps its instances, and its changes are deferred
+	stoppedAfterStart                  // the service needs new instances, which are stopped after passing their health gate
 )
 
 // IsStopped reports whether the service is stopped after the change.
 func (s ServiceChange) IsStopped() bool { return s.stop != notStopped }
 
-// StaysStopped reports whether the change starts none of its instances.
-func (s ServiceChange) StaysStopped() bool { return s.stop == asItIs || s.stop == withWaiting }
+// StaysStopped reports whether the service is stopped and the change starts none of its instances, not even temporarily.
+func (s ServiceChange) StaysStopped() bool {
+	return s.stop == stoppedUnchanged || s.stop == stoppedWithPendingChanges
+}
 
-// NeedsStop reports whether an instance runs, or would after a reboot.
+// NeedsStop reports whether an instance of the service is running, or would start after a reboot.
 func (s ServiceChange) NeedsStop() bool {
 	return slices.ContainsFunc(s.seen().Instances(), func(i *inventory.Instance) bool { return i.Running() || (!i.Halted && !s.before.Ended) })
 }
 
-// HasWaiting reports whether the instances of a stopped service differ from its files after the change.
+// HasWaiting reports whether any stopped service has deferred changes, so that its instances differ from the Compose files after the apply.
 func (c Change) HasWaiting() bool {
-	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.stop == withWaiting })
+	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.stop == stoppedWithPendingChanges })
 }
 
-// keptStopped applies running = false to the plan of a service that would run.
-func (c Change) keptStopped(s ServiceChange) ServiceChange {
+// applyStopped adjusts the plan of s if the service has `running = false`. The plan was computed as if the service should run.
+func (c Change) applyStopped(s ServiceChange) ServiceChange {
 	switch {
 	case s.Removed() || !c.Overrides[s.Name].Stopped:
 		return s
 	case c.needsInstances(s):
-		s.stop = afterStart
+		s.stop = stoppedAfterStart
 		return s
 	}
 
-	s.stop = asItIs
+	s.stop = stoppedUnchanged
 	if s.changesReplicas() || !maps.Equal(s.before.Keys, shortDigests(s.service.Keys)) {
-		s.stop = withWaiting
+		s.stop = stoppedWithPendingChanges
 	}
 	s.Want.Stopped = true
 	s.Want.Ended = true
@@ -58,7 +61,8 @@ func (c Change) keptStopped(s ServiceChange) ServiceChange {
 	return s
 }
 
-// needsInstances reports whether a service has no instance that could start after the change.
+// needsInstances reports whether a stopped service needs new instances right away, because it would otherwise have none that could be started after
+// the change.
 func (c Change) needsInstances(s ServiceChange) bool {
 	if s.seen().First() == nil || s.before.Image == "" {
 		return true
@@ -69,13 +73,13 @@ func (c Change) needsInstances(s ServiceChange) bool {
 func (p *planner) warnOfStopped() {
 	for _, s := range p.Services {
 		switch s.stop {
-		case withWaiting:
+		case stoppedWithPendingChanges:
 			p.Warnings.Add(app.Warning{Title: "Changes wait for the next start", Kind: app.Once,
 				Text: fmt.Sprintf("service %s has running = false, so it keeps its present instances.", s.Name)})
-		case afterStart:
+		case stoppedAfterStart:
 			p.Warnings.Addf("Stopped service runs for a moment", "service %s has running = false, but needs a new instance. That runs until the apply "+
 				"has checked it. To leave the service out instead, set skip = true in its overrides.", s.Name)
-		case notStopped, asItIs:
+		case notStopped, stoppedUnchanged:
 		}
 	}
 }

@@ -8,31 +8,32 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
 
-// This file decides, without I/O, which volumes are in shared_storage. It goes by the configuration and the images, and not by the nodes, so that
-// no outage and no new node changes the answer.
+// This file decides which volumes are in shared storage (argument shared_storage) and which are local to a node. The decision depends only on the
+// configuration and the images, so that an outage or a new node never changes it.
 
-// storageChoice reports whether a volume is in shared storage, and why.
+// storageChoice records whether a volume is in shared storage, and the reason to show to the user.
 type storageChoice struct {
 	shared bool
 	why    string
 }
 
-// volumeUser holds the facts about a service that decide where its volumes are stored.
+// volumeUser holds the properties of a service that determine where its volumes are stored.
 type volumeUser struct {
-	name     string
-	rules    placement.Rules
-	database bool
-	ofServer []string // its folders and devices of a node
-	volumes  []renderer.CommonVolume
+	name          string
+	rules         placement.Rules
+	database      bool
+	nodeResources []string // the folders and devices that tie the service to a node
+	volumes       []renderer.CommonVolume
 }
 
-// chooseStorage returns the choice for each volume of a stack on all nodes, by its key.
+// chooseStorage decides where each volume of a stack that spans the cluster is stored. The result is keyed by volume key. A volume is shared if at
+// least one of its services is free to move between nodes, unless the volume must always be local.
 func chooseStorage(users []volumeUser, storage map[string]Storage) map[string]storageChoice {
-	bound := map[string]storageChoice{}
+	alwaysLocal := map[string]storageChoice{}
 	for _, u := range users {
 		for _, v := range u.volumes {
 			if why := u.whyLocal(v, storage[v.Key]); why != "" {
-				bound[v.Key] = storageChoice{why: why}
+				alwaysLocal[v.Key] = storageChoice{why: why}
 			}
 		}
 	}
@@ -40,16 +41,16 @@ func chooseStorage(users []volumeUser, storage map[string]Storage) map[string]st
 	choices := map[string]storageChoice{}
 	for _, u := range users {
 		for _, v := range u.volumes {
-			if !choices[v.Key].shared { // a pinned service reaches shared storage too
-				choices[v.Key] = u.storageChoice(bound)
+			if !choices[v.Key].shared { // one movable service is enough, because pinned services can reach shared storage too
+				choices[v.Key] = u.storageChoice(alwaysLocal)
 			}
 		}
 	}
-	maps.Copy(choices, bound)
+	maps.Copy(choices, alwaysLocal)
 	return choices
 }
 
-// whyLocal says why a volume is local wherever its services may run; empty if it isn't.
+// whyLocal returns the reason why the volume must be local regardless of where its services run, or "" if it may be shared.
 func (u volumeUser) whyLocal(v renderer.CommonVolume, s Storage) string {
 	switch {
 	case s.Local != "":
@@ -66,16 +67,17 @@ func (u volumeUser) whyLocal(v renderer.CommonVolume, s Storage) string {
 	return ""
 }
 
-// storageChoice returns the choice for the volumes that follow the service. bound has the volumes that are always local.
-func (u volumeUser) storageChoice(bound map[string]storageChoice) storageChoice {
+// storageChoice returns the storage that suits the service: local if the service is tied to a node anyway, and shared otherwise. alwaysLocal holds
+// the volumes for which whyLocal has found a reason.
+func (u volumeUser) storageChoice(alwaysLocal map[string]storageChoice) storageChoice {
 	if pin, isPinned := u.rules.Pin(); isPinned {
 		return storageChoice{why: fmt.Sprintf("%s has the constraint %s", u.name, pin)}
 	}
-	if len(u.ofServer) > 0 {
-		return storageChoice{why: fmt.Sprintf("%s needs the %s of its node", u.name, u.ofServer[0])}
+	if len(u.nodeResources) > 0 {
+		return storageChoice{why: fmt.Sprintf("%s needs the %s of its node", u.name, u.nodeResources[0])}
 	}
 	for _, v := range u.volumes {
-		if _, isLocal := bound[v.Key]; isLocal {
+		if _, isLocal := alwaysLocal[v.Key]; isLocal {
 			return storageChoice{why: fmt.Sprintf("%s has the local volume %s", u.name, v.Key)}
 		}
 	}

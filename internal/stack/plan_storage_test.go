@@ -41,7 +41,7 @@ func TestWhereAVolumeLives(t *testing.T) {
 		"on all but one":               {users{placed("node.hostname != m2", false)}, nil, ""},
 		"on nodes with a label":        {users{placed("node.labels.ssd == true", false)}, nil, ""},
 		"on each manager":              {users{placed("node.role == manager", true)}, nil, ""},
-		"with a device":                {users{{ofServer: []string{"device gpu"}, volumes: web.volumes}}, nil, "device gpu"},
+		"with a device":                {users{{nodeResources: []string{"device gpu"}, volumes: web.volumes}}, nil, "device gpu"},
 		"a database":                   {users{db}, nil, "db is a database"},
 		"a database and its client":    {users{db, web}, nil, "db is a database"},
 		"a pinned and a free service":  {users{onManager, web}, nil, ""},

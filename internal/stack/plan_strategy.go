@@ -7,14 +7,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file decides, without I/O, how much of a stack a change has to stop.
+// This file decides, without I/O, how much of a stack must stop for a change. The main question is whether a new instance could modify data. If so,
+// the stack needs a restore point (snapshots of its volumes) to roll back to, and services must stop so that it is consistent.
 
-// Strategy is how a change is made, and why.
+// Strategy describes how a change is carried out, and why.
 type Strategy struct {
 	Kind   plan.StackStrategy
 	Reason string
 }
 
+// chooseStrategy returns the least disruptive strategy that is safe for the change.
 func (c Change) chooseStrategy() Strategy {
 	if c.prior == nil {
 		return Strategy{plan.StackCreate, "the stack is new"}
@@ -25,12 +27,12 @@ func (c Change) chooseStrategy() Strategy {
 		return Strategy{plan.StackRolling, "each service that changes can start first"}
 	}
 
-	// That includes the removal of a service.
+	// Removing a service also counts as a change in place.
 	if !c.GetsInstances() {
 		return Strategy{plan.StackInPlace, "no service gets a new instance"}
 	}
 
-	// Only a restore point can undo what happens to data. See keepsRunning for the services that stop for it.
+	// Only a restore point can undo changes to data. keepsRunning decides which services stop for it.
 	if c.restores() || c.movesData() {
 		return Strategy{plan.StackRecreate, "its data is restored or moves"}
 	}
@@ -42,7 +44,8 @@ func (c Change) chooseStrategy() Strategy {
 	return Strategy{plan.StackReplace, "no new instance can touch data"}
 }
 
-// whyRestorePoint says how the change of a service may touch data, or concerns the other services; empty if it does neither.
+// whyRestorePoint returns the reason why the change of s needs a restore point, because it may modify data or affects other services. It returns ""
+// if no restore point is needed.
 func (c Change) whyRestorePoint(s ServiceChange) string {
 	switch {
 	case c.onlyMoves(s):
@@ -59,15 +62,15 @@ func (c Change) whyRestorePoint(s ServiceChange) string {
 		return "has a value that the plan lacks"
 	case s.changesMounts(), s.changesIDs():
 		return "needs a change of its volumes"
-	case s.isAwaited():
+	case s.restartsDependents():
 		return "makes other services start again"
-	case c.leadsToData(s, map[string]bool{}):
+	case c.canWriteData(s, map[string]bool{}):
 		return "can write to data, or reaches a service that can"
 	}
 	return ""
 }
 
-// keepsRunning reports whether a service goes on while others of the stack stop.
+// keepsRunning reports whether the service keeps running while other services of the stack are stopped.
 func (c Change) keepsRunning(s ServiceChange) bool {
 	switch c.Strategy.Kind {
 	case plan.StackReplace:
@@ -80,7 +83,7 @@ func (c Change) keepsRunning(s ServiceChange) bool {
 	return false
 }
 
-// isUntouched reports whether a service has no reason of its own to start again.
+// isUntouched reports whether the service has no reason of its own to be restarted.
 func (c Change) isUntouched(s ServiceChange) bool {
 	if s.Removed() || s.before == nil || s.MayEnd() {
 		return false
@@ -91,8 +94,9 @@ func (c Change) isUntouched(s ServiceChange) bool {
 	return stays && isSame && !s.service.Follows && !s.Want.App.Container.Options.Network.Special()
 }
 
-// mayBeFrozen reports whether a snapshot of a running service is a sound restore point, and the update needs nothing else of its volumes.
-// PostgreSQL is made to survive a power cut, but see withUnloggedStopped. Another program may save its data only when it stops.
+// mayBeFrozen reports whether it is enough to freeze the service while its volumes are snapshotted, instead of stopping it. Such a snapshot is like a
+// power cut, which PostgreSQL is designed to survive (but see withUnloggedStopped). Other programs may only save their data when they stop. The
+// update must also need nothing else from the volumes.
 func (c Change) mayBeFrozen(s ServiceChange) bool {
 	survivesPowerCut := s.service.Database && s.before.Facts.IsPostgreSQL()
 	sharesVolume := slices.ContainsFunc(c.Services, func(other ServiceChange) bool { return other.Name != s.Name && s.sharesVolumeWith(other) })
@@ -100,7 +104,8 @@ func (c Change) mayBeFrozen(s ServiceChange) bool {
 	return survivesPowerCut && isSingle && !s.writesOutside() && !sharesVolume && !c.movesData()
 }
 
-// rootDiskOf decides whether a rollback resets a service. If it has no mount for data, its root disk has what its clients have sent.
+// rootDiskOf decides whether a rollback also resets the root disk of a service that is not replaced. A service without a writable mount, such as a
+// cache, keeps the data from its clients on its root disk.
 func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 	if c.Strategy.Kind != plan.StackRecreate || c.movesData() {
 		return plan.LeaveDisk
@@ -115,7 +120,7 @@ func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 	switch {
 	case s.service.Database:
 		return plan.ResetDisk
-	case len(s.Want.App.Ports) > 0, c.joinsOtherStacks(s): // it also has what others have sent, and nothing would keep a copy
+	case len(s.Want.App.Ports) > 0, c.joinsOtherStacks(s): // the disk also holds data from outside the stack, of which no copy would remain
 		return plan.LeaveDisk
 	case slices.ContainsFunc(c.Services, isClient):
 		return plan.ResetDiskIfQuick
@@ -123,9 +128,10 @@ func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 	return plan.LeaveDisk
 }
 
-// closesPorts reports whether clients of a service that keeps running could write data that a rollback would discard.
+// closesPorts reports whether the published ports of a service that keeps running must be closed during the update. Otherwise, clients could write
+// data that a rollback would discard.
 func (c Change) closesPorts(s ServiceChange) bool {
-	isRestored := c.leadsToData(s, map[string]bool{}) || c.rootDiskOf(s) == plan.ResetDisk
+	isRestored := c.canWriteData(s, map[string]bool{}) || c.rootDiskOf(s) == plan.ResetDisk
 	return c.Strategy.Kind == plan.StackRecreate && !c.movesData() && isRestored
 }
 

@@ -12,14 +12,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file has what a plan shows of a change. edited names the arguments of the resource that have changed, such as "overrides.web".
+// This file describes a change in words, for Terraform's plan output. Throughout the file, the parameter edited lists the resource arguments that
+// have changed, such as "overrides.web".
 
-// description holds the words for the change of a service.
+// description holds the parts of the text that describes the change of one service.
 type description struct {
-	verb, detail string // such as "scale" and "to 3"; empty for nothing
+	verb, detail string // such as "scale" and "to 3"; verb is empty if nothing happens
 	from, to     string // versions or builds
 	change       version.Change
-	edits        []string // keys of the service, its files, and arguments
+	edits        []string // the changed Compose keys, mounted files and arguments
 	reasons      []string
 }
 
@@ -34,7 +35,7 @@ func (d description) String() string {
 	return text
 }
 
-// Descriptions says what happens to each service. It leaves out those to which nothing happens.
+// Descriptions returns a description of the change of each service, keyed by service name. Unaffected services are left out.
 func (c Change) Descriptions(edited ...string) map[string]string {
 	all := map[string]string{}
 	for _, s := range c.Services {
@@ -45,7 +46,7 @@ func (c Change) Descriptions(edited ...string) map[string]string {
 	return all
 }
 
-// Summary says in one line what a change is, such as "replace cron, web 1.0.0 → 1.1.0 (minor); restart db; recreate, with downtime; changed: image".
+// Summary describes the whole change in one line, such as "replace cron, web 1.0.0 → 1.1.0 (minor); restart db; recreate, with downtime; changed: image".
 func (c Change) Summary(edited []string) string {
 	type action struct{ verb, detail string }
 	services := map[action][]string{}
@@ -67,18 +68,19 @@ func (c Change) Summary(edited []string) string {
 
 	var parts []string
 	for a, names := range services {
-		parts = append(parts, strings.TrimSpace(a.verb+" "+strings.Join(sortedOnce(names), ", ")+" "+a.detail))
+		parts = append(parts, strings.TrimSpace(a.verb+" "+strings.Join(sortedUnique(names), ", ")+" "+a.detail))
 	}
-	text := cmp.Or(strings.Join(sortedOnce(parts), "; "), "no service changes")
+	text := cmp.Or(strings.Join(sortedUnique(parts), "; "), "no service changes")
 	if c.prior == nil {
 		return text
 	}
 	if len(parts) > 0 {
 		text += fmt.Sprintf("; %s, %s", c.Strategy.Kind, c.downtime())
 	}
-	return text + plan.CauseText(sortedOnce(edits), sortedOnce(reasons))
+	return text + plan.CauseText(sortedUnique(edits), sortedUnique(reasons))
 }
 
+// downtime returns the phrase of the summary that tells whether the change causes downtime.
 func (c Change) downtime() string {
 	for _, s := range c.Services {
 		isStopped := s.StaysStopped() && s.NeedsStop()
@@ -110,13 +112,13 @@ func (c Change) describe(s ServiceChange, edited []string) description {
 		return description{verb: "restart"}
 	case s.hasOutdatedListing():
 		return description{verb: "update", detail: "in place", reasons: []string{"its entry in Docker's socket"}}
-	case c.tidies() != "":
-		return description{verb: "tidy", reasons: []string{c.tidies()}}
+	case c.cleanupText() != "":
+		return description{verb: "tidy", reasons: []string{c.cleanupText()}}
 	}
 	return description{}
 }
 
-// isScaled reports whether an edit adds or removes replicas of an existing service.
+// isScaled reports whether the user has changed the number of replicas of an existing service.
 func (s ServiceChange) isScaled() bool {
 	if s.before == nil || s.before.Seen.Empty() || !s.Plan.Has(plan.Create, plan.Remove) {
 		return false
@@ -125,8 +127,9 @@ func (s ServiceChange) isScaled() bool {
 	return slices.Contains(keys, "deploy") || slices.Contains(keys, "scale")
 }
 
+// describeUpdate describes a service that is replaced, started or updated in place, with its versions and the cause.
 func (s ServiceChange) describeUpdate(edited []string) description {
-	d := description{from: s.presentVersion(), to: s.Want.App.Version, edits: s.editedKeys()}
+	d := description{from: s.currentVersion(), to: s.Want.App.Version, edits: s.editedKeys()}
 	if s.keepsOwnVersion() || (s.keepsImage() && d.to == "" && s.Plan.RestorePoint == "") {
 		d.to = d.from
 	}
@@ -160,7 +163,7 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 	return d
 }
 
-// editedKeys names the keys and the files of a service that have changed.
+// editedKeys returns the Compose keys and the mounted files of the service that have changed.
 func (s ServiceChange) editedKeys() []string {
 	keys := differingKeys(s.before.Keys, shortDigests(s.service.Keys))
 	sources := differingKeys(s.before.Sources, shortDigests(s.service.Sources))
@@ -176,12 +179,12 @@ func (s ServiceChange) editedKeys() []string {
 	return keys
 }
 
-// indirectArguments change no instance, or only through the keys of a service.
+// indirectArguments lists the arguments that do not affect instances, or only do so by changing the Compose keys of a service.
 var indirectArguments = []string{
 	"files", "contents", "env_files", "variables", "secrets_wo_version", "rollout", "on_failure", "timeouts", "running", "renamed_from",
 }
 
-// ignoresArgument reports whether an edit can't be the reason for the change of a service whose keys stay.
+// ignoresArgument reports whether the named argument can be ruled out as the cause of the service's change, given that its Compose keys are unchanged.
 func (s ServiceChange) ignoresArgument(name string) bool {
 	argument, key, _ := strings.Cut(name, ".")
 	return slices.Contains(indirectArguments, argument) || (argument == "overrides" && key != s.Name)
@@ -189,7 +192,10 @@ func (s ServiceChange) ignoresArgument(name string) bool {
 
 func differingKeys(a, b map[string]string) []string {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
-	return slices.DeleteFunc(sortedOnce(keys), func(key string) bool { return a[key] == b[key] })
+	return slices.DeleteFunc(sortedUnique(keys), func(key string) bool { return a[key] == b[key] })
 }
 
-func sortedOnce(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }
+// sortedUnique returns the strings sorted and without duplicates.
+func sortedUnique(texts []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(texts)))
+}

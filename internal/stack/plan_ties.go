@@ -11,14 +11,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
 
-// This file finds the ties of a service. A tie is a label, such as that of a volume, and services with the same tie run on one node.
-// The tie placement.Local means the node with the local volumes.
+// This file finds out which services must run on the same node. It gives each service a list of "ties", which are labels such as "volume shop-db",
+// and package placement puts services with a common tie on one node. The special tie placement.Local means the node that has the stack's local
+// volumes.
 
-func (b blueprint) tiesOf(s compose.Service, image compose.Image) (ties []string) {
+// tiesOf returns the ties that result from the service's volumes, server folders, devices and shared network namespace.
+func (b appBuilder) tiesOf(s compose.Service, image compose.Image) (ties []string) {
 	a, _ := s.WithImage(image)
 	a = compose.WithShared(a, b.sharedFolders())
 
-	for _, key := range b.exclusiveVolumes(s, a) { // sockets and the locks of SQLite work only within one node
+	for _, key := range b.exclusiveVolumes(s, a) { // Unix sockets and SQLite's locks only work within one node
 		ties = append(ties, "volume "+key)
 	}
 	for _, v := range a.Volumes {
@@ -27,10 +29,10 @@ func (b blueprint) tiesOf(s compose.Service, image compose.Image) (ties []string
 		}
 	}
 
-	if len(b.partsThatPin(s)) > 0 {
+	if len(b.pinningResources(s)) > 0 {
 		ties = append(ties, placement.Local)
 	}
-	if b.backsUpFolderOf(s.App.Devices) || b.backsUpFolderOf(b.Overrides[s.Name].Devices) { // one agent makes the whole backup
+	if b.backsUpFolderOf(s.App.Devices) || b.backsUpFolderOf(b.Overrides[s.Name].Devices) { // a single agent on the data node makes the whole backup
 		ties = append(ties, placement.Local)
 	}
 
@@ -40,8 +42,9 @@ func (b blueprint) tiesOf(s compose.Service, image compose.Image) (ties []string
 	return ties
 }
 
-// tieOfVolume returns no tie if all nodes can use the pool at once, the volume's own if one node at a time can, and otherwise placement.Local.
-func (b blueprint) tieOfVolume(a renderer.App, v renderer.Volume) string {
+// tieOfVolume returns the tie for a volume, which depends on its storage pool: "" if all nodes can use the volume at once, a tie for this volume if
+// one node at a time can, and placement.Local for a local pool.
+func (b appBuilder) tieOfVolume(a renderer.App, v renderer.Volume) string {
 	pool := b.cluster.DefaultPool
 	name := cmp.Or(v.Existing, a.Name+"-"+v.Name)
 	if v.Common != nil {
@@ -62,21 +65,22 @@ func (b blueprint) tieOfVolume(a renderer.App, v renderer.Volume) string {
 	}
 }
 
-// partsThatPin returns the folders and devices that keep a service on its node, because any other node would have an empty folder or
-// another device. It returns none if the user has said which nodes have them.
-func (b blueprint) partsThatPin(s compose.Service) []string {
+// pinningResources returns the server folders and devices that keep the service on its node, because another node would have an empty folder or a
+// different device. It returns nil if the user has taken charge of the placement, with constraints, global mode or share_safe.
+func (b appBuilder) pinningResources(s compose.Service) []string {
 	if len(s.Deploy.Constraints) > 0 || s.Deploy.Global || b.Input.Overrides[s.Name].ShareSafe != "" {
 		return nil
 	}
-	return b.serverPartsOf(s)
+	return b.nodeResourcesOf(s)
 }
 
-// serverPartsOf names the folders and devices of the server that a service uses.
-func (b blueprint) serverPartsOf(s compose.Service) []string {
-	return slices.Concat(ofServer(s.App.Devices), ofServer(b.Overrides[s.Name].Devices))
+// nodeResourcesOf describes the server folders and devices that the service uses, including those from `overrides`.
+func (b appBuilder) nodeResourcesOf(s compose.Service) []string {
+	return slices.Concat(nodeResources(s.App.Devices), nodeResources(b.Overrides[s.Name].Devices))
 }
 
-func (b blueprint) backsUpFolderOf(devices map[string]map[string]string) bool {
+// backsUpFolderOf reports whether one of the devices mounts a server folder that overlaps the folders in the stack's backup.
+func (b appBuilder) backsUpFolderOf(devices map[string]map[string]string) bool {
 	for _, device := range devices {
 		overlaps := func(folder string) bool { return app.Overlap(device["source"], folder) }
 		if app.IsHostPath(device) && slices.ContainsFunc(b.Backup.Folders, overlaps) {
@@ -86,8 +90,8 @@ func (b blueprint) backsUpFolderOf(devices map[string]map[string]string) bool {
 	return false
 }
 
-// ofServer names the folders and devices of the server among some devices.
-func ofServer(devices map[string]map[string]string) (all []string) {
+// nodeResources describes those devices that refer to a folder, a network interface or hardware of a particular node, such as "folder /srv/data".
+func nodeResources(devices map[string]map[string]string) (all []string) {
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := devices[name]
 		folder, isData := app.ServerData(device)

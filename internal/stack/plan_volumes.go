@@ -13,16 +13,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file gives the volumes of the files their names and their settings.
+// This file maps the volumes of the Compose files to Incus volumes, and applies their settings. An Incus volume is called STACK-KEY, where KEY is
+// normally the volume's key in the Compose file. As in Docker, however, a volume is identified by its `name`, so it keeps its Incus volume if the
+// user changes the key.
 
-// volumeKeys tells which Incus volume a named volume of the Compose file is. As in Docker, its name decides, and its key may change.
+// volumeKeys holds what is known about a stack's existing volumes, in order to find the Incus volume for a Compose volume.
 type volumeKeys struct {
 	stack  string
-	exists map[string]bool   // by the name in Incus
-	kept   map[string]bool   // no service mounts it now
-	named  map[string]string // the name in Incus, by the name in Docker
+	exists map[string]bool   // keyed by Incus name
+	kept   map[string]bool   // the volumes that exist, but that no service currently mounts
+	named  map[string]string // maps Docker names to Incus names
 }
 
+// knownVolumes returns the volumeKeys for the volumes that the existing services mount.
 func knownVolumes(stack string, all Services) volumeKeys {
 	k := volumeKeys{stack: stack, exists: map[string]bool{}, named: map[string]string{}}
 	for _, s := range all {
@@ -34,7 +37,7 @@ func knownVolumes(stack string, all Services) volumeKeys {
 	return k
 }
 
-// knownFolders is knownVolumes for shared storage. A folder stands for the Incus volume with its name as the key.
+// knownFolders is like knownVolumes, for shared storage. Each folder is treated as an Incus volume whose key is the folder's base name.
 func knownFolders(stack string, all Services) volumeKeys {
 	k := volumeKeys{stack: stack, exists: map[string]bool{}, named: map[string]string{}}
 	for _, s := range all {
@@ -50,7 +53,7 @@ func knownFolders(stack string, all Services) volumeKeys {
 
 func (k volumeKeys) volumeOf(folder string) string { return k.stack + "-" + path.Base(folder) }
 
-// withFolders is withKept for shared storage.
+// withFolders is like withKept, for the folders in shared storage that the stack's history records.
 func (k volumeKeys) withFolders(h plan.History) volumeKeys {
 	kept := map[string]volume.Stored{}
 	for _, folder := range h.SharedPaths() {
@@ -61,12 +64,13 @@ func (k volumeKeys) withFolders(h plan.History) volumeKeys {
 	return k.withKept(kept)
 }
 
-// sharedName returns the name of the folder in shared storage for a key of the files.
-func (b blueprint) sharedName(key string) string {
+// sharedName returns the base name of the folder in shared storage for a Compose volume key.
+func (b appBuilder) sharedName(key string) string {
 	return b.sharedKeys.keyOf(b.Project.Volume(key), b.Project)
 }
 
-// withKept returns the keys with the volumes that no service mounts. A service that mounts one gets a new instance anyway, so its plan stays the same.
+// withKept returns a copy of k that also knows the volumes on the server that no service mounts. This cannot change the plan, because a service that
+// starts to mount such a volume gets a new instance anyway.
 func (k volumeKeys) withKept(all map[string]volume.Stored) volumeKeys {
 	with := volumeKeys{stack: k.stack, exists: maps.Clone(k.exists), kept: map[string]bool{}, named: maps.Clone(k.named)}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -83,14 +87,15 @@ func (k volumeKeys) withKept(all map[string]volume.Stored) volumeKeys {
 	return with
 }
 
-// keyOf returns the key in the name of the Incus volume.
+// keyOf returns the KEY part of the Incus name for v. That is the key of the existing volume with the same Docker name if there is one, and otherwise
+// v.Key.
 func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) string {
 	if v.Named == "" {
 		return v.Key
 	}
 
 	name := k.named[v.Named]
-	if key, usual := strings.CutPrefix(v.Named, k.stack+"_"); name == "" && usual { // Docker's name for a volume with that key
+	if key, usual := strings.CutPrefix(v.Named, k.stack+"_"); name == "" && usual { // Docker's default name is STACK_KEY
 		name = k.stack + "-" + compose.VolumeKey(key)
 	}
 	if !k.exists[name] || k.keepsFormerVolume(v.Name(), name, project) {
@@ -99,20 +104,20 @@ func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) str
 	return strings.TrimPrefix(name, k.stack+"-")
 }
 
-// keepsFormerVolume reports whether a key stays with the volume own, although its `name` refers to the volume other. 4a513180 has ignored
-// `name`, so each key of that time has its own data.
+// keepsFormerVolume reports whether a Compose volume must stay with the Incus volume for its key (own), although its `name` refers to another volume
+// (other). The provider at commit 4a513180 ignored `name`, so each volume from that time has its own data.
 func (k volumeKeys) keepsFormerVolume(own, other string, project *compose.Project) bool {
-	fromThatTime := k.exists[own] && !slices.Contains(slices.Collect(maps.Values(k.named)), own)
-	if !fromThatTime {
+	isLegacyVolume := k.exists[own] && !slices.Contains(slices.Collect(maps.Values(k.named)), own)
+	if !isLegacyVolume {
 		return false
 	}
 
-	// Two keys would share one volume, or a volume in use would give way to one that the stack has left.
+	// Don't switch if two keys would end up sharing one volume, or if an unmounted volume would replace one that is in use.
 	return project.Mounts(other) || (k.kept[other] && !k.kept[own])
 }
 
-// store applies the argument to the volumes of an App, and gives them the keys under which they exist.
-func (b blueprint) store(a *renderer.App) {
+// applyVolumeSettings applies the argument `volumes` to the App's volumes, and gives each the key under which it exists in Incus.
+func (b appBuilder) applyVolumeSettings(a *renderer.App) {
 	for n, v := range a.Volumes {
 		if v.Common != nil {
 			a.Volumes[n] = b.withStorage(v)
@@ -120,7 +125,7 @@ func (b blueprint) store(a *renderer.App) {
 	}
 }
 
-func (b blueprint) withStorage(v renderer.Volume) renderer.Volume {
+func (b appBuilder) withStorage(v renderer.Volume) renderer.Volume {
 	settings := b.Storage[v.Common.Key]
 	common := *v.Common
 	common.Key = b.keys.keyOf(common, b.Project)
@@ -131,14 +136,15 @@ func (b blueprint) withStorage(v renderer.Volume) renderer.Volume {
 	return v
 }
 
-// dropCovered leaves out the volumes of the image at which the files have a mount through /var/run. written is the number of volumes in the files.
-// Earlier releases have missed that, so a volume that the service already has stays.
-func (b blueprint) dropCovered(a *renderer.App, written int) {
-	ofImage := slices.DeleteFunc(slices.Clone(a.Volumes[written:]), func(v renderer.Volume) bool {
+// dropCovered removes those VOLUMEs of the image whose path the Compose files already mount by way of /var/run. The first composeCount elements of
+// a.Volumes come from the Compose files, and the rest from the image. Earlier releases did not detect this overlap, so a volume that is already in
+// use stays.
+func (b appBuilder) dropCovered(a *renderer.App, composeCount int) {
+	ofImage := slices.DeleteFunc(slices.Clone(a.Volumes[composeCount:]), func(v renderer.Volume) bool {
 		if v.Common == nil || (b.keys.exists[v.Common.Name()] && !b.keys.kept[v.Common.Name()]) {
 			return false
 		}
 		return slices.Contains(slices.Collect(maps.Values(a.WrittenPaths)), v.Path)
 	})
-	a.Volumes = append(a.Volumes[:written], ofImage...)
+	a.Volumes = append(a.Volumes[:composeCount], ofImage...)
 }

@@ -10,26 +10,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file applies share_safe. A reason in the argument volumes is for one volume, and one in overrides for all mounts of a service.
+// This file applies share_safe, with which the user states why several instances may write to the same data. In the argument `volumes` it covers one
+// volume, and in `overrides` it covers all mounts of a service.
 
-// writtenVolumes returns the volumes of the stack to which a service writes, with those of its image.
-func (b blueprint) writtenVolumes(s compose.Service, image compose.Image) []renderer.Volume {
+// writtenVolumes returns the volumes of the stack that the service can write to, including those for the VOLUMEs of its image.
+func (b appBuilder) writtenVolumes(s compose.Service, image compose.Image) []renderer.Volume {
 	a, _ := b.overridden(s).WithImage(image)
 	b.dropCovered(&a, len(s.App.Volumes))
 	return slices.DeleteFunc(a.Volumes, func(v renderer.Volume) bool { return v.ReadOnly || v.Existing != "" })
 }
 
-// sharesSafely reports whether a second instance of a service may have all its mounts.
-func (b blueprint) sharesSafely(s compose.Service, image compose.Image) bool {
+// sharesSafely reports whether a second instance of the service may use all of its mounts at the same time.
+func (b appBuilder) sharesSafely(s compose.Service, image compose.Image) bool {
 	lacksReason := func(v renderer.Volume) bool {
-		key := cmp.Or(v.Common, &renderer.CommonVolume{}).Key // the own volume of a replica has none
+		key := cmp.Or(v.Common, &renderer.CommonVolume{}).Key // a per-replica volume has no key
 		return b.Input.WhyShareSafe(s.Name, key) == ""
 	}
 	return s.Deploy.SharesSafely && !slices.ContainsFunc(b.writtenVolumes(s, image), lacksReason)
 }
 
-// shareSafeNotices names the volumes that the reason of a whole service covers. The user may have thought of only one of them.
-func (f facts) shareSafeNotices() (warnings app.Warnings) {
+// shareSafeWarnings warns about the volumes that are only covered by the share_safe of a whole service, because the user may have had just one of them
+// in mind.
+func (f facts) shareSafeWarnings() (warnings app.Warnings) {
 	for _, s := range f.resolved.Project.Services {
 		var covered []string
 		for _, v := range f.resolved.writtenVolumes(s, f.images[s.Name]) {
@@ -41,7 +43,7 @@ func (f facts) shareSafeNotices() (warnings app.Warnings) {
 			continue
 		}
 
-		covered = sortedOnce(covered)
+		covered = sortedUnique(covered)
 		notice := app.Warningf("Volumes with several writers", "share_safe in the overrides of %s lets several instances write to %s. "+
 			`That destroys a database such as SQLite. Give each volume its own reason instead: volumes = { %q = { share_safe = "…" } }.`,
 			s.Name, inventory.Joined(covered), covered[0])

@@ -17,7 +17,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// reader asks the server and the registries about a change. Its methods return what they find, and keep nothing.
+// This file begins the read step, which collects what a Change cannot know from the Terraform state: the current instances and volumes on the server,
+// and the metadata of new images. The result is a value of type facts.
+
+// reader queries the server and the image registries for a change. Its methods return their results instead of storing them.
 type reader struct {
 	change   Change
 	deployed deployed
@@ -25,7 +28,7 @@ type reader struct {
 	files    *incus.Client
 }
 
-// newReader reads what the stack has on the server.
+// newReader reads the stack's instances, volumes and data history from the server, and returns a reader that holds them.
 func newReader(ctx context.Context, c Change, e *rollout.Engine, files *incus.Client) (reader, error) {
 	now, err := Observe(ctx, e, c.Input.Name, nil)
 	if err != nil {
@@ -38,7 +41,7 @@ func newReader(ctx context.Context, c Change, e *rollout.Engine, files *incus.Cl
 		}
 	}
 
-	past, outside, err := c.readPast(ctx, e, now)
+	past, outside, err := c.readDataHistory(ctx, e, now)
 	if err != nil {
 		return reader{}, err
 	}
@@ -49,14 +52,15 @@ func newReader(ctx context.Context, c Change, e *rollout.Engine, files *incus.Cl
 
 	p := deployed{now: now, volumes: volumes, past: past, outside: outside}
 	if c.restores() {
-		p.copiedThen, err = p.readCopiedAt(ctx, e.Incus, c.RestorePoint)
+		p.copiedAtRestorePoint, err = p.readCopiedAt(ctx, e.Incus, c.RestorePoint)
 	}
 	return reader{change: c, deployed: p, engine: e, files: files}, err
 }
 
 func (r reader) fileReader() fileReader { return fileReader{deployed: r.deployed, client: r.files} }
 
-// readFacts refuses as soon as it knows a reason. kept is the result of inheritedBuilds.
+// readFacts collects all facts for the change. It returns an error as soon as it finds a reason to reject the change. kept is the result of
+// inheritedBuilds.
 func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts, err error) {
 	if err := r.checkName(); err != nil {
 		return f, err
@@ -80,9 +84,9 @@ func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts,
 		return f, err
 	}
 
-	b := r.change.blueprint
+	b := r.change.appBuilder
 	b.sharedKeys = b.sharedKeys.withFolders(r.deployed.past.History)
-	b, err = b.withNodes(func(s compose.Service) compose.Image { return images[s.Name] }) // a new image may bring volumes
+	b, err = b.withNodes(func(s compose.Service) compose.Image { return images[s.Name] }) // new images may add volumes
 	if err != nil {
 		return f, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
@@ -99,14 +103,14 @@ func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts,
 	}
 	return facts{
 		resolved: b, change: r.withUnloggedStopped(ctx).withNeighbours(r.deployed.now), deployed: r.deployed,
-		certificate: server.Environment.CertificateFingerprint, nodes: nodes, images: images, unread: unread, services: services,
-		written: r.writtenKeys(b, images), moved: r.findMovedFiles(ctx), missingArchives: r.missingArchives(),
+		certificate: server.Environment.CertificateFingerprint, nodes: nodes, images: images, imageErrors: unread, services: services,
+		composeKeys: r.composeKeys(b, images), moved: r.findMovedFiles(ctx), missingArchives: r.missingArchives(),
 	}, r.checkRemovals()
 }
 
-func (r reader) readServices(ctx context.Context, b blueprint, images map[string]compose.Image) (all map[string]serviceFacts, err error) {
+func (r reader) readServices(ctx context.Context, b appBuilder, images map[string]compose.Image) (all map[string]serviceFacts, err error) {
 	all = map[string]serviceFacts{}
-	for _, s := range r.change.staying() {
+	for _, s := range r.change.remainingServices() {
 		all[s.Name], err = r.readService(ctx, b, s, images[s.Name])
 		if err != nil {
 			return nil, fmt.Errorf("service %q: %w", s.Name, err)
@@ -115,7 +119,8 @@ func (r reader) readServices(ctx context.Context, b blueprint, images map[string
 	return all, nil
 }
 
-func (r reader) readService(ctx context.Context, b blueprint, s ServiceChange, image compose.Image) (found serviceFacts, err error) {
+// readService reads the current state of one service, and checks that its new image is compatible with its database files.
+func (r reader) readService(ctx context.Context, b appBuilder, s ServiceChange, image compose.Image) (found serviceFacts, err error) {
 	if s.StaysStopped() {
 		found.now = r.deployed.now[s.Want.App.Name]
 		if found.now == nil || found.now.record == nil {
@@ -124,7 +129,7 @@ func (r reader) readService(ctx context.Context, b blueprint, s ServiceChange, i
 		return found, nil
 	}
 
-	found.now, err = r.presentOf(ctx, s)
+	found.now, err = r.currentService(ctx, s)
 	if err != nil {
 		return found, err
 	}
@@ -136,14 +141,14 @@ func (r reader) readService(ctx context.Context, b blueprint, s ServiceChange, i
 
 	found.database, err = r.checkVersion(ctx, s, a, image)
 	if err != nil {
-		return found, fmt.Errorf("%w: %w%s", inventory.ErrRefused, err, r.wayBack(ctx, s, image))
+		return found, fmt.Errorf("%w: %w%s", inventory.ErrRefused, err, r.restorePointHint(ctx, s, image))
 	}
 	return found, nil
 }
 
-// checkRemovals refuses to remove a service that the plan doesn't know.
+// checkRemovals returns an error if the apply would remove a service that the plan did not know about.
 func (r reader) checkRemovals() error {
-	for _, s := range slices.Backward(r.change.leaving(r.deployed.now)) {
+	for _, s := range slices.Backward(r.change.removedServices(r.deployed.now)) {
 		if r.change.prior != nil && r.change.known.Services[s.Seen.Name] == nil {
 			return refuse("service %q would be removed, but the plan doesn't show that. Run `terraform plan` again", s.Name)
 		}
@@ -151,6 +156,7 @@ func (r reader) checkRemovals() error {
 	return nil
 }
 
+// missingArchives returns the archives named in import_from that do not exist on the machine that runs Terraform.
 func (r reader) missingArchives() (names []string) {
 	for _, s := range r.change.Storage {
 		if info, err := os.Stat(s.From); deploy.IsArchive(s.From) && (err != nil || !info.Mode().IsRegular()) {
@@ -160,7 +166,7 @@ func (r reader) missingArchives() (names []string) {
 	return names
 }
 
-// checkName refuses to create a stack that exists. An interrupted creation goes on.
+// checkName returns an error if the change would create a stack that already exists. An interrupted creation may continue.
 func (r reader) checkName() error {
 	if r.change.prior != nil || !r.deployed.now.WasCreated() {
 		return nil
@@ -169,8 +175,9 @@ func (r reader) checkName() error {
 		"Otherwise choose another name, or remove create_before_destroy", inventory.ErrExists, r.change.Input.Name)
 }
 
-// presentOf returns a service as it is now. The error is inventory.ErrExists if another resource has its name.
-func (r reader) presentOf(ctx context.Context, s ServiceChange) (*Service, error) {
+// currentService returns the current state of a service, which has no instances if the service is new. It returns inventory.ErrExists if another resource
+// uses the service's App name.
+func (r reader) currentService(ctx context.Context, s ServiceChange) (*Service, error) {
 	name := s.Want.App.Name
 	if now := r.deployed.now[name]; now != nil {
 		return now, nil
@@ -186,8 +193,8 @@ func (r reader) presentOf(ctx context.Context, s ServiceChange) (*Service, error
 	return &Service{Seen: seen}, nil
 }
 
-// withAdoptions reads the files of a new stack again, if only its kept or restored volumes tell that a folder is adopted. All its services
-// get new instances anyway, so the plan stays the same.
+// withAdoptions reloads the Compose files of a new stack if leftover or restored volumes show that folders were already adopted. The first load could
+// not know that, because the stack had no services. The plan stays the same, since all services get new instances anyway.
 func (r reader) withAdoptions(ctx context.Context) (Change, error) {
 	c := r.change
 	if r.change.prior != nil {
@@ -225,10 +232,10 @@ func (r reader) withAdoptions(ctx context.Context) (Change, error) {
 	return c, nil
 }
 
-// writtenKeys returns facts.written.
-func (r reader) writtenKeys(b blueprint, images map[string]compose.Image) map[string]string {
+// composeKeys maps the Incus name of each mounted volume to its key in the Compose files.
+func (r reader) composeKeys(b appBuilder, images map[string]compose.Image) map[string]string {
 	keys := map[string]string{}
-	for _, s := range r.change.staying() {
+	for _, s := range r.change.remainingServices() {
 		image := images[s.Name]
 		if s.StaysStopped() {
 			image = r.deployed.now[s.Want.App.Name].Facts
@@ -244,8 +251,8 @@ func (r reader) writtenKeys(b blueprint, images map[string]compose.Image) map[st
 	return keys
 }
 
-// pools returns those that the stack uses, or is to use.
-func (b blueprint) pools(now Services) []string {
+// pools returns the storage pools that the stack uses now or after the change. The result may contain duplicates and empty names.
+func (b appBuilder) pools(now Services) []string {
 	pools := []string{b.StoragePool}
 	for _, s := range now {
 		pools = append(pools, s.Seen.MountedPools()...)

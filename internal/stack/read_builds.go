@@ -17,9 +17,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file chooses the builds of the services that start on data which has outlived their instances.
+// This file chooses the image build for each service, and reads its metadata. Data can outlive its instances, for example when a stack is destroyed
+// and created again. The stack therefore keeps a history of the builds that have run on its data, so that a tag which has moved in the meantime does
+// not start an unsuitable build on that data.
 
-// Workload returns the services as package rollout records them.
+// Workload converts the services to the form in which package rollout identifies a stack.
 func (all Services) Workload(stack string) rollout.Workload {
 	w := rollout.Workload{Name: stack, IsStack: true, SharesNetwork: all.Layout().IsShared(stack)}
 	w.ImageOf = func(i *inventory.Instance) string { return cmp.Or(all[i.Tags.App], &Service{}).Image }
@@ -29,8 +31,10 @@ func (all Services) Workload(stack string) rollout.Workload {
 	return w
 }
 
-// readPast returns what has run on the data, with the later one of its two histories. The second result is present.outside.
-func (c Change) readPast(ctx context.Context, e *rollout.Engine, now Services) (rollout.DataHistory, *rollout.OutsideHistory, error) {
+// readDataHistory returns the history of the builds that have run on the stack's data. One history is stored on the volumes, and another exists for data
+// outside volumes, such as server folders. The first result holds the newer of the two. The second is the outside history, or nil if the stack has no
+// such data.
+func (c Change) readDataHistory(ctx context.Context, e *rollout.Engine, now Services) (rollout.DataHistory, *rollout.OutsideHistory, error) {
 	workload := now.Workload(c.Input.Name)
 	workload.Pools = c.pools(now)
 	names, err := c.formerApps(ctx, e, now)
@@ -50,6 +54,7 @@ func (c Change) readPast(ctx context.Context, e *rollout.Engine, now Services) (
 	if err != nil || backupDecides {
 		return past, nil, err
 	}
+
 	hasData, err := c.hasDataOutside(ctx, e)
 	hasData = hasData || c.sharedFolder() != ""
 	mayHaveShared := c.cluster != nil && now.Empty()
@@ -65,7 +70,8 @@ func (c Change) readPast(ctx context.Context, e *rollout.Engine, now Services) (
 	return past, &outside, err
 }
 
-// formerApps returns the services of a destroyed stack whose replicas have left volumes. Those have the name of their App, but not of their stack.
+// formerApps returns the App names of a destroyed stack's services that have left per-replica volumes behind. Such volumes are tagged with their App
+// but not with their stack, so they must be found separately.
 func (c Change) formerApps(ctx context.Context, e *rollout.Engine, now Services) (names []string, err error) {
 	if !now.Empty() {
 		return nil, nil
@@ -81,7 +87,7 @@ func (c Change) formerApps(ctx context.Context, e *rollout.Engine, now Services)
 	return names, err
 }
 
-// hasDataOutside reports whether a service can write to anything but the volumes of the stack.
+// hasDataOutside reports whether any service can write to data outside the stack's volumes.
 func (c Change) hasDataOutside(ctx context.Context, e *rollout.Engine) (bool, error) {
 	writes := func(s ServiceChange) bool { return follow.WritesOutside(s.Want.App) || c.joinsOtherStacks(s) }
 	if slices.ContainsFunc(c.Services, writes) {
@@ -90,7 +96,8 @@ func (c Change) hasDataOutside(ctx context.Context, e *rollout.Engine) (bool, er
 	return follow.ProfilesHoldData(ctx, e, c.Profiles)
 }
 
-// inheritedBuilds returns the digest that each image keeps, by its name. The services of one image get the same build.
+// inheritedBuilds decides which build the services that start on existing data get. kept maps an image name to the digest to use, so that services
+// with the same image get the same build. held warns about the images that do not get the latest build of their tag.
 func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, held app.Warnings, err error) {
 	kept = map[string]string{}
 	if len(r.deployed.past.Volumes) == 0 && r.deployed.outside == nil {
@@ -111,9 +118,11 @@ func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, he
 			continue
 		}
 
-		h := follow.Inheritor{Last: last, Tried: tried, SameName: last.Image == name, Follows: r.change.FollowTags, Written: r.change.Overrides[s.Name].Version}
-		h.Read(ctx, r.engine, Kind, name)
-		choice := h.Choose()
+		inheritor := follow.Inheritor{
+			Last: last, Tried: tried, SameName: last.Image == name, Follows: r.change.FollowTags, Written: r.change.Overrides[s.Name].Version,
+		}
+		inheritor.Read(ctx, r.engine, Kind, name)
+		choice := inheritor.Choose()
 		where := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)
 		if choice.Refusal != "" {
 			return nil, held, fmt.Errorf("service %q: %w: %s%s", s.Name, inventory.ErrRefused, choice.Refusal, where+r.deployed.howToForget())
@@ -124,12 +133,13 @@ func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, he
 			where = ""
 		}
 		if choice.Held != "" {
-			held.Add(h.Warning(name, choice.Held+where))
+			held.Add(inheritor.Warning(name, choice.Held+where))
 		}
 	}
 	return kept, held, nil
 }
 
+// howToForget returns a sentence for an error message that tells how to delete the history of the data outside volumes, or "" if no such history is stored.
 func (p deployed) howToForget() string {
 	if p.outside == nil || p.outside.Project == "" {
 		return ""
@@ -137,7 +147,7 @@ func (p deployed) howToForget() string {
 	return ". If its data outside volumes is gone, run " + p.outside.HowToForget()
 }
 
-// restoredBuilds returns the build of each App in the restore point that the stack returns to.
+// restoredBuilds returns the digest of each App's image in the restore point that the change returns to, keyed by App name.
 func (r reader) restoredBuilds(ctx context.Context) (map[string]string, error) {
 	if !r.change.restores() || len(r.deployed.now) == 0 {
 		return nil, nil
@@ -160,14 +170,15 @@ func (r reader) restoredBuilds(ctx context.Context) (map[string]string, error) {
 	return builds, err
 }
 
-// wayBack continues the refusal of an image with the latest restore point that has its data; empty for none.
-func (r reader) wayBack(ctx context.Context, s ServiceChange, image compose.Image) string {
+// restorePointHint returns a hint for the error about a database downgrade. The hint names the latest restore point that was taken with the requested image.
+// It is "" if there is none.
+func (r reader) restorePointHint(ctx context.Context, s ServiceChange, image compose.Image) string {
 	now := r.deployed.now[s.Want.App.Name]
 	if now == nil || !image.Precedes(now.Facts.Database) {
 		return ""
 	}
 
-	points, _ := r.engine.RestorePoints(ctx, r.change.Input.Name, now.Seen.Name) // the refusal holds without them
+	points, _ := r.engine.RestorePoints(ctx, r.change.Input.Name, now.Seen.Name) // the hint is optional, so errors are ignored
 	for _, p := range points {
 		if then, _ := p.App(now.Seen.Name); then.Image == s.Want.App.Image {
 			return fmt.Sprintf(". Or return to the data from %s: set restore_point = %q", p.When(), p.Name)
@@ -176,7 +187,7 @@ func (r reader) wayBack(ctx context.Context, s ServiceChange, image compose.Imag
 	return ""
 }
 
-// readImages returns what the image of each service says, and the errors of those that it can't read.
+// readImages returns the metadata of each service's image, keyed by service name. unread holds an error for each image that could not be read.
 func (r reader) readImages(ctx context.Context, kept map[string]string) (images map[string]compose.Image, unread []error, err error) {
 	server, err := r.engine.Incus.GetServer(ctx)
 	if err != nil {
@@ -188,7 +199,7 @@ func (r reader) readImages(ctx context.Context, kept map[string]string) (images 
 	}
 
 	images = map[string]compose.Image{}
-	for _, s := range r.change.staying() {
+	for _, s := range r.change.remainingServices() {
 		a := s.Want.App
 		images[s.Name], err = r.imageOf(ctx, s, restored[a.Name], kept[a.Image], server.Environment.Architectures)
 		if err != nil {
@@ -198,11 +209,12 @@ func (r reader) readImages(ctx context.Context, kept map[string]string) (images 
 	return images, unread, nil
 }
 
-// imageOf returns what the image of a service says. Only a new image needs the registry. restored and kept are digests, or empty.
+// imageOf returns the metadata of the service's image, and only queries the registry if the stored metadata does not apply. restored and kept are the
+// digests from restoredBuilds and inheritedBuilds, and may be empty.
 func (r reader) imageOf(ctx context.Context, s ServiceChange, restored, kept string, architectures []string) (compose.Image, error) {
 	name := s.Want.App.Image
 	if restored != "" {
-		if facts, err := r.readImage(ctx, name, restored, architectures); err == nil { // the server has it even if the registry doesn't
+		if facts, err := r.readImage(ctx, name, restored, architectures); err == nil { // on error, go on: the server still has the image
 			return facts, nil
 		}
 	}
@@ -212,6 +224,7 @@ func (r reader) imageOf(ctx context.Context, s ServiceChange, restored, kept str
 	return r.readImage(ctx, name, cmp.Or(s.Want.Expected.Digest, kept), architectures)
 }
 
+// readImage reads the metadata of an image from its registry. If digest is empty, it uses the tag in name.
 func (r reader) readImage(ctx context.Context, name, digest string, architectures []string) (compose.Image, error) {
 	at, ok := image.RegistryName(name, r.engine.Remotes)
 	if !ok || r.engine.Registry == nil {

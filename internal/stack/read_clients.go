@@ -10,25 +10,27 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file tells a database from a client: a service that has such an image only for its programs, such as pg_dump.
+// This file distinguishes database servers from clients. A client is a service that uses a database image only for its tools, such as pg_dump. It has
+// no database files, so the restrictions on changing the major version do not apply to it.
 
-// isClient decides by the files. A script may start the server too, so the command alone proves nothing.
-func (c Change) isClient(s ServiceChange, facts compose.Image) bool {
-	if facts.Software == "" || !s.service.RunsNoServer(facts) || !c.hasServerElsewhere(s, facts) {
+// isClient reports whether the Compose files show that the service is only a database client. The command alone is no proof, because a script may
+// start the server too. So the server must be elsewhere, and the service must have no writable data folder of its own.
+func (c Change) isClient(s ServiceChange, image compose.Image) bool {
+	if image.Software == "" || !s.service.RunsNoServer(image) || !c.hasServerElsewhere(s, image) {
 		return false
 	}
 
-	return !slices.ContainsFunc(dataFolders(s.service.App, facts), func(folder string) bool {
+	return !slices.ContainsFunc(dataFolders(s.service.App, image), func(folder string) bool {
 		at, mounted := locationOf(s.service.App, folder)
-		return mounted && !at.volume.ReadOnly && !c.isOfServer(at, folder)
+		return mounted && !at.volume.ReadOnly && !c.belongsToDatabase(at, folder)
 	})
 }
 
-// clientProgram matches the command of a service that needs a server.
+// clientProgram matches the database tools that connect to a server.
 var clientProgram = regexp.MustCompile(`\b(pg_dump|pg_dumpall|psql|mariadb-dump|mysqldump)\b`)
 
 // hasServerElsewhere reports whether the files show that another service, or another stack, is the database.
-func (c Change) hasServerElsewhere(s ServiceChange, facts compose.Image) bool {
+func (c Change) hasServerElsewhere(s ServiceChange, image compose.Image) bool {
 	own := s.service.App
 	if slices.ContainsFunc(slices.Concat(own.Container.Command, own.Container.Args), clientProgram.MatchString) {
 		return true
@@ -36,36 +38,37 @@ func (c Change) hasServerElsewhere(s ServiceChange, facts compose.Image) bool {
 
 	for _, other := range c.Project.Services {
 		hasSameImage := repositoryOf(other.App.Image) == repositoryOf(own.Image)
-		hasData := slices.ContainsFunc(dataFolders(other.App, facts), func(folder string) bool {
+		hasData := slices.ContainsFunc(dataFolders(other.App, image), func(folder string) bool {
 			_, mounted := locationOf(other.App, folder)
 			return mounted
 		})
-		if !other.RunsNoServer(facts) && (hasSameImage || hasData) {
+		if !other.RunsNoServer(image) && (hasSameImage || hasData) {
 			return true
 		}
 	}
 	return false
 }
 
-// dataFolders returns where the server of an image may have its data. PostgreSQL 18 has left the usual folder.
-func dataFolders(a renderer.App, facts compose.Image) []string {
-	if facts.IsPostgreSQL() {
-		return []string{dataFolder(a, facts), "/var/lib/postgresql/data"}
+// dataFolders returns the paths at which the image's database server may keep its data, the most likely one first. PostgreSQL 18 no longer uses
+// /var/lib/postgresql/data by default.
+func dataFolders(a renderer.App, image compose.Image) []string {
+	if image.IsPostgreSQL() {
+		return []string{dataFolder(a, image), "/var/lib/postgresql/data"}
 	}
-	return append([]string{"/var/lib/mysql"}, facts.Volumes...)
+	return append([]string{"/var/lib/mysql"}, image.Volumes...)
 }
 
-// isOfServer reports whether a well-known database has the same location at a folder.
-func (c Change) isOfServer(at location, folder string) bool {
+// belongsToDatabase reports whether a well-known database service mounts the same location at folder, so that the data there belongs to that service.
+func (c Change) belongsToDatabase(at location, folder string) bool {
 	return slices.ContainsFunc(c.Project.Services, func(other compose.Service) bool {
 		its, _ := locationOf(other.App, folder)
-		return other.Database && its.holder() == at.holder() && its.folder == at.folder
+		return other.Database && its.storageName() == at.storageName() && its.folder == at.folder
 	})
 }
 
-// isProvenClient also looks into the anonymous volume that the service has got from its present image.
-func (r reader) isProvenClient(ctx context.Context, s ServiceChange, facts compose.Image) bool {
-	if !r.change.isClient(s, facts) {
+// isProvenClient is like isClient, but also verifies that the anonymous volume for the data folder of the service's current image is empty.
+func (r reader) isProvenClient(ctx context.Context, s ServiceChange, image compose.Image) bool {
+	if !r.change.isClient(s, image) {
 		return false
 	}
 	now := r.deployed.now[s.service.App.Name]
@@ -82,7 +85,7 @@ func (r reader) isProvenClient(ctx context.Context, s ServiceChange, facts compo
 	return err == nil && found == ""
 }
 
-// databaseOf returns what has written the data of a service that exists; zero for a client.
+// databaseOf returns the database software and version that wrote the data of an existing service. It returns the zero value for a client.
 func (c Change) databaseOf(s ServiceChange) version.Database {
 	if c.isClient(s, s.before.Facts) {
 		return version.Database{}
@@ -90,7 +93,8 @@ func (c Change) databaseOf(s ServiceChange) version.Database {
 	return s.before.Facts.Database
 }
 
-// deciderFor returns the service whose arguments decide on a new build for s. A client follows the database that has the same image.
+// deciderFor returns the service whose settings decide whether s gets a new build. For a client, that is the database server with the same image, and
+// otherwise s itself.
 func (c Change) deciderFor(s ServiceChange) ServiceChange {
 	for _, other := range c.Services {
 		if other.before == nil || other.Removed() || other.Want.App.Image != s.Want.App.Image {

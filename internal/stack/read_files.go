@@ -17,13 +17,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// fileReader looks into the volumes of a stack, and into the folders that its instances mount.
+// fileReader inspects the files in a stack's volumes, and in the server folders that its instances mount. The checks use it to find out whether a
+// mount contains data.
 type fileReader struct {
 	deployed deployed
 	client   *incus.Client
 }
 
-// findData returns a file that is not as the provider has copied it there; empty for none.
+// findData returns the path of a file at the location that counts as data, or "" if there is none. Files that the provider has copied there do not
+// count, unless they were modified since.
 func (r fileReader) findData(ctx context.Context, at location) (string, error) {
 	name := at.volume.Common.Name()
 	if _, exists := r.deployed.stored(name); !exists {
@@ -49,7 +51,8 @@ func (r fileReader) findData(ctx context.Context, at location) (string, error) {
 	return "", err
 }
 
-// findOutside returns a file of a mount that only the old instance shows; empty for none. If that can't tell, it returns the path itself.
+// findOutside returns the path of a file in an old mount that is not a volume of the stack, or "" if the mount is empty. Such a mount can only be
+// read through the old instance. If that is not possible, findOutside assumes that there is data and returns the mount path.
 func (r fileReader) findOutside(ctx context.Context, m remount) string {
 	old := m.old.First()
 	if old == nil || !old.Running() || old.Frozen() {
@@ -65,18 +68,19 @@ func (r fileReader) findOutside(ctx context.Context, m remount) string {
 	return found
 }
 
-// findOldData returns a file of the former mount; empty for none.
+// findOldData returns the path of a file with data in the old mount of m, or "" if there is none.
 func (r fileReader) findOldData(ctx context.Context, m remount) (string, error) {
-	if m.from.inStack() {
+	if m.from.inStackVolume() {
 		return r.findData(ctx, m.from)
 	}
 	return r.findOutside(ctx, m), nil
 }
 
-// alreadyCopied reports whether the project supplies the same file at the new mount. The user has then carried the data over.
+// alreadyCopied reports whether the Compose project supplies an identical copy of file for the new mount, which shows that the user has carried the
+// data over.
 func (r fileReader) alreadyCopied(ctx context.Context, m remount, file string) bool {
 	from, folder := r.deployed.treeOf(m.from), m.from.folder
-	if !m.from.inStack() {
+	if !m.from.inStackVolume() {
 		old := m.old.First()
 		if old == nil {
 			return false
@@ -91,7 +95,7 @@ func (r fileReader) alreadyCopied(ctx context.Context, m remount, file string) b
 	})
 }
 
-// firstMissing returns the first folder on the way to a part that its volume lacks; zero for none.
+// firstMissing returns the topmost element of part's path that does not exist in its volume, or the zero location if the whole path exists.
 func (r fileReader) firstMissing(ctx context.Context, part location) (missing location, err error) {
 	var way []string
 	for at := part.folder; at != "/"; at = path.Dir(at) {
@@ -107,23 +111,24 @@ func (r fileReader) firstMissing(ctx context.Context, part location) (missing lo
 	return missing, err
 }
 
-// folderHasFiles reports whether a service sees files in the server's own version of a part.
+// folderHasFiles reports whether the original, adopted folder on the server has files at part's path. It reads that folder through a running service.
 func (r fileReader) folderHasFiles(ctx context.Context, part location) bool {
 	return r.deployed.now.any(func(s *Service) bool {
-		if s.Adopted[part.holder()] == "" || !s.showsFiles() {
+		if s.Adopted[part.storageName()] == "" || !s.hasReadableMounts() {
 			return false
 		}
 
-		at := app.AdoptedPath(part.holder()) + part.folder
-		found, _ := r.client.FindAnyFile(ctx, incus.FileTree{Instance: s.Seen.First().Name}, at, func(string) bool { return true }) // it may be private
+		at := app.AdoptedPath(part.storageName()) + part.folder
+		found, _ := r.client.FindAnyFile(ctx, incus.FileTree{Instance: s.Seen.First().Name}, at, func(string) bool { return true }) // may be unreadable
 		return found != ""
 	})
 }
 
-// measureLimit is how long a plan adds up the files of one folder.
-const measureLimit = 5 * time.Second
+// measureTimeout is the maximum time that a plan spends on adding up the file sizes of one folder.
+const measureTimeout = 5 * time.Second
 
-// sizeOf describes the size of a folder of the server. A plan sees a folder only through a service that mounts it.
+// sizeOf describes the size of a server folder for a message. A plan can only read the folder through a running service that mounts it. Without one,
+// the text tells the user how to measure the folder.
 func (r fileReader) sizeOf(ctx context.Context, folder string) string {
 	unknown := fmt.Sprintf("the space that `du -sh %s` shows on the server", shellquote.Join(folder))
 	views := r.deployed.now.viewsOf(location{folder: path.Clean(folder)})
@@ -131,7 +136,7 @@ func (r fileReader) sizeOf(ctx context.Context, folder string) string {
 		return unknown
 	}
 
-	ctx, stop := context.WithTimeout(ctx, measureLimit)
+	ctx, stop := context.WithTimeout(ctx, measureTimeout)
 	defer stop()
 	size, err := r.client.SizeOfFiles(ctx, incus.FileTree{Instance: views[0].instance}, views[0].path)
 	switch {

@@ -12,18 +12,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// A restore point ends at its stack, but a shared network doesn't. This file finds who has data in common with a service.
+// This file finds the services of other stacks, and the Apps, that may exchange data with a service. A restore point only covers its own stack, so a
+// rollback cannot undo writes to a neighbour's data, and it discards what a neighbour has written in the meantime.
 
-// neighbour is a service of another stack, or an App, which is on no network of a stack.
+// neighbour is a service of another stack, or a standalone App. A standalone App has no stack, service or networks.
 type neighbour struct {
 	stack, service string
 	app            string
 	ports          []app.Published
-	networks       map[string][]string // its names on each
+	networks       map[string][]string // the neighbour's DNS names, keyed by network
 	isDatabase     bool
 }
 
-// withNeighbours returns the change with plan.Request.Neighbours.
+// withNeighbours returns a copy of the change in which plan.Request.Neighbours is set for each service.
 func (c Change) withNeighbours(now Services) Change {
 	if len(now) == 0 {
 		return c
@@ -39,6 +40,7 @@ func (c Change) withNeighbours(now Services) Change {
 	return c
 }
 
+// neighboursIn returns a neighbour for each App instance in the project that does not belong to the given stack.
 func neighboursIn(project inventory.Project, stack string) (all []neighbour) {
 	for _, raw := range project.Instances {
 		n := neighbour{stack: app.OwnerOf(raw.Config), app: raw.Config[app.KeyApp], ports: app.PortsOf(raw.Config)}
@@ -46,7 +48,7 @@ func neighboursIn(project inventory.Project, stack string) (all []neighbour) {
 			continue
 		}
 
-		if r, _ := parseRecord(raw.Config[app.KeyArguments]); r != nil && n.stack != "" { // its own stack reports a record that can't be read
+		if r, _ := parseRecord(raw.Config[app.KeyArguments]); r != nil && n.stack != "" { // unreadable records are reported by their own stack
 			n.service = r.Summary.Name
 			n.networks = r.Access.Networks
 			n.isDatabase = r.Summary.Facts.Software != "" || compose.IsDatabaseImage(r.Summary.Image)
@@ -56,9 +58,10 @@ func neighboursIn(project inventory.Project, stack string) (all []neighbour) {
 	return all
 }
 
-// neighboursOf errs towards more, because an application may have the address of its database in a secret or in a volume.
+// neighboursOf determines how s is connected to the others. When in doubt it includes a neighbour, because an application may have the address of its
+// database in a secret or a volume, where the provider cannot see it.
 func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Neighbours) {
-	takesWrites := s.service.Database || c.leadsToData(s, map[string]bool{})
+	takesWrites := s.service.Database || c.canWriteData(s, map[string]bool{})
 	hosts := s.service.Hosts()
 	isCalled := func(name string) bool { return hosts[strings.ToLower(name)] && !c.hasAlias(name) }
 	backends := s.service.Backends()
@@ -91,11 +94,12 @@ func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Ne
 	return found
 }
 
+// hasAlias reports whether name refers to a service of this stack.
 func (c Change) hasAlias(name string) bool {
 	return slices.ContainsFunc(c.Project.Services, func(s compose.Service) bool { return slices.Contains(s.Aliases, name) })
 }
 
-// namesOn returns the names under which a service on some networks reaches the neighbour.
+// namesOn returns the DNS names under which a service on the given networks can reach the neighbour.
 func (n neighbour) namesOn(networks map[string][]string) (names []string) {
 	for network := range networks {
 		if aliases, isOn := n.networks[network]; isOn {

@@ -17,11 +17,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// initFork matches the file with which PostgreSQL overwrites an unlogged table, unless it was shut down cleanly.
+// This file holds the checks for database services that need to read from the server: whether a new image is compatible with the existing data, and
+// whether PostgreSQL may keep running while a restore point is taken.
+
+// initFork matches the file from which PostgreSQL resets an unlogged table after an unclean shutdown. Only unlogged relations have one.
 var initFork = regexp.MustCompile(`/\d+/\d+_init$`)
 
-// withUnloggedStopped marks each PostgreSQL with unlogged tables to be stopped, because a snapshot of a frozen one would lack their rows.
-// This changes no value in Terraform's plan.
+// withUnloggedStopped returns a copy of the change in which PostgreSQL services with unlogged tables are stopped instead of frozen, because restoring
+// a snapshot of a frozen server would empty those tables. This affects no value in Terraform's plan.
 func (r reader) withUnloggedStopped(ctx context.Context) Change {
 	c := r.change
 	if c.Strategy.Kind != plan.StackRecreate {
@@ -38,7 +41,8 @@ func (r reader) withUnloggedStopped(ctx context.Context) Change {
 	return c
 }
 
-// mayHaveUnloggedTables looks at the files, which needs no login, and finds all databases and tablespaces.
+// mayHaveUnloggedTables reports whether the service has unlogged tables, or its files cannot be read. Searching the files needs no database login,
+// and covers all databases and tablespaces.
 func (r reader) mayHaveUnloggedTables(ctx context.Context, s ServiceChange) bool {
 	return slices.ContainsFunc(s.Want.App.Volumes, func(v renderer.Volume) bool {
 		found, err := r.files.FindAnyFile(ctx, incus.FileTree{Instance: s.FirstInstance()}, v.Path, initFork.MatchString)
@@ -46,21 +50,21 @@ func (r reader) mayHaveUnloggedTables(ctx context.Context, s ServiceChange) bool
 	})
 }
 
-// database describes how a change affects the database of a service. It is zero for any other service.
+// database describes how a change affects a database service. It is the zero value for other services.
 type database struct {
-	upgrade  *upgrade // nil for none
+	upgrade  *upgrade // nil unless the data is upgraded to a new major version
 	newMajor bool
-	volumes  []string // those that it writes to
+	volumes  []string // the volumes that the database writes to
 }
 
-// checkVersion returns an error if a database gets data of another major version. If the service didn't mount a volume before, the tag
-// app.KeyData has the version of its data.
-func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.App, facts compose.Image) (d database, err error) {
-	if r.isProvenClient(ctx, s, facts) {
+// checkVersion returns an error if the service's database would start on data from an incompatible major version. The version of the data comes from
+// the service's current image or, for a newly mounted volume, from the volume's tag app.KeyData.
+func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.App, image compose.Image) (d database, err error) {
+	if r.isProvenClient(ctx, s, image) {
 		return d, nil
 	}
 
-	d.upgrade, err = r.planUpgrade(ctx, s, a, facts)
+	d.upgrade, err = r.planUpgrade(ctx, s, a, image)
 	if err != nil {
 		return d, err
 	}
@@ -69,14 +73,14 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 	var before []compose.Image
 	last := s.before
 	if now := r.deployed.now[a.Name]; now != nil && now.record != nil {
-		last = now // the state is older if an apply was killed
+		last = now // the Terraform state is outdated if an apply was killed
 	}
 	if last != nil && d.upgrade == nil {
 		before = append(before, last.Facts)
 	}
 
 	for _, v := range a.Volumes {
-		if v.Common == nil || v.ReadOnly || facts.Software == "" {
+		if v.Common == nil || v.ReadOnly || image.Software == "" {
 			continue
 		}
 		isNew := s.before == nil || !slices.Contains(s.before.Volumes, v.Common.Name())
@@ -88,13 +92,13 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 	}
 
 	for _, data := range before {
-		d.newMajor = d.newMajor || data.CheckStep(s.Name, facts, "") != nil
-		err := data.CheckStep(s.Name, facts, r.change.Overrides[s.Name].Version)
+		d.newMajor = d.newMajor || data.CheckStep(s.Name, image, "") != nil
+		err := data.CheckStep(s.Name, image, r.change.Overrides[s.Name].Version)
 		switch {
 		case err == nil:
 		case r.change.restores():
-			return d, r.checkAdoptedSince(ctx, a, facts)
-		case r.change.consents(s.Name, facts.Database) && data.Precedes(facts.Database):
+			return d, r.checkAdoptedSince(ctx, a, image)
+		case r.change.allowsUpgrade(s.Name, image.Database) && data.Precedes(image.Database):
 			return d, fmt.Errorf("the data is from PostgreSQL %s, and an upgrade needs its instance. "+
 				"First apply with the old image, and then upgrade", data.Version)
 		default:
@@ -104,17 +108,17 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 	return d, nil
 }
 
-// checkAdoptedSince refuses a restore point from before the data's folder was adopted, if the image would return to another major version.
-// The data would not return with it.
+// checkAdoptedSince is called if returning to a restore point changes the database's major version. It returns an error if the restore point is older
+// than the adoption of the data folder, because the image would then be restored without its data.
 func (r reader) checkAdoptedSince(ctx context.Context, a renderer.App, image compose.Image) error {
 	at, _ := locationOf(a, dataFolders(a, image)[0])
-	if !at.inStack() || at.volume.Common.Folder == "" {
+	if !at.inStackVolume() || at.volume.Common.Folder == "" {
 		return nil
 	}
 
 	points, err := r.engine.RestorePoints(ctx, r.change.Input.Name, slices.Sorted(maps.Keys(r.deployed.now))...)
 	for _, p := range points {
-		hasData := slices.ContainsFunc(p.Volumes, func(v restore.Volume) bool { return v.Name == at.holder() })
+		hasData := slices.ContainsFunc(p.Volumes, func(v restore.Volume) bool { return v.Name == at.storageName() })
 		if p.Name == r.change.RestorePoint && !hasData {
 			return fmt.Errorf("restore point %s is from before the adoption of %s, so %s %s would start on the data of another major version. "+
 				"Choose a later restore point", p.Name, at.volume.Common.Folder, image.Software, image.Version)
@@ -123,10 +127,10 @@ func (r reader) checkAdoptedSince(ctx context.Context, a renderer.App, image com
 	return err
 }
 
-// leavesMajor reports whether an image has another major version of a database than the volumes of an App.
-func (p deployed) leavesMajor(a renderer.App, facts compose.Image) bool {
+// changesMajorVersion reports whether the image's database is incompatible with the version that the App's volumes are tagged with.
+func (p deployed) changesMajorVersion(a renderer.App, image compose.Image) bool {
 	return slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool {
 		software, release, _ := strings.Cut(p.volumes[v.Common.Name()].Config[app.KeyData], " ")
-		return version.Database{Software: software, Version: release}.Refusal(facts.Database, "", "") != ""
+		return version.Database{Software: software, Version: release}.Refusal(image.Database, "", "") != ""
 	})
 }

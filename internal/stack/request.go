@@ -17,7 +17,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// requests holds the input for the engine and for package deploy.
+// This file builds the requests for the rollout engine, one per service, from the Change and the facts that were read from the server. It does no I/O.
+
+// requests is the result of the request step. deployment is the input for package deploy and the engine, and the other fields are for the checks.
 type requests struct {
 	deployment deploy.Stack
 	remounts   []remount
@@ -25,7 +27,7 @@ type requests struct {
 	warnings   app.Warnings
 }
 
-// serviceRequest is the part of one service in requests.
+// serviceRequest is the request for one service, together with its by-products.
 type serviceRequest struct {
 	want     plan.Request
 	record   *record
@@ -33,42 +35,42 @@ type serviceRequest struct {
 	warnings app.Warnings
 }
 
-// requests is the one function that makes the requests of a stack, for a plan and for an apply.
+// requests builds the requests of the stack. Plans and applies both use it, so they check the same requests.
 func (f facts) requests() requests {
 	d := deploy.Stack{Network: f.resolved.Network, Former: f.deployed.now.Layout(), Pools: f.resolved.pools(f.deployed.now)}
 	if f.resolved.cluster != nil {
 		d.OnCluster = true
-		d.Partial = f.change.givesUpNode() || len(f.resolved.lost) > 0
+		d.Partial = f.change.abandonsNode() || len(f.resolved.lost) > 0
 		d.Fenced = f.fencedNodes()
 	}
 
 	var warnings app.Warnings
 	copied := map[string]map[string]string{}
-	for order, s := range f.change.staying() {
-		q := f.requestOf(order, s)
-		d.Services = append(d.Services, q.want)
-		d.Layout = append(d.Layout, q.record.member(s.Plan.Tasks[0].Instance, f.services[s.Name].now.Seen))
+	for order, s := range f.change.remainingServices() {
+		request := f.requestOf(order, s)
+		d.Services = append(d.Services, request.want)
+		d.Layout = append(d.Layout, request.record.member(s.Plan.Tasks[0].Instance, f.services[s.Name].now.Seen))
 		if s.IsStopped() {
 			d.Stopped = append(d.Stopped, s.Want.App.Name)
 		}
-		maps.Copy(copied, q.copied)
-		warnings.Add(q.warnings...)
+		maps.Copy(copied, request.copied)
+		warnings.Add(request.warnings...)
 	}
 	warnings.Add(f.closeRoutes(d.Services)...)
-	for _, s := range slices.Backward(f.change.leaving(f.deployed.now)) {
-		d.Services = slices.Insert(d.Services, firstUser(d.Services, s.Seen.Name), f.removalOf(s)) // a rollback starts them in this order
+	for _, s := range slices.Backward(f.change.removedServices(f.deployed.now)) {
+		d.Services = slices.Insert(d.Services, firstDependent(d.Services, s.Seen.Name), f.removalOf(s)) // a rollback starts them in this order
 	}
 
 	remounts, shifts := f.findRemounts(d.Services)
 	warnings.Add(shifts...)
 	remounts = f.withStorageChanges(remounts, d.Services)
 	d.Shared = f.planShared(d.Services, remounts)
-	warnings.Add(f.sharedNotices(d.Shared, remounts)...)
+	warnings.Add(f.sharedFolderWarnings(d.Shared, remounts)...)
 	storage := f.planStorage(d.Services, remounts)
 	d.Imports = storage.imports
 	d.Tags = f.volumeTags(copied, storage.imports)
 
-	if importsInDowntime(d.Imports) { // such a volume has no data before the stop
+	if importsInDowntime(d.Imports) { // a rehearsal needs the data, but such a volume is empty until the services stop
 		for n := range d.Services {
 			d.Services[n].Rollout.Rehearse = false
 		}
@@ -76,11 +78,12 @@ func (f facts) requests() requests {
 	return requests{deployment: d, remounts: remounts, storage: storage, warnings: warnings}
 }
 
+// importsInDowntime reports whether any import has to run while the services are stopped.
 func importsInDowntime(all []deploy.Import) bool {
 	return slices.ContainsFunc(all, func(i deploy.Import) bool { return i.Stopped })
 }
 
-// volumeTags returns the tags that each volume gets after a successful apply. An empty value removes a tag.
+// volumeTags returns the tags to set on each volume after a successful apply, keyed by volume name. An empty value removes the tag.
 func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.Import) map[string]map[string]string {
 	all := map[string]map[string]string{}
 	tag := func(name, key, value string) {
@@ -90,7 +93,7 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 		all[name][key] = value
 	}
 
-	for _, s := range f.change.staying() {
+	for _, s := range f.change.remainingServices() {
 		for _, name := range f.services[s.Name].database.volumes {
 			tag(name, app.KeyData, f.images[s.Name].Software+" "+f.images[s.Name].Version)
 		}
@@ -104,7 +107,7 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 	}
 
 	for name := range f.deployed.volumes {
-		if f.deployed.isMounted(name) || f.resolved.Project.Mounts(name) { // a killed apply may have left the mark of an import
+		if f.deployed.isMounted(name) || f.resolved.Project.Mounts(name) { // a killed apply may have left this tag behind
 			tag(name, app.KeyImporting, "")
 		}
 	}
@@ -116,6 +119,7 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 	return all
 }
 
+// requestOf builds the request for a service that is in the Compose files. order is its position in the start order.
 func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 	now, image := f.services[s.Name].now, f.images[s.Name]
 	if s.StaysStopped() {
@@ -124,11 +128,11 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 
 	want := s.Want
 	want.DesiredState, _ = f.resolved.desired(*s.service, image)
-	s.roll(&want)
+	s.applyUpdateConfig(&want)
 	record := f.resolved.newRecord(*s.service, order, image, want.DesiredState)
 	record.Arguments = f.resolved.Packed
 
-	want.Arguments = record.text()
+	want.Arguments = record.encode()
 	want.Listing = f.resolved.listingOf(*s.service, image)
 	want.RestorePoint = s.Want.RestorePoint
 	want.Ended = now.Ended
@@ -136,20 +140,22 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 	want.Expected = f.expectedOf(s)
 	want.LastRan = f.deployed.lastRan(s, want)
 	want.Start = plan.Startup{
-		Listens: s.service.Listens(image), Loose: s.service.Loose, Retry: s.service.Retry, Tries: want.Start.Tries, Patience: f.patience(s, now, want.App),
-		Empty: f.resolved.Overrides[s.Name].StartEmpty, Accepts: f.resolved.Overrides[s.Name].Version,
+		Listens: s.service.Listens(image), Loose: s.service.Loose, Retry: s.service.Retry, Tries: want.Start.Tries,
+		Patience: f.startupTimeout(s, now, want.App),
+		Empty:    f.resolved.Overrides[s.Name].StartEmpty, Accepts: f.resolved.Overrides[s.Name].Version,
 	}
 	want.App.Variables = f.resolved.Secrets
 
-	q := f.prepareVolumes(want, record.Copied)
-	q.record = record
+	request := f.prepareVolumes(want, record.Copied)
+	request.record = record
 	if image.Digest != "" && f.resolved.overridden(*s.service).Unguarded(image) {
-		q.warnings.Addf("VPN without a health check", "the services on the network of %s may start before its tunnel is up, and then connect directly. "+
+		request.warnings.Addf("VPN without a health check", "the services on the network of %s may start before its tunnel is up, and then connect directly. "+
 			"Give it a health check with a command that passes only when the tunnel works.", s.Name)
 	}
-	return q
+	return request
 }
 
+// priorOf returns the service's previous state for the engine, updated from the current instances.
 func (f facts) priorOf(s ServiceChange, now *Service) plan.Prior {
 	prior := s.Want.Prior
 	prior.New = now.Seen.First() == nil
@@ -160,11 +166,11 @@ func (f facts) priorOf(s ServiceChange, now *Service) plan.Prior {
 	return prior
 }
 
-// expectedOf returns what the plan has promised of a service.
+// expectedOf returns the image build and the instances that the plan has promised for the service, so that the apply does not deviate from the plan.
 func (f facts) expectedOf(s ServiceChange) plan.Expected {
 	expected := s.Want.Expected
 	if expected.Fingerprint == "" && !f.change.restores() {
-		expected.Digest = cmp.Or(expected.Digest, f.images[s.Name].Digest) // the tag may move at any time
+		expected.Digest = cmp.Or(expected.Digest, f.images[s.Name].Digest) // pin the build, because the tag may move at any time
 	}
 	if f.change.prior == nil { // an interrupted creation may have left instances that the plan doesn't know
 		return expected
@@ -178,9 +184,10 @@ func (f facts) expectedOf(s ServiceChange) plan.Expected {
 	return expected
 }
 
-// patience returns how long a new instance may fail its health check, going by Docker's retries. 0 means until the deadline: if a shorter
-// time could cut a migration short, or if the check or the deadline doesn't come from the file.
-func (f facts) patience(s ServiceChange, now *Service, a renderer.App) time.Duration {
+// startupTimeout returns how long the health check of a new instance may fail before the update is given up, based on the `retries` of the Compose
+// healthcheck. It returns 0, which means waiting until the rollout's deadline, if a shorter time could interrupt a data migration, or if the check or
+// the deadline does not come from the Compose file.
+func (f facts) startupTimeout(s ServiceChange, now *Service, a renderer.App) time.Duration {
 	const margin = 5 * time.Second // Docker's interval doesn't include the checks themselves
 	if s.service.GivesUp == 0 || !f.resolved.Policy.FollowsWork || f.mayMigrate() {
 		return 0
@@ -198,13 +205,14 @@ func (f facts) patience(s ServiceChange, now *Service, a renderer.App) time.Dura
 	return max(s.service.GivesUp, 2*time.Duration(last)*time.Second) + margin
 }
 
-// mayMigrate reports whether any image is new to the data.
+// mayMigrate reports whether any service starts a new image while the stack has data, which that image might migrate.
 func (f facts) mayMigrate() bool {
 	hasData := f.change.prior != nil || len(f.deployed.volumes) > 0 || f.resolved.imports()
 	return hasData && slices.ContainsFunc(f.change.Services, func(s ServiceChange) bool { return !s.Removed() && !s.keepsImage() })
 }
 
-// requestOfStopped keeps the stored configuration of a stopped service, and updates only the settings of the whole stack.
+// requestOfStopped builds the request for a service that stays stopped. The service keeps its stored configuration, and only the settings of the
+// whole stack are updated.
 func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) serviceRequest {
 	want := s.Want
 	want.DesiredState = now.record.Config.load()
@@ -220,7 +228,7 @@ func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) servic
 	kept.Services = each(f.resolved.Project.Services, func(other compose.Service) string { return other.Name })
 	kept.Summary.Order = order
 	kept.Config = storeConfig(want.DesiredState)
-	want.Arguments = kept.text()
+	want.Arguments = kept.encode()
 	want.Listing = f.resolved.listingOf(*s.service, now.Facts)
 	want.App = f.resolved.withSecretsForOld(want.App)
 
@@ -229,7 +237,7 @@ func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) servic
 	return q
 }
 
-// removalOf returns a request without replicas.
+// removalOf builds the request that removes a service, which is a request for zero replicas.
 func (f facts) removalOf(s *Service) plan.Request {
 	want := plan.Request{Prior: plan.Prior{App: s.Seen}, Ended: s.Ended}
 	want.App = renderer.App{AppSpec: renderer.AppSpec{Name: s.Seen.Name, Type: compose.AppType, Owner: f.resolved.Input.Name}}
@@ -252,8 +260,8 @@ func (f facts) removalOf(s *Service) plan.Request {
 	return want
 }
 
-// firstUser returns the position of the first service that has depended on an App, or else the end.
-func firstUser(wants []plan.Request, name string) int {
+// firstDependent returns the index of the first service whose previous configuration depends on the named App, or len(wants) if there is none.
+func firstDependent(wants []plan.Request, name string) int {
 	for n, want := range wants {
 		if want.Prior.Config != nil && slices.Contains(want.Prior.Config.App.Named(), name) {
 			return n
@@ -262,8 +270,9 @@ func firstUser(wants []plan.Request, name string) int {
 	return len(wants)
 }
 
-// withSecretsForOld gives the App of an existing instance the current secrets. Its check is replaced if it needs one that has changed.
-func (b blueprint) withSecretsForOld(a renderer.App) renderer.App {
+// withSecretsForOld adds the current secrets to the stored App of an existing instance. If the App's health check needs a secret that has since been
+// rotated or removed, the check could not pass, so it is replaced by a TCP check or dropped.
+func (b appBuilder) withSecretsForOld(a renderer.App) renderer.App {
 	a.Variables = b.Secrets
 	if a.Health == nil || a.Health.Exec == nil {
 		return a
@@ -288,7 +297,8 @@ func (b blueprint) withSecretsForOld(a renderer.App) renderer.App {
 	return a
 }
 
-// fencedNodes returns the nodes that have instances before or after the change, if those get a fence.
+// fencedNodes returns the nodes that need a fence profile (see app.FenceName), which are those with instances before or after the change. Only stacks
+// with fixed addresses use fences.
 func (f facts) fencedNodes() (nodes []string) {
 	if !f.resolved.addressed {
 		return nil
@@ -303,7 +313,7 @@ func (f facts) fencedNodes() (nodes []string) {
 	return nodes
 }
 
-// lastRan returns the build that has last run on the data of each replica.
+// lastRan returns the build that last ran on the service's data, keyed by replica, or nil if it is unknown.
 func (p deployed) lastRan(s ServiceChange, want plan.Request) map[string]plan.Build {
 	last, known := p.past.History.FollowedBuild(s.Name, want.App.Image)
 	if !known {

@@ -11,20 +11,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file finds out what each service has mounted before a change. Its instances tell, or else the history of the volumes.
+// This file determines what each service mounted before the change, so that the old and the new mounts can be compared (see request_remount.go). The
+// old mounts come from the service's instances or, if it has none, from the history that is stored on the volumes.
 
-// findRemounts returns the remounts that could leave data behind.
+// findRemounts returns the changed mounts that could cut a service off from its data. It also warns about volumes that are now mounted at a different path.
 func (f facts) findRemounts(wants []plan.Request) (all []remount, warnings app.Warnings) {
-	if f.change.restores() || len(f.unread) > 0 {
+	if f.change.restores() || len(f.imageErrors) > 0 {
 		return nil, nil
 	}
 
-	for _, s := range f.change.staying() {
+	for _, s := range f.change.remainingServices() {
 		at := slices.IndexFunc(wants, func(want plan.Request) bool { return want.App.Name == s.Want.App.Name })
 		for _, e := range f.editsOf(s, wants[at], wants) {
 			all = append(all, e.remounts()...)
 			for _, top := range e.shifted() {
-				if f.services[s.Name].database.upgrade != nil { // that moves the data along
+				if f.services[s.Name].database.upgrade != nil { // a major upgrade moves the data itself
 					continue
 				}
 				warnings.Addf("Data changes its path", "service %s no longer finds the files of %s at %s. They are kept, but it may start without them. "+
@@ -35,8 +36,9 @@ func (f facts) findRemounts(wants []plan.Request) (all []remount, warnings app.W
 	return all, warnings
 }
 
-// editsOf returns an edit for each replica whose data a service takes over.
-func (f facts) editsOf(s ServiceChange, want plan.Request, wants []plan.Request) (all []edit) {
+// editsOf returns the old and new mounts of the service, once for each previous replica or predecessor whose data it takes over. want is the request
+// for s, and wants holds the requests for all services.
+func (f facts) editsOf(s ServiceChange, want plan.Request, wants []plan.Request) (all []mountEdit) {
 	var keys []string
 	for _, r := range want.ReplicaList() {
 		keys = append(keys, r.Key)
@@ -44,18 +46,20 @@ func (f facts) editsOf(s ServiceChange, want plan.Request, wants []plan.Request)
 	if len(keys) == 0 {
 		return nil
 	}
-	e := edit{
-		service: s.Name, replica: keys[0], now: withVolumesOf(want.App, keys[0]), declaredNow: f.images[s.Name].Volumes,
+
+	e := mountEdit{
+		service: s.Name, replica: keys[0], now: withReplicaVolumes(want.App, keys[0]), declaredNow: f.images[s.Name].Volumes,
 		startEmpty: f.resolved.Overrides[s.Name].StartEmpty, newMajor: f.services[s.Name].database.newMajor,
 	}
 
+	// A service without a record may start on the data of an earlier one.
 	now := f.deployed.now[want.App.Name]
 	if now == nil || now.record == nil {
 		for _, last := range f.predecessors(s) {
 			e.before = f.mountedBy(last, s.Name, wants)
-			e.replica = keyIn(last, want.App, keys)
-			e.now = withVolumesOf(want.App, e.replica)
-			e.newMajor = f.services[s.Name].database.newMajor || (last.Service == s.Name && f.deployed.leavesMajor(e.before, f.images[s.Name]))
+			e.replica = replicaKeyOf(last, want.App, keys)
+			e.now = withReplicaVolumes(want.App, e.replica)
+			e.newMajor = f.services[s.Name].database.newMajor || (last.Service == s.Name && f.deployed.changesMajorVersion(e.before, f.images[s.Name]))
 			all = append(all, e)
 		}
 		return all
@@ -64,45 +68,50 @@ func (f facts) editsOf(s ServiceChange, want plan.Request, wants []plan.Request)
 	e.old = now.Seen
 	e.declaredBefore = now.Facts.Volumes
 	before := now.record.Config.load().App
+
+	// If a replica continues to exist with the same kind of volumes, it is enough to compare that one.
 	stays := slices.IndexFunc(keys, func(key string) bool { return now.Seen.Replicas[key] != nil })
-	if stays >= 0 && hasOwnVolumes(before) == hasOwnVolumes(want.App) {
+	if stays >= 0 && hasPerReplicaVolumes(before) == hasPerReplicaVolumes(want.App) {
 		e.replica = keys[stays]
-		e.before = withVolumesOf(before, e.replica)
-		e.now = withVolumesOf(want.App, e.replica)
-		return []edit{e}
+		e.before = withReplicaVolumes(before, e.replica)
+		e.now = withReplicaVolumes(want.App, e.replica)
+		return []mountEdit{e}
 	}
+
 	for _, key := range now.Seen.Keys() {
-		e.before = withVolumesOf(before, key)
+		e.before = withReplicaVolumes(before, key)
 		all = append(all, e)
-		if !hasOwnVolumes(before) {
+		if !hasPerReplicaVolumes(before) {
 			break
 		}
 	}
 	return all
 }
 
-// isOwn reports whether each replica has its own copy of a volume. That is a VOLUME of the image, if the service has several replicas.
-func isOwn(v renderer.Volume) bool { return v.Common == nil && v.Existing == "" }
+// isPerReplica reports whether each replica has its own copy of the volume. That is the case for the VOLUMEs of the image in a service with several replicas.
+func isPerReplica(v renderer.Volume) bool { return v.Common == nil && v.Existing == "" }
 
-func hasOwnVolumes(a renderer.App) bool { return slices.ContainsFunc(a.Volumes, isOwn) }
+func hasPerReplicaVolumes(a renderer.App) bool { return slices.ContainsFunc(a.Volumes, isPerReplica) }
 
-// withVolumesOf returns an App in which the own volumes of one replica have their names, like common ones. Their Owner is the App.
-func withVolumesOf(a renderer.App, replica string) renderer.App {
+// withReplicaVolumes returns a copy of the App in which the per-replica volumes of the given replica are described like volumes of the stack, so that both
+// kinds can be compared. Their Owner is the App instead of the stack.
+func withReplicaVolumes(a renderer.App, replica string) renderer.App {
 	a.Volumes = slices.Clone(a.Volumes)
 	for n, v := range a.Volumes {
-		if isOwn(v) {
+		if isPerReplica(v) {
 			a.Volumes[n].Common = ownedBy(a.Name, app.VolumeName(a.Name, replica, v.Name, false))
 		}
 	}
 	return a
 }
 
+// ownedBy returns the CommonVolume with the given owner and Incus name.
 func ownedBy(owner, name string) *renderer.CommonVolume {
 	return &renderer.CommonVolume{Owner: owner, Key: strings.TrimPrefix(name, owner+"-")}
 }
 
-// keyIn returns the replica whose own volumes a build has had, or else the first one.
-func keyIn(last plan.Build, a renderer.App, keys []string) string {
+// replicaKeyOf returns the key of the replica whose per-replica volumes the build last mounted, or else the first key.
+func replicaKeyOf(last plan.Build, a renderer.App, keys []string) string {
 	for _, key := range keys {
 		for _, v := range a.Volumes {
 			if last.Mounts[v.Path] == app.VolumeName(a.Name, key, v.Name, false) {
@@ -113,7 +122,8 @@ func keyIn(last plan.Build, a renderer.App, keys []string) string {
 	return keys[0]
 }
 
-// predecessors returns what has run in place of a service without instances: the service itself, or those that it may be the new name of.
+// predecessors returns the history entries whose data a service without instances may take over. That is the service's own entry if there is one.
+// Otherwise the service may have been renamed, so it is the entries of vanished services with the same image repository.
 func (f facts) predecessors(s ServiceChange) (all []plan.Build) {
 	if own, known := f.deployed.past.History.OwnBuild(s.Name); known {
 		return []plan.Build{own}
@@ -135,12 +145,13 @@ func repositoryOf(image string) string {
 	return folder + last
 }
 
-// mountedBy returns an App with the volumes of a build that still exist. It leaves out those that another service than heir gets.
-func (f facts) mountedBy(last plan.Build, heir string, wants []plan.Request) (a renderer.App) {
+// mountedBy returns an App with the volumes that the history entry last mounted and that still exist. It leaves out the volumes that a service other
+// than successor mounts after the change.
+func (f facts) mountedBy(last plan.Build, successor string, wants []plan.Request) (a renderer.App) {
 	for _, at := range slices.Sorted(maps.Keys(last.Mounts)) {
 		name, part, isPart := strings.Cut(last.Mounts[at], "/")
 		have, exists := f.deployed.stored(name)
-		if !exists || goesToAnother(wants, name, heir) {
+		if !exists || isMountedByOther(wants, name, successor) {
 			continue
 		}
 
@@ -153,9 +164,10 @@ func (f facts) mountedBy(last plan.Build, heir string, wants []plan.Request) (a 
 	return f.withSharedOf(last, a, wants)
 }
 
-func goesToAnother(wants []plan.Request, name, service string) bool {
+// isMountedByOther reports whether a service other than the given one mounts the named volume after the change.
+func isMountedByOther(wants []plan.Request, name, service string) bool {
 	return slices.ContainsFunc(wants, func(want plan.Request) bool {
-		mounts := slices.ContainsFunc(mountsOf(want.App), func(top location) bool { return top.holder() == name })
+		mounts := slices.ContainsFunc(mountsOf(want.App), func(top location) bool { return top.storageName() == name })
 		return mounts && len(want.ReplicaList()) > 0 && want.App.Config[app.KeyService] != service
 	})
 }

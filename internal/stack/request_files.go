@@ -14,58 +14,64 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file decides which local files an apply copies into volumes. Package volume decides what happens to the files that are there.
+// This file decides which local files an apply copies into volumes. A relative bind mount such as ./config becomes a volume, and the provider tracks
+// the digests of the files that it has copied, so that it only copies changes. Package volume resolves conflicts with files that a service has
+// modified.
 
-// gonePrefix begins the digest of a copied file that its folder no longer has. Another clone of the configuration may still have the file.
+// gonePrefix marks the digest of a copied file that no longer exists in the local folder. The digest is kept because another clone of the
+// configuration may still have the file.
 const gonePrefix = "gone:"
 
-// prepareVolumes returns a request whose volumes say where they exist, and which files they need. local is record.Copied of the new instances;
-// nil for a service that gets none.
+// prepareVolumes completes the volumes in want with their pool and with the files to write, delete or chmod. local holds the digests of the current
+// local files, as in record.Copied. It is nil for a service that is removed or stays stopped.
 func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]string) serviceRequest {
-	q := serviceRequest{want: want, copied: map[string]map[string]string{}}
-	q.want.App.Volumes = slices.Clone(want.App.Volumes)
+	request := serviceRequest{want: want, copied: map[string]map[string]string{}}
+	request.want.App.Volumes = slices.Clone(want.App.Volumes)
 	for n, v := range want.App.Volumes {
 		if v.Common == nil {
 			continue
 		}
 
-		name, own := v.Common.Name(), *v.Common
-		own.Chmod = f.deployed.changedModes(own)
-		own.Pool = cmp.Or(f.deployed.volumes[name].Pool, own.Pool)
+		name, common := v.Common.Name(), *v.Common
+		common.Chmod = f.deployed.changedModes(common)
+		common.Pool = cmp.Or(f.deployed.volumes[name].Pool, common.Pool)
 
 		copied := f.deployed.copiedTo(name)
 		moved, moves := f.moved.byVolume[name]
 		if moves {
-			copied, own.Adopts = moved.copied, moved.targets[want.App.Name]
+			copied, common.Adopts = moved.copied, moved.targets[want.App.Name]
 		}
-		if f.deployed.volumes[name].Config[app.KeyImported] != "" && copied == nil && len(own.Files) > 0 {
-			copied, own.Modes = local[name], nil // they may be the outdated source of the import
-			q.warnings.Addf(volume.FileKept, "volume %s was imported, so it gets a file of its folder only when you next edit that file.", name)
+		wasImported := f.deployed.volumes[name].Config[app.KeyImported] != ""
+		if wasImported && copied == nil && len(common.Files) > 0 {
+			copied, common.Modes = local[name], nil // treat the local files as copied: they may be older than the import
+			request.warnings.Addf(volume.FileKept, "volume %s was imported, so it gets a file of its folder only when you next edit that file.", name)
 		}
 
-		own.Copied = map[string]string{}
+		common.Copied = map[string]string{}
 		for path, digest := range copied {
-			own.Copied[path] = strings.TrimPrefix(digest, gonePrefix)
+			common.Copied[path] = strings.TrimPrefix(digest, gonePrefix)
 		}
-		own.Files = slices.DeleteFunc(slices.Clone(own.Files), func(file renderer.File) bool { return own.Copied[file.Path] == file.Digest() && !moves })
+		isCurrent := func(file renderer.File) bool { return common.Copied[file.Path] == file.Digest() && !moves }
+		common.Files = slices.DeleteFunc(slices.Clone(common.Files), isCurrent)
 		if v.ReadOnly && f.change.isWritten(name) {
-			own.Files, own.Modes = nil, nil // they must belong to the service that writes
+			common.Files, common.Modes = nil, nil // leave the files to the service that writes, which must own them
 		}
 
 		if local != nil {
 			after, removed, warnings := f.change.copiedAfter(name, copied, local[name])
-			own.Removed = removed
-			q.warnings.Add(warnings...)
+			common.Removed = removed
+			request.warnings.Add(warnings...)
 			if len(after) > 0 {
-				q.copied[name] = after
+				request.copied[name] = after
 			}
 		}
-		q.want.App.Volumes[n].Common = &own
+		request.want.App.Volumes[n].Common = &common
 	}
-	return q
+	return request
 }
 
-// changedModes returns the paths of a volume that have become private or public since the last apply.
+// changedModes returns the paths in the volume that have become private or public since the last apply. It includes the root of a volume that no
+// instance has used yet.
 func (p deployed) changedModes(v renderer.CommonVolume) (paths []string) {
 	var before []string
 	for _, s := range p.now {
@@ -82,14 +88,17 @@ func (p deployed) changedModes(v renderer.CommonVolume) (paths []string) {
 	return paths
 }
 
-// isWritten reports whether a service may write to a volume.
+// isWritten reports whether any service mounts the named volume writable.
 func (c Change) isWritten(name string) bool {
 	writes := func(v renderer.Volume) bool { return v.Common != nil && v.Common.Name() == name && !v.ReadOnly }
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return slices.ContainsFunc(s.Want.App.Volumes, writes) })
 }
 
-// copiedAfter returns what a volume will have got, and the copies to delete because their folder no longer has them. They stay if
-// a service can write there. A folder without any file is more likely missing than emptied.
+// copiedAfter compares the files copied into the named volume so far (copied) with the current local files (local). It returns the digests to record
+// after the apply, and the files to delete from the volume because they no longer exist locally.
+//
+// Nothing is deleted if a service can write to the volume. Nor is anything deleted if there are no local files at all, because the folder is then
+// more likely missing than emptied.
 func (c Change) copiedAfter(name string, copied, local map[string]string) (now map[string]string, removed []string, warnings app.Warnings) {
 	now = map[string]string{}
 	maps.Copy(now, local)

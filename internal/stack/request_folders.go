@@ -15,9 +15,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// This file tells an apply what to expect of the folders in shared storage.
+// This file describes the stack's folders in shared storage for the apply: which ones it may create, and which data it should find in the others.
+// Each folder carries a mark (see dataloss.Mark), from which the apply can tell whether the folder holds the stack's latest data.
 
-// planShared returns deploy.Stack.Shared.
+// planShared returns the description of shared storage for deploy.Stack.Shared. It is empty if the stack does not use shared storage.
 func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Shared {
 	if f.resolved.sharedFolder() == "" {
 		return deploy.Shared{}
@@ -41,7 +42,7 @@ func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Share
 	return shared
 }
 
-// sharedVolumes returns the volumes that some services mount, sorted by their keys.
+// sharedVolumes returns the volumes in shared storage that the requests mount, sorted by key.
 func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []deploy.SharedVolume) {
 	folders := f.resolved.sharedFolders()
 	for _, key := range slices.Sorted(maps.Keys(folders)) {
@@ -68,7 +69,8 @@ func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []de
 	return all
 }
 
-// startOf returns what the history and the change say about a folder.
+// startOf returns what the stack's history and the change imply about the data in a folder. Package dataloss uses that to decide whether services may
+// start on the folder.
 func (f facts) startOf(folder string, remounts []remount) dataloss.Start {
 	isNew := f.deployed.now.Empty()
 	s := dataloss.Start{
@@ -85,7 +87,7 @@ func (f facts) startOf(folder string, remounts []remount) dataloss.Start {
 			continue
 		}
 		s.GetsCopy = true
-		for _, former := range history.Folders { // a volume with another key takes over the mark of the old one
+		for _, former := range history.Folders { // a copy under a new key inherits the mark of the old folder
 			isLater := last.Mark == "" || dataloss.ParseMark(former.Mark).Vouches(dataloss.ParseMark(last.Mark))
 			if isLater && m.from.shared && app.Within(m.from.source(), former.Path) {
 				last.Mark = former.Mark
@@ -100,16 +102,16 @@ func (f facts) startOf(folder string, remounts []remount) dataloss.Start {
 	return s
 }
 
-// leftFolders returns plan.SharedFolder.Left after the change.
+// leftFolders returns the folders that the volume used before it moved to folder. It is the value of plan.SharedFolder.Left after the change.
 func (f facts) leftFolders(folder string) []string {
 	name := path.Base(folder)
 	all := append(slices.Clone(f.deployed.past.History.Folders[name].Left), f.lastSharedFolders()[name])
-	return slices.DeleteFunc(sortedOnce(all), func(other string) bool { return other == "" || other == folder })
+	return slices.DeleteFunc(sortedUnique(all), func(other string) bool { return other == "" || other == folder })
 }
 
-// folderByName returns the folder of the key for which Docker would choose a name, such as uploads for shop_uploads. It is empty for
-// another name, and if a volume has that folder.
-func (b blueprint) folderByName(named string) string {
+// folderByName returns the folder that belongs to a default Docker volume name, such as the folder "uploads" for "shop_uploads". It returns "" if
+// named does not have that form, or if a volume of the stack uses that folder.
+func (b appBuilder) folderByName(named string) string {
 	key, isUsual := strings.CutPrefix(named, b.Input.Name+"_")
 	folder := path.Join(b.sharedFolder(), compose.VolumeKey(key))
 	if !isUsual || slices.Contains(slices.Collect(maps.Values(b.sharedFolders())), folder) {
@@ -118,7 +120,8 @@ func (b blueprint) folderByName(named string) string {
 	return folder
 }
 
-// newFolders returns deploy.Shared.New. A folder that has had data is created again only if the user has allowed it to start empty.
+// newFolders returns the folders that the apply may create, including newly mounted subfolders. A folder that has held data is only created again if
+// it may start empty or is restored from a backup.
 func (f facts) newFolders(wants []plan.Request, volumes []deploy.SharedVolume) (all []string) {
 	for _, v := range volumes {
 		if !v.Start.WasUsed || v.Start.MayBeEmpty || v.Start.Restores {
@@ -138,12 +141,12 @@ func (f facts) newFolders(wants []plan.Request, volumes []deploy.SharedVolume) (
 			}
 		}
 	}
-	return sortedOnce(all)
+	return sortedUnique(all)
 }
 
-// sharedNotices says of the folders in shared storage what other notices say of local volumes.
-func (f facts) sharedNotices(shared deploy.Shared, remounts []remount) (warnings app.Warnings) {
-	if len(f.unread) > 0 || f.change.isRestored {
+// sharedFolderWarnings warns if a new stack starts on existing data in shared storage, and about folders there that no service mounts any more.
+func (f facts) sharedFolderWarnings(shared deploy.Shared, remounts []remount) (warnings app.Warnings) {
+	if len(f.imageErrors) > 0 || f.change.isRestored {
 		return nil
 	}
 
@@ -164,9 +167,9 @@ func (f facts) sharedNotices(shared deploy.Shared, remounts []remount) (warnings
 		wasMounted := f.deployed.now.any(func(s *Service) bool { return slices.Contains(s.Shared, folder) })
 		switch {
 		case folder == "", slices.Contains(used, folder), slices.ContainsFunc(f.change.Services, mounts):
-		case slices.ContainsFunc(remounts, isLeft): // that has its own message
+		case slices.ContainsFunc(remounts, isLeft): // the check of the remount reports this folder
 		case f.change.prior == nil:
-			warnings.Addf(unusedData, "an earlier stack of this name has left %s in shared storage, which no service mounts. "+
+			warnings.Addf(unusedDataTitle, "an earlier stack of this name has left %s in shared storage, which no service mounts. "+
 				"Mount it, or delete it if you don't need its data.", folder)
 		case wasMounted:
 			warnings.Addf(volume.Kept, "no service mounts %s in shared storage any more. It is kept with its data. "+

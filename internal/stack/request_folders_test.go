@@ -13,8 +13,8 @@ import (
 )
 
 // sharingBlueprint describes the stack shop, whose volumes are in /mnt/default/shop.
-func sharingBlueprint(keys ...string) blueprint {
-	b := blueprint{Project: &compose.Project{}, cluster: &Cluster{}, storageChoices: map[string]storageChoice{}}
+func sharingBlueprint(keys ...string) appBuilder {
+	b := appBuilder{Project: &compose.Project{}, cluster: &Cluster{}, storageChoices: map[string]storageChoice{}}
 	b.Input.Name, b.SharedStorage = "shop", "/mnt"
 	for _, key := range keys {
 		b.storageChoices[key] = storageChoice{shared: true}

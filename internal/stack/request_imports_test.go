@@ -54,7 +54,7 @@ func TestWhichDataAnImportLeavesOut(t *testing.T) {
 			c.edit(&f)
 		}
 
-		got := f.expectingData(storagePlan{imports: c.imports})
+		got := f.withDataChecks(storagePlan{imports: c.imports})
 		checks := len(got.imports) > 0 && len(got.imports[0].Needs) > 0
 		if (len(got.warnings) > 0) != c.warns || checks != c.checks {
 			t.Errorf("%s: it checks the import: %t, and warns: %v", c.what, checks, got.warnings)

@@ -29,59 +29,67 @@ func TestRemountsOfAnEdit(t *testing.T) {
 	shared := folder("/mnt/web-data")
 	shared.Container.Options.Shared = []launcher.SharedVolume{{Folder: "/mnt/web-data", Path: "/data"}}
 	for name, c := range map[string]struct {
-		edit edit
+		edit mountEdit
 		want string
 	}{
-		"nothing":          {edit{before: one, now: one}, ""},
-		"the same replica": {edit{before: withVolumesOf(several, "0"), now: withVolumesOf(several, "0")}, ""},
-		"fewer replicas":   {edit{before: withVolumesOf(several, "0"), now: one}, "/data: shop-web-0-web-data to shop-web-data"},
-		"more replicas":    {edit{before: one, now: withVolumesOf(several, "0")}, "/data: shop-web-data to shop-web-0-web-data"},
+		"nothing":          {mountEdit{before: one, now: one}, ""},
+		"the same replica": {mountEdit{before: withReplicaVolumes(several, "0"), now: withReplicaVolumes(several, "0")}, ""},
+		"fewer replicas":   {mountEdit{before: withReplicaVolumes(several, "0"), now: one}, "/data: shop-web-0-web-data to shop-web-data"},
+		"more replicas":    {mountEdit{before: one, now: withReplicaVolumes(several, "0")}, "/data: shop-web-data to shop-web-0-web-data"},
 		"one on each node": {
-			edit{before: withVolumesOf(several, "0"), now: withVolumesOf(several, "m1")}, "/data: shop-web-0-web-data to shop-web-m1-web-data",
+			mountEdit{before: withReplicaVolumes(several, "0"), now: withReplicaVolumes(several, "m1")}, "/data: shop-web-0-web-data to shop-web-m1-web-data",
 		},
-		"a name":           {edit{before: one, now: named}, "/data: shop-web-data to shop-db"},
-		"start_empty":      {edit{before: one, now: named, startEmpty: data}, ""},
-		"a major version":  {edit{before: one, now: named, newMajor: true}, ""},
-		"a removed mount":  {edit{before: named, now: mounts(), declaredBefore: data}, ""},
-		"a dropped VOLUME": {edit{before: one, now: mounts(), declaredBefore: data}, "/data: shop-web-data to "},
+		"a name":           {mountEdit{before: one, now: named}, "/data: shop-web-data to shop-db"},
+		"start_empty":      {mountEdit{before: one, now: named, startEmpty: data}, ""},
+		"a major version":  {mountEdit{before: one, now: named, newMajor: true}, ""},
+		"a removed mount":  {mountEdit{before: named, now: mounts(), declaredBefore: data}, ""},
+		"a dropped VOLUME": {mountEdit{before: one, now: mounts(), declaredBefore: data}, "/data: shop-web-data to "},
 		"a moved VOLUME": {
-			edit{before: named, now: mounts(named.Volumes[0], common("web-srv", "", "/srv")), declaredBefore: data, declaredNow: []string{"/srv"}},
+			mountEdit{before: named, now: mounts(named.Volumes[0], common("web-srv", "", "/srv")), declaredBefore: data, declaredNow: []string{"/srv"}},
 			"/srv: shop-db to shop-web-srv",
 		},
-		"a name for a VOLUME":                    {edit{before: one, now: named, declaredBefore: data, declaredNow: data}, "/data: shop-web-data to shop-db"},
-		"a part of the volume":                   {edit{before: named, now: mounts(part)}, "/data: shop-db to shop-db"},
-		"a major version that leaves its folder": {edit{before: folder("/srv/a"), now: named, newMajor: true}, "/data:  to shop-db"},
-		"a major version in another folder":      {edit{before: folder("/srv/a"), now: folder("/srv/b"), newMajor: true}, ""},
-		"a removed anonymous volume":             {edit{before: one, now: mounts()}, ""},
-		"a removed volume in shared storage":     {edit{before: shared, now: mounts()}, ""},
-		"a dropped VOLUME in shared storage":     {edit{before: shared, now: mounts(), declaredBefore: data}, "/data:  to "},
-		"a dropped VOLUME, mounted elsewhere":    {edit{before: one, now: mounts(common("web-data", "", "/old")), declaredBefore: data}, ""},
-		"a dropped VOLUME beside a new mount":    {edit{before: one, now: mounts(atSrv), declaredBefore: data}, "/data: shop-web-data to "},
+		"a name for a VOLUME": {
+			mountEdit{before: one, now: named, declaredBefore: data, declaredNow: data}, "/data: shop-web-data to shop-db",
+		},
+		"a part of the volume":                   {mountEdit{before: named, now: mounts(part)}, "/data: shop-db to shop-db"},
+		"a major version that leaves its folder": {mountEdit{before: folder("/srv/a"), now: named, newMajor: true}, "/data:  to shop-db"},
+		"a major version in another folder":      {mountEdit{before: folder("/srv/a"), now: folder("/srv/b"), newMajor: true}, ""},
+		"a removed anonymous volume":             {mountEdit{before: one, now: mounts()}, ""},
+		"a removed volume in shared storage":     {mountEdit{before: shared, now: mounts()}, ""},
+		"a dropped VOLUME in shared storage":     {mountEdit{before: shared, now: mounts(), declaredBefore: data}, "/data:  to "},
+		"a dropped VOLUME, mounted elsewhere":    {mountEdit{before: one, now: mounts(common("web-data", "", "/old")), declaredBefore: data}, ""},
+		"a dropped VOLUME beside a new mount":    {mountEdit{before: one, now: mounts(atSrv), declaredBefore: data}, "/data: shop-web-data to "},
 		"a dropped VOLUME above a new mount": {
-			edit{before: one, now: mounts(common("db", "shop_db", "/data/db")), declaredBefore: data},
+			mountEdit{before: one, now: mounts(common("db", "shop_db", "/data/db")), declaredBefore: data},
 			"/data/db: shop-web-data to shop-db; /data: shop-web-data to ",
 		},
 		"a dropped VOLUME beside an old one": {
-			edit{before: one, now: mounts(atSrv), declaredBefore: []string{"/data", "/srv"}, declaredNow: srv}, "/data: shop-web-data to ",
+			mountEdit{before: one, now: mounts(atSrv), declaredBefore: []string{"/data", "/srv"}, declaredNow: srv}, "/data: shop-web-data to ",
 		},
-		"a moved VOLUME, old mount gone":   {edit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, "/srv: shop-db to shop-web-srv"},
-		"a moved VOLUME with start_empty":  {edit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv, startEmpty: data}, ""},
-		"a moved VOLUME that was a folder": {edit{before: folder("/srv/a"), now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, ""},
-		"a moved VOLUME with a name":       {edit{before: named, now: mounts(common("new", "shop_new", "/srv")), declaredBefore: data, declaredNow: srv}, ""},
+		"a moved VOLUME, old mount gone": {
+			mountEdit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, "/srv: shop-db to shop-web-srv",
+		},
+		"a moved VOLUME with start_empty":  {mountEdit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv, startEmpty: data}, ""},
+		"a moved VOLUME that was a folder": {mountEdit{before: folder("/srv/a"), now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, ""},
+		"a moved VOLUME with a name": {
+			mountEdit{before: named, now: mounts(common("new", "shop_new", "/srv")), declaredBefore: data, declaredNow: srv}, "",
+		},
 		"a moved VOLUME whose data is set aside": {
-			edit{before: named, now: mounts(common("db", "shop_db", "/old"), atSrv), declaredBefore: data, declaredNow: srv}, "",
+			mountEdit{before: named, now: mounts(common("db", "shop_db", "/old"), atSrv), declaredBefore: data, declaredNow: srv}, "",
 		},
 		"a VOLUME that becomes its parent": {
-			edit{before: mounts(common("db", "shop_db", "/data/db")), now: one, declaredBefore: []string{"/data/db"}, declaredNow: data},
+			mountEdit{before: mounts(common("db", "shop_db", "/data/db")), now: one, declaredBefore: []string{"/data/db"}, declaredNow: data},
 			"/data/db: shop-db to shop-web-data",
 		},
 		"a further VOLUME": {
-			edit{before: named, now: mounts(named.Volumes[0], common("web-srv", "", "/srv")), declaredBefore: data, declaredNow: []string{"/data", "/srv"}}, "",
+			mountEdit{before: named, now: mounts(named.Volumes[0], common("web-srv", "", "/srv")), declaredBefore: data,
+				declaredNow: []string{"/data", "/srv"}},
+			"",
 		},
 	} {
 		var got []string
 		for _, m := range c.edit.remounts() {
-			got = append(got, fmt.Sprintf("%s: %s to %s", m.at, m.from.holder(), m.to.holder()))
+			got = append(got, fmt.Sprintf("%s: %s to %s", m.at, m.from.storageName(), m.to.storageName()))
 		}
 		if strings.Join(got, "; ") != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)

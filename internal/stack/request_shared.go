@@ -13,12 +13,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file finds the volumes that enter, leave or change shared storage. It goes by their keys, because the same edit may change their services.
+// This file finds the volumes that move into shared storage, out of it, or to another folder in it. It identifies volumes by their keys, because the
+// same change may also alter the services that mount them.
 
-// sharedFoldersIn returns where each volume has last been used, by its key: in a folder of shared storage, or "" for a local one.
+// sharedFoldersIn returns where each volume was last used, keyed by volume key. The value is a folder in shared storage, or "" for a local volume.
+// local holds the names of the stack's existing Incus volumes.
 func sharedFoldersIn(stack string, local []string, history plan.History, now Services) map[string]string {
 	folders := map[string]string{}
-	note := func(local, shared []string) {
+	recordUse := func(local, shared []string) {
 		for _, source := range local {
 			name, _, _ := strings.Cut(source, "/")
 			folders[strings.TrimPrefix(name, stack+"-")] = ""
@@ -28,29 +30,32 @@ func sharedFoldersIn(stack string, local []string, history plan.History, now Ser
 		}
 	}
 
-	note(nil, history.SharedPaths())
-	note(local, nil)
+	// Later calls override earlier ones, so the most recent information comes last.
+	recordUse(nil, history.SharedPaths())
+	recordUse(local, nil)
 	for _, b := range history.Builds {
-		note(nil, launcher.Options{Shared: b.Shared}.SharedFolders())
+		recordUse(nil, launcher.Options{Shared: b.Shared}.SharedFolders())
 	}
 	for _, b := range history.Builds {
 		if !b.Removed {
-			note(slices.Collect(maps.Values(b.Mounts)), launcher.Options{Shared: b.Shared}.SharedFolders())
+			recordUse(slices.Collect(maps.Values(b.Mounts)), launcher.Options{Shared: b.Shared}.SharedFolders())
 		}
 	}
 	for _, s := range now.Sorted() {
-		note(s.Volumes, s.Shared)
+		recordUse(s.Volumes, s.Shared)
 	}
 	return folders
 }
 
+// lastSharedFolders returns the result of sharedFoldersIn for the stack.
 func (f facts) lastSharedFolders() map[string]string {
 	return sharedFoldersIn(f.resolved.Input.Name, slices.Collect(maps.Keys(f.deployed.volumes)), f.deployed.past.History, f.deployed.now)
 }
 
-// source returns the name of a location in shared storage.
+// source returns the full path of a location in shared storage, including the NFS export if there is one.
 func (p location) source() string { return path.Join(p.share, p.folder) }
 
+// sharedLocation is the inverse of location.source.
 func sharedLocation(source string) location {
 	if _, isNFS := launcher.Export(source); isNFS {
 		return location{share: source, folder: "/", shared: true}
@@ -58,7 +63,7 @@ func sharedLocation(source string) location {
 	return location{folder: source, shared: true}
 }
 
-// storageChanges returns a remount for each volume of an App that has last been used elsewhere.
+// storageChanges returns a remount for each volume of the App that was last used in a different place. last is the result of sharedFoldersIn.
 func storageChanges(a renderer.App, last map[string]string) (all []remount) {
 	add := func(at string, from location) {
 		to, _ := locationOf(a, at)
@@ -83,9 +88,9 @@ func storageChanges(a renderer.App, last map[string]string) (all []remount) {
 	return all
 }
 
-// withStorageChanges adds those remounts to the ones that the paths of the services show.
+// withStorageChanges appends the remounts from storageChanges to the list, except for paths that it already covers or that may start empty.
 func (f facts) withStorageChanges(all []remount, wants []plan.Request) []remount {
-	if f.change.isRestored || len(f.unread) > 0 { // package recovery has checked the backup
+	if f.change.isRestored || len(f.imageErrors) > 0 { // after a restore, package recovery has checked the backup
 		return all
 	}
 
@@ -93,7 +98,7 @@ func (f facts) withStorageChanges(all []remount, wants []plan.Request) []remount
 	for _, want := range slices.DeleteFunc(slices.Clone(wants), isIdle) {
 		for _, m := range storageChanges(want.App, last) {
 			isKnown := slices.ContainsFunc(all, func(other remount) bool { return other.service == m.service && other.at == m.at })
-			_, exists := f.deployed.volumes[m.to.holder()]
+			_, exists := f.deployed.volumes[m.to.storageName()]
 			returns := exists && f.change.restores()
 			if !isKnown && !returns && !slices.Contains(f.resolved.Overrides[m.service].StartEmpty, m.at) {
 				all = append(all, m)
@@ -103,7 +108,8 @@ func (f facts) withStorageChanges(all []remount, wants []plan.Request) []remount
 	return all
 }
 
-// withSharedOf is mountedBy for the volumes in shared storage. It leaves out those that any service still gets.
+// withSharedOf extends the App with the volumes in shared storage that the history entry last mounted. It leaves out those that any service still
+// mounts after the change.
 func (f facts) withSharedOf(last plan.Build, a renderer.App, wants []plan.Request) renderer.App {
 	a.Devices = map[string]map[string]string{}
 	a.HostPaths = map[string]renderer.HostPath{}
@@ -118,14 +124,14 @@ func (f facts) withSharedOf(last plan.Build, a renderer.App, wants []plan.Reques
 	return a
 }
 
-// keyLeftShared is the tag of a local volume that has taken the place of one in shared storage. It has that folder, which is stale from then on.
+// keyLeftShared is the tag on a local volume that has replaced a folder in shared storage. Its value is that folder, whose data is stale from then on.
 const keyLeftShared = app.TagPrefix + "left-shared"
 
-// leftShared returns keyLeftShared for the volumes that become local, by their names.
+// leftShared returns the value of keyLeftShared for each volume that moves out of shared storage, keyed by volume name.
 func (f facts) leftShared() map[string]string {
 	all := map[string]string{}
 	last := f.lastSharedFolders()
-	for name, key := range f.written {
+	for name, key := range f.composeKeys {
 		if folder := last[f.resolved.sharedName(key)]; folder != "" && !f.resolved.storageChoices[key].shared {
 			all[name] = folder
 		}
@@ -133,5 +139,5 @@ func (f facts) leftShared() map[string]string {
 	return all
 }
 
-// isIdle reports whether a service is removed, or stays stopped with its former mounts.
+// isIdle reports whether the request removes its service, or keeps it stopped with its previous mounts.
 func isIdle(want plan.Request) bool { return want.Stopped || len(want.ReplicaList()) == 0 }

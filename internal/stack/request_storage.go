@@ -15,11 +15,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// This file applies the argument volumes.
+// This file validates the argument `volumes` and plans the imports that fill new volumes, from import_from or from an adopted folder. It also tells
+// the user where the data of each new volume comes from.
 
-// storageOf returns the settings of a volume that has been through store.
+// storageOf returns the settings for a volume, with the source of its import resolved. v must already have its Incus key; see applyVolumeSettings.
 func (f facts) storageOf(v renderer.Volume) Storage {
-	key := f.written[v.Common.Name()]
+	key := f.composeKeys[v.Common.Name()]
 	s := f.resolved.Storage[key]
 	if s.From == FromDocker {
 		s.From = cmp.Or(f.resolved.Project.InDocker[key], FromDocker)
@@ -30,14 +31,16 @@ func (f facts) storageOf(v renderer.Volume) Storage {
 	return s
 }
 
-// storagePlan lists the imports that fill the new volumes.
+// storagePlan holds the imports that fill new volumes, the related warnings, and an error if the settings are invalid.
 type storagePlan struct {
 	imports  []deploy.Import
 	warnings app.Warnings
 	refusal  error
 }
 
+// planStorage validates the argument `volumes`, and plans the imports for all volumes that the requests mount.
 func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storagePlan) {
+	// Choose one mount for each volume, preferring a writable one.
 	mounted := map[string]renderer.Volume{}
 	for _, want := range wants {
 		for _, v := range want.App.Volumes {
@@ -45,7 +48,7 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 				continue
 			}
 			if !v.ReadOnly || !f.change.isWritten(v.Common.Name()) {
-				mounted[f.written[v.Common.Name()]] = v
+				mounted[f.composeKeys[v.Common.Name()]] = v
 			}
 		}
 	}
@@ -66,15 +69,15 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 			}
 		}
 	}
-	return f.expectingData(p)
+	return f.withDataChecks(p)
 }
 
-// checkKey returns an error unless an element of the argument can take effect. mounted has the volumes by their keys.
+// checkKey returns an error if the element of `volumes` with the given key cannot take effect. mounted holds the mounted volumes by key.
 func (f facts) checkKey(key string, mounted map[string]renderer.Volume) error {
-	if s := f.resolved.Storage[key]; s.Accepts != "" && !f.resolved.storageChoices[key].shared && len(f.unread) == 0 {
+	if s := f.resolved.Storage[key]; s.Accepts != "" && !f.resolved.storageChoices[key].shared && len(f.imageErrors) == 0 {
 		return refuse("volumes has accept_data for %q, which is not in shared storage. Remove it", s.Written)
 	}
-	if mounted[key].Common != nil || f.resolved.storageChoices[key].shared || len(f.unread) > 0 {
+	if mounted[key].Common != nil || f.resolved.storageChoices[key].shared || len(f.imageErrors) > 0 {
 		return nil
 	}
 
@@ -90,29 +93,31 @@ func (f facts) checkKey(key string, mounted map[string]renderer.Volume) error {
 			s.Written, inner[at].volume.Path)
 	case inner[at].onServer():
 		return refuse("volumes has %q, but that is %s, which no import changes. To make it a part of a volume, set %s", s.Written, inner[at].location,
-			compose.AdoptLine(append(slices.Clone(f.resolved.Input.Adopted), inner[at].top())))
+			compose.AdoptLine(append(slices.Clone(f.resolved.Input.Adopted), inner[at].mountedFolder())))
 	case s.Size != "" || s.Pool != "":
 		return refuse("volumes has %q, which is a folder in %s. Move its size and pool to %q", s.Written, inner[at].location,
-			f.resolved.asWritten(f.written[inner[at].holder()]))
+			f.resolved.asWritten(f.composeKeys[inner[at].storageName()]))
 	}
 	return nil
 }
 
-// asWritten returns how the argument names the volume with a key.
-func (b blueprint) asWritten(key string) string { return cmp.Or(b.Project.Folders[key], key) }
+// asWritten returns the name under which the user refers to a volume in the argument `volumes`: its path if it replaces a folder, and otherwise its key.
+func (b appBuilder) asWritten(key string) string { return cmp.Or(b.Project.Folders[key], key) }
 
+// awaitsBackup reports whether the stack has no volumes yet, and is about to get them from a backup.
 func (f facts) awaitsBackup() bool {
 	lacksData := f.deployed.now.Empty() || f.change.losesData(f.deployed)
 	return f.resolved.RestoresBackup && !f.change.isRestored && lacksData && len(f.deployed.volumes) == 0
 }
 
-const whereData = "Folders and volumes"
+// folderTitle is the title of the warnings that explain which volume replaces a folder.
+const folderTitle = "Folders and volumes"
 
-// planVolume is planStorage for one source of a volume.
-func (f facts) planVolume(v renderer.Volume, s source, remounts []remount) (p storagePlan) {
+// planVolume plans the import of one source into volume v. If nothing is imported, it may return a warning or an error that explains why.
+func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount) (p storagePlan) {
 	name := v.Common.Name()
-	folder := f.resolved.Project.Folders[f.written[name]] // the relative path for which it stands, if any
-	mustWait := slices.ContainsFunc(f.sourcesOf(v), func(one source) bool { return one.From != "" && f.writesTo(one.From, name, remounts) })
+	folder := f.resolved.Project.Folders[f.composeKeys[name]] // the folder that the volume replaces, if any
+	mustWait := slices.ContainsFunc(f.sourcesOf(v), func(one importSource) bool { return one.From != "" && f.writesTo(one.From, name, remounts) })
 
 	switch have, exists := f.deployed.volumes[name]; {
 	case exists && s.Pool != "" && s.Pool != have.Pool:
@@ -130,7 +135,7 @@ func (f facts) planVolume(v renderer.Volume, s source, remounts []remount) (p st
 		p.warnings.Addf("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
 			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.From, cmp.Or(have.Config[app.KeyImported], "none"), have.Pool)
 	case exists && folder != "" && f.resolved.keys.kept[name]:
-		p.warnings.Addf(whereData, "%s is the existing volume %s, not a folder of the server.", folder, name)
+		p.warnings.Addf(folderTitle, "%s is the existing volume %s, not a folder of the server.", folder, name)
 	case exists && f.resolved.keys.kept[name] && f.change.prior == nil && !f.change.isRestored:
 		p.warnings.Addf(deploy.ExistingData, "the new stack starts on volume %s, which an earlier stack of this name has left. "+
 			"To start empty, first run `incus storage volume delete %s %[1]s`.", name, have.Pool)
@@ -145,28 +150,29 @@ func (f facts) planVolume(v renderer.Volume, s source, remounts []remount) (p st
 		}
 		text := fmt.Sprintf("%s is %s, and gets only a copy of %s. Stop all that uses the source before the apply.", s.Written, what, s.From)
 		if s.top != "" {
-			text += " " + goesStale
+			text += " " + staleFolderText
 		}
-		p.warnings.Addf(whereData, "%s", text)
+		p.warnings.Addf(folderTitle, "%s", text)
 	case folder != "" && len(v.Common.Files) == 0:
-		p.warnings.Addf(whereData, "%s is the new volume %s, and starts empty. To use a folder of the server, write its absolute path. "+
+		p.warnings.Addf(folderTitle, "%s is the new volume %s, and starts empty. To use a folder of the server, write its absolute path. "+
 			"To bring data in, set import_from in `volumes`.", folder, name)
 	case folder != "":
-		p.warnings.Addf(whereData, "%s is the new volume %s, and gets a copy of its files (%d). Nothing is copied back.", folder, name, len(v.Common.Files))
+		p.warnings.Addf(folderTitle, "%s is the new volume %s, and gets a copy of its files (%d). Nothing is copied back.", folder, name, len(v.Common.Files))
 	}
 	return p
 }
 
-// writesTo reports whether the present services may write to the source of an import. A link may give their folder another name.
+// writesTo reports whether the running services may write to the source of an import, so that the copy must wait until they have stopped. A symbolic
+// link may give their folder another name, so any server folder that the volume replaces counts too.
 func (f facts) writesTo(source, holder string, remounts []remount) bool {
 	if deploy.IsArchive(source) || !f.change.GetsInstances() {
 		return false
 	}
 	return slices.ContainsFunc(f.deployed.writtenFolders(), func(folder string) bool { return app.Overlap(folder, path.Clean(source)) }) ||
-		slices.ContainsFunc(remounts, func(m remount) bool { return m.from.onServer() && m.to.holder() == holder })
+		slices.ContainsFunc(remounts, func(m remount) bool { return m.from.onServer() && m.to.storageName() == holder })
 }
 
-// importStopped plans an import for the downtime of the stack.
+// importStopped plans an import that runs while the stack's services are stopped. written is the user's name for the volume.
 func (f facts) importStopped(i deploy.Import, written string) (p storagePlan) {
 	i.Stopped = true
 	p.imports = []deploy.Import{i}
@@ -174,7 +180,7 @@ func (f facts) importStopped(i deploy.Import, written string) (p storagePlan) {
 	text := fmt.Sprintf("%s is volume %s, and gets a copy of %s while all services are stopped, which adds to the downtime. "+
 		"The source stays as it is, and a failed update returns to it.", written, i.Volume.Common.Name(), i.From)
 	if i.Top != "" {
-		text += " " + goesStale
+		text += " " + staleFolderText
 	}
 	if f.resolved.Policy.Rehearse {
 		text += " This update is not rehearsed, because the volume has no data before the stop."

@@ -17,7 +17,7 @@ import (
 type volumeRequest struct {
 	facts
 	volume   renderer.Volume
-	source   source
+	source   importSource
 	remounts []remount
 }
 
@@ -73,7 +73,7 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 		{"an import", from("/srv"), nil, imports, "before the apply.|"},
 		{"an import into the whole", from("/srv"), nil, imports, "is the new volume shop-data, and gets only a copy"},
 		{"an import into a part", from("/srv"), []edit{intoPart}, imports, "is a folder in the new volume"},
-		{"an adopted folder", from("/srv"), []edit{adopted}, imports, goesStale},
+		{"an adopted folder", from("/srv"), []edit{adopted}, imports, staleFolderText},
 		{"a source beside one without an import", Storage{}, []edit{remounted}, imports, "gets only a copy"},
 		{"one whose part is imported", Storage{}, []edit{inUse, otherSource}, "", ""},
 		{"an import that a service writes to", from("/srv"), []edit{inUse}, importsStopped, "Folder is copied"},
@@ -97,8 +97,8 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 		{"a volume that this apply has created", Storage{}, []edit{exists(), isNew}, "", ""},
 		{"a kept volume that was deleted since", Storage{}, []edit{kept, isNew, relative}, "", "starts empty"},
 	} {
-		f := volumeRequest{volume: inVolume("data").volume, source: source{Storage: c.storage}}
-		f.written = map[string]string{name: "data"}
+		f := volumeRequest{volume: inVolume("data").volume, source: importSource{Storage: c.storage}}
+		f.composeKeys = map[string]string{name: "data"}
 		f.change = changeWith(plan.Replace)
 		f.resolved.Project = &compose.Project{}
 		f.resolved.Storage = map[string]Storage{"data": c.storage}

@@ -6,7 +6,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 )
 
-// RunningImage returns the name of the image in the configuration of a service's instance, and the database in it. They are zero if unknown.
+// RunningImage returns the image name and the database software that are recorded in the Incus configuration of a service's instance. It returns zero
+// values if the instance has no readable record.
 func RunningImage(config map[string]string) (string, version.Database) {
 	r, err := parseRecord(config[app.KeyArguments])
 	if err != nil || r == nil {
@@ -15,7 +16,8 @@ func RunningImage(config map[string]string) (string, version.Database) {
 	return r.Summary.Image, r.Summary.Facts.Database
 }
 
-// RunningArguments returns the packed arguments of the stack of an instance, and whether its service is on a network of other stacks.
+// RunningArguments returns the stack's serialized arguments (see Arguments.Packed) from the Incus configuration of a service's instance, and whether
+// the service is on a network shared with other stacks.
 func RunningArguments(config map[string]string) (packed string, sharesNetwork bool) {
 	r, err := parseRecord(config[app.KeyArguments])
 	if err != nil || r == nil {

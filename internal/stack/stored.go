@@ -8,8 +8,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// storedConfig is the configuration of a service in its record. It has neither secrets nor the contents of files.
-// The JSON names in this file are part of app.Format.
+// This file defines the JSON form in which a service's configuration is saved on its instances. The types mirror plan.DesiredState and the types in
+// it, and stored_convert.go converts between the two. The JSON names in this file are part of app.Format, the versioned format of stored data.
+
+// storedConfig is the configuration of a service as saved in its record. It contains neither secrets nor the contents of files.
 type storedConfig struct {
 	App          storedApp       `json:"App"`
 	Replicas     storedReplicas  `json:"Replicas"`

@@ -6,6 +6,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
+// This file converts a service's configuration to and from the stored types in stored.go. Each store function has a load method as its inverse.
+
 func storeConfig(s plan.DesiredState) storedConfig {
 	c := storedConfig{
 		App: storeApp(s.App), Replicas: storedReplicas{s.Replicas.Count, s.Replicas.PerNode}, Nodes: s.Nodes, SharesSafely: s.SharesSafely,
@@ -129,6 +131,7 @@ func (s *storedHealth) load() *renderer.Health {
 	return h
 }
 
+// each returns the result of applying convert to every element. It returns nil for an empty slice.
 func each[From, To any](all []From, convert func(From) To) []To {
 	var converted []To
 	for _, one := range all {

@@ -16,36 +16,36 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// summary describes a service for a plan. Private state has it, so it contains no values from the files.
-// Its JSON names are part of app.Format.
+// summary holds what a plan needs to know about an existing service. It is part of the service's record and is also saved in Terraform's private
+// state, so it contains only digests of the values in the Compose files. Its JSON names are part of app.Format.
 type summary struct {
 	Name    string            `json:"name"`
-	Order   int               `json:"order"` // position in the order of start
+	Order   int               `json:"order"` // position in the start order
 	Image   string            `json:"image"`
 	Version string            `json:"version,omitempty"`
 	Secrets string            `json:"secrets,omitempty"` // secrets_wo_version, if it uses a secret
 	Facts   compose.Image     `json:"facts"`
-	Keys    map[string]string `json:"keys"` // see shortDigests
+	Keys    map[string]string `json:"keys"` // a short digest of each Compose key's value
 	Volumes []string          `json:"volumes,omitempty"`
-	Named   map[string]string `json:"named,omitempty"` // the name of each named volume in Incus, by its name in Docker
-	// Sources has the shortDigests of compose.Service.Sources. It is nil in the record of an earlier release.
+	Named   map[string]string `json:"named,omitempty"` // maps the Docker names of named volumes to their Incus names
+	// Sources holds a short digest of each file that the service refers to; see compose.Service.Sources. It is nil in records from earlier releases.
 	Sources map[string]string `json:"sources,omitzero"`
-	// Adopted has the folder of the server whose place a volume has taken, by the name of the volume.
+	// Adopted maps the name of a volume to the server folder that it has replaced.
 	Adopted map[string]string `json:"adopted,omitempty"`
-	// Shared has the folders of its volumes in shared storage.
+	// Shared lists the service's folders in shared storage.
 	Shared []string `json:"shared,omitempty"`
-	// SharedNamed is Named for those, with their folders.
+	// SharedNamed maps the Docker names of named volumes in shared storage to their folders.
 	SharedNamed map[string]string `json:"shared_named,omitempty"`
-	// OwnsShare is set if it writes to a share, and no second instance may.
+	// OwnsShare is set if the service writes to a network share or to shared storage, and no second instance may do so at the same time.
 	OwnsShare bool `json:"owns_share,omitempty"`
-	// Level is the level at which the files were read. Releases up to bb7b1b59 store only the three flags; see the methods level and setLevel.
+	// Level is the level at which the Compose files were read. Releases up to commit bb7b1b59 store only the three flags below; see level.go.
 	Level    compose.Level `json:"level,omitempty"`
 	Options  bool          `json:"options,omitempty"`
 	Strict   bool          `json:"strict,omitempty"`
 	Restarts bool          `json:"restarts,omitempty"`
-	// Bridge is the network of its instances.
+	// Bridge is the network of the service's instances.
 	Bridge network.Bridge `json:"bridge,omitzero"`
-	// These repeat what the record has, because no apply can read that while its node is offline. See network.Access and openPorts.
+	// These fields duplicate parts of the record, which cannot be read while the instance's node is offline. See network.Access and openPorts.
 	Addressed bool     `json:"addressed,omitempty"`
 	Pooled    bool     `json:"pooled,omitempty"`
 	Spare     bool     `json:"spare,omitempty"`
@@ -53,30 +53,31 @@ type summary struct {
 	Open      []string `json:"open,omitempty"`
 }
 
-// record is stored on the instances of a service, in app.KeyArguments. It is written and rolled back with them.
+// record is the provider's description of a service. It is stored on the service's instances under app.KeyArguments, so it is written and rolled back
+// together with them.
 type record struct {
 	Format    int      `json:"format"`
-	Arguments string   `json:"arguments"` // of the stack, for an import
-	Digest    string   `json:"digest"`    // of the project
+	Arguments string   `json:"arguments"` // the stack's arguments, for `terraform import`
+	Digest    string   `json:"digest"`    // digest of the Compose project
 	Summary   summary  `json:"summary"`
 	Aliases   []string `json:"aliases"`
-	// Access is empty as long as the stack ignores its networks.
+	// Access is empty for a stack whose level still ignores the Compose networks.
 	Access network.Access `json:"access,omitzero"`
-	// Services has the names of all services of the stack, so that one without instances is missed.
+	// Services lists all services of the stack, so that a service which has lost its instances is noticed.
 	Services []string `json:"services,omitempty"`
-	// Copied has the digest of each file that was copied from a folder, by volume and path.
+	// Copied holds the digest of each file that was copied from a local folder, keyed by volume and path.
 	Copied map[string]map[string]string `json:"copied,omitempty"`
-	// Private has the copied paths that other users can't read, by volume.
+	// Private lists the copied paths that other users cannot read, keyed by volume.
 	Private map[string][]string `json:"private,omitempty"`
-	// Env has the names of the variables from .env.
+	// Env lists the names of the variables that came from the .env file.
 	Env []string `json:"env,omitempty"`
-	// Config counts only if it gives the hashes that the instance has.
+	// Config is only trusted if rendering it results in the hashes that the instance is tagged with.
 	Config storedConfig `json:"config"`
 }
 
 const recordPrefix = "stack:"
 
-// shortDigests shortens the digests of a service's keys. They still tell which key has changed, but don't identify a password.
+// shortDigests shortens each digest to four characters. That is enough to tell which key has changed, but too little to identify a password.
 func shortDigests(keys map[string]string) map[string]string {
 	all := map[string]string{}
 	for key, digest := range keys {
@@ -85,16 +86,18 @@ func shortDigests(keys map[string]string) map[string]string {
 	return all
 }
 
-func (b blueprint) newRecord(s compose.Service, order int, facts compose.Image, want plan.DesiredState) *record {
+// newRecord builds the record for a service with the configuration want. order is the service's position in the start order.
+func (b appBuilder) newRecord(s compose.Service, order int, image compose.Image, want plan.DesiredState) *record {
 	r := &record{
 		Format: app.Format, Digest: b.Project.Digest, Copied: map[string]map[string]string{}, Config: storeConfig(want),
 		Aliases: slices.Concat(s.Aliases, s.Containers),
-		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
+		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: image, Keys: shortDigests(s.Keys)},
 	}
 	r.Summary.Secrets = want.App.SecretsVersion
 	r.Summary.Sources = shortDigests(s.Sources)
 	r.Summary.Named = map[string]string{}
 	r.Summary.Adopted = map[string]string{}
+
 	r.Summary.OwnsShare = len(want.App.Container.Options.WrittenShares()) > 0 && !s.Deploy.SharesSafely
 	r.Summary.OwnsShare = r.Summary.OwnsShare || len(b.exclusiveVolumes(s, want.App)) > 0
 	r.Summary.Shared = want.App.Container.Options.SharedFolders()
@@ -104,6 +107,7 @@ func (b blueprint) newRecord(s compose.Service, order int, facts compose.Image, 
 			r.Summary.SharedNamed[named] = v.Folder
 		}
 	}
+
 	r.Summary.setLevel(b.level)
 	r.Env = b.Project.Env.Sets
 	r.Private = map[string][]string{}
@@ -145,7 +149,8 @@ func (b blueprint) newRecord(s compose.Service, order int, facts compose.Image, 
 	return r
 }
 
-func (r *record) text() string {
+// encode serializes the record as gzipped JSON in base64, preceded by recordPrefix.
+func (r *record) encode() string {
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
 	if err := json.NewEncoder(w).Encode(r); err != nil || w.Close() != nil {
@@ -154,7 +159,8 @@ func (r *record) text() string {
 	return recordPrefix + base64.RawStdEncoding.EncodeToString(packed.Bytes())
 }
 
-// parseRecord returns nil if the text is no record, as after a change by hand. The only error is app.ErrNewerFormat.
+// parseRecord decodes the result of record.encode. It returns nil without an error if text is not a valid record, for example after a manual edit.
+// The only possible error is app.ErrNewerFormat.
 func parseRecord(text string) (*record, error) {
 	unpacked, err := gzip.NewReader(base64.NewDecoder(base64.RawStdEncoding, strings.NewReader(strings.TrimPrefix(text, recordPrefix))))
 	if err != nil {

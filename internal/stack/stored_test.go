@@ -74,7 +74,7 @@ func TestRecordsOfEarlierReleasesAreReadWhole(t *testing.T) {
 				t.Fatalf("%s: the record of %s can't be read: %v", file, i.Name, err)
 			}
 			r.Config = storeConfig(r.Config.load())
-			read := leavesOfRecord(t, r.text())
+			read := leavesOfRecord(t, r.encode())
 			for _, leaf := range leavesOfRecord(t, i.Config[app.KeyArguments]) {
 				if !slices.Contains(read, leaf) {
 					t.Errorf("%s: the record of %s loses %s", file, i.Name, leaf)

@@ -16,24 +16,27 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
-// Work describes what an apply must do for a Change, given the present state of the server. A plan takes only warnings and errors from it.
+// Work describes what an apply must do for a Change, given the current state of the server. A plan only uses its warnings and errors.
 type Work struct {
 	Deployment    deploy.Stack
-	Folders       []deploy.Folder // they must not be empty at the apply
-	SharedFolders []deploy.Folder // the same in shared storage
+	Folders       []deploy.Folder // server folders in which the apply must find files
+	SharedFolders []deploy.Folder // like Folders, in shared storage
 	Move          *move.Move      // nil on a standalone server
 	Warnings      app.Warnings
-	Held          app.Warnings // about the images that keep their build, although the registry has a newer one for their tag
-	Unread        []error      // images whose configuration is unknown
-	LostData      bool         // see recovery.Intent
+	Held          app.Warnings // warnings about images that keep their build, although their tag has a newer one
+	Unread        []error      // one error for each image whose metadata could not be read
+	LostData      bool         // volumes were lost together with a node; see recovery.Intent
 
 	facts  facts
 	engine *rollout.Engine
 	files  *incus.Client
 }
 
-// Inspect returns the work for a change. files reads files of instances and volumes. The error is inventory.ErrRefused or inventory.ErrExists if
-// the change must not be applied. The work then has the warnings that are known so far.
+// Inspect checks the change against the server, and returns the work that an apply must do. files is the client for reading files from instances and
+// volumes.
+//
+// If the change must not be applied, the error is inventory.ErrRefused or inventory.ErrExists. Even with an error, the returned Work is not nil and
+// holds the warnings collected so far.
 func (c Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Client) (*Work, error) {
 	if c.Outage != nil {
 		return &Work{}, refuse("%s", c.Outage)
@@ -42,41 +45,41 @@ func (c Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Cli
 		return &Work{}, c.Refusal
 	}
 
-	server, err := newReader(ctx, c, e.Assuming(recordsOf(c.abandons)), files)
+	r, err := newReader(ctx, c, e.Assuming(recordsOf(c.abandons)), files)
 	if err != nil {
 		return &Work{}, err
 	}
-	kept, held, err := server.inheritedBuilds(ctx) // first, so that the plan of -replace fails before anything is destroyed
+	kept, held, err := r.inheritedBuilds(ctx) // this comes first, so that a plan with -replace fails before anything is destroyed
 	if err != nil {
 		return &Work{Warnings: held}, err
 	}
-	known, err := server.readFacts(ctx, kept)
+	known, err := r.readFacts(ctx, kept)
 	if err != nil {
 		return &Work{Warnings: held}, err
 	}
 
 	wanted := known.requests()
-	found, err := check(ctx, server.engine, server.fileReader(), known, wanted)
+	found, err := check(ctx, r.engine, r.fileReader(), known, wanted)
 
 	w := &Work{
 		Deployment: wanted.deployment, Folders: found.folders, SharedFolders: found.shared, Move: found.move,
-		Held: held, Unread: known.unread, LostData: c.losesData(known.deployed), facts: known, engine: server.engine, files: files,
+		Held: held, Unread: known.imageErrors, LostData: c.losesData(known.deployed), facts: known, engine: r.engine, files: files,
 	}
 	w.Warnings.Add(slices.Concat(held, known.moved.warnings, wanted.warnings, found.warnings)...)
 	return w, err
 }
 
-// Reader returns an engine that sees the server as the apply will; see rollout.Engine.Assuming.
+// Reader returns an engine for reading the server as the apply will see it, without the instances that the change abandons; see rollout.Engine.Assuming.
 func (w *Work) Reader() *rollout.Engine { return w.engine }
 
-// Backup returns `backup`, with the folder in shared storage.
+// Backup returns the stack's backup settings, extended by its folder in shared storage.
 func (w *Work) Backup() app.Backup { return w.facts.resolved.Backup }
 
 // Strategy returns the change's strategy.
 func (w *Work) Strategy() Strategy { return w.facts.change.Strategy }
 
-// OnRestoredData inspects the change again after a restore, because the requests depend on the tags of the restored volumes.
-// withBuild gives a request the build that the backup names.
+// OnRestoredData inspects the change again after the volumes were restored from a backup, because the requests depend on the tags of those volumes.
+// withBuild sets the image build from the backup in a request.
 func (w *Work) OnRestoredData(ctx context.Context, e *rollout.Engine, withBuild func(plan.Request) plan.Request) (*Work, error) {
 	restored := w.facts.change
 	restored.isRestored = true
@@ -92,7 +95,7 @@ func (w *Work) OnRestoredData(ctx context.Context, e *rollout.Engine, withBuild 
 	return next, err
 }
 
-// LowestPort returns the lowest port that a service exposes; 0 for none.
+// LowestPort returns the lowest port that the service exposes, or 0 if there is none.
 func (w *Work) LowestPort(s ServiceChange) int { return s.service.LowestPort(w.facts.images[s.Name]) }
 
 // Upgrades returns the major upgrades of databases that the apply carries out after the restore point.
@@ -100,10 +103,11 @@ func (w *Work) Upgrades() []major.Upgrade {
 	return each(w.facts.upgrades(), func(u upgrade) major.Upgrade { return u.Upgrade })
 }
 
-// AwaitsBackup reports whether a backup is about to give the stack its volumes.
+// AwaitsBackup reports whether the stack's volumes are about to be restored from a backup.
 func (w *Work) AwaitsBackup() bool { return w.facts.awaitsBackup() }
 
-// ReplacementBlocker returns the part of the work that a destroy and a creation would leave out; empty for none.
+// ReplacementBlocker describes a part of the work that would be skipped if Terraform destroyed and recreated the stack instead of updating it. It
+// returns "" if there is none.
 func (w *Work) ReplacementBlocker() string {
 	change := w.facts.change
 	if change.restores() {
@@ -134,7 +138,7 @@ func (w *Work) ReplacementBlocker() string {
 	return ""
 }
 
-// ReplacementBlocker returns what a destroy and a creation would skip, judging by the arguments alone. applied is the restore_point of the last apply.
+// ReplacementBlocker is like Work.ReplacementBlocker, but only uses the arguments and the running services. applied is the restore_point of the last apply.
 func (a Arguments) ReplacementBlocker(running Services, applied string) string {
 	if a.RestorePoint != "" && a.RestorePoint != applied {
 		return "return to restore point " + a.RestorePoint

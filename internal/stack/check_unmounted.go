@@ -11,10 +11,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// This file names the data that stays on the server, although no service mounts it any more.
+// This file warns about data that stays on the server although no service mounts it after the change.
 
-// leftFolderNotices names the folders whose data no service gets any more.
-func leftFolderNotices(before deployed, services []ServiceChange, imports []deploy.Import) (warnings app.Warnings) {
+// unmountedFolderWarnings warns about each server folder that a service can currently write to, and that the change neither mounts nor imports.
+func unmountedFolderWarnings(before deployed, services []ServiceChange, imports []deploy.Import) (warnings app.Warnings) {
 	left := map[string]bool{}
 	for _, folder := range before.writtenFolders() {
 		left[folder] = true
@@ -39,8 +39,9 @@ func leftFolderNotices(before deployed, services []ServiceChange, imports []depl
 	return warnings
 }
 
-// leftReplicaNotices names the own volumes of the replicas that are removed. Change.Notices has the common volumes.
-func leftReplicaNotices(before deployed, services []ServiceChange) (warnings app.Warnings) {
+// removedReplicaWarnings warns about the per-replica volumes of the replicas that the change removes. Change.AllWarnings covers the volumes that belong
+// to the whole stack.
+func removedReplicaWarnings(before deployed, services []ServiceChange) (warnings app.Warnings) {
 	for _, s := range services {
 		var names []string
 		for _, have := range before.past.Volumes {
@@ -57,7 +58,8 @@ func leftReplicaNotices(before deployed, services []ServiceChange) (warnings app
 	return warnings
 }
 
-// losesReplica reports whether a change leaves out a replica that has volumes. Its instance may be gone already, as after an interrupted destroy.
+// losesReplica reports whether the change removes the replica with the given key. The replica's instance may be gone already, for example after an
+// interrupted destroy.
 func (p deployed) losesReplica(s ServiceChange, key string) bool {
 	isIt := func(replica app.Replica) bool { return replica.Key == key }
 	if slices.ContainsFunc(s.Want.ReplicaList(), isIt) {
@@ -72,18 +74,19 @@ func (p deployed) losesReplica(s ServiceChange, key string) bool {
 	return now.Seen.Replicas[key] != nil || slices.ContainsFunc(former.ReplicaList(), isIt)
 }
 
-const unusedData = "Existing data is not used"
+const unusedDataTitle = "Existing data is not used"
 
-// leftVolumeNotices names the volumes of an earlier stack that a new one doesn't mount. A restore names its own.
-func (f facts) leftVolumeNotices() (warnings app.Warnings) {
-	if f.change.prior != nil || f.change.isRestored || len(f.unread) > 0 {
+// leftoverVolumeWarnings warns if a new stack does not mount volumes that an earlier stack of the same name left behind. It returns nothing after a
+// restore from a backup, which reports such volumes itself.
+func (f facts) leftoverVolumeWarnings() (warnings app.Warnings) {
+	if f.change.prior != nil || f.change.isRestored || len(f.imageErrors) > 0 {
 		return nil
 	}
 
 	left := maps.Clone(f.deployed.volumes)
-	maps.DeleteFunc(left, func(name string, _ volume.Stored) bool { return f.written[name] != "" })
+	maps.DeleteFunc(left, func(name string, _ volume.Stored) bool { return f.composeKeys[name] != "" })
 	if len(left) > 0 {
-		warnings.Addf(unusedData, "an earlier stack of this name has left the volumes %s, which no service mounts. "+
+		warnings.Addf(unusedDataTitle, "an earlier stack of this name has left the volumes %s, which no service mounts. "+
 			"Mount them, or delete them if you don't need their data.", inventory.Joined(slices.Sorted(maps.Keys(left))))
 	}
 	return warnings

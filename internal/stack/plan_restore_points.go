@@ -7,7 +7,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
-// RecordSpace records which applies would keep all restore points. The end of an interrupted apply may take or delete any.
+// This file predicts how a change affects the list of restore points, so that a plan can tell whether the existing ones are kept. An apply deletes
+// old restore points beyond a configured number.
+
+// RecordSpace records in m.Room which kinds of apply would delete none of the given restore points, if keep points are retained. After an interrupted
+// apply it records none, because finishing that apply may create or delete any restore point.
 func (m *Memory) RecordSpace(points []restore.Point, keep int) {
 	m.Room = restore.Room{}
 	if !m.Services.wasInterrupted() {
@@ -15,7 +19,8 @@ func (m *Memory) RecordSpace(points []restore.Point, keep int) {
 	}
 }
 
-// NewPoints returns how many restore points the change adds to the present ones. It reports false if it may delete one, or can't tell.
+// NewPoints returns the number of restore points that the change adds. known is false if the change may also delete one, or if the outcome cannot be
+// predicted.
 func (c Change) NewPoints() (count int, known bool) {
 	room := c.known.Room
 	getsImage := func(s ServiceChange) bool { return s.Plan.Has(plan.Replace) && !s.keepsImage() }
@@ -30,7 +35,7 @@ func (c Change) NewPoints() (count int, known bool) {
 	return 1, room.SameImage
 }
 
-// keepsVolumes reports whether each service mounts the volumes that it has now. Restore points are found only through these.
+// keepsVolumes reports whether each existing service mounts the same volumes after the change. Restore points are only found through mounted volumes.
 func (c Change) keepsVolumes() bool {
 	for _, s := range c.Services {
 		var names []string

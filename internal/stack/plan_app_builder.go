@@ -15,28 +15,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
 
-// blueprint is all that decides how a service of the files becomes an App.
-type blueprint struct {
+// appBuilder converts Compose services into Apps. It holds everything that affects the conversion: the arguments, the Compose project, the existing
+// services, and the decisions about storage, networks and nodes that apply to the whole stack.
+type appBuilder struct {
 	Arguments
 	Project *compose.Project
 	level   compose.Level
 
-	formerServices Services // as the last refresh has found them
+	formerServices Services // as found by the last refresh
 	keys           volumeKeys
-	sharedKeys     volumeKeys               // the same for the folders in shared storage
+	sharedKeys     volumeKeys               // like keys, for the folders in shared storage
 	storageChoices map[string]storageChoice // by the key of a volume; nil unless the stack uses shared storage
 	bridges        bridges
 
 	cluster   *Cluster // nil on a standalone server
 	placed    placement.Placement
-	addressed bool // see network.Access
-	spans     bool
-	reserved  []string // the names of abandoned instances on nodes that are still offline
-	lost      []string // see placement.Stack
+	addressed bool // replicas get fixed addresses; see network.Access.Addressed
+	// spans is set if the stack's network reaches all nodes of the cluster.
+	spans    bool
+	reserved []string // the names of abandoned instances on nodes that are still offline
+	lost     []string // offline nodes that the change doesn't wait for; see placement.Stack.Lost
 }
 
-// desired returns the configuration of a service with an image, and a description of its health check.
-func (b blueprint) desired(s compose.Service, image compose.Image) (plan.DesiredState, compose.Gate) {
+// desired returns the complete configuration of a service for the given image, and a description of its health check.
+func (b appBuilder) desired(s compose.Service, image compose.Image) (plan.DesiredState, compose.Gate) {
 	a, gate := b.appOf(s, image)
 	want := plan.DesiredState{
 		App: a, Replicas: app.Replicas{Count: a.Replicas}, Rollout: b.Policy, OnFailure: cmp.Or(b.OnFailure, plan.Undo),
@@ -45,26 +47,28 @@ func (b blueprint) desired(s compose.Service, image compose.Image) (plan.Desired
 	if len(b.placed.Waiting[s.Name]) > 0 {
 		want.OfflineNodes = plan.SkipOffline
 	}
-	b.replicate(s, &want)
-	b.timeChecks(s, &want)
+	b.setReplicas(s, &want)
+	b.setCheckTiming(s, &want)
 
 	if b.Network.Uplink != "" {
-		b.onOverlay(s.Name, &want)
+		b.attachToOverlay(s.Name, &want)
 		maps.Copy(want.App.Devices["eth0"], s.NIC)
 	}
 	return want, gate
 }
 
-// isProxied reports whether a proxy may point to a service: one of another stack, or a service with ports that names it.
-func (b blueprint) isProxied(s compose.Service) bool {
+// isProxied reports whether a reverse proxy may forward requests to the service. The proxy may be in another stack on a shared network, or be a
+// service of this stack that publishes ports and refers to s.
+func (b appBuilder) isProxied(s compose.Service) bool {
 	isFront := func(other compose.Service) bool {
 		return other.Name != s.Name && len(other.App.Ports) > 0 && slices.Contains(other.Reaches, s.Name)
 	}
 	return !s.Database && (network.AnyIsShared(b.Input.Name, s.Segment.Networks) || slices.ContainsFunc(b.Project.Services, isFront))
 }
 
-// overridden returns a service with the overrides that matter before its image does.
-func (b blueprint) overridden(s compose.Service) compose.Service {
+// overridden returns s with the overrides that must be applied before the image's metadata is merged in: the health check, the devices, and the
+// number of replicas of a global service.
+func (b appBuilder) overridden(s compose.Service) compose.Service {
 	o := b.Overrides[s.Name]
 	s.App.Health = cmp.Or(o.Health, s.App.Health)
 
@@ -79,12 +83,13 @@ func (b blueprint) overridden(s compose.Service) compose.Service {
 	return s
 }
 
-func (b blueprint) appOf(s compose.Service, image compose.Image) (a renderer.App, gate compose.Gate) {
+// appOf converts a service into an App, using the metadata of its image. It also returns a description of the health check.
+func (b appBuilder) appOf(s compose.Service, image compose.Image) (a renderer.App, gate compose.Gate) {
 	o := b.Overrides[s.Name]
 	a, gate = b.overridden(s).WithImage(image)
 	b.dropCovered(&a, len(s.App.Volumes))
 	a = compose.WithShared(a, b.sharedFolders())
-	b.store(&a)
+	b.applyVolumeSettings(&a)
 
 	if b.Node != "" || b.cluster != nil {
 		a.Config["cluster.evacuate"] = "stop" // on another node, a service would lack its volumes and the other services
@@ -107,9 +112,9 @@ func (b blueprint) appOf(s compose.Service, image compose.Image) (a renderer.App
 	return a, gate
 }
 
-// versionOf returns the version in the tag of a service, or else the one in overrides, which may be left from an earlier consent. Up to 5d182c05,
-// that one has come first, so it stays until the image changes.
-func (b blueprint) versionOf(s compose.Service) string {
+// versionOf returns the version in the service's image tag, or else the version in `overrides`, which may be left over from an earlier update. Up to
+// commit 5d182c05 the override took precedence, so a service that already runs with the override keeps it until its image changes.
+func (b appBuilder) versionOf(s compose.Service) string {
 	written := b.Overrides[s.Name].Version
 	if before := b.formerServices[s.App.Name]; before != nil && before.Image == s.App.Image && before.Version == written {
 		return cmp.Or(written, s.App.Version)
@@ -117,7 +122,7 @@ func (b blueprint) versionOf(s compose.Service) string {
 	return cmp.Or(s.App.Version, written)
 }
 
-// usesSecrets reports whether an App has a value of secrets_wo.
+// usesSecrets reports whether the App refers to any value of secrets_wo.
 func usesSecrets(a renderer.App) bool {
 	texts := textsOf(a.Environment, a.Container.Options, a.Container.Command, a.Container.Args)
 	for _, f := range a.Files {
@@ -129,8 +134,8 @@ func usesSecrets(a renderer.App) bool {
 	return slices.ContainsFunc(texts, renderer.HasPlaceholder)
 }
 
-// pageOf returns how the pages of a service are asked. The user's own check takes their place, unless the user has written both.
-func (b blueprint) pageOf(s compose.Service) page.Settings {
+// pageOf returns the settings for the service's HTTP page check. A health check in `overrides` turns the page check off, unless `page` is set as well.
+func (b appBuilder) pageOf(s compose.Service) page.Settings {
 	settings := s.Page
 	settings.Proxy = s.Backends().Alone()
 	switch o := b.Overrides[s.Name]; {
@@ -144,8 +149,8 @@ func (b blueprint) pageOf(s compose.Service) page.Settings {
 	return settings
 }
 
-// timeChecks sets how often and how long the health of a service is checked. The arguments win over the files.
-func (b blueprint) timeChecks(s compose.Service, want *plan.DesiredState) {
+// setCheckTiming sets the intervals and timeouts of the service's health checks. The resource's arguments take precedence over the Compose files.
+func (b appBuilder) setCheckTiming(s compose.Service, want *plan.DesiredState) {
 	o := b.Overrides[s.Name]
 	want.Health = cmp.Or(o.Checks, b.DefaultChecks)
 
@@ -160,8 +165,9 @@ func (b blueprint) timeChecks(s compose.Service, want *plan.DesiredState) {
 	}
 }
 
-// onOverlay gives a service a fixed address, the names of all services in /etc/hosts, and an endpoint for its ports.
-func (b blueprint) onOverlay(name string, want *plan.DesiredState) {
+// attachToOverlay configures a service for an overlay network. The service gets a fixed address, /etc/hosts entries for all services, and an endpoint for
+// its published ports.
+func (b appBuilder) attachToOverlay(name string, want *plan.DesiredState) {
 	a := &want.App
 	addresses := b.Network.Addresses(each(b.Project.Services, func(s compose.Service) string { return s.Name }))
 	a.Devices["eth0"] = map[string]string{"type": "nic", "name": "eth0", "network": a.Network, "ipv4.address": addresses[name]}

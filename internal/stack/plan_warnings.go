@@ -11,15 +11,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file has the warnings and errors of a change.
+// This file collects the warnings that follow from a Change alone, without querying the server.
 
-// AllWarnings returns the warnings about a plan with changes.
+// AllWarnings returns the warnings to show when the plan contains changes.
 func (c Change) AllWarnings() app.Warnings {
-	all := slices.Concat(c.modeNotices(), c.copyNotices(), c.warningsOf(c.Project.Notes), c.profileNotices(), c.exposureNotices())
+	all := slices.Concat(c.privateFileWarnings(), c.copyWarnings(), c.warningsOf(c.Project.Notes), c.profileWarnings(), c.exposureWarnings())
 	if !c.applied() && c.RestorePoint != "" && (c.prior == nil || c.RestorePoint != c.prior.RestorePoint) {
 		all = append(all, app.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
 			"To return to it, remove it and apply. Then set it again."})
 	}
+
 	mounted := map[string]bool{}
 	for _, s := range c.Services {
 		for _, v := range s.Want.App.Volumes {
@@ -44,7 +45,7 @@ func (c Change) AllWarnings() app.Warnings {
 	return all
 }
 
-// NameService adds the name of the service to the failure of an App.
+// NameService sets the service name in err if it is a rollout.Failure of one of the stack's Apps.
 func (c Change) NameService(err error) {
 	var f *rollout.Failure
 	for _, s := range c.Services {
@@ -54,6 +55,8 @@ func (c Change) NameService(err error) {
 	}
 }
 
+// warningsOf returns the given warnings from the Compose loader. A warning about a limitation of a service's updates is always shown if that service
+// is replaced.
 func (c Change) warningsOf(notes app.Warnings) (all app.Warnings) {
 	for _, note := range notes {
 		if c.replaces(note.Limits) {
@@ -64,9 +67,9 @@ func (c Change) warningsOf(notes app.Warnings) (all app.Warnings) {
 	return all
 }
 
-// WarningsWithoutChange returns the notes that explain why an edit of the files plans no change.
+// WarningsWithoutChange returns the warnings that explain why an edit of the Compose files results in an empty plan.
 func (c Change) WarningsWithoutChange() app.Warnings {
-	if !c.applied() { // an import doesn't know which notes the user has seen
+	if !c.applied() { // after an import, it is unknown which warnings the user has already seen
 		return nil
 	}
 
@@ -75,8 +78,8 @@ func (c Change) WarningsWithoutChange() app.Warnings {
 	}))
 }
 
-// profileNotices warns of a profile of the Compose files in the argument profiles.
-func (c Change) profileNotices() app.Warnings {
+// profileWarnings warns if the argument `profiles`, which is for Incus profiles, contains the name of an inactive Compose profile.
+func (c Change) profileWarnings() app.Warnings {
 	meant := slices.DeleteFunc(slices.Clone(c.Project.Inactive), func(name string) bool { return name == "default" || !slices.Contains(c.Profiles, name) })
 	if len(meant) == 0 {
 		return nil
@@ -87,7 +90,7 @@ func (c Change) profileNotices() app.Warnings {
 		"of %s don't run. To run them, set variables = { COMPOSE_PROFILES = %[1]q } instead.", names)}
 }
 
-// replaces reports whether a service gets a new instance in place of one that it has.
+// replaces reports whether the change replaces an instance of the named service.
 func (c Change) replaces(service string) bool {
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Name == service && s.Plan.Has(plan.Replace) })
 }
