@@ -14,37 +14,40 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// This file turns folders of the server into volumes; see Input.Adopted.
+// This file implements the argument adopt_folders. A folder of the server that a service bind-mounts is not restored by a rollback. "Adopting" the
+// folder replaces it with an Incus volume that starts as a copy of it. The original folder stays in place, but receives no new data.
 
-// serverPath returns the path of the server that a mount stands for; empty for none.
+// serverPath returns the server path that a mount refers to, either directly or through a named volume with the bind option. It returns "" for other
+// mounts.
 func (r *reader) serverPath(m types.ServiceVolumeConfig) string {
 	if m.Type == types.VolumeTypeBind && path.IsAbs(m.Source) {
 		return path.Clean(m.Source)
 	}
 
 	options := r.project.Volumes[m.Source].DriverOpts
-	if m.Type == types.VolumeTypeVolume && isBind(options) && path.IsAbs(options["device"]) {
+	if m.Type == types.VolumeTypeVolume && isBindVolume(options) && path.IsAbs(options["device"]) {
 		return path.Clean(options["device"] + mount{ServiceVolumeConfig: m}.subpath())
 	}
 	return ""
 }
 
-func isBind(options map[string]string) bool {
+// isBindVolume reports whether the driver_opts of a named volume make it a bind mount.
+func isBindVolume(options map[string]string) bool {
 	return slices.Contains(strings.Split(options["o"], ","), "bind")
 }
 
-// SeemsFolder judges by its name whether a path is a folder.
+// SeemsFolder guesses from the name alone whether a path is a folder.
 func SeemsFolder(source string) bool {
-	return !fileName.MatchString(source) && !strings.HasSuffix(source, ".sock")
+	return !fileNamePattern.MatchString(source) && !strings.HasSuffix(source, ".sock")
 }
 
-// writtenFolders returns those within adopt_folders to which a service writes.
+// writtenFolders returns the folders at or below adopt_folders that a service mounts for writing.
 func (r *reader) writtenFolders() (written []string) {
 	for _, config := range r.project.Services {
 		for _, m := range config.Volumes {
 			source := r.serverPath(m)
 			isFolder := SeemsFolder(source) || slices.Contains(r.Adopted, source)
-			if source != "" && folderOf(source, r.Adopted) != "" && !m.ReadOnly && isFolder {
+			if source != "" && containingFolder(source, r.Adopted) != "" && !m.ReadOnly && isFolder {
 				written = append(written, source)
 			}
 		}
@@ -52,9 +55,10 @@ func (r *reader) writtenFolders() (written []string) {
 	return written
 }
 
-// findAdopted chooses the folders that are volumes. The parent of a copied folder is not among them, because its copy would have stale data.
+// findAdopted decides which folders are volumes, and sets r.adopted and r.adoptable. The parent of an already copied folder is never adopted, because
+// a copy of the parent would contain stale data for that folder.
 func (r *reader) findAdopted() {
-	copied := slices.DeleteFunc(slices.Clone(r.Copied), func(folder string) bool { return folderOf(folder, r.Adopted) == "" })
+	copied := slices.DeleteFunc(slices.Clone(r.Copied), func(folder string) bool { return containingFolder(folder, r.Adopted) == "" })
 	fresh := slices.DeleteFunc(r.writtenFolders(), func(source string) bool {
 		return slices.ContainsFunc(copied, func(folder string) bool { return app.Within(folder, source) })
 	})
@@ -72,22 +76,22 @@ func (r *reader) findAdopted() {
 	}
 }
 
-// outermost leaves out the folders that are inside another one.
+// outermost returns the folders that are not inside any of the others.
 func outermost(folders []string) (all []string) {
-	for _, folder := range slices.Sorted(slices.Values(folders)) { // a folder precedes what is inside it
-		if folderOf(folder, all) == "" {
+	for _, folder := range slices.Sorted(slices.Values(folders)) { // a parent sorts before its children
+		if containingFolder(folder, all) == "" {
 			all = append(all, folder)
 		}
 	}
 	return all
 }
 
-// folderOf returns the folder that has a path; empty for none.
-func folderOf(source string, folders []string) string {
+// containingFolder returns the entry of folders that is or contains source, or "" if there is none.
+func containingFolder(source string, folders []string) string {
 	return app.Scope{Folders: folders}.FolderOf(source)
 }
 
-// addAdopted mounts the volume of an adopted folder, or a part of it.
+// addAdopted mounts the volume that replaces the adopted folder. If source is below folder, only that subpath is mounted.
 func (c *converter) addAdopted(m mount, source, folder string) {
 	if err := renderer.CheckPath(m.Target); err != nil {
 		c.reject(m.key, "%s", err)
@@ -95,24 +99,26 @@ func (c *converter) addAdopted(m mount, source, folder string) {
 
 	key := VolumeKey(folder)
 	m.Volume = &types.ServiceVolumeVolume{Subpath: strings.TrimPrefix(source, folder)}
-	c.relative[key] = folder
+	c.volumeFolders[key] = folder
 	c.addVolume(m, key, "the server's "+folder, renderer.CommonVolume{Empty: true, Folder: folder})
 }
 
-// addAdoptedBelow gives the mount of a parent the volumes in place of their stale folders. It only warns if adopt_folders has no effect on that parent.
+// addAdoptedBelow handles a mount of source, a server folder that is not adopted but may contain adopted folders, whose originals are stale. If
+// adopt_folders covers source, the volumes are mounted over those originals. Otherwise the user only gets a warning.
 func (c *converter) addAdoptedBelow(m mount, source string) {
 	for _, folder := range c.adopted {
 		inner := m
 		inner.Target = path.Join(m.Target, strings.TrimPrefix(folder, source))
+		// Another mount of the service may already cover the place where the stale folder would appear.
 		isCovered := slices.ContainsFunc(c.mountsOf(c.config), func(other mount) bool {
-			at := withoutLink(other.Target)
+			at := resolveVarRun(other.Target)
 			return app.Within(inner.Target, at) && !app.Within(m.Target, at)
 		})
 		if source == "/" || !app.Within(folder, source) || isCovered {
 			continue
 		}
 
-		if folderOf(source, c.adoptable) != "" {
+		if containingFolder(source, c.adoptable) != "" {
 			c.addAdopted(inner, folder, folder)
 			c.note(NotRestored, "%s is not adopted, because %s in it is a volume already. Service %s gets that volume at %s.",
 				source, folder, c.config.Name, inner.Target)
@@ -128,10 +134,11 @@ func (c *converter) addAdoptedBelow(m mount, source string) {
 	}
 }
 
-// databaseFolder matches the paths at which the images of databases keep their data.
+// databaseFolder matches the paths where database images store their data.
 var databaseFolder = regexp.MustCompile(`^/(var/lib/(postgresql|mysql|rabbitmq)|data|bitnami|home/postgres/pgdata)(/|$)`)
 
-// noteDatabase warns of a database whose data no rollback restores.
+// noteDatabase detects whether the service is a database whose data a rollback can't restore. It warns about data on a network share, and records
+// data in a server folder for noteUnprotectedDatabases.
 func (c *converter) noteDatabase() {
 	hasData := func(at string) bool {
 		return c.Database && (databaseFolder.MatchString(at) || app.Within(c.App.Environment["PGDATA"], at))
@@ -140,7 +147,7 @@ func (c *converter) noteDatabase() {
 	for _, device := range c.App.Devices {
 		folder, isData := app.ServerData(device)
 		if isData && device["readonly"] == "" && hasData(device["path"]) && SeemsFolder(folder) {
-			c.exposed = append(c.exposed, Database{Service: c.config.Name, Folder: folder})
+			c.unprotected = append(c.unprotected, Database{Service: c.config.Name, Folder: folder})
 		}
 	}
 	for _, share := range c.App.Container.Options.Shares {
@@ -151,18 +158,18 @@ func (c *converter) noteDatabase() {
 	}
 }
 
-// Database is one whose data is in a folder of the server.
+// Database identifies a database service that stores its data in a folder of the server.
 type Database struct{ Service, Folder string }
 
-// noteExposed gives the line that adopts the folders of all databases.
-func (r *reader) noteExposed() {
-	if len(r.exposed) == 0 {
+// noteUnprotectedDatabases warns about all databases in server folders, and suggests the adopt_folders line that would protect them.
+func (r *reader) noteUnprotectedDatabases() {
+	if len(r.unprotected) == 0 {
 		return
 	}
 
 	var places []string
 	folders := slices.Clone(r.Adopted)
-	for _, d := range r.exposed {
+	for _, d := range r.unprotected {
 		places = append(places, fmt.Sprintf("service %s keeps its data in %s", d.Service, d.Folder))
 		folders = append(folders, d.Folder)
 	}
@@ -171,7 +178,7 @@ func (r *reader) noteExposed() {
 		strings.Join(places, ", and "), AdoptLine(folders))
 }
 
-// AdoptLine returns the argument adopt_folders as a configuration has it.
+// AdoptLine formats folders as the Terraform argument adopt_folders, sorted and without duplicates.
 func AdoptLine(folders []string) string {
 	var quoted []string
 	for _, folder := range slices.Compact(slices.Sorted(slices.Values(folders))) {

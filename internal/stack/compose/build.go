@@ -11,27 +11,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// The provider builds no images. A backup has none, so a Dockerfile that no longer builds would block the restore of a lost server.
+// This file tells the user how to build and push an image, for services with the key build. The provider builds no images itself: backups don't
+// contain images, so a Dockerfile that no longer builds would prevent restoring a lost server.
 
-// ExampleImage returns the name that BuildAdvice gives the image of a service.
+// ExampleImage returns the example name that BuildAdvice uses for the image of a service.
 func ExampleImage(stack, service string) string {
 	return "registry.example.net/" + AppName(stack, service) + ":1"
 }
 
-// BuildAdvice returns the commands that bring the image of a service into a registry, for the folder of the configuration. They are indented.
-// image is the name that the files give it; empty for none.
+// BuildAdvice returns instructions for building a service's image and pushing it to a registry. The commands are indented, and are meant to be run in
+// the folder of the Terraform configuration. image is the image name in the Compose files, or "" if they have none.
 func BuildAdvice(in Input, service, image string) string {
 	files, err := newSource(in)
 	if err != nil {
-		return "" // Load reports it
+		return "" // Load reports this error
 	}
 
 	build := []string{"docker", "compose", "--project-name", in.Name}
-	for _, file := range slices.DeleteFunc(slices.Clone(in.Files), func(name string) bool { return slices.Contains(files.given, name) }) {
-		build = append(build, "--file", files.shown(under(files.root, file)))
+	for _, file := range slices.DeleteFunc(slices.Clone(in.Files), func(name string) bool { return slices.Contains(files.inlineNames, name) }) {
+		build = append(build, "--file", files.displayPath(absPath(files.root, file)))
 	}
 	for _, file := range in.EnvFiles {
-		build = append(build, "--env-file", files.shown(under(files.root, file)))
+		build = append(build, "--env-file", files.displayPath(absPath(files.root, file)))
 	}
 
 	pushed := ExampleImage(in.Name, service)

@@ -10,11 +10,14 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// bind turns the model into a checked project. compose-go 2.16 looks for cycles along each path, of which 50 services can have billions. So it
-// checks the project without the dependencies that findCycle checks.
-func (r *reader) bind(details types.ConfigDetails) (*types.Project, error) {
-	copyOfModel := func() map[string]any { return object(withTexts(r.model, strings.Clone)) } // ModelToProject changes its argument
-	options := loader.ToOptions(&details, []func(*loader.Options){r.configure})
+// buildProject converts the model into a validated project, and rejects dependency cycles.
+//
+// compose-go 2.16 searches for cycles by following every path through the dependencies, and 50 services can have billions of paths. To avoid that,
+// buildProject lets compose-go validate a copy without the dependencies between enabled services. It then checks those dependencies with findCycle,
+// and adds them back.
+func (r *reader) buildProject(details types.ConfigDetails) (*types.Project, error) {
+	copyOfModel := func() map[string]any { return asMap(mapStrings(r.model, strings.Clone)) } // ModelToProject changes its argument
+	options := loader.ToOptions(&details, []func(*loader.Options){r.configureLoader})
 	options.SkipConsistencyCheck = true
 	whole, err := loader.ModelToProject(copyOfModel(), options, details)
 	if err != nil {
@@ -22,8 +25,8 @@ func (r *reader) bind(details types.ConfigDetails) (*types.Project, error) {
 	}
 
 	model := copyOfModel()
-	for _, service := range object(model["services"]) {
-		maps.DeleteFunc(object(object(service)["depends_on"]), func(name string, _ any) bool { return whole.Services[name].Name != "" })
+	for _, service := range asMap(model["services"]) {
+		maps.DeleteFunc(asMap(asMap(service)["depends_on"]), func(name string, _ any) bool { return whole.Services[name].Name != "" })
 	}
 	options.SkipConsistencyCheck = false
 	checked, err := loader.ModelToProject(model, options, details)
@@ -44,10 +47,11 @@ func (r *reader) bind(details types.ConfigDetails) (*types.Project, error) {
 	return checked, nil
 }
 
-// findCycle returns one that a service is on or depends on. way has the services before it.
-func findCycle(services types.Services, way []string, name string, visited map[string]bool) []string {
-	if at := slices.Index(way, name); at >= 0 {
-		return append(way[at:], name)
+// findCycle returns a dependency cycle that is reachable from the named service, or nil if there is none. chain lists the services through which the
+// depth-first search reached this service.
+func findCycle(services types.Services, chain []string, name string, visited map[string]bool) []string {
+	if at := slices.Index(chain, name); at >= 0 {
+		return append(chain[at:], name)
 	}
 	if visited[name] {
 		return nil
@@ -55,7 +59,7 @@ func findCycle(services types.Services, way []string, name string, visited map[s
 
 	visited[name] = true
 	for _, next := range slices.Sorted(maps.Keys(services[name].DependsOn)) {
-		if cycle := findCycle(services, append(way, name), next, visited); cycle != nil {
+		if cycle := findCycle(services, append(chain, name), next, visited); cycle != nil {
 			return cycle
 		}
 	}

@@ -10,18 +10,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Difference is a way in which a service doesn't see what it would see in Docker, although its keys are honoured.
+// Difference describes a way in which a service behaves differently than in Docker, even though its keys are honoured.
 type Difference struct {
 	Name string
-	Text string // for the reference, and for the plan unless it is Common
+	Text string // shown in the manual and, unless the difference is Common, in the plan
 
-	affects func(Service, types.ServiceConfig) bool // nil if it is Common
+	affects func(Service, types.ServiceConfig) bool // reports whether a service is affected; nil if the difference is Common
 }
 
-// Common reports whether a difference is true of nearly each stack. Only the manual has it, because no file can avoid it.
+// Common reports whether the difference applies to almost every stack. Such a difference appears only in the manual and not in plans, because users
+// can't avoid it by changing their files.
 func (d Difference) Common() bool { return d.affects == nil }
 
-// Differences has all that `make test-docker` finds. The reference of Compose keys shows them, with their reasons.
+// Differences lists all differences that `make test-docker` finds. The manual's reference of Compose keys explains their reasons.
 var Differences = []Difference{
 	{"terminal", "The output is a terminal, so a program may print colours.", nil},
 	{"capabilities", "Without cap_drop, root has all capabilities, but only inside its container.", nil},
@@ -97,15 +98,18 @@ var Differences = []Difference{
 	},
 }
 
+// hasSystemPath reports whether the service mounts the server's /, or a path in /dev, /proc or /sys. addHostPath leaves these mounts out of
+// App.HostPaths.
 func hasSystemPath(s Service, _ types.ServiceConfig) bool {
 	for name, device := range s.App.Devices {
-		if _, fitted := s.App.HostPaths[name]; app.IsHostPath(device) && !fitted {
+		if _, isListed := s.App.HostPaths[name]; app.IsHostPath(device) && !isListed {
 			return true
 		}
 	}
 	return false
 }
 
+// differenceNotes returns a note for each difference that is not Common and affects at least one of the services.
 func (r *reader) differenceNotes(services []Service) (all app.Warnings) {
 	for _, d := range Differences {
 		var names []string
@@ -115,7 +119,7 @@ func (r *reader) differenceNotes(services []Service) (all app.Warnings) {
 			}
 		}
 		if len(names) > 0 {
-			all = append(all, differs(names, "%s", d.Text))
+			all = append(all, differenceNote(names, "%s", d.Text))
 		}
 	}
 	return all

@@ -14,7 +14,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 )
 
-// This file knows Docker's own paths, and the images that use them.
+// This file handles services that mount Docker's socket or Docker's own files. There is no Docker daemon on Incus, but the resource
+// homelabops_docker_socket offers a read-only imitation of its API. That is enough for a proxy that reads labels, but not for software that controls
+// containers.
 
 var (
 	dockerPath   = regexp.MustCompile(`^/(.*/)?(docker|podman|containerd)\.sock$|^/var/lib/docker(/|$)`)
@@ -22,8 +24,9 @@ var (
 	dockerVolume = regexp.MustCompile(`^/var/lib/docker/volumes/.`)
 )
 
-// isOfDocker reports whether a path is of use only while Docker runs. The folder of one volume is like any other.
-func isOfDocker(source string) bool {
+// needsDockerDaemon reports whether a server path is only useful while Docker runs. The folder of a single Docker volume counts as an ordinary
+// folder.
+func needsDockerDaemon(source string) bool {
 	return dockerPath.MatchString(source) && !dockerVolume.MatchString(path.Clean(source))
 }
 
@@ -34,53 +37,54 @@ func isSocketMount(v types.ServiceVolumeConfig) bool {
 	return v.Type == types.VolumeTypeBind && IsDockerSocket(v.Source)
 }
 
-func imagesNamed(names string) *regexp.Regexp {
+// imagePattern returns a pattern for images with one of the given names, which are separated by "|". It allows any registry, tag and digest.
+func imagePattern(names string) *regexp.Regexp {
 	return regexp.MustCompile(`(^|/)(` + names + `)([:@][^/]*)?$`)
 }
 
-// Misfit describes software for which a socket that only reads is not enough.
+// Misfit describes software that can't work with a read-only Docker socket.
 type Misfit struct {
-	Does    string // such as "creates containers"
-	Instead string // what to do
-	// IsNeedless is set if the software only manages Docker, so that a home loses nothing without it.
+	Does    string // why it needs more, such as "creates containers"
+	Instead string // the alternative that messages recommend
+	// IsNeedless is set if the software only manages Docker itself, so that the user loses nothing by removing it.
 	IsNeedless bool
 }
 
-var misfits = []struct {
+var incompatibleImages = []struct {
 	images *regexp.Regexp
 	Misfit
 }{
 	{
-		imagesNamed(`watchtower|ouroboros|wud|whats-up-docker`),
+		imagePattern(`watchtower|ouroboros|wud|whats-up-docker`),
 		Misfit{"updates containers", "set follow_tags = true on each stack, and run `homelabops nightly`", true},
 	},
-	{imagesNamed(`autoheal|deunhealth`), Misfit{"restarts containers", `set on_unhealthy = "restart" in the overrides of a service`, true}},
+	{imagePattern(`autoheal|deunhealth`), Misfit{"restarts containers", `set on_unhealthy = "restart" in the overrides of a service`, true}},
 	{
-		imagesNamed(`portainer/[\w-]+|portainer(-[ce]e)?|dockge|yacht|docker-gc(-cron)?|komodo-periphery`),
+		imagePattern(`portainer/[\w-]+|portainer(-[ce]e)?|dockge|yacht|docker-gc(-cron)?|komodo-periphery`),
 		Misfit{"controls containers", "use the command homelabops", true},
 	},
-	{imagesNamed(`dozzle|logspout`), Misfit{"reads the logs of containers", "use `homelabops logs`", true}},
-	{imagesNamed(`docker-volume-backup`), Misfit{"stops containers", "give the stacks a homelabops_backup", false}},
+	{imagePattern(`dozzle|logspout`), Misfit{"reads the logs of containers", "use `homelabops logs`", true}},
+	{imagePattern(`docker-volume-backup`), Misfit{"stops containers", "give the stacks a homelabops_backup", false}},
 	{
-		imagesNamed(`nextcloud(-releases)?/all-in-one`),
+		imagePattern(`nextcloud(-releases)?/all-in-one`),
 		Misfit{"creates containers", "use the Compose file of its manual installation, or the image nextcloud", false},
 	},
 	{
-		imagesNamed(`gitlab-runner|act_runner|(forgejo|gitea)/runner|woodpecker-agent|drone-runner-docker|github-runner|pterodactyl/wings`),
+		imagePattern(`gitlab-runner|act_runner|(forgejo|gitea)/runner|woodpecker-agent|drone-runner-docker|github-runner|pterodactyl/wings`),
 		Misfit{"creates containers", "run it on a virtual machine with Docker", false},
 	},
-	{imagesNamed(`sablier|ofelia|docker-crontab`), Misfit{
+	{imagePattern(`sablier|ofelia|docker-crontab`), Misfit{
 		"starts containers, or commands in them", "run its jobs as services of their stacks (" + app.Manual + "guides/stack-commands.md#run-a-scheduled-job)", false,
 	}},
 	{
-		imagesNamed(`nginx-proxy|docker-gen|acme-companion|letsencrypt-nginx-proxy-companion`),
+		imagePattern(`nginx-proxy|docker-gen|acme-companion|letsencrypt-nginx-proxy-companion`),
 		Misfit{"reads the variables of containers", "use a proxy that reads labels, such as Traefik, or one with a file of routes", false},
 	},
 }
 
-// IncompatibilityOf returns the zero value for an image that is not known to need more than a socket that only reads.
+// IncompatibilityOf returns why an image can't work with a read-only Docker socket. It returns the zero value if no problem is known.
 func IncompatibilityOf(image string) Misfit {
-	for _, known := range misfits {
+	for _, known := range incompatibleImages {
 		if known.images.MatchString(image) {
 			return known.Misfit
 		}
@@ -88,7 +92,8 @@ func IncompatibilityOf(image string) Misfit {
 	return Misfit{}
 }
 
-// addSocket gives the service Docker's socket at a path. entry is the value for ignore in overrides.
+// addSocket provides the read-only Docker socket at the container path at, or rejects the service if that isn't possible. key and entry are passed to
+// rejectKey.
 func (c *converter) addSocket(key, entry, at string) {
 	switch misfit := IncompatibilityOf(c.config.Image); {
 	case misfit.Does != "":
@@ -97,16 +102,17 @@ func (c *converter) addSocket(key, entry, at string) {
 	case c.DockerSocket == "":
 		c.rejectKey(key, entry, `it needs Docker's socket. To let it read about all workloads, add resource "homelabops_docker_socket" "home" `+
 			`{ name = "home" }, and set docker_socket = homelabops_docker_socket.home.id in this stack`)
-	case !path.IsAbs(at) || at == "/" || hasControl(at):
+	case !path.IsAbs(at) || at == "/" || hasControlChar(at):
 		c.reject(key, "Docker's socket can't be at %q. Write an absolute path, such as /var/run/docker.sock", at)
 	default:
 		d := &c.App.Container.Options.Docker
 		d.Server = listing.ServerFile(c.DockerSocket)
-		d.Paths = addOnce(d.Paths, at)
+		d.Paths = appendUnique(d.Paths, at)
 	}
 }
 
-// checkDockerHost only warns, because DOCKER_HOST may name a real Docker on another machine.
+// checkDockerHost warns if incompatible software sets DOCKER_HOST. This is not an error, because the variable may point to a real Docker daemon on
+// another machine.
 func (c *converter) checkDockerHost() {
 	_, hasHost := c.config.Environment["DOCKER_HOST"]
 	misfit := IncompatibilityOf(c.config.Image)
@@ -116,26 +122,28 @@ func (c *converter) checkDockerHost() {
 	}
 }
 
-// writtenName returns the name that the files give the project; empty for none.
-func (r *reader) writtenName() string {
+// composeProjectName returns the project name that Docker would use: COMPOSE_PROJECT_NAME, or else the top-level name in Input.Files. It returns ""
+// if neither is set.
+func (r *reader) composeProjectName() string {
 	name := ""
-	for _, v := range r.values {
-		isGiven := func(file string) bool { return strings.HasPrefix(v.where, r.shown(under(r.root, file))+":") }
+	for _, v := range r.scalars {
+		isGiven := func(file string) bool { return strings.HasPrefix(v.where, r.displayPath(absPath(r.root, file))+":") }
 		if slices.Equal(v.path, []string{"name"}) && slices.ContainsFunc(r.Files, isGiven) {
-			name = r.substituted(v.text)
+			name = r.substitute(v.text)
 		}
 	}
 	return cmp.Or(r.env.project, name)
 }
 
-// dockerFolder returns where Docker keeps a named volume. Its project has the name that the files give it, or else that of the stack.
+// dockerFolder returns the folder in which Docker stores the named volume with the given key. Docker's default volume names start with the project
+// name, which may differ from the name of the stack.
 func (r *reader) dockerFolder(key string) string {
 	name := r.project.Volumes[key].Name
 	if name == r.Name+"_"+key {
-		name = cmp.Or(r.writtenName(), r.Name) + "_" + key
+		name = cmp.Or(r.composeProjectName(), r.Name) + "_" + key
 	}
 	return DockerFolder(name)
 }
 
-// DockerFolder returns where Docker keeps the volume with a name by default.
+// DockerFolder returns the default folder of the Docker volume with the given name.
 func DockerFolder(volume string) string { return path.Join("/var/lib/docker/volumes", volume, "_data") }

@@ -18,17 +18,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// readFile completes f from a local file. Of its permissions, only what Git keeps counts, so that each clone plans the same.
+// This file converts configs, secrets and single mounted files. The provider reads them on the machine that runs Terraform, and copies their content
+// into the instance.
+
+// readFile returns f with the content of the file at the path local. The executable bit is the only permission that it copies, because Git stores no
+// others, and every clone of a repository should produce the same plan.
 func (c *converter) readFile(local string, f renderer.File) (renderer.File, error) {
 	content, err := c.read(local, MaxTotalSize)
-	if info, _ := os.Stat(local); err == nil && info != nil && (info.Mode()&0o100 != 0 || (c.reaches(OptionsLevel) && isScript(runtime.GOOS, content))) {
+	info, _ := os.Stat(local)
+	isExecutable := err == nil && info != nil && (info.Mode()&0o100 != 0 || (c.levelAtLeast(OptionsLevel) && isScript(runtime.GOOS, content)))
+	if isExecutable {
 		f.Mode = cmp.Or(f.Mode, 0o755)
 	}
-	f.Content, f.Secret = string(content), true // app.KeyContent stands for the files in hashes
-	c.Sources["file "+c.shown(local)] = digest(content, f.Mode)
+
+	f.Content, f.Secret = string(content), true // Secret keeps the content out of the hashes, where app.KeyContent represents it
+	c.Sources["file "+c.displayPath(local)] = digest(content, f.Mode)
 	return f, err
 }
 
+// addFile adds a local file to the App. key is the Compose key at which an error is reported.
 func (c *converter) addFile(key, local string, f renderer.File) {
 	f, err := c.readFile(local, f)
 	if err != nil {
@@ -37,55 +45,64 @@ func (c *converter) addFile(key, local string, f renderer.File) {
 	c.App.Files = append(c.App.Files, f)
 }
 
-// readFiles reads configs and secrets.
+// readFiles converts the service's configs and secrets.
 func (c *converter) readFiles() {
 	for _, ref := range c.config.Configs {
-		c.addObject("configs", "/", types.FileReferenceConfig(ref), types.FileObjectConfig(c.project.Configs[ref.Source]))
+		c.addConfigOrSecret("configs", "/", types.FileReferenceConfig(ref), types.FileObjectConfig(c.project.Configs[ref.Source]))
 	}
 	for _, ref := range c.config.Secrets {
-		c.addObject("secrets", "/run/secrets", types.FileReferenceConfig(ref), types.FileObjectConfig(c.project.Secrets[ref.Source]))
+		c.addConfigOrSecret("secrets", "/run/secrets", types.FileReferenceConfig(ref), types.FileObjectConfig(c.project.Secrets[ref.Source]))
 	}
 }
 
-func (c *converter) addObject(key, folder string, ref types.FileReferenceConfig, o types.FileObjectConfig) {
-	f := renderer.File{Path: path.Clean(cmp.Or(ref.Target, ref.Source)), Content: o.Content, Secret: true}
+// addConfigOrSecret adds one config or secret as a file. key is "configs" or "secrets", and folder is the base for a relative target. ref is the
+// entry in the service, and definition is the top-level entry that ref refers to.
+func (c *converter) addConfigOrSecret(key, folder string, ref types.FileReferenceConfig, definition types.FileObjectConfig) {
+	f := renderer.File{Path: path.Clean(cmp.Or(ref.Target, ref.Source)), Content: definition.Content, Secret: true}
 	if !path.IsAbs(f.Path) {
 		f.Path = path.Join(folder, f.Path)
 	}
 	if ref.Mode != nil {
 		f.Mode = int(*ref.Mode)
 	}
+
 	var errs [2]error
 	f.UID, errs[0] = strconv.Atoi(cmp.Or(ref.UID, "0"))
 	f.GID, errs[1] = strconv.Atoi(cmp.Or(ref.GID, "0"))
-	value, set := c.variables[o.Environment]
+
+	value, set := c.variables[definition.Environment]
 	switch {
 	case errors.Join(errs[:]...) != nil:
 		c.reject(key, "uid and gid of %s must be numbers", ref.Source)
-	case bool(o.External) || o.Driver != "" || o.TemplateDriver != "":
+	case bool(definition.External) || definition.Driver != "" || definition.TemplateDriver != "":
 		c.reject(key, "%s is external or has a driver, which needs Docker Swarm. "+
 			"In a further Compose file, give it a file or an environment variable", ref.Source)
-	case o.File != "":
-		f.ReadOnly = true // Compose mounts a file, and copies other content
-		c.addFile(key, under(c.folder, o.File), f)
-	case o.Environment != "" && !set && o.Content == "": // compose-go has resolved the variables of an included file
-		c.reject(key, "%s needs the variable %s. Set it in `secrets_wo`, `variables` or .env", ref.Source, o.Environment)
+	case definition.File != "":
+		f.ReadOnly = true // Compose mounts a file read-only, whereas it copies content from other sources
+		c.addFile(key, absPath(c.folder, definition.File), f)
+	// For an included file, compose-go has already put the value of the variable into Content.
+	case definition.Environment != "" && !set && definition.Content == "":
+		c.reject(key, "%s needs the variable %s. Set it in `secrets_wo`, `variables` or .env", ref.Source, definition.Environment)
 	default:
 		f.Content = cmp.Or(value, f.Content)
 		c.Sources[key+"."+ref.Source] = f.Digest()
 		c.App.Files = append(c.App.Files, f)
 	}
+
+	// If a secret was added, hide its content in messages.
 	if n := len(c.App.Files); key == "secrets" && n > 0 && c.App.Files[n-1].Path == f.Path {
-		c.private = append(c.private, privateValue{name: ref.Source, text: c.App.Files[n-1].Content, secret: true})
+		c.privateValues = append(c.privateValues, privateValue{name: ref.Source, text: c.App.Files[n-1].Content, secret: true})
 	}
 }
 
-// isScript reports whether a file is a program, although its system has no permission for that.
+// isScript reports whether a file should be treated as executable on Windows, which has no executable bit. That is the case for scripts with a "#!"
+// line and for ELF binaries. system is a value of runtime.GOOS.
 func isScript(system string, content []byte) bool {
 	return system == "windows" && (bytes.HasPrefix(content, []byte("#!")) || bytes.HasPrefix(content, []byte("\x7fELF")))
 }
 
-// stageFiles leaves it to the launcher to place the files that a tmpfs, a share or a folder of the server would hide.
+// stageFiles handles files whose destination would be hidden by a tmpfs, a network share or a mounted server folder. It moves them to a staging
+// folder, from which the launcher puts them in place at startup.
 func stageFiles(a *renderer.App) {
 	var hiding []string
 	for _, t := range a.Tmpfs {
@@ -106,10 +123,10 @@ func stageFiles(a *renderer.App) {
 	}
 }
 
-// ContentDigest returns the digest of a service's files, from the result of ContentOf.
+// ContentDigest combines the result of ContentOf into a single digest.
 func ContentDigest(content map[string]string) string { return digest(content) }
 
-// ContentOf returns a digest of each file of an App, by its path in the instance.
+// ContentOf returns a digest of each file that is copied into an App or its volumes, keyed by the file's path in the instance.
 func ContentOf(a renderer.App) map[string]string {
 	all := map[string]string{}
 	for _, v := range a.Volumes {

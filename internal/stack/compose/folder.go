@@ -17,16 +17,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
+// This file handles bind mounts with a relative path, such as ./config. Such a folder is on the machine that runs Terraform and not on the server, so
+// it becomes an Incus volume into which the provider copies the folder's files.
+
 var (
-	// fileName matches names that are meant to be files. For a missing path, Docker would create a folder.
-	fileName = regexp.MustCompile(`(?i)(\.(ya?ml|json|toml|ini|conf|cnf|cfg|xml|env|sh|sql|js|php|py|rb|txt|pem|crt|key|db|sqlite3?|html)|/[a-z]+file)$`)
-	// private matches what is never copied from a folder.
-	private = regexp.MustCompile(`^(\.git|\.terraform.*|.*\.tfstate(\..*)?|.*\.tfvars(\.json)?|(.*\.)?tfplan(\..*)?|\.DS_Store)$`)
+	// fileNamePattern matches paths that are probably meant to be files. If such a path is missing, that is an error, whereas Docker would create a
+	// folder.
+	fileNamePattern = regexp.MustCompile(`(?i)(\.(ya?ml|json|toml|ini|conf|cnf|cfg|xml|env|sh|sql|js|php|py|rb|txt|pem|crt|key|db|sqlite3?|html)|/[a-z]+file)$`)
+	// neverCopied matches the names that are skipped when a folder is copied, such as .git and Terraform's state.
+	neverCopied = regexp.MustCompile(`^(\.git|\.terraform.*|.*\.tfstate(\..*)?|.*\.tfvars(\.json)?|(.*\.)?tfplan(\..*)?|\.DS_Store)$`)
 )
 
+// folderPrefix starts the entries of reader.volumeOrigins that describe a relative folder.
 const folderPrefix = "the folder "
 
-// KeyOf returns the key of a volume that the user names: by its key in the file, by its relative folder, or as "SERVICE:PATH".
+// KeyOf returns the volume key for a name that the user has written. The name may be a key under `volumes` in the Compose file, a relative folder, or
+// "SERVICE:PATH" for an anonymous volume.
 func KeyOf(name string) string {
 	if strings.HasPrefix(name, ".") || strings.HasPrefix(name, "~") {
 		return relativeKey("dir-", path.Clean(name))
@@ -34,24 +40,25 @@ func KeyOf(name string) string {
 	return VolumeKey(name)
 }
 
-// addRelative mounts a file or a folder beside the Compose file. A path in the home folder stands for a volume that starts empty.
+// addRelative mounts a file or folder whose path is relative to the Compose file. A missing folder, or a path that starts with ~, becomes an empty
+// volume.
 func (c *converter) addRelative(m mount) {
 	name, volume := path.Clean(filepath.ToSlash(m.Source)), renderer.CommonVolume{Empty: true}
-	key, written := relativeKey("dir-", name), asFolder(name)
+	key, written := relativeKey("dir-", name), explicitPath(name)
 	if !strings.HasPrefix(name, "~") && !slices.Contains(c.Imported, key) {
-		local := under(c.folder, name)
+		local := absPath(c.folder, name)
 		info, err := os.Stat(local)
-		switch outside := c.allow(local); {
-		case outside != nil:
-			err = outside
-		case errors.Is(err, fs.ErrNotExist) && fileName.MatchString("/"+name):
-			c.lacksFile = true
-			err = missingError{c.shown(local)}
+		switch outsideErr := c.checkAllowed(local); {
+		case outsideErr != nil:
+			err = outsideErr
+		case errors.Is(err, fs.ErrNotExist) && fileNamePattern.MatchString("/"+name):
+			c.hasMissingFile = true
+			err = missingError{c.displayPath(local)}
 		case errors.Is(err, fs.ErrNotExist):
 			err = nil
 			if m.Bind != nil && !bool(m.Bind.CreateHostPath) {
-				c.absent[key] = &Error{c.where("services." + c.config.Name + "." + m.key), fmt.Sprintf("service %q: the folder %s does not exist, "+
-					"and create_host_path is false. Create the folder, or import its data with `volumes`", c.config.Name, c.shown(local))}
+				c.missingFolders[key] = &Error{c.locate("services." + c.config.Name + "." + m.key), fmt.Sprintf("service %q: the folder %s does not exist, "+
+					"and create_host_path is false. Create the folder, or import its data with `volumes`", c.config.Name, c.displayPath(local))}
 			}
 		case err == nil && !info.IsDir():
 			c.addMountedFile(m, name, local, modeOf(info))
@@ -66,11 +73,12 @@ func (c *converter) addRelative(m mount) {
 			c.reject(m.key, "%s", err)
 		}
 	}
-	c.relative[key] = written
+
+	c.volumeFolders[key] = written
 	c.addVolume(m, key, folderPrefix+name, volume)
 }
 
-// readFolder gives a volume what a folder has.
+// readFolder adds the files and permissions of a local folder to the volume v.
 func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
 	v.Modes = map[string]renderer.Mode{}
 	err := fs.WalkDir(os.DirFS(folder), ".", func(name string, entry fs.DirEntry, err error) error {
@@ -79,26 +87,29 @@ func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
 		case err != nil:
 			return err
 		case len(v.Modes) > 2*MaxFiles:
-			return fmt.Errorf("%s exceeds the limit of %d files", c.shown(folder), MaxFiles)
-		case entry.IsDir() && (private.MatchString(entry.Name()) || app.IsNightlyFolder(local)):
+			return fmt.Errorf("%s exceeds the limit of %d files", c.displayPath(folder), MaxFiles)
+		case entry.IsDir() && (neverCopied.MatchString(entry.Name()) || app.IsNightlyFolder(local)):
 			return fs.SkipDir
-		case private.MatchString(entry.Name()), app.IsNightlyLog(local), entry.Type().IsRegular() && isSavedPlan(local):
+		case neverCopied.MatchString(entry.Name()), app.IsNightlyLog(local), entry.Type().IsRegular() && isSavedPlan(local):
 			return nil
 		}
 		return c.readEntry(folder, name, v)
 	})
-	// A folder that is only there to be filled stays writable for all, as if it were missing.
-	counts := func(f renderer.File) bool { return !strings.HasPrefix(path.Base(f.Path), ".git") }
-	if !v.Modes["/"].Private() && !slices.ContainsFunc(v.Files, counts) {
+
+	// A folder that is empty except for files such as .gitkeep only exists for the service to fill. Unless it is private, drop its mode, so that
+	// the volume is writable for everyone, as it is for a missing folder.
+	isContent := func(f renderer.File) bool { return !strings.HasPrefix(path.Base(f.Path), ".git") }
+	if !v.Modes["/"].Private() && !slices.ContainsFunc(v.Files, isContent) {
 		delete(v.Modes, "/")
 	}
-	if !c.reaches(OptionsLevel) {
+	if !c.levelAtLeast(OptionsLevel) {
 		v.Modes = nil
 	}
 	return err
 }
 
-// isSavedPlan reports whether a file is from `terraform plan -out`. It appears between the plan and the apply, and has secrets.
+// isSavedPlan reports whether a file was written by `terraform plan -out`. Such a file must not be copied, because it contains secrets and appears
+// between the plan and the apply.
 func isSavedPlan(file string) bool {
 	archive, err := zip.OpenReader(file)
 	if err != nil {
@@ -108,34 +119,39 @@ func isSavedPlan(file string) bool {
 	return slices.ContainsFunc(archive.File, func(f *zip.File) bool { return f.Name == "tfplan" })
 }
 
+// readEntry adds one file, subfolder or symbolic link to the volume v. name is its path relative to folder.
 func (c *converter) readEntry(folder, name string, v *renderer.CommonVolume) error {
 	local, f := filepath.Join(folder, name), renderer.File{Path: path.Join("/", name), Secret: true}
-	if target, err := os.Readlink(local); err == nil && name != "." && c.reaches(OptionsLevel) && !c.bringsIn(folder, name, target) {
+	target, err := os.Readlink(local)
+	staysLink := err == nil && name != "." && c.levelAtLeast(OptionsLevel) && !c.copiesLinkTarget(folder, name, target)
+	if staysLink {
 		f.Content = renderer.LinkTo(filepath.ToSlash(target))
 		v.Files, v.Modes[f.Path] = append(v.Files, f), renderer.Mode{FileMode: fs.ModeSymlink | fs.ModePerm}
 		return nil
 	}
+
 	info, err := os.Stat(local)
 	if err == nil && !info.IsDir() {
 		f, err = c.readFile(local, f)
 		v.Files = append(v.Files, f)
 	}
 	if err == nil {
-		v.Modes[f.Path] = withScript(modeOf(info), f)
+		v.Modes[f.Path] = withExecutableBit(modeOf(info), f)
 	}
 	return err
 }
 
-// bringsIn reports whether a link leaves its folder for a file of the configuration. As a link, it would lead nowhere in the container.
-func (c *converter) bringsIn(folder, name, target string) bool {
+// copiesLinkTarget reports whether a symbolic link is replaced with the file that it points to. That happens if the file is outside the mounted
+// folder but among the files that may be read, because the link itself would be broken in the container.
+func (c *converter) copiesLinkTarget(folder, name, target string) bool {
 	local := filepath.Join(folder, name)
 	info, err := os.Stat(local)
 	leaves := filepath.IsAbs(target) || !filepath.IsLocal(filepath.Join(filepath.Dir(name), target))
-	return leaves && err == nil && info.Mode().IsRegular() && c.allow(local) == nil
+	return leaves && err == nil && info.Mode().IsRegular() && c.checkAllowed(local) == nil
 }
 
-// withScript makes a mode executable if its file is; see isScript.
-func withScript(mode renderer.Mode, f renderer.File) renderer.Mode {
+// withExecutableBit makes mode executable if f is executable. The two can differ on Windows; see isScript.
+func withExecutableBit(mode renderer.Mode, f renderer.File) renderer.Mode {
 	if f.Mode&0o100 != 0 && mode.FileMode&0o100 == 0 {
 		mode.FileMode |= 0o111
 	}
@@ -150,18 +166,23 @@ func PrivatePaths(v *renderer.CommonVolume) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.Modes)), func(name string) bool { return !v.Modes[name].Private() })
 }
 
-// checkFolders refuses a mounted folder inside another one. As two volumes, they would no longer share their files.
-func (r *reader) checkFolders() (errs []error) {
-	all := slices.Sorted(maps.Values(r.keys))
+// checkNestedFolders rejects a mounted relative folder that is inside another one. They would become two volumes, which don't share their files. A
+// writable file inside a mounted folder has the same problem, but only causes a note.
+func (r *reader) checkNestedFolders() (errs []error) {
+	all := slices.Sorted(maps.Values(r.volumeOrigins))
 	for _, outer := range all {
 		for _, inner := range all {
-			if name, is := strings.CutPrefix(inner, filePrefix); is && (strings.HasPrefix(folderPrefix+name, outer+"/") || outer == folderPrefix+".") {
-				r.notes.Add(noEffect(Ignored, "%s is inside %s, and both are mounted. "+
+			outerIsProject := outer == folderPrefix+"."
+			name, isFile := strings.CutPrefix(inner, filePrefix)
+			if isFile && (strings.HasPrefix(folderPrefix+name, outer+"/") || outerIsProject) {
+				r.notes.Add(noEffectNote(Ignored, "%s is inside %s, and both are mounted. "+
 					"They are two volumes, so a service's changes to one don't show in the other.", inner, outer))
 			}
-			if (strings.HasPrefix(outer, folderPrefix) && strings.HasPrefix(inner, outer+"/")) ||
-				(outer == folderPrefix+"." && inner != outer && strings.HasPrefix(inner, folderPrefix) && !strings.HasPrefix(inner, folderPrefix+"~")) {
-				errs = append(errs, &Error{r.shown(under(r.root, r.Files[0])), fmt.Sprintf("%s is inside %s, and both are mounted. "+
+
+			isSubfolder := strings.HasPrefix(outer, folderPrefix) && strings.HasPrefix(inner, outer+"/")
+			isOtherLocalFolder := inner != outer && strings.HasPrefix(inner, folderPrefix) && !strings.HasPrefix(inner, folderPrefix+"~")
+			if isSubfolder || (outerIsProject && isOtherLocalFolder) {
+				errs = append(errs, &Error{r.displayPath(absPath(r.root, r.Files[0])), fmt.Sprintf("%s is inside %s, and both are mounted. "+
 					"As two volumes, they would not share their files. In a further Compose file, mount a named volume in place of one of them", inner, outer)})
 			}
 		}

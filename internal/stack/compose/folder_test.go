@@ -65,7 +65,7 @@ func TestScriptFromWindowsIsExecutable(t *testing.T) {
 	equal(t, "scripts", []bool{isScript("windows", script), isScript("windows", []byte("a: b")), isScript("linux", script)}, []bool{true, false, false})
 }
 
-// Compose 2.26 can't run this, so it is no scenario.
+// Compose 2.26 can't run this project, so it is tested here instead of in the comparison with Docker.
 func TestSecretTakesItsVariableFromTheEnvFileOfAnInclude(t *testing.T) {
 	p := load(t, input(t, files{
 		"compose.yaml": "include: [{path: more/compose.yaml, env_file: more/vars}]", "more/vars": "KEY=included",

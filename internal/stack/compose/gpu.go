@@ -8,7 +8,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// GPU says which of Docker's drivers a service asks for.
+// GPU is the kind of GPU driver that a service requests from Docker.
 type GPU int
 
 // The kinds of GPU.
@@ -20,12 +20,12 @@ const (
 
 var otherVendor = regexp.MustCompile(`amd|intel`)
 
-// isCDI reports whether an entry of devices is a name such as nvidia.com/gpu=all.
+// isCDI reports whether an entry of devices names a GPU in the format of the Container Device Interface, such as nvidia.com/gpu=all.
 func isCDI(source string) bool {
 	return !strings.HasPrefix(source, "/") && strings.Contains(source, "/gpu=")
 }
 
-// gpuOf returns the GPU that a service reserves, and the key with which it does so.
+// gpuOf returns the kind of GPU that a service requests, and the Compose key that contains the request.
 func gpuOf(config types.ServiceConfig) (gpu GPU, key string) {
 	requests := config.Gpus
 	key = "gpus"
@@ -54,7 +54,7 @@ func gpuOf(config types.ServiceConfig) (gpu GPU, key string) {
 	return NVIDIA, key
 }
 
-// Config returns the keys of Incus that give a container the libraries of the GPU's driver.
+// Config returns the Incus options that make the libraries of the GPU's driver available in a container.
 func (g GPU) Config() map[string]string {
 	if g != NVIDIA {
 		return nil
@@ -62,7 +62,8 @@ func (g GPU) Config() map[string]string {
 	return map[string]string{"nvidia.runtime": "true", "nvidia.driver.capabilities": "all"}
 }
 
-// checkGPU refuses a reserved GPU unless overrides has one. Only the user knows which card and which driver the server has.
+// checkGPU rejects a request for a GPU unless the overrides add a GPU device. The provider can't choose the device, because only the user knows which
+// card and driver the server has.
 func (c *converter) checkGPU() {
 	gpu, key := gpuOf(c.config)
 	if gpu == NoGPU || c.Overrides[c.config.Name].HasGPU {

@@ -14,49 +14,55 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
+// addHostPath converts a bind mount of source, an absolute path on the server, into an Incus disk device. If the path is in an adopted folder (see
+// adopt.go), it mounts the volume that replaces that folder instead.
 func (c *converter) addHostPath(m mount, source string) {
-	if hasControl(source+m.Target) || !path.IsAbs(m.Target) || m.Target == "/" {
+	if hasControlChar(source+m.Target) || !path.IsAbs(m.Target) || m.Target == "/" {
 		c.reject(m.key, "%q can't be mounted at %q", source, m.Target)
 	}
+
 	source = path.Clean(source)
-	if folder := folderOf(source, c.adoptable); folder != "" { // the digest depends only on the configuration
+	// Use adoptable rather than adopted, so that the digest depends only on the configuration, and not on which folders were copied earlier.
+	if folder := containingFolder(source, c.adoptable); folder != "" {
 		c.Keys["adopt_folders"] = digest(c.Keys["adopt_folders"], folder)
 	}
-	if folder := folderOf(source, c.adopted); folder != "" {
+	if folder := containingFolder(source, c.adopted); folder != "" {
 		c.addAdopted(m, source, folder)
 		return
 	}
 	c.addAdoptedBelow(m, source)
 
-	name := "host." + shortLabel(m.Target) + "." + digest(m.Target)[:4]
+	name := "host." + shortSlug(m.Target) + "." + digest(m.Target)[:4]
 	options := cmp.Or(m.Bind, &types.ServiceVolumeBind{})
 	device := map[string]string{"type": "disk", "source": source, "path": m.Target}
 	c.App.Devices[name] = device
 	switch {
 	case m.ReadOnly:
 		device["readonly"] = "true"
-	case !ofKernel(source):
-		device["shift"] = "true" // without it, root in the container couldn't write
+	case !isKernelPath(source):
+		device["shift"] = "true" // map user IDs, or root in the container couldn't write
 	}
-	if how := options.Propagation; how != "" && !strings.HasSuffix(how, "private") && c.reaches(OptionsLevel) {
-		// With rslave, Incus 7.0.2 would mount recursively, and LXC would fail.
+
+	if propagation := options.Propagation; propagation != "" && !strings.HasSuffix(propagation, "private") && c.levelAtLeast(OptionsLevel) {
+		// Never use rslave: Incus 7.0.2 would then mount recursively, which makes LXC fail.
 		device["propagation"] = "slave"
-		if strings.HasSuffix(how, "shared") {
-			c.ignore("the propagation "+how, "mounts of the server reach the service, but those of the service stay inside")
+		if strings.HasSuffix(propagation, "shared") {
+			c.ignore("the propagation "+propagation, "mounts of the server reach the service, but those of the service stay inside")
 		}
 		if m.ReadOnly {
-			c.ignore(":ro at "+m.Target, "with "+how+", it doesn't hold for what the server mounts there later")
+			c.ignore(":ro at "+m.Target, "with "+propagation+", it doesn't hold for what the server mounts there later")
 		}
 	}
 	if options.Recursive != "" && options.Recursive != "enabled" && options.Recursive != "readonly" {
 		c.ignore("bind.recursive", "")
 	}
-	if ofKernel(source) {
+
+	if isKernelPath(source) {
 		return
 	}
 	c.notes.Add(ServerPathNote(source))
 	switch {
-	case source == "/": // below it are the file systems of all instances
+	case source == "/": // not added to HostPaths, because the file systems of all instances are below it
 	case bool(options.CreateHostPath) && SeemsFolder(source):
 		c.App.HostPaths[name] = renderer.CreatedFolder
 	default:
@@ -64,34 +70,37 @@ func (c *converter) addHostPath(m mount, source string) {
 	}
 }
 
-// ServerPathNote returns the note about a mounted path of the server.
+// ServerPathNote returns the warning that rollbacks don't restore a mounted path of the server.
 func ServerPathNote(source string) app.Warning {
 	return app.Warning{Title: NotRestored, Text: source + " is a path of the Incus server. Rollbacks don't restore it.", Kind: app.Once}
 }
 
-func ofKernel(source string) bool {
+// isKernelPath reports whether an absolute path is in /dev, /proc or /sys.
+func isKernelPath(source string) bool {
 	top, _, _ := strings.Cut(source[1:], "/")
 	return slices.Contains([]string{"dev", "proc", "sys"}, top)
 }
 
-// withTilde undoes what compose-go 2.16 does in included and extended files: it puts the home folder of this machine in place of ~.
-func (r *reader) withTilde(source string) string {
+// restoreTilde returns the source of a mount as it was written, if that began with ~. In included and extended files, compose-go 2.16 expands ~ to
+// the home folder of the machine that runs Terraform, and the result would be mistaken for a server path.
+func (r *reader) restoreTilde(source string) string {
 	home, err := os.UserHomeDir()
-	if err != nil || !r.reaches(OptionsLevel) {
+	if err != nil || !r.levelAtLeast(OptionsLevel) {
 		return source
 	}
+
 	result := source
-	for _, v := range r.values {
+	for _, v := range r.scalars {
 		if len(v.path) < 4 || v.path[2] != "volumes" {
 			continue
 		}
-		written, _, _ := strings.Cut(r.substituted(v.text), ":")
-		switch other := filepath.Join(home, strings.TrimPrefix(written, "~")); {
+		written, _, _ := strings.Cut(r.substitute(v.text), ":")
+		switch expanded := filepath.Join(home, strings.TrimPrefix(written, "~")); {
 		case !strings.HasPrefix(written, "~"):
-		case other == source:
+		case expanded == source:
 			result = written
-		case strings.HasPrefix(other, source+"/"), strings.HasPrefix(source, other+"/"):
-			return source // nested folders can't be volumes, and 4a513180 runs them as paths of the server
+		case strings.HasPrefix(expanded, source+"/"), strings.HasPrefix(source, expanded+"/"):
+			return source // nested folders can't be volumes, so keep mounting them as server paths, as release 4a513180 did
 		}
 	}
 	return result

@@ -14,43 +14,48 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Image sums up the image of a service for its stack. Its JSON names are part of app.Format.
+// This file completes a service with the facts from its image, which Load can't know because it doesn't contact registries. Above all, it chooses the
+// health check that a new instance must pass (its health gate) before an update counts as successful.
+
+// Image holds the facts about a service's image that a stack needs. Its JSON names are part of app.Format.
 type Image struct {
 	Digest  string   `json:"digest"`
 	Volumes []string `json:"volumes,omitempty"`
-	Checked bool     `json:"checked,omitempty"` // it has a HEALTHCHECK
-	Port    int      `json:"port,omitempty"`    // its first TCP port
-	Data    string   `json:"data,omitempty"`    // its PGDATA
+	Checked bool     `json:"checked,omitempty"` // the image has a HEALTHCHECK
+	Port    int      `json:"port,omitempty"`    // first exposed TCP port
+	Data    string   `json:"data,omitempty"`    // value of PGDATA
 	version.Database
 
-	NoServer bool `json:"no_server,omitempty"` // it has a Database, but its command doesn't name the server
+	NoServer bool `json:"no_server,omitempty"` // the image contains a database, but its default command doesn't start the server
 }
 
 // ImageOf summarizes the configuration of an image.
 func ImageOf(config *app.ImageConfig) Image {
 	i := Image{Digest: config.Digest, Volumes: config.Volumes, Checked: config.Health != nil, Database: version.DatabaseOf(config.Env)}
 	i.Data = config.Env["PGDATA"]
-	i.NoServer = i.Software != "" && namesNoServer(slices.Concat(config.Entrypoint, config.Command))
+	i.NoServer = i.Software != "" && isNonServerCommand(slices.Concat(config.Entrypoint, config.Command))
 	if len(config.TCPPorts) > 0 {
 		i.Port = config.TCPPorts[0]
 	}
 	return i
 }
 
-func namesNoServer(command []string) bool {
+// isNonServerCommand reports whether command is set, and doesn't start a well-known database server.
+func isNonServerCommand(command []string) bool {
 	line := strings.Join(command, " ")
-	return line != "" && !runsServer.MatchString(line)
+	return line != "" && !serverCommand.MatchString(line)
 }
 
-// RunsNoServer reports whether the service starts another program than the server of its image's database.
+// RunsNoServer reports whether the service runs something other than the database server in its image, such as a client.
 func (s Service) RunsNoServer(image Image) bool {
 	if own := slices.Concat(s.App.Container.Command, s.App.Container.Args); len(own) > 0 {
-		return namesNoServer(own)
+		return isNonServerCommand(own)
 	}
 	return image.NoServer && !s.Database
 }
 
-// CheckStep returns an error if a database gets another major version than its data has. accepted is the version in overrides.
+// CheckStep returns an error if changing from image i to next would run a database with a different major version than its data has. accepted is the
+// version that the user has allowed in the overrides.
 func (i Image) CheckStep(service string, next Image, accepted string) error {
 	if why := i.StackRefusal(next.Database, accepted, service); why != "" {
 		return errors.New(why)
@@ -60,65 +65,70 @@ func (i Image) CheckStep(service string, next Image, accepted string) error {
 
 // Gate describes the health check of a service.
 type Gate struct {
-	Text  string // completes "it is healthy if"
+	Text  string // completes the sentence "it is healthy if ..."
 	Proof Proof
 }
 
-// Proof is how much a check shows.
+// Proof indicates how much a passing health check says about the service.
 type Proof int
 
 // The values of Proof.
 const (
-	AsWritten Proof = iota // the user, the file or the image has chosen the check, or has turned it off
-	OnlyPort
-	OnlyRuns
+	AsWritten Proof = iota // the user, the file or the image has chosen or disabled the check
+	OnlyPort               // the check only shows that a port is open
+	OnlyRuns               // the check only shows that the process keeps running
 )
 
-// WithImage returns the service's App with what depends on its image: a volume for each VOLUME, and the health check.
+// WithImage returns the service's App, completed with the parts that depend on its image: a volume for each VOLUME, and the health check. If neither
+// the file nor the image defines a check, it falls back to testing a port, or else to requiring that the process keeps running.
 func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 	a = s.App
 	a.Volumes, a.Config = slices.Clone(a.Volumes), maps.Clone(a.Config)
 	for _, folder := range image.Volumes {
-		if covered(a, folder) || renderer.CheckPath(folder) != nil {
+		if isOnMount(a, folder) || renderer.CheckPath(folder) != nil {
 			continue
 		}
-		v := renderer.Volume{Name: deviceName(a, anonymous(s.Name, folder)), Path: folder}
+		v := renderer.Volume{Name: freeDeviceName(a, anonymousKey(s.Name, folder)), Path: folder}
 		if a.Replicas == 1 { // otherwise each replica has its own
-			v.Common = &renderer.CommonVolume{Owner: s.stack, Key: anonymous(s.Name, folder)}
+			v.Common = &renderer.CommonVolume{Owner: s.stack, Key: anonymousKey(s.Name, folder)}
 		}
 		a.Volumes = append(a.Volumes, v)
 	}
-	if a.Health != nil || s.unchecked { // as in Compose, another check makes a new instance, so that no check is recorded before it has passed
+
+	// As in Compose, changing the check replaces the instance. That way, no check is stored before it has passed.
+	if a.Health != nil || s.checkDisabled {
 		a.Config[app.KeyContent] = digest(a.Config[app.KeyContent], a.Health)
 	}
+
 	switch {
 	case s.Ends == app.MustEnd:
 		a.Health = nil
 		a.IgnoresImageCheck = true
 		gate.Text = "it ends with status 0"
-	case a.Health != nil && a.Health.Exec != nil && s.hasUsualPort(image, initializeOnSocket...):
+	case a.Health != nil && a.Health.Exec != nil && s.usesDefaultPort(image, socketInitPorts...):
 		a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: a.Health.Exec.Command, Listens: image.Port}}
 		gate.Text = fmt.Sprintf("its health check passes, and it listens on port %d", image.Port)
 	case a.Health != nil:
 		gate.Text = "its health check passes"
-	case s.unchecked:
+	case s.checkDisabled:
 		a.IgnoresImageCheck = true
 		gate.Text = "it keeps running"
 	case image.Checked:
 		gate.Text = "the image's HEALTHCHECK passes"
-	case s.port != 0:
-		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.port}}
+	case s.firstTCPPort != 0:
+		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.firstTCPPort}}
 		a.HealthGuessed = !s.Listens(image)
-		gate = Gate{fmt.Sprintf("it listens on port %d", s.port), OnlyPort}
+		gate = Gate{fmt.Sprintf("it listens on port %d", s.firstTCPPort), OnlyPort}
 	case image.Port != 0 && !a.Container.ChangesCommand():
 		gate = Gate{fmt.Sprintf("it listens on the image's port %d", image.Port), OnlyPort}
-	case s.hasUsualPort(image, databasePorts...):
+	case s.usesDefaultPort(image, databasePorts...):
 		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: image.Port}}
 		gate = Gate{fmt.Sprintf("it listens on the image's port %d", image.Port), OnlyPort}
 	default:
 		a.IgnoresImageCheck = true
 		gate = Gate{"it keeps running", OnlyRuns}
 	}
+
 	if s.Ends == app.MayEnd {
 		gate.Text += ", or ends with status 0"
 	}
@@ -126,31 +136,36 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 }
 
 var (
-	changesPort   = regexp.MustCompile(`(?i)port| -p\b|skip.networking|listen_addresses|\.co?nf\b`)
+	// mayChangePort matches arguments and variable names that suggest that a database doesn't listen on its default port.
+	mayChangePort = regexp.MustCompile(`(?i)port| -p\b|skip.networking|listen_addresses|\.co?nf\b`)
 	databasePorts = []int{3306, 5432, 6379, 27017}
-	// initializeOnSocket has the ports of MySQL and PostgreSQL. Their images first start a server without TCP, which passes checks such as
-	// pg_isready. Docker then restarts the application until the real server is there.
-	initializeOnSocket = []int{3306, 5432}
+	// socketInitPorts lists the ports of MySQL and PostgreSQL. To initialize the database, their images first start a temporary server without TCP,
+	// which already passes checks such as pg_isready. Docker would restart the clients until the real server is up, whereas WithImage makes the check
+	// wait for the port.
+	socketInitPorts = []int{3306, 5432}
 )
 
-// Listens reports whether the service is a well-known database, and the provider checks no other port than its image's.
+// Listens reports whether the service is certain to listen on its image's port. That requires a well-known database that either publishes this port
+// first, or publishes no TCP port and uses its default port.
 func (s Service) Listens(image Image) bool {
-	return s.Database && (s.port == image.Port || (s.port == 0 && s.hasUsualPort(image, databasePorts...)))
+	return s.Database && (s.firstTCPPort == image.Port || (s.firstTCPPort == 0 && s.usesDefaultPort(image, databasePorts...)))
 }
 
-// hasUsualPort reports whether the service is a database that listens on its image's port, and that is one of ports.
-func (s Service) hasUsualPort(image Image, ports ...int) bool {
+// usesDefaultPort reports whether the service is a database whose image exposes one of ports, and nothing suggests that the port was changed. A mount
+// below /etc counts as such a sign, because it may be a configuration file.
+func (s Service) usesDefaultPort(image Image, ports ...int) bool {
 	a := s.App
 	configured := slices.ContainsFunc(mountPaths(a), func(at string) bool { return strings.HasPrefix(at, "/etc/") })
 	return s.Database && slices.Contains(ports, image.Port) && !configured &&
-		!changesPort.MatchString(fmt.Sprint(a.Container.Command, a.Container.Args, slices.Collect(maps.Keys(a.Environment))))
+		!mayChangePort.MatchString(fmt.Sprint(a.Container.Command, a.Container.Args, slices.Collect(maps.Keys(a.Environment))))
 }
 
-// covered reports whether a folder is on a mount of the App.
-func covered(a renderer.App, folder string) bool {
+// isOnMount reports whether folder is at or below one of the App's mounts.
+func isOnMount(a renderer.App, folder string) bool {
 	return slices.ContainsFunc(mountPaths(a), func(at string) bool { return app.Within(folder, at) })
 }
 
+// mountPaths returns the container paths of the App's volumes, tmpfs mounts, files and disk devices.
 func mountPaths(a renderer.App) (mounts []string) {
 	for _, v := range a.Volumes {
 		mounts = append(mounts, v.Path)

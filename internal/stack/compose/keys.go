@@ -10,6 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
+// This file classifies the keys of a Compose file. A key either takes effect (it is honoured), is ignored with a note in the plan, or is rejected.
+
 // Treatment says how the provider handles a key of a service.
 type Treatment string
 
@@ -20,6 +22,7 @@ const (
 	Refused  Treatment = "refused"
 )
 
+// honoured lists the service keys that take effect, in addition to optionKeys.
 var honoured = []string{
 	"command", "configs", "container_name", "cpu_count", "cpus", "cpuset", "depends_on", "deploy", "devices", "dns", "dns_search", "domainname", "entrypoint",
 	"env_file", "environment", "expose", "extends", "extra_hosts", "healthcheck", "hostname", "image", "init", "links", "mem_limit", "network_mode", "networks",
@@ -27,10 +30,11 @@ var honoured = []string{
 	"ulimits", "user", "volumes", "volumes_from", "working_dir", "labels", "mac_address", "use_api_socket", "gpus",
 }
 
-// withoutDigest has the honoured keys that change an instance only through what they give it, or not at all.
-var withoutDigest = []string{"env_file", "labels", "use_api_socket", "gpus"}
+// keysWithoutDigest lists the honoured keys that get no entry in Service.Keys. They affect an instance either not at all, or only through something
+// else, such as the variables from an env_file.
+var keysWithoutDigest = []string{"env_file", "labels", "use_api_socket", "gpus"}
 
-// refusals has the reason for each key without which an application can't work.
+// refusals maps each rejected key to the rest of its error message. These keys can't just be ignored, because the application would not work.
 var refusals = map[string]string{
 	"credential_spec": "is for Windows containers. Use an image for Linux",
 	"models":          "needs Docker's model runner. Add a model server such as Ollama as a service, and set its URL in environment",
@@ -39,7 +43,7 @@ var refusals = map[string]string{
 	"provider":        "needs a plugin of Docker. Create that resource with Terraform, and pass its address in `variables`",
 }
 
-// hints say what to do about a key that has no effect.
+// hints maps some of the ignored keys to advice that is added to their note.
 var hints = map[string]string{
 	"build":       "the image is pulled",
 	"label_file":  "move its lines to labels",
@@ -51,7 +55,7 @@ var hints = map[string]string{
 // HonouredKeys returns the keys of a service that take effect.
 func HonouredKeys() []string { return slices.Concat(honoured, optionKeys) }
 
-// TreatmentOf returns what the provider does with a key of a service. Some values of an honoured key are ignored or refused.
+// TreatmentOf returns how the provider handles a service key. Individual values of an honoured key may still be ignored or rejected.
 func TreatmentOf(key string) Treatment {
 	switch {
 	case slices.Contains(HonouredKeys(), key):
@@ -62,10 +66,11 @@ func TreatmentOf(key string) Treatment {
 	return Warned
 }
 
-// checkKeys refuses or notes the keys of a service that the provider doesn't honour.
+// checkKeys rejects or notes the service's keys that the provider doesn't honour, unless they are empty or extensions (x-). It also handles
+// use_api_socket.
 func (c *converter) checkKeys() {
-	for _, key := range slices.Sorted(maps.Keys(c.written)) {
-		switch v := reflect.ValueOf(c.written[key]); {
+	for _, key := range slices.Sorted(maps.Keys(c.rawKeys)) {
+		switch v := reflect.ValueOf(c.rawKeys[key]); {
 		case strings.HasPrefix(key, "x-"), !v.IsValid(), v.IsZero():
 		case key == "use_api_socket":
 			c.addSocket(key, key, "/var/run/docker.sock")
@@ -77,29 +82,35 @@ func (c *converter) checkKeys() {
 	}
 }
 
-// ignoreOthers notes the keys of an object that are not among the honoured ones.
-func (r *reader) ignoreOthers(owner, prefix string, v any, honoured ...string) {
-	for _, key := range slices.Sorted(maps.Keys(object(v))) {
-		if value := reflect.ValueOf(object(v)[key]); !slices.Contains(honoured, key) && !strings.HasPrefix(key, "x-") && value.IsValid() && !value.IsZero() {
-			r.ignoreIn(owner, prefix+key, "")
+// ignoreExcept records all keys of the map v as ignored, except for the honoured keys, extensions (x-) and keys with a zero value. prefix is put
+// before each key in the note.
+func (r *reader) ignoreExcept(owner, prefix string, v any, honoured ...string) {
+	for _, key := range slices.Sorted(maps.Keys(asMap(v))) {
+		value := reflect.ValueOf(asMap(v)[key])
+		isSet := value.IsValid() && !value.IsZero()
+		if !slices.Contains(honoured, key) && !strings.HasPrefix(key, "x-") && isSet {
+			r.ignoreFor(owner, prefix+key, "")
 		}
 	}
 }
 
-func (r *reader) ignoreIn(owner, key, hint string) {
+// ignoreFor records that key has no effect. owner names the service, network or volume that uses the key. The optional hint is stored as part of the
+// map key, after a NUL character.
+func (r *reader) ignoreFor(owner, key, hint string) {
 	if hint != "" {
 		key += "\x00" + hint
 	}
-	if !slices.Contains(r.ignored[key], owner) {
-		r.ignored[key] = append(r.ignored[key], owner)
+	if !slices.Contains(r.ignoredKeys[key], owner) {
+		r.ignoredKeys[key] = append(r.ignoredKeys[key], owner)
 	}
 }
 
-// checkProjectKeys refuses or notes the top-level keys that the provider doesn't honour.
+// checkProjectKeys rejects or notes the top-level keys that the provider doesn't honour. It only checks the networks that a service uses.
 func (r *reader) checkProjectKeys() error {
-	if len(object(r.model["jobs"])) > 0 {
-		r.ignoreIn("the project", "jobs", "they never run. See "+app.Manual+"guides/stack-commands.md#run-a-scheduled-job")
+	if len(asMap(r.model["jobs"])) > 0 {
+		r.ignoreFor("the project", "jobs", "they never run. See "+app.Manual+"guides/stack-commands.md#run-a-scheduled-job")
 	}
+
 	used := map[string]bool{}
 	for _, config := range r.project.Services {
 		for name := range config.Networks {
@@ -107,31 +118,32 @@ func (r *reader) checkProjectKeys() error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(used)) {
-		network := object(r.model["networks"])[name]
+		network := asMap(r.model["networks"])[name]
 		switch driver := r.project.Networks[name].Driver; driver {
 		case "", "bridge", "overlay":
-			r.ignoreOthers("network "+name, "", network, "name", "driver", "driver_opts", "external", "internal", "ipam", "attachable")
-			r.ignoreOthers("network "+name, "driver_opts.", object(network)["driver_opts"], "encrypted")
+			r.ignoreExcept("network "+name, "", network, "name", "driver", "driver_opts", "external", "internal", "ipam", "attachable")
+			r.ignoreExcept("network "+name, "driver_opts.", asMap(network)["driver_opts"], "encrypted")
 		case "macvlan":
-			r.ignoreOthers("network "+name, "", network, "name", "driver", "driver_opts", "ipam", "attachable")
-			r.ignoreOthers("network "+name, "driver_opts.", object(network)["driver_opts"], "parent")
+			r.ignoreExcept("network "+name, "", network, "name", "driver", "driver_opts", "ipam", "attachable")
+			r.ignoreExcept("network "+name, "driver_opts.", asMap(network)["driver_opts"], "parent")
 		default:
-			return &Error{r.where("networks." + name + ".driver"), fmt.Sprintf("network %q has the driver %s. In a further Compose file, "+
+			return &Error{r.locate("networks." + name + ".driver"), fmt.Sprintf("network %q has the driver %s. In a further Compose file, "+
 				"set its driver to macvlan for an address on your home network, or else to bridge", name, driver)}
 		}
 	}
 	return nil
 }
 
+// ignoredNotes returns one note for each ignored key, which lists everything that uses the key.
 func (r *reader) ignoredNotes() app.Warnings {
 	var all app.Warnings
-	for _, entry := range slices.Sorted(maps.Keys(r.ignored)) {
+	for _, entry := range slices.Sorted(maps.Keys(r.ignoredKeys)) {
 		key, hint, hinted := strings.Cut(entry, "\x00")
-		text := fmt.Sprintf("%s of %s", key, strings.Join(slices.Sorted(slices.Values(r.ignored[entry])), ", "))
+		text := fmt.Sprintf("%s of %s", key, strings.Join(slices.Sorted(slices.Values(r.ignoredKeys[entry])), ", "))
 		if hinted {
 			text += ": " + hint
 		}
-		all = append(all, noEffect(Ignored, "%s.", text))
+		all = append(all, noEffectNote(Ignored, "%s.", text))
 	}
 	return all
 }

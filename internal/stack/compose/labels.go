@@ -15,7 +15,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/traefik"
 )
 
-// lookUpPublic knows only the variables that a plan may show.
+// This file computes Service.Labels, which Terraform shows in plans and from which the routes of a reverse proxy can be built. Labels may use private
+// variables (secrets, and values from env files), whose values must not be revealed that way.
+
+// lookUpPublic looks up a variable among those that a plan may show, which excludes secrets and env files.
 func (r *reader) lookUpPublic(name string) (string, bool) {
 	if name == "COMPOSE_PROJECT_NAME" {
 		return r.Name, true
@@ -24,29 +27,35 @@ func (r *reader) lookUpPublic(name string) (string, bool) {
 	return text, set
 }
 
-// privateLabel is a label with a private variable.
+// privateLabel describes a label that uses private variables.
 type privateLabel struct {
-	shown     string // the name that a plan may show without the value
-	variables []privateValue
+	publicName string // the label's name, with private variables left unexpanded
+	variables  []privateValue
 }
 
-// privateLabels returns them by their "NAME=VALUE". compose-go doesn't tell where a value is from.
+// privateLabels returns the labels that use private variables, keyed by "NAME=VALUE" after substitution. compose-go doesn't report where a value came
+// from, so they are reconstructed from the recorded substitutions.
 func (r *reader) privateLabels() map[string]privateLabel {
 	all := map[string]privateLabel{}
 	add := func(label, shown string, s substitution) {
 		all[label] = privateLabel{shown, slices.Concat(all[label].variables, s.variables)}
 	}
 
-	for _, v := range r.values {
-		if len(v.path) < 4 || v.path[0] != "services" || !slices.Contains([]string{"labels", "deploy.labels"}, strings.Join(v.path[2:len(v.path)-1], ".")) {
+	for _, v := range r.scalars {
+		isLabel := len(v.path) >= 4 && v.path[0] == "services" &&
+			slices.Contains([]string{"labels", "deploy.labels"}, strings.Join(v.path[2:len(v.path)-1], "."))
+		if !isLabel {
 			continue
 		}
+
 		key := v.path[len(v.path)-1]
-		for _, s := range r.withheld[v.text] {
+		for _, s := range r.privateSubstitutions[v.text] {
 			add(key+"="+s.result, key, s)
-			if _, err := strconv.Atoi(key); err != nil { // no item of a list
+			if _, err := strconv.Atoi(key); err != nil { // the labels are written as a map
 				continue
 			}
+
+			// The labels are a list of "NAME=VALUE", so the name may contain variables too.
 			name, value, _ := strings.Cut(s.result, "=")
 			shown, _, _ := strings.Cut(v.text, "=")
 			if public, _ := template.SubstituteWithOptions(shown, r.lookUpPublic, template.WithoutLogging); public == name {
@@ -58,37 +67,39 @@ func (r *reader) privateLabels() map[string]privateLabel {
 	return all
 }
 
-// secretVariable matches DB_PASSWORD and APIKEY, but neither KEYCLOAK_HOST nor AUTH_DOMAIN.
+// secretVariable matches variable names that suggest a secret, such as DB_PASSWORD and APIKEY, but not KEYCLOAK_HOST or AUTH_DOMAIN.
 var secretVariable = regexp.MustCompile(`(?i)pass(word|wd|phrase)|secret|token|credential|(pass|pwd?|key|salt|hash|private)s?(_|\d|$)`)
 
-// mayBeSecret reports whether a variable is a secret, has the name of one, or contains one.
+// mayBeSecret reports whether a variable is a declared secret, has a name that suggests a secret, or contains the value of a variable with such a
+// name.
 func (r *reader) mayBeSecret(v privateValue) bool {
-	const shortest = 8 // a shorter value is a part of others by chance
+	const shortest = 8 // a shorter value could occur in other values by chance
 	isPart := func(other privateValue) bool {
 		return secretVariable.MatchString(other.name) && len(other.text) >= shortest && strings.Contains(v.text, other.text)
 	}
-	return renderer.HasPlaceholder(v.text) || secretVariable.MatchString(v.name) || slices.ContainsFunc(r.private, isPart)
+	return renderer.HasPlaceholder(v.text) || secretVariable.MatchString(v.name) || slices.ContainsFunc(r.privateValues, isPart)
 }
 
-// tellsReplicasApart matches the labels of Traefik that need a server for each replica.
-var tellsReplicasApart = regexp.MustCompile(`(?i)^traefik\..*\.loadbalancer\.(sticky|healthcheck|passivehealthcheck|strategy)\b`)
+// perReplicaLabel matches the Traefik labels that only work if Traefik knows each replica as a separate server.
+var perReplicaLabel = regexp.MustCompile(`(?i)^traefik\..*\.loadbalancer\.(sticky|healthcheck|passivehealthcheck|strategy)\b`)
 
-func (c *converter) writtenLabels() map[string]string {
+// allLabels returns the service's labels, overridden by those under deploy.
+func (c *converter) allLabels() map[string]string {
 	written := map[string]string{}
 	maps.Copy(written, c.config.Labels)
-	if c.config.Deploy != nil { // Swarm's files have their routes there
+	if c.config.Deploy != nil { // files for Swarm keep their routes there
 		maps.Copy(written, c.config.Deploy.Labels)
 	}
 	return written
 }
 
-// readLabels sets what a proxy needs to know about the service.
+// readLabels sets the fields that a reverse proxy needs: Labels, FormerLabels and Exposed.
 func (c *converter) readLabels() {
 	c.Labels = map[string]*string{}
 	c.FormerLabels = map[string]*string{}
 	private := c.privateLabels()
-	for name, value := range c.writtenLabels() {
-		if (c.App.Replicas > 1 || c.Deploy.Global) && tellsReplicasApart.MatchString(name) {
+	for name, value := range c.allLabels() {
+		if (c.App.Replicas > 1 || c.Deploy.Global) && perReplicaLabel.MatchString(name) {
 			c.ignore("the label "+name, "Traefik gets one name for all replicas, which routes to those that are ready")
 		}
 
@@ -99,28 +110,29 @@ func (c *converter) readLabels() {
 			c.FormerLabels[name] = &value
 		case !slices.ContainsFunc(label.variables, isWithheld):
 			c.Labels[name] = &value
-			c.FormerLabels[label.shown] = nil
+			c.FormerLabels[label.publicName] = nil
 		default:
-			c.Labels[label.shown] = nil
-			c.FormerLabels[label.shown] = nil
+			c.Labels[label.publicName] = nil
+			c.FormerLabels[label.publicName] = nil
 		}
 	}
 	if len(c.config.LabelFiles) > 0 {
 		c.Labels[listing.LabelFile] = nil
 		c.FormerLabels[listing.LabelFile] = nil
 	}
+
 	for _, port := range c.config.Ports {
-		c.Exposed = lowest(c.Exposed, int(port.Target))
+		c.Exposed = lowerPort(c.Exposed, int(port.Target))
 	}
 	for _, text := range c.config.Expose {
 		first, _, _ := strings.Cut(strings.ReplaceAll(text, "/", "-"), "-")
 		port, _ := strconv.Atoi(first)
-		c.Exposed = lowest(c.Exposed, port)
+		c.Exposed = lowerPort(c.Exposed, port)
 	}
 }
 
-// LowestPort returns the lowest port that the file or the image exposes; 0 for none.
-func (s Service) LowestPort(image Image) int { return lowest(s.Exposed, image.Port) }
+// LowestPort returns the lowest port that the file or the image exposes, or 0 if there is none.
+func (s Service) LowestPort(image Image) int { return lowerPort(s.Exposed, image.Port) }
 
-// lowest takes 0 for none.
-func lowest(a, b int) int { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+// lowerPort returns the lower of two ports. A port of 0 means none, and is only returned if both are 0.
+func lowerPort(a, b int) int { return min(cmp.Or(a, b), cmp.Or(b, a)) }

@@ -14,21 +14,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// HostNetwork is the argument host_network.
+// This file connects services directly to the user's home network (LAN). An Incus container can't share the network of the server, so a service with
+// network_mode: host gets a second interface, of type macvlan, with its own address on the LAN. So does a service on a macvlan network.
+
+// HostNetwork holds the stack's argument host_network.
 type HostNetwork struct {
-	Parent    string                  // an interface of the server
-	Addresses map[string]netip.Prefix // by service
+	Parent    string                  // the server's interface on the home network
+	Addresses map[string]netip.Prefix // fixed addresses, by service
 	Gateway   netip.Addr
 }
 
-// IsHostAddress reports whether a machine can have an IPv4 address in its subnet.
+// IsHostAddress reports whether address is an IPv4 unicast address that is neither the first nor the last of its subnet.
 func IsHostAddress(address netip.Prefix) bool {
-	return address.Addr().Is4() && address.Addr().IsGlobalUnicast() && isHostOf(address, address.Addr())
+	return address.Addr().Is4() && address.Addr().IsGlobalUnicast() && isHostInSubnet(address, address.Addr())
 }
 
-// maxLocalPorts limits a range of ports that localhost reaches. Each takes two sockets.
+// maxLocalPorts is the largest range of ports that is forwarded from localhost. Each port needs two sockets.
 const maxLocalPorts = 100
 
+// interfaceName matches the name of an interface, optionally followed by a VLAN ID, as in eth0.20.
 var interfaceName = regexp.MustCompile(`^([\w-][\w.-]{0,14}?)(?:\.(\d{1,4}))?$`)
 
 func (r *reader) isLAN(network string) bool { return r.project.Networks[network].Driver == "macvlan" }
@@ -38,23 +42,25 @@ func (c *converter) lanNetworks() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.config.Networks)), func(key string) bool { return !c.isLAN(key) })
 }
 
-// readLAN gives a service a second device, on the home network. Incus can't share the server's own network.
+// readLAN adds the interface on the home network, if the service uses network_mode: host or a macvlan network.
 func (c *converter) readLAN() {
 	networks := c.lanNetworks()
 	if c.config.NetworkMode != "host" && len(networks) == 0 {
 		return
 	}
+
 	key := "network_mode"
-	at := lanInterface{parent: c.HostNetwork.Parent, mac: c.config.MacAddress}
+	iface := lanInterface{parent: c.HostNetwork.Parent, mac: c.config.MacAddress}
 	if len(networks) > 0 {
 		key = "networks"
-		at = c.withNetwork(networks[0], at)
+		iface = c.applyMacvlanSettings(networks[0], iface)
 	}
 	if fixed, given := c.HostNetwork.Addresses[c.config.Name]; given {
-		at.address = fixed
-		at.gateway = cmp.Or(c.HostNetwork.Gateway, at.gateway)
+		iface.address = fixed
+		iface.gateway = cmp.Or(c.HostNetwork.Gateway, iface.gateway)
 	}
-	parent := interfaceName.FindStringSubmatch(at.parent)
+
+	parent := interfaceName.FindStringSubmatch(iface.parent)
 	switch {
 	case len(networks) > 1:
 		c.reject(key, `it has several macvlan networks. Keep one, and add devices of type "nic" in overrides for the others`)
@@ -62,77 +68,86 @@ func (c *converter) readLAN() {
 		c.rejectKey(key, key, "a stack on an overlay can't join the home network. Remove uplink")
 	case c.App.Replicas > 1:
 		c.reject(key, "several replicas can't have one address on the home network. Run one replica")
-	case at.parent == "":
+	case iface.parent == "":
 		c.rejectKey(key, key, "it needs an address of its own on your home network. Name the server's network card, as in "+
 			`host_network = { parent = "enp3s0" }`)
 	case parent == nil:
-		c.reject(key, "%q is not the name of a network interface", at.parent)
-	case at.gateway.IsValid() && !at.address.Contains(at.gateway):
-		c.reject(key, "the gateway %s is outside its subnet %s. Correct one of the two in host_network", at.gateway, at.address)
+		c.reject(key, "%q is not the name of a network interface", iface.parent)
+	case iface.gateway.IsValid() && !iface.address.Contains(iface.gateway):
+		c.reject(key, "the gateway %s is outside its subnet %s. Correct one of the two in host_network", iface.gateway, iface.address)
 	default:
-		c.addLANDevice(at, parent[1], parent[2])
+		c.addLANDevice(iface, parent[1], parent[2])
 	}
 }
 
 // lanInterface describes a service's interface on the home network.
 type lanInterface struct {
 	parent, mac string
-	address     netip.Prefix // invalid for DHCP
+	address     netip.Prefix // the zero value means DHCP
 	gateway     netip.Addr
 }
 
-// withNetwork adds what the file says about a macvlan network. The argument overrides the file's parent.
-func (c *converter) withNetwork(network string, at lanInterface) lanInterface {
-	at.parent = cmp.Or(at.parent, c.project.Networks[network].DriverOpts["parent"])
-	if own := c.project.Networks[network].DriverOpts["parent"]; own != "" && own != at.parent {
-		c.ignoreIn("network "+network, "driver_opts.parent", "host_network overrides it")
+// applyMacvlanSettings completes iface with the parent, MAC address and fixed IP address that the file specifies for a macvlan network. A parent from
+// host_network takes precedence.
+func (c *converter) applyMacvlanSettings(network string, iface lanInterface) lanInterface {
+	iface.parent = cmp.Or(iface.parent, c.project.Networks[network].DriverOpts["parent"])
+	if own := c.project.Networks[network].DriverOpts["parent"]; own != "" && own != iface.parent {
+		c.ignoreFor("network "+network, "driver_opts.parent", "host_network overrides it")
 	}
 	config := c.config.Networks[network]
 	if config == nil {
-		return at
+		return iface
 	}
-	at.mac = cmp.Or(config.MacAddress, at.mac)
+	iface.mac = cmp.Or(config.MacAddress, iface.mac)
 	if config.Ipv4Address == "" {
-		return at
+		return iface
 	}
+
 	subnet := c.gatewayOf(network)
 	address, _ := netip.ParseAddr(config.Ipv4Address)
-	if !isHostOf(subnet, address) {
+	if !isHostInSubnet(subnet, address) {
 		c.reject("networks", "%q is not an address in the subnet of network %s. Correct it, or the network's ipam", config.Ipv4Address, network)
-		return at
+		return iface
 	}
-	at.address = netip.PrefixFrom(address, subnet.Bits())
-	at.gateway = subnet.Addr()
-	return at
+	iface.address = netip.PrefixFrom(address, subnet.Bits())
+	iface.gateway = subnet.Addr()
+	return iface
 }
 
-func (c *converter) addLANDevice(at lanInterface, parent, vlan string) {
+// addLANDevice adds the macvlan device to the App, and tells the launcher how to configure it. vlan may be empty.
+func (c *converter) addLANDevice(iface lanInterface, parent, vlan string) {
 	lan := &launcher.LAN{Publishes: len(c.App.Ports) > 0}
-	if at.address.IsValid() {
-		lan.Address = at.address.String()
+	if iface.address.IsValid() {
+		lan.Address = iface.address.String()
 	}
-	if at.gateway.IsValid() {
-		lan.Gateway = at.gateway.String()
+	if iface.gateway.IsValid() {
+		lan.Gateway = iface.gateway.String()
 	}
-	// It follows from the configuration, so that it survives the server. The same stack on a second server differs in its fixed address.
+
+	// Derive the default MAC address from the configuration, so that it stays the same on a rebuilt server. The fixed IP address is included to
+	// distinguish a copy of the same stack on a second server.
 	sum := sha256.Sum256([]byte(cmp.Or(c.Project, "default") + "/" + c.App.Name + "/" + lan.Address))
 	derived := net.HardwareAddr(append([]byte{0x02}, sum[:5]...)).String()
 	device := map[string]string{"type": "nic", "nictype": "macvlan", "parent": parent, "name": launcher.LANDevice}
-	device["hwaddr"] = cmp.Or(c.parseMAC(at.mac), derived)
+	device["hwaddr"] = cmp.Or(c.parseMAC(iface.mac), derived)
 	if vlan != "" {
 		device["vlan"] = vlan
 	}
+
 	c.App.Devices[launcher.LANDevice] = device
 	c.App.Container.Options.Network.LAN = lan
 	c.NIC["ipv4.gateway"] = "none" // the launcher sets the routes
 	c.Keys["host_network"] = digest(device, lan)
-	const forwards = "linux.sysctl.net.ipv4.ip_forward" // a container inherits it, and would be a way from the home network into the stack
-	if c.App.Config[forwards] == "" && !isTunnel(c.config) {
+
+	// Turn off IP forwarding, which the container would inherit from the server. It would open a path from the home network into the stack.
+	const forwards = "linux.sysctl.net.ipv4.ip_forward"
+	if c.App.Config[forwards] == "" && !mayBeVPN(c.config) {
 		c.App.Config[forwards] = "0"
 	}
 }
 
-// readMAC gives the device on the stack's network the address that the file has for it.
+// readMAC applies mac_address to the service's interface on the stack's network. If the service is also on the home network, the service-level
+// mac_address belongs to that interface instead.
 func (c *converter) readMAC() {
 	written := ""
 	for _, key := range slices.Sorted(maps.Keys(c.config.Networks)) {
@@ -150,7 +165,8 @@ func (c *converter) readMAC() {
 	}
 }
 
-// parseMAC returns "" for an address that an instance can't have. Earlier releases have ignored the key, so that is no error.
+// parseMAC normalizes a MAC address. It returns "" if text is empty or the instance can't use the address. The latter causes a note and not an error,
+// because earlier releases ignored the key.
 func (c *converter) parseMAC(text string) string {
 	mac, err := net.ParseMAC(text)
 	switch {
@@ -165,7 +181,8 @@ func (c *converter) parseMAC(text string) string {
 	return ""
 }
 
-// connectLAN lets the services with the host's network reach the ports of the others on localhost, and checks their fixed addresses.
+// connectLAN lets services with network_mode: host reach the published ports of the other services on localhost, as they would in Docker. It also
+// checks the fixed addresses on the home network.
 func (r *reader) connectLAN(services []Service) (errs []error) {
 	owners := map[string]string{}
 	for n, s := range services {
@@ -174,10 +191,11 @@ func (r *reader) connectLAN(services []Service) (errs []error) {
 			continue
 		}
 		if other := owners[network.LAN.Address]; other != "" && network.LAN.Address != "" {
-			errs = append(errs, &Error{r.where("services." + s.Name),
+			errs = append(errs, &Error{r.locate("services." + s.Name),
 				fmt.Sprintf("services %q and %q both have the address %s. Change one of the two", other, s.Name, network.LAN.Address)})
 		}
 		owners[network.LAN.Address] = s.Name
+
 		for _, other := range services {
 			if r.project.Services[s.Name].NetworkMode != "host" || other.Name == s.Name {
 				continue
@@ -189,6 +207,7 @@ func (r *reader) connectLAN(services []Service) (errs []error) {
 			}
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(r.HostNetwork.Addresses)) {
 		config := r.project.Services[name]
 		if config.NetworkMode != "host" && !slices.ContainsFunc(slices.Collect(maps.Keys(config.Networks)), r.isLAN) {
@@ -197,21 +216,22 @@ func (r *reader) connectLAN(services []Service) (errs []error) {
 		}
 	}
 	if r.HostNetwork.Parent != "" && len(owners) == 0 {
-		r.notes.Add(noEffect(Ignored, "no service has network_mode: host or a macvlan network, so host_network has no effect."))
+		r.notes.Add(noEffectNote(Ignored, "no service has network_mode: host or a macvlan network, so host_network has no effect."))
 	}
 	return errs
 }
 
-func (r *reader) localPorts(of Service) (all []launcher.LocalPort) {
-	for _, p := range of.App.Ports {
-		local := launcher.LocalPort{Protocol: p.Protocol, Listen: p.Listen, Host: of.App.Name, Target: p.Target, Count: p.Count}
+// localPorts returns the published ports of s that are forwarded from localhost in services with network_mode: host.
+func (r *reader) localPorts(s Service) (all []launcher.LocalPort) {
+	for _, p := range s.App.Ports {
+		local := launcher.LocalPort{Protocol: p.Protocol, Listen: p.Listen, Host: s.App.Name, Target: p.Target, Count: p.Count}
 		if p.Address.IsValid() {
 			local.Address = p.Address.String()
 		}
 		switch {
-		case !onLocalhost(p):
+		case !listensOnLocalhost(p):
 		case p.Count > maxLocalPorts:
-			r.notes.Add(differs([]string{of.Name}, "localhost doesn't reach a range of more than %d ports. Use the name of the service.", maxLocalPorts))
+			r.notes.Add(differenceNote([]string{s.Name}, "localhost doesn't reach a range of more than %d ports. Use the name of the service.", maxLocalPorts))
 		default:
 			all = append(all, local)
 		}
@@ -219,4 +239,5 @@ func (r *reader) localPorts(of Service) (all []launcher.LocalPort) {
 	return all
 }
 
-func onLocalhost(p app.Published) bool { return !p.Address.IsValid() || p.Address.IsLoopback() }
+// listensOnLocalhost reports whether a port is published on all addresses or on a loopback address.
+func listensOnLocalhost(p app.Published) bool { return !p.Address.IsValid() || p.Address.IsLoopback() }

@@ -11,28 +11,31 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// In Docker, the server's network reaches each container, and each container reaches it. Here, a service with network_mode: host stays behind
-// the firewall of its stack, so a proxy in another stack gets no answer from it, and the other way round.
+// This file warns about reverse proxy routes that network_mode: host breaks. In Docker, a container on the host's network can reach all other
+// containers, and they can reach it. On Incus, such a service stays behind the firewall of its stack, so traffic between it and other stacks is
+// blocked.
 
-const noRoute = "Routes will answer 502"
+const noRouteTitle = "Routes will answer 502"
 
 var (
-	labelProxy = imagesNamed(`traefik|caddy-docker-proxy`)
-	serverPort = regexp.MustCompile(`(?i)^traefik\.\w+\.services\..*\.server\.port$`)
-	serverURL  = regexp.MustCompile(`(?i)^traefik\.\w+\.services\..*\.server\.url$`)
+	// labelProxyImage matches the reverse proxies that read their routes from container labels.
+	labelProxyImage  = imagePattern(`traefik|caddy-docker-proxy`)
+	traefikPortLabel = regexp.MustCompile(`(?i)^traefik\.\w+\.services\..*\.server\.port$`)
+	traefikURLLabel  = regexp.MustCompile(`(?i)^traefik\.\w+\.services\..*\.server\.url$`)
 )
 
-// noteHostRoutes prints the line that connects a service with network_mode: host to a proxy, or such a proxy to its services.
+// noteHostRoutes warns if a service with network_mode: host is a proxy that can't reach other stacks, or a backend that a proxy in another stack
+// can't reach. The warning includes the configuration that fixes the problem.
 func (c *converter) noteHostRoutes() {
 	if c.config.NetworkMode != "host" {
 		return
 	}
 
-	hasNeighbourNetworks := slices.ContainsFunc(c.networksOf(c.config.Name), c.shared)
+	joinsSharedNetwork := slices.ContainsFunc(c.networksOf(c.config.Name), c.isSharedNetwork)
 	switch {
-	case hasNeighbourNetworks: // it joins the shared networks of the other services
-	case labelProxy.MatchString(c.config.Image):
-		c.notes.Add(app.Warning{Title: noRoute, Kind: app.Once, About: []string{c.config.Name}, Text: "with network_mode: host, it reaches only " +
+	case joinsSharedNetwork: // it reaches other stacks through the networks of its stack's other services
+	case labelProxyImage.MatchString(c.config.Image):
+		c.notes.Add(app.Warning{Title: noRouteTitle, Kind: app.Once, About: []string{c.config.Name}, Text: "with network_mode: host, it reaches only " +
 			"its own stack and published ports. For a stack named wiki, add this to its stack:\n" +
 			`  contents = ["{services: {` + c.config.Name + `: {network_mode: !reset null, ports: ['80:80', '443:443'], networks: [default, wiki_default]}}, ` +
 			`networks: {wiki_default: {external: true}}}"]`})
@@ -43,31 +46,32 @@ func (c *converter) noteHostRoutes() {
 
 func (c *converter) hasProxyInStack() bool {
 	for _, other := range c.project.Services {
-		if labelProxy.MatchString(other.Image) {
+		if labelProxyImage.MatchString(other.Image) {
 			return true
 		}
 	}
 	return false
 }
 
-// noteUnpublishedRoute is for a service with labels of Traefik. The firewall admits other stacks to a port that is published.
+// noteUnpublishedRoute warns if the service has Traefik labels, but doesn't publish the port of its route. The firewall only lets other stacks reach
+// published ports.
 func (c *converter) noteUnpublishedRoute() {
-	labels := c.writtenLabels()
+	labels := c.allLabels()
 	hasRoute, port := false, 0
 	for _, name := range slices.Sorted(maps.Keys(labels)) {
 		hasRoute = hasRoute || strings.HasPrefix(name, "traefik.")
-		if serverURL.MatchString(name) {
+		if traefikURLLabel.MatchString(name) {
 			return
 		}
-		if serverPort.MatchString(name) {
+		if traefikPortLabel.MatchString(name) {
 			port, _ = strconv.Atoi(labels[name])
 		}
 	}
 
-	isOpen := slices.ContainsFunc(c.App.Ports, func(p app.Published) bool {
+	isPublished := slices.ContainsFunc(c.App.Ports, func(p app.Published) bool {
 		return !p.Address.IsLoopback() && (port == 0 || (p.Target <= port && port < p.Target+p.Count))
 	})
-	if !hasRoute || labels["traefik.enable"] == "false" || isOpen {
+	if !hasRoute || labels["traefik.enable"] == "false" || isPublished {
 		return
 	}
 
@@ -75,6 +79,6 @@ func (c *converter) noteUnpublishedRoute() {
 	if port = cmp.Or(port, c.Exposed); port != 0 {
 		written = strconv.Itoa(port)
 	}
-	c.notes.Addf(noRoute, "service %[1]s has network_mode: host, so a Traefik in another stack reaches only the ports that it publishes. "+
+	c.notes.Addf(noRouteTitle, "service %[1]s has network_mode: host, so a Traefik in another stack reaches only the ports that it publishes. "+
 		"Add this to its stack:\n  contents = [\"services: {%[1]s: {ports: ['%[2]s:%[2]s']}}\"]", c.config.Name, written)
 }

@@ -8,65 +8,68 @@ import (
 	"strings"
 )
 
-// Level says which settings of a Compose file take effect.
+// Level is a compatibility level, which determines the settings of a Compose file that take effect.
 //
-// When the provider begins to honour a setting that it has ignored, the instances of a stack with that setting would have to be replaced. An
-// upgrade of the provider must not cause that. So each stack stores the Level with which its instances were created, and its files are read at
-// that Level until an update replaces a service anyway.
+// When a new release of the provider starts to honour a setting that was ignored before, the instances of stacks with that setting would have to be
+// replaced. Upgrading the provider must not cause that. Each stack therefore stores the Level at which its instances were created, and its files are
+// read at that Level until an update replaces a service anyway.
 type Level int
 
-// The levels. Their numbers are stored, so only append to this list, and move Latest.
+// The levels. Their numbers are stored, so add new levels only at the end, and point Latest at the last one.
 const (
-	// FirstLevel is how 4a513180 read the files: each service has its own copy of a writable file, links are followed, and only Git's modes count.
+	// FirstLevel is the behaviour of release 4a513180. Each service gets its own copy of a writable file, symbolic links are followed, and the only
+	// file permission that is copied is the executable bit.
 	FirstLevel Level = iota + 1
-	// OptionsLevel, of b3915cf7, adds the keys that need the launcher, and separate networks.
+	// OptionsLevel (release b3915cf7) adds separate networks, and the keys that the launcher implements.
 	OptionsLevel
-	// SwarmLevel, of 22a7f2de, adds the keys of Docker Swarm, mac_address, a read-only tmpfs, and variables without a value in an env file.
+	// SwarmLevel (release 22a7f2de) adds the keys of Docker Swarm, mac_address, read-only tmpfs mounts, and names without a value in env files.
 	SwarmLevel
-	// RestartsLevel, of 27526c9d, adds the settings that restart a service without the key restart.
+	// RestartsLevel (release 27526c9d) adds the settings that restart a service even though it lacks the key restart.
 	RestartsLevel
 
 	// Latest is the Level of a new stack.
 	Latest = RestartsLevel
 )
 
-// keyLevels has the Level from which a key of a service is honoured, for the keys that came after RestartsLevel. Below that Level, the key is
-// removed before the service is converted. Older keys, and settings that are less than a whole key, call reader.honours themselves.
+// keyLevels maps each service key that was added after RestartsLevel to the first Level that honours it. At lower levels, the key is removed before
+// the service is converted. For older keys, and for settings that are only part of a key, the converting code calls reader.honours instead.
 var keyLevels = map[string]Level{}
 
-// Setting is a setting in the files that earlier releases have ignored.
+// Setting is a setting in the Compose files that earlier releases ignored.
 type Setting struct {
 	Text  string // such as "mac_address of web"
 	Since Level  // the first Level that honours it
 }
 
-// Above returns the settings of the project that a Level ignores, those of the lowest Level first.
+// Above returns the project's settings that are ignored at the given level, sorted by the level that introduced them.
 func (p *Project) Above(level Level) []Setting {
 	ignored := slices.DeleteFunc(slices.Clone(p.Settings), func(s Setting) bool { return s.Since <= level })
 	slices.SortStableFunc(ignored, func(a, b Setting) int { return cmp.Compare(a.Since, b.Since) })
 	return ignored
 }
 
-// reaches reports whether the files are read at a Level or a later one.
-func (in Input) reaches(level Level) bool { return cmp.Or(in.Level, Latest) >= level }
+// levelAtLeast reports whether the files are read at the given level or a later one.
+func (in Input) levelAtLeast(level Level) bool { return cmp.Or(in.Level, Latest) >= level }
 
-// honours adds a setting to Project.Settings, and reports whether it takes effect.
+// honours reports whether a setting that was introduced at level since takes effect. It also records the setting in Project.Settings, so that a plan
+// can list the settings that are not yet in effect.
 func (r *reader) honours(since Level, service, setting string) bool {
 	if s := (Setting{setting + " of " + service, since}); !slices.Contains(r.settings, s) {
 		r.settings = append(r.settings, s)
 	}
-	return r.reaches(since)
+	return r.levelAtLeast(since)
 }
 
-// dropLaterKeys removes the keys of keyLevels that the Level of the input ignores. It must run before anything reads the service.
+// dropLaterKeys removes the keys in keyLevels that are ignored at the stack's level, from both the raw and the typed form of the service. It must run
+// before anything else reads the service.
 func (c *converter) dropLaterKeys() {
 	for _, key := range slices.Sorted(maps.Keys(keyLevels)) {
-		if c.written[key] == nil || c.honours(keyLevels[key], c.config.Name, key) {
+		if c.rawKeys[key] == nil || c.honours(keyLevels[key], c.config.Name, key) {
 			continue
 		}
 
-		c.written = maps.Clone(c.written)
-		delete(c.written, key)
+		c.rawKeys = maps.Clone(c.rawKeys)
+		delete(c.rawKeys, key)
 		for field, value := range reflect.ValueOf(&c.config).Elem().Fields() {
 			if name, _, _ := strings.Cut(field.Tag.Get("yaml"), ","); name == key {
 				value.SetZero()

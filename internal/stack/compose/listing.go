@@ -10,13 +10,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 )
 
-// secretLabel matches the labels whose value is a secret, whatever its variable is called.
+// This file builds a service's "listing": the name, labels and ports that the provider's read-only Docker socket reports to clients such as Traefik.
+// Unless the user allows it, a listing contains no label with a secret.
+
+// secretLabel matches the names of labels whose value is a secret, regardless of the name of the variable that supplies the value.
 var secretLabel = regexp.MustCompile(`(?i)\.customrequestheaders\.|(auth\.users|key|token|secret|password)$`)
 
-// readListing sets what Docker's socket tells about the service, but for its networks.
+// readListing builds the listing of the service. [Service.Listing] adds the networks, which are not known yet.
 func (c *converter) readListing() {
-	l := listing.Listing{Name: c.config.ContainerName, Hostname: c.config.Hostname, Image: c.config.Image, Labels: c.writtenLabels()}
-	maps.Copy(l.Labels, c.config.Labels) // Docker's containers have these, and not those of deploy
+	l := listing.Listing{Name: c.config.ContainerName, Hostname: c.config.Hostname, Image: c.config.Image, Labels: c.allLabels()}
+	maps.Copy(l.Labels, c.config.Labels) // these take precedence, because Docker's containers have them and not the labels under deploy
 	l.Exposed = slices.Clone(c.config.Expose)
 
 	private := c.privateLabels()
@@ -24,7 +27,7 @@ func (c *converter) readListing() {
 		label, isPrivate := private[name+"="+value]
 		isSecret := isPrivate && (secretLabel.MatchString(name) || slices.ContainsFunc(label.variables, c.mayBeSecret))
 		if isSecret && !c.SharesSecretLabels {
-			l.Secret = append(l.Secret, label.shown)
+			l.Secret = append(l.Secret, label.publicName)
 		}
 	}
 	if len(c.config.LabelFiles) > 0 {
@@ -35,8 +38,8 @@ func (c *converter) readListing() {
 	c.listing = withoutSecrets(l)
 }
 
-// withoutSecrets leaves out all labels for a dashboard that would lack one. Any other secret label may be the login of a route, so it hides
-// the whole service.
+// withoutSecrets removes the labels in l.Secret. If such a label is for a dashboard, the other labels of its group are removed with it. Any other
+// secret label may configure the authentication of a route, so the whole service is hidden rather than exposed without a login.
 func withoutSecrets(l listing.Listing) listing.Listing {
 	for _, secret := range l.Secret {
 		at := slices.IndexFunc(listing.DashboardPrefixes, func(prefix string) bool { return strings.HasPrefix(secret, prefix) })
@@ -48,7 +51,7 @@ func withoutSecrets(l listing.Listing) listing.Listing {
 	return l
 }
 
-// Listing returns what Docker's socket tells about the service.
+// Listing returns the information that the Docker socket reports about the service.
 func (s Service) Listing() listing.Listing {
 	l := s.listing
 	l.Joins = s.App.Container.Options.Network.Joins
@@ -56,7 +59,7 @@ func (s Service) Listing() listing.Listing {
 	return l
 }
 
-// ListingWith adds the port of the image, which the tags of an earlier release's instance lack.
+// ListingWith is like Listing, but adds the image's port, because instances created by earlier releases don't record that port in their tags.
 func (s Service) ListingWith(image Image) listing.Listing {
 	l := s.Listing()
 	if image.Port != 0 && !l.Hidden {

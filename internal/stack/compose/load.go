@@ -24,28 +24,33 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// reader converts one project.
+// This file contains the main steps of Load. The Compose files are first merged into a "model", a tree of plain maps and slices to which the
+// overrides are applied. compose-go then builds its typed project from that model, and order.go converts the services.
+
+// reader holds the state of one call to Load or Inspect.
 type reader struct {
 	Input
 	*scanner
-	includes  bool
-	project   *types.Project
-	model     map[string]any    // the project as the files write it, merged
-	keys      map[string]string // what each volume stands for, by its key
-	ignored   map[string][]string
-	relative  map[string]string // see Project.Folders
-	inDocker  map[string]string // see Project.InDocker
-	adopted   []string          // the folders that become volumes
-	adoptable []string          // those that would without Input.Copied
-	exposed   []Database
-	env       Env
-	settings  []Setting
-	absent    map[string]error
-	withheld  map[string][]substitution // the results of each text that has a private variable
-	guesses   guesser
+	hasIncludes    bool // the project uses include
+	project        *types.Project
+	model          map[string]any      // the merged Compose files, with variables substituted
+	volumeOrigins  map[string]string   // by volume key: a description such as "the volume data" or "the folder config"
+	ignoredKeys    map[string][]string // by ignored key and its hint: the services, networks or volumes that use the key
+	volumeFolders  map[string]string   // see Project.Folders
+	dockerFolders  map[string]string   // see Project.InDocker
+	adopted        []string            // folders of the server that become volumes
+	adoptable      []string            // folders that would become volumes if Input.Copied were empty
+	unprotected    []Database          // databases whose data a rollback can't restore
+	env            Env
+	settings       []Setting
+	missingFolders map[string]error // see Project.Absent
+	// privateSubstitutions records each use of a variable that plans must not show, keyed by the text before substitution.
+	privateSubstitutions map[string][]substitution
+	guesses              guessState
 }
 
-// Load reads a project. The error has an *Error for each problem. It gives the Mask of the context the secrets that it has read.
+// Load reads a project and converts its services. The returned error wraps an *Error for each problem. Load registers the secrets that it reads with
+// the mask.Mask in ctx, so that they are hidden in later messages.
 func Load(ctx context.Context, in Input) (*Project, error) {
 	r, err := newReader(in)
 	if err != nil {
@@ -54,7 +59,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 
 	project, err := r.load(ctx)
 	if err != nil {
-		return nil, r.doubt(err)
+		return nil, r.wrapIfUnsure(err)
 	}
 	r.markUndecided(project)
 	return project, nil
@@ -64,15 +69,20 @@ func newReader(in Input) (*reader, error) {
 	if len(in.Files)+len(in.Contents) == 0 {
 		return nil, &Error{Text: "no Compose file is given"}
 	}
+
 	files, err := newSource(in)
 	if err != nil {
 		return nil, err
 	}
-	in.Files = slices.Concat(in.Files, files.given)
+
+	in.Files = slices.Concat(in.Files, files.inlineNames)
 	r := &reader{
-		Input: in, keys: map[string]string{}, ignored: map[string][]string{},
-		relative: map[string]string{}, inDocker: map[string]string{}, absent: map[string]error{}, withheld: map[string][]substitution{},
-		scanner: &scanner{source: files, folder: filepath.Dir(under(files.root, in.Files[0])), places: map[string]string{}, seen: map[string]bool{}},
+		Input: in, volumeOrigins: map[string]string{}, ignoredKeys: map[string][]string{},
+		volumeFolders: map[string]string{}, dockerFolders: map[string]string{}, missingFolders: map[string]error{},
+		privateSubstitutions: map[string][]substitution{},
+		scanner: &scanner{
+			source: files, folder: filepath.Dir(absPath(files.root, in.Files[0])), locations: map[string]string{}, scanned: map[string]bool{},
+		},
 	}
 	r.markUnknown()
 	return r, nil
@@ -80,30 +90,34 @@ func newReader(in Input) (*reader, error) {
 
 func (r *reader) load(ctx context.Context) (*Project, error) {
 	var services []Service
-	defer func() { r.hideSecrets(mask.Of(ctx), services) }() // an error may quote a value too
+	defer func() { r.hideSecrets(mask.Of(ctx), services) }() // also on failure, because an error may quote a secret
+
 	if err := r.parse(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.checkCount(r.project.ServiceNames(), MaxServices, "services"); err != nil {
 		return nil, err
 	}
-	services, err := r.services()
+
+	services, err := r.convertServices()
 	if err != nil {
 		return nil, err
 	}
-	if err := r.checkUsed(services); err != nil {
+	if err := r.checkUnused(services); err != nil {
 		return nil, err
 	}
+
 	r.noteOverrideFile()
+	hasNestedFiles := len(r.scanned) > len(r.Files)
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
 	return &Project{
-		Services: services, Digest: digestOf(services), Notes: notes, Folders: r.relative, Env: r.env, Settings: r.settings, Absent: r.absent,
-		Overlays: r.overlays(), Inactive: r.inactiveProfiles(), InDocker: r.inDocker,
-		NestsPWD: len(r.seen) > len(r.Files) && (r.mentions("$PWD") || r.mentions("${PWD")),
+		Services: services, Digest: projectDigest(services), Notes: notes, Folders: r.volumeFolders, Env: r.env, Settings: r.settings, Absent: r.missingFolders,
+		Overlays: r.overlays(), Inactive: r.inactiveProfiles(), InDocker: r.dockerFolders,
+		NestsPWD: hasNestedFiles && (r.mentions("$PWD") || r.mentions("${PWD")),
 	}, nil
 }
 
-func digestOf(services []Service) string {
+func projectDigest(services []Service) string {
 	var all []any
 	for _, s := range services {
 		all = append(all, s.Name, s.Keys, s.Aliases)
@@ -111,95 +125,108 @@ func digestOf(services []Service) string {
 	return digest(all...)
 }
 
+// note adds a warning for the plan.
 func (s *scanner) note(title, format string, args ...any) {
 	s.notes.Add(app.Warning{Title: title, Text: fmt.Sprintf(format, args...), Kind: app.Once})
 }
 
-func noEffect(title, format string, args ...any) app.Warning {
+// noEffectNote returns a warning about a setting or file that has no effect.
+func noEffectNote(title, format string, args ...any) app.Warning {
 	return app.Warning{Title: title, Text: fmt.Sprintf(format, args...), Kind: app.Once, WithoutEffect: true}
 }
 
-func differs(services []string, format string, args ...any) app.Warning {
+// differenceNote returns a warning that the given services behave differently than in Docker.
+func differenceNote(services []string, format string, args ...any) app.Warning {
 	return app.Warning{Title: Differs, About: services, Text: fmt.Sprintf(format, args...), Kind: app.Once}
 }
 
-// OverrideNames lists the names of the file that `docker compose` reads by itself unless it gets -f.
+// OverrideNames lists the names of the override file that `docker compose` reads automatically when it is run without -f.
 var OverrideNames = []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"}
 
+// noteOverrideFile warns about an override file that Docker would read, but that is not among the stack's files.
 func (r *reader) noteOverrideFile() {
 	for _, name := range OverrideNames {
 		file := filepath.Join(r.folder, name)
-		if _, err := os.Stat(file); err == nil && !r.seen[file] {
-			r.notes.Add(noEffect(NotRead, "`docker compose` would also read %[1]s. To use it, add %[1]q to the end of `files`.", r.shown(file)))
+		if _, err := os.Stat(file); err == nil && !r.scanned[file] {
+			r.notes.Add(noEffectNote(NotRead, "`docker compose` would also read %[1]s. To use it, add %[1]q to the end of `files`.", r.displayPath(file)))
 		}
 	}
 }
 
-// parse sets r.model and r.project.
+// parse reads the variables and the Compose files, applies the overrides, and sets r.model and r.project.
 func (r *reader) parse(ctx context.Context) (err error) {
 	if err := r.readVariables(); err != nil {
 		return err
 	}
-	details := types.ConfigDetails{WorkingDir: r.folder, Environment: r.marked}
+
+	details := types.ConfigDetails{WorkingDir: r.folder, Environment: r.markedVariables}
 	for _, name := range r.Files {
-		file := under(r.root, name)
+		file := absPath(r.root, name)
 		content, err := r.scan(file, r.folder)
 		if err != nil {
-			return at("", err)
+			return withLocation("", err)
 		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: file, Content: content})
 	}
-	r.includes = r.places["include"] != ""
-	if err := r.checkCount(r.declared("services"), MaxDeclared, "services in all profiles"); err != nil { // before compose-go spends time on them
+	r.hasIncludes = r.locations["include"] != ""
+	// Check the limit before compose-go spends time on a huge project.
+	if err := r.checkCount(r.declaredNames("services"), MaxDeclared, "services in all profiles"); err != nil {
 		return err
 	}
+
 	defer func() {
-		if cause := recover(); cause != nil { // compose-go 2.16 asserts the types of values that it hasn't validated yet
+		if cause := recover(); cause != nil { // compose-go 2.16 panics on some values of the wrong type, before it validates them
 			err = &Error{r.Files[0], fmt.Sprintf("a key has a value of the wrong type: %v", cause)}
 		}
 	}()
-	r.model, err = loader.LoadModelWithContext(ctx, details, r.configure)
-	r.variables = withDots(r.marked) // compose-go has added COMPOSE_PROJECT_NAME
+	r.model, err = loader.LoadModelWithContext(ctx, details, r.configureLoader)
+	r.variables = unmarkPWDInValues(r.markedVariables) // compose-go has added COMPOSE_PROJECT_NAME
 	if err != nil {
-		if strings.Contains(err.Error(), "invalid spec") { // such as ":/data"
-			return cmp.Or(r.checkUnset(func(string) bool { return true }), r.explain(err))
+		if strings.Contains(err.Error(), "invalid spec") { // such as ":/data", for which an unset variable is the likely cause
+			return cmp.Or(r.checkUnset(func(string) bool { return true }), r.explainError(err))
 		}
-		return r.explain(err)
+		return r.explainError(err)
 	}
-	r.model = object(withTexts(r.model, withDot))
-	if err := r.override(); err != nil {
+
+	r.model = asMap(mapStrings(r.model, unmarkPWD))
+	if err := r.applyOverrides(); err != nil {
 		return err
 	}
 	r.resolveContainers()
-	r.project, err = r.bind(details)
+
+	r.project, err = r.buildProject(details)
 	if err != nil {
-		return r.explain(err)
+		return r.explainError(err)
 	}
 	return r.checkUnset(func(name string) bool { return r.project.Services[name].Name != "" })
 }
 
+// checkCount returns an error if there are more than limit services. what describes them in the message.
 func (r *reader) checkCount(services []string, limit int, what string) error {
 	if len(services) <= limit {
 		return nil
 	}
-	return &Error{r.where("services." + services[limit]), fmt.Sprintf("the project exceeds the limit of %d %s. Split it into several stacks", limit, what)}
+	return &Error{r.locate("services." + services[limit]), fmt.Sprintf("the project exceeds the limit of %d %s. Split it into several stacks", limit, what)}
 }
 
 var errDollar = errors.New("it has a dollar sign that begins no valid variable. Write $$ for a dollar sign")
 
-func (r *reader) configure(o *loader.Options) {
+// configureLoader sets the options of compose-go. It also replaces the variable substitution, in order to handle unknown variables, record the use of
+// private and unset variables, and limit the total size of the values.
+func (r *reader) configureLoader(o *loader.Options) {
 	o.SetProjectName(r.Name, true)
 	o.ResolvePaths = false
 	o.SkipResolveEnvironment = true
 	o.SkipResolveLabels = true
 	o.Profiles = r.activeProfiles()
+
 	size := 0
 	o.Interpolate.Substitute = func(written string, lookUp template.Mapping) (string, error) {
 		var private []privateValue
 		text, err := r.substituteUnknown(written, func(name string) (string, bool) {
 			value, set := lookUp(name)
 			if public, _ := r.lookUpPublic(name); value != public {
-				private = append(private, privateValue{name: name, text: withDot(value)})
+				private = append(private, privateValue{name: name, text: unmarkPWD(value)})
 			}
 			if !set && !slices.Contains(r.env.Unset, name) {
 				r.env.Unset = append(r.env.Unset, name)
@@ -209,65 +236,69 @@ func (r *reader) configure(o *loader.Options) {
 			}
 			return value, set
 		})
-		if errors.As(err, new(*template.InvalidTemplateError)) { // it would quote the value, which may be a password
+
+		if errors.As(err, new(*template.InvalidTemplateError)) { // the original error quotes the value, which may be a password
 			err = errDollar
 		}
 		if size > MaxExpansion {
 			err = fmt.Errorf("the values of the variables exceed the limit of %d MiB", MaxExpansion>>20)
 		}
 		if len(private) > 0 {
-			r.withheld[written] = append(r.withheld[written], substitution{withDot(text), private})
+			r.privateSubstitutions[written] = append(r.privateSubstitutions[written], substitution{unmarkPWD(text), private})
 		}
 		return r.resolvePWD(written, text), err
 	}
 }
 
-// withTexts returns a copy of a model in which each text and each key is converted.
-func withTexts(v any, convert func(string) string) any {
+// mapStrings returns a deep copy of a model, with convert applied to every string and every map key.
+func mapStrings(v any, convert func(string) string) any {
 	switch v := v.(type) {
 	case string:
 		return convert(v)
 	case map[string]any:
 		all := make(map[string]any, len(v))
 		for key, item := range v {
-			all[convert(key)] = withTexts(item, convert)
+			all[convert(key)] = mapStrings(item, convert)
 		}
 		return all
 	case []any:
 		all := make([]any, len(v))
 		for n, item := range v {
-			all[n] = withTexts(item, convert)
+			all[n] = mapStrings(item, convert)
 		}
 		return all
 	}
 	return v
 }
 
+// These patterns extract the key or value that an error message of compose-go is about.
 var (
-	errorPath = regexp.MustCompile(`\b(?:services|volumes|networks|configs|secrets)(?:\.[\w.-]+|\[[\w.-]+\])+|service "[^"]+"|cycle detected: [\w.-]+`)
-	errorKey  = regexp.MustCompile(`additional properties '([^']+)'`)
-	errorText = regexp.MustCompile(`: ([^:\s]\S*)$`)
-	asPath    = strings.NewReplacer("[", ".", "]", "", `service "`, "services.", `"`, "", "cycle detected: ", "services.")
+	errorPath  = regexp.MustCompile(`\b(?:services|volumes|networks|configs|secrets)(?:\.[\w.-]+|\[[\w.-]+\])+|service "[^"]+"|cycle detected: [\w.-]+`)
+	errorKey   = regexp.MustCompile(`additional properties '([^']+)'`)
+	errorValue = regexp.MustCompile(`: ([^:\s]\S*)$`)
+	toKeyPath  = strings.NewReplacer("[", ".", "]", "", `service "`, "services.", `"`, "", "cycle detected: ", "services.")
 )
 
-// explain adds the file and the line to an error of compose-go.
-func (r *reader) explain(err error) error {
-	text := strings.TrimSuffix(strings.ReplaceAll(withDot(err.Error()), r.root+string(filepath.Separator), ""), ": invalid compose project")
-	key := asPath.Replace(errorPath.FindString(text))
+// explainError adds the file and line to an error from compose-go, and rewords some common messages.
+func (r *reader) explainError(err error) error {
+	text := strings.TrimSuffix(strings.ReplaceAll(unmarkPWD(err.Error()), r.root+string(filepath.Separator), ""), ": invalid compose project")
+	key := toKeyPath.Replace(errorPath.FindString(text))
 	if m := errorKey.FindStringSubmatch(text); m != nil {
 		key = strings.TrimPrefix(key+"."+m[1], ".")
 	}
-	where := r.where(key)
-	if m := errorText.FindStringSubmatch(text); where == "" && m != nil { // the message has only the value
-		if n := slices.IndexFunc(r.values, func(v value) bool {
-			return strings.Contains(strings.ToLower(r.substituted(v.text)), strings.ToLower(m[1]))
+
+	where := r.locate(key)
+	if m := errorValue.FindStringSubmatch(text); where == "" && m != nil { // the message names no key, so search the files for its value
+		if n := slices.IndexFunc(r.scalars, func(v scalar) bool {
+			return strings.Contains(strings.ToLower(r.substitute(v.text)), strings.ToLower(m[1]))
 		}); n >= 0 {
-			where = r.values[n].where
+			where = r.scalars[n].where
 		}
 	}
 	if where == "" {
-		where = r.shown(under(r.root, r.Files[0]))
+		where = r.displayPath(absPath(r.root, r.Files[0]))
 	}
+
 	switch inactive := r.explainInactive(text); {
 	case inactive != "":
 		text = inactive
@@ -284,17 +315,18 @@ func (r *reader) explain(err error) error {
 const secretAdvice = "A secret works only in environment, command, entrypoint, healthcheck, configs, secrets and the options of a share. " +
 	"Move this value to `variables`"
 
-func object(v any) map[string]any {
+// asMap returns a node of the model as a map, or nil if the node is not a map.
+func asMap(v any) map[string]any {
 	m, _ := v.(map[string]any)
 	return m
 }
 
-// override removes from the model what the overrides leave out.
-func (r *reader) override() error {
-	services := object(r.model["services"])
+// applyOverrides changes the model according to Input.Overrides: it replaces images, and removes ignored keys, ignored mounts and skipped services.
+func (r *reader) applyOverrides() error {
+	services := asMap(r.model["services"])
 	names := slices.Sorted(maps.Keys(services))
 	for _, name := range slices.Sorted(maps.Keys(r.Overrides)) {
-		service := object(services[name])
+		service := asMap(services[name])
 		if service == nil {
 			return &Error{Text: fmt.Sprintf("overrides has %q, but the services are: %s", name, strings.Join(names, ", "))}
 		}
@@ -305,35 +337,38 @@ func (r *reader) override() error {
 		}
 		for _, key := range r.Overrides[name].Ignore {
 			mounts, _ := service["volumes"].([]any)
-			n := slices.IndexFunc(mounts, func(m any) bool { return object(m)["target"] == path.Clean(key) })
+			n := slices.IndexFunc(mounts, func(m any) bool { return asMap(m)["target"] == path.Clean(key) })
 			switch _, has := service[key]; {
 			case n >= 0:
 				service["volumes"] = slices.Delete(mounts, n, n+1)
 			case has, key == "healthcheck":
 				delete(service, key)
 			default:
-				return &Error{r.where("services." + name),
+				return &Error{r.locate("services." + name),
 					fmt.Sprintf("overrides.%s.ignore has %q, but the service has no such key, and no mount at this path", name, key)}
 			}
 		}
 	}
+
 	for name, o := range r.Overrides {
 		if o.Skip {
 			delete(services, name)
 			for _, other := range services {
-				delete(object(object(other)["depends_on"]), name)
+				delete(asMap(asMap(other)["depends_on"]), name)
 			}
 		}
 	}
 	return nil
 }
 
-// checkUsed refuses a secret that has no effect, because the service would run with a default password. An unused variable is only a note.
-func (r *reader) checkUsed(services []Service) error {
+// checkUnused returns an error for a secret that no service uses, because a service would then run with a default password. An unused variable only
+// causes a note.
+func (r *reader) checkUnused(services []Service) error {
 	text, err := json.Marshal(services)
 	if err != nil {
 		return err
 	}
+
 	labelAdvice := ""
 	for _, s := range services {
 		text = append(text, s.listing.Text()...)
@@ -348,6 +383,7 @@ func (r *reader) checkUsed(services []Service) error {
 				"Write ${%[1]s} in a Compose file or an env file, or remove it from secrets_wo%s", name, labelAdvice)}
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(r.Variables)) {
 		if name != "COMPOSE_PROFILES" && !r.mentions(name) {
 			r.notes.Addf(Variables, "no file uses the variable %[1]s. To pass it to a service, list it under `environment` in a further Compose file.", name)

@@ -6,7 +6,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// modeOf returns modes with which any user of a container can work. Windows has none to copy.
+// modeOf returns default permissions that work for any user in a container, because Windows has no Unix permissions to copy.
 func modeOf(info fs.FileInfo) renderer.Mode {
 	if info.IsDir() {
 		return renderer.Mode{FileMode: fs.ModeDir | 0o777}

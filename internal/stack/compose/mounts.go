@@ -16,14 +16,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
+// This file converts a service's volumes and tmpfs mounts. Named and anonymous volumes become Incus volumes of the stack, each identified by a short
+// "volume key". Server paths are handled in hostpath.go, relative paths in folder.go, and network shares in nas.go.
+
 // mount is an entry of a service's volumes.
 type mount struct {
 	types.ServiceVolumeConfig
-	service string // in which the file writes it
-	key     string // its path below that service
+	service string // service that declares the mount; with volumes_from, this is another service
+	key     string // Compose key for error messages, such as "volumes.0"
 }
 
-// subpath returns the mounted part of a volume, as renderer.Volume has it.
+// subpath returns the mounted part of the volume with a leading slash, or "" if the whole volume is mounted.
 func (m mount) subpath() string {
 	if m.Volume == nil {
 		return ""
@@ -31,7 +34,7 @@ func (m mount) subpath() string {
 	return strings.TrimSuffix(path.Join("/", m.Volume.Subpath), "/")
 }
 
-// mountsOf returns the mounts of a service, with those of volumes_from.
+// mountsOf returns the mounts of a service, including those inherited through volumes_from. A later mount replaces an earlier one at the same path.
 func (c *converter) mountsOf(config types.ServiceConfig) []mount {
 	var all []mount
 	add := func(m mount) {
@@ -56,21 +59,22 @@ func (c *converter) mountsOf(config types.ServiceConfig) []mount {
 	return all
 }
 
-// isTimeZone reports whether a path is a link in most images. LXC mounts nothing on a link.
+// isTimeZone reports whether target is one of the time zone files. They are symbolic links in most images, and LXC can't mount onto a link.
 func isTimeZone(target string) bool { return target == "/etc/localtime" || target == "/etc/timezone" }
 
+// readMounts converts everything that the service mounts, including configs and secrets, and computes the digests of the copied files.
 func (c *converter) readMounts() {
 	for _, m := range c.mountsOf(c.config) {
 		written := m.Target
-		m.Target = c.usualPath(m.Target)
+		m.Target = c.canonicalPath(m.Target)
 		if filepath.IsAbs(m.Source) {
-			m.Source = c.withTilde(m.Source)
+			m.Source = c.restoreTilde(m.Source)
 		}
-		host := m.Type == types.VolumeTypeBind && path.IsAbs(m.Source)
+		isServerPath := m.Type == types.VolumeTypeBind && path.IsAbs(m.Source)
 		switch err := renderer.CheckPath(m.Target); {
 		case isSocketMount(m.ServiceVolumeConfig):
 			c.addSocket(m.key, written, path.Clean(written))
-		case host && isOfDocker(m.Source):
+		case isServerPath && needsDockerDaemon(m.Source):
 			c.rejectKey(m.key, written, "it mounts "+m.Source+", which Incus doesn't have")
 		case isTimeZone(m.Target):
 			c.ignore("the mount at "+m.Target, "set the variable TZ")
@@ -84,9 +88,9 @@ func (c *converter) readMounts() {
 			}
 			c.addTmpfs(m.key, t)
 			if m.ReadOnly {
-				c.lock(t)
+				c.makeTmpfsReadOnly(t)
 			}
-		case host:
+		case isServerPath:
 			c.addHostPath(m, m.Source)
 		case err != nil:
 			c.reject(m.key, "%s", err)
@@ -94,52 +98,59 @@ func (c *converter) readMounts() {
 			c.addRelative(m)
 		case m.Type != types.VolumeTypeVolume:
 			c.rejectKey(m.key, written, "the provider mounts only volumes, folders, files and tmpfs. Copy the files into a volume with a service that ends")
-		case m.Volume != nil && m.Volume.Subpath != "" && (!filepath.IsLocal(m.Volume.Subpath) || hasControl(m.Volume.Subpath)):
+		case m.Volume != nil && m.Volume.Subpath != "" && (!filepath.IsLocal(m.Volume.Subpath) || hasControlChar(m.Volume.Subpath)):
 			c.reject(m.key, "subpath is %q. Write a relative path inside the volume", m.Volume.Subpath)
 		case m.Source == "":
-			c.addVolume(m, anonymous(m.service, m.Target), "the volume of "+m.service+" at "+m.Target, renderer.CommonVolume{})
+			c.addVolume(m, anonymousKey(m.service, m.Target), "the volume of "+m.service+" at "+m.Target, renderer.CommonVolume{})
 		default:
 			c.addNamed(m)
 		}
 	}
+
 	c.readTmpfs()
 	c.readFiles()
 	stageFiles(&c.App)
 	c.checkBelowShares()
 	c.noteDatabase()
-	c.keepRun()
+	c.keepRunVisible()
+
 	c.Keys["files"] = ContentDigest(ContentOf(c.App))
-	c.App.Config[app.KeyContent] = digest(c.Keys["files"], c.Keys["ulimits"]) // unlike other limits, they act only at a start
+	// A change of app.KeyContent replaces the instance. It includes ulimits because, unlike other limits, they only take effect at startup.
+	c.App.Config[app.KeyContent] = digest(c.Keys["files"], c.Keys["ulimits"])
 	for _, v := range c.App.Volumes {
 		if paths := PrivatePaths(v.Common); len(paths) > 0 {
 			c.Keys["modes"] = digest(c.Keys["modes"], v.Path, paths)
 			c.App.Config[app.KeyContent] = digest(c.App.Config[app.KeyContent], c.Keys["modes"])
 		}
 	}
+
 	c.readSharedMounts()
 }
 
-// VolumeKey returns the end of the name in Incus for a key under `volumes`.
-func VolumeKey(key string) string { return shortLabel(key) }
+// VolumeKey converts a key under `volumes` to the volume key, which is the part of the Incus volume's name after the name of the stack.
+func VolumeKey(key string) string { return shortSlug(key) }
 
-// KeyPrefix returns how the VolumeKey of a folder begins, and that of each folder in it. It is empty for a path without ASCII letters or digits.
-func KeyPrefix(folder string) string { return labelPrefix(asciiWords(folder)) }
+// KeyPrefix returns a prefix that the VolumeKey of folder shares with the keys of all its subfolders. It returns "" for a path without ASCII letters
+// or digits.
+func KeyPrefix(folder string) string { return slugPrefix(asciiWords(folder)) }
 
-// anonymous returns the key of a volume without a name.
-func anonymous(service, target string) string { return shortLabel(service + "-" + target) }
+// anonymousKey returns the volume key for an anonymous volume that service mounts at target.
+func anonymousKey(service, target string) string { return shortSlug(service + "-" + target) }
 
+// addNamed mounts a named volume. Depending on its top-level definition, that is an existing Incus volume, a bind mount, a network share, or a volume
+// of the stack.
 func (c *converter) addNamed(m mount) {
 	v := c.project.Volumes[m.Source]
 	options := v.DriverOpts
 	switch {
 	case bool(v.External):
 		c.App.Volumes = append(c.App.Volumes, renderer.Volume{
-			Name: deviceName(c.App, shortLabel(m.Source)), Path: m.Target, Existing: v.Name, Shared: true, ReadOnly: m.ReadOnly, Subpath: m.subpath(),
+			Name: freeDeviceName(c.App, shortSlug(m.Source)), Path: m.Target, Existing: v.Name, Shared: true, ReadOnly: m.ReadOnly, Subpath: m.subpath(),
 		})
 		c.note(NotRestored, "rollbacks don't restore the external volume %s. It is the Incus volume of that name.", v.Name)
-	case isBind(options) && path.IsAbs(options["device"]):
+	case isBindVolume(options) && path.IsAbs(options["device"]):
 		c.addHostPath(m, options["device"]+m.subpath())
-	case isBind(options) && strings.HasPrefix(options["device"], "."):
+	case isBindVolume(options) && strings.HasPrefix(options["device"], "."):
 		m.Source = options["device"]
 		c.addRelative(m)
 	case isShare(options) && cmp.Or(v.Driver, "local") == "local":
@@ -148,35 +159,37 @@ func (c *converter) addNamed(m mount) {
 		c.reject(m.key, "volume %q has a driver or options other than those for NFS and SMB. "+
 			"Mount the storage on the Incus server, and write its absolute path", m.Source)
 	default:
-		c.ignoreOthers("volume "+m.Source, "", object(c.model["volumes"])[m.Source], "name", "driver")
+		c.ignoreExcept("volume "+m.Source, "", asMap(c.model["volumes"])[m.Source], "name", "driver")
 		if !strings.HasPrefix(v.Name, c.Input.Name+"_") {
-			c.notes.Add(noEffect(Ignored, "the name of volume %s counts only in this stack. Another stack gets its own volume for that name.", m.Source))
+			c.notes.Add(noEffectNote(Ignored, "the name of volume %s counts only in this stack. Another stack gets its own volume for that name.", m.Source))
 		}
-		c.inDocker[VolumeKey(m.Source)] = c.dockerFolder(m.Source)
+		c.dockerFolders[VolumeKey(m.Source)] = c.dockerFolder(m.Source)
 		c.addVolume(m, VolumeKey(m.Source), "the volume "+m.Source, renderer.CommonVolume{Named: v.Name, Empty: m.Volume != nil && m.Volume.NoCopy})
 	}
 }
 
-// addVolume mounts a volume of the stack. what identifies the volume, because different ones could get the same key.
-func (c *converter) addVolume(m mount, key, what string, v renderer.CommonVolume) {
-	c.keys[key] = cmp.Or(c.keys[key], what)
-	if c.keys[key] != what {
-		c.reject(m.key, "%s and %s would both be the Incus volume %s-%s. Rename one of the two", c.keys[key], what, c.stack, key)
+// addVolume mounts the stack's volume with the given key. origin describes the volume's source, such as "the volume data", and is used to detect two
+// different sources that map to the same key.
+func (c *converter) addVolume(m mount, key, origin string, v renderer.CommonVolume) {
+	c.volumeOrigins[key] = cmp.Or(c.volumeOrigins[key], origin)
+	if c.volumeOrigins[key] != origin {
+		c.reject(m.key, "%s and %s would both be the Incus volume %s-%s. Rename one of the two", c.volumeOrigins[key], origin, c.stack, key)
 	}
+
 	v.Owner = c.stack
 	v.Key = key
 	v.Empty = v.Empty || m.subpath() != ""
 	mode := ""
-	if strings.HasPrefix(what, folderPrefix) {
-		mode = "0777" // no image says who owns it
+	if strings.HasPrefix(origin, folderPrefix) {
+		mode = "0777" // the image doesn't determine the owner of a bind-mounted folder
 	}
 	c.App.Volumes = append(c.App.Volumes, renderer.Volume{
-		Name: deviceName(c.App, key), Path: m.Target, ReadOnly: m.ReadOnly, Subpath: m.subpath(), Common: &v, Mode: mode,
+		Name: freeDeviceName(c.App, key), Path: m.Target, ReadOnly: m.ReadOnly, Subpath: m.subpath(), Common: &v, Mode: mode,
 	})
 }
 
-// deviceName returns a name for the device of a volume that the App doesn't use yet.
-func deviceName(a renderer.App, key string) string {
+// freeDeviceName returns key as the device name for a volume, with a number appended if the name is reserved or the App already uses it.
+func freeDeviceName(a renderer.App, key string) string {
 	for n, name := 2, key; ; n, name = n+1, fmt.Sprintf("%s.%d", key, n) {
 		if _, taken := a.Volume(name); !taken && a.Devices[name] == nil && name != "root" && name != "eth0" {
 			return name
@@ -186,6 +199,7 @@ func deviceName(a renderer.App, key string) string {
 
 var tmpfsOption = regexp.MustCompile(`^(mode=[0-7]{3,4}|[ug]id=[0-9]{1,9})$`)
 
+// readTmpfs converts the keys tmpfs and shm_size.
 func (c *converter) readTmpfs() {
 	for _, text := range c.config.Tmpfs {
 		folder, options, _ := strings.Cut(text, ":")
@@ -199,7 +213,7 @@ func (c *converter) readTmpfs() {
 					c.reject("tmpfs", "%q is not a size such as 64m", value)
 				}
 			case option == "ro":
-				c.lock(t)
+				c.makeTmpfsReadOnly(t)
 			case tmpfsOption.MatchString(option):
 				t.Options[name] = value
 			case !slices.Contains([]string{"", "rw", "exec"}, option):
@@ -213,8 +227,9 @@ func (c *converter) readTmpfs() {
 	}
 }
 
+// addTmpfs adds a tmpfs to the App, replacing an earlier one at the same path. key is the Compose key at which errors are reported.
 func (c *converter) addTmpfs(key string, t renderer.Tmpfs) {
-	t.Path = c.usualPath(t.Path)
+	t.Path = c.canonicalPath(t.Path)
 	if err := renderer.CheckPath(t.Path); err != nil && t.Path != renderer.SharedMemoryPath {
 		c.reject(key, "%s", err)
 	}
@@ -227,36 +242,38 @@ func (c *converter) addTmpfs(key string, t renderer.Tmpfs) {
 	c.App.Tmpfs = append(slices.DeleteFunc(c.App.Tmpfs, func(other renderer.Tmpfs) bool { return other.Path == t.Path }), t)
 }
 
-// lock makes a tmpfs read-only.
-func (c *converter) lock(t renderer.Tmpfs) {
+// makeTmpfsReadOnly tells the launcher to make a tmpfs read-only, which Incus 7.0 can't do itself.
+func (c *converter) makeTmpfsReadOnly(t renderer.Tmpfs) {
 	if c.honours(SwarmLevel, c.config.Name, "the read-only tmpfs") {
-		c.App.Container.Options.Locked = append(c.App.Container.Options.Locked, withoutLink(t.Path))
+		c.App.Container.Options.Locked = append(c.App.Container.Options.Locked, resolveVarRun(t.Path))
 	}
 }
 
-// usualPath returns the path that a mount has in the hashes. A new instance gets the mount where its image leads from the written path.
-func (c *converter) usualPath(written string) string {
-	usual := withoutLink(written)
-	if usual != written {
+// canonicalPath returns the form of a mount's target that is used in hashes; see resolveVarRun. It also records the path as written, so that a new
+// instance can resolve that path against the actual links in its image.
+func (c *converter) canonicalPath(written string) string {
+	canonical := resolveVarRun(written)
+	if canonical != written {
 		if c.App.WrittenPaths == nil {
 			c.App.WrittenPaths = renderer.WrittenPaths{}
 		}
-		c.App.WrittenPaths[usual] = written
+		c.App.WrittenPaths[canonical] = written
 	}
-	return usual
+	return canonical
 }
 
-// withoutLink replaces /var/run, which is a link in nearly all images.
-func withoutLink(target string) string {
+// resolveVarRun replaces a leading /var/run with /run, to which it is a symbolic link in nearly all images.
+func resolveVarRun(target string) string {
 	if rest, below := strings.CutPrefix(target+"/", "/var/run/"); below {
 		return path.Join("/run", rest)
 	}
 	return target
 }
 
-// keepRun puts a file into /run if there is a mount below it. Incus 7.0.2 covers an empty /run with a tmpfs, which would hide that mount.
-func (c *converter) keepRun() {
-	if !covered(c.App, "/run") && slices.ContainsFunc(mountPaths(c.App), func(at string) bool { return strings.HasPrefix(at, "/run/") }) {
+// keepRunVisible puts a file into /run if something is mounted below /run. Incus 7.0.2 covers an empty /run with a tmpfs, which would hide that
+// mount.
+func (c *converter) keepRunVisible() {
+	if !isOnMount(c.App, "/run") && slices.ContainsFunc(mountPaths(c.App), func(at string) bool { return strings.HasPrefix(at, "/run/") }) {
 		c.App.Files = append(c.App.Files, renderer.File{Path: renderer.KeepsRun, Secret: true})
 	}
 }

@@ -11,16 +11,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 )
 
-// IsDatabaseImage reports whether an image has a well-known database, cache or queue.
-func IsDatabaseImage(image string) bool { return databases.MatchString(nameOfImage(image)) }
+// This file guesses from a service's image and settings how it relates to services in other stacks: which hosts it connects to, and whether it is a
+// reverse proxy for them. The page check, which probes a service with HTTP requests during an update, uses this to avoid blaming a proxy for the
+// errors of its backends.
 
-func nameOfImage(image string) string {
+// IsDatabaseImage reports whether image is that of a well-known database, cache or queue.
+func IsDatabaseImage(image string) bool { return databaseImage.MatchString(imageBaseName(image)) }
+
+// imageBaseName returns the last element of an image name, without tag or digest.
+func imageBaseName(image string) string {
 	name, _, _ := strings.Cut(path.Base(image), "@")
 	name, _, _ = strings.Cut(name, ":")
 	return name
 }
 
-// Hosts returns, in lower case, the names that a service's variables and command use as hosts. The files of a proxy would name all services.
+// Hosts returns the lower-case host names that appear in the service's environment and command. It skips mounted files, because the configuration of
+// a proxy would name every service.
 func (s Service) Hosts() map[string]bool {
 	a := s.App
 	a.Files = nil
@@ -29,29 +35,32 @@ func (s Service) Hosts() map[string]bool {
 }
 
 var (
-	// edgeProxies find their backends in labels or in their data.
+	// edgeProxies matches dedicated reverse proxies, which find their backends in container labels or in their own data.
 	edgeProxies = regexp.MustCompile(`^(traefik|nginx-proxy(-manager)?|npmplus|swag|caddy-docker-proxy|zoraxy)$`)
-	// webServers are proxies for other stacks, or the front of their own.
+	// webServers matches general web servers, which may be a proxy for other stacks or the front end of their own stack.
 	webServers = regexp.MustCompile(`^(nginx(-unprivileged)?|openresty|caddy|haproxy|httpd|envoy)$`)
 	portInText = regexp.MustCompile(`:(\d{2,5})\b`)
 )
 
-// Backends says to which services of other stacks a service may pass requests on.
+// Backends holds the evidence for deciding whether a service forwards requests to services in other stacks.
 type Backends struct {
-	isEdge, isWebServer, isFront, hasData bool
+	isEdge      bool // the image matches edgeProxies
+	isWebServer bool // the image matches webServers
+	isFront     bool // the service uses another service of its own stack, so it may be that stack's front end
+	hasData     bool // the service mounts a volume
 
-	hosts, ports map[string]bool // that its variables, its command and its files name
+	hosts, ports map[string]bool // hosts and ports that appear in the service's environment, command and files
 }
 
-// Backends reads the settings of the service.
+// Backends collects the evidence from the service's image and settings.
 func (s Service) Backends() Backends {
-	name := nameOfImage(s.App.Image)
+	name := imageBaseName(s.App.Image)
 	b := Backends{
 		isEdge: edgeProxies.MatchString(name), isWebServer: webServers.MatchString(name), hasData: len(s.App.Volumes) > 0,
 		isFront: slices.ContainsFunc(s.Reaches, func(other string) bool { return other != s.Name }),
 		hosts:   hostsIn(s.App), ports: map[string]bool{},
 	}
-	for _, text := range textsOf(s.App, largestConfiguration) {
+	for _, text := range configTexts(s.App, maxConfigFileSize) {
 		for _, match := range portInText.FindAllStringSubmatch(text, -1) {
 			b.ports[match[1]] = true
 		}
@@ -59,7 +68,8 @@ func (s Service) Backends() Backends {
 	return b
 }
 
-// Alone returns what the service is, whichever stacks there are. They may come later.
+// Alone classifies the service without regard to other stacks, which may not have been deployed yet. page.Relay means that the service only forwards
+// requests, and page.Gateway that it may forward some.
 func (b Backends) Alone() page.Proxy {
 	if b.isEdge {
 		return page.Relay
@@ -70,15 +80,20 @@ func (b Backends) Alone() page.Proxy {
 	return page.NoProxy
 }
 
-// For returns what the service is for one of another stack. names are those on a network that the two share. It errs towards less, because it
-// excuses errors.
+// For classifies the service as a proxy for one particular service of another stack. names are that backend's host names on the networks that the two
+// share, and ports are its published ports. In doubt, For chooses the weaker role, because the page check tolerates more errors from a proxy.
 func (b Backends) For(names []string, ports []app.Published) page.Proxy {
 	hasName := slices.ContainsFunc(names, func(name string) bool { return b.hosts[strings.ToLower(name)] })
 	hasPort := slices.ContainsFunc(ports, func(p app.Published) bool { return b.ports[strconv.Itoa(p.Listen)] })
+	mentionsBackend := hasName || hasPort
+	isReachable := len(names)+len(ports) > 0
+	isStandaloneServer := b.isWebServer && !b.isFront
+	isStandaloneStateless := !b.isFront && !b.hasData
+
 	switch {
-	case b.isEdge && len(names)+len(ports) > 0, b.isWebServer && !b.isFront && (hasName || hasPort):
+	case b.isEdge && isReachable, isStandaloneServer && mentionsBackend:
 		return page.Relay
-	case b.isWebServer && (hasName || hasPort || (!b.isFront && len(names) > 0)), hasName && !b.isFront && !b.hasData:
+	case b.isWebServer && mentionsBackend, isStandaloneServer && len(names) > 0, hasName && isStandaloneStateless:
 		return page.Gateway
 	}
 	return page.NoProxy

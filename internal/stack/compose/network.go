@@ -15,9 +15,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
+// This file converts a service's host names, DNS settings and published ports. segments.go assigns the services to bridges.
+
 // hostName matches the names that are safe in /etc/hosts and in the configuration of dnsmasq.
 var hostName = regexp.MustCompile(`^\w[\w-]{0,62}(\.\w[\w-]{0,62}){0,10}$`)
 
+// readNetwork validates network_mode, collects the service's host names in Aliases, and converts the DNS settings.
 func (c *converter) readNetwork() {
 	config := c.config
 	switch mode := config.NetworkMode; {
@@ -32,15 +35,16 @@ func (c *converter) readNetwork() {
 	default:
 		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q. To join a network, name it in networks", mode))
 	}
-	c.alias("", config.Name)
-	c.alias("container_name", config.ContainerName)
+
+	c.addAliases("", config.Name)
+	c.addAliases("container_name", config.ContainerName)
 	if name := config.Hostname; app.HasTemplate(name) {
 		c.readHostnameTemplate()
 	} else if name != "" {
 		if config.DomainName != "" {
 			name += "." + config.DomainName
 		}
-		c.alias("hostname", config.Hostname, name)
+		c.addAliases("hostname", config.Hostname, name)
 		c.lxc = append(c.lxc, "lxc.uts.name = "+name)
 		if strings.Contains(name, ".") { // otherwise `hostname -f` would find the name of the instance
 			c.App.Container.Hosts = append(c.App.Container.Hosts, renderer.Host{Name: name, Address: "127.0.1.1"})
@@ -48,25 +52,28 @@ func (c *converter) readNetwork() {
 	} else if config.DomainName != "" {
 		c.ignore("domainname", "it needs hostname")
 	}
+
 	for name, network := range config.Networks {
 		if network != nil {
-			c.alias("networks", network.Aliases...)
-			c.ignoreOthers(config.Name, "networks.*.", object(c.written["networks"])[name], "aliases", "ipv4_address", "mac_address")
+			c.addAliases("networks", network.Aliases...)
+			c.ignoreExcept(config.Name, "networks.*.", asMap(c.rawKeys["networks"])[name], "aliases", "ipv4_address", "mac_address")
 		}
 	}
 	for _, other := range c.project.Services {
 		for _, link := range other.Links {
 			if service, name, _ := strings.Cut(link, ":"); service == config.Name {
-				c.alias("", name)
+				c.addAliases("", name)
 			}
 		}
 	}
+
 	slices.Sort(c.Aliases)
 	c.Aliases = slices.Compact(c.Aliases)
 	c.readResolver()
 }
 
-// readHostnameTemplate reads a host name that differs for each replica, and so is no name of the service.
+// readHostnameTemplate handles a hostname with a Swarm template such as {{.Node.Hostname}}. The result differs between replicas, so it doesn't become
+// an alias of the service.
 func (c *converter) readHostnameTemplate() {
 	name := strings.TrimSuffix(c.config.Hostname+"."+c.config.DomainName, ".")
 	if example := (app.Identity{App: "a", Replica: "0", Node: "a", Instance: "a"}); !hostName.MatchString(example.FillTemplates(name, "a")) {
@@ -75,7 +82,8 @@ func (c *converter) readHostnameTemplate() {
 	c.App.Container.Options.Hostname = name
 }
 
-func (c *converter) alias(key string, names ...string) {
+// addAliases validates host names and adds them to Aliases, skipping empty names. key is the Compose key at which errors are reported.
+func (c *converter) addAliases(key string, names ...string) {
 	for _, name := range names {
 		if name != "" && !hostName.MatchString(name) {
 			c.reject(key, "%q is not a host name. Use letters, digits, dashes, underscores and dots", name)
@@ -85,13 +93,14 @@ func (c *converter) alias(key string, names ...string) {
 	}
 }
 
-// containerNames returns the value of Service.Containers.
+// containerNames returns the value of Service.Containers: the names that Docker generates for the service's container. It omits names that are
+// invalid, or that are already the App name or an alias of any service.
 func (r *reader) containerNames(s Service, byName map[string]Service) (names []string) {
 	config := r.project.Services[s.Name]
-	if s.App.Replicas == 1 && !s.Deploy.Global && config.ContainerName == "" { // the instances of several replicas have such names themselves
+	if s.App.Replicas == 1 && !s.Deploy.Global && config.ContainerName == "" { // with several replicas, the instances already have such names
 		names = append(names, strings.ToLower(r.Name+"-"+s.Name+"-1"))
 	}
-	if r.isForSwarm() && r.reaches(SwarmLevel) {
+	if r.isForSwarm() && r.levelAtLeast(SwarmLevel) {
 		names = append(names, strings.ToLower("tasks."+s.Name), strings.ToLower(r.Name+"_"+s.Name), strings.ToLower("tasks."+r.Name+"_"+s.Name))
 	}
 	for network := range config.Networks {
@@ -105,17 +114,23 @@ func (r *reader) containerNames(s Service, byName map[string]Service) (names []s
 	})
 }
 
+// readResolver converts extra_hosts, dns and dns_search. The last two are ignored if the service has other services to resolve, because only the DNS
+// server of the stack's network knows their names.
 func (c *converter) readResolver() {
 	config := c.config
 	for _, name := range slices.Sorted(maps.Keys(config.ExtraHosts)) {
 		for _, address := range config.ExtraHosts[name] {
-			if ip, err := netip.ParseAddr(address); !hostName.MatchString(name) || (address != renderer.HostGateway && (err != nil || ip.Zone() != "")) {
+			ip, err := netip.ParseAddr(address)
+			isAddress := address == renderer.HostGateway || (err == nil && ip.Zone() == "")
+			if !hostName.MatchString(name) || !isAddress {
 				c.reject("extra_hosts", "%q and %q are not a host name and an address", name, address)
 			}
 			c.App.Container.Hosts = append(c.App.Container.Hosts, renderer.Host{Name: name, Address: address})
 		}
 	}
-	if len(c.project.Services) > 1 || (c.reaches(OptionsLevel) && slices.ContainsFunc(c.networksOf(config.Name), c.shared)) {
+
+	needsStackDNS := len(c.project.Services) > 1 || (c.levelAtLeast(OptionsLevel) && slices.ContainsFunc(c.networksOf(config.Name), c.isSharedNetwork))
+	if needsStackDNS {
 		for key, values := range map[string][]string{"dns": config.DNS, "dns_search": config.DNSSearch} {
 			if len(values) > 0 {
 				c.ignore(key, "the service asks the stack's network, which knows the other services")
@@ -123,6 +138,7 @@ func (c *converter) readResolver() {
 		}
 		return
 	}
+
 	for _, server := range config.DNS {
 		if ip, err := netip.ParseAddr(server); err != nil || ip.Zone() != "" {
 			c.reject("dns", "%q is not an address", server)
@@ -137,6 +153,7 @@ func (c *converter) readResolver() {
 	}
 }
 
+// readPorts converts the published ports.
 func (c *converter) readPorts() {
 	if c.config.NetworkMode == "none" && len(c.config.Ports) > 0 {
 		c.ignore("ports", "as in Docker, network_mode: none publishes nothing")
@@ -144,11 +161,12 @@ func (c *converter) readPorts() {
 	}
 
 	for _, port := range c.config.Ports {
-		listen, _, _ := strings.Cut(port.Published, "-") // of a range, Docker takes a free port
+		listen, _, _ := strings.Cut(port.Published, "-") // Docker picks a free port from a range; we take the first
 		if listen == "" || listen == "0" {
 			c.ignore("ports", "the provider publishes no random port. Write HOST:CONTAINER")
 			continue
 		}
+
 		text := fmt.Sprintf("%s:%d/%s", listen, port.Target, cmp.Or(port.Protocol, "tcp"))
 		if ip, err := netip.ParseAddr(port.HostIP); err == nil && ip.Is6() && !ip.IsUnspecified() {
 			text = "[" + port.HostIP + "]:" + text
@@ -160,42 +178,49 @@ func (c *converter) readPorts() {
 			c.reject("ports", "%s", err)
 			continue
 		}
-		if c.port == 0 && p.Protocol == "tcp" {
-			c.port = p.Target
+		if c.firstTCPPort == 0 && p.Protocol == "tcp" {
+			c.firstTCPPort = p.Target
 		}
+
+		// compose-go expands a range into single ports, so merge consecutive ports back into a range.
 		all := c.App.Ports
-		if n := len(all) - 1; n >= 0 && all[n].Address == p.Address && all[n].Protocol == p.Protocol &&
-			all[n].Listen+all[n].Count == p.Listen && all[n].Target+all[n].Count == p.Target { // compose-go expands ranges
-			all[n].Count++
+		last := len(all) - 1
+		continuesRange := last >= 0 && all[last].Address == p.Address && all[last].Protocol == p.Protocol &&
+			all[last].Listen+all[last].Count == p.Listen && all[last].Target+all[last].Count == p.Target
+		if continuesRange {
+			all[last].Count++
 		} else if !slices.Contains(all, p) {
 			c.App.Ports = append(all, p)
 		}
 	}
 }
 
-// publishesOnIPv6 reports whether the service has a port also on all addresses of IPv6.
+// publishesOnIPv6 reports whether the service also publishes the same host port on all IPv6 addresses.
 func (c *converter) publishesOnIPv6(port types.ServicePortConfig) bool {
 	return slices.ContainsFunc(c.config.Ports, func(other types.ServicePortConfig) bool {
 		return other.Published == port.Published && other.Protocol == port.Protocol && (other.HostIP == "" || other.HostIP == "::")
 	})
 }
 
-// checkNetwork refuses ports and names that two services claim.
-func (r *reader) checkNetwork(services []Service) (errs []error) {
+// checkConflicts rejects two services that publish the same port or would get the same App name. If several services claim a host name, it leaves
+// that name to only one of them, and adds a note.
+func (r *reader) checkConflicts(services []Service) (errs []error) {
 	for n, s := range services {
 		for _, other := range services[:n] {
 			for _, p := range s.App.Ports {
 				if slices.ContainsFunc(other.App.Ports, p.Overlaps) {
-					errs = append(errs, &Error{r.where("services." + s.Name + ".ports"),
+					errs = append(errs, &Error{r.locate("services." + s.Name + ".ports"),
 						fmt.Sprintf("services %q and %q both publish %s port %d. Change one of the two", other.Name, s.Name, p.Protocol, p.Listen)})
 				}
 			}
 			if s.App.Name == other.App.Name {
-				errs = append(errs, &Error{r.where("services." + s.Name),
+				errs = append(errs, &Error{r.locate("services." + s.Name),
 					fmt.Sprintf("services %q and %q would both be the App %s. Rename one of the two", other.Name, s.Name, s.App.Name)})
 			}
 		}
 	}
+
+	// A service always keeps its own name. Any other alias goes to the first service that claims it.
 	owners := map[string]string{}
 	for _, s := range services {
 		owners[strings.ToLower(s.Name)] = s.Name
@@ -204,7 +229,7 @@ func (r *reader) checkNetwork(services []Service) (errs []error) {
 		services[n].Aliases = slices.DeleteFunc(s.Aliases, func(name string) bool {
 			owners[name] = cmp.Or(owners[name], s.Name)
 			if owners[name] != s.Name {
-				r.ignoreIn(s.Name, "the name "+name, "it resolves only to "+owners[name])
+				r.ignoreFor(s.Name, "the name "+name, "it resolves only to "+owners[name])
 			}
 			return owners[name] != s.Name
 		})

@@ -14,54 +14,63 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
+// This file converts the keys that the launcher applies from inside the container, such as capabilities, groups and hooks.
+
 // optionKeys are the keys that become launcher.Options.
 var optionKeys = []string{"cap_add", "cap_drop", "group_add", "post_start", "pre_stop", "security_opt", "stdin_open", "tty", "umask"}
 
-// capabilities lists the capabilities of Linux, in the order of their numbers.
+// capabilities lists the Linux capabilities. The index of each is its number, and so its bit in a capability mask.
 var capabilities = strings.Fields(`CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE
 	NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE
 	SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF
 	CHECKPOINT_RESTORE`)
 
 const (
-	dockerCapabilities = 0xa80425fb // what Docker gives to a container by default
+	dockerCapabilities = 0xa80425fb // mask of the capabilities that Docker grants by default
 	allCapabilities    = math.MaxUint64
 )
 
+// readOptions converts optionKeys into the options for the launcher.
 func (c *converter) readOptions() {
-	config, o := c.config, &c.App.Container.Options
-	o.Stdin, o.Groups = config.StdinOpen || config.Tty, append(o.Groups, config.GroupAdd...)
-	o.PostStart, o.PreStop = c.hooks("post_start", config.PostStart), c.hooks("pre_stop", config.PreStop)
+	config, options := c.config, &c.App.Container.Options
+	options.Stdin, options.Groups = config.StdinOpen || config.Tty, append(options.Groups, config.GroupAdd...)
+	options.PostStart, options.PreStop = c.convertHooks("post_start", config.PostStart), c.convertHooks("pre_stop", config.PreStop)
+
+	// A variable that is listed without a value, and that gets none from elsewhere, is removed in case the image sets it.
 	for _, name := range slices.Sorted(maps.Keys(config.Environment)) {
 		switch _, set := c.App.Environment[name]; {
 		case set:
 		case slices.Contains([]string{"PATH", "HOME", "HOSTNAME"}, name):
 			c.ignore("the variable "+name, "it has no value, and Terraform's environment is not read")
 		default:
-			o.Unset = append(o.Unset, name)
+			options.Unset = append(options.Unset, name)
 		}
 	}
+
 	if config.Umask != nil {
-		o.Umask = new(int(*config.Umask))
+		options.Umask = new(int(*config.Umask))
 	}
 	for _, option := range config.SecurityOpt {
 		name, value, _ := strings.Cut(strings.Replace(option, "=", ":", 1), ":")
 		if on, err := strconv.ParseBool(cmp.Or(value, "true")); name == "no-new-privileges" && err == nil {
-			o.NoNewPrivileges = on
+			options.NoNewPrivileges = on
 		} else {
 			c.ignore("security_opt "+name, "Incus has its own profiles")
 		}
 	}
-	switch add, drop := c.capabilities("cap_add", config.CapAdd), c.capabilities("cap_drop", config.CapDrop); {
+
+	// Without cap_drop, the container keeps all capabilities. With it, the container keeps Docker's defaults, minus cap_drop, plus cap_add.
+	switch add, drop := c.capabilityMask("cap_add", config.CapAdd), c.capabilityMask("cap_drop", config.CapDrop); {
 	case drop == 0 || config.Privileged || (add == allCapabilities && drop == allCapabilities):
 	case add == allCapabilities:
-		o.Dropped = drop
+		options.Dropped = drop
 	default:
-		o.Dropped = ^(dockerCapabilities&^drop | add)
+		options.Dropped = ^(dockerCapabilities&^drop | add)
 	}
 }
 
-func (c *converter) capabilities(key string, names []string) (bits uint64) {
+// capabilityMask converts the names under cap_add or cap_drop into a bit mask.
+func (c *converter) capabilityMask(key string, names []string) (bits uint64) {
 	for _, name := range names {
 		switch n := slices.Index(capabilities, strings.TrimPrefix(strings.ToUpper(name), "CAP_")); {
 		case strings.EqualFold(name, "ALL"):
@@ -75,7 +84,8 @@ func (c *converter) capabilities(key string, names []string) (bits uint64) {
 	return bits
 }
 
-func (c *converter) hooks(key string, written []types.ServiceHook) (all []launcher.Hook) {
+// convertHooks converts the hooks under key, which is post_start or pre_stop.
+func (c *converter) convertHooks(key string, written []types.ServiceHook) (all []launcher.Hook) {
 	for _, h := range written {
 		if len(h.Command) == 0 {
 			c.reject(key, "a hook in %s has no command", key)
@@ -92,14 +102,15 @@ func (c *converter) hooks(key string, written []types.ServiceHook) (all []launch
 	return all
 }
 
-// WithoutOptions returns the project as releases without the launcher have read it, and what they have left out, such as "cap_drop of web".
+// WithoutOptions returns a copy of the project as the releases before the launcher (FirstLevel) read it. waiting lists the settings that the copy
+// lacks, such as "cap_drop of web".
 func (p *Project) WithoutOptions() (former *Project, waiting []string) {
 	former = new(*p)
 	former.Services = nil
 	for _, s := range p.Services {
 		s.Keys = maps.Clone(s.Keys)
 		for _, key := range optionKeys {
-			if s.Keys[key] != "" && !slices.Contains([]string{"cap_add", "stdin_open", "tty"}, key) { // these made no difference
+			if s.Keys[key] != "" && !slices.Contains([]string{"cap_add", "stdin_open", "tty"}, key) { // omitting these made no difference
 				waiting = append(waiting, key+" of "+s.Name)
 			}
 			delete(s.Keys, key)
@@ -107,12 +118,13 @@ func (p *Project) WithoutOptions() (former *Project, waiting []string) {
 		if s.App.Container.Options.OnFailure {
 			waiting = append(waiting, "restart of "+s.Name)
 		}
-		if s.withoutSegment() {
+		if s.clearSegment() {
 			waiting = append(waiting, "networks of "+s.Name)
 		}
-		s.App.Container.Options = launcher.Options{Docker: s.App.Container.Options.Docker} // no earlier release has accepted that mount
+		// Keep Docker's socket. Earlier releases rejected that mount, so it can't change an existing instance.
+		s.App.Container.Options = launcher.Options{Docker: s.App.Container.Options.Docker}
 		former.Services = append(former.Services, s)
 	}
-	former.Digest = digestOf(former.Services)
+	former.Digest = projectDigest(former.Services)
 	return former, waiting
 }

@@ -14,12 +14,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// services converts the services that run, and sorts them. bind has refused cycles.
-func (r *reader) services() ([]Service, error) {
+// This file converts all services of a project and determines their start order. Besides depends_on, it infers dependencies from the host names that
+// appear in each service's settings.
+
+// convertServices converts the services that have at least one replica, and returns them in start order. It relies on buildProject having rejected
+// dependency cycles.
+func (r *reader) convertServices() ([]Service, error) {
 	maps.DeleteFunc(r.project.Services, func(_ string, config types.ServiceConfig) bool {
 		return config.GetScale() <= 0
 	})
 	r.findAdopted()
+
 	errs := []error{r.checkProjectKeys()}
 	byName := map[string]Service{}
 	names := slices.Sorted(maps.Keys(r.project.Services))
@@ -28,12 +33,14 @@ func (r *reader) services() ([]Service, error) {
 		byName[name], errs = s, append(errs, found...)
 	}
 	if len(names) == 0 {
-		return nil, &Error{r.shown(under(r.root, r.Files[0])),
+		return nil, &Error{r.displayPath(absPath(r.root, r.Files[0])),
 			"the project has no service to run. If its services have profiles, set the variable COMPOSE_PROFILES"}
 	}
-	after := r.order(byName)
+
+	after := r.startOrder(byName)
 	var all []Service
 	added := map[string]bool{}
+	// add appends a service to all, after the services that start before it, and fills in the fields that relate it to other services.
 	var add func(name string)
 	add = func(name string) {
 		if added[name] {
@@ -44,14 +51,15 @@ func (r *reader) services() ([]Service, error) {
 		s.App.Upstreams = map[string]renderer.Upstream{}
 		for _, other := range slices.Sorted(slices.Values(after[name])) {
 			add(other)
-			s.App.Upstreams[label(other)] = renderer.Upstream{App: byName[other].App.Name}
+			s.App.Upstreams[slug(other)] = renderer.Upstream{App: byName[other].App.Name}
 			awaited := r.project.Services[name].DependsOn[other].Condition == types.ServiceConditionHealthy
-			awaited = awaited || slices.Contains(r.sharersOf(name), other) // it can't start before the network exists
+			awaited = awaited || slices.Contains(r.networkPeers(name), other) // a shared network must exist before the service can start
 			if upstream := byName[other]; !awaited && !upstream.Database && upstream.Ends != app.MustEnd && s.Ends != app.MustEnd {
 				s.Loose = append(s.Loose, upstream.App.Name)
 			}
 		}
-		s.Reaches, s.Containers = r.reachedBy(s, byName), r.containerNames(s, byName)
+
+		s.Reaches, s.Containers = r.servicesUsedBy(s, byName), r.containerNames(s, byName)
 		s.Followed = slices.ContainsFunc(names, func(other string) bool { return r.project.Services[other].DependsOn[name].Restart })
 		s.Followed = s.Followed || s.App.Container.Options.Network.Lends != ""
 		s.Follows = slices.ContainsFunc(names, func(other string) bool { return r.project.Services[name].DependsOn[other].Restart })
@@ -60,16 +68,20 @@ func (r *reader) services() ([]Service, error) {
 	for _, name := range names {
 		add(name)
 	}
-	errs = slices.Concat(errs, r.checkNetwork(all), r.checkFolders(), r.connectLAN(all))
-	r.place(all)
-	r.noteExposed()
-	r.noteTunnels(all)
+
+	errs = slices.Concat(errs, r.checkConflicts(all), r.checkNestedFolders(), r.connectLAN(all))
+	r.assignSegments(all)
+	r.noteUnprotectedDatabases()
+	r.noteGluetunFirewall(all)
 	return all, errors.Join(errs...)
 }
 
-// order returns for each service those that start before it. Many files leave out depends_on, because Docker restarts a service until the others
-// are ready. An update gets only one try, so it also waits for well-known databases, and for services whose address it has.
-func (r *reader) order(byName map[string]Service) map[string][]string {
+// startOrder maps each service to the services that must start before it.
+//
+// Many Compose files omit depends_on, because Docker keeps restarting a service until the others are ready. An update gets only one attempt, so a
+// service also waits for well-known databases, and for the services whose host names appear in its settings. An inferred dependency is skipped if it
+// would create a cycle.
+func (r *reader) startOrder(byName map[string]Service) map[string][]string {
 	names := slices.Sorted(maps.Keys(byName))
 	after, hosts := map[string][]string{}, map[string]map[string]bool{}
 	for _, name := range names {
@@ -80,6 +92,7 @@ func (r *reader) order(byName map[string]Service) map[string][]string {
 			}
 		}
 	}
+
 	calls := func(s, other Service) bool {
 		return slices.ContainsFunc(other.Aliases, func(alias string) bool { return hosts[s.Name][strings.ToLower(alias)] })
 	}
@@ -89,7 +102,7 @@ func (r *reader) order(byName map[string]Service) map[string][]string {
 	} {
 		for _, name := range names {
 			for _, other := range names {
-				if waits(byName[name], byName[other]) && !slices.Contains(after[name], other) && !reaches(after, other, name, map[string]bool{}) {
+				if waits(byName[name], byName[other]) && !slices.Contains(after[name], other) && !hasPath(after, other, name, map[string]bool{}) {
 					after[name] = append(after[name], other)
 				}
 			}
@@ -98,48 +111,52 @@ func (r *reader) order(byName map[string]Service) map[string][]string {
 	return after
 }
 
-func reaches(edges map[string][]string, from, to string, seen map[string]bool) bool {
+// hasPath reports whether the directed graph edges has a path between from and to. seen holds the nodes that were already visited.
+func hasPath(edges map[string][]string, from, to string, seen map[string]bool) bool {
 	if seen[from] {
 		return false
 	}
 	seen[from] = true
-	return from == to || slices.ContainsFunc(edges[from], func(next string) bool { return reaches(edges, next, to, seen) })
+	return from == to || slices.ContainsFunc(edges[from], func(next string) bool { return hasPath(edges, next, to, seen) })
 }
 
-// address matches a host in a URL, before a port, or as the value of a setting such as DB_HOST.
-var address = regexp.MustCompile(`(?i)://(?:[^/\s]*@)?([\w.-]+)|` +
+// hostReference matches a host name in a URL, before a port, or as the value of a setting such as DB_HOST.
+var hostReference = regexp.MustCompile(`(?i)://(?:[^/\s]*@)?([\w.-]+)|` +
 	`(?:host|hostname|server|addr|address)["']?[ \t]*[=: ][ \t]*["']?([\w.-]+)(?:[\s"';,]|$)|([\w.-]+):\d`)
 
-// reachedBy returns the value of Service.Reaches. It errs towards more: any mention counts, and a secret may have any name.
-func (r *reader) reachedBy(s Service, byName map[string]Service) (all []string) {
-	text := strings.Join(textsOf(s.App, MaxTotalSize), "\n") + fmt.Sprint(" ", s.App.Container.Options)
+// servicesUsedBy returns the value of Service.Reaches: the services that s depends on or may connect to. In doubt, it includes a service. Any mention
+// of a name counts, and if s uses a secret, all services count, because the secret could contain any name.
+func (r *reader) servicesUsedBy(s Service, byName map[string]Service) (all []string) {
+	text := strings.Join(configTexts(s.App, MaxTotalSize), "\n") + fmt.Sprint(" ", s.App.Container.Options)
 	words := map[string]bool{}
-	for word := range strings.FieldsFuncSeq(strings.ToLower(text), func(c rune) bool { return !isLabel(c) }) {
+	for word := range strings.FieldsFuncSeq(strings.ToLower(text), func(c rune) bool { return !isHostNameChar(c) }) {
 		words[word] = true
 		if len(word) > 2 && word[0] == '-' { // as in ${HOST:-db} and mysql -hdb
 			words[word[1:]], words[word[2:]] = true, true
 		}
 	}
+
 	mentioned := func(name string) bool { return words[strings.Split(name, ".")[0]] }
-	secret := renderer.HasPlaceholder(text)
-	sharers := r.sharersOf(s.Name)
+	usesSecret := renderer.HasPlaceholder(text)
+	peers := r.networkPeers(s.Name)
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		other := byName[name]
 		_, depends := r.project.Services[s.Name].DependsOn[name]
-		depends = depends || slices.Contains(sharers, name)
-		if depends || secret || mentioned(other.App.Name) || slices.ContainsFunc(slices.Concat(other.Aliases, r.containerNames(other, byName)), mentioned) {
+		depends = depends || slices.Contains(peers, name)
+		if depends || usesSecret || mentioned(other.App.Name) ||
+			slices.ContainsFunc(slices.Concat(other.Aliases, r.containerNames(other, byName)), mentioned) {
 			all = append(all, name)
 		}
 	}
 	return all
 }
 
-func isLabel(c rune) bool {
+func isHostNameChar(c rune) bool {
 	return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_'
 }
 
-// textsOf returns the variables and the command of an App, and its files up to a size.
-func textsOf(a renderer.App, largest int) []string {
+// configTexts returns the App's command, its environment variables as "NAME=VALUE", and the content of its files of at most largest bytes.
+func configTexts(a renderer.App, largest int) []string {
 	texts, files := []string{strings.Join(slices.Concat(a.Container.Command, a.Container.Args), " ")}, slices.Clone(a.Files)
 	for name, value := range a.Environment {
 		texts = append(texts, name+"="+value)
@@ -157,13 +174,14 @@ func textsOf(a renderer.App, largest int) []string {
 	return texts
 }
 
-const largestConfiguration = 64 << 10
+// maxConfigFileSize is the size of the largest file that is treated as a configuration file and searched for hosts and ports.
+const maxConfigFileSize = 64 << 10
 
 // hostsIn returns, in lower case, the names that an App's variables, command and configuration files seem to use as hosts.
 func hostsIn(a renderer.App) map[string]bool {
 	hosts := map[string]bool{}
-	for _, text := range textsOf(a, largestConfiguration) {
-		for _, m := range address.FindAllStringSubmatch(text, -1) {
+	for _, text := range configTexts(a, maxConfigFileSize) {
+		for _, m := range hostReference.FindAllStringSubmatch(text, -1) {
 			hosts[strings.ToLower(m[1]+m[2]+m[3])] = true
 		}
 	}

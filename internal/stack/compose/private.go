@@ -9,39 +9,43 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// privateValue is a value that no message may show: one of an env file, or a secret.
+// This file keeps secrets out of errors and logs. It registers private values with a mask.Mask, which hides them in messages. It also registers the
+// names that plans show anyway, so that the Mask doesn't hide a variable's value that is merely part of such a name.
+
+// privateValue is a value that messages must not show: a secret, or a variable from an env file.
 type privateValue struct {
 	name, text string
-	secret     bool
+	secret     bool // the value is known to be a secret, so it is hidden regardless of its name
 }
 
-// substitution is a text into which private variables were put.
+// substitution records the result of expanding a text, and the private variables that it used.
 type substitution struct {
 	result    string
 	variables []privateValue
 }
 
-// includedVariables returns the used ones from the env files of included projects, which compose-go reads.
+// includedVariables returns the substituted variables that come from the env files of included projects. compose-go reads those files itself, so
+// their values are missing from r.privateValues.
 func (r *reader) includedVariables() (all []privateValue) {
-	for _, written := range slices.Sorted(maps.Keys(r.withheld)) {
-		for _, s := range r.withheld[written] {
+	for _, written := range slices.Sorted(maps.Keys(r.privateSubstitutions)) {
+		for _, s := range r.privateSubstitutions[written] {
 			all = append(all, s.variables...)
 		}
 	}
 	return slices.DeleteFunc(all, func(v privateValue) bool { return r.variables[v.name] == v.text })
 }
 
-// hideSecrets gives a Mask the values that have been read so far.
+// hideSecrets registers with m the public names and private values that have been read so far.
 func (r *reader) hideSecrets(m *mask.Mask, services []Service) {
-	m.Public(r.Name, r.declared("services"), r.declared("volumes"), r.declared("networks"))
-	for file := range r.seen {
-		m.Public(r.shown(file))
+	m.Public(r.Name, r.declaredNames("services"), r.declaredNames("volumes"), r.declaredNames("networks"))
+	for file := range r.scanned {
+		m.Public(r.displayPath(file))
 	}
 	for _, s := range services {
 		ShowNames(m, s.App)
 	}
 
-	for _, v := range slices.Concat(r.private, r.includedVariables()) {
+	for _, v := range slices.Concat(r.privateValues, r.includedVariables()) {
 		if v.secret {
 			m.Secret(v.name, v.text)
 		} else {
@@ -54,7 +58,7 @@ func (r *reader) hideSecrets(m *mask.Mask, services []Service) {
 	m.Variables(r.Variables)
 }
 
-// HideVariables gives a Mask the variables of a service and of its hooks.
+// HideVariables registers with m the environment variables of a service and its hooks, and the passwords of its network shares.
 func HideVariables(m *mask.Mask, a renderer.App) {
 	m.Variables(a.Environment)
 	for _, share := range a.Container.Options.Shares {
@@ -65,7 +69,7 @@ func HideVariables(m *mask.Mask, a renderer.App) {
 	}
 }
 
-// ShowNames tells a Mask what plans show of a service anyway.
+// ShowNames registers with m the names, paths and ports of a service that are public, because plans show them anyway.
 func ShowNames(m *mask.Mask, a renderer.App) {
 	m.Public(a.Name, a.Config[app.KeyService], a.Image, a.Devices, a.Ports)
 	for _, share := range a.Container.Options.Shares {

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
+// activeProfiles returns the Compose profiles that the variable COMPOSE_PROFILES enables.
 func (r *reader) activeProfiles() []string {
-	return strings.FieldsFunc(r.profiles(), func(c rune) bool { return c == ',' || c == ' ' })
+	return strings.FieldsFunc(r.profilesVariable(), func(c rune) bool { return c == ',' || c == ' ' })
 }
 
-// inactiveProfiles returns the value of Project.Inactive.
+// inactiveProfiles returns the profiles of all disabled services, sorted and without duplicates.
 func (r *reader) inactiveProfiles() (all []string) {
 	for _, s := range r.project.DisabledServices {
 		all = append(all, s.Profiles...)
@@ -21,10 +22,11 @@ func (r *reader) inactiveProfiles() (all []string) {
 	return slices.Compact(all)
 }
 
-// missingService matches what compose-go 2.16 says of a service in depends_on, links, volumes_from or network_mode, also if it is only inactive.
+// missingService matches the errors of compose-go 2.16 for an undefined service in depends_on, links, volumes_from or network_mode. compose-go
+// reports the same errors if the service exists, but its profile is inactive.
 var missingService = regexp.MustCompile(`service "([^"]+)" depends on undefined service "([^"]+)"|service "([^"]+)" not found for network_mode`)
 
-// explainInactive returns a better text for an error about a service that is in an inactive profile; empty for any other error.
+// explainInactive returns a more helpful message if the error text is about a service in an inactive profile. Otherwise it returns "".
 func (r *reader) explainInactive(text string) string {
 	m := missingService.FindStringSubmatch(text)
 	if m == nil {
@@ -32,7 +34,7 @@ func (r *reader) explainInactive(text string) string {
 	}
 
 	name := cmp.Or(m[2], m[3])
-	profiles, _ := object(object(r.model["services"])[name])["profiles"].([]any)
+	profiles, _ := asMap(asMap(r.model["services"])[name])["profiles"].([]any)
 	if len(profiles) == 0 {
 		return ""
 	}

@@ -1,5 +1,12 @@
-// Package compose reads a Compose project, and returns an App for each of its services. It reads files, but neither the network nor the
-// environment of the process.
+// Package compose reads the Docker Compose project of a stack (a homelabops_stack resource), and converts each service into an App, which is the
+// provider's description of one workload on Incus. It reads files, but neither the network nor the environment variables of the process.
+//
+// [Load] is the entry point. It works in three stages: a scanner checks the files and records line numbers, a reader parses them with the library
+// compose-go, and a converter turns each service into a [Service]. Settings that Incus can't provide cause an error or a note, which is a warning
+// in the Terraform plan.
+//
+// Some terms recur. "The server" is the Incus host. "Overrides" are the stack's per-service arguments in Terraform. "The launcher" is the provider's
+// program that starts a service's main process inside its container. Commit hashes such as 4a513180 identify earlier releases of the provider.
 package compose
 
 import (
@@ -18,62 +25,65 @@ import (
 
 // The limits of a project.
 const (
-	MaxFileSize   = 1 << 20  // of a Compose file or an env file, in bytes
-	MaxFiles      = 1000     // of all kinds, mounted files too
-	MaxTotalSize  = 16 << 20 // of all files, in bytes
-	MaxServices   = 50       // that run
-	MaxDeclared   = 500      // services, with those of inactive profiles
-	MaxReplicas   = 20       // of a service
-	MaxYAMLValues = 50_000   // in a file, after its aliases are expanded
-	MaxExpansion  = 16 << 20 // of the text of a file after its aliases are expanded, and of all values of variables, in bytes
-	MaxStackName  = 30
+	MaxFileSize   = 1 << 20  // bytes in one Compose file or env file
+	MaxFiles      = 1000     // files of all kinds, including mounted files
+	MaxTotalSize  = 16 << 20 // bytes in all files together
+	MaxServices   = 50       // services that run
+	MaxDeclared   = 500      // services, including those in inactive profiles
+	MaxReplicas   = 20       // replicas of one service
+	MaxYAMLValues = 50_000   // values in one file, after YAML aliases are expanded
+	MaxExpansion  = 16 << 20 // bytes in one file after YAML aliases are expanded, and bytes in all substituted variables
+	MaxStackName  = 30       // characters in the name of a stack
 )
 
-// Input names a project.
+// Input holds the files of a project, and the arguments of the stack that affect how they are read.
 type Input struct {
-	Name      string   // of the stack
-	Files     []string // later files override earlier ones
-	Contents  []string // the texts of further Compose files, which follow Files
-	EnvFiles  []string // take the place of .env. Later files override earlier ones.
-	Adopted   []string // folders of the server. Those at and below them to which a service writes become volumes.
-	Root      string   // the folder of the configuration. Only files in it, or in the folder of one of Files, are read.
+	Name     string   // name of the stack
+	Files    []string // Compose files; later files override earlier ones
+	Contents []string // inline Compose files, which are applied after Files
+	EnvFiles []string // read instead of .env; later files override earlier ones
+	// Adopted is the argument adopt_folders. Folders of the server at or below these paths become volumes if a service writes to them.
+	Adopted []string
+	// Root is the folder of the Terraform configuration. Files are only read from it and from the folders that contain Files.
+	Root      string
 	Variables map[string]string
-	Unknown   []string // names of variables whose values a plan lacks. Variables may have their former values.
-	Secrets   []string // names of variables that get a renderer.SecretPlaceholder as their value
+	Unknown   []string // variables that are unknown at plan time; Variables may hold their previous values
+	Secrets   []string // variables whose value is replaced with a renderer.SecretPlaceholder
 	Overrides map[string]Override
-	ShareSafe map[string]string // why several instances may write to a volume, by its key
-	// Copied has the folders that are volumes already. While Adopted covers one, it stays that volume, however the services mount it.
+	ShareSafe map[string]string // by volume key: the user's reason why several instances may write to the volume
+	// Copied lists the adopted folders that have already been copied into volumes. Such a folder remains a volume for as long as Adopted covers it,
+	// regardless of how the services mount it.
 	Copied []string
-	// Imported has the keys of the volumes that are filled from elsewhere; see KeyOf. Their folders are not read.
+	// Imported lists the keys (see KeyOf) of the volumes whose data is imported from elsewhere. Their local folders are not read.
 	Imported    []string
-	Subnet      netip.Prefix // of the main bridge, from ParseSubnet; it overrides the files
-	Overlay     bool         // the stack has an overlay instead of bridges
+	Subnet      netip.Prefix // subnet of the main bridge, as returned by ParseSubnet; overrides the files
+	Overlay     bool         // the stack uses an overlay network instead of bridges
 	HostNetwork HostNetwork
-	Project     string // of Incus
-	// DockerSocket is the ID of the homelabops_docker_socket for the mounts of Docker's socket; empty to refuse them.
+	Project     string // Incus project
+	// DockerSocket is the ID of the homelabops_docker_socket that serves mounts of Docker's socket. If it is empty, such mounts are rejected.
 	DockerSocket string
-	// SharesSecretLabels lets the clients of the project's sockets read the labels that have secrets.
+	// SharesSecretLabels allows clients of the Incus project's Docker sockets to read labels that contain secrets.
 	SharesSecretLabels bool
-	// Level is the Level at which the files are read; 0 for Latest.
+	// Level is the compatibility level at which the files are read. Zero means Latest.
 	Level Level
-	// PWDOfFile takes ${PWD} in an included or extended file for the folder of that file, as 27526c9d did. It is no Level, because a stack
-	// keeps it for good: other paths would mean other data.
+	// PWDOfFile expands ${PWD} in an included or extended file to the folder of that file, as release 27526c9d did. It is not a Level because a stack
+	// keeps it permanently: different paths would refer to different data.
 	PWDOfFile bool
 }
 
-// WhyShareSafe returns why several instances of a service may write to the volume with a key; empty if they may not.
+// WhyShareSafe returns the user's reason why several instances of service may write to the volume with the given key, or "" if there is none.
 func (in Input) WhyShareSafe(service, key string) string {
 	return cmp.Or(in.ShareSafe[key], in.Overrides[service].ShareSafe)
 }
 
-// Override leaves out a service, or parts of it.
+// Override holds the Terraform arguments that skip a service or change how it is read.
 type Override struct {
 	Skip        bool
-	Image       string   // takes the place of image and build
-	Ignore      []string // keys of the service, or the paths of mounts in the container
-	ShareSafe   string   // why several instances may write to its volumes and folders
-	OnUnhealthy string   // RestartUnhealthy or KeepUnhealthy; empty if the label autoheal decides
-	HasGPU      bool     // its devices have one
+	Image       string   // replaces image and build
+	Ignore      []string // keys of the service to drop, or target paths of mounts to drop
+	ShareSafe   string   // the user's reason why several instances may write to the service's volumes and folders
+	OnUnhealthy string   // RestartUnhealthy or KeepUnhealthy; if empty, the label autoheal decides
+	HasGPU      bool     // the devices in the overrides include a GPU
 }
 
 // The values of the argument on_unhealthy.
@@ -84,33 +94,34 @@ const (
 
 // Project holds the services of a stack, as read from its files.
 type Project struct {
-	Services []Service // each follows the services that it depends on
-	Digest   string    // of all that was read
+	Services []Service // in start order: each service comes after its dependencies
+	Digest   string    // hash of the configuration of all services
 	Notes    app.Warnings
-	Folders  map[string]string // the relative path or the adopted folder for which a volume stands, by its key
-	InDocker map[string]string // the folder in which Docker keeps a named volume, by its key
+	Folders  map[string]string // by volume key: the relative path or adopted folder that the volume replaces
+	InDocker map[string]string // by volume key: the folder in which Docker stores the named volume
 	Env      Env
-	Overlays []string // the networks with that driver
-	Inactive []string // the profiles of the services that don't run
+	Overlays []string // keys of the networks with the driver overlay
+	Inactive []string // profiles of the services that no active profile enables
 	Guesses  Guesses
-	NestsPWD bool // Input.PWDOfFile may make a difference
-	// Settings has the settings of the files that earlier releases have ignored.
+	NestsPWD bool // the project uses $PWD and includes or extends files, so Input.PWDOfFile may matter
+	// Settings lists the settings in the files that earlier releases ignored.
 	Settings []Setting
-	// Absent has an error for each missing folder that must not be created, by the key of its volume. It counts if that is missing too.
+	// Absent holds, by volume key, an error for each mounted folder that is missing and must not be created. The caller reports the error only if the
+	// volume doesn't exist either.
 	Absent map[string]error
 }
 
-// Env describes the file .env.
+// Env describes the project's .env file, or the Input.EnvFiles that replace it.
 type Env struct {
-	File    string // as messages write it
+	File    string // path for use in messages
 	Missing bool
-	Sets    []string // the variables that have their value from it
-	Unset   []string // the variables that the Compose files ask for in vain, with or without a default
+	Sets    []string // variables that get their value from the file
+	Unset   []string // variables that the Compose files use but that are not set, even if they have a default
 
 	project string // COMPOSE_PROJECT_NAME
 }
 
-// Volume returns the volume with a key. A volume that only an image declares has nothing but that key.
+// Volume returns the volume with the given key. If no service mounts it, as for a volume that only an image declares, only Key is set.
 func (p *Project) Volume(key string) renderer.CommonVolume {
 	for _, s := range p.Services {
 		for _, v := range s.App.Volumes {
@@ -122,57 +133,59 @@ func (p *Project) Volume(key string) renderer.CommonVolume {
 	return renderer.CommonVolume{Key: key}
 }
 
-// Mounts reports whether a service mounts the volume of the stack with a name in Incus.
+// Mounts reports whether any service mounts the stack's volume with the given Incus name.
 func (p *Project) Mounts(name string) bool {
 	return slices.ContainsFunc(p.Services, func(s Service) bool {
 		return slices.ContainsFunc(s.App.Volumes, func(v renderer.Volume) bool { return v.Common != nil && v.Common.Name() == name })
 	})
 }
 
-// Service is a service of a project.
+// Service is a Compose service after its conversion to an App.
 type Service struct {
 	Name     string
 	App      renderer.App      // complete except for what WithImage adds
-	Aliases  []string          // all names under which other services reach it, sorted
-	Keys     map[string]string // a digest of each key's value, and of the files that it names
-	Sources  map[string]string // a digest of each of these files, by the name that a plan gives it
-	Ends     string            // value of app.KeyEnds
-	Deadline time.Duration     // after which Compose would give up on its healthcheck; 0 without one
-	// CheckTimeout is the timeout of its healthcheck; 0 without one.
+	Aliases  []string          // sorted host names under which other services reach the service
+	Keys     map[string]string // by Compose key: a digest of the value and of the files it refers to, for detecting changes
+	Sources  map[string]string // a digest of each of those files, by the name that a plan shows for it
+	Ends     string            // app.MayEnd or app.MustEnd if the main process may or must exit; otherwise empty
+	Deadline time.Duration     // time after which Compose would consider the healthcheck failed; 0 without a healthcheck
+	// CheckTimeout is the timeout of one run of the healthcheck, or 0 without a healthcheck.
 	CheckTimeout time.Duration
-	// GivesUp is when the retries of its healthcheck are used up; 0 if the file sets none.
+	// GivesUp is the time after which the retries of the healthcheck are used up, or 0 if the file doesn't set retries.
 	GivesUp time.Duration
-	// Timing comes from its healthcheck.
+	// Timing holds the intervals and retries that the healthcheck specifies.
 	Timing app.Timing
-	// Page has the settings of its page check that come from the files.
+	// Page holds the settings from the files for the page check, which probes the service with HTTP requests during an update.
 	Page page.Settings
-	// Heals is set if it is restarted when it falls sick.
+	// Heals is set if the service is restarted when it becomes unhealthy.
 	Heals bool
-	// Containers are the further names of its container in Docker, such as shop-web-1 and web.shop_default. They are in no hash.
+	// Containers lists the additional host names that the container would have in Docker, such as shop-web-1 and web.shop_default. They are not part
+	// of any hash.
 	Containers []string
-	Loose      []string // the Apps among its upstreams that may be healthy only when it runs
-	Retry      bool     // it ends, and is started again if it fails
-	Reaches    []string // the services that it depends on, or may name
-	Followed   bool     // another service wants a restart after its update
-	Follows    bool     // it wants a restart after the update of another service
-	Database   bool     // it runs the server of a well-known database, cache or queue
+	Loose      []string // Apps that start before this service, but may only become healthy once it runs
+	Retry      bool     // the main process is expected to exit, and is started again if it fails
+	Reaches    []string // services that this service depends on or may connect to
+	Followed   bool     // another service must be restarted after this one is updated
+	Follows    bool     // this service must be restarted after another one is updated
+	Database   bool     // the service runs the server of a well-known database, cache or queue
 	Segment    Segment
 	Deploy     Deploy
-	// Unplaceable is the error of a constraint. It counts only if the stack uses several nodes.
+	// Unplaceable is the error from parsing the placement constraints. It only matters if the stack uses several nodes.
 	Unplaceable error
-	NIC         map[string]string // further keys of its device on the stack's network
-	// Labels are in no hash. Unless it only routes, a value from a secret or an env file is nil, and such a part of a name stays a variable.
+	NIC         map[string]string // additional Incus options for the device on the stack's network
+	// Labels holds the labels as a plan may show them, and is not part of any hash. If a label uses a secret or a variable from an env file, its
+	// value is nil and such variables in its name are left unexpanded. The exception is a Traefik label that uses the variable only for routing.
 	Labels map[string]*string
-	// FormerLabels are the Labels of 27526c9d, which has also withheld routes.
+	// FormerLabels is Labels as release 27526c9d computed it, without the exception for routing.
 	FormerLabels map[string]*string
-	Exposed      int // the lowest port in expose and ports; 0 for none
-	// Undecided is set if a plan lacks a value that may change it; see Input.Unknown.
+	Exposed      int // lowest container port in expose and ports, or 0 if there is none
+	// Undecided is set if the service may change because of a variable that is unknown at plan time; see Input.Unknown.
 	Undecided bool
 
-	stack     string
-	listing   listing.Listing
-	unchecked bool // the file turns the health check off
-	port      int  // the first TCP port of the container that the file publishes
+	stack         string
+	listing       listing.Listing
+	checkDisabled bool // the file or the overrides disable the health check
+	firstTCPPort  int  // container side of the first published TCP port
 }
 
 // The titles of notes.
@@ -199,7 +212,7 @@ func (e *Error) Error() string {
 	return e.Where + ": " + e.Text
 }
 
-// Service returns the service with a name.
+// Service returns the service with the given name, and whether it exists.
 func (p *Project) Service(name string) (Service, bool) {
 	n := slices.IndexFunc(p.Services, func(s Service) bool { return s.Name == name })
 	if n < 0 {
@@ -209,10 +222,10 @@ func (p *Project) Service(name string) (Service, bool) {
 }
 
 // AppName returns the name of a service's App.
-func AppName(stack, service string) string { return stack + "-" + label(service) }
+func AppName(stack, service string) string { return stack + "-" + slug(service) }
 
-// label converts a name to lower-case letters and digits, separated by dashes.
-func label(name string) string { return cmp.Or(asciiWords(name), digest(name)[:6]) }
+// slug converts a name to lower-case letters and digits, separated by dashes. For a name without ASCII letters or digits, it returns a short hash.
+func slug(name string) string { return cmp.Or(asciiWords(name), digest(name)[:6]) }
 
 // asciiWords joins the runs of ASCII letters and digits in a name with hyphens.
 func asciiWords(name string) string {
@@ -220,14 +233,14 @@ func asciiWords(name string) string {
 	return strings.Join(words, "-")
 }
 
-// shortLabel is label with at most 32 characters.
-func shortLabel(name string) string {
-	text := label(name)
+// shortSlug is like slug, but returns at most 32 characters. The end of a longer slug is replaced with a hash.
+func shortSlug(name string) string {
+	text := slug(name)
 	if len(text) <= 32 {
 		return text
 	}
-	return fmt.Sprintf("%s-%.6s", labelPrefix(text), digest(text))
+	return fmt.Sprintf("%s-%.6s", slugPrefix(text), digest(text))
 }
 
-// labelPrefix returns the part of a label that shortLabel always keeps.
-func labelPrefix(text string) string { return strings.TrimRight(text[:min(len(text), 25)], "-") }
+// slugPrefix returns the beginning of a slug, which shortSlug never replaces.
+func slugPrefix(text string) string { return strings.TrimRight(text[:min(len(text), 25)], "-") }

@@ -19,7 +19,7 @@ import (
 
 var lxcLine = regexp.MustCompile(`^lxc\.(uts\.name|log\.level) = [\w.:-]+$`)
 
-// checkInvariants checks what the engine and the network rely on, for any project that loads.
+// checkInvariants checks the properties that rollouts and the network rely on. They must hold for every project that loads.
 func checkInvariants(t *testing.T, p *Project) {
 	t.Helper()
 	started, names := map[string]bool{}, map[string]bool{}

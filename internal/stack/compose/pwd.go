@@ -8,16 +8,20 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// A shell sets PWD, and people run Compose in the folder of the project. So ${PWD} is ".", also in an included or extended file. compose-go would
-// put that file's folder before a relative path, so it gets an absolute mark instead.
+// pwdMark is the value of ${PWD} while compose-go reads the files.
+//
+// Files use ${PWD} because the shell sets it, and people run Compose in the project's folder. It should therefore mean that folder ("."), even in an
+// included or extended file. However, compose-go resolves relative paths in such a file against that file's own folder. So PWD is set to this fake
+// absolute path, which compose-go leaves alone, and which is replaced with "." afterwards.
 const pwdMark = "/.folder-of-the-project."
 
-func withDot(text string) string { return strings.ReplaceAll(text, pwdMark, ".") }
+// unmarkPWD replaces pwdMark with ".".
+func unmarkPWD(text string) string { return strings.ReplaceAll(text, pwdMark, ".") }
 
-// shellVariables returns those that Compose would get from a shell.
+// shellVariables returns the variables that Compose would inherit from a shell, which is only PWD.
 func (r *reader) shellVariables() types.Mapping {
 	switch {
-	case !r.reaches(OptionsLevel):
+	case !r.levelAtLeast(OptionsLevel):
 		return nil
 	case r.PWDOfFile:
 		return types.Mapping{"PWD": "."}
@@ -25,21 +29,23 @@ func (r *reader) shellVariables() types.Mapping {
 	return types.Mapping{"PWD": pwdMark}
 }
 
-func withDots(marked map[string]string) map[string]string {
+// unmarkPWDInValues returns a copy of the variables with unmarkPWD applied to each value.
+func unmarkPWDInValues(marked map[string]string) map[string]string {
 	all := maps.Clone(marked)
 	for name, text := range all {
-		all[name] = withDot(text)
+		all[name] = unmarkPWD(text)
 	}
 	return all
 }
 
-// resolvePWD replaces the mark in the name of a file that compose-go reads by itself.
+// resolvePWD replaces pwdMark with the project's real folder if text is a path under include or extends, because compose-go has to open that file.
+// written is the same text before variables were substituted.
 func (r *reader) resolvePWD(written, text string) string {
 	if !strings.Contains(text, pwdMark) {
 		return text
 	}
 
-	if slices.ContainsFunc(r.values, func(v value) bool { return v.text == written && v.namesFile() }) {
+	if slices.ContainsFunc(r.scalars, func(v scalar) bool { return v.text == written && v.namesFile() }) {
 		return strings.ReplaceAll(text, pwdMark, r.folder)
 	}
 	return text

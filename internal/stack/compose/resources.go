@@ -16,61 +16,71 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
+// This file converts resource limits, kernel settings and devices into Incus options and devices.
+
 var (
-	cpuSet     = regexp.MustCompile(`^[0-9][0-9,-]*$`)
-	settingKey = regexp.MustCompile(`^[a-z][\w.-]*$`)
-	settingIs  = regexp.MustCompile(`^[\w \t.:,-]*$`)
+	cpuSet       = regexp.MustCompile(`^[0-9][0-9,-]*$`)
+	settingKey   = regexp.MustCompile(`^[a-z][\w.-]*$`)
+	settingValue = regexp.MustCompile(`^[\w \t.:,-]*$`)
 )
 
+// readResources converts the limits on CPU, memory and processes. Limits under deploy.resources take precedence over the service-level keys.
 func (c *converter) readResources() {
 	config, limits := c.config, c.App.Limits
-	own := types.Resource{NanoCPUs: types.NanoCPUs(config.CPUS), MemoryBytes: config.MemLimit, Pids: config.PidsLimit}
+	resources := types.Resource{NanoCPUs: types.NanoCPUs(config.CPUS), MemoryBytes: config.MemLimit, Pids: config.PidsLimit}
 	if d := config.Deploy; d != nil {
-		deploy := object(c.written["deploy"])
-		c.ignoreOthers(config.Name, "deploy.restart_policy.", deploy["restart_policy"], "condition")
-		c.ignoreOthers(config.Name, "deploy.resources.reservations.", object(deploy["resources"])["reservations"], "devices")
+		deploy := asMap(c.rawKeys["deploy"])
+		c.ignoreExcept(config.Name, "deploy.restart_policy.", deploy["restart_policy"], "condition")
+		c.ignoreExcept(config.Name, "deploy.resources.reservations.", asMap(deploy["resources"])["reservations"], "devices")
 		if l := d.Resources.Limits; l != nil {
-			own = types.Resource{
-				NanoCPUs: cmp.Or(l.NanoCPUs, own.NanoCPUs), MemoryBytes: cmp.Or(l.MemoryBytes, own.MemoryBytes), Pids: cmp.Or(l.Pids, own.Pids),
+			resources = types.Resource{
+				NanoCPUs:    cmp.Or(l.NanoCPUs, resources.NanoCPUs),
+				MemoryBytes: cmp.Or(l.MemoryBytes, resources.MemoryBytes),
+				Pids:        cmp.Or(l.Pids, resources.Pids),
 			}
 		}
 	}
-	if own.NanoCPUs > 0 {
-		limits["limits.cpu.allowance"] = fmt.Sprintf("%.0fms/100ms", max(math.Round(float64(own.NanoCPUs)*100), 1))
+
+	if resources.NanoCPUs > 0 {
+		limits["limits.cpu.allowance"] = fmt.Sprintf("%.0fms/100ms", max(math.Round(float64(resources.NanoCPUs)*100), 1))
 	}
-	if own.MemoryBytes > 0 {
-		limits["limits.memory"] = fmt.Sprintf("%dB", own.MemoryBytes)
+	if resources.MemoryBytes > 0 {
+		limits["limits.memory"] = fmt.Sprintf("%dB", resources.MemoryBytes)
 	}
-	if own.Pids > 0 {
-		limits["limits.processes"] = fmt.Sprint(own.Pids)
+	if resources.Pids > 0 {
+		limits["limits.processes"] = fmt.Sprint(resources.Pids)
 	}
+
 	switch set := config.CPUSet; {
 	case set != "" && !cpuSet.MatchString(set):
 		c.reject("cpuset", `cpuset is %q. Write CPUs such as "0-3" or "0,1"`, set)
 	case strings.ContainsAny(set, ",-"):
 		limits["limits.cpu"] = set
-	case set != "": // for Incus, a single number is a count
+	case set != "": // Incus would read a single number as a count of CPUs, so write it as a range
 		limits["limits.cpu"] = set + "-" + set
 	case config.CPUCount > 0:
 		limits["limits.cpu"] = fmt.Sprint(config.CPUCount)
 	}
+
 	if c.App.Replicas > MaxReplicas {
 		c.reject("deploy", "it exceeds the limit of %d replicas", MaxReplicas)
 	}
 	c.readKernel()
 }
 
+// readKernel converts read_only, sysctls and ulimits.
 func (c *converter) readKernel() {
 	if c.config.ReadOnly {
 		c.lxc = append(c.lxc, renderer.ReadOnlyRoot)
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.config.Sysctls)) {
 		value := c.config.Sysctls[name]
-		if !settingKey.MatchString(name) || !settingIs.MatchString(value) {
+		if !settingKey.MatchString(name) || !settingValue.MatchString(value) {
 			c.reject("sysctls", "%q = %q is not a kernel setting", name, value)
 		}
 		c.App.Config["linux.sysctl."+name] = value
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(c.config.Ulimits)) {
 		if !settingKey.MatchString(name) {
 			c.reject("ulimits", "%q is not a limit", name)
@@ -88,8 +98,10 @@ func (c *converter) readKernel() {
 
 var blockDevice = regexp.MustCompile(`^/dev/(sd[a-z]|vd[a-z]|nvme\d+n|mmcblk|sr\d|loop\d|md\d|dm-|mapper/|disk/)`)
 
+// deviceFolder matches the folders in /dev that contain device nodes. They are mounted as a whole.
 var deviceFolder = regexp.MustCompile(`^/dev/(snd|accel|dma_heap|vfio|dvb(/adapter\d+)?|(input|serial|v4l)(/by-(id|path))?|bus/usb/\d+)$`)
 
+// readDevices converts devices. The type of the Incus device is inferred from the path, and defaults to a character device.
 func (c *converter) readDevices() {
 	for _, d := range c.config.Devices {
 		source := path.Clean(d.Source)
@@ -97,9 +109,9 @@ func (c *converter) readDevices() {
 		switch {
 		case isCDI(d.Source): // see checkGPU
 			continue
-		case !strings.HasPrefix(source, "/dev/") || !strings.HasPrefix(device["path"], "/") || hasControl(source+d.Target):
+		case !strings.HasPrefix(source, "/dev/") || !strings.HasPrefix(device["path"], "/") || hasControlChar(source+d.Target):
 			c.rejectKey("devices", "devices", fmt.Sprintf("the device %q is not a path in /dev. Add an Incus device to devices in overrides", d.Source))
-		case source == "/dev/net/tun", source == "/dev/fuse": // each container has them
+		case source == "/dev/net/tun", source == "/dev/fuse": // every Incus container already has these
 			continue
 		case source == "/dev/dri":
 			device = map[string]string{"type": "gpu", "mode": "0666"}
@@ -113,7 +125,8 @@ func (c *converter) readDevices() {
 		if device["mode"] != "" && d.Permissions != "" && !strings.Contains(d.Permissions, "w") {
 			device["mode"] = "0444"
 		}
-		name := "dev-" + shortLabel(strings.TrimPrefix(cmp.Or(device["path"], source), "/dev/"))
+
+		name := "dev-" + shortSlug(strings.TrimPrefix(cmp.Or(device["path"], source), "/dev/"))
 		c.App.Devices[name] = device
 		if device["type"] == "disk" {
 			c.App.HostPaths[name] = renderer.DeviceFolder
@@ -121,6 +134,7 @@ func (c *converter) readDevices() {
 	}
 }
 
-func hasControl(text string) bool {
+// hasControlChar reports whether text contains an ASCII control character.
+func hasControlChar(text string) bool {
 	return strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f })
 }

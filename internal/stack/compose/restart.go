@@ -11,9 +11,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// This file decides when a service is restarted.
+// This file decides whether a service's main process is allowed to exit, and when the service is restarted.
 
-// readRestart decides whether the service may end. Incus ignores the exit status, so it restarts such a service only if the launcher asks for that.
+// readRestart converts the restart policy, and sets Service.Ends. A service must exit if another service waits for its completion. It may exit if its
+// policy is "no" or "on-failure" and it doesn't look like a server.
+//
+// Incus ignores the exit status when it restarts instances, so its automatic restart is turned off for a service that exits. Retries after a failure
+// are requested through Service.Retry and the launcher's option OnFailure instead.
 func (c *converter) readRestart() {
 	for _, other := range c.project.Services {
 		if other.DependsOn[c.config.Name].Condition == types.ServiceConditionCompletedSuccessfully {
@@ -25,19 +29,20 @@ func (c *converter) readRestart() {
 	if d := c.config.Deploy; d != nil && d.RestartPolicy != nil {
 		policy = cmp.Or(d.RestartPolicy.Condition, "any")
 	}
-	c.Heals = c.heals(isNever(policy))
+	c.Heals = c.restartsWhenUnhealthy(forbidsRestart(policy))
 	if policy == "" {
 		policy = c.defaultPolicy()
 	}
 
-	never := isNever(policy)
-	serves := c.App.Health != nil || len(c.config.Ports) > 0 || c.Database || c.App.Container.Options.Network.Lends != "" || c.Heals
+	never := forbidsRestart(policy)
+	isServer := c.App.Health != nil || len(c.config.Ports) > 0 || c.Database || c.App.Container.Options.Network.Lends != "" || c.Heals
 	switch {
 	case !never && !slices.Contains([]string{"always", "unless-stopped", "any", "on-failure"}, policy):
 		c.reject("restart", "restart is %q. Write no, always, on-failure or unless-stopped", policy)
-	case c.Ends == "" && (never || policy == "on-failure") && !serves:
+	case c.Ends == "" && (never || policy == "on-failure") && !isServer:
 		c.Ends = app.MayEnd
 	}
+
 	if c.Ends != "" {
 		c.App.Config[app.KeyEnds], c.lxc = c.Ends, append(c.lxc, renderer.LogExitStatus)
 		c.Keys["restart"] = digest(policy, c.Ends)
@@ -48,9 +53,12 @@ func (c *converter) readRestart() {
 	}
 }
 
-func isNever(policy string) bool { return slices.Contains([]string{"no", "none", "false"}, policy) }
+func forbidsRestart(policy string) bool {
+	return slices.Contains([]string{"no", "none", "false"}, policy)
+}
 
-// defaultPolicy returns the policy of a service that has none. Swarm would also restart a job that has succeeded, which no file means.
+// defaultPolicy returns the restart policy for a service that specifies none. For Swarm files it is "on-failure". Swarm's own default would also
+// restart a job that has succeeded, which is never what the file intends.
 func (c *converter) defaultPolicy() string {
 	switch {
 	case c.Heals:
@@ -61,8 +69,9 @@ func (c *converter) defaultPolicy() string {
 	return "no"
 }
 
-// heals reports whether the service is restarted when it falls sick. never is set if its file forbids restarts.
-func (c *converter) heals(never bool) bool {
+// restartsWhenUnhealthy reports whether the service is restarted when it becomes unhealthy. The override on_unhealthy decides, or else the label
+// autoheal. never is set if the restart policy forbids restarts.
+func (c *converter) restartsWhenUnhealthy(never bool) bool {
 	name := c.config.Name
 	var obstacle string
 	switch {

@@ -18,36 +18,38 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// scanner looks at each Compose file before compose-go does, which reads any path, expands any alias, and knows no line numbers.
+// scanner checks each Compose file before compose-go reads it, because compose-go opens any path, expands YAML aliases without a limit, and reports
+// no line numbers. The scanner also records every scalar value as it was written, and the location of every key.
 type scanner struct {
 	*source
-	folder     string // of the first file: the base of relative paths
-	variables  map[string]string
-	marked     map[string]string // the same with pwdMark
-	unsetInEnv []string          // the variables that env files ask for in vain
-	places     map[string]string // "FILE:LINE" by a path such as "services.web.ports"
-	values     []value
-	seen       map[string]bool
-	extended   []string // the files that only extends names
-	notes      app.Warnings
+	folder          string // folder of the first Compose file, which is the base for relative paths
+	variables       map[string]string
+	markedVariables map[string]string // the same variables, but with pwdMark as the value of ${PWD}
+	unsetInEnv      []string          // variables that env files use, but that are not set
+	locations       map[string]string // "FILE:LINE" for each key path, such as "services.web.ports"
+	scalars         []scalar
+	scanned         map[string]bool // absolute paths of the Compose files that were scanned
+	extended        []string        // files that are only referenced by extends
+	notes           app.Warnings
 }
 
-// value is a scalar of a file.
-type value struct {
-	path        []string
-	text, where string
+// scalar is a scalar YAML value in a Compose file, before variables are substituted.
+type scalar struct {
+	path  []string // the keys and list indexes that lead to the value
+	text  string
+	where string // "FILE:LINE"
 }
 
-// namesFile reports whether it is a path in include or extends.
-func (v value) namesFile() bool {
+// namesFile reports whether the value is a path under include or extends.
+func (v scalar) namesFile() bool {
 	p := v.path
 	return (len(p) >= 2 && p[0] == "include") || (len(p) == 4 && p[0] == "services" && p[2] == "extends" && p[3] == "file")
 }
 
 var yamlLine = regexp.MustCompile(`(?s)^yaml: (?:unmarshal errors:\s+)?line (\d+): (.*)`)
 
-// pasted lists what copying from a web page or an editor's setting leaves in a file, and YAML's own errors don't name.
-var pasted = []struct {
+// pasteMistakes lists mistakes that come from copying out of a web page or from editor settings, and that the YAML parser's errors don't explain.
+var pasteMistakes = []struct {
 	pattern *regexp.Regexp
 	advice  string
 }{
@@ -56,12 +58,13 @@ var pasted = []struct {
 	{regexp.MustCompile(`(?m)^[^#\n]*\x{a0}`), "has a non-breaking space. Replace it with a normal one"},
 }
 
+// invalidYAML converts an error from the YAML parser into an *Error, with advice if the file contains one of pasteMistakes.
 func invalidYAML(file string, content []byte, err error) error {
 	e := &Error{file, "invalid YAML: " + strings.TrimPrefix(err.Error(), "yaml: ")}
 	if m := yamlLine.FindStringSubmatch(err.Error()); m != nil {
 		e = &Error{file + ":" + m[1], "invalid YAML: " + m[2]}
 	}
-	for _, p := range pasted {
+	for _, p := range pasteMistakes {
 		if found := p.pattern.FindIndex(content); found != nil {
 			e.Text += fmt.Sprintf(". Line %d %s", 1+bytes.Count(content[:found[0]], []byte("\n")), p.advice)
 			break
@@ -70,14 +73,15 @@ func invalidYAML(file string, content []byte, err error) error {
 	return e
 }
 
-// scan checks a file and the files that it names. folder is the base of its relative paths.
+// scan checks a Compose file and the files that it includes or extends, and returns the file's content. folder is the base for its relative paths.
 func (s *scanner) scan(file, folder string) ([]byte, error) {
-	content, err := s.text(file)
-	if err != nil || s.seen[file] {
+	content, err := s.readText(file)
+	if err != nil || s.scanned[file] {
 		return content, err
 	}
-	s.seen[file] = true
-	w := walk{scanner: s, file: s.shown(file)}
+
+	s.scanned[file] = true
+	w := yamlWalker{scanner: s, file: s.displayPath(file)}
 	for decoder := yaml.NewDecoder(bytes.NewReader(content)); ; {
 		var document yaml.Node
 		err := decoder.Decode(&document)
@@ -91,56 +95,60 @@ func (s *scanner) scan(file, folder string) ([]byte, error) {
 			return nil, err
 		}
 	}
-	s.values = append(s.values, w.values...)
-	for _, v := range w.values {
-		if err := s.follow(v, folder, w.values); err != nil {
-			return nil, at(v.where, err)
+
+	s.scalars = append(s.scalars, w.fileScalars...)
+	for _, v := range w.fileScalars {
+		if err := s.followReference(v, folder, w.fileScalars); err != nil {
+			return nil, withLocation(v.where, err)
 		}
 	}
 	return content, nil
 }
 
-// at gives an error a place, unless it has one.
-func at(where string, err error) error {
+// withLocation converts err into an *Error at the location where, unless err already wraps an *Error.
+func withLocation(where string, err error) error {
 	if placed := (*Error)(nil); errors.As(err, &placed) {
 		return err
 	}
 	return &Error{where, err.Error()}
 }
 
-// follow checks the file that a value names, if compose-go would read it by itself.
-func (s *scanner) follow(v value, folder string, siblings []value) error {
+// followReference checks the file or folder that v refers to, if v is a path under include or extends. siblings holds all scalars of v's file.
+func (s *scanner) followReference(v scalar, folder string, siblings []scalar) error {
 	p := v.path
 	if !v.namesFile() {
 		return nil
 	}
-	name := s.fileName(v.text)
+	name := s.substituteFileName(v.text)
 	if strings.Contains(name, "://") || strings.HasPrefix(name, "git@") {
 		return fmt.Errorf("%s is a remote file, which the provider doesn't read. Download it, and write its path", name)
 	}
-	file := under(folder, name)
+
+	file := absPath(folder, name)
 	base := filepath.Dir(file)
 	switch {
 	case p[0] != "include":
-		if !s.seen[file] {
+		if !s.scanned[file] {
 			s.extended = append(s.extended, file)
 		}
 		_, err := s.scan(file, base)
 		return err
 	case len(p) > 2 && p[2] == "project_directory":
-		return s.allow(file)
+		return s.checkAllowed(file)
 	case len(p) > 2 && p[2] == "env_file":
-		_, err := s.text(file)
+		_, err := s.readText(file)
 		return err
 	}
-	if n := slices.IndexFunc(siblings, func(o value) bool { return slices.Equal(o.path, []string{"include", p[1], "project_directory"}) }); n >= 0 {
-		base = under(folder, s.fileName(siblings[n].text))
+
+	// v names an included Compose file. Its relative paths and its optional .env are based on project_directory, if that is set.
+	if n := slices.IndexFunc(siblings, func(o scalar) bool { return slices.Equal(o.path, []string{"include", p[1], "project_directory"}) }); n >= 0 {
+		base = absPath(folder, s.substituteFileName(siblings[n].text))
 	}
 	s.extended = slices.DeleteFunc(s.extended, func(other string) bool { return other == file })
 	if _, err := s.scan(file, base); err != nil {
 		return err
 	}
-	if _, err := s.text(filepath.Join(base, ".env")); !errors.As(err, new(missingError)) {
+	if _, err := s.readText(filepath.Join(base, ".env")); !errors.As(err, new(missingError)) {
 		return err
 	}
 	return nil
@@ -151,21 +159,22 @@ func (s *scanner) lookUp(name string) (string, bool) {
 	return text, set
 }
 
-func (s *scanner) substituted(text string) string {
+// substitute expands the variables in text.
+func (s *scanner) substitute(text string) string {
 	text, _ = template.SubstituteWithOptions(text, s.lookUp, template.WithoutLogging) // compose-go reports the error
 	return text
 }
 
-// fileName is substituted for a value that names a file.
-func (s *scanner) fileName(text string) string {
-	text, _ = template.SubstituteWithOptions(text, types.Mapping(s.marked).Resolve, template.WithoutLogging) // compose-go reports the error
+// substituteFileName is like substitute, but expands ${PWD} to the absolute path of the project's folder.
+func (s *scanner) substituteFileName(text string) string {
+	text, _ = template.SubstituteWithOptions(text, types.Mapping(s.markedVariables).Resolve, template.WithoutLogging) // compose-go reports the error
 	return strings.ReplaceAll(text, pwdMark, s.folder)
 }
 
-// declared returns the keys of a top-level section in all files.
-func (s *scanner) declared(section string) []string {
+// declaredNames returns the sorted keys that any file declares in a top-level section, such as "services".
+func (s *scanner) declaredNames(section string) []string {
 	names := map[string]bool{}
-	for _, v := range s.values {
+	for _, v := range s.scalars {
 		if len(v.path) > 1 && v.path[0] == section {
 			names[v.path[1]] = true
 		}
@@ -173,44 +182,47 @@ func (s *scanner) declared(section string) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// where returns the place of a path, or of the nearest key above it.
-func (s *scanner) where(path string) string {
-	for s.places[path] == "" && strings.Contains(path, ".") {
+// locate returns "FILE:LINE" for a key path, or for its nearest ancestor with a known location. It returns "" if there is none.
+func (s *scanner) locate(path string) string {
+	for s.locations[path] == "" && strings.Contains(path, ".") {
 		path = path[:strings.LastIndex(path, ".")]
 	}
-	return s.places[path]
+	return s.locations[path]
 }
 
-// walk visits the values of one file, with its aliases expanded.
-type walk struct {
+// yamlWalker visits the nodes of one file, following YAML aliases, and collects the scalars.
+type yamlWalker struct {
 	*scanner
 	file        string
-	values      []value
-	count, size int
+	fileScalars []scalar
+	count, size int // nodes and bytes visited so far
 }
 
-func (w *walk) place(n *yaml.Node) string { return fmt.Sprintf("%s:%d", w.file, n.Line) }
+func (w *yamlWalker) location(n *yaml.Node) string { return fmt.Sprintf("%s:%d", w.file, n.Line) }
 
-func (w *walk) visit(n *yaml.Node, path []string, depth int) error {
+// visit records the node n, which is at the given key path, and its descendants. It returns an error once the file exceeds a limit.
+func (w *yamlWalker) visit(n *yaml.Node, path []string, depth int) error {
 	const deepest = 100
 	w.count, w.size = w.count+1, w.size+len(n.Value)
 	if w.count > MaxYAMLValues || w.size > MaxExpansion || depth > deepest {
-		return &Error{w.place(n), fmt.Sprintf("with its aliases expanded, the file exceeds the limit of %d values, %d MiB and %d levels",
+		return &Error{w.location(n), fmt.Sprintf("with its aliases expanded, the file exceeds the limit of %d values, %d MiB and %d levels",
 			MaxYAMLValues, MaxExpansion>>20, deepest)}
 	}
+
 	switch n.Kind {
 	case yaml.AliasNode:
 		return w.visit(n.Alias, path, depth+1)
 	case yaml.ScalarNode:
-		w.values = append(w.values, value{path, n.Value, w.place(n)})
+		w.fileScalars = append(w.fileScalars, scalar{path, n.Value, w.location(n)})
 	case yaml.MappingNode:
-		return w.mapping(n, path, depth)
+		return w.visitMapping(n, path, depth)
 	}
+
 	for i, item := range n.Content {
 		here := path
 		if n.Kind == yaml.SequenceNode {
 			here = append(slices.Clip(path), fmt.Sprint(i))
-			w.places[strings.Join(here, ".")] = w.place(item)
+			w.locations[strings.Join(here, ".")] = w.location(item)
 		}
 		if err := w.visit(item, here, depth+1); err != nil {
 			return err
@@ -219,7 +231,9 @@ func (w *walk) visit(n *yaml.Node, path []string, depth int) error {
 	return nil
 }
 
-func (w *walk) mapping(n *yaml.Node, path []string, depth int) error {
+// visitMapping visits the entries of a mapping, and rejects duplicate keys. The entries under a merge key (<<) count as entries of the mapping
+// itself.
+func (w *yamlWalker) visitMapping(n *yaml.Node, path []string, depth int) error {
 	keys := map[string]int{}
 	for pair := range slices.Chunk(n.Content, 2) {
 		key := pair[0]
@@ -227,12 +241,12 @@ func (w *walk) mapping(n *yaml.Node, path []string, depth int) error {
 		items := pair[1:]
 		switch first, twice := keys[key.Value]; {
 		case key.Kind != yaml.ScalarNode && key.Kind != yaml.AliasNode:
-			return &Error{w.place(key), "a key must be a name. If this is a value with { or [, put it in quotes"}
+			return &Error{w.location(key), "a key must be a name. If this is a value with { or [, put it in quotes"}
 		case twice:
-			return &Error{w.place(key), fmt.Sprintf("the key %q is already in line %d. Remove one of the two", key.Value, first)}
+			return &Error{w.location(key), fmt.Sprintf("the key %q is already in line %d. Remove one of the two", key.Value, first)}
 		case key.Tag != "!!merge":
 			here = append(slices.Clip(path), key.Value)
-			w.places[strings.Join(here, ".")] = w.place(key)
+			w.locations[strings.Join(here, ".")] = w.location(key)
 		case pair[1].Kind == yaml.SequenceNode:
 			items = pair[1].Content
 		}

@@ -11,21 +11,24 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// Segment is the place of a service in the networks. Services with the same networks share a bridge.
-type Segment struct {
-	Index    int                 // of its bridge; 0 for the main one
-	Gateway  netip.Prefix        // the server's address and the subnet; invalid for any free one
-	Networks map[string][]string // the service's names, by the name of each network in Docker
-	Internal bool                // all its networks are internal
-	Plain    bool                // all its networks have encrypted: "false"
-	Address  netip.Addr          // if it is fixed
+// This file maps Compose networks to Incus bridges. In Docker, a container has one interface per network. Here, an instance has a single interface
+// for all its Compose networks, so the services are grouped by the set of networks that they join, and each group gets its own bridge.
 
+// Segment describes the bridge that a service is attached to, and the service's names and address there.
+type Segment struct {
+	Index    int                 // index of the bridge; 0 is the stack's main bridge
+	Gateway  netip.Prefix        // the server's address on the bridge, with the subnet's length; zero if any free subnet will do
+	Networks map[string][]string // the service's host names, keyed by Docker's name of each network
+	Internal bool                // all of the service's networks are internal
+	Plain    bool                // all of the service's networks set the driver option encrypted: "false"
+	Address  netip.Addr          // the service's fixed address, if any
 }
 
-// segmentKey is the entry of Service.Keys for a service that needs more than the one open bridge of a stack.
+// segmentKey is the entry in Service.Keys for the network layout. It is absent if the stack only needs the default: a single bridge that is not
+// internal, has no fixed subnet, and is not shared with other stacks.
 const segmentKey = "networks (top level)"
 
-// ParseSubnet returns the first address of a subnet, with its length.
+// ParseSubnet parses an IPv4 subnet, and returns its first host address together with the prefix length.
 func ParseSubnet(text string) (netip.Prefix, error) {
 	subnet, err := netip.ParsePrefix(text)
 	if err != nil || !subnet.Addr().Is4() || !subnet.Addr().IsGlobalUnicast() || subnet.Bits() < 8 || subnet.Bits() > 29 {
@@ -34,57 +37,68 @@ func ParseSubnet(text string) (netip.Prefix, error) {
 	return netip.PrefixFrom(subnet.Masked().Addr().Next(), subnet.Bits()), nil
 }
 
-func isHostOf(subnet netip.Prefix, address netip.Addr) bool {
+// isHostInSubnet reports whether address is in subnet, and is neither its network address nor its broadcast address.
+func isHostInSubnet(subnet netip.Prefix, address netip.Addr) bool {
 	return subnet.Contains(address.Prev()) && subnet.Contains(address.Next())
 }
 
-// noNetwork begins the key of the internal network that a service with network_mode: none has to itself. No file can write such a key.
-const noNetwork = "~none-"
+// noNetworkPrefix starts the key of the private, internal network that a service with network_mode: none gets. No key in a Compose file can start
+// like this.
+const noNetworkPrefix = "~none-"
 
-// networksOf returns the keys of a service's networks. If overrides has taken its networks, it is on all of the stack's own.
+// networksOf returns the sorted keys of a service's networks, other than macvlan networks. A service that shares the network of another service has
+// that service's networks.
+//
+// A service may be left without networks, because it uses the host's network, has only macvlan networks, or the overrides ignore its networks. It
+// then joins the networks of all other services so that it can reach them, preferring networks that are not shared with other stacks.
 func (r *reader) networksOf(name string) []string {
-	name = r.lenderOf(name)
+	name = r.networkOwner(name)
 	config := r.project.Services[name]
 	if config.NetworkMode == "none" {
-		return []string{noNetwork + name}
+		return []string{noNetworkPrefix + name}
 	}
 
 	bridged := func(config types.ServiceConfig) []string {
 		return slices.DeleteFunc(slices.Collect(maps.Keys(config.Networks)), r.isLAN)
 	}
 	keys := bridged(config)
-	if (len(keys) == 0 && (config.NetworkMode == "" || config.NetworkMode == "host")) || slices.Contains(r.Overrides[name].Ignore, "networks") {
+	lacksNetworks := len(keys) == 0 && (config.NetworkMode == "" || config.NetworkMode == "host")
+	if lacksNetworks || slices.Contains(r.Overrides[name].Ignore, "networks") {
 		keys = nil
 		for _, other := range r.project.Services {
-			own := slices.DeleteFunc(bridged(other), r.shared)
+			own := slices.DeleteFunc(bridged(other), r.isSharedNetwork)
 			if keys = append(keys, own...); len(own) == 0 {
 				keys = append(keys, bridged(other)...)
 			}
 		}
-		if r.internal(keys) {
+		if r.allInternal(keys) {
 			keys = append(keys, "default")
 		}
-		if keys = slices.Compact(slices.Sorted(slices.Values(keys))); len(keys) > 1 || slices.ContainsFunc(keys, r.shared) {
-			r.notes.Add(differs([]string{name}, "it has no networks of its own, so it joins %s to reach the other services.", strings.Join(keys, ", ")))
+		if keys = slices.Compact(slices.Sorted(slices.Values(keys))); len(keys) > 1 || slices.ContainsFunc(keys, r.isSharedNetwork) {
+			r.notes.Add(differenceNote([]string{name}, "it has no networks of its own, so it joins %s to reach the other services.", strings.Join(keys, ", ")))
 		}
 	}
+
 	if len(keys) == 0 {
 		keys = []string{"default"}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
-// shared reports whether a network has a name that is meant for other stacks too.
-func (r *reader) shared(key string) bool {
+// isSharedNetwork reports whether a network is external or has a custom name, so that other stacks can join it too.
+func (r *reader) isSharedNetwork(key string) bool {
 	name := r.project.Networks[key].Name
 	return name != "" && name != r.Name+"_"+key
 }
 
-func (r *reader) internal(keys []string) bool {
-	return !slices.ContainsFunc(keys, func(key string) bool { return !r.project.Networks[key].Internal && !strings.HasPrefix(key, noNetwork) })
+// allInternal reports whether all networks with the given keys are internal.
+func (r *reader) allInternal(keys []string) bool {
+	return !slices.ContainsFunc(keys, func(key string) bool {
+		return !r.project.Networks[key].Internal && !strings.HasPrefix(key, noNetworkPrefix)
+	})
 }
 
-// namesOn returns the names of a service without the aliases that it has only on other networks.
+// namesOn returns the host names of a service on the network with the given key. It omits aliases that the service has only on other networks.
 func (r *reader) namesOn(s Service, key string) []string {
 	config := r.project.Services[s.Name]
 	return slices.DeleteFunc(slices.Concat(s.Aliases, s.Containers), func(name string) bool {
@@ -97,7 +111,7 @@ func (r *reader) namesOn(s Service, key string) []string {
 	})
 }
 
-// gatewayOf returns the first IPv4 subnet of a network's ipam, with the server's address.
+// gatewayOf returns the gateway address and prefix length of the first usable IPv4 subnet in a network's ipam, or the zero value if there is none.
 func (r *reader) gatewayOf(key string) (gateway netip.Prefix) {
 	for _, pool := range r.project.Networks[key].Ipam.Config {
 		if pool == nil {
@@ -105,46 +119,50 @@ func (r *reader) gatewayOf(key string) (gateway netip.Prefix) {
 		}
 		first, err := ParseSubnet(pool.Subnet)
 		if err != nil || gateway.IsValid() {
-			r.ignoreIn("network "+key, "ipam", "only the first IPv4 subnet from /8 to /29 counts")
+			r.ignoreFor("network "+key, "ipam", "only the first IPv4 subnet from /8 to /29 counts")
 			continue
 		}
 		gateway = first
-		if address, _ := netip.ParseAddr(pool.Gateway); isHostOf(first, address) {
+		if address, _ := netip.ParseAddr(pool.Gateway); isHostInSubnet(first, address) {
 			gateway = netip.PrefixFrom(address, first.Bits())
 		}
 		if pool.IPRange != "" || len(pool.AuxiliaryAddresses) > 0 {
-			r.ignoreIn("network "+key, "ip_range and aux_addresses", "")
+			r.ignoreFor("network "+key, "ip_range and aux_addresses", "")
 		}
 	}
 	return gateway
 }
 
-// bridge is the services that have the same networks.
+// bridge is a group of services that join exactly the same networks.
 type bridge struct {
 	networks []string
 	services []*Service
-	fixed    map[string]int // the number of fixed addresses on each network
+	fixed    map[string]int // by network key: the number of services with a fixed address on that network
 	gateway  netip.Prefix
 }
 
-// bridges groups the services. The main bridge comes first: one with a subnet, or else one with few networks.
-func (r *reader) bridges(services []Service) (all []*bridge) {
+// groupByBridge groups the services by their networks. The first result is the main bridge, which is the first bridge with a fixed subnet, or else
+// the bridge with the fewest networks.
+func (r *reader) groupByBridge(services []Service) (all []*bridge) {
 	for n, s := range services {
 		keys := r.networksOf(s.Name)
-		at := slices.IndexFunc(all, func(b *bridge) bool { return slices.Equal(b.networks, keys) })
-		if at < 0 {
-			at, all = len(all), append(all, &bridge{networks: keys, fixed: map[string]int{}})
+		index := slices.IndexFunc(all, func(b *bridge) bool { return slices.Equal(b.networks, keys) })
+		if index < 0 {
+			index, all = len(all), append(all, &bridge{networks: keys, fixed: map[string]int{}})
 		}
-		all[at].services = append(all[at].services, &services[n])
+		all[index].services = append(all[index].services, &services[n])
 		for key, config := range r.project.Services[s.Name].Networks {
 			if config != nil && config.Ipv4Address != "" {
-				all[at].fixed[key]++
+				all[index].fixed[key]++
 			}
 		}
 	}
+
 	slices.SortFunc(all, func(a, b *bridge) int {
 		return cmp.Or(len(a.networks)-len(b.networks), slices.Compare(a.networks, b.networks))
 	})
+
+	// A network may span several bridges, but only one of them can have its subnet. Choose the bridge with the most fixed addresses in it.
 	for _, key := range slices.Sorted(maps.Keys(r.project.Networks)) {
 		on := slices.DeleteFunc(slices.Clone(all), func(b *bridge) bool { return !slices.Contains(b.networks, key) })
 		if len(on) == 0 || !r.gatewayOf(key).IsValid() {
@@ -156,6 +174,7 @@ func (r *reader) bridges(services []Service) (all []*bridge) {
 			r.note(Differs, "network %s: some of its services have further networks, and so an address outside its subnet.", key)
 		}
 	}
+
 	main := max(0, slices.IndexFunc(all, func(b *bridge) bool { return b.gateway.IsValid() }))
 	all[0], all[main] = all[main], all[0]
 	if r.Subnet.IsValid() && r.Subnet.Masked() != all[0].gateway.Masked() {
@@ -164,48 +183,50 @@ func (r *reader) bridges(services []Service) (all []*bridge) {
 	return all
 }
 
-// place sets the Segment of each service.
-func (r *reader) place(services []Service) {
-	bridges, taken := r.bridges(services), map[netip.Addr]bool{}
+// assignSegments sets the Segment of each service.
+func (r *reader) assignSegments(services []Service) {
+	bridges, taken := r.groupByBridge(services), map[netip.Addr]bool{}
 	for index, b := range bridges {
 		taken[b.gateway.Addr()] = true
 		for _, s := range b.services {
-			at := Segment{Index: index, Gateway: b.gateway, Networks: map[string][]string{}, Internal: r.internal(b.networks)}
-			at.Plain = r.isPlain(b.networks)
-			if at.Plain && r.honours(SwarmLevel, s.Name, "the network without encryption") {
+			segment := Segment{Index: index, Gateway: b.gateway, Networks: map[string][]string{}, Internal: r.allInternal(b.networks)}
+			segment.Plain = r.allUnencrypted(b.networks)
+			if segment.Plain && r.honours(SwarmLevel, s.Name, "the network without encryption") {
 				s.Keys["encrypted"] = digest(false)
 			}
-			special := len(bridges) > 1 || at.Internal || at.Gateway.IsValid()
+
+			needsOwnSetup := len(bridges) > 1 || segment.Internal || segment.Gateway.IsValid()
 			for _, key := range b.networks {
 				name := cmp.Or(r.project.Networks[key].Name, r.Name+"_"+key)
-				at.Networks[name], special = r.namesOn(*s, key), special || name != r.Name+"_"+key
+				segment.Networks[name], needsOwnSetup = r.namesOn(*s, key), needsOwnSetup || name != r.Name+"_"+key
 				config := r.project.Services[s.Name].Networks[key]
 				if config == nil || config.Ipv4Address == "" {
 					continue
 				}
 				single := s.App.Replicas == 1 && !s.Deploy.Global
-				if ip, _ := netip.ParseAddr(config.Ipv4Address); isHostOf(b.gateway, ip) && !taken[ip] && !at.Address.IsValid() && single {
-					at.Address, taken[ip] = ip, true
+				if ip, _ := netip.ParseAddr(config.Ipv4Address); isHostInSubnet(b.gateway, ip) && !taken[ip] && !segment.Address.IsValid() && single {
+					segment.Address, taken[ip] = ip, true
 				} else {
-					r.ignoreIn(s.Name, "ipv4_address "+config.Ipv4Address, "an instance has one address, which must be free in the subnet of its bridge")
+					r.ignoreFor(s.Name, "ipv4_address "+config.Ipv4Address, "an instance has one address, which must be free in the subnet of its bridge")
 				}
 			}
+
 			switch {
-			case r.Overlay && special:
-				r.ignoreIn(s.Name, "networks", "an overlay is one network with a way out, which no other stack can join")
-			case special:
-				s.Segment, s.Keys[segmentKey] = at, digest(at.Networks, at.Internal, at.Gateway.String())
+			case r.Overlay && needsOwnSetup:
+				r.ignoreFor(s.Name, "networks", "an overlay is one network with a way out, which no other stack can join")
+			case needsOwnSetup:
+				s.Segment, s.Keys[segmentKey] = segment, digest(segment.Networks, segment.Internal, segment.Gateway.String())
 			case !r.Overlay:
-				s.Segment = at
+				s.Segment = segment
 			}
 		}
 	}
 }
 
-// withoutSegment puts a service on the one open bridge that 4a513180 gave to a stack. It reports whether that makes a difference.
-func (s *Service) withoutSegment() bool {
-	differs := s.Keys[segmentKey] != ""
+// clearSegment puts the service on the single default bridge that release 4a513180 gave every stack. It reports whether that changes the service.
+func (s *Service) clearSegment() bool {
+	changed := s.Keys[segmentKey] != ""
 	delete(s.Keys, segmentKey)
-	s.Segment, s.Containers = Segment{}, nil // a new name would make Incus set the bridge up again
-	return differs
+	s.Segment, s.Containers = Segment{}, nil // additional host names would make Incus reconfigure the bridge
+	return changed
 }

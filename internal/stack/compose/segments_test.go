@@ -43,7 +43,7 @@ func TestThePlanConnectsAServiceInHostModeAndItsProxy(t *testing.T) {
 
 		got := ""
 		for _, note := range project.Notes {
-			if note.Title == noRoute {
+			if note.Title == noRouteTitle {
 				got += note.Text
 			}
 		}

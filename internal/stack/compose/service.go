@@ -17,62 +17,69 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// AppType is the App type of all services. Unless they start first, its old and new instances never run at the same time, and keep their names.
+// AppType is the App type of all services. With this type, the old and new instance never run at the same time and the instance keeps its name,
+// unless the service uses the update order start-first.
 const AppType = "generic-stateful"
 
-// converter converts one service.
+// converter converts one Compose service. Its read methods each handle a group of keys, fill in the embedded Service, and collect errors in errs.
 type converter struct {
 	*reader
 	Service
-	config  types.ServiceConfig
-	written map[string]any // the service's keys
-	lxc     []string       // lines of raw.lxc
+	config  types.ServiceConfig // the service as compose-go parsed it
+	rawKeys map[string]any      // the same service in untyped form, which shows the keys that the files set
+	lxc     []string            // lines for the Incus option raw.lxc
 	errs    []error
 }
 
+// reject records an error at the file and line of key, which is a path below the service such as "volumes.0".
 func (c *converter) reject(key, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if renderer.HasPlaceholder(text) {
 		text = renderer.NamePlaceholders(text) + ". " + secretAdvice
 	}
-	c.errs = append(c.errs, &Error{c.where("services." + c.config.Name + "." + key), fmt.Sprintf("service %q: %s", c.config.Name, text)})
+	c.errs = append(c.errs, &Error{c.locate("services." + c.config.Name + "." + key), fmt.Sprintf("service %q: %s", c.config.Name, text)})
 }
 
-// rejectKey refuses what the service can run without, if the user says so. entry is the value for ignore in overrides.
+// rejectKey is like reject, but adds advice on how to run the service without the setting. entry is the value to list under ignore in the overrides.
 func (c *converter) rejectKey(key, entry, why string) {
 	c.reject(key, "%s. To run the service without it, set overrides = { %q = { ignore = [%q] } }", why, c.config.Name, entry)
 }
 
-func (c *converter) ignore(key, hint string) { c.ignoreIn(c.config.Name, key, hint) }
+// ignore records that a setting of the service has no effect. hint is optional advice for the user.
+func (c *converter) ignore(key, hint string) { c.ignoreFor(c.config.Name, key, hint) }
 
+// convert converts one service, and returns all errors that it finds. The order of the steps matters, because later steps use earlier results.
 func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
-	c := &converter{reader: r, config: config, written: object(object(r.model["services"])[config.Name])}
+	c := &converter{reader: r, config: config, rawKeys: asMap(asMap(r.model["services"])[config.Name])}
 	c.Service = Service{Name: config.Name, stack: r.Name, Keys: map[string]string{}, NIC: map[string]string{}, App: renderer.App{AppSpec: renderer.AppSpec{
 		Name: AppName(r.Name, config.Name), Type: AppType, Replicas: config.GetScale(),
 		Owner: r.Name, Config: map[string]string{app.KeyStack: r.Name, app.KeyService: config.Name},
 		Limits: map[string]string{}, Devices: map[string]map[string]string{}, HostPaths: map[string]renderer.HostPath{},
 	}}}
 	c.Sources = map[string]string{}
+
 	c.dropLaterKeys()
-	for key, value := range c.written {
-		if TreatmentOf(key) == Honoured && !slices.Contains(withoutDigest, key) {
+	for key, value := range c.rawKeys {
+		if TreatmentOf(key) == Honoured && !slices.Contains(keysWithoutDigest, key) {
 			c.Keys[key] = digest(value)
 		}
 	}
 	if err := app.CheckName(c.App.Name); err != nil {
 		c.reject("", "%s. Choose a shorter name for the stack", err)
 	}
+
 	for _, read := range []func(){
 		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.checkGPU,
-		c.readNetwork, c.readPorts, c.readLAN, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readListing,
+		c.readNetwork, c.readPorts, c.readLAN, c.readMAC, c.readNetworkSharing, c.readMounts, c.readHealth, c.readLabels, c.readListing,
 		c.noteHostRoutes, c.readOptions, c.readRestart,
-		c.readPage, c.checkDockerHost, c.check,
+		c.readPage, c.checkDockerHost, c.checkApp,
 	} {
 		read()
 	}
 	return c.Service, c.errs
 }
 
+// readImage sets the fully qualified image and its version, and detects whether the service is a database server.
 func (c *converter) readImage() {
 	name := c.config.Image
 	if name == "" {
@@ -80,6 +87,7 @@ func (c *converter) readImage() {
 			BuildAdvice(c.Input, c.config.Name, ""))
 		return
 	}
+
 	if last := name[strings.LastIndex(name, "/")+1:]; !strings.ContainsAny(last, ":@") {
 		name += ":latest"
 	}
@@ -88,7 +96,8 @@ func (c *converter) readImage() {
 		c.reject("image", "%s", err)
 		return
 	}
-	// With its host, the name can't be taken for one on a remote, as "docker:28" would.
+
+	// Always include the registry host. Otherwise a name such as "docker:28" would be read as the image "28" on the Incus remote "docker".
 	host, repository := version.SplitRegistry(parsed.Alias)
 	parsed.Alias = host + "/" + repository
 	c.App.Image = parsed.String()
@@ -98,25 +107,29 @@ func (c *converter) readImage() {
 			"If it is the right one, write it as the image in its overrides.\n%s",
 			c.config.Name, c.App.Image, BuildAdvice(c.Input, c.config.Name, c.config.Image))
 	}
-	c.Database = databases.MatchString(repository)
-	if namesNoServer(slices.Concat(c.config.Entrypoint, c.config.Command)) {
-		c.Database = false // a client, for a dump or a migration
+
+	c.Database = databaseImage.MatchString(repository)
+	if isNonServerCommand(slices.Concat(c.config.Entrypoint, c.config.Command)) {
+		c.Database = false // the image is used as a client, such as for a dump or a migration
 	}
 }
 
 var (
-	databases   = regexp.MustCompile(`(^|/)(postgres(ql)?|postgis|pgvector|pgvecto-rs|timescaledb|mariadb|mysql|mongo|redis|valkey|memcached|rabbitmq)$`)
-	runsServer  = regexp.MustCompile(`^-|(^|bin/|-c |exec |\.sh |[;&\n]\s*)(postgres|mysqld|mariadbd|mongod|(redis|valkey|rabbitmq)-server|memcached)(\s|$)`)
-	userPattern = regexp.MustCompile(`^\w[\w.@$-]*(:\w[\w.@$-]*)?$`)
-	signal      = regexp.MustCompile(`^SIG[A-Z0-9]+([+-][0-9]+)?$`)
-	// signalNames has the signals that have the same number on all architectures.
+	databaseImage = regexp.MustCompile(`(^|/)(postgres(ql)?|postgis|pgvector|pgvecto-rs|timescaledb|mariadb|mysql|mongo|redis|valkey|memcached|rabbitmq)$`)
+	serverCommand = regexp.MustCompile(`^-|(^|bin/|-c |exec |\.sh |[;&\n]\s*)(postgres|mysqld|mariadbd|mongod|(redis|valkey|rabbitmq)-server|memcached)(\s|$)`)
+	userPattern   = regexp.MustCompile(`^\w[\w.@$-]*(:\w[\w.@$-]*)?$`)
+	signalPattern = regexp.MustCompile(`^SIG[A-Z0-9]+([+-][0-9]+)?$`)
+	// signalNames lists the signals whose number is the same on all architectures.
 	signalNames = map[string]string{"1": "HUP", "2": "INT", "3": "QUIT", "9": "KILL", "15": "TERM"}
 )
 
+// readProcess converts the keys that describe the main process: its command, user and working directory, and how it is stopped.
 func (c *converter) readProcess() {
 	config, process := c.config, &c.App.Container
 	process.Command, process.Args = config.Entrypoint, config.Command
-	if _, cleared := c.written["entrypoint"]; cleared && config.Entrypoint != nil && strings.Join(config.Entrypoint, "") == "" {
+	_, setsEntrypoint := c.rawKeys["entrypoint"]
+	clearsEntrypoint := setsEntrypoint && config.Entrypoint != nil && strings.Join(config.Entrypoint, "") == ""
+	if clearsEntrypoint {
 		process.Command = config.Command
 		process.Args = nil
 		if len(config.Command) == 0 {
@@ -126,10 +139,11 @@ func (c *converter) readProcess() {
 	if strings.ContainsRune(strings.Join(slices.Concat(process.Command, process.Args), ""), 0) {
 		c.reject("command", "the command contains a NUL character")
 	}
+
 	process.User = config.User
 	process.WorkingDir = config.WorkingDir
 	process.Init = config.Init != nil && *config.Init
-	if user, group, both := strings.Cut(process.User, ":"); both { // as from "${UID}:${GID}" without these variables
+	if user, group, both := strings.Cut(process.User, ":"); both { // either part may be empty, as in "${UID}:${GID}" with unset variables
 		process.User = strings.TrimSuffix(cmp.Or(user, "0")+":"+group, ":")
 	}
 	if process.User != "" && !userPattern.MatchString(process.User) {
@@ -138,9 +152,10 @@ func (c *converter) readProcess() {
 	if dir := process.WorkingDir; dir != "" && dir != "/" && renderer.CheckPath(strings.TrimSuffix(dir, "/")) != nil {
 		c.reject("working_dir", "working_dir is %q. Write an absolute path", dir)
 	}
+
 	if name := strings.ToUpper(config.StopSignal); name != "" {
 		process.StopSignal = "SIG" + strings.TrimPrefix(cmp.Or(signalNames[name], name), "SIG")
-		if !signal.MatchString(process.StopSignal) {
+		if !signalPattern.MatchString(process.StopSignal) {
 			c.reject("stop_signal", "stop_signal is %q. Write a name such as SIGINT", config.StopSignal)
 		}
 	}
@@ -152,13 +167,15 @@ func (c *converter) readProcess() {
 	}
 }
 
+// readEnvironment sets the environment variables. Each variable gets its own entry in Keys, so that changes are detected per variable.
 func (c *converter) readEnvironment() {
 	environment, err := c.environment(c.config)
-	if placed, is := err.(*Error); is { //nolint:errorlint // only an unwrapped Error has the right place
+	if placed, is := err.(*Error); is { //nolint:errorlint // only an unwrapped Error has the right location
 		c.errs = append(c.errs, placed)
 	} else if err != nil {
 		c.reject("env_file", "%s", err)
 	}
+
 	delete(c.Keys, "environment")
 	for name, text := range environment {
 		c.Keys["environment."+name] = digest(text)
@@ -166,66 +183,73 @@ func (c *converter) readEnvironment() {
 	c.App.Environment = environment
 }
 
-// Defaults of Compose for healthcheck.
+// Compose's defaults for healthcheck. The default timeout is the same as the default interval.
 const (
-	checkInterval = 30 * time.Second
-	checkRetries  = 3
+	defaultInterval = 30 * time.Second
+	defaultRetries  = 3
 )
 
+// readHealth converts healthcheck into a probe and its timing.
 func (c *converter) readHealth() {
-	h := c.config.HealthCheck
-	c.unchecked = slices.Contains(c.Overrides[c.config.Name].Ignore, "healthcheck") || (h != nil && (h.Disable || (len(h.Test) > 0 && h.Test[0] == "NONE")))
-	if h == nil || c.unchecked {
+	check := c.config.HealthCheck
+	disabledInFile := check != nil && (check.Disable || (len(check.Test) > 0 && check.Test[0] == "NONE"))
+	c.checkDisabled = slices.Contains(c.Overrides[c.config.Name].Ignore, "healthcheck") || disabledInFile
+	if check == nil || c.checkDisabled {
 		return
 	}
-	duration := func(d *types.Duration, standard time.Duration) time.Duration {
+
+	duration := func(d *types.Duration, fallback time.Duration) time.Duration {
 		if d == nil || *d <= 0 {
-			return standard
+			return fallback
 		}
 		return min(time.Duration(*d), time.Hour)
 	}
-	retries := uint64(checkRetries)
-	if h.Retries != nil {
-		retries = min(*h.Retries, 1000)
+	retries := uint64(defaultRetries)
+	if check.Retries != nil {
+		retries = min(*check.Retries, 1000)
 	}
-	c.Deadline = min(duration(h.StartPeriod, 0)+time.Duration(retries)*duration(h.Interval, checkInterval), time.Hour/2)
-	if h.Retries != nil && retries > 0 {
-		c.GivesUp = duration(h.StartPeriod, 0) + time.Duration(retries)*duration(h.Interval, checkInterval)
+
+	c.Deadline = min(duration(check.StartPeriod, 0)+time.Duration(retries)*duration(check.Interval, defaultInterval), time.Hour/2)
+	if check.Retries != nil && retries > 0 {
+		c.GivesUp = duration(check.StartPeriod, 0) + time.Duration(retries)*duration(check.Interval, defaultInterval)
 	}
-	c.CheckTimeout = duration(h.Timeout, checkInterval)
-	c.Timing = app.Timing{Interval: duration(h.Interval, 0), StartInterval: duration(h.StartInterval, 0)}
-	if h.StartPeriod != nil { // a migration may take longer than a gate waits
-		c.Timing.StartPeriod = max(time.Duration(*h.StartPeriod), 0)
+	c.CheckTimeout = duration(check.Timeout, defaultInterval)
+	c.Timing = app.Timing{Interval: duration(check.Interval, 0), StartInterval: duration(check.StartInterval, 0)}
+	if check.StartPeriod != nil { // not capped, because a migration may take longer than the health gate waits
+		c.Timing.StartPeriod = max(time.Duration(*check.StartPeriod), 0)
 	}
-	if h.Retries != nil {
+	if check.Retries != nil {
 		c.Timing.Retries = int(retries)
 	}
+
 	switch {
-	case len(h.Test) == 0: // only the timing of the image's check
-	case h.Test[0] == "CMD-SHELL":
-		c.App.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: []string{"/bin/sh", "-c", strings.Join(h.Test[1:], " ")}}}
+	case len(check.Test) == 0: // the file only sets the timing for the image's own check
+	case check.Test[0] == "CMD-SHELL":
+		c.App.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: []string{"/bin/sh", "-c", strings.Join(check.Test[1:], " ")}}}
 	default:
-		c.App.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: h.Test[1:]}}
+		c.App.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: check.Test[1:]}}
 	}
 }
 
-// check runs the checks of all Apps, and refuses secrets in values that plans show.
-func (c *converter) check() {
+// checkApp completes the App and runs the validation that applies to all Apps. It also rejects secrets in keys whose values appear in plans.
+func (c *converter) checkApp() {
 	a := &c.App
 	if len(c.lxc) > 0 {
 		a.Config[renderer.SignalKey] = strings.Join(c.lxc, "\n")
 	}
+
 	plain := *a
 	plain.Config, plain.Environment = nil, map[string]string{}
 	for name, text := range a.Environment {
-		plain.Environment[name] = strings.NewReplacer("\n", "", "\r", "").Replace(text) // see renderer.Spec.Reveal
+		plain.Environment[name] = strings.NewReplacer("\n", "", "\r", "").Replace(text) // line breaks are allowed here; see renderer.Spec.Reveal
 	}
 	for _, p := range renderer.CheckApp(plain) {
 		key, _, _ := strings.Cut(strings.NewReplacer("files[", "volumes.", "health", "healthcheck").Replace(p.Path), ".")
 		c.reject(key, "%s", strings.TrimSuffix(p.Detail, "."))
 	}
-	for _, key := range slices.Sorted(maps.Keys(c.written)) {
-		text, _ := json.Marshal(c.written[key]) // a value that JSON lacks is no text
+
+	for _, key := range slices.Sorted(maps.Keys(c.rawKeys)) {
+		text, _ := json.Marshal(c.rawKeys[key]) // a value that JSON can't encode is not a string, so it is no secret
 		allowed := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "labels", "post_start", "pre_stop"}, key) ||
 			TreatmentOf(key) != Honoured
 		if !allowed && renderer.HasPlaceholder(string(text)) && len(c.errs) == 0 {

@@ -18,16 +18,17 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// source reads the files of a project, within its folders and limits.
+// source reads and caches the files of a project. It only reads from the project's own folders, and enforces the limits on the number and size of
+// files.
 type source struct {
-	root     string   // the folder of the configuration
-	folders  []string // in which files may be read, without symbolic links
-	given    []string // the names under which Input.Contents are read
-	contents map[string][]byte
-	size     int
-	private  []privateValue
+	root          string            // absolute path of the folder of the Terraform configuration
+	allowedPaths  []string          // folders and env files that may be read, with symbolic links resolved
+	inlineNames   []string          // made-up file names for the entries of Input.Contents
+	contents      map[string][]byte // files read so far, by absolute path
+	size          int               // total bytes read from disk
+	privateValues []privateValue
 
-	lacksFile bool // a file that the project needs does not exist
+	hasMissingFile bool // a file that the project needs does not exist
 }
 
 func newSource(in Input) (*source, error) {
@@ -35,12 +36,12 @@ func newSource(in Input) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{root: root, folders: []string{Resolved(root)}, contents: map[string][]byte{}}
+	s := &source{root: root, allowedPaths: []string{Resolved(root)}, contents: map[string][]byte{}}
 	for _, file := range in.Files {
-		s.folders = append(s.folders, filepath.Dir(Resolved(under(root, file))))
+		s.allowedPaths = append(s.allowedPaths, filepath.Dir(Resolved(absPath(root, file))))
 	}
 	for _, file := range in.EnvFiles {
-		s.folders = append(s.folders, Resolved(under(root, file)))
+		s.allowedPaths = append(s.allowedPaths, Resolved(absPath(root, file)))
 	}
 
 	for n, text := range in.Contents {
@@ -48,21 +49,21 @@ func newSource(in Input) (*source, error) {
 		if len(text) > MaxFileSize {
 			return nil, &Error{name, fmt.Sprintf("it is larger than the limit of %d MiB", MaxFileSize>>20)}
 		}
-		s.given = append(s.given, name)
-		s.contents[under(root, name)] = []byte(text)
+		s.inlineNames = append(s.inlineNames, name)
+		s.contents[absPath(root, name)] = []byte(text)
 	}
 	return s, nil
 }
 
-// under returns the absolute form of a path that may be relative to a folder.
-func under(folder, path string) string {
+// absPath returns path as a clean absolute path. A relative path is resolved against folder.
+func absPath(folder, path string) string {
 	if filepath.IsAbs(path) {
 		return filepath.Clean(path)
 	}
 	return filepath.Join(folder, path)
 }
 
-// Resolved follows the symbolic links in the part of a path that exists.
+// Resolved returns path with its symbolic links resolved. Unlike filepath.EvalSymlinks, it accepts a path whose last elements don't exist.
 func Resolved(path string) string {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		return target
@@ -73,24 +74,24 @@ func Resolved(path string) string {
 	return path
 }
 
-// shown returns a path as messages write it.
-func (s *source) shown(path string) string {
+// displayPath formats a path for messages, relative to the folder of the Terraform configuration.
+func (s *source) displayPath(path string) string {
 	if relative, err := filepath.Rel(s.root, path); err == nil {
 		return filepath.ToSlash(relative)
 	}
 	return path
 }
 
-// allow returns an error for a path outside the project's folders.
-func (s *source) allow(path string) error {
+// checkAllowed returns an error if path, after its symbolic links are resolved, is outside allowedPaths.
+func (s *source) checkAllowed(path string) error {
 	target := Resolved(path)
-	if slices.ContainsFunc(s.folders, func(folder string) bool {
+	if slices.ContainsFunc(s.allowedPaths, func(folder string) bool {
 		relative, err := filepath.Rel(folder, target)
 		return err == nil && filepath.IsLocal(relative)
 	}) {
 		return nil
 	}
-	return fmt.Errorf("%s is outside the folder of the configuration, and outside the folders of `files`. Move it into one of them", s.shown(path))
+	return fmt.Errorf("%s is outside the folder of the configuration, and outside the folders of `files`. Move it into one of them", s.displayPath(path))
 }
 
 type missingError struct{ path string }
@@ -98,74 +99,78 @@ type missingError struct{ path string }
 func (e missingError) Error() string { return "the file " + e.path + " does not exist" }
 func (missingError) Unwrap() error   { return fs.ErrNotExist }
 
-// read returns the content of a file that has at most limit bytes.
+// read returns the content of a file. It returns an error if the file may not be read, or is larger than limit bytes.
 func (s *source) read(path string, limit int) ([]byte, error) {
 	if content, known := s.contents[path]; known && len(content) <= limit {
 		return content, nil
 	}
-	if err := s.allow(path); err != nil {
+	if err := s.checkAllowed(path); err != nil {
 		return nil, err
 	}
+
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
-		s.lacksFile = s.lacksFile || filepath.Base(path) != ".env" // which is optional
-		return nil, missingError{s.shown(path)}
+		s.hasMissingFile = s.hasMissingFile || filepath.Base(path) != ".env" // .env is optional
+		return nil, missingError{s.displayPath(path)}
 	case err != nil:
 		return nil, err
 	case !info.Mode().IsRegular(): // opening a pipe would block
-		return nil, fmt.Errorf("%s is not a regular file", s.shown(path))
+		return nil, fmt.Errorf("%s is not a regular file", s.displayPath(path))
 	}
+
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
+
 	content, err := io.ReadAll(io.LimitReader(file, int64(limit)+1))
 	s.size += len(content)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(content) > limit:
-		return nil, fmt.Errorf("%s is larger than the limit of %d MiB", s.shown(path), limit>>20)
+		return nil, fmt.Errorf("%s is larger than the limit of %d MiB", s.displayPath(path), limit>>20)
 	case s.size > MaxTotalSize || len(s.contents) >= MaxFiles:
-		return nil, fmt.Errorf("with %s, the stack exceeds the limit of %d files and %d MiB", s.shown(path), MaxFiles, MaxTotalSize>>20)
+		return nil, fmt.Errorf("with %s, the stack exceeds the limit of %d files and %d MiB", s.displayPath(path), MaxFiles, MaxTotalSize>>20)
 	}
 	s.contents[path] = content
 	return content, nil
 }
 
-// text reads a Compose file or an env file. The result is UTF-8 without a byte order mark, and has the line ends of Unix.
-func (s *source) text(path string) ([]byte, error) {
+// readText reads a Compose file or an env file, and normalizes it to UTF-8 with Unix line endings and without a byte order mark.
+func (s *source) readText(path string) ([]byte, error) {
 	content, err := s.read(path, MaxFileSize)
 	if err != nil {
 		return nil, err
 	}
 	if content, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), content); err != nil {
-		return nil, &Error{s.shown(path), err.Error()}
+		return nil, &Error{s.displayPath(path), err.Error()}
 	}
 	content = []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(content)))
 	for n, line := range bytes.Split(content, []byte("\n")) {
 		if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
-			return nil, &Error{fmt.Sprintf("%s:%d", s.shown(path), n+1), "the text is not UTF-8. Save the file as UTF-8"}
+			return nil, &Error{fmt.Sprintf("%s:%d", s.displayPath(path), n+1), "the text is not UTF-8. Save the file as UTF-8"}
 		}
 	}
 	return content, nil
 }
 
-// mentions reports whether any file that was read contains a text.
+// mentions reports whether any file read so far contains text.
 func (s *source) mentions(text string) bool {
 	for _, content := range s.contents {
-		if bytes.Contains(bytes.ReplaceAll(content, []byte{0}, nil), []byte(text)) { // UTF-16 has zeros between the letters
+		if bytes.Contains(bytes.ReplaceAll(content, []byte{0}, nil), []byte(text)) { // remove NUL bytes, so that UTF-16 files match too
 			return true
 		}
 	}
 	return false
 }
 
-// digest returns a hash of values that JSON can encode. It keeps bytes that are not UTF-8 apart only in a []byte.
+// digest returns a hash of the JSON encoding of values. Pass binary data as []byte, because JSON replaces invalid UTF-8 in strings, so that different
+// strings could get the same hash.
 func digest(values ...any) string {
 	text, err := json.Marshal(values)
-	if err != nil { // YAML has numbers that JSON lacks, such as .inf
+	if err != nil { // YAML has numbers that JSON can't encode, such as .inf
 		text = fmt.Append(nil, values...)
 	}
 	return fmt.Sprintf("%.16x", sha256.Sum256(text))

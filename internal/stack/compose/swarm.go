@@ -16,26 +16,27 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
 
-// This file reads the keys of deploy that are about nodes, replicas and updates.
+// This file converts the settings that come from Docker Swarm, mostly under the key deploy: placement on nodes, replicas and rolling updates. It also
+// checks that the replicas of a service can share their volumes.
 
-// Deploy is how a service uses its replicas.
+// Deploy describes how the replicas of a service are placed, addressed and updated.
 type Deploy struct {
 	placement.Rules
-	Pooled      bool          // its names resolve to all its replicas
-	StartsFirst bool          // a new instance starts beside the old one, if it can
-	Parallelism int           // with StartsFirst
-	Pause       time.Duration // with StartsFirst: how long a new instance is watched before the next replica
-	// SharesSafely is set if several instances can have its mounts: they are read-only, or Override.ShareSafe says why.
+	Pooled      bool          // the service's host names resolve to all its replicas
+	StartsFirst bool          // if possible, a new instance starts while the old one is still running
+	Parallelism int           // with StartsFirst: how many replicas are updated at a time
+	Pause       time.Duration // with StartsFirst: how long a new instance is watched before the next replica is updated
+	// SharesSafely is set if several instances can use the service's mounts at once, because each mount is read-only or is marked share_safe.
 	SharesSafely bool
 }
 
 // swarmKeys are the keys of deploy that only Docker Swarm honours.
 var swarmKeys = []string{"mode", "placement", "update_config", "endpoint_mode"}
 
-// isForSwarm reports whether the files are written for Docker Swarm. Only then do its templates and its names count.
+// isForSwarm guesses whether the files were written for Docker Swarm. Swarm's variable templates and DNS names only apply if they were.
 func (r *reader) isForSwarm() bool {
 	for name, config := range r.project.Services {
-		deploy := object(object(object(r.model["services"])[name])["deploy"])
+		deploy := asMap(asMap(asMap(r.model["services"])[name])["deploy"])
 		if config.GetScale() > 1 || slices.ContainsFunc(swarmKeys, func(key string) bool { return deploy[key] != nil }) {
 			return true
 		}
@@ -48,24 +49,26 @@ func (r *reader) overlays() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.project.Networks)), func(key string) bool { return r.project.Networks[key].Driver != "overlay" })
 }
 
-// isPlain reports whether all of some networks turn the encryption between nodes off.
-func (r *reader) isPlain(keys []string) bool {
+// allUnencrypted reports whether all networks with the given keys disable the encryption of traffic between nodes.
+func (r *reader) allUnencrypted(keys []string) bool {
 	return !slices.ContainsFunc(keys, func(key string) bool {
 		return !strings.EqualFold(r.project.Networks[key].DriverOpts["encrypted"], "false")
 	})
 }
 
+// readDeploy converts the key deploy, except for resources, restart_policy and labels, which are read elsewhere.
 func (c *converter) readDeploy() {
 	name := c.config.Name
 	if c.App.Replicas > 1 {
 		c.Deploy.Pooled = c.honours(SwarmLevel, name, "the name for all replicas")
 	}
+
 	d := c.config.Deploy
 	if d == nil {
 		return
 	}
-	written := object(c.written["deploy"])
-	c.ignoreOthers(name, "deploy.", written, append([]string{"replicas", "resources", "restart_policy", "rollback_config", "labels"}, swarmKeys...)...)
+	written := asMap(c.rawKeys["deploy"])
+	c.ignoreExcept(name, "deploy.", written, append([]string{"replicas", "resources", "restart_policy", "rollback_config", "labels"}, swarmKeys...)...)
 	switch d.Mode {
 	case "", "replicated":
 	case "global":
@@ -82,6 +85,7 @@ func (c *converter) readDeploy() {
 	if d.RollbackConfig != nil {
 		c.ignore("deploy.rollback_config", "a rollback returns one replica after the other")
 	}
+
 	c.readPlacement(d.Placement, written["placement"])
 	if d.UpdateConfig != nil {
 		c.readUpdateConfig(*d.UpdateConfig, written["update_config"])
@@ -89,19 +93,21 @@ func (c *converter) readDeploy() {
 	c.Deploy.Pooled = c.Deploy.Pooled || c.Deploy.Global || c.Deploy.StartsFirst
 }
 
+// readPlacement converts deploy.placement. written is the same section in untyped form.
 func (c *converter) readPlacement(p types.Placement, written any) {
-	c.ignoreOthers(c.config.Name, "deploy.placement.", written, "constraints", "max_replicas_per_node")
+	c.ignoreExcept(c.config.Name, "deploy.placement.", written, "constraints", "max_replicas_per_node")
 	c.Deploy.MaxPerNode = int(min(p.MaxReplicas, MaxReplicas))
 	for _, text := range p.Constraints {
 		constraint, err := placement.ParseConstraint(text)
-		if err != nil { // it was no error on one node, where it has no effect
-			at := c.where("services." + c.config.Name + ".deploy")
+		if err != nil { // don't reject it here: on a single node, constraints have no effect and were always accepted
+			at := c.locate("services." + c.config.Name + ".deploy")
 			c.Unplaceable = errors.Join(c.Unplaceable, &Error{at, fmt.Sprintf("service %q: %s", c.config.Name, err)})
 		}
 		c.Deploy.Constraints = append(c.Deploy.Constraints, constraint)
 	}
 }
 
+// readUpdateConfig converts deploy.update_config, which only has an effect with order: start-first.
 func (c *converter) readUpdateConfig(u types.UpdateConfig, written any) {
 	if u.Order != "start-first" {
 		c.ignore("deploy.update_config", "only order: start-first replaces the replicas one by one")
@@ -111,10 +117,11 @@ func (c *converter) readUpdateConfig(u types.UpdateConfig, written any) {
 		c.ignore("deploy.update_config", "with uplink, a service has one address")
 		return
 	}
-	c.ignoreOthers(c.config.Name, "deploy.update_config.", written, "order", "parallelism", "delay", "monitor", "failure_action")
+	c.ignoreExcept(c.config.Name, "deploy.update_config.", written, "order", "parallelism", "delay", "monitor", "failure_action")
 	if u.FailureAction != "" && u.FailureAction != "rollback" {
 		c.ignore("deploy.update_config.failure_action", "a failure always rolls back")
 	}
+
 	c.Deploy.StartsFirst = c.honours(SwarmLevel, c.config.Name, "deploy.update_config")
 	c.Deploy.Pause = min(time.Duration(max(u.Delay, u.Monitor)), time.Hour)
 	c.Deploy.Parallelism = 1
@@ -123,31 +130,31 @@ func (c *converter) readUpdateConfig(u types.UpdateConfig, written any) {
 	}
 }
 
-// readTemplates follows readEnvironment.
+// readTemplates enables the expansion of Swarm templates such as {{.Node.Hostname}} in environment variables. It must run after readEnvironment.
 func (c *converter) readTemplates() {
 	if c.isForSwarm() && slices.ContainsFunc(slices.Collect(maps.Values(c.App.Environment)), app.HasTemplate) {
 		c.App.Container.Options.Templates = c.honours(SwarmLevel, c.config.Name, "the templates")
 	}
 }
 
-// readSharedMounts refuses replicas that would write to the same place, unless the user says why they may.
+// readSharedMounts rejects a service whose replicas would write to the same volume or folder, unless the user has allowed that with share_safe.
 func (c *converter) readSharedMounts() {
 	const advice = "Run one replica, or say why the software allows that: "
 	name := c.config.Name
-	ofService := c.Overrides[name].ShareSafe
+	serviceReason := c.Overrides[name].ShareSafe
 	isExternal := func(v renderer.Volume) bool { return !v.ReadOnly && v.Common == nil }
 	writesOutside := app.HasDataDisk(c.App.Devices) || len(c.App.Container.Options.WrittenShares()) > 0 || slices.ContainsFunc(c.App.Volumes, isExternal)
 	unsafe := slices.IndexFunc(c.App.Volumes, func(v renderer.Volume) bool {
 		return !v.ReadOnly && v.Common != nil && c.WhyShareSafe(name, v.Common.Key) == ""
 	})
 
-	c.Deploy.SharesSafely = unsafe < 0 && (!writesOutside || ofService != "")
+	c.Deploy.SharesSafely = unsafe < 0 && (!writesOutside || serviceReason != "")
 	switch {
 	case c.App.Replicas <= 1, c.Deploy.SharesSafely:
 	case unsafe >= 0:
 		key := c.App.Volumes[unsafe].Common.Key
 		c.reject("volumes", "several replicas would write to the volume %s. "+advice+`volumes = { %[1]q = { share_safe = "…" } }`,
-			cmp.Or(c.relative[key], key))
+			cmp.Or(c.volumeFolders[key], key))
 	default:
 		c.reject("volumes", "several replicas would write to the same volume or folder. "+advice+`overrides = { %q = { share_safe = "…" } }`, name)
 	}
@@ -157,7 +164,8 @@ func (c *converter) readSharedMounts() {
 	}
 }
 
-// shareVolumes gives all replicas the same volumes.
+// shareVolumes marks the service's volumes as shared by all replicas, and records why that is safe. writesOutside is set if the service writes to
+// storage other than the stack's own volumes.
 func (c *converter) shareVolumes(writesOutside bool) {
 	const onlyReads = "it only reads"
 	writes := writesOutside || slices.ContainsFunc(c.App.Volumes, func(v renderer.Volume) bool { return !v.ReadOnly })

@@ -12,57 +12,60 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// A plan may lack the value of a variable; see Input.Unknown. A marker stands for it in texts that a service only gets to read, such as its
-// environment. Any other key needs a real value, so it gets the former one.
+// This file handles variables whose values are "known after apply" (Input.Unknown), so that a project can still be planned.
+//
+// An unknown variable gets a marker string as its value. The marker can stay in keys that accept any text, such as environment, where it shows which
+// services are affected. Other keys, such as image and ports, need a valid value. For those, the value is guessed: it is the variable's previous
+// value, or else its default, or else "1".
 
 const markerPrefix = "known-after-apply."
 
 var anyMarker = regexp.MustCompile(regexp.QuoteMeta(markerPrefix) + `\w*\.`)
 
-func marker(name string) string { return markerPrefix + name + "." }
+func unknownMarker(name string) string { return markerPrefix + name + "." }
 
-// Guesses says where a project was read with values that may be wrong.
+// Guesses records where guessed values were used for unknown variables.
 type Guesses struct {
-	Keys     []string // of services, such as "image". The empty key stands for all that is outside the services.
-	Invented bool     // a variable has neither a former value nor a default
+	Keys     []string // service keys such as "image"; the empty string means a key outside the services
+	Invented bool     // a value was made up, because the variable has neither a previous value nor a default
 }
 
-// KeepServices reports whether the project has the same services with any value.
+// KeepServices reports whether the set of services stays the same, whatever the real values turn out to be.
 func (g Guesses) KeepServices() bool {
 	return !slices.ContainsFunc(g.Keys, func(key string) bool { return key == "" || key == "profiles" || key == "extends" })
 }
 
-// UnsureError is an error that may be gone when all variables are known, and the apply has written its files.
+// UnsureError wraps an error that may disappear during the apply, once all variables are known and other resources have written their files.
 type UnsureError struct{ error }
 
 func (e UnsureError) Unwrap() error { return e.error }
 
-// guesser is the part of a reader for unknown variables.
-type guesser struct {
+// guessState is the reader's state for unknown variables.
+type guessState struct {
 	Guesses
-	former   map[string]string // Input.Variables without markers
-	affected []string          // the services that have one of Guesses.Keys
+	previous map[string]string // the original Input.Variables, with the previous values of unknown variables
+	affected []string          // services in which a value was guessed
 }
 
-// markUnknown gives each unknown variable its marker.
+// markUnknown sets each unknown variable to its marker.
 func (r *reader) markUnknown() {
-	r.guesses.former = r.Variables
+	r.guesses.previous = r.Variables
 	if len(r.Unknown) == 0 {
 		return
 	}
 
 	r.Variables = map[string]string{}
-	maps.Copy(r.Variables, r.guesses.former)
+	maps.Copy(r.Variables, r.guesses.previous)
 	for _, name := range r.Unknown {
-		r.Variables[name] = marker(name)
+		r.Variables[name] = unknownMarker(name)
 	}
 }
 
-// onlyRead reports whether any text may stand at a path, and only changes what a service gets to read.
-func onlyRead(path []string) bool {
+// acceptsAnyText reports whether the key at path accepts any text and just passes it on to the service, so that a marker can stay there.
+func acceptsAnyText(path []string) bool {
 	switch {
 	case len(path) > 0 && strings.HasPrefix(path[0], "x-"):
-		return true // it counts where its alias is
+		return true // an extension only matters where an alias refers to it, and that path is checked separately
 	case len(path) < 3:
 		return false
 	case path[0] == "configs":
@@ -75,7 +78,8 @@ func onlyRead(path []string) bool {
 	return strings.HasPrefix(path[2], "x-") || slices.Contains([]string{"environment", "command", "entrypoint", "labels"}, path[2])
 }
 
-// substituteUnknown is template.SubstituteWithOptions for a text that may have unknown variables.
+// substituteUnknown expands the variables in written. Unknown variables expand to their markers, or to guessed values if the text is used by a key
+// that needs a valid value.
 func (r *reader) substituteUnknown(written string, lookUp template.Mapping) (string, error) {
 	marked := ""
 	text, err := template.SubstituteWithOptions(written, func(name string) (string, bool) {
@@ -91,22 +95,23 @@ func (r *reader) substituteUnknown(written string, lookUp template.Mapping) (str
 		return text, err
 	case r.noteGuesses(written):
 		return template.SubstituteWithOptions(written, func(name string) (string, bool) { return r.guess(written, name, lookUp) }, template.WithoutLogging)
-	case !strings.Contains(text, marked): // as in ${NAME:+text}
+	case !strings.Contains(text, marked): // as in ${NAME:+text}; append the marker to show that the result is unknown
 		return text + marked, err
 	}
 	return text, err
 }
 
-// noteGuesses records the keys with a text that need a real value, and reports whether there is one.
+// noteGuesses reports whether the text written is used by any key that needs a valid value. If so, it records those keys and the affected services.
+// compose-go doesn't pass the key along with the text, so all scalars with the same text are considered.
 func (r *reader) noteGuesses(written string) (needed bool) {
-	places := slices.DeleteFunc(slices.Clone(r.values), func(v value) bool { return v.text != written })
+	places := slices.DeleteFunc(slices.Clone(r.scalars), func(v scalar) bool { return v.text != written })
 	if len(places) == 0 {
-		places = []value{{}}
+		places = []scalar{{}} // treat an unknown location as a key outside the services
 	}
 
 	for _, v := range places {
 		switch {
-		case onlyRead(v.path):
+		case acceptsAnyText(v.path):
 			continue
 		case len(v.path) > 2 && v.path[0] == "services":
 			r.guesses.Keys = append(r.guesses.Keys, v.path[2])
@@ -124,48 +129,50 @@ func (r *reader) noteGuesses(written string) (needed bool) {
 	return needed
 }
 
-// guess returns the value of a variable in a text, without markers.
+// guess looks up the variable name for the text written, and replaces markers with guessed values. An unknown variable without a previous value
+// counts as unset if the text has a default for it.
 func (r *reader) guess(written, name string, lookUp template.Mapping) (string, bool) {
 	value, set := lookUp(name)
-	_, hadValue := r.guesses.former[name]
+	_, hadValue := r.guesses.previous[name]
 	hasDefault := strings.Contains(written, "${"+name+":-") || strings.Contains(written, "${"+name+"-")
-	if value == marker(name) && !hadValue && hasDefault {
+	if value == unknownMarker(name) && !hadValue && hasDefault {
 		return "", false
 	}
 
 	return r.withoutMarkers(value), set
 }
 
+// withoutMarkers replaces each marker in text with the previous value of its variable, or with a made-up value.
 func (r *reader) withoutMarkers(text string) string {
 	return anyMarker.ReplaceAllStringFunc(text, func(found string) string {
-		if former, there := r.guesses.former[strings.Trim(strings.TrimPrefix(found, markerPrefix), ".")]; there {
+		if former, there := r.guesses.previous[strings.Trim(strings.TrimPrefix(found, markerPrefix), ".")]; there {
 			return former
 		}
 		r.guesses.Invented = true
-		return "1" // it is valid as a tag, a port and a user
+		return "1" // valid as an image tag, a port and a user
 	})
 }
 
-// profiles returns the value of COMPOSE_PROFILES.
-func (r *reader) profiles() string {
+// profilesVariable returns the value of COMPOSE_PROFILES, or its previous value if it is unknown.
+func (r *reader) profilesVariable() string {
 	text := r.variables["COMPOSE_PROFILES"]
 	if len(r.Unknown) == 0 || !anyMarker.MatchString(text) {
 		return text
 	}
 
 	r.guesses.Keys = append(r.guesses.Keys, "profiles")
-	return r.guesses.former["COMPOSE_PROFILES"]
+	return r.guesses.previous["COMPOSE_PROFILES"]
 }
 
-// doubt returns an error of Load as an UnsureError if it is one.
-func (r *reader) doubt(err error) error {
-	if len(r.guesses.Keys) > 0 || r.lacksFile {
+// wrapIfUnsure wraps err in an UnsureError if a guessed value or a missing file may have caused it.
+func (r *reader) wrapIfUnsure(err error) error {
+	if len(r.guesses.Keys) > 0 || r.hasMissingFile {
 		return UnsureError{err}
 	}
 	return err
 }
 
-// markUndecided assumes that the unknown variables change the services that use them.
+// markUndecided marks the services that use unknown variables as changed. It marks all services if the set of services itself is uncertain.
 func (r *reader) markUndecided(p *Project) {
 	if len(r.Unknown) == 0 {
 		return
@@ -177,7 +184,9 @@ func (r *reader) markUndecided(p *Project) {
 		return
 	}
 	for n, s := range p.Services {
-		if slices.Contains(r.guesses.affected, s.Name) || anyMarker.MatchString(fmt.Sprint(s.App.Environment, s.App.Container, s.App.Files, s.checkCommand())) {
+		usesUnknown := slices.Contains(r.guesses.affected, s.Name) ||
+			anyMarker.MatchString(fmt.Sprint(s.App.Environment, s.App.Container, s.App.Files, s.checkCommand()))
+		if usesUnknown {
 			p.Services[n].assumeChange()
 		}
 	}
@@ -191,7 +200,7 @@ func (s Service) checkCommand() []string {
 	return s.App.Health.Exec.Command
 }
 
-// AssumeChange makes a plan give each service a new instance.
+// AssumeChange marks all services as changed, so that the plan replaces their instances.
 func (p *Project) AssumeChange() {
 	for n := range p.Services {
 		p.Services[n].assumeChange()
@@ -203,7 +212,7 @@ func (s *Service) assumeChange() {
 	s.App.Config[app.KeyContent] = digest(s.App.Config[app.KeyContent], markerPrefix)
 }
 
-// KnowsLabels reports whether no label of the service has an unknown variable.
+// KnowsLabels reports whether all labels of the service are free of unknown variables.
 func (s Service) KnowsLabels() bool {
 	for name, value := range s.Labels {
 		if anyMarker.MatchString(name) || (value != nil && anyMarker.MatchString(*value)) {

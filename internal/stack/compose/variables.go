@@ -20,17 +20,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
+// This file reads two kinds of variables. The stack's variables are substituted for ${NAME} in the Compose files, and come from Terraform and from
+// .env. A service's environment variables come from its keys environment and env_file.
+
 var (
 	envLine = regexp.MustCompile(`^line (\d+): `)
-	// envValue matches the part of an error that quotes the file, which may have passwords.
-	envValue      = regexp.MustCompile(`(?s)(unterminated quoted value|in variable name|Invalid template).*`)
+	// envValue matches the part of a parser error that quotes the env file. It is removed, because the file may contain passwords.
+	envValue = regexp.MustCompile(`(?s)(unterminated quoted value|in variable name|Invalid template).*`)
+	// plainVariable matches $NAME and ${NAME}, but no reference with a default. It also matches the escape $$, in order to skip it.
 	plainVariable = regexp.MustCompile(`\$\$|\$([A-Za-z_]\w*)|\$\{(\w+)\}`)
 )
 
-// compose-go logs the names of unset variables, which may be parts of a password.
+// init discards the log of compose-go. That log names unset variables, and such a name may really be the part of a password that follows a dollar
+// sign.
 func init() { logrus.SetOutput(io.Discard) }
 
-// readVariables combines the variables of the stack with those of its env files.
+// readVariables collects the stack's variables. Variables and secrets from Terraform take precedence over env files, and those over shellVariables.
 func (r *reader) readVariables() error {
 	r.variables = map[string]string{}
 	maps.Copy(r.variables, r.Variables)
@@ -42,7 +47,7 @@ func (r *reader) readVariables() error {
 	all := types.Mapping{}
 	for _, file := range r.envFiles() {
 		read, err := r.readEnv(file, "", types.Mapping(r.variables).Clone().Merge(all).Merge(defaults).Resolve)
-		r.env.File = r.shown(file)
+		r.env.File = r.displayPath(file)
 		r.env.Missing = len(r.EnvFiles) == 0 && errors.As(err, new(missingError))
 		if err != nil && !r.env.Missing {
 			return err
@@ -51,16 +56,16 @@ func (r *reader) readVariables() error {
 	}
 
 	r.env.Sets = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { _, set := r.variables[name]; return set })
-	r.marked = types.Mapping(r.variables).Merge(all).Merge(defaults)
-	r.variables = withDots(r.marked)
+	r.markedVariables = types.Mapping(r.variables).Merge(all).Merge(defaults)
+	r.variables = unmarkPWDInValues(r.markedVariables)
 	r.env.project = r.variables["COMPOSE_PROJECT_NAME"]
 	return nil
 }
 
-// envFiles returns the files with the variables of the stack.
+// envFiles returns the absolute paths of the files with the stack's variables: Input.EnvFiles, or else the project's .env.
 func (r *reader) envFiles() (all []string) {
 	for _, name := range r.EnvFiles {
-		all = append(all, under(r.root, name))
+		all = append(all, absPath(r.root, name))
 	}
 	if len(all) == 0 {
 		return []string{filepath.Join(r.folder, ".env")}
@@ -70,31 +75,34 @@ func (r *reader) envFiles() (all []string) {
 
 var envEntry = regexp.MustCompile(`^\s*(?:export\s+)?([\w.-]+)\s*[=:]\s*([^'\s].*)`)
 
-// noteDollars names the lines of an env file that lose a part, because a $ begins the name of no variable. That part may be of a password.
-func (s *scanner) noteDollars(file string, content []byte, unset map[string]bool) {
+// noteStrayDollars warns about lines of an env file that refer to an unset variable. That often means that a value contains a literal $ and loses the
+// text after it. The warning doesn't name the unset variable, which may be part of a password.
+func (s *scanner) noteStrayDollars(file string, content []byte, unset map[string]bool) {
 	for n, line := range strings.Split(string(content), "\n") {
 		entry := envEntry.FindStringSubmatch(line)
 		if entry != nil && slices.ContainsFunc(plainVariable.FindAllStringSubmatch(entry[2], -1), func(m []string) bool { return unset[m[1]+m[2]] }) {
 			s.notes.Addf(Variables, "%s:%d: in %s, a $ begins a variable that is not set, so that part is left out, as in Docker. "+
-				"To keep it, put the value in single quotes.", s.shown(file), n+1, entry[1])
+				"To keep it, put the value in single quotes.", s.displayPath(file), n+1, entry[1])
 		}
 	}
 }
 
-// readEnv parses an env file. Its values may refer to the variables that lookUp knows, and to earlier lines.
+// readEnv parses an env file, and records its values as private. Values may refer to earlier lines, and to the variables that lookUp knows.
 func (s *scanner) readEnv(file, format string, lookUp dotenv.LookupFn) (map[string]string, error) {
 	all, err := s.parseEnv(file, format, lookUp)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		s.private = append(s.private, privateValue{name: name, text: withDot(all[name])})
+		s.privateValues = append(s.privateValues, privateValue{name: name, text: unmarkPWD(all[name])})
 	}
 	return all, err
 }
 
+// parseEnv implements readEnv. In the format "raw", values are taken literally.
 func (s *scanner) parseEnv(file, format string, lookUp dotenv.LookupFn) (map[string]string, error) {
-	content, err := s.text(file)
+	content, err := s.readText(file)
 	if err != nil {
 		return nil, err
 	}
+
 	all := map[string]string{}
 	if format == "raw" {
 		for line := range strings.SplitSeq(string(content), "\n") {
@@ -104,8 +112,9 @@ func (s *scanner) parseEnv(file, format string, lookUp dotenv.LookupFn) (map[str
 		}
 		return all, nil
 	}
+
 	unset := map[string]bool{}
-	size := 0 // lines that each repeat the one before grow exponentially
+	size := 0 // limit the expansion, which grows exponentially if each line repeats the previous one
 	err = dotenv.ParseWithFormat(bytes.NewReader(content), "", all, func(name string) (string, bool) {
 		text, set := lookUp(name)
 		if _, earlier := all[name]; !set && !earlier {
@@ -117,17 +126,18 @@ func (s *scanner) parseEnv(file, format string, lookUp dotenv.LookupFn) (map[str
 		return text, set
 	}, format)
 	if size > MaxExpansion {
-		return nil, &Error{s.shown(file), fmt.Sprintf("the values of the variables exceed the limit of %d MiB", MaxExpansion>>20)}
+		return nil, &Error{s.displayPath(file), fmt.Sprintf("the values of the variables exceed the limit of %d MiB", MaxExpansion>>20)}
 	}
 	if err == nil {
-		s.noteDollars(file, content, unset)
+		s.noteStrayDollars(file, content, unset)
 		s.unsetInEnv = slices.AppendSeq(s.unsetInEnv, maps.Keys(unset))
 		return all, nil
 	}
-	where, text := s.shown(file), strings.TrimPrefix(err.Error(), "failed to read : ")
+
+	where, text := s.displayPath(file), strings.TrimPrefix(err.Error(), "failed to read : ")
 	if m := envLine.FindStringSubmatch(text); m != nil {
 		line, _ := strconv.Atoi(m[1])
-		if _, value, open := strings.Cut(text, "unterminated quoted value "); open { // the parser names the last line
+		if _, value, open := strings.Cut(text, "unterminated quoted value "); open { // the parser reports the last line, so find where the quote opens
 			line = 1 + bytes.Count(content[:max(bytes.LastIndex(content, []byte(value)), 0)], []byte("\n"))
 		}
 		where, text = fmt.Sprintf("%s:%d", where, line), text[len(m[0]):]
@@ -135,7 +145,7 @@ func (s *scanner) parseEnv(file, format string, lookUp dotenv.LookupFn) (map[str
 	return nil, &Error{where, envValue.ReplaceAllString(text, "$1") + ". Write each line as NAME=value"}
 }
 
-// environment returns the variables of a service: those of its env files, overridden by its own.
+// environment returns the environment variables of a service. Those under environment override those from its env files.
 func (r *reader) environment(config types.ServiceConfig) (map[string]string, error) {
 	own, all := config.Environment.Resolve(r.lookUp).ToMapping(), map[string]string{}
 	lookUp := func(name string) (string, bool) {
@@ -146,12 +156,13 @@ func (r *reader) environment(config types.ServiceConfig) (map[string]string, err
 		}
 		return "", false
 	}
+
 	for _, file := range config.EnvFiles {
-		read, err := r.readEnv(under(r.folder, file.Path), file.Format, lookUp)
+		read, err := r.readEnv(absPath(r.folder, file.Path), file.Format, lookUp)
 		if err != nil && (bool(file.Required) || !errors.As(err, new(missingError))) {
 			return nil, err
 		}
-		r.overrideEnv(under(r.folder, file.Path), read)
+		r.overrideEnv(absPath(r.folder, file.Path), read)
 		maps.Copy(all, read)
 		for _, name := range r.bareNames(file) {
 			if text, set := lookUp(name); set && r.honours(SwarmLevel, config.Name, "the variable "+name) {
@@ -163,12 +174,12 @@ func (r *reader) environment(config types.ServiceConfig) (map[string]string, err
 	return all, nil
 }
 
-// bareNames returns the variables that a raw env file names without a value. They have that of the stack.
+// bareNames returns the names that appear without a value in an env file of the format "raw". They take their values from the stack's variables.
 func (r *reader) bareNames(file types.EnvFile) (names []string) {
 	if file.Format != "raw" {
 		return nil
 	}
-	content, _ := r.text(under(r.folder, file.Path)) // it may be optional
+	content, _ := r.readText(absPath(r.folder, file.Path)) // an optional file may be missing
 	for line := range strings.Lines(string(content)) {
 		if name := strings.TrimSpace(line); name != "" && !strings.ContainsAny(name, "=#") {
 			names = append(names, name)
@@ -177,8 +188,10 @@ func (r *reader) bareNames(file types.EnvFile) (names []string) {
 	return names
 }
 
-// overrideEnv applies the stack's variables to .env if it is also an env file. Otherwise a database would get the new password through
-// ${NAME}, and its client the old one.
+// overrideEnv handles variables that are set both in Terraform and in a service's env_file, whose parsed content is read.
+//
+// If that file is also the stack's .env, the value from Terraform wins. Otherwise a database could get a new password through ${NAME} while its
+// client gets the old one through env_file. Any other file keeps its own value, and causes a note.
 func (r *reader) overrideEnv(file string, read map[string]string) {
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(r.Variables)), r.Secrets) {
 		switch text, has := read[name]; {
@@ -186,19 +199,21 @@ func (r *reader) overrideEnv(file string, read map[string]string) {
 		case slices.Contains(r.envFiles(), file):
 			read[name] = r.variables[name]
 		default:
-			r.notes.Addf(Variables, "%s sets %s itself, and its services get that value. To use the stack's, write %[2]s=${%[2]s} there.", r.shown(file), name)
+			r.notes.Addf(Variables, "%s sets %s itself, and its services get that value. To use the stack's, write %[2]s=${%[2]s} there.",
+				r.displayPath(file), name)
 		}
 	}
 }
 
-// unset returns the variables in a text that have neither a value nor a default.
-func (s *scanner) unset(text string) []string {
+// unsetVariables returns the variables that text uses, and that have neither a value nor a default.
+func (s *scanner) unsetVariables(text string) []string {
 	asked := map[string]bool{}
 	_, _ = template.SubstituteWithOptions(text, func(name string) (string, bool) { // compose-go reports the error
 		_, set := s.variables[name]
 		asked[name] = !set
 		return s.variables[name], set
 	}, template.WithoutLogging)
+
 	var names []string
 	for _, m := range plainVariable.FindAllStringSubmatch(text, -1) {
 		if name := m[1] + m[2]; asked[name] && !strings.Contains(text, "${"+name+":") && !strings.Contains(text, "${"+name+"+") {
@@ -208,26 +223,29 @@ func (s *scanner) unset(text string) []string {
 	return names
 }
 
-// checkUnset refuses an unset variable in the image, ports or volumes of a service, where Compose would take another image or folder.
-// Elsewhere the variable is empty, as in Compose.
+// checkUnset rejects unset variables in the image, ports and volumes of a service, where an empty value would silently select a different image, port
+// or folder. Elsewhere, an unset variable is empty as in Compose, and causes a note. Only services for which runs returns true are checked.
 func (r *reader) checkUnset(runs func(service string) bool) error {
 	empty := map[string]bool{}
-	for _, v := range r.values {
-		if len(v.path) < 3 || v.path[0] != "services" || !runs(v.path[1]) || slices.Contains(r.Overrides[v.path[1]].Ignore, v.path[2]) {
+	for _, v := range r.scalars {
+		inRunningService := len(v.path) >= 3 && v.path[0] == "services" && runs(v.path[1])
+		if !inRunningService || slices.Contains(r.Overrides[v.path[1]].Ignore, v.path[2]) {
 			continue
 		}
 		if v.path[2] == "image" && r.Overrides[v.path[1]].Image != "" {
 			continue
 		}
-		for _, name := range r.unset(v.text) {
+		for _, name := range r.unsetVariables(v.text) {
 			if !slices.Contains([]string{"image", "ports", "volumes"}, v.path[2]) {
 				empty[name] = true
-			} else if !r.includes || !r.definedInEnvFile(name) {
+			} else if !r.hasIncludes || !r.definedInEnvFile(name) {
 				return &Error{v.where, fmt.Sprintf("the variable %s is not set. Set it in `variables` or in .env", name)}
 			}
 		}
 	}
-	if names := slices.DeleteFunc(slices.Sorted(maps.Keys(empty)), func(n string) bool { return r.includes && r.definedInEnvFile(n) }); len(names) > 0 {
+
+	setByInclude := func(name string) bool { return r.hasIncludes && r.definedInEnvFile(name) }
+	if names := slices.DeleteFunc(slices.Sorted(maps.Keys(empty)), setByInclude); len(names) > 0 {
 		r.notes.Addf(Variables, "these variables are not set, so they are empty: %s. Set them in `variables`, `secrets_wo` or .env.",
 			strings.Join(names, ", "))
 		if r.env.Missing {
@@ -237,5 +255,6 @@ func (r *reader) checkUnset(runs func(service string) bool) error {
 	return nil
 }
 
-// definedInEnvFile reports whether any file sets a variable. An included project has its own .env.
+// definedInEnvFile reports whether any file read so far seems to set the variable. This covers included projects, whose own .env files are not part
+// of r.variables.
 func (r *reader) definedInEnvFile(name string) bool { return r.mentions(name + "=") }

@@ -13,15 +13,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// A file beside the Compose file is data if a service mounts it without :ro. It then gets a volume of its own.
+// This file handles bind mounts of single files with a relative path. Normally such a file is copied into each new instance. If a service mounts it
+// without :ro, the file may hold data that has to survive updates, so it is stored in a volume of its own.
 
+// filePrefix starts the entries of reader.volumeOrigins that describe the volume of a single file.
 const filePrefix = "the file "
 
-// MayBeData reports whether a service may keep data in a writable file at a path. Images only run the scripts for their entrypoint.
+// MayBeData reports whether a writable file at the container path target may hold data. Entrypoint scripts don't, because images only run them.
 func MayBeData(target string) bool { return !strings.HasPrefix(target, "/docker-entrypoint") }
 
-// isData reports whether any service may write to the file with a relative name.
-func (r *reader) isData(name string) bool {
+// isWritableFile reports whether any service with a single replica may store data in the file with the relative path name.
+func (r *reader) isWritableFile(name string) bool {
 	for _, config := range r.project.Services {
 		if config.GetScale() == 1 && slices.ContainsFunc(config.Volumes, func(v types.ServiceVolumeConfig) bool {
 			return v.Type == types.VolumeTypeBind && !v.ReadOnly && MayBeData(v.Target) && path.Clean(filepath.ToSlash(v.Source)) == name
@@ -32,14 +34,16 @@ func (r *reader) isData(name string) bool {
 	return false
 }
 
-// addMountedFile mounts a file beside the Compose file. name is its relative name.
+// addMountedFile mounts a single local file, either as a copy or from its own volume. name is its path relative to the Compose file, and local is its
+// absolute path.
 func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mode) {
-	if !c.reaches(OptionsLevel) || c.App.Replicas > 1 || !c.isData(name) {
+	isPlainCopy := !c.levelAtLeast(OptionsLevel) || c.App.Replicas > 1 || !c.isWritableFile(name)
+	if isPlainCopy {
 		f := renderer.File{Path: m.Target, ForUser: !m.ReadOnly, ReadOnly: m.ReadOnly}
-		if mode.Private() && c.reaches(OptionsLevel) {
+		if mode.Private() && c.levelAtLeast(OptionsLevel) {
 			f.Mode = int(mode.Perm())
 			f.ForUser = true
-			if c.config.User == "" { // as in a folder
+			if c.config.User == "" { // keep the local owner, as for the files of a mounted folder
 				f.UID, f.GID = mode.UID, mode.GID
 			}
 		}
@@ -50,20 +54,22 @@ func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mo
 		}
 		return
 	}
+
 	f, err := c.readFile(local, renderer.File{Path: renderer.OnlyFile})
 	if err != nil {
 		c.reject(m.key, "%s", err)
 	}
 	c.addVolume(m, relativeKey("file-", name), filePrefix+name, renderer.CommonVolume{
-		Empty: true, File: true, Files: []renderer.File{f}, Modes: map[string]renderer.Mode{f.Path: withScript(mode, f)},
+		Empty: true, File: true, Files: []renderer.File{f}, Modes: map[string]renderer.Mode{f.Path: withExecutableBit(mode, f)},
 	})
 }
 
+// relativeKey returns the volume key for a relative path. prefix is "dir-" or "file-".
 func relativeKey(prefix, name string) string {
-	return shortLabel(prefix + strings.NewReplacer("..", "up", "~", "home").Replace(name))
+	return shortSlug(prefix + strings.NewReplacer("..", "up", "~", "home").Replace(name))
 }
 
-// FileVolumes returns the Incus volumes that have one writable file each.
+// FileVolumes returns the names of the Incus volumes that hold a single writable file.
 func (p *Project) FileVolumes() (names []string) {
 	for _, s := range p.Services {
 		for _, v := range s.App.Volumes {

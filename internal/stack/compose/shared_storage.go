@@ -9,7 +9,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// WithShared returns an App with some of its volumes in shared storage. folders has their folders by their keys.
+// This file moves volumes to shared storage, which is a folder that all nodes of a cluster can reach: either an NFS export, or a path that exists on
+// every node. Such a volume is a subfolder there instead of an Incus volume.
+
+// WithShared returns a copy of the App in which some volumes are mounted from shared storage. folders maps the keys of those volumes to their folders
+// in shared storage.
 func WithShared(a renderer.App, folders map[string]string) renderer.App {
 	isShared := func(v renderer.Volume) bool { return v.Common != nil && folders[v.Common.Key] != "" }
 	volumes := a.Volumes
@@ -34,7 +38,7 @@ func WithShared(a renderer.App, folders map[string]string) renderer.App {
 	return a
 }
 
-// MountShared gives an App a volume in shared storage, under a name that no other one has.
+// MountShared adds a volume in shared storage to an App, as an NFS share or as a disk device. name must be unique among the App's shared volumes.
 func MountShared(a *renderer.App, name string, v launcher.SharedVolume) {
 	a.Container.Options.Shared = append(a.Container.Options.Shared, v)
 
