@@ -1,5 +1,8 @@
-// Package operation owns an apply and a destroy of a stack, an App or an instance. It has the locks from the start to the end, and takes the
-// phases in their order. No phase takes a lock of its own, and none calls another.
+// Package operation runs a whole apply or destroy of a stack, an App or an instance. It holds the locks from start to finish and runs the phases of the
+// work in order, such as restoring a backup, rolling out new instances and cleaning up. No phase takes a lock itself, and no phase calls another phase.
+//
+// An App is one image with its replicas, and a stack is a Compose file in which each service is an App. The Apps that are applied together are called a
+// group, and the name of the stack or single App is the group's owner.
 package operation
 
 import (
@@ -17,66 +20,68 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
-// applyPhases are the phases of an apply. Each one does nothing if the request doesn't need it.
+// applyPhases lists the phases of an apply in order. Each phase does nothing if the goal doesn't need it.
 var applyPhases = []phase{
-	// The application runs.
-	{run: restoreRules},                     // of the server's firewall, after a flush
-	{run: abandonCopies, of: clusterStacks}, // on offline and evacuated nodes
-	{run: retireCopies, of: clusterStacks},  // deletes an abandoned copy whose node answers
-	{run: sweep},                            // ends what a killed apply has left temporary
-	{run: giveUpMove, of: clusterStacks},    // if the old node is lost
-	{run: useKeptImages},                    // those that a destroy has left
-	{run: provideShared, of: clusterStacks}, // the folders in shared_storage
-	{run: restoreBackup},                    // into new volumes, or as a restore point
-	{run: noteTried, of: stacks},            // by an interrupted creation
-	{run: inheritData},                      // chooses the build that starts on existing data
-	{run: haltServices, of: stacks},         // those with running = false
-	{run: connectNetwork, of: stacks},
-	{run: reachStacks},
-	{run: importData, of: stacks},          // into new volumes
-	{run: moveReplicas, of: clusterStacks}, // those without data, while all serve
+	// Before the rollout, while the old version still serves.
+	{run: restoreRules},                               // firewall rules that were flushed on the server
+	{run: abandonInstances, scope: clusterStacks},     // fences off the instances on offline and evacuated nodes
+	{run: retireAbandoned, scope: clusterStacks},      // deletes abandoned instances once their node is back
+	{run: sweepTemporaries},                           // deletes the temporary objects of a killed apply
+	{run: giveUpMove, scope: clusterStacks},           // ends an interrupted move whose old node is lost
+	{run: useKeptImages},                              // the images that an earlier destroy has kept
+	{run: provideSharedStorage, scope: clusterStacks}, // checks and creates the folders in shared_storage
+	{run: restoreBackup},                              // into new volumes, or as a restore point
+	{run: recordInterruptedBuilds, scope: stacks},     // the builds that an interrupted creation ran on the data
+	{run: chooseBuildForData},                         // chooses the build that starts on existing data
+	{run: haltServices, scope: stacks},                // the services with running = false
+	{run: connectNetwork, scope: stacks},
+	{run: connectToUsedStacks},
+	{run: importData, scope: stacks},          // into new volumes
+	{run: moveReplicas, scope: clusterStacks}, // moves replicas without data to other nodes, without downtime
 
-	{run: rollOut}, // with the three lists below
+	{run: rollOut}, // also runs the three lists of phases below
 
-	// It runs again, in the new version or the old one.
-	{run: restoreIsolation, of: stacks, afterFailure: true}, // after a flush during the apply
-	{run: endMove, of: clusterStacks, afterFailure: true},
-	{run: finishStack, of: stacks, afterFailure: true},
-	{run: markShared, of: clusterStacks, afterFailure: true},
-	{run: noteBuilds, afterFailure: true},
-	{run: noteOutcome, afterFailure: true},
-	{run: haltAgain, of: stacks, afterFailure: true},
-	{run: reclaimCopies, of: clusterStacks, afterFailure: true},
+	// After the rollout, when the new version serves or the old one has been restored.
+	{run: restoreIsolation, scope: stacks, afterFailure: true}, // in case the firewall was flushed during the apply
+	{run: endMove, scope: clusterStacks, afterFailure: true},
+	{run: finishStack, scope: stacks, afterFailure: true},
+	{run: markSharedFolders, scope: clusterStacks, afterFailure: true},
+	{run: recordBuilds, afterFailure: true},
+	{run: recordOutcome, afterFailure: true},
+	{run: haltAgain, scope: stacks, afterFailure: true},
+	{run: reclaimAbandoned, scope: clusterStacks, afterFailure: true},
 	{run: releaseImages},
-	{run: endHaltedBackup},
+	{run: clearHaltedBackup},
 	{run: finishRestore},
-	{run: drill}, // last, so that trouble with backups keeps nothing down
+	{run: drill}, // comes last, so that a problem with backups doesn't prolong the downtime
 }
 
-// The phases within the rollout; see rollout.Hooks. A failure of those in the downtime rolls it back.
+// These phases run inside the rollout, through rollout.Hooks. If a phase fails during the downtime, the rollout is rolled back.
 var (
-	// The rollout has repaired an interrupted update, has planned, and has the images. The application still runs.
+	// whenPrepared runs after the rollout has repaired any interrupted update, made its plan and fetched the images. The old version still serves.
 	whenPrepared = []phase{
-		{run: endEarlierMove, of: clusterStacks},
-		{run: rehearse},                     // starts the new version on a copy of the data
-		{run: beginMove, of: clusterStacks}, // copies the volumes to the new node
+		{run: endEarlierMove, scope: clusterStacks},
+		{run: rehearse},                        // starts the new version on a copy of the data
+		{run: beginMove, scope: clusterStacks}, // copies the volumes to the new node
 	}
-	whenStopped = []phase{{run: importWhileStopped, of: stacks}}
-	// The rollout has taken the restore point.
-	whenSaved = []phase{{run: completeMove, of: clusterStacks}, {run: upgradeDatabases, of: stacks}}
+	// whenStopped runs after the old instances have stopped.
+	whenStopped = []phase{{run: importWhileStopped, scope: stacks}}
+	// whenSaved runs after the rollout has taken the restore point.
+	whenSaved = []phase{{run: completeMove, scope: clusterStacks}, {run: upgradeDatabases, scope: stacks}}
 )
 
+// phase is one step of an apply.
 type phase struct {
 	run          func(context.Context, *operation) error
-	of           workloads
-	afterFailure bool // it also runs if an earlier phase has failed
+	scope        workloadScope // the workloads to which the phase applies
+	afterFailure bool          // the phase runs even if an earlier phase has failed
 }
 
-// workloads says who has a phase. Each value is a part of the one before.
-type workloads int
+// workloadScope is a class of workloads. Each value is a subset of the previous one, so scopes can be compared with < and >.
+type workloadScope int
 
 const (
-	allWorkloads workloads = iota
+	allWorkloads workloadScope = iota
 	stacks
 	clusterStacks
 )
@@ -88,10 +93,10 @@ type Goal struct {
 	App   *plan.Request
 
 	Backup      recovery.Intent
-	SandboxLeft bool // the last refresh has found one
+	SandboxLeft bool // the last refresh found a sandbox that an earlier apply left behind
 }
 
-// apps returns the requests of the group. An App is a group of one.
+// apps returns the request for each service of a stack, or the single request of an App.
 func (q Goal) apps() []plan.Request {
 	if q.Stack != nil {
 		return q.Stack.Deployment.Services
@@ -101,7 +106,8 @@ func (q Goal) apps() []plan.Request {
 
 func (q Goal) owner() string { return rollout.OwnerOf(q.apps()) }
 
-func (q Goal) kind() workloads {
+// kind returns the narrowest scope that includes the workload.
+func (q Goal) kind() workloadScope {
 	switch {
 	case q.Stack == nil:
 		return allWorkloads
@@ -111,18 +117,19 @@ func (q Goal) kind() workloads {
 	return clusterStacks
 }
 
-// hasTemporaries reports whether this apply, or an earlier one, may make anything temporary.
+// hasTemporaries reports whether this apply or an earlier one may create temporary objects, such as sandboxes and helper containers.
 func (q Goal) hasTemporaries() bool {
 	if q.Stack != nil || q.SandboxLeft {
 		return true
 	}
 
 	hasBackup := q.Backup.To != "" || q.Backup.Before.To != ""
-	return hasBackup || q.App.Rollout.Rehearse || q.repeatsVolumes()
+	return hasBackup || q.App.Rollout.Rehearse || q.mayDuplicateVolumeNames()
 }
 
-// repeatsVolumes reports whether several nodes may have a volume of one name. In a local pool, each node of an App has its own shared volume.
-func (q Goal) repeatsVolumes() bool {
+// mayDuplicateVolumeNames reports whether several nodes may each have a volume with the same name. That happens while a stack moves between nodes, and
+// if an App has a shared volume in a local pool, where each node gets its own volume.
+func (q Goal) mayDuplicateVolumeNames() bool {
 	if q.Stack != nil {
 		return q.kind() == clusterStacks
 	}
@@ -131,7 +138,7 @@ func (q Goal) repeatsVolumes() bool {
 	return slices.ContainsFunc(q.App.App.Volumes, repeats)
 }
 
-// sandbox returns the sandbox for some requests of the group.
+// sandbox returns an isolated environment in which the given Apps of the group can be started on a copy of their data.
 func (q Goal) sandbox(e *rollout.Engine, wants []plan.Request) sandbox.Sandbox {
 	s := sandbox.Sandbox{Engine: e, Wants: wants}
 	if q.Stack != nil {
@@ -146,61 +153,62 @@ func (q Goal) backupJob(e *rollout.Engine) *recovery.Job {
 
 // Report is the outcome of an apply.
 type Report struct {
-	Work      *stack.Work      // of a stack: that of the request, or the one for its restored data
-	Results   []rollout.Result // one for each App; none if the rollout has not begun
+	Work      *stack.Work      // for a stack: Goal.Stack, or the work that was recomputed after its data was restored
+	Results   []rollout.Result // one for each App; empty if the rollout did not start
 	Warnings  app.Warnings
 	Committed bool  // the Apps are as requested, even if a later phase has failed
 	Err       error // the first failure; it contains a *rollout.Failure
 }
 
-// Remains reports whether a creation that has failed must be saved to state; see rollout.Result.Remains.
+// Remains reports whether the resource must be saved to state although its creation failed; see rollout.Result.Remains.
 func (r Report) Remains() bool {
 	return slices.ContainsFunc(r.Results, func(result rollout.Result) bool { return result.Remains(r.Err) })
 }
 
-// operation is an apply under way.
+// operation holds the state that the phases of one apply share.
 type operation struct {
 	Goal
 	Report
-	engine *rollout.Engine // it has the locks
+	engine *rollout.Engine // holds the locks
 	backup *recovery.Job
 
-	// Of a stack.
-	deployment deploy.Stack  // that of the work, with its addresses
+	// Only for a stack.
+	deployment deploy.Stack  // Goal.Stack.Deployment with the addresses of the new instances
 	links      *deploy.Links // nil before connectNetwork
 	copies     *move.Copies  // nil unless beginMove has copied volumes
 
-	// Of a stack with shared storage.
-	shared []deploy.SharedVolume // from provideShared
-	marked []plan.SharedFolder   // from markShared
+	// Only for a stack with shared storage.
+	shared []deploy.SharedVolume // set by provideSharedStorage
+	marked []plan.SharedFolder   // set by markSharedFolders
 
-	// From the rollout.
+	// Set by the hooks of the rollout.
 	rehearsal []plan.Request
 	rolloutID string
 }
 
-// Apply changes a stack, an App or an instance.
-func Apply(ctx context.Context, e *rollout.Engine, q Goal) Report {
-	e, ctx, release, err := q.lock(ctx, e)
+// Apply creates or updates a stack, an App or an instance.
+func Apply(ctx context.Context, e *rollout.Engine, goal Goal) Report {
+	e, ctx, release, err := goal.lock(ctx, e)
 	if err != nil {
-		return Report{Work: q.Stack, Err: err}
+		return Report{Work: goal.Stack, Err: err}
 	}
 	defer release()
 
-	if q.repeatsVolumes() {
-		e = move.WithVolumeHelper(e, q.apps())
+	if goal.mayDuplicateVolumeNames() {
+		e = move.WithVolumeHelper(e, goal.apps())
 	}
-	o := &operation{Goal: q, engine: e, backup: q.backupJob(e)}
-	o.Err = o.take(ctx, applyPhases)
+	o := &operation{Goal: goal, engine: e, backup: goal.backupJob(e)}
+	o.Err = o.runPhases(ctx, applyPhases)
 
 	o.Work = o.Stack
 	return o.Report
 }
 
-// take runs phases, and returns the failure of the apply. A phase that runs after a failure has none of its own.
-func (o *operation) take(ctx context.Context, phases []phase) error {
+// runPhases runs the phases that apply to the workload, and returns the error of the apply. After a failure, it runs only the phases with afterFailure.
+// Those phases never return an error, so the first failure is preserved.
+func (o *operation) runPhases(ctx context.Context, phases []phase) error {
 	for _, p := range phases {
-		if p.of > o.kind() {
+		if p.scope > o.kind() {
 			continue
 		}
 		if o.Err != nil && !p.afterFailure {
@@ -224,8 +232,11 @@ func restoreIsolation(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// lock takes the one lock of a stack, or those of an App. A stack and an App may have the same name, and an App without anything temporary
-// must not wait for that stack.
+// lock takes the single lock of a stack, or the locks of an App. It returns the engine and the context to use under the locks, and a function that
+// releases them.
+//
+// An App takes the owner's lock only if it may have temporary objects. A stack and an App can have the same name and thus the same owner lock, and the
+// App should not wait for that stack needlessly.
 func (q Goal) lock(ctx context.Context, e *rollout.Engine) (*rollout.Engine, context.Context, func(), error) {
 	apps := q.apps()
 	if q.Stack != nil {
@@ -243,6 +254,7 @@ func (q Goal) lock(ctx context.Context, e *rollout.Engine) (*rollout.Engine, con
 	if err != nil {
 		return nil, ctx, nil, err
 	}
+
 	e, ctx, releaseApps, err := e.LockGroup(ctx, apps)
 	if err != nil {
 		releaseOwner()
@@ -254,10 +266,11 @@ func (q Goal) lock(ctx context.Context, e *rollout.Engine) (*rollout.Engine, con
 	}, nil
 }
 
-// unchanged returns the error of a phase that has failed before it changed anything; nil if cause is nil.
-func unchanged(owner, doing string, cause error) error {
+// failureBeforeChange wraps the error of a step that failed before it changed anything. action completes the sentence "Could not ...". It returns nil if
+// cause is nil.
+func failureBeforeChange(owner, action string, cause error) error {
 	if cause == nil {
 		return nil
 	}
-	return &rollout.Failure{Kind: cause, App: owner, Doing: doing, Cause: cause, Now: []string{"Nothing was changed."}}
+	return &rollout.Failure{Kind: cause, App: owner, Doing: action, Cause: cause, Now: []string{"Nothing was changed."}}
 }

@@ -40,8 +40,8 @@ func TestWhichPhasesRun(t *testing.T) {
 			}
 		}
 
-		err := (&operation{Goal: c.request}).take(t.Context(), []phase{
-			{run: noting("first")}, {run: noting("network"), of: stacks}, {run: noting("move"), of: clusterStacks},
+		err := (&operation{Goal: c.request}).runPhases(t.Context(), []phase{
+			{run: noting("first")}, {run: noting("network"), scope: stacks}, {run: noting("move"), scope: clusterStacks},
 			{run: noting("tidy"), afterFailure: true}, {run: noting("last")},
 		})
 
@@ -73,7 +73,7 @@ func TestWhenAnAbandonedCopyMayStartAgain(t *testing.T) {
 	} {
 		o := &operation{Report: Report{Results: c.results, Err: c.err}}
 		o.Backup.LostData = c.lostData
-		if got := o.needsOldCopies(); got != c.want {
+		if got := o.needsAbandonedInstances(); got != c.want {
 			t.Errorf("%s: it may start: %t", c.what, got)
 		}
 	}
@@ -90,7 +90,7 @@ func TestWhenAnApplyDeletesWhatItsStackNoLongerNeeds(t *testing.T) {
 		{"after a failed restore", nil, rollout.ErrImage, false},
 		{"while another apply has the lock", &deploy.Links{}, lease.ErrLost, false},
 	} {
-		if got := (&operation{links: c.links, Report: Report{Err: c.err}}).mayTidy(); got != c.want {
+		if got := (&operation{links: c.links, Report: Report{Err: c.err}}).mayCleanUp(); got != c.want {
 			t.Errorf("%s: it deletes: %t", c.what, got)
 		}
 	}
@@ -120,7 +120,7 @@ func TestWhichPlanNamesDataThatNoRollbackRestores(t *testing.T) {
 		}
 
 		got := ""
-		for _, p := range unprotected([]rollout.Planned{a}) {
+		for _, p := range unprotectedDataWarnings([]rollout.Planned{a}) {
 			got += p.Err.Error()
 		}
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {

@@ -12,46 +12,51 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Check returns the problems of a plan with backups, drills and rehearsals. apps has the plans of the request's Apps. It changes nothing.
-func Check(ctx context.Context, e *rollout.Engine, q Goal, apps []rollout.Planned) ([]inventory.Problem, error) {
-	inherited, err := checkInheritance(ctx, e, q)
+// Check returns the errors and warnings that a Terraform plan shows about existing data, backups, drills (test restores of a backup) and rehearsals
+// (test starts of the new version on a copy of the data). apps holds the rollout plan of each App in the goal. Check changes nothing.
+func Check(ctx context.Context, e *rollout.Engine, goal Goal, apps []rollout.Planned) ([]inventory.Problem, error) {
+	inherited, err := checkBuildForData(ctx, e, goal)
 	if err != nil {
 		return nil, err
 	}
 
-	job := q.backupJob(e)
-	all, err := job.Check(ctx)
-	all = append(all, inherited...)
+	job := goal.backupJob(e)
+	problems, err := job.Check(ctx)
+	problems = append(problems, inherited...)
+
 	want := apps[0].Want
 	rehearses := rollout.Rehearses(apps...)
-	turnsOn := want.Rollout.Rehearse && (want.Prior.Config == nil || !want.Prior.Config.Rollout.Rehearse)
-	if err == nil && (rehearses || turnsOn) {
+	enablesRehearsal := want.Rollout.Rehearse && (want.Prior.Config == nil || !want.Prior.Config.Rollout.Rehearse)
+	if err == nil && (rehearses || enablesRehearsal) {
 		var more []inventory.Problem
 		more, err = job.CheckRehearsal(ctx)
 		for _, p := range more {
-			if rehearses && p.Kind == app.Once { // it limits what this rehearsal shows
+			// Such a warning is normally shown only once, but it limits what each rehearsal proves.
+			if rehearses && p.Kind == app.Once {
 				p.Kind = app.Routine
 			}
-			all = append(all, p)
+			problems = append(problems, p)
 		}
 	}
-	all = slices.Concat(all, unprotected(apps), otherStores(apps), otherWriters(apps), follow.VersionWarnings(ctx, e, apps))
+
+	problems = slices.Concat(problems, unprotectedDataWarnings(apps), foreignDataWarnings(apps), lostWriteWarnings(apps), follow.VersionWarnings(ctx, e, apps))
 	if rehearses {
-		all = append(all, inventory.Warning("Update is rehearsed", "the new version first starts in a sandbox, on a copy of the data. "+
+		problems = append(problems, inventory.Warning("Update is rehearsed", "the new version first starts in a sandbox, on a copy of the data. "+
 			"If it fails there, the old version is never stopped").As(app.Routine))
 	}
 	if want.Rollout.DiscardsFailedData {
-		all = append(all, inventory.Warning("A rollback keeps no copy", "with rollout.keep_failed_data = false, a rollback discards what clients "+
+		problems = append(problems, inventory.Warning("A rollback keeps no copy", "with rollout.keep_failed_data = false, a rollback discards what clients "+
 			"have written to the new version. This includes the rollback of an earlier, unfinished apply. Remove the argument to keep that data"))
 	}
+
 	if errors.Is(err, inventory.ErrRefused) {
-		return append(all, inventory.Problem{Err: err}), nil
+		return append(problems, inventory.Problem{Err: err}), nil
 	}
-	return all, err
+	return problems, err
 }
 
-// unprotected names the data that an update can change, and that its restore point lacks.
-func unprotected(apps []rollout.Planned) []inventory.Problem {
+// unprotectedDataWarnings warns about data that the update can change but that restore points don't cover, such as a mounted folder of the server.
+func unprotectedDataWarnings(apps []rollout.Planned) []inventory.Problem {
 	exists := func(a rollout.Planned) bool { return !a.Want.Prior.New }
 	updates := func(a rollout.Planned) bool {
 		return !a.Want.LeavesData() && (a.Plan.Has(plan.Replace) || a.Plan.Joint)
@@ -78,8 +83,8 @@ func unprotected(apps []rollout.Planned) []inventory.Problem {
 		"Back that data up before you apply, or move it into a local volume", names)}
 }
 
-// otherStores names the data of other stacks that an update can change.
-func otherStores(apps []rollout.Planned) []inventory.Problem {
+// foreignDataWarnings warns if the update can change data of other stacks, for example a database on a shared network.
+func foreignDataWarnings(apps []rollout.Planned) []inventory.Problem {
 	var stores []string
 	for _, a := range apps {
 		stores = append(stores, a.Want.Neighbours.Stores...)
@@ -94,14 +99,14 @@ func otherStores(apps []rollout.Planned) []inventory.Problem {
 		"lack that data, so what another version changes there stays. If it uses that data, back the data up before you apply", names)}
 }
 
-// otherWriters names the clients whose writes the apply may undo.
-func otherWriters(apps []rollout.Planned) []inventory.Problem {
+// lostWriteWarnings warns about clients outside the group whose writes would be lost in a rollback or a return to a restore point.
+func lostWriteWarnings(apps []rollout.Planned) []inventory.Problem {
 	writers := rollout.OtherWriters(apps)
 	if writers == "" {
 		return nil
 	}
 
-	notice := func(format string) inventory.Problem {
+	warning := func(format string) inventory.Problem {
 		return inventory.Warning("Data has other clients", format, writers)
 	}
 	mayRestore := func(a rollout.Planned) bool {
@@ -110,15 +115,16 @@ func otherWriters(apps []rollout.Planned) []inventory.Problem {
 	}
 	switch {
 	case slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Plan.RestorePoint != "" }):
-		return []inventory.Problem{notice("the return also undoes what these clients have written since the restore point: %s")}
+		return []inventory.Problem{warning("the return also undoes what these clients have written since the restore point: %s")}
 	case slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Seen.Journal != nil }):
-		return []inventory.Problem{notice("a rollback of the interrupted update also undoes what these clients have written since: %s")}
+		return []inventory.Problem{warning("a rollback of the interrupted update also undoes what these clients have written since: %s")}
 	case !slices.ContainsFunc(apps, mayRestore):
 		return nil
 	}
 
-	found := notice("a rollback also undoes what these clients write during the update: %s")
-	if !slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Want.Neighbours.OfDatabase }) { // most often a proxy
+	found := warning("a rollback also undoes what these clients write during the update: %s")
+	// Unless other stacks use a database of this group, the client is most likely a proxy.
+	if !slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Want.Neighbours.OfDatabase }) {
 		found.Kind = app.Routine
 	}
 	return []inventory.Problem{found}

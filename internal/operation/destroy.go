@@ -16,15 +16,15 @@ import (
 
 // Removal describes the work of a destroy.
 type Removal struct {
-	Owner   string
-	Apps    []inventory.App   // as they were last seen, in the order in which they start
-	Images  map[string]string // as the user wrote them, by App
-	Network *network.Network  // of a stack; nil for an App
-	// HasTemporaries is set if an apply of an App may have made anything temporary. One of a stack always may.
+	Owner   string            // the name of the stack or App
+	Apps    []inventory.App   // as last observed, in start order
+	Images  map[string]string // the image of each App as the user wrote it, keyed by App name
+	Network *network.Network  // the stack's network; nil for an App
+	// HasTemporaries is set for an App whose applies may have created temporary objects, such as a sandbox. For a stack, that is always assumed.
 	HasTemporaries bool
 	Successor      *Successor        // nil unless the destroy is part of a replacement
-	Named          map[string]string // the named volumes of a stack, by their names in Docker
-	// These are as in rollout.Workload.
+	Named          map[string]string // the Incus name of each named volume of a stack, keyed by its name in Docker
+	// SharesNetwork and ImageOf are passed on to rollout.Workload.
 	SharesNetwork bool
 	ImageOf       func(*inventory.Instance) string
 }
@@ -43,52 +43,55 @@ func (q Removal) lockOwner(ctx context.Context, e *rollout.Engine) (*rollout.Eng
 	return e.LockOwner(ctx, q.Owner)
 }
 
-// Destroy deletes the Apps in reverse order, then all that is temporary, and then the network of a stack. It keeps the volumes with data. If it
-// fails, it can be called again. Errors contain a *rollout.Failure.
-func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings app.Warnings, err error) {
+// Destroy deletes the Apps in reverse start order, then the temporary objects, and finally the network of a stack. Volumes with data are kept. If
+// Destroy fails, it can be called again. Errors contain a *rollout.Failure.
+func Destroy(ctx context.Context, e *rollout.Engine, removal Removal) (warnings app.Warnings, err error) {
 	e = new(*e)
-	e.HasHeir = q.Successor != nil && q.Successor.GetsData
+	e.HasHeir = removal.Successor != nil && removal.Successor.GetsData
 
-	isStack := q.Network != nil
-	if !isStack && !q.HasTemporaries {
-		return destroyApps(ctx, e, q)
+	isStack := removal.Network != nil
+	if !isStack && !removal.HasTemporaries {
+		return destroyApps(ctx, e, removal)
 	}
 
-	e, ctx, release, err := q.lockOwner(ctx, e)
+	e, ctx, release, err := removal.lockOwner(ctx, e)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 
 	if isStack {
-		if err := e.Sweeper(nil).SweepInstances(ctx, q.Owner); err != nil { // those of a killed upgrade would keep its data from being restored
-			return nil, unchanged(q.Owner, "delete it", err)
+		// The temporary instances of a killed database upgrade would keep the data from being restored.
+		if err := e.Sweeper(nil).SweepInstances(ctx, removal.Owner); err != nil {
+			return nil, failureBeforeChange(removal.Owner, "delete it", err)
 		}
-		if err := deploy.FinishImports(ctx, e, q.Owner, q.Apps); err != nil {
-			return nil, unchanged(q.Owner, "delete it", err)
+		if err := deploy.FinishImports(ctx, e, removal.Owner, removal.Apps); err != nil {
+			return nil, failureBeforeChange(removal.Owner, "delete it", err)
 		}
-		warnings, err = move.EndForDestroy(ctx, e, q.Owner, q.Apps)
+		warnings, err = move.EndForDestroy(ctx, e, removal.Owner, removal.Apps)
 		if err != nil {
-			return warnings, unchanged(q.Owner, "delete it", err)
+			return warnings, failureBeforeChange(removal.Owner, "delete it", err)
 		}
 	}
 
-	more, err := destroyApps(ctx, e, q)
+	more, err := destroyApps(ctx, e, removal)
 	warnings = append(warnings, more...)
 	if err != nil {
 		return warnings, err
 	}
 
-	kept, err := destroyRest(ctx, e, q)
+	kept, err := cleanUpAfterDestroy(ctx, e, removal)
 	if err != nil {
 		return warnings, &rollout.Failure{
-			Kind: err, App: q.Owner, Doing: "delete it", Cause: err, Now: []string{"All its instances are deleted."},
+			Kind: err, App: removal.Owner, Doing: "delete it", Cause: err, Now: []string{"All its instances are deleted."},
 			Advice: "Fix the cause and destroy again.",
 		}
 	}
 	return append(warnings, kept...), nil
 }
 
+// destroyApps deletes the instances of the Apps. First it saves what a later creation on the same data needs: the images, the volume names and the
+// history of builds.
 func destroyApps(ctx context.Context, e *rollout.Engine, q Removal) (warnings app.Warnings, err error) {
 	w := q.workload(ctx, e)
 	warnings, err = keepImages(ctx, e, w, q.Successor)
@@ -97,11 +100,11 @@ func destroyApps(ctx context.Context, e *rollout.Engine, q Removal) (warnings ap
 	}
 	if e.HasHeir && w.IsStack {
 		if err := deploy.RecordNames(ctx, e, w, q.Named); err != nil {
-			return nil, unchanged(q.Owner, "prepare its replacement", err)
+			return nil, failureBeforeChange(q.Owner, "prepare its replacement", err)
 		}
 	}
 
-	warnings = append(warnings, noteDestroy(ctx, e, w)...)
+	warnings = append(warnings, recordBeforeDestroy(ctx, e, w)...)
 	for _, a := range slices.Backward(q.Apps) {
 		result, err := e.Destroy(ctx, a.Name, a)
 		warnings = append(warnings, result.Warnings...)
@@ -112,8 +115,9 @@ func destroyApps(ctx context.Context, e *rollout.Engine, q Removal) (warnings ap
 	return warnings, nil
 }
 
-// destroyRest returns the warnings about the volumes of a stack, which stay.
-func destroyRest(ctx context.Context, e *rollout.Engine, q Removal) (app.Warnings, error) {
+// cleanUpAfterDestroy deletes temporary objects, downloaded backups and the network of a stack. It returns warnings about the stack's volumes and
+// folders, which are kept.
+func cleanUpAfterDestroy(ctx context.Context, e *rollout.Engine, q Removal) (app.Warnings, error) {
 	var pools []string
 	for _, a := range q.Apps {
 		pools = append(pools, a.MountedPools()...)
@@ -125,20 +129,21 @@ func destroyRest(ctx context.Context, e *rollout.Engine, q Removal) (app.Warning
 		return nil, err
 	}
 
-	aside, err := move.EndForDestroy(ctx, e, q.Owner, q.Apps) // the copies that an interrupted move had in use
+	// Now that the instances are gone, clean up the volume copies that an interrupted move between nodes was still using.
+	aside, err := move.EndForDestroy(ctx, e, q.Owner, q.Apps)
 	if err != nil {
 		return aside, err
 	}
 	kept, err := deploy.Disconnect(ctx, e, *q.Network, pools)
-	if e.HasHeir {
+	if e.HasHeir { // the successor takes over the data, so there is no need to warn that it is left behind
 		return aside, err
 	}
-	return slices.Concat(aside, kept, keptFolders(ctx, e, q.Owner)), err
+	return slices.Concat(aside, kept, keptFolderWarnings(ctx, e, q.Owner)), err
 }
 
-// keptFolders names the folders of a stack in shared storage.
-func keptFolders(ctx context.Context, e *rollout.Engine, stack string) (warnings app.Warnings) {
-	history, _ := e.ReadOutsideHistory(ctx, rollout.Workload{Name: stack, IsStack: true}) // noteDestroy has reported such a failure
+// keptFolderWarnings returns a warning for each folder in shared storage that outlives the stack.
+func keptFolderWarnings(ctx context.Context, e *rollout.Engine, stack string) (warnings app.Warnings) {
+	history, _ := e.ReadOutsideHistory(ctx, rollout.Workload{Name: stack, IsStack: true}) // recordBeforeDestroy has already reported such an error
 	for _, folder := range history.SharedPaths() {
 		warnings.Addf(volume.Kept, "the folder %s in shared storage was kept with its data. A new stack of this name will use it again. "+
 			"If you delete it, that stack needs start_empty for the volume.", folder)

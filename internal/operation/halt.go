@@ -11,26 +11,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Halt stops the Apps that a destroy would delete, in the same order, and gives them a backup. If it fails, it can be called again. Errors
-// contain a *rollout.Failure.
-func Halt(ctx context.Context, e *rollout.Engine, q Removal, policy recovery.Policy) (warnings app.Warnings, err error) {
-	if q.Network != nil || q.HasTemporaries {
+// This file implements `running = false`, which stops ("halts") a workload or single services of a stack, and keeps them stopped.
+
+// Halt stops all Apps of a workload in reverse start order, as Destroy would delete them. It then stores the backup policy on the stopped instances,
+// because no rollout will do so. If Halt fails, it can be called again. Errors contain a *rollout.Failure.
+func Halt(ctx context.Context, e *rollout.Engine, removal Removal, policy recovery.Policy) (warnings app.Warnings, err error) {
+	if removal.Network != nil || removal.HasTemporaries {
 		var release func()
-		e, ctx, release, err = q.lockOwner(ctx, e)
+		e, ctx, release, err = removal.lockOwner(ctx, e)
 		if err != nil {
 			return nil, err
 		}
 		defer release()
-		if err := e.Sweeper(nil).Sweep(ctx, q.Owner); err != nil {
-			return nil, unchanged(q.Owner, "clean up after an earlier apply", err)
+		if err := e.Sweeper(nil).Sweep(ctx, removal.Owner); err != nil {
+			return nil, failureBeforeChange(removal.Owner, "clean up after an earlier apply", err)
 		}
 	}
 
-	backup := recovery.Halted{Policy: policy, Images: q.Images}
-	if err := backup.Check(ctx, e, q.Owner); err != nil {
-		return nil, unchanged(q.Owner, "prepare its backup", err)
+	backup := recovery.Halted{Policy: policy, Images: removal.Images}
+	if err := backup.Check(ctx, e, removal.Owner); err != nil {
+		return nil, failureBeforeChange(removal.Owner, "prepare its backup", err)
 	}
-	for _, a := range slices.Backward(q.Apps) {
+
+	for _, a := range slices.Backward(removal.Apps) {
 		more, err := e.Halt(ctx, a.Name, a)
 		warnings = append(warnings, more...)
 		if err != nil {
@@ -41,13 +44,13 @@ func Halt(ctx context.Context, e *rollout.Engine, q Removal, policy recovery.Pol
 	warnings = append(warnings, backup.Warnings(ctx, e)...)
 	if err := backup.Apply(ctx, e); err != nil {
 		return warnings, &rollout.Failure{
-			Kind: err, App: q.Owner, Doing: "change its backup", Cause: err, Now: []string{"It is stopped."}, Advice: "Fix the cause and apply again.",
+			Kind: err, App: removal.Owner, Doing: "change its backup", Cause: err, Now: []string{"It is stopped."}, Advice: "Fix the cause and apply again.",
 		}
 	}
 	return warnings, nil
 }
 
-// haltServices stops the services that stay stopped, so that no rollout has to.
+// haltServices stops the services with running = false before the rollout, so that the rollout doesn't have to stop them.
 func haltServices(ctx context.Context, o *operation) error {
 	for _, want := range slices.Backward(o.apps()) {
 		if !want.Stopped {
@@ -62,9 +65,9 @@ func haltServices(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// haltAgain stops the services with running = false whose instances the rollout has started or changed.
+// haltAgain runs after the rollout, and stops the services with running = false whose instances the rollout has started or changed.
 func haltAgain(ctx context.Context, o *operation) error {
-	if !o.mayTidy() {
+	if !o.mayCleanUp() {
 		return nil
 	}
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
@@ -75,9 +78,10 @@ func haltAgain(ctx context.Context, o *operation) error {
 		if !mayRun || !slices.Contains(o.Stack.Deployment.Stopped, result.App.Name) {
 			continue
 		}
+
 		warnings, err := o.engine.Halt(ctx, result.App.Name, result.App)
 		o.Warnings.Add(warnings...)
-		if err != nil { // an error would taint a new stack
+		if err != nil { // only warn, because Terraform would taint a new stack after an error
 			o.Warnings.Addf("Cleanup incomplete", "could not stop %s: %s. Apply again.", result.App.Name, err)
 		}
 	}

@@ -14,10 +14,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has the phases that read and write what has run on the data.
+// This file reads and writes the history of a workload's data: the record of which image builds have run on it. Volumes outlive their instances, so a
+// later creation uses the history to choose a build that can open the data.
 
-// noteTried records the builds that an interrupted creation has left on the data. The rollout may delete their candidates, and then fail.
-func noteTried(ctx context.Context, o *operation) error {
+// recordInterruptedBuilds records the builds that an interrupted creation has run on the data. It must precede the rollout, which may delete the
+// candidates of that creation and then fail.
+func recordInterruptedBuilds(ctx context.Context, o *operation) error {
 	var names []string
 	for _, want := range o.apps() {
 		if want.Prior.New {
@@ -35,23 +37,24 @@ func noteTried(ctx context.Context, o *operation) error {
 		}
 
 		w := o.workload(nil)
+		// Keep the Apps that have instances, but no promoted one.
 		w.Apps = slices.DeleteFunc(apps, func(a inventory.App) bool { return a.Empty() || a.First() != nil })
 		if len(w.Apps) == 0 {
 			return nil
 		}
 		return o.engine.RecordBuilds(ctx, w, false)
 	})
-	return unchanged(o.owner(), "record which version has run on its data", err)
+	return failureBeforeChange(o.owner(), "record which version has run on its data", err)
 }
 
-// workload returns the workload of the request without its Apps. images has the name of the image of each App, if that is known.
+// workload describes the stack or App of this apply, leaving the field Apps empty. images maps App names to image names, and may be nil.
 func (o *operation) workload(images map[string]string) rollout.Workload {
 	w := rollout.Workload{Name: o.owner(), IsStack: o.Stack != nil, ImageOf: func(i *inventory.Instance) string { return images[i.Tags.App] }}
 	w.SharesNetwork = w.IsStack && o.Stack.Deployment.Layout.IsShared(w.Name)
 	return w
 }
 
-// observeAll returns the Apps that can be read, and the errors of the others.
+// observeAll reads the named Apps from the server. It returns the Apps that could be read, together with the joined errors of the others.
 func observeAll(ctx context.Context, e *rollout.Engine, names []string) (all []inventory.App, failed error) {
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
@@ -68,22 +71,24 @@ func observeAll(ctx context.Context, e *rollout.Engine, names []string) (all []i
 	return all, failed
 }
 
-// inheritData follows a restore, whose volumes bring their history. A stack has chosen its builds already, because they decide on its volumes.
-func inheritData(ctx context.Context, o *operation) error {
+// chooseBuildForData chooses the build with which a new App starts on existing data. It runs after restoreBackup, because restored volumes bring their
+// own history. For a stack it only reports warnings: a stack has chosen its builds earlier, because they determine its volumes.
+func chooseBuildForData(ctx context.Context, o *operation) error {
 	if o.Stack != nil {
 		o.Warnings.Add(o.Stack.Held...)
 		return nil
 	}
 	warnings, err := follow.Inherit(ctx, o.engine, o.App, false)
 	o.Warnings.Add(warnings...)
-	return unchanged(o.owner(), "start on its existing data", err)
+	return failureBeforeChange(o.owner(), "start on its existing data", err)
 }
 
-// checkInheritance is inheritData for a plan.
-func checkInheritance(ctx context.Context, e *rollout.Engine, q Goal) (all []inventory.Problem, err error) {
+// checkBuildForData returns the problems that chooseBuildForData would report, for use in a plan. It doesn't modify the goal.
+func checkBuildForData(ctx context.Context, e *rollout.Engine, q Goal) (all []inventory.Problem, err error) {
 	if q.Stack != nil {
 		return nil, nil
 	}
+
 	warnings, err := follow.Inherit(ctx, e, new(*q.App), q.Backup.Restores())
 	if errors.Is(err, inventory.ErrRefused) {
 		return []inventory.Problem{{Err: err}}, nil
@@ -94,7 +99,8 @@ func checkInheritance(ctx context.Context, e *rollout.Engine, q Goal) (all []inv
 	return all, err
 }
 
-func noteBuilds(ctx context.Context, o *operation) error {
+// recordBuilds adds the builds that run after the rollout to the history, unless the apply has lost its lock.
+func recordBuilds(ctx context.Context, o *operation) error {
 	if errors.Is(o.Err, lease.ErrLost) {
 		return nil
 	}
@@ -113,27 +119,28 @@ func noteBuilds(ctx context.Context, o *operation) error {
 
 	err := retry.WhileTemporary(ctx, o.engine.Clock, func() error { return o.engine.RecordBuilds(ctx, w, o.Committed) })
 	if err != nil && o.Committed {
-		o.Warnings.Add(notNoted(err))
+		o.Warnings.Add(historyWarning(err))
 	}
 	return nil
 }
 
-// workload returns the workload as it is now.
+// workload reads the current state of the workload's Apps from the server.
 func (q Removal) workload(ctx context.Context, e *rollout.Engine) rollout.Workload {
-	apps, _ := observeAll(ctx, e, q.names()) // the destroy of the others fails for the same reason
+	apps, _ := observeAll(ctx, e, q.names()) // if an App can't be read, destroying it fails with the same error
 
 	return rollout.Workload{Name: q.Owner, IsStack: q.Network != nil, Apps: apps, SharesNetwork: q.SharesNetwork, ImageOf: q.ImageOf}
 }
 
-// noteDestroy also gives a history to the data of an earlier release, and of an apply that was killed.
-func noteDestroy(ctx context.Context, e *rollout.Engine, w rollout.Workload) app.Warnings {
+// recordBeforeDestroy adds the current builds to the history. The history may lack them if an earlier release of the provider created the data, or if an
+// apply was killed.
+func recordBeforeDestroy(ctx context.Context, e *rollout.Engine, w rollout.Workload) app.Warnings {
 	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.RecordBuilds(ctx, w, false) }); err != nil {
-		return app.Warnings{notNoted(err)}
+		return app.Warnings{historyWarning(err)}
 	}
 	return nil
 }
 
-func notNoted(err error) app.Warning {
+func historyWarning(err error) app.Warning {
 	return app.Warningf("Cleanup incomplete", "could not record which version has run on its data: %s. "+
 		"Check the version of the image before you create it again.", err)
 }

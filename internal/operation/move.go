@@ -11,13 +11,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has the phases that call package move, in their order.
+// This file contains the phases that move a stack between the nodes of an Incus cluster, in the order in which they run. Package move does the work. A
+// normal move copies the volumes to the new node. If the old node is offline, the stack instead abandons its instances there: they are fenced off, so
+// that they don't serve again when the node returns.
 
-func abandonCopies(ctx context.Context, o *operation) error {
-	return unchanged(o.owner(), "leave its offline node", o.Stack.Move.Abandon(ctx, o.engine))
+// abandonInstances fences off the stack's instances on offline and evacuated nodes.
+func abandonInstances(ctx context.Context, o *operation) error {
+	return failureBeforeChange(o.owner(), "leave its offline node", o.Stack.Move.Abandon(ctx, o.engine))
 }
 
-func retireCopies(ctx context.Context, o *operation) error {
+// retireAbandoned deletes the abandoned instances whose node has returned or has left the cluster. Their volumes are kept under other names.
+func retireAbandoned(ctx context.Context, o *operation) error {
 	warnings, err := o.Stack.Move.Retire(ctx, o.engine)
 	o.Warnings.Add(warnings...)
 	if err != nil {
@@ -26,6 +30,7 @@ func retireCopies(ctx context.Context, o *operation) error {
 	return nil
 }
 
+// giveUpMove ends an interrupted move whose old node is lost, so that a restore from a backup can reuse the names of the volumes.
 func giveUpMove(ctx context.Context, o *operation) error {
 	if !o.Backup.LostData {
 		return nil
@@ -39,7 +44,8 @@ func giveUpMove(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// moveReplicas rolls the services that only change their nodes, if the rollout of the others stops any.
+// moveReplicas does a separate rolling update of the services that only change nodes. That spares them the downtime of the main rollout. It does nothing
+// if the main rollout is itself a rolling update.
 func moveReplicas(ctx context.Context, o *operation) error {
 	kind := o.Stack.Strategy().Kind
 	movers := slices.DeleteFunc(slices.Clone(o.deployment.Services), func(want plan.Request) bool { return !want.StartsFirst() })
@@ -50,19 +56,21 @@ func moveReplicas(ctx context.Context, o *operation) error {
 	e := *o.engine
 	e.Names = o.links
 	results, err := e.Roll(ctx, movers, rollout.Hooks{})
-	o.warnOf(results)
+	o.addRolloutWarnings(results)
 	if err == nil || !errors.Is(err, rollout.ErrRolledBack) {
 		o.deployment = o.deployment.AfterMove(kind)
 	}
 	return err
 }
 
+// endEarlierMove cleans up the volumes that an earlier move has left on the node that the stack doesn't use.
 func endEarlierMove(ctx context.Context, o *operation) error {
 	warnings, err := o.Stack.Move.End(ctx, o.engine)
 	o.Warnings.Add(warnings...)
-	return unchanged(o.owner(), "end an earlier move", err)
+	return failureBeforeChange(o.owner(), "end an earlier move", err)
 }
 
+// beginMove makes the first copy of the volumes on the new node, while the stack still runs.
 func beginMove(ctx context.Context, o *operation) (err error) {
 	o.copies, err = o.Stack.Move.Begin(ctx, o.engine)
 	if err == nil {
@@ -74,6 +82,7 @@ func beginMove(ctx context.Context, o *operation) (err error) {
 	}
 }
 
+// completeMove brings the copies on the new node up to date after the stack has stopped.
 func completeMove(ctx context.Context, o *operation) error {
 	if o.copies == nil {
 		return nil
@@ -84,8 +93,9 @@ func completeMove(ctx context.Context, o *operation) error {
 	return rollout.FailedTo("move its data", err)
 }
 
+// endMove cleans up the volumes on the node that the stack doesn't use after the rollout, whether the rollout succeeded or not.
 func endMove(ctx context.Context, o *operation) error {
-	if !o.mayTidy() {
+	if !o.mayCleanUp() {
 		return nil
 	}
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
@@ -99,8 +109,9 @@ func endMove(ctx context.Context, o *operation) error {
 	return nil
 }
 
-func reclaimCopies(ctx context.Context, o *operation) error {
-	if !o.needsOldCopies() {
+// reclaimAbandoned undoes abandonInstances if the apply has failed to replace the abandoned instances.
+func reclaimAbandoned(ctx context.Context, o *operation) error {
+	if !o.needsAbandonedInstances() {
 		return nil
 	}
 
@@ -110,18 +121,19 @@ func reclaimCopies(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// needsOldCopies reports whether the stack could not start without what it has abandoned. That may then start again when its node returns.
-func (o *operation) needsOldCopies() bool {
+// needsAbandonedInstances reports whether the apply has failed in a way that leaves the stack dependent on its abandoned instances. If so, they must be
+// allowed to start again when their node returns.
+func (o *operation) needsAbandonedInstances() bool {
 	if o.Err == nil || errors.Is(o.Err, lease.ErrLost) {
 		return false
 	}
 
-	// The instances on the other nodes go on without it.
+	// The rollout has started and the data is not on the lost node, so the instances on the other nodes carry on without that node.
 	if o.Results != nil && !o.Backup.LostData {
 		return false
 	}
 
-	// New instances may have written to the restored data.
+	// New instances that still exist may have written to the restored data. The old instances must then stay fenced off.
 	remains := slices.ContainsFunc(o.Results, func(r rollout.Result) bool { return r.Begun && !r.App.Empty() })
 	return !remains || errors.Is(o.Err, rollout.ErrRolledBack)
 }

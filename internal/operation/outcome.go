@@ -14,9 +14,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// noteOutcome leaves app.KeyLastUpdate on the instances that serve now. The error or the warning of this apply says the same, so it never fails.
-func noteOutcome(ctx context.Context, o *operation) error {
-	if ctx.Err() != nil { // a cancelled apply says nothing about its build
+// recordOutcome stores the outcome of an update in the tag app.KeyLastUpdate of each App's first instance, where `homelabops status` finds it later.
+// Failures are ignored, because the apply's own error or warning gives the user the same information.
+func recordOutcome(ctx context.Context, o *operation) error {
+	if ctx.Err() != nil { // a cancelled apply doesn't show whether the new build works
 		return nil
 	}
 	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
@@ -36,21 +37,24 @@ func noteOutcome(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// lastUpdateOf returns zero if there is nothing to tell about an App.
-func lastUpdateOf(want plan.Request, result rollout.Result, all Report) (last app.LastUpdate) {
+// lastUpdateOf returns what is worth recording about an App's update: a build that failed and was rolled back, a build that the user left by returning
+// to a restore point, or doubts of the page check about a promoted build. It returns the zero value if there is nothing to record.
+func lastUpdateOf(want plan.Request, result rollout.Result, report Report) (last app.LastUpdate) {
 	if !result.Plan.Has(plan.Replace) {
 		return last
 	}
-	if !all.Committed {
-		if errors.Is(all.Err, rollout.ErrRolledBack) || errors.Is(all.Err, rollout.ErrRehearsal) {
+
+	if !report.Committed {
+		if errors.Is(report.Err, rollout.ErrRolledBack) || errors.Is(report.Err, rollout.ErrRehearsal) {
 			last.Image, last.Digest = want.App.Image, want.Expected.Digest
 		}
 		return last
 	}
 
-	left, now := want.Prior.App.First(), result.App.First()
-	if result.Plan.RestorePoint != "" && left != nil && now != nil && left.Tags.Digest != now.Tags.Digest {
-		last.Digest = left.Tags.Digest
+	before, after := want.Prior.App.First(), result.App.First()
+	returnedToOtherBuild := result.Plan.RestorePoint != "" && before != nil && after != nil && before.Tags.Digest != after.Tags.Digest
+	if returnedToOtherBuild {
+		last.Digest = before.Tags.Digest
 	}
 	last.Doubt = strings.Join(verdict.Texts(slices.Concat(result.Visits.Doubts, result.Visits.Unjudged)), ", and ")
 	return last

@@ -14,29 +14,36 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// This file has the phases of an apply, in their order. See also move.go and history.go.
+// This file contains the general phases of an apply, in the order in which they run. applyPhases in apply.go lists all phases, including those about
+// moves between nodes (move.go) and the history of the data (history.go).
 
-func sweep(ctx context.Context, o *operation) error {
+// sweepTemporaries deletes the temporary objects, such as sandboxes and helper containers, that a killed apply has left behind.
+func sweepTemporaries(ctx context.Context, o *operation) error {
 	if !o.hasTemporaries() {
 		return nil
 	}
+
 	var pools []string
 	if o.Stack != nil {
 		pools = o.Stack.Deployment.Pools
 	}
-	if err := o.engine.Sweeper(pools).Sweep(ctx, o.owner()); err != nil { // a phase that needs one of the names fails by itself
+
+	// A warning is enough: if a later phase needs the name of a leftover object, that phase fails.
+	if err := o.engine.Sweeper(pools).Sweep(ctx, o.owner()); err != nil {
 		o.Warnings.Addf("Cleanup incomplete", "could not delete what an earlier apply has left: %s. The next apply tries again.", err)
 	}
 	return nil
 }
 
-func provideShared(ctx context.Context, o *operation) error {
+// provideSharedStorage checks the stack's existing folders in shared storage, and creates the missing ones.
+func provideSharedStorage(ctx context.Context, o *operation) error {
 	checked, warnings, err := o.Stack.Deployment.ProvideShared(ctx, o.engine)
 	o.shared = checked
 	o.Warnings.Add(warnings...)
-	return unchanged(o.owner(), "use its shared storage", err)
+	return failureBeforeChange(o.owner(), "use its shared storage", err)
 }
 
+// restoreBackup restores the backup that the configuration asks for, if any, and adjusts the goal to the restored data.
 func restoreBackup(ctx context.Context, o *operation) error {
 	warnings, err := o.backup.RestoreData(ctx)
 	o.Warnings.Add(warnings...)
@@ -48,7 +55,9 @@ func restoreBackup(ctx context.Context, o *operation) error {
 		*o.App = o.backup.WithBuild(*o.App)
 		return nil
 	}
-	if !o.backup.Restored() && !o.Stack.AwaitsBackup() { // the volumes that no backup has given still need their imports
+
+	// If the stack expected a backup, recompute its work even if nothing was restored: volumes that got no backup still need their imports.
+	if !o.backup.Restored() && !o.Stack.AwaitsBackup() {
 		return nil
 	}
 
@@ -60,34 +69,37 @@ func restoreBackup(ctx context.Context, o *operation) error {
 	return nil
 }
 
+// connectNetwork prepares the stack's network for the current and the new instances, and assigns addresses to the new ones.
 func connectNetwork(ctx context.Context, o *operation) (err error) {
 	strategy := o.Stack.Strategy()
 	o.engine.Instances().Log(ctx, fmt.Sprintf("the strategy is %s, because %s", strategy.Kind, strategy.Reason), nil)
 
 	o.links = &deploy.Links{Engine: o.engine, Network: o.Stack.Deployment.Network}
 	o.deployment, err = o.Stack.Deployment.Connect(ctx, o.engine, o.links)
-	return unchanged(o.owner(), "prepare its network", err)
+	return failureBeforeChange(o.owner(), "prepare its network", err)
 }
 
-func reachStacks(ctx context.Context, o *operation) error {
+// connectToUsedStacks makes the stacks whose services an App uses reachable from all nodes.
+func connectToUsedStacks(ctx context.Context, o *operation) error {
 	if o.App == nil || len(o.App.App.Named()) == 0 {
 		return nil
 	}
-	return unchanged(o.owner(), "connect its node to the stack that it uses", deploy.Reach(ctx, o.engine, *o.App))
+	return failureBeforeChange(o.owner(), "connect its node to the stack that it uses", deploy.Reach(ctx, o.engine, *o.App))
 }
 
+// importData checks the folders that the stack mounts, and copies existing data into the stack's new volumes.
 func importData(ctx context.Context, o *operation) error {
 	if err := o.deployment.CheckFolders(ctx, o.engine, o.Stack.Folders); err != nil {
-		return unchanged(o.owner(), "mount a path of the server", err)
+		return failureBeforeChange(o.owner(), "mount a path of the server", err)
 	}
 	if err := o.deployment.CheckShared(ctx, o.engine, o.Stack.SharedFolders); err != nil {
-		return unchanged(o.owner(), "use its shared storage", err)
+		return failureBeforeChange(o.owner(), "use its shared storage", err)
 	}
 
 	warnings, err := o.deployment.ImportAll(ctx, o.engine)
 	if err != nil {
 		advice := "Stop all that uses the source, and check that the pool and the volume's size have room for it. The next apply starts again."
-		if errors.Is(err, deploy.ErrOwner) || errors.Is(err, inventory.ErrRefused) { // it says what to do
+		if errors.Is(err, deploy.ErrOwner) || errors.Is(err, inventory.ErrRefused) { // these errors contain their own advice
 			advice = "The next apply starts again."
 		}
 		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "import its data", Cause: err, Now: []string{"Nothing was changed."}, Advice: advice}
@@ -96,6 +108,7 @@ func importData(ctx context.Context, o *operation) error {
 	return nil
 }
 
+// rollOut creates, updates or replaces the instances, and runs the phases that belong inside the rollout.
 func rollOut(ctx context.Context, o *operation) (err error) {
 	e := *o.engine
 	wants := o.apps()
@@ -107,29 +120,31 @@ func rollOut(ctx context.Context, o *operation) (err error) {
 	o.Results, err = e.Roll(ctx, wants, rollout.Hooks{
 		Prepared: func(ctx context.Context, rehearsal []plan.Request) error {
 			o.rehearsal = rehearsal
-			return o.take(ctx, whenPrepared)
+			return o.runPhases(ctx, whenPrepared)
 		},
-		Stopped: func(ctx context.Context) error { return o.take(ctx, whenStopped) },
+		Stopped: func(ctx context.Context) error { return o.runPhases(ctx, whenStopped) },
 		Saved: func(ctx context.Context, id string) error {
 			o.rolloutID = id
-			return o.take(ctx, whenSaved)
+			return o.runPhases(ctx, whenSaved)
 		},
 	})
 	o.Committed = err == nil
-	o.warnOf(o.Results)
+	o.addRolloutWarnings(o.Results)
 	return err
 }
 
-func (o *operation) warnOf(results []rollout.Result) {
+// addRolloutWarnings adds the warnings of a rollout to the report.
+func (o *operation) addRolloutWarnings(results []rollout.Result) {
 	for _, result := range results {
 		for _, w := range result.Warnings {
-			if o.Stack == nil || !w.OfImage { // a stack reads its images itself
+			if o.Stack == nil || !w.OfImage { // a stack inspects its images itself, and reports its own warnings about them
 				o.Warnings.Add(w)
 			}
 		}
 	}
 }
 
+// rehearse starts the new version in a sandbox, on a copy of the data, if the rollout asks for that. Database upgrades run on the copy first.
 func rehearse(ctx context.Context, o *operation) error {
 	if o.rehearsal == nil {
 		return nil
@@ -146,11 +161,13 @@ func rehearse(ctx context.Context, o *operation) error {
 			return nil
 		}
 	}
+
 	warnings, err := s.Rehearse(ctx)
 	o.Warnings.Add(warnings...)
 	return err
 }
 
+// importWhileStopped runs the imports whose source can be copied only while the services are stopped.
 func importWhileStopped(ctx context.Context, o *operation) error {
 	warnings, err := o.deployment.ImportStopped(ctx, o.engine)
 	o.Warnings.Add(warnings...)
@@ -168,11 +185,12 @@ func upgradeDatabases(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// mayTidy reports whether the apply has begun to change its stack, and still has the lock.
-func (o *operation) mayTidy() bool { return o.links != nil && !errors.Is(o.Err, lease.ErrLost) }
+// mayCleanUp reports whether the apply has started to change the stack (connectNetwork has run), and still holds the lock.
+func (o *operation) mayCleanUp() bool { return o.links != nil && !errors.Is(o.Err, lease.ErrLost) }
 
+// finishStack adjusts the stack's network and volumes to the instances that exist after the rollout.
 func finishStack(ctx context.Context, o *operation) error {
-	if !o.mayTidy() {
+	if !o.mayCleanUp() {
 		return nil
 	}
 
@@ -182,7 +200,9 @@ func finishStack(ctx context.Context, o *operation) error {
 	return nil
 }
 
-func markShared(ctx context.Context, o *operation) (err error) {
+// markSharedFolders writes a mark into each folder in shared storage, by which later applies recognize the stack's data. It runs after the rollout,
+// because some programs initialize a folder only if it is completely empty.
+func markSharedFolders(ctx context.Context, o *operation) (err error) {
 	if !o.Committed {
 		return nil
 	}
@@ -196,9 +216,11 @@ func markShared(ctx context.Context, o *operation) (err error) {
 	return nil
 }
 
-func endHaltedBackup(ctx context.Context, o *operation) error {
+// clearHaltedBackup removes the backup policy that Halt stored on the instances, now that the rollout has given them the regular one.
+func clearHaltedBackup(ctx context.Context, o *operation) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
+
 	for _, result := range o.Results {
 		if err := recovery.EndHalted(ctx, o.engine, result.App); err != nil {
 			o.Warnings.Addf("Cleanup incomplete", "%s. Until its next update, it has the backup of running = false.", err)
@@ -212,6 +234,7 @@ func finishRestore(ctx context.Context, o *operation) error {
 	return nil
 }
 
+// drill tests the latest backup by restoring it into a sandbox, if such a test is due.
 func drill(ctx context.Context, o *operation) error {
 	warnings, err := o.backup.Drill(ctx)
 	o.Warnings.Add(warnings...)

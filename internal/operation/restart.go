@@ -12,10 +12,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// RestartServices restarts services of a stack one after the other, and stops at the first that fails. choose returns their deployed
-// configurations. It is called with the lock, so that no apply changes them afterwards. Errors contain a *rollout.Failure.
+// RestartServices restarts services of a stack one at a time, and stops at the first failure. selectServices returns the deployed configurations of the
+// services to restart. It is called while the stack is locked, so that no apply can change them before the restart. Errors contain a *rollout.Failure.
 func RestartServices(ctx context.Context, e *rollout.Engine, stack network.Network,
-	choose func(context.Context, *rollout.Engine) ([]plan.Request, error),
+	selectServices func(context.Context, *rollout.Engine) ([]plan.Request, error),
 ) (result rollout.Restarted, err error) {
 	e, ctx, release, err := e.LockOwner(ctx, stack.Owner)
 	if err != nil {
@@ -23,9 +23,9 @@ func RestartServices(ctx context.Context, e *rollout.Engine, stack network.Netwo
 	}
 	defer release()
 
-	wants, err := choose(ctx, e)
+	wants, err := selectServices(ctx, e)
 	if err != nil {
-		return result, unchanged(stack.Owner, "restart it", err)
+		return result, failureBeforeChange(stack.Owner, "restart it", err)
 	}
 
 	var names []string
@@ -38,23 +38,25 @@ func RestartServices(ctx context.Context, e *rollout.Engine, stack network.Netwo
 	}
 	defer releaseServices()
 
-	if slices.ContainsFunc(wants, plan.Request.StartsFirst) { // a replica leaves the name of its service while it restarts
+	// In a service with rolling updates, a replica is taken out of the service's DNS name while it restarts. The stack's links (helper containers on
+	// each node) answer for that name.
+	if slices.ContainsFunc(wants, plan.Request.StartsFirst) {
 		links := &deploy.Links{Engine: e, Network: stack}
 		if err := links.Load(ctx); err != nil {
-			return result, unchanged(stack.Owner, "read its links", err)
+			return result, failureBeforeChange(stack.Owner, "read its links", err)
 		}
 		e.Names = links
 	}
 
 	for _, want := range wants {
-		one, err := e.Restart(ctx, want)
+		restarted, err := e.Restart(ctx, want)
 		if f, isFailure := errors.AsType[*rollout.Failure](err); isFailure {
 			f.App = stack.Owner
-			noteRestarted(f, result.Instances)
+			addRestartedToFailure(f, result.Instances)
 		}
 
-		result.Instances = append(result.Instances, one.Instances...)
-		result.Warnings.Add(one.Warnings...)
+		result.Instances = append(result.Instances, restarted.Instances...)
+		result.Warnings.Add(restarted.Warnings...)
 		if err != nil {
 			return result, err
 		}
@@ -62,8 +64,8 @@ func RestartServices(ctx context.Context, e *rollout.Engine, stack network.Netwo
 	return result, nil
 }
 
-// noteRestarted adds the instances of earlier services to the failure of a restart.
-func noteRestarted(f *rollout.Failure, instances []string) {
+// addRestartedToFailure makes a failure mention the instances of earlier services, which have already been restarted.
+func addRestartedToFailure(f *rollout.Failure, instances []string) {
 	if len(instances) == 0 {
 		return
 	}

@@ -13,17 +13,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has what a destroy leaves to the next creation.
+// This file hands images and data from a destroyed workload to the next one that is created. A destroy keeps images on the server, so that the creation
+// doesn't depend on a registry. Rename passes the data on to a workload with another name.
 
-// Successor is the workload that Terraform creates right after a destroy, in a replacement.
+// Successor is the workload that Terraform creates right after a destroy when it replaces a resource.
 type Successor struct {
 	Name     string
-	GetsData bool
-	Images   []image.Wanted // none if the plan didn't know them
+	GetsData bool           // the successor takes over the volumes of the destroyed workload
+	Images   []image.Wanted // empty if they were unknown at plan time
 }
 
-// provideFor gets and keeps the images of a successor while the workload still runs, which may be the server's name server.
-func provideFor(ctx context.Context, e *rollout.Engine, w rollout.Workload, next Successor) error {
+// prefetchForSuccessor downloads the successor's images, and keeps them together with the images that run now. This must happen before the destroy,
+// because the workload may be the DNS server that Incus needs to reach a registry.
+func prefetchForSuccessor(ctx context.Context, e *rollout.Engine, w rollout.Workload, next Successor) error {
 	e, err := e.WithKeptImages(ctx, w)
 	if err != nil {
 		return err
@@ -39,10 +41,11 @@ func provideFor(ctx context.Context, e *rollout.Engine, w rollout.Workload, next
 	return e.KeepImages(ctx, rollout.Workload{Name: next.Name, IsStack: w.IsStack}, slices.Concat(needed, running))
 }
 
-// keepImages keeps what the successor of a workload needs, and the images that have last run on its data. Only the former can stop a destroy.
+// keepImages keeps the images that a successor needs, and the images that last ran on the workload's data. A failure with the successor's images is an
+// error, which prevents the destroy. Any other failure is only a warning.
 func keepImages(ctx context.Context, e *rollout.Engine, w rollout.Workload, next *Successor) (app.Warnings, error) {
 	if next != nil {
-		if err := provideFor(ctx, e, w, *next); err != nil {
+		if err := prefetchForSuccessor(ctx, e, w, *next); err != nil {
 			return nil, &rollout.Failure{
 				Kind: rollout.ErrImage, App: w.Name, Doing: "prepare its replacement", Cause: err, Now: []string{"It was not destroyed."},
 				Advice: "Check the name of the image, and apply again when its registry answers.",
@@ -53,14 +56,15 @@ func keepImages(ctx context.Context, e *rollout.Engine, w rollout.Workload, next
 		}
 	}
 
-	warnings, err := keepForData(ctx, e, w)
+	warnings, err := keepImagesForData(ctx, e, w)
 	if err != nil {
 		warnings = append(warnings, app.Warningf("Cleanup incomplete", "%s. To start on its data again, it needs its registry.", err))
 	}
 	return warnings, nil
 }
 
-func keepForData(ctx context.Context, e *rollout.Engine, w rollout.Workload) (warnings app.Warnings, err error) {
+// keepImagesForData keeps the running images if the workload leaves data behind. The warning tells the user how to delete the images.
+func keepImagesForData(ctx context.Context, e *rollout.Engine, w rollout.Workload) (warnings app.Warnings, err error) {
 	running, err := e.RunningImages(ctx, w)
 	if err != nil || len(running) == 0 {
 		return nil, err
@@ -84,7 +88,7 @@ func keepForData(ctx context.Context, e *rollout.Engine, w rollout.Workload) (wa
 	return app.Warnings{{Title: "Images kept", Text: text}}, nil
 }
 
-// useKeptImages lets a creation do without a registry.
+// useKeptImages lets a creation use the images that an earlier destroy has kept, so that it needs no registry.
 func useKeptImages(ctx context.Context, o *operation) (err error) {
 	if !slices.ContainsFunc(o.apps(), func(want plan.Request) bool { return want.Prior.New }) {
 		return nil
@@ -95,9 +99,10 @@ func useKeptImages(ctx context.Context, o *operation) (err error) {
 		return err
 	})
 	o.backup.Engine = o.engine
-	return unchanged(o.owner(), "find its images", err)
+	return failureBeforeChange(o.owner(), "find its images", err)
 }
 
+// releaseImages stops protecting the kept images, now that the workload exists again.
 func releaseImages(ctx context.Context, o *operation) error {
 	if err := o.engine.ReleaseImages(ctx, o.workload(nil)); err != nil {
 		o.Warnings.Addf("Cleanup incomplete", "could not delete the aliases that have kept its images: %s.", err)
@@ -105,8 +110,8 @@ func releaseImages(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// Rename gives a workload that is about to be created the data of its former name. It reports whether there was any.
-// Errors contain a *rollout.Failure.
+// Rename gives a workload that is about to be created the data that it had under its previous name. It reports whether there was any such data. Errors
+// contain a *rollout.Failure.
 func Rename(ctx context.Context, e *rollout.Engine, r rollout.Renaming) (renamed bool, err error) {
 	for _, name := range slices.Sorted(slices.Values([]string{r.From, r.To})) {
 		var release func()
@@ -120,7 +125,7 @@ func Rename(ctx context.Context, e *rollout.Engine, r rollout.Renaming) (renamed
 	renamed, err = e.Rename(ctx, r)
 	doing := "take over the data of " + r.From
 	if err == nil || !renamed {
-		return renamed, unchanged(r.To, doing, err)
+		return renamed, failureBeforeChange(r.To, doing, err)
 	}
 	return false, &rollout.Failure{
 		Kind: err, App: r.To, Doing: doing, Cause: err, Now: []string{"It doesn't run. Its data is kept."}, Advice: "Fix the cause and apply again.",
