@@ -16,18 +16,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// What an error says about the present state.
+// These sentences tell the user in which state a failure has left the network.
 const (
 	nothingChanged = "Nothing was changed."
 	mayBeCutOff    = "Its instances keep running, but may not reach other nodes until an apply succeeds."
 )
 
-func (n Network) failed(doing string, cause error, now string) error {
-	return &rollout.Failure{Kind: cause, App: n.Want.Name, Doing: doing, Cause: cause, Now: []string{now}}
+func (n Network) failure(action string, cause error, now string) error {
+	return &rollout.Failure{Kind: cause, App: n.Want.Name, Doing: action, Cause: cause, Now: []string{now}}
 }
 
-// locked calls do with the lock of the network, and with what the server has then.
-func (n Network) locked(ctx context.Context, doing string, do func(context.Context, Network, serverState) error) error {
+// withLock takes the network's lock, reads the state of the server, and calls do. The Network that do receives has an engine that holds the lock. action
+// describes the operation in error messages.
+func (n Network) withLock(ctx context.Context, action string, do func(context.Context, Network, serverState) error) error {
 	engine, ctx, release, err := n.Engine.LockOwner(ctx, n.owner())
 	if err != nil {
 		return err
@@ -35,33 +36,34 @@ func (n Network) locked(ctx context.Context, doing string, do func(context.Conte
 	defer release()
 
 	n.Engine = engine
-	_ = engine.RestoreRules(ctx, n.owner()) // the next plan warns again
-	f, err := n.read(ctx)
+	_ = engine.RestoreRules(ctx, n.owner()) // if lost firewall rules can't be restored, the next plan warns about them again
+	state, err := n.read(ctx)
 	if err != nil {
-		return n.failed(doing, err, nothingChanged)
+		return n.failure(action, err, nothingChanged)
 	}
-	return do(ctx, n, f)
+	return do(ctx, n, state)
 }
 
-// Apply creates, changes or repairs the network, and returns its subnet. If it fails for a new network, it deletes that again.
+// Apply creates, changes or repairs the network, and returns its subnet. If the creation of a new network fails, Apply deletes the parts that it has
+// created.
 func (n Network) Apply(ctx context.Context) (subnet addresses.Subnet, err error) {
-	const doing = "set it up"
-	err = n.locked(ctx, doing, func(ctx context.Context, n Network, f serverState) error {
-		if err := n.check(ctx, f); err != nil {
-			return n.failed(doing, err, nothingChanged)
+	const action = "set it up"
+	err = n.withLock(ctx, action, func(ctx context.Context, n Network, state serverState) error {
+		if err := n.validate(ctx, state); err != nil {
+			return n.failure(action, err, nothingChanged)
 		}
 
 		var cause error
-		subnet, cause = n.provide(ctx, f)
+		subnet, cause = n.reconcile(ctx, state)
 		switch {
 		case cause == nil:
 			return nil
-		case f.bridge != nil:
-			return n.failed(doing, cause, mayBeCutOff)
+		case state.bridge != nil:
+			return n.failure(action, cause, mayBeCutOff)
 		case n.undoCreation(ctx) != nil:
-			return n.failed(doing, cause, "Parts of it are left. The next apply continues with them.")
+			return n.failure(action, cause, "Parts of it are left. The next apply continues with them.")
 		}
-		return n.failed(doing, cause, "The network was not created.")
+		return n.failure(action, cause, "The network was not created.")
 	})
 	return subnet, err
 }
@@ -69,59 +71,65 @@ func (n Network) Apply(ctx context.Context) (subnet addresses.Subnet, err error)
 func (n Network) undoCreation(ctx context.Context) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchTimeout)
 	defer stop()
-	f, err := n.read(ctx)
+	state, err := n.read(ctx)
 	if err != nil {
 		return err
 	}
-	return n.delete(ctx, f)
+	return n.delete(ctx, state)
 }
 
-func (n Network) provide(ctx context.Context, f serverState) (subnet addresses.Subnet, err error) {
-	if n.changesSubnet(f) {
-		if err := n.delete(ctx, f); err != nil {
+// reconcile brings the bridge and then the links to the desired state. To change the subnet, it deletes the network and creates it again.
+func (n Network) reconcile(ctx context.Context, state serverState) (subnet addresses.Subnet, err error) {
+	if n.changesSubnet(state) {
+		if err := n.delete(ctx, state); err != nil {
 			return subnet, err
 		}
 	}
-	err = retry.WhileTemporary(ctx, n.Engine.Clock, func() error { return n.Engine.LockNetworks(ctx, n.provideBridge) })
+
+	err = retry.WhileTemporary(ctx, n.Engine.Clock, func() error { return n.Engine.LockNetworks(ctx, n.reconcileBridge) })
 	if err != nil {
 		return subnet, err
 	}
 
-	f, err = n.readExisting(ctx)
+	state, err = n.readExisting(ctx)
 	if err != nil {
 		return subnet, err
 	}
-	return f.bridge.Subnet, n.provideLinks(ctx, f)
+	return state.bridge.Subnet, n.reconcileLinks(ctx, state)
 }
 
+// readExisting is like read, but returns an error if the bridge doesn't exist.
 func (n Network) readExisting(ctx context.Context) (serverState, error) {
-	f, err := n.read(ctx)
-	if err == nil && f.bridge == nil {
+	state, err := n.read(ctx)
+	if err == nil && state.bridge == nil {
 		err = errors.New("its bridge was deleted meanwhile. Apply again")
 	}
-	return f, err
+	return state, err
 }
 
-// provideBridge also writes a missing ledger. It needs the lock of the networks.
-func (n Network) provideBridge(ctx context.Context) error {
+// reconcileBridge creates or updates the bridge, and rebuilds the IP allocation table if it is missing or doesn't match the bridge. The caller must hold
+// the lock of rollout.Engine.LockNetworks.
+func (n Network) reconcileBridge(ctx context.Context) error {
 	server := n.Engine.Incus
-	f, err := n.read(ctx)
+	state, err := n.read(ctx)
 	if err != nil {
 		return err
 	}
-	if f.bridge == nil {
-		if err := n.Want.Create(ctx, server, f.nodes); err != nil {
+	if state.bridge == nil {
+		if err := n.Want.Create(ctx, server, state.nodes); err != nil {
 			return err
 		}
-		if f, err = n.readExisting(ctx); err != nil {
+		if state, err = n.readExisting(ctx); err != nil {
 			return err
 		}
 	}
-	if len(f.nodes.Offline()) > 0 { // Incus changes no bridge, and a new ledger would lack the addresses on that node
+
+	// While a node is offline, Incus can't change a bridge, and a rebuilt allocation table would lack the addresses on that node.
+	if len(state.nodes.Offline()) > 0 {
 		return nil
 	}
 
-	changes, err := n.Want.Changes(ctx, server, f.nodes, *f.bridge)
+	changes, err := n.Want.Changes(ctx, server, state.nodes, *state.bridge)
 	if err == nil && len(changes) > 0 {
 		err = server.PatchNetwork(ctx, n.Want.Name, changes)
 	}
@@ -129,20 +137,22 @@ func (n Network) provideBridge(ctx context.Context) error {
 		return fmt.Errorf("could not change its bridge: %w", err)
 	}
 
-	have, err := addresses.Read(ctx, server, n.Want.Name)
-	if err != nil || fits(have, *f.bridge) {
+	stored, err := addresses.Read(ctx, server, n.Want.Name)
+	if err != nil || allocationsMatch(stored, *state.bridge) {
 		return err
 	}
-	ledger := addresses.Allocations{Network: n.Want.Name, Project: n.Want.Project, Subnet: f.bridge.Subnet}
-	return ledger.Reconcile(ledger.Observe(f.project.Instances), nil).Write(ctx, server)
+	allocations := addresses.Allocations{Network: n.Want.Name, Project: n.Want.Project, Subnet: state.bridge.Subnet}
+	return allocations.Reconcile(allocations.Observe(state.project.Instances), nil).Write(ctx, server)
 }
 
-func (n Network) provideLinks(ctx context.Context, f serverState) error {
-	set := n.links(f)
-	if mayWait(set) {
+// reconcileLinks creates or replaces the links as needed, and waits until they can reach each other.
+func (n Network) reconcileLinks(ctx context.Context, state serverState) error {
+	set := n.links(state)
+	if shouldDeferLinkUpdate(set) {
 		return nil
 	}
 
+	// A new link takes its root disk from the Apps beside it. A network has no Apps of its own, so pass one with the default profile.
 	defaults := plan.DesiredState{App: renderer.App{AppSpec: renderer.AppSpec{Profiles: []string{"default"}}}, Replicas: app.Replicas{Count: 1}}
 	if err := set.Provide(ctx, []plan.Request{{DesiredState: defaults}}); err != nil {
 		return err
@@ -152,27 +162,28 @@ func (n Network) provideLinks(ctx context.Context, f serverState) error {
 
 // Destroy deletes the network, unless it is in use. If it fails, it can be called again.
 func (n Network) Destroy(ctx context.Context) error {
-	const doing = "delete it"
-	return n.locked(ctx, doing, func(ctx context.Context, n Network, f serverState) error {
-		if err := f.checkNodes(); err != nil {
-			return n.failed(doing, err, nothingChanged)
+	const action = "delete it"
+	return n.withLock(ctx, action, func(ctx context.Context, n Network, state serverState) error {
+		if err := state.checkAllNodesOnline(); err != nil {
+			return n.failure(action, err, nothingChanged)
 		}
-		if f.bridge != nil && len(f.users()) > 0 {
+		if state.bridge != nil && len(state.users()) > 0 {
 			inUse := inventory.Refusal("these still use it: %s. Keep the resource until an apply has destroyed them, or has moved them to another network",
-				inventory.Joined(f.users()))
-			return n.failed(doing, inUse.Err, nothingChanged)
+				inventory.Joined(state.users()))
+			return n.failure(action, inUse.Err, nothingChanged)
 		}
 
-		if err := n.delete(ctx, f); err != nil {
-			return n.failed(doing, err, "The network is still in state, and may lack its links.")
+		if err := n.delete(ctx, state); err != nil {
+			return n.failure(action, err, "The network is still in state, and may lack its links.")
 		}
 		return nil
 	})
 }
 
-// delete ends with the bridge, by which a refresh finds the network.
-func (n Network) delete(ctx context.Context, f serverState) error {
-	if err := links.Delete(ctx, n.Engine, links.Of(f.project, n.owner())); err != nil {
+// delete removes the links, the IP allocation table and the bridge. The bridge goes last, because a refresh finds the network by its bridge, and must
+// still find a network that is only partly deleted.
+func (n Network) delete(ctx context.Context, state serverState) error {
+	if err := links.Delete(ctx, n.Engine, links.Of(state.project, n.owner())); err != nil {
 		return err
 	}
 	if err := n.Engine.Incus.DeleteProfile(ctx, addresses.ProfileName(n.Want.Name)); err != nil && !errors.Is(err, incus.ErrNotFound) {
@@ -181,16 +192,17 @@ func (n Network) delete(ctx context.Context, f serverState) error {
 	return n.Want.Delete(ctx, n.Engine.Incus)
 }
 
-// DeleteLinks is the destroy of a replacement. The successor keeps the bridge with its instances, and gets links with new keys.
+// DeleteLinks takes the place of Destroy when Terraform replaces the resource. The new resource adopts the bridge with its instances, and creates links
+// with new keys.
 func (n Network) DeleteLinks(ctx context.Context) error {
-	const doing = "replace its links"
-	return n.locked(ctx, doing, func(ctx context.Context, n Network, f serverState) error {
-		if err := f.checkNodes(); err != nil {
-			return n.failed(doing, err, nothingChanged)
+	const action = "replace its links"
+	return n.withLock(ctx, action, func(ctx context.Context, n Network, state serverState) error {
+		if err := state.checkAllNodesOnline(); err != nil {
+			return n.failure(action, err, nothingChanged)
 		}
 
-		if err := links.Delete(ctx, n.Engine, links.Of(f.project, n.owner())); err != nil {
-			return n.failed(doing, err, mayBeCutOff)
+		if err := links.Delete(ctx, n.Engine, links.Of(state.project, n.owner())); err != nil {
+			return n.failure(action, err, mayBeCutOff)
 		}
 		return nil
 	})

@@ -1,4 +1,5 @@
-// Package appnetwork reads, applies and destroys a homelabops_network: its bridge, the ledger of its addresses, and its links.
+// Package appnetwork reads, applies and destroys a homelabops_network, a network that connects Apps across the nodes of a cluster. It consists of an
+// Incus bridge, a table of allocated IP addresses, and links: one small container on each node that tunnels traffic to the other nodes.
 package appnetwork
 
 import (
@@ -18,62 +19,63 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 )
 
-// Network is a homelabops_network as its user wants it.
+// Network is the desired state of a homelabops_network.
 type Network struct {
 	Engine *rollout.Engine
 	Want   network.ForApps
-	// IsNew is set if the resource is not in the state. It then takes over a network of its name, which a killed apply or a replacement has
-	// left, but which may also belong to another state.
+	// IsNew is set if the resource is not in the Terraform state yet. Apply then adopts an existing network of the same name. Such a network may be left
+	// from a killed apply or a replacement, but it may also belong to another Terraform state, so Check warns about it.
 	IsNew bool
 }
 
-// Found is a network as the server has it.
+// Found is the observed state of a network.
 type Found struct {
 	network.ForApps
-	Drifted  bool // an apply would repair it
+	Drifted  bool // an apply would repair something
 	Warnings app.Warnings
 }
 
 // serverState holds the objects of a network that were read from the server.
 type serverState struct {
-	bridge  *network.AppBridge // nil if it is missing
+	bridge  *network.AppBridge // nil if the bridge doesn't exist
 	nodes   fleet.Fleet
 	project inventory.Project
 }
 
 func (n Network) owner() string { return app.NetworkOwner(n.Want.Name) }
 
-func (n Network) read(ctx context.Context) (f serverState, err error) {
-	f.bridge, err = n.Want.Read(ctx, n.Engine.Incus)
+func (n Network) read(ctx context.Context) (state serverState, err error) {
+	state.bridge, err = n.Want.Read(ctx, n.Engine.Incus)
 	if err != nil {
-		return f, err
+		return state, err
 	}
-	f.nodes, err = fleet.Read(ctx, n.Engine.Incus)
+	state.nodes, err = fleet.Read(ctx, n.Engine.Incus)
 	if err != nil {
-		return f, err
+		return state, err
 	}
-	f.project, err = inventory.ReadProject(ctx, n.Engine.Incus, inventory.NoStates)
-	return f, err
+	state.project, err = inventory.ReadProject(ctx, n.Engine.Incus, inventory.NoStates)
+	return state, err
 }
 
-// links returns a link for each node that the bridge knows. A standalone server needs none.
-func (n Network) links(f serverState) links.Set {
-	sites := slices.DeleteFunc(links.PlacementsOf(f.bridge.Addressed, f.nodes, f.project), func(s *links.Placement) bool {
-		_, inTunnel := f.bridge.Addressed.Link.Nodes[s.Node.Name]
+// links returns the set of links that the network needs: one for each node in the bridge's tunnel. A standalone server needs no link.
+func (n Network) links(state serverState) links.Set {
+	placements := slices.DeleteFunc(links.PlacementsOf(state.bridge.Addressed, state.nodes, state.project), func(s *links.Placement) bool {
+		_, inTunnel := state.bridge.Addressed.Link.Nodes[s.Node.Name]
 		return !inTunnel
 	})
-	content := func(network.Addressed) link.Config { return link.Config{Addresses: f.bridge.Subnet.Pool()} }
-	return links.NewSet(n.Engine, links.Owner{Tag: n.owner(), Text: "network " + n.Want.Name}, f.project, sites, content)
+	content := func(network.Addressed) link.Config { return link.Config{Addresses: state.bridge.Subnet.Pool()} }
+	return links.NewSet(n.Engine, links.Owner{Tag: n.owner(), Text: "network " + n.Want.Name}, state.project, placements, content)
 }
 
-// mayWait reports whether the links stay as they are until a node returns. That node would not know the key of a new link.
-func mayWait(set links.Set) bool {
+// shouldDeferLinkUpdate reports whether the links are left unchanged until an offline node returns, because that node would not learn the key of a new
+// link. The update is deferred only if every link on the online nodes runs with the right settings.
+func shouldDeferLinkUpdate(set links.Set) bool {
 	return len(set.Away) > 0 && !slices.ContainsFunc(set.Sites, func(s *links.Placement) bool { return !s.Fits() })
 }
 
-// users returns the instances and the profiles on the bridge, other than its links.
-func (f serverState) users() (names []string) {
-	for _, text := range f.bridge.UsedBy {
+// users returns the names of the instances and profiles that use the bridge, except for the network's own links.
+func (s serverState) users() (names []string) {
+	for _, text := range s.bridge.UsedBy {
 		at, err := url.Parse(text)
 		if err != nil {
 			continue
@@ -81,58 +83,59 @@ func (f serverState) users() (names []string) {
 		switch name := path.Base(at.Path); {
 		case strings.Contains(at.Path, "/profiles/"):
 			names = append(names, "profile "+name)
-		case !strings.HasPrefix(name, app.LinkName(f.bridge.Name, "")+"-"):
+		case !strings.HasPrefix(name, app.LinkName(s.bridge.Name, "")+"-"):
 			names = append(names, name)
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// Read returns nil if the network is gone.
+// Read returns the observed state of the network, or nil if its bridge doesn't exist.
 func (n Network) Read(ctx context.Context) (*Found, error) {
-	f, err := n.read(ctx)
-	if err != nil || f.bridge == nil {
+	state, err := n.read(ctx)
+	if err != nil || state.bridge == nil {
 		return nil, err
 	}
-	found := &Found{ForApps: f.bridge.ForApps}
+	found := &Found{ForApps: state.bridge.ForApps}
 
-	set := n.links(f)
-	found.Drifted = !set.Match() && !mayWait(set)
-	lost, warnings := n.Engine.LostRules(ctx, f.project, n.owner())
+	set := n.links(state)
+	found.Drifted = !set.Match() && !shouldDeferLinkUpdate(set)
+	lost, warnings := n.Engine.LostRules(ctx, state.project, n.owner())
 	found.Warnings = warnings
-	if len(f.nodes.Offline()) > 0 { // nothing else can be repaired
+	if len(state.nodes.Offline()) > 0 { // only links can be repaired while a node is offline
 		return found, nil
 	}
 
-	ledger, err := addresses.Read(ctx, n.Engine.Incus, n.Want.Name)
+	allocations, err := addresses.Read(ctx, n.Engine.Incus, n.Want.Name)
 	if err != nil {
 		return nil, err
 	}
-	changes, err := found.Changes(ctx, n.Engine.Incus, f.nodes, *f.bridge)
-	found.Drifted = found.Drifted || len(lost) > 0 || len(changes) > 0 || !fits(ledger, *f.bridge)
+	changes, err := found.Changes(ctx, n.Engine.Incus, state.nodes, *state.bridge)
+	found.Drifted = found.Drifted || len(lost) > 0 || len(changes) > 0 || !allocationsMatch(allocations, *state.bridge)
 	return found, err
 }
 
-func fits(ledger *addresses.Allocations, bridge network.AppBridge) bool {
-	return ledger != nil && ledger.Subnet == bridge.Subnet && ledger.Project == bridge.Project
+// allocationsMatch reports whether the IP allocation table exists, and has the subnet and the project of the bridge.
+func allocationsMatch(allocations *addresses.Allocations, bridge network.AppBridge) bool {
+	return allocations != nil && allocations.Subnet == bridge.Subnet && allocations.Project == bridge.Project
 }
 
 // Users returns the instances and the profiles that keep the network from being destroyed.
 func (n Network) Users(ctx context.Context) ([]string, error) {
-	f, err := n.read(ctx)
-	if err != nil || f.bridge == nil {
+	state, err := n.read(ctx)
+	if err != nil || state.bridge == nil {
 		return nil, err
 	}
-	return f.users(), nil
+	return state.users(), nil
 }
 
-// Check returns the error with which Apply would refuse to begin, or else its warnings. It changes nothing.
+// Check returns the error with which Apply would reject the change, or else the warnings for the plan. It changes nothing.
 func (n Network) Check(ctx context.Context) (app.Warnings, error) {
-	f, err := n.read(ctx)
+	state, err := n.read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := n.check(ctx, f); err != nil || f.bridge == nil {
+	if err := n.validate(ctx, state); err != nil || state.bridge == nil {
 		return nil, err
 	}
 
@@ -142,43 +145,46 @@ func (n Network) Check(ctx context.Context) (app.Warnings, error) {
 			"both would change and destroy it: remove this resource, and write network = %q in the Apps.", n.Want.Name)
 	}
 
-	set := n.links(f)
-	replaces := f.bridge.Plain != n.Want.Plain || (set.HasOtherBuild() && !mayWait(set))
-	if replaces && len(set.Sites) > 1 && len(f.users()) > 0 {
+	set := n.links(state)
+	replacesLinks := state.bridge.Plain != n.Want.Plain || (set.HasOtherBuild() && !shouldDeferLinkUpdate(set))
+	if replacesLinks && len(set.Sites) > 1 && len(state.users()) > 0 {
 		warnings.Addf("Traffic between nodes pauses", "the apply replaces its links. For some seconds, no App reaches another node.")
 	}
 	return warnings, nil
 }
 
-func (n Network) check(ctx context.Context, f serverState) error {
-	if n.IsNew && f.bridge != nil && f.bridge.Plain != n.Want.Plain && len(f.users()) > 0 {
+// validate returns an error if the change is not possible in the current state of the server.
+func (n Network) validate(ctx context.Context, state serverState) error {
+	adoptsWithOtherEncryption := n.IsNew && state.bridge != nil && state.bridge.Plain != n.Want.Plain
+	if adoptsWithOtherEncryption && len(state.users()) > 0 {
 		return inventory.Refusal("it exists with encrypted = %t, and these use it: %s. Another state may manage it, so a creation doesn't change that. "+
-			"If it is yours, keep or import the resource, and change encrypted in an update", !f.bridge.Plain, inventory.Joined(f.users())).Err
+			"If it is yours, keep or import the resource, and change encrypted in an update", !state.bridge.Plain, inventory.Joined(state.users())).Err
 	}
 
-	isNew := f.bridge == nil || n.changesSubnet(f)
-	if err := f.checkNodes(); err != nil && (isNew || f.bridge.Plain != n.Want.Plain) {
+	createsBridge := state.bridge == nil || n.changesSubnet(state)
+	if err := state.checkAllNodesOnline(); err != nil && (createsBridge || state.bridge.Plain != n.Want.Plain) {
 		return err
 	}
-	if !isNew {
+	if !createsBridge {
 		return nil
 	}
 
-	if f.bridge != nil && len(f.users()) > 0 {
+	if state.bridge != nil && len(state.users()) > 0 {
 		return inventory.Refusal("its subnet can't change while these use it: %s. Keep subnet = %q, or move them to a new network",
-			inventory.Joined(f.users()), f.bridge.Subnet).Err
+			inventory.Joined(state.users()), state.bridge.Subnet).Err
 	}
 	_, err := n.Want.ChooseSubnet(ctx, n.Engine.Incus)
 	return err
 }
 
-func (n Network) changesSubnet(f serverState) bool {
-	return f.bridge != nil && n.Want.Subnet.IsValid() && n.Want.Subnet != f.bridge.Subnet
+func (n Network) changesSubnet(state serverState) bool {
+	return state.bridge != nil && n.Want.Subnet.IsValid() && n.Want.Subnet != state.bridge.Subnet
 }
 
-// checkNodes returns an error unless all nodes are online. Incus changes no bridge while one is offline, and starts no link on an evacuated one.
-func (f serverState) checkNodes() error {
-	for _, node := range f.nodes.Nodes {
+// checkAllNodesOnline returns an error if a node is not online. Incus can't change a bridge while a node is offline, and can't start a link on an
+// evacuated node.
+func (s serverState) checkAllNodesOnline() error {
+	for _, node := range s.nodes.Nodes {
 		if !node.Online() {
 			return inventory.Refusal("this change needs all nodes, but %s is %s. Bring the node back, or remove it from the cluster",
 				node.Name, node.Status).Err
