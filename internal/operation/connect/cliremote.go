@@ -15,21 +15,24 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+// This file reads the configuration of the Incus CLI, so that the setting `remote` connects with the same address and credentials as the CLI.
+
 // cliRemote is the part of a remote in the Incus CLI's config.yml that the provider uses.
 type cliRemote struct {
-	Addr        string `yaml:"addr"` // separated by commas
+	Addr        string `yaml:"addr"` // one or more addresses, separated by commas
 	LastWorking string `yaml:"last_working_address"`
 	AuthType    string `yaml:"auth_type"`
 	Project     string `yaml:"project"`
 	Protocol    string `yaml:"protocol"`
 	Public      bool   `yaml:"public"`
 
-	serverDir string // the folder that lists the remote, and has the server's certificate
+	serverDir string // the folder whose config.yml lists the remote; it also holds the server's certificate
 	clientDir string // the folder with the user's credentials
 }
 
-// takeRemote copies the server's addresses from an Incus CLI remote. The remote also supplies defaults for the project and the credentials.
-func (s *Settings) takeRemote() error {
+// applyRemote copies the server's addresses from the CLI remote that s.Remote names. The remote also supplies defaults for the project and the
+// credentials.
+func (s *Settings) applyRemote() error {
 	remote, err := findRemote(s.Remote)
 	if err != nil {
 		return err
@@ -37,22 +40,25 @@ func (s *Settings) takeRemote() error {
 	if remote.Public || !slices.Contains([]string{"", "incus"}, remote.Protocol) {
 		return fmt.Errorf("remote %q of the Incus CLI is an image server (%s). Choose a remote that runs instances", s.Remote, remote.Addr)
 	}
+
 	addresses := remote.addresses()
 	if len(addresses) == 0 {
 		return fmt.Errorf("remote %q of the Incus CLI has no address. Add it again with \"incus remote add\"", s.Remote)
 	}
-	if path, is := strings.CutPrefix(addresses[0], "unix:"); is {
+
+	if path, isSocket := strings.CutPrefix(addresses[0], "unix:"); isSocket {
 		socket := cliSocket(strings.TrimPrefix(path, "//"))
 		if remote.Project != "default" {
 			socket.project = cmp.Or(remote.Project, socket.project)
 		}
-		s.takeSocket(socket)
+		s.applySocket(socket)
 		return nil
 	}
+
 	s.Address = addresses[0]
 	s.fallbacks = slices.DeleteFunc(addresses[1:], func(a string) bool { return !strings.HasPrefix(a, "https:") })
 	s.Project = cmp.Or(s.Project, remote.Project)
-	return s.takeCredentials(remote)
+	return s.applyCredentials(remote)
 }
 
 // addresses returns the addresses in the order in which the CLI tries them.
@@ -65,30 +71,34 @@ func (r cliRemote) addresses() []string {
 	return slices.Concat(all[first:], all[:first])
 }
 
-// takeCredentials completes the settings with the files that the CLI uses for a remote.
-func (s *Settings) takeCredentials(r cliRemote) error {
-	s.ServerCertificate = cmp.Or(s.ServerCertificate, existing(filepath.Join(r.serverDir, "servercerts", s.Remote+".crt")))
+// applyCredentials fills the unset credentials from the files that the CLI uses for a remote.
+func (s *Settings) applyCredentials(r cliRemote) error {
+	s.ServerCertificate = cmp.Or(s.ServerCertificate, pathIfExists(filepath.Join(r.serverDir, "servercerts", s.Remote+".crt")))
+
+	// A client certificate for this remote takes precedence over the user's general one.
 	client := filepath.Join(r.clientDir, "clientcerts", s.Remote)
-	if existing(client+".crt") == "" || existing(client+".key") == "" {
+	if pathIfExists(client+".crt") == "" || pathIfExists(client+".key") == "" {
 		client = filepath.Join(r.clientDir, "client")
 	}
-	s.authority = existing(client + ".ca")
+	s.authority = pathIfExists(client + ".ca")
+
 	if r.AuthType == "oidc" {
-		s.OIDCToken = cmp.Or(s.OIDCToken, accessToken(filepath.Join(r.clientDir, "oidctokens", s.Remote+".json")))
+		s.OIDCToken = cmp.Or(s.OIDCToken, readAccessToken(filepath.Join(r.clientDir, "oidctokens", s.Remote+".json")))
 		if s.OIDCToken == "" {
 			return fmt.Errorf("remote %q uses OpenID Connect. Log in with \"incus info %[1]s:\", or set oidc_token", s.Remote)
 		}
 		return nil
 	}
+
 	if s.ClientCertificate == "" && s.ClientKey == "" {
-		s.ClientCertificate = existing(client + ".crt")
-		s.ClientKey = existing(client + ".key")
+		s.ClientCertificate = pathIfExists(client + ".crt")
+		s.ClientKey = pathIfExists(client + ".key")
 	}
 	return nil
 }
 
-// accessToken returns the token of the CLI's last login; empty if there is none.
-func accessToken(path string) string {
+// readAccessToken returns the OpenID Connect token of the CLI's last login, or "" if there is none.
+func readAccessToken(path string) string {
 	var stored struct {
 		AccessToken string `json:"access_token"`
 	}
@@ -99,23 +109,24 @@ func accessToken(path string) string {
 	return stored.AccessToken
 }
 
-// existing returns the path of a file if it exists, and "" otherwise.
-func existing(path string) string {
+// pathIfExists returns path if the file exists, and "" otherwise.
+func pathIfExists(path string) string {
 	if _, err := os.Stat(path); err != nil {
 		return ""
 	}
 	return path
 }
 
-// findRemote looks for a remote among those of the user, and then among those of all users.
+// findRemote looks for a remote in the user's CLI configuration, and then in the system-wide configuration.
 func findRemote(name string) (cliRemote, error) {
-	own := cliDirectories()
-	if len(own) == 0 {
+	userDirs := cliDirectories()
+	if len(userDirs) == 0 {
 		return cliRemote{}, errors.New("could not find the configuration of the Incus CLI, because the home directory is unknown. " +
 			"Set INCUS_CONF, or use address instead of remote")
 	}
+
 	global := cmp.Or(os.Getenv("INCUS_GLOBAL_CONF"), "/etc/incus")
-	dirs := append(slices.Clone(own), global)
+	dirs := append(slices.Clone(userDirs), global)
 	known := map[string]cliRemote{}
 	for _, dir := range dirs {
 		remotes, err := readRemotes(dir)
@@ -127,15 +138,18 @@ func findRemote(name string) (cliRemote, error) {
 			maps.Copy(known, remotes)
 			continue
 		}
+
 		remote.serverDir = dir
 		remote.clientDir = dir
 		if dir == global {
-			inUse := slices.IndexFunc(own, func(dir string) bool { return existing(dir) != "" })
-			remote.clientDir = own[max(inUse, 0)]
+			// The credentials for a system-wide remote are still the user's. Take the first of the user's folders that exists.
+			inUse := slices.IndexFunc(userDirs, func(dir string) bool { return pathIfExists(dir) != "" })
+			remote.clientDir = userDirs[max(inUse, 0)]
 		}
 		return remote, nil
 	}
-	if name == "local" { // it is built into the CLI
+
+	if name == "local" { // this remote is built into the CLI
 		return cliRemote{Addr: "unix://"}, nil
 	}
 	return cliRemote{}, fmt.Errorf("the configuration of the Incus CLI in %s has no remote %q (found: %s). "+
@@ -143,6 +157,7 @@ func findRemote(name string) (cliRemote, error) {
 		strings.Join(dirs, " and "), name, cmp.Or(strings.Join(slices.Sorted(maps.Keys(known)), ", "), "none"))
 }
 
+// readRemotes returns the remotes in a folder's config.yml, keyed by name. A missing file is not an error.
 func readRemotes(dir string) (map[string]cliRemote, error) {
 	text, err := os.ReadFile(filepath.Join(dir, "config.yml"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -157,7 +172,8 @@ func readRemotes(dir string) (map[string]cliRemote, error) {
 	return config.Remotes, nil
 }
 
-// cliDirectories returns the folders in which the user's CLI may keep its configuration. Incus 7.0.1 moves it from the first to the second.
+// cliDirectories returns the folders in which the CLI may keep the user's configuration. Incus 7.0.1 moves the configuration from ~/.config/incus to the
+// platform's configuration folder.
 func cliDirectories() []string {
 	if dir := os.Getenv("INCUS_CONF"); dir != "" {
 		return []string{dir}

@@ -62,7 +62,7 @@ func TestRemoteIsReadAsByTheCLI(t *testing.T) {
 				write(t, strings.Replace(home+"/"+path, home+"/xdg", platform, 1), text)
 			}
 			got := Settings{Remote: "far"}
-			if err := got.takeRemote(); err != nil {
+			if err := got.applyRemote(); err != nil {
 				t.Fatal(err)
 			}
 			for _, path := range []*string{&got.ClientCertificate, &got.ClientKey, &got.ServerCertificate, &got.authority} {
@@ -95,7 +95,7 @@ func FuzzTakeRemote(f *testing.F) {
 			t.Fatal(err)
 		}
 		s := Settings{Remote: remote, Project: "mine"}
-		err := s.takeRemote()
+		err := s.applyRemote()
 		if (err != nil && strings.TrimSpace(err.Error()) == "") || s.Project != "mine" {
 			t.Errorf("%q: project %q, %v", text, s.Project, err)
 		}

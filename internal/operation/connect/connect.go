@@ -1,4 +1,4 @@
-// Package connect creates the client and the engine for an Incus server.
+// Package connect turns connection settings into a client for an Incus server, and sets up the rollout engine with that client.
 package connect
 
 import (
@@ -19,36 +19,37 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
-// Settings say how to reach a server. Certificates and the key are PEM, or paths of PEM files.
+// Settings describe how to connect to a server. Each certificate and the key is either PEM text or the path of a PEM file.
 type Settings struct {
-	Address, Remote, Project                        string // Remote is one of the Incus CLI
+	Address, Remote, Project                        string // Remote is the name of a remote of the Incus CLI
 	ClientCertificate, ClientKey, ServerCertificate string
 	TrustToken, OIDCToken                           string
 	LockProject                                     string
 	LockTimeout                                     time.Duration
 	MaxConcurrency                                  int
 
-	fallbacks []string // further addresses of Remote
-	authority string   // path of the certificate authority of Remote
+	fallbacks []string // the remote's other addresses, to try after Address
+	authority string   // the path of the remote's CA certificate
 }
 
-// Invalid is a setting that can't be used.
+// Invalid describes a setting that can't be used.
 type Invalid struct {
-	Setting string // such as "client_key"; empty if no single one is at fault
+	Setting string // such as "client_key"; empty if the error is not about a single setting
 	Err     error
 }
 
-// Open returns a client, and completes an engine with it. config has what Settings lack. Open sends no requests.
+// Open returns a client for the server, and sets the fields of engine that depend on the client. config supplies the client options that Settings
+// doesn't cover. Open sends no requests.
 func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *incus.Client, invalid []Invalid) {
 	if s.Remote != "" {
-		if err := s.takeRemote(); err != nil {
+		if err := s.applyRemote(); err != nil {
 			return nil, []Invalid{{"remote", err}}
 		}
 	}
 	if s.Address == "" {
-		s.takeSocket(packagedSocket())
+		s.applySocket(packagedSocket())
 	}
-	if s.wastesToken() {
+	if s.wouldWasteTrustToken() {
 		return nil, []Invalid{{"trust_token", errors.New("the token makes the server trust a client certificate, but none is set. The token was not used. " +
 			"Set client_certificate and client_key. To create them, see " + app.Manual + "guides/remote-runs.md#connect")}}
 	}
@@ -61,12 +62,13 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 		return text
 	}
 	config.ClientCertificate, config.ClientKey = read("client_certificate", s.ClientCertificate, PEM), read("client_key", s.ClientKey, PEM)
-	config.ServerCertificate = read("server_certificate", s.ServerCertificate, pinText)
+	config.ServerCertificate = read("server_certificate", s.ServerCertificate, pemOrFingerprint)
 	config.Authority = read("remote", s.authority, PEM)
 	config.Fallbacks = s.fallbacks
 	if invalid != nil {
 		return nil, invalid
 	}
+
 	config.Address = s.Address
 	config.Project = cmp.Or(s.Project, "default")
 	config.MaxConcurrency = s.MaxConcurrency
@@ -75,29 +77,34 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 	if err != nil {
 		return nil, []Invalid{{"", err}}
 	}
-	look := &probe.Prober{Server: client}
-	if config.Transport != nil { // the addresses of its instances may belong to anyone on the real network
-		look.Direct = func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
+
+	prober := &probe.Prober{Server: client}
+	// With a custom transport, the addresses of the server's instances may belong to unrelated hosts on the real network, so don't connect to them
+	// directly.
+	if config.Transport != nil {
+		prober.Direct = func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
 	}
+
 	engine.Incus = client
-	engine.Look = look
-	engine.PageDial = look.PageDial
+	engine.Look = prober
+	engine.PageDial = prober.PageDial
 	engine.Locks = &rollout.Locks{}
 	engine.TokenExpiry = client.TokenExpiry()
 	engine.Leases = &lease.Leases{
-		Profiles: lease.ProfilesOf(client), CreateProject: client.CreateProject, Project: s.LockProject, Wait: s.LockTimeout, Holder: holder(),
+		Profiles: lease.ProfilesOf(client), CreateProject: client.CreateProject, Project: s.LockProject, Wait: s.LockTimeout, Holder: lockHolderName(),
 	}
 	return client, nil
 }
 
-// wastesToken reports whether the trust token would be sent without a certificate. Incus 7.0 then deletes the token, and trusts no client.
-func (s Settings) wastesToken() bool {
+// wouldWasteTrustToken reports whether the trust token would be sent without a client certificate. Incus 7.0 then deletes the token without trusting any
+// client.
+func (s Settings) wouldWasteTrustToken() bool {
 	isTrusted := strings.HasPrefix(s.Address, "unix:") || s.OIDCToken != ""
 	return s.TrustToken != "" && s.ClientCertificate == "" && !isTrusted
 }
 
-// holder identifies this process by user, host and PID. Other applies display it if they find an App locked.
-func holder() string {
+// lockHolderName identifies this process by user, host and PID. Other applies display the name if they find an App locked.
+func lockHolderName() string {
 	host, err := os.Hostname()
 	if err != nil {
 		host = "unknown host"

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// base64Text matches text that may be an encoded key.
+// base64Text matches text that may be a base64-encoded key, which must not appear in an error message.
 var base64Text = regexp.MustCompile(`[A-Za-z0-9+/]{60}`)
 
 // PEM resolves a setting that is either inline PEM or the path of a PEM file. Errors never quote the PEM, which may be a private key.
@@ -32,8 +32,8 @@ func PEM(text string) (string, error) {
 	return string(content), nil
 }
 
-// pinText is like PEM, but also accepts a fingerprint: 64 hexadecimal digits, with or without colons.
-func pinText(text string) (string, error) {
+// pemOrFingerprint is like PEM, but also accepts a certificate fingerprint: 64 hexadecimal digits, with or without colons.
+func pemOrFingerprint(text string) (string, error) {
 	digits := strings.ReplaceAll(text, ":", "")
 	if len(digits) == 64 && strings.Trim(strings.ToLower(digits), "0123456789abcdef") == "" {
 		return text, nil
