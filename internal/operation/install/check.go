@@ -18,14 +18,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// reachable returns the address at which a server reaches itself, given its core.https_address.
-func reachable(listens string) string {
-	if listens == "" {
+// This file checks that the server can run an agent: the agent must be able to reach the Incus API, its certificate must not bypass the restrictions of
+// its project, and a backup's repository must be usable.
+
+// localAPIAddress returns the address at which a server can reach its own API, given its setting core.https_address. It returns "" if the setting is
+// empty.
+func localAPIAddress(httpsAddress string) string {
+	if httpsAddress == "" {
 		return ""
 	}
-	host, port, err := net.SplitHostPort(listens)
+	host, port, err := net.SplitHostPort(httpsAddress)
 	if err != nil {
-		host, port = strings.Trim(listens, "[]"), "8443"
+		host, port = strings.Trim(httpsAddress, "[]"), "8443"
 	}
 	if host == "" || host == "localhost" || net.ParseIP(host).IsUnspecified() {
 		host = "127.0.0.1"
@@ -33,60 +37,68 @@ func reachable(listens string) string {
 	return net.JoinHostPort(host, port)
 }
 
-func refuse(format string, args ...any) error { return inventory.Refusal(format, args...).Err }
+// validationError returns an error that matches inventory.ErrRefused.
+func validationError(format string, args ...any) error { return inventory.Refusal(format, args...).Err }
 
 // Check returns inventory.ErrRefused if the server can't run the agents.
 func (b Backup) Check(ctx context.Context) error {
-	_, err := b.checkedSites(ctx, false)
+	_, err := b.validatedPlacements(ctx, false)
 	return err
 }
 
-func (b Backup) checkedSites(ctx context.Context, isNew bool) ([]site, error) {
-	sites, err := b.sites(ctx)
-	if err != nil || len(sites) == 0 {
+// validatedPlacements returns the placements of the agents, or an error if the backup can't be deployed. If isNew is set, it also rejects the name of an
+// existing backup that uses another repository.
+func (b Backup) validatedPlacements(ctx context.Context, isNew bool) ([]placement, error) {
+	placements, err := b.placements(ctx)
+	if err != nil || len(placements) == 0 {
 		return nil, err
 	}
-	if len(sites) > 1 && b.Settings.Folder() != "" {
-		return nil, refuse("each node of a cluster would have its own folder %s. Use a repository on the network", b.Settings.Folder())
+
+	if len(placements) > 1 && b.Settings.Folder() != "" {
+		return nil, validationError("each node of a cluster would have its own folder %s. Use a repository on the network", b.Settings.Folder())
 	}
-	for _, s := range sites {
-		if isNew && len(s.agents) > 0 && s.agents[0].Settings.Repository != b.Settings.Repository && s.agents[0].Config[app.KeyPhase] == string(app.Active) {
+
+	for _, s := range placements {
+		createsOverOtherRepository := isNew && len(s.agents) > 0 && s.agents[0].Settings.Repository != b.Settings.Repository
+		if createsOverOtherRepository && s.agents[0].Config[app.KeyPhase] == string(app.Active) {
 			return nil, fmt.Errorf("%w: a backup of this name has the repository %s. Choose another name", inventory.ErrExists, s.agents[0].Settings.Repository)
 		}
 	}
-	return sites, checkSites(ctx, b.Engine, sites)
+	return placements, checkAPIAccess(ctx, b.Engine, placements)
 }
 
-// checkSites returns inventory.ErrRefused if an agent could not reach Incus, or could reach too much.
-func checkSites(ctx context.Context, e *rollout.Engine, sites []site) error {
-	for _, s := range sites {
+// checkAPIAccess returns inventory.ErrRefused if an agent could not reach the Incus API, or would get more access than its project allows.
+func checkAPIAccess(ctx context.Context, e *rollout.Engine, placements []placement) error {
+	for _, s := range placements {
 		if err := s.checkAddress(); err != nil {
 			return err
 		}
 	}
-	if len(sites) == 0 {
+	if len(placements) == 0 {
 		return nil
 	}
-	return sites[0].checkLockProject(ctx, e)
+	return placements[0].checkLockProject(ctx, e)
 }
 
-// checkFolder refuses a new repository whose folder is missing. Its disk may not be mounted, so a new folder could be on the disk of the data.
-func (b Backup) checkFolder(ctx context.Context, s site) error {
+// checkRepositoryFolder rejects a new local repository whose folder doesn't exist on the server. The folder is not created automatically: its disk may
+// just not be mounted, and the backups could then end up on the same disk as the data.
+func (b Backup) checkRepositoryFolder(ctx context.Context, s placement) error {
 	folder := b.Settings.Folder()
 	if folder == "" || s.hasUsed(b.Settings.Repository) {
 		return nil
 	}
+
 	want, err := b.request(s, backup.Secrets{})
 	if err != nil {
 		return b.installer().failure("start its agent", err)
 	}
-	at, err := b.Engine.HostLike(ctx, []plan.Request{want})
+	host, err := b.Engine.HostLike(ctx, []plan.Request{want})
 	if err != nil {
 		return b.installer().failure("start its agent", err)
 	}
 
-	devices := map[string]map[string]string{"root": at.Root(), "repository": {"type": "disk", "source": path.Clean(folder), "path": backup.LocalFolder}}
-	if missing, _ := b.Engine.Instances().MissingHostPath(ctx, at.Node, at.Config, devices); missing == "" {
+	devices := map[string]map[string]string{"root": host.Root(), "repository": {"type": "disk", "source": path.Clean(folder), "path": backup.LocalFolder}}
+	if missing, _ := b.Engine.Instances().MissingHostPath(ctx, host.Node, host.Config, devices); missing == "" {
 		return nil
 	}
 
@@ -100,19 +112,21 @@ func (b Backup) checkFolder(ctx context.Context, s site) error {
 	}
 }
 
-func (s site) checkAddress() error {
+// checkAddress returns an error unless the server's HTTPS API listens on an IP address.
+func (s placement) checkAddress() error {
 	switch host, _, _ := net.SplitHostPort(s.settings.Address); {
 	case s.settings.Address == "":
-		return refuse("the agent needs the server's HTTPS API. Run `incus config set core.https_address=127.0.0.1:8443` on the server. " +
+		return validationError("the agent needs the server's HTTPS API. Run `incus config set core.https_address=127.0.0.1:8443` on the server. " +
 			"If that key is set, this client is restricted: only an administrator can add the agent's certificate")
 	case net.ParseIP(host) == nil:
-		return refuse("core.https_address has the name %q, but the agent needs an IP address. Run `incus config set core.https_address=:8443`", host)
+		return validationError("core.https_address has the name %q, but the agent needs an IP address. Run `incus config set core.https_address=:8443`", host)
 	}
 	return nil
 }
 
-// checkLockProject keeps the access to the locks from being a way out of a restricted project.
-func (s site) checkLockProject(ctx context.Context, e *rollout.Engine) error {
+// checkLockProject returns an error if the agent's project is restricted and the project that stores the locks is not. The agent's certificate covers
+// both projects, so the second one would be a way around the restrictions.
+func (s placement) checkLockProject(ctx context.Context, e *rollout.Engine) error {
 	own, locks := s.settings.Project, s.settings.LockProject
 	restricted := map[string]bool{}
 	for _, name := range []string{own, locks} {
@@ -122,8 +136,9 @@ func (s site) checkLockProject(ctx context.Context, e *rollout.Engine) error {
 		}
 		restricted[name] = err == nil && app.IsTrue(project.Config["restricted"])
 	}
+
 	if restricted[own] && !restricted[locks] {
-		return refuse("the agent needs the locks in project %[1]q, which lacks the restrictions of project %[2]q. "+
+		return validationError("the agent needs the locks in project %[1]q, which lacks the restrictions of project %[2]q. "+
 			"Set lock_project = %[2]q in the provider configuration", locks, own)
 	}
 	return nil

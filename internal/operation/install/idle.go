@@ -10,18 +10,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// idleLimit is how long a new agent waits for a backup. An upload can take days, and all stacks of the apply wait with it.
-const idleLimit = time.Minute
+// idleTimeout is how long the replacement of an agent waits for a running backup. The wait is short because an upload can take days, and all stacks of
+// the apply would wait too.
+const idleTimeout = time.Minute
 
-// awaitIdle lets a short backup end, and interrupts a long one. The next agent repeats a run of the schedule.
+// awaitIdle waits for the agent's running backup to finish, and interrupts the backup after idleTimeout. The new agent repeats an interrupted scheduled
+// backup.
 func (b Backup) awaitIdle(ctx context.Context, a backup.Agent) error {
 	instances := b.Engine.Instances()
 	instances.Log(ctx, "wait until "+a.Name+" is idle", app.IsStep())
-	waiting, stop := context.WithTimeout(ctx, idleLimit)
+	waiting, stop := context.WithTimeout(ctx, idleTimeout)
 	defer stop()
 	if _, err := a.Run(waiting, "idle"); err == nil || waiting.Err() == nil || ctx.Err() != nil {
 		return err
 	}
+
 	instances.Log(ctx, "interrupt the backup in "+a.Name, app.IsStep())
 	ctx, stop = retry.Detached(ctx, retry.OperationTimeout)
 	defer stop()
@@ -29,10 +32,12 @@ func (b Backup) awaitIdle(ctx context.Context, a backup.Agent) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(a.Tidy(ctx), instances.Start(ctx, a.Name)) // it serves again if its successor fails
+
+	// Start the old agent again, so that it keeps working if the new agent fails.
+	return errors.Join(a.Tidy(ctx), instances.Start(ctx, a.Name))
 }
 
-// stop stops an agent, and returns it as it is then.
+// stop stops an agent, and returns it with its instance read again from the server.
 func (b Backup) stop(ctx context.Context, a backup.Agent) (backup.Agent, error) {
 	if err := a.Points.Instances.Stop(ctx, a.Name, false); err != nil {
 		return a, err

@@ -1,4 +1,6 @@
-// Package install has the engine run the agents: an App on each node for a backup and for a Docker socket, and one App for a monitor.
+// Package install deploys the agents behind the resources homelabops_backup, homelabops_docker_socket and homelabops_monitor. An agent is a container
+// that runs a program of the provider, and that calls the Incus API with its own client certificate. The rollout engine deploys each agent as an App
+// with one replica. A backup and a Docker socket have an agent on each node, and a monitor has one agent in total.
 package install
 
 import (
@@ -14,20 +16,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// DefaultImage is the official image of restic.
+// DefaultImage is the image of an agent unless the user sets another: the official image of restic.
 const DefaultImage = "restic/restic:0.18.1"
 
-// Backup is a homelabops_backup.
+// Backup is the desired state of a homelabops_backup.
 type Backup struct {
 	Engine   *rollout.Engine
-	Settings backup.Settings   // only what the user writes
-	App      renderer.App      // the same
-	Secrets  map[string]string // variables, and files by their absolute paths
+	Settings backup.Settings   // only the fields that the user configures
+	App      renderer.App      // only the fields that the user configures
+	Secrets  map[string]string // keyed by the name of an environment variable, or by the absolute path of a file
 	PingURL  string
 }
 
-// sites reads the nodes that are online.
-func (b Backup) sites(ctx context.Context) ([]site, error) {
+// placements returns the placement of the agent on each online node.
+func (b Backup) placements(ctx context.Context) ([]placement, error) {
 	agents, err := backup.FindAgents(ctx, b.Engine.Points(), b.Settings.Name)
 	if err != nil {
 		return nil, err
@@ -35,18 +37,20 @@ func (b Backup) sites(ctx context.Context) ([]site, error) {
 
 	settings := b.Settings
 	settings.Clusters = true
-	return sitesOnNodes(ctx, b.Engine, "backup-"+settings.Name, settings, agents)
+	return placementsOnNodes(ctx, b.Engine, "backup-"+settings.Name, settings, agents)
 }
 
-// Read returns the state of each agent by its instance, and the failures of their last runs that concern no single owner.
+// Read returns the state of each agent, keyed by instance name. The warnings report failed repository checks, and backup runs that failed as a whole
+// rather than for a single stack or App.
 func (b Backup) Read(ctx context.Context) (states map[string]string, warnings app.Warnings, err error) {
-	sites, err := b.sites(ctx)
+	placements, err := b.placements(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	trusted, err := trustedBy(ctx, b.Engine)
+
+	trusted, err := trustedFingerprints(ctx, b.Engine)
 	states = map[string]string{}
-	for _, s := range sites {
+	for _, s := range placements {
 		states[s.settings.Instance] = s.state(trusted)
 		for _, a := range s.agents {
 			if run := a.Statuses()[backup.WholeRun]; run.Error != "" {
@@ -60,7 +64,8 @@ func (b Backup) Read(ctx context.Context) (states map[string]string, warnings ap
 	return states, warnings, err
 }
 
-// Apply replaces each agent, one after the other, because the first one may create the repository. Errors contain a *rollout.Failure.
+// Apply creates or replaces the agent on each node, and returns the instance names. It handles one agent at a time, because the first agent may have to
+// create the repository. Errors contain a *rollout.Failure.
 func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warnings app.Warnings, err error) {
 	locked, ctx, release, err := b.installer().lock(ctx)
 	if err != nil {
@@ -69,26 +74,26 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 	defer release()
 	b.Engine = locked.engine
 
-	sites, err := b.checkedSites(ctx, isNew)
+	placements, err := b.validatedPlacements(ctx, isNew)
 	if err != nil {
 		return nil, nil, locked.failure("start its agent", err)
 	}
 
-	prepare := func(s site) (plan.Request, error) {
-		if err := b.checkFolder(ctx, s); err != nil {
+	prepare := func(s placement) (plan.Request, error) {
+		if err := b.checkRepositoryFolder(ctx, s); err != nil {
 			return plan.Request{}, err
 		}
 		want, err := b.prepare(ctx, s)
 		return want, locked.failure("start its agent "+s.settings.Instance, err)
 	}
-	explain := func(_ site, f *rollout.Failure) {
+	addAdvice := func(_ placement, f *rollout.Failure) {
 		f.Checks, f.Advice = "", "Check repository and secrets_wo, and apply again."
 	}
-	return locked.replace(ctx, sites, prepare, explain)
+	return locked.replace(ctx, placements, prepare, addAdvice)
 }
 
-// prepare ends a backup that is under way, and returns the request for a new agent.
-func (b Backup) prepare(ctx context.Context, s site) (want plan.Request, err error) {
+// prepare makes sure that no backup is running on the node, registers a new certificate, and returns the request for the new agent.
+func (b Backup) prepare(ctx context.Context, s placement) (want plan.Request, err error) {
 	for _, a := range s.agents {
 		if a.Running() {
 			err = b.awaitIdle(ctx, a)
@@ -99,26 +104,27 @@ func (b Backup) prepare(ctx context.Context, s site) (want plan.Request, err err
 			return want, err
 		}
 	}
-	secrets, err := trust(ctx, b.Engine, s.settings)
+
+	secrets, err := issueCertificate(ctx, b.Engine, s.settings)
 	if err != nil {
 		return want, err
 	}
 	return b.request(s, secrets)
 }
 
-// Destroy deletes the agents and their certificates. It ends a backup that is under way, and leaves the repository alone.
+// Destroy deletes the agents and their certificates. It interrupts a running backup, and keeps the repository.
 func (b Backup) Destroy(ctx context.Context) error {
-	if err := checkOnline(ctx, b.Engine); err != nil {
+	if err := checkAllNodesOnline(ctx, b.Engine); err != nil {
 		return b.installer().failure("delete its agent", err)
 	}
-	sites, err := b.sites(ctx)
+	placements, err := b.placements(ctx)
 	if err != nil {
 		return b.installer().failure("delete its agent", err)
 	}
 
-	return b.installer().delete(ctx, sites, func(s site) error {
+	return b.installer().delete(ctx, placements, func(s placement) error {
 		for _, a := range s.agents {
-			if err := b.retire(ctx, a); err != nil {
+			if err := b.stopAndCleanUp(ctx, a); err != nil {
 				return err
 			}
 		}
@@ -126,14 +132,16 @@ func (b Backup) Destroy(ctx context.Context) error {
 	})
 }
 
-// retire stops an agent, and cleans up after its backups and restores.
-func (b Backup) retire(ctx context.Context, a backup.Agent) error {
+// stopAndCleanUp stops an agent, and cleans up after its interrupted backups and restores, including the partly filled volumes that it mounts.
+func (b Backup) stopAndCleanUp(ctx context.Context, a backup.Agent) error {
 	ctx, stop := retry.Detached(ctx, retry.OperationTimeout)
 	defer stop()
+
 	a, err := b.stop(ctx, a)
 	if err != nil {
 		return err
 	}
+
 	attached := func(name string) bool { return volume.IsPartial(name) && a.Devices[name] != nil }
 	return errors.Join(a.Tidy(ctx), a.Points.Volumes.DiscardNamed(ctx, attached))
 }

@@ -23,22 +23,22 @@ func TestStateOfAnAgent(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		change func(*site)
+		change func(*placement)
 		want   string
 	}{
-		{"an agent with the wanted settings stays", func(*site) {}, Running},
-		{"a node without an agent gets one", func(s *site) { s.agents = nil }, Missing},
-		{"a stopped agent is reported", func(s *site) { s.agents[0].Status = incus.StatusStopped }, Stopped},
-		{"a second instance is from an interrupted update", func(s *site) { s.agents = append(s.agents, s.agents[0]) }, Outdated},
-		{"a candidate is from an interrupted update", func(s *site) { s.agents[0].Config[app.KeyPhase] = string(app.Candidate) }, Outdated},
-		{"an agent that the server doesn't trust is replaced", func(s *site) { s.agents[0].Settings.Certificate = "removed" }, Outdated},
-		{"an agent is replaced if the server has another address", func(s *site) { s.settings.Address = "127.0.0.1:9443" }, Outdated},
-		{"an agent of another build is replaced", func(s *site) { s.agents[0].Settings.Program = "other" }, Outdated},
-		{"an agent stays if the provider has no build for its node", func(s *site) {
+		{"an agent with the wanted settings stays", func(*placement) {}, Running},
+		{"a node without an agent gets one", func(s *placement) { s.agents = nil }, Missing},
+		{"a stopped agent is reported", func(s *placement) { s.agents[0].Status = incus.StatusStopped }, Stopped},
+		{"a second instance is from an interrupted update", func(s *placement) { s.agents = append(s.agents, s.agents[0]) }, Outdated},
+		{"a candidate is from an interrupted update", func(s *placement) { s.agents[0].Config[app.KeyPhase] = string(app.Candidate) }, Outdated},
+		{"an agent that the server doesn't trust is replaced", func(s *placement) { s.agents[0].Settings.Certificate = "removed" }, Outdated},
+		{"an agent is replaced if the server has another address", func(s *placement) { s.settings.Address = "127.0.0.1:9443" }, Outdated},
+		{"an agent of another build is replaced", func(s *placement) { s.agents[0].Settings.Program = "other" }, Outdated},
+		{"an agent stays if the provider has no build for its node", func(s *placement) {
 			s.architecture = "s390x"
 			s.agents[0].Settings.Program = "other"
 		}, Running},
-		{"another format alone replaces no agent", func(s *site) { s.settings.Format++ }, Running},
+		{"another format alone replaces no agent", func(s *placement) { s.settings.Format++ }, Running},
 	} {
 		wanted := backup.Settings{Name: "offsite", Format: app.Format, Address: "127.0.0.1:8443"}
 		agent := backup.Agent{Settings: wanted}
@@ -46,7 +46,7 @@ func TestStateOfAnAgent(t *testing.T) {
 		agent.Config = map[string]string{app.KeyPhase: string(app.Active)}
 		agent.Settings.Certificate = "trusted"
 		agent.Settings.Program = program.Digest
-		s := site{settings: wanted, architecture: architecture, agents: backup.Agents{agent}}
+		s := placement{settings: wanted, architecture: architecture, agents: backup.Agents{agent}}
 		c.change(&s)
 		if got := s.state([]string{"trusted"}); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)

@@ -14,27 +14,32 @@ import (
 // installer creates, replaces and deletes the agents of one backup, monitor or Docker socket. Its errors contain a *rollout.Failure.
 type installer struct {
 	engine *rollout.Engine
-	kind   string // the prefix of the name of its lock
-	name   string // of the resource
-	tag    string // the key under which its agents have their settings
+	kind   string // the type of the resource, which is the prefix of the lock's name
+	name   string // the name of the resource
+	tag    string // the instance config key that stores an agent's settings
 }
 
-// lock returns an installer that has the lock of the resource. Taking it also creates the project of the locks, which has to exist before an
-// agent's certificate can be restricted to it.
+// lock takes the resource's lock, and returns an installer whose engine holds it. Taking the lock also creates the Incus project that stores the locks,
+// which must exist before an agent's certificate can be restricted to it.
 func (i installer) lock(ctx context.Context) (installer, context.Context, func(), error) {
 	locked, ctx, release, err := i.engine.LockOwner(ctx, i.kind+"."+i.name)
 	i.engine = locked
 	return i, ctx, release, err
 }
 
-// replace gives each site a new agent, one after the other, and then removes the certificates of the old ones. prepare returns the request for
-// an agent. explain may add advice to the failure of an agent that has started and has printed something; it may be nil.
-func (i installer) replace(ctx context.Context, sites []site,
-	prepare func(site) (plan.Request, error), explain func(site, *rollout.Failure),
+// replace deploys a new agent for each placement, one at a time, and then removes the certificates that are no longer in use. It returns the names of
+// the new instances.
+//
+// prepare returns the request for an agent. If an agent fails after it has printed some output, addAdvice may add advice to the failure. addAdvice may
+// be nil.
+func (i installer) replace(ctx context.Context, placements []placement,
+	prepare func(placement) (plan.Request, error), addAdvice func(placement, *rollout.Failure),
 ) (instances []string, warnings app.Warnings, err error) {
-	defer func() { warnings = append(warnings, notDistrusted(distrustUnused(ctx, i.engine, i.tag, sites...))...) }()
+	defer func() {
+		warnings = append(warnings, certificateCleanupWarnings(deleteUnusedCertificates(ctx, i.engine, i.tag, placements...))...)
+	}()
 
-	for _, s := range sites {
+	for _, s := range placements {
 		want, err := prepare(s)
 		if err != nil {
 			return nil, warnings, err
@@ -42,8 +47,8 @@ func (i installer) replace(ctx context.Context, sites []site,
 
 		result, err := i.engine.Apply(ctx, want)
 		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })...)
-		if f, isFailure := errors.AsType[*rollout.Failure](err); isFailure && f.Output != "" && explain != nil {
-			explain(s, f)
+		if f, isFailure := errors.AsType[*rollout.Failure](err); isFailure && f.Output != "" && addAdvice != nil {
+			addAdvice(s, f)
 		}
 		if err != nil {
 			return nil, warnings, err
@@ -53,14 +58,15 @@ func (i installer) replace(ctx context.Context, sites []site,
 	return instances, warnings, nil
 }
 
-// delete deletes the agents of some sites, and their certificates. retire is called for a site before its agents are deleted; it may be nil.
-func (i installer) delete(ctx context.Context, sites []site, retire func(site) error) error {
-	for _, s := range sites {
+// delete deletes the agents of the given placements, and their certificates. If beforeDelete is not nil, it is called for each placement before its
+// agents are deleted.
+func (i installer) delete(ctx context.Context, placements []placement, beforeDelete func(placement) error) error {
+	for _, s := range placements {
 		if len(s.agents) == 0 {
 			continue
 		}
-		if retire != nil {
-			if err := retire(s); err != nil {
+		if beforeDelete != nil {
+			if err := beforeDelete(s); err != nil {
 				return i.failure("delete its agent", err)
 			}
 		}
@@ -68,13 +74,13 @@ func (i installer) delete(ctx context.Context, sites []site, retire func(site) e
 			return err
 		}
 	}
-	return i.failure("delete its certificate", distrustUnused(ctx, i.engine, i.tag, sites...))
+	return i.failure("delete its certificate", deleteUnusedCertificates(ctx, i.engine, i.tag, placements...))
 }
 
-// failure returns nil if cause is nil.
-func (i installer) failure(doing string, cause error) error {
+// failure wraps cause in a *rollout.Failure, or returns nil if cause is nil. action completes the sentence "Could not ...".
+func (i installer) failure(action string, cause error) error {
 	if cause == nil {
 		return nil
 	}
-	return &rollout.Failure{Kind: cause, App: i.name, Doing: doing, Cause: cause}
+	return &rollout.Failure{Kind: cause, App: i.name, Doing: action, Cause: cause}
 }

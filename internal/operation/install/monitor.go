@@ -20,25 +20,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Monitor is a homelabops_monitor. A cluster has one: if its node dies, the receiver misses its heartbeat.
+// Monitor is the desired state of a homelabops_monitor, an agent that sends heartbeats to PingURL and alerts to NotifyURL. One agent is enough for a
+// cluster: if its node dies, the receiver notices the missing heartbeats.
 type Monitor struct {
 	Engine             *rollout.Engine
 	Name               string
-	App                renderer.App // only what the user writes
+	App                renderer.App // only the fields that the user configures
 	PingURL, NotifyURL string
-	NewURLs            []string // the arguments whose URLs get a greeting
+	NewURLs            []string // the names of the URL arguments that are new, and so get a greeting (a first test message)
 }
 
 // Unreachable is the state of a monitor whose node is offline or evacuated.
 const Unreachable = "unreachable"
 
-// Instance returns the name of its instance.
+// Instance returns the name of the monitor's instance.
 func (m Monitor) Instance() string { return "monitor-" + m.Name }
 
-// site reads the place of the monitor. It stays on its node, and a new one takes the first that is online. The error is inventory.ErrOffline if its
-// node is not.
-func (m Monitor) site(ctx context.Context) (site, error) {
-	s := site{settings: backup.Settings{Name: m.Name, Instance: m.Instance()}}
+// placement returns where the monitor runs. An existing monitor stays on its node, and a new monitor goes to the first online node. It returns
+// inventory.ErrOffline if the monitor's node is not online.
+func (m Monitor) placement(ctx context.Context) (placement, error) {
+	s := placement{settings: backup.Settings{Name: m.Name, Instance: m.Instance()}}
 	project, err := inventory.ReadProject(ctx, m.Engine.Incus, inventory.NoStates)
 	if err != nil {
 		return s, err
@@ -67,27 +68,27 @@ func (m Monitor) site(ctx context.Context) (site, error) {
 	if nodes.Mode == fleet.Cluster {
 		s.node = nodes.Nodes[at].Name
 	}
-	err = s.locate(ctx, m.Engine)
+	err = s.readConnectionSettings(ctx, m.Engine)
 	return s, err
 }
 
 // Check returns inventory.ErrRefused if the server can't run the monitor.
 func (m Monitor) Check(ctx context.Context) error {
-	_, err := m.checkedSite(ctx)
+	_, err := m.validatedPlacement(ctx)
 	return err
 }
 
-func (m Monitor) checkedSite(ctx context.Context) (site, error) {
-	s, err := m.site(ctx)
+func (m Monitor) validatedPlacement(ctx context.Context) (placement, error) {
+	s, err := m.placement(ctx)
 	if err != nil {
 		return s, err
 	}
-	return s, checkSites(ctx, m.Engine, []site{s})
+	return s, checkAPIAccess(ctx, m.Engine, []placement{s})
 }
 
-// Read returns the state of the monitor, and why its receivers get nothing.
+// Read returns the state of the monitor, and warnings if it can't deliver its messages.
 func (m Monitor) Read(ctx context.Context) (state string, warnings app.Warnings, err error) {
-	s, err := m.site(ctx)
+	s, err := m.placement(ctx)
 	if errors.Is(err, inventory.ErrOffline) {
 		return Unreachable, app.Warnings{app.Warningf("Monitor doesn't run", "its node %s is not online.", s.node)}, nil
 	}
@@ -95,17 +96,17 @@ func (m Monitor) Read(ctx context.Context) (state string, warnings app.Warnings,
 		return "", nil, err
 	}
 
-	for _, a := range s.served() {
-		ledger := monitor.AlertStateOf(a.Config)
-		for _, text := range ledger.DeliveryErrors() {
+	for _, a := range s.activeAgents() {
+		alerts := monitor.AlertStateOf(a.Config)
+		for _, text := range alerts.DeliveryErrors() {
 			warnings = append(warnings, app.Warning{Title: "Monitor can't report", Text: text + ". Check the URL, and the network of the monitor."})
 		}
 	}
-	trusted, err := trustedBy(ctx, m.Engine)
+	trusted, err := trustedFingerprints(ctx, m.Engine)
 	return s.state(trusted), warnings, err
 }
 
-// Apply replaces the monitor. Errors contain a *rollout.Failure.
+// Apply creates or replaces the monitor, and warns if its greetings were not delivered. Errors contain a *rollout.Failure.
 func (m Monitor) Apply(ctx context.Context) (warnings app.Warnings, err error) {
 	locked, ctx, release, err := m.installer().lock(ctx)
 	if err != nil {
@@ -114,31 +115,32 @@ func (m Monitor) Apply(ctx context.Context) (warnings app.Warnings, err error) {
 	defer release()
 	m.Engine = locked.engine
 
-	s, err := m.checkedSite(ctx)
+	s, err := m.validatedPlacement(ctx)
 	if err != nil {
 		return nil, locked.failure("start it", err)
 	}
-	prepare := func(s site) (plan.Request, error) {
+
+	prepare := func(s placement) (plan.Request, error) {
 		want, err := m.prepare(ctx, s)
 		return want, locked.failure("start it", err)
 	}
-	if _, warnings, err = locked.replace(ctx, []site{s}, prepare, nil); err != nil {
+	if _, warnings, err = locked.replace(ctx, []placement{s}, prepare, nil); err != nil {
 		return warnings, err
 	}
 
-	complaints, unknown := m.awaitGreetings(ctx)
-	if unknown != nil {
-		complaints = []string{fmt.Sprint("could not check that its receivers answer: ", unknown)}
+	failures, checkErr := m.awaitGreetings(ctx)
+	if checkErr != nil {
+		failures = []string{fmt.Sprint("could not check that its receivers answer: ", checkErr)}
 	}
-	for _, text := range complaints {
+	for _, text := range failures {
 		warnings = append(warnings, app.Warningf("Greeting failed", "%s. The monitor runs and keeps trying, but you may not hear of a problem. "+
 			"Check the URL, and the network of the monitor. `incus exec %s -- status` shows whether it still fails.", text, m.Instance()))
 	}
 	return warnings, nil
 }
 
-// awaitGreetings returns why the receivers of a new monitor have got no greeting.
-func (m Monitor) awaitGreetings(ctx context.Context) (complaints []string, err error) {
+// awaitGreetings waits until the new monitor has tried to send its greetings, and returns the error message of each one that failed.
+func (m Monitor) awaitGreetings(ctx context.Context) (failures []string, err error) {
 	ctx, stop := context.WithTimeout(ctx, 2*time.Minute)
 	defer stop()
 	result, err := m.Engine.Incus.ExecInstance(ctx, m.Instance(), incus.ExecPost{Command: []string{monitor.Program, monitor.Greeted}})
@@ -153,14 +155,15 @@ func (m Monitor) awaitGreetings(ctx context.Context) (complaints []string, err e
 	if err != nil {
 		return nil, err
 	}
-	ledger := monitor.AlertStateOf(raw.Config)
-	maps.DeleteFunc(ledger.Outboxes, func(_ string, box *monitor.Outbox) bool { return box == nil || box.Greeted })
-	return ledger.DeliveryErrors(), nil
+	alerts := monitor.AlertStateOf(raw.Config)
+	maps.DeleteFunc(alerts.Outboxes, func(_ string, box *monitor.Outbox) bool { return box == nil || box.Greeted })
+	return alerts.DeliveryErrors(), nil
 }
 
-// prepare returns the request for a new monitor. That starts last and stops first, so that a reboot is no trouble.
-func (m Monitor) prepare(ctx context.Context, s site) (plan.Request, error) {
-	secrets, err := trust(ctx, m.Engine, s.settings)
+// prepare registers a new certificate, and returns the request for a new monitor. The monitor starts last and stops first, so that a reboot of the
+// server raises no alerts.
+func (m Monitor) prepare(ctx context.Context, s placement) (plan.Request, error) {
+	secrets, err := issueCertificate(ctx, m.Engine, s.settings)
 	if err != nil {
 		return plan.Request{}, err
 	}
@@ -176,11 +179,11 @@ func (m Monitor) prepare(ctx context.Context, s site) (plan.Request, error) {
 
 // Destroy deletes the monitor and its certificate.
 func (m Monitor) Destroy(ctx context.Context) error {
-	s, err := m.site(ctx)
+	s, err := m.placement(ctx)
 	if err != nil {
 		return m.installer().failure("delete it", err)
 	}
-	return m.installer().delete(ctx, []site{s}, nil)
+	return m.installer().delete(ctx, []placement{s}, nil)
 }
 
 func (m Monitor) installer() installer {

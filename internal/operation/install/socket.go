@@ -20,15 +20,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// DockerSocket is a homelabops_docker_socket. Each node has an agent, because a service reaches only the files of its own node.
+// DockerSocket is the desired state of a homelabops_docker_socket: a Unix socket on the server that emulates the Docker API, so that software such as a
+// reverse proxy can discover the services of stacks. Each node needs its own agent, because a service can reach only the files of its own node.
 type DockerSocket struct {
 	Engine *rollout.Engine
 	Name   string
-	App    renderer.App // only what the user writes
+	App    renderer.App // only the fields that the user configures
 }
 
-// read returns the project, and the sites on the nodes that are online.
-func (d DockerSocket) read(ctx context.Context) (inventory.Project, []site, error) {
+// read returns the project's instances, and the placement of the agent on each online node.
+func (d DockerSocket) read(ctx context.Context) (inventory.Project, []placement, error) {
 	project, err := inventory.ReadProject(ctx, d.Engine.Incus, inventory.NoStates)
 	if err != nil {
 		return project, nil, err
@@ -46,17 +47,18 @@ func (d DockerSocket) read(ctx context.Context) (inventory.Project, []site, erro
 		agents = append(agents, backup.Agent{Instance: raw, Settings: settings})
 	}
 
-	sites, err := sitesOnNodes(ctx, d.Engine, "docker-socket-"+d.Name, backup.Settings{Name: d.Name}, agents)
-	return project, sites, err
+	placements, err := placementsOnNodes(ctx, d.Engine, "docker-socket-"+d.Name, backup.Settings{Name: d.Name}, agents)
+	return project, placements, err
 }
 
 // Check returns inventory.ErrRefused if the server can't run the agents.
 func (d DockerSocket) Check(ctx context.Context) error {
-	project, sites, err := d.read(ctx)
-	return cmp.Or(err, checkSites(ctx, d.Engine, sites), d.checkHidden(project))
+	project, placements, err := d.read(ctx)
+	return cmp.Or(err, checkAPIAccess(ctx, d.Engine, placements), d.checkHidden(project))
 }
 
-// checkHidden refuses a new socket that would hide a service. A socket that has an agent or a client is not new, and must remain repairable.
+// checkHidden rejects a new socket if its API would leave out an existing service; see inventory.HiddenServices. The check is skipped if the socket
+// already has an agent or a client, because an existing socket must remain repairable.
 func (d DockerSocket) checkHidden(project inventory.Project) error {
 	file := "unix:" + listing.ServerFile(d.Engine.Incus.Project()+"/"+d.Name)
 	for _, raw := range project.Instances {
@@ -67,39 +69,41 @@ func (d DockerSocket) checkHidden(project inventory.Project) error {
 		}
 	}
 
-	hidden := inventory.HiddenServices(project.Where(isLasting))
+	hidden := inventory.HiddenServices(project.Where(isPermanent))
 	if len(hidden) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: apply the following before you add the socket.\n\n%s", inventory.ErrRefused, strings.Join(hidden, "\n\n"))
 }
 
-// Read returns the state of each agent by its instance, and which services the agents hide.
+// Read returns the state of each agent, keyed by instance name, and a warning for each service that the API leaves out.
 func (d DockerSocket) Read(ctx context.Context) (states map[string]string, warnings app.Warnings, err error) {
-	project, sites, err := d.read(ctx)
+	project, placements, err := d.read(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	trusted, err := trustedBy(ctx, d.Engine)
+	trusted, err := trustedFingerprints(ctx, d.Engine)
 	states = map[string]string{}
-	for _, s := range sites {
+	for _, s := range placements {
 		states[s.settings.Instance] = s.state(trusted)
 	}
-	for _, why := range inventory.HiddenServices(project.Where(isLasting)) {
+	for _, why := range inventory.HiddenServices(project.Where(isPermanent)) {
 		warnings.Add(listing.HiddenWarning(why))
 	}
 	return states, warnings, err
 }
 
-func isLasting(raw incus.Instance) bool { return !temporary.IsInstance(raw.Name) }
+func isPermanent(raw incus.Instance) bool { return !temporary.IsInstance(raw.Name) }
 
-// UnlistedStacks warns of the stacks that only an earlier release has applied. Their next plan sees the socket.
+// UnlistedStacks warns about stacks whose labels are not stored on the server, because an earlier release of the provider applied them. Their next plan
+// finds the socket, and the apply then stores the labels.
 func (d DockerSocket) UnlistedStacks(ctx context.Context) app.Warnings {
 	project, _ := inventory.ReadProject(ctx, d.Engine.Incus, inventory.NoStates) // Check reports an error
 	names := map[string]bool{}
 	for _, raw := range project.Instances {
-		if _, has := listing.Of(raw.Config); !has && raw.Config[app.KeyService] != "" && isLasting(raw) {
+		_, hasListing := listing.Of(raw.Config)
+		if !hasListing && raw.Config[app.KeyService] != "" && isPermanent(raw) {
 			names[app.OwnerOf(raw.Config)] = true
 		}
 	}
@@ -111,7 +115,7 @@ func (d DockerSocket) UnlistedStacks(ctx context.Context) app.Warnings {
 		strings.Join(slices.Sorted(maps.Keys(names)), ", "))}
 }
 
-// Apply replaces each agent. Errors contain a *rollout.Failure.
+// Apply creates or replaces the agent on each node, and returns the instance names. Errors contain a *rollout.Failure.
 func (d DockerSocket) Apply(ctx context.Context) (instances []string, warnings app.Warnings, err error) {
 	locked, ctx, release, err := d.installer().lock(ctx)
 	if err != nil {
@@ -120,24 +124,25 @@ func (d DockerSocket) Apply(ctx context.Context) (instances []string, warnings a
 	defer release()
 	d.Engine = locked.engine
 
-	_, sites, err := d.read(ctx)
-	if err = cmp.Or(err, checkSites(ctx, d.Engine, sites)); err != nil {
+	_, placements, err := d.read(ctx)
+	if err = cmp.Or(err, checkAPIAccess(ctx, d.Engine, placements)); err != nil {
 		return nil, nil, locked.failure("start its agent", err)
 	}
 
-	prepare := func(s site) (plan.Request, error) {
+	prepare := func(s placement) (plan.Request, error) {
 		want, err := d.prepare(ctx, s)
 		return want, locked.failure("start its agent "+s.settings.Instance, err)
 	}
-	explain := func(s site, f *rollout.Failure) {
+	addAdvice := func(s placement, f *rollout.Failure) {
 		f.Advice = "Check that Incus answers at " + s.settings.Address + ", and apply again."
 	}
-	return locked.replace(ctx, sites, prepare, explain)
+	return locked.replace(ctx, placements, prepare, addAdvice)
 }
 
-// prepare returns the request for a new agent. That has no network, and starts before the stacks.
-func (d DockerSocket) prepare(ctx context.Context, s site) (plan.Request, error) {
-	secrets, err := trust(ctx, d.Engine, s.settings)
+// prepare registers a new certificate, and returns the request for a new agent. The agent has no network interface, and starts before the stacks when
+// the server boots.
+func (d DockerSocket) prepare(ctx context.Context, s placement) (plan.Request, error) {
+	secrets, err := issueCertificate(ctx, d.Engine, s.settings)
 	if err != nil {
 		return plan.Request{}, err
 	}
@@ -155,11 +160,11 @@ func (d DockerSocket) prepare(ctx context.Context, s site) (plan.Request, error)
 
 // Destroy deletes the agents and their certificates.
 func (d DockerSocket) Destroy(ctx context.Context) error {
-	_, sites, err := d.read(ctx)
-	if err = errors.Join(err, checkOnline(ctx, d.Engine)); err != nil {
+	_, placements, err := d.read(ctx)
+	if err = errors.Join(err, checkAllNodesOnline(ctx, d.Engine)); err != nil {
 		return d.installer().failure("delete its agent", err)
 	}
-	return d.installer().delete(ctx, sites, nil)
+	return d.installer().delete(ctx, placements, nil)
 }
 
 func (d DockerSocket) installer() installer {

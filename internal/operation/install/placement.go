@@ -20,34 +20,35 @@ const (
 	Running  = "running"
 	Stopped  = "stopped"
 	Missing  = "missing"
-	Outdated = "outdated" // it is of another build of the provider, it can't reach the server any more, or its update was interrupted
+	Outdated = "outdated" // the agent is from another build of the provider, can no longer reach the server, or its update was interrupted
 )
 
-// site is the place of one agent.
-type site struct {
-	settings           backup.Settings
-	node, architecture string
-	agents             backup.Agents // several after an interrupted update
+// placement describes where one agent runs, with its desired settings and the instances that exist for it.
+type placement struct {
+	settings           backup.Settings // the desired settings; monitors and Docker sockets use this type too
+	node, architecture string          // node is empty on a standalone server
+	agents             backup.Agents   // the existing instances; more than one after an interrupted update
 }
 
-// sitesOnNodes returns a site for each node that is online. prefix begins the names of new instances.
-func sitesOnNodes(ctx context.Context, e *rollout.Engine, prefix string, settings backup.Settings, agents backup.Agents) (all []site, err error) {
+// placementsOnNodes returns a placement for each online node, and assigns the existing agents to their nodes. The names of new instances start with
+// prefix.
+func placementsOnNodes(ctx context.Context, e *rollout.Engine, prefix string, settings backup.Settings, agents backup.Agents) (all []placement, err error) {
 	nodes, err := fleet.Read(ctx, e.Incus.UseTarget(""))
 	if err != nil {
 		return nil, err
 	}
 
 	for _, node := range slices.DeleteFunc(nodes.Nodes, func(node fleet.Node) bool { return !node.Online() }) {
-		s := site{settings: settings, architecture: node.Architecture}
+		s := placement{settings: settings, architecture: node.Architecture}
 		if nodes.Mode == fleet.Cluster {
 			s.node = node.Name
 		}
 		s.agents = slices.DeleteFunc(slices.Clone(agents), func(a backup.Agent) bool { return a.Node() != s.node })
 		s.settings.Instance = app.StableName(prefix, s.node == "", s.node)
 		if len(s.agents) > 0 {
-			s.settings.Instance = s.agents[0].Settings.Instance // the server may have become a cluster since
+			s.settings.Instance = s.agents[0].Settings.Instance // keep the name, even if the server has joined a cluster since
 		}
-		if err := s.locate(ctx, e); err != nil {
+		if err := s.readConnectionSettings(ctx, e); err != nil {
 			return nil, err
 		}
 		all = append(all, s)
@@ -55,48 +56,53 @@ func sitesOnNodes(ctx context.Context, e *rollout.Engine, prefix string, setting
 	return all, nil
 }
 
-// locate completes the settings with the way to the server.
-func (s *site) locate(ctx context.Context, e *rollout.Engine) error {
+// readConnectionSettings fills in the settings with which the agent connects to the Incus API.
+func (s *placement) readConnectionSettings(ctx context.Context, e *rollout.Engine) error {
 	client := e.Incus.UseTarget("")
 	server, err := client.GetServer(ctx)
 	if err != nil {
 		return err
 	}
-	listens, err := client.UseTarget(s.node).GetHTTPSAddress(ctx)
+	httpsAddress, err := client.UseTarget(s.node).GetHTTPSAddress(ctx)
 	if err != nil {
 		return err
 	}
 
 	s.settings.Format = app.Format
-	s.settings.Address = reachable(listens)
+	s.settings.Address = localAPIAddress(httpsAddress)
 	s.settings.Server = server.Environment.CertificateFingerprint
 	s.settings.Project = client.Project()
 	s.settings.LockProject = cmp.Or(e.Leases.Project, lease.DefaultProject)
 	return nil
 }
 
-func (s site) state(trusted []string) string {
+// state returns Running, Stopped, Missing or Outdated. trusted lists the fingerprints of the certificates that the server trusts.
+func (s placement) state(trusted []string) string {
 	if len(s.agents) == 0 {
 		return Missing
 	}
+
 	a := s.agents[0]
+	// Copy the settings that must not count as a difference in the comparison below. The program counts only if this provider has a build for the node's
+	// architecture, because otherwise it could not replace the agent.
 	s.settings.Certificate, s.settings.Format = a.Settings.Certificate, a.Settings.Format
 	s.settings.Program = a.Settings.Program
-	if program, err := binary.For(s.architecture); err == nil { // otherwise, this provider has no agent to put in its place
+	if program, err := binary.For(s.architecture); err == nil {
 		s.settings.Program = program.Digest
 	}
+
 	switch {
 	case !a.Running():
 		return Stopped
 	case len(s.agents) > 1, a.Config[app.KeyPhase] != string(app.Active), !slices.Contains(trusted, a.Settings.Certificate),
-		text(a.Settings) != text(s.settings):
+		toJSON(a.Settings) != toJSON(s.settings):
 		return Outdated
 	}
 	return Running
 }
 
-// checkOnline returns inventory.ErrOffline if a node may have an agent that can't be deleted now.
-func checkOnline(ctx context.Context, e *rollout.Engine) error {
+// checkAllNodesOnline returns inventory.ErrOffline if a node is not online, because an agent on that node could not be deleted.
+func checkAllNodesOnline(ctx context.Context, e *rollout.Engine) error {
 	nodes, err := fleet.Read(ctx, e.Incus)
 	if at := slices.IndexFunc(nodes.Nodes, func(node fleet.Node) bool { return !node.Online() }); at >= 0 {
 		return fmt.Errorf("%w: the agent on node %s would go on. Bring the node back, or remove it from the cluster",
