@@ -65,7 +65,7 @@ func TestWhatKeepsASandboxFromRunning(t *testing.T) {
 	}{
 		{"a volume of its own", mounts(renderer.Volume{}, ""), nil, ""},
 		{"an offline node", func(*trial) {}, []string{"m2"}, "while a node is offline"},
-		{"raw.lxc", func(box *trial) { box.leaks = []string{"web"} }, nil, "may reach outside"},
+		{"raw.lxc", func(box *trial) { box.unsealableApps = []string{"web"} }, nil, "may reach outside"},
 		{"it runs on two nodes", func(box *trial) { box.live.Volumes = onTwoNodes }, nil, "on several nodes"},
 		{"it will", func(box *trial) { box.requests[0].Nodes = []string{"m1", "m2"} }, nil, "on several nodes"},
 		{"a cluster", func(box *trial) { box.Engine.Types = withDatabase{class: app.QuorumMember} }, nil, "form a cluster"},
@@ -83,7 +83,7 @@ func TestWhatKeepsASandboxFromRunning(t *testing.T) {
 		box := &trial{requests: make([]plan.Request, 1), names: map[string]string{"db": temporary.SandboxName("db")}}
 		box.Sandbox = Sandbox{Engine: &rollout.Engine{Types: withDatabase{class: app.Stateless}}, Wants: make([]plan.Request, 1)}
 		c.edit(box)
-		if err := inventory.Errors(box.obstacles(c.offline)); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+		if err := inventory.Errors(box.validationErrors(c.offline)); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %v", c.what, err)
 		}
 	}

@@ -16,13 +16,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Rehearse starts the group on clones of its volumes. The error is a *rollout.Failure.
+// Rehearse tests an update by starting the new version in the sandbox, on clones of the live volumes. The live instances are not stopped. The error is a
+// *rollout.Failure.
 func (s Sandbox) Rehearse(ctx context.Context) (app.Warnings, error) {
 	r := &rehearsal{Sandbox: s}
-	passed, f := s.Run(ctx, r.clone)
+	passed, f := s.Run(ctx, r.cloneVolumes)
 	if f == nil {
 		return app.Warnings{{Title: "Rehearsal passed", Text: "on a copy of its data, the new version was healthy: " + passed.Startups + "."}}, nil
 	}
+
 	f.Doing, f.Now = "start the new version on a copy of its data", append(f.Now, "The old version was never stopped, and its data is untouched.")
 	if errors.Is(f.Kind, ErrUnhealthy) {
 		f.Kind, f.Now = rollout.ErrRehearsal, append(f.Now, f.Advice+" If the software needs that to start, set rollout.rehearse = false.")
@@ -37,12 +39,13 @@ func (s Sandbox) Rehearse(ctx context.Context) (app.Warnings, error) {
 
 type rehearsal struct {
 	Sandbox
-	skewed bool // the clones are of slightly different moments
+	skewed bool // the volumes were cloned at slightly different times
 }
 
-// clone is the Fill of a rehearsal. It freezes the instances only if an agent would thaw them after a kill. Nothing else on a server can.
-func (r *rehearsal) clone(ctx context.Context, present restore.Live, names map[string]string) error {
-	problems, err := r.poolProblems(ctx, present)
+// cloneVolumes is the Fill of a rehearsal. To clone several volumes at the same point in time, it briefly freezes the live instances. It does so only if
+// the project has a backup agent, because nothing else on the server would thaw the instances if the provider were killed.
+func (r *rehearsal) cloneVolumes(ctx context.Context, live restore.Live, names map[string]string) error {
+	problems, err := r.poolProblems(ctx, live)
 	if err = errors.Join(err, inventory.Errors(problems)); err != nil {
 		return err
 	}
@@ -50,24 +53,26 @@ func (r *rehearsal) clone(ctx context.Context, present restore.Live, names map[s
 	if err != nil {
 		return err
 	}
+
 	owner, instances := rollout.OwnerOf(r.Wants), r.Engine.Instances()
-	m := restore.Moment{Live: restore.Live{Volumes: present.Volumes}, Purpose: temporary.SandboxName(owner), Limit: restore.DefaultPause}
-	agent, thaws := temporary.Thawer(project)
+	moment := restore.Moment{Live: restore.Live{Volumes: live.Volumes}, Purpose: temporary.SandboxName(owner), Limit: restore.DefaultPause}
+	agent, canThaw := temporary.Thawer(project)
 	switch {
-	case len(present.Volumes) < 2: // one snapshot is of one moment
-	case !thaws:
+	case len(live.Volumes) < 2: // a single snapshot is consistent without a freeze
+	case !canThaw:
 		r.skewed = true
 	default:
-		m.Record = temporary.FreezeRecord{Instances: instances, Agent: agent, Owner: owner, Purpose: temporary.ForRehearsal}
-		m.Instances = present.Instances
+		moment.Record = temporary.FreezeRecord{Instances: instances, Agent: agent, Owner: owner, Purpose: temporary.ForRehearsal}
+		moment.Instances = live.Instances
 	}
-	for _, raw := range m.Instances {
+	for _, raw := range moment.Instances {
 		if raw.Status != incus.StatusStopped {
-			m.Freeze = append(m.Freeze, raw.Name)
+			moment.Freeze = append(moment.Freeze, raw.Name)
 		}
 	}
+
 	instances.Log(ctx, "clone the volumes for the rehearsal", app.IsStep())
-	_, err = r.Engine.Points().CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
+	_, err = r.Engine.Points().CloneMoment(ctx, moment, func(v volume.Stored) incus.StorageVolume {
 		clone := v.Identity().For(names[v.Identity().Holder()])
 		maps.Copy(clone.Config, volume.Untagged(v.Config))
 		return incus.StorageVolume{Name: clone.Name, Description: "volume " + v.Name + " during a rehearsal", Config: clone.Config}
@@ -75,9 +80,9 @@ func (r *rehearsal) clone(ctx context.Context, present restore.Live, names map[s
 	return err
 }
 
-// CheckRehearsal is Check for a rehearsal.
+// CheckRehearsal is like Check, but also checks that the live volumes can be cloned.
 func (s Sandbox) CheckRehearsal(ctx context.Context) ([]inventory.Problem, error) {
-	t, err := s.read(ctx)
+	t, err := s.prepareTrial(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -85,6 +90,7 @@ func (s Sandbox) CheckRehearsal(ctx context.Context) ([]inventory.Problem, error
 	return slices.Concat(all, t.problems(ctx)), err
 }
 
+// poolProblems rejects live volumes in a pool that can't take instant snapshots.
 func (s Sandbox) poolProblems(ctx context.Context, live restore.Live) ([]inventory.Problem, error) {
 	pools, err := fleet.Pools(ctx, s.Engine.Incus, inventory.Project{Instances: live.Instances}.Pools()...)
 	for _, v := range live.Volumes {

@@ -1,5 +1,8 @@
-// Package sandbox has the engine start a group of Apps under other names, on copies of their data, where nothing gets out.
-// Package temporary has its names, and deletes it.
+// Package sandbox starts an isolated copy of a group of Apps (a stack, or a single App), to test whether it becomes healthy. The copy runs under other
+// names, on copies of the data, and on a network from which nothing can get out. The originals are called live.
+//
+// A sandbox serves two purposes: a rehearsal tests a new version before an update, and a drill (see package recovery) tests a backup. Package temporary
+// defines the names of a sandbox's objects, and deletes them.
 package sandbox
 
 import (
@@ -20,47 +23,52 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Sandbox is the sandbox of a group.
+// Sandbox describes the isolated copy of a group of Apps.
 type Sandbox struct {
 	Engine *rollout.Engine
-	Wants  []plan.Request
-	Layout network.Layout // has the names under which the Apps find each other; empty for a single App
-	// StandIn returns the device that takes the place of a path of the server; nil to see that path read-only. It is optional.
+	Wants  []plan.Request // the requests for the live Apps
+	Layout network.Layout // provides the DNS names by which the Apps find each other; empty for a single App
+	// StandIn returns a device to mount instead of one that mounts a path of the server. If StandIn is nil or returns nil, the sandbox mounts the real
+	// path read-only.
 	StandIn func(device map[string]string) map[string]string
-	// SavedShares has the names of the shares for which StandIn is asked too.
+	// SavedShares names the network shares that StandIn may replace too.
 	SavedShares []string
-	// Convert changes the copies of the volumes, which belong to holder, as the update would. It is optional.
+	// Convert changes the copied volumes as the update would, for example by upgrading a database. holder is the owner name of the copies. Convert may
+	// be nil.
 	Convert func(ctx context.Context, holder string) error
 }
 
-// Fill creates the volumes of a sandbox. names has the name in the sandbox for the owner and for each App; see volume.Identity.For.
+// Fill creates the volumes of a sandbox. names maps the live name of the stack and of each App to its name in the sandbox; see volume.Identity.For.
 type Fill func(ctx context.Context, live restore.Live, names map[string]string) error
 
-// ErrUnhealthy means that the software has failed in the sandbox, and not the sandbox itself.
+// ErrUnhealthy means that the sandbox itself worked, but the software in it did not become healthy.
 var ErrUnhealthy = errors.New("unhealthy in the sandbox")
 
-// Passage describes a sandbox whose Apps were healthy.
+// Passage is the result of a sandbox run in which all Apps became healthy.
 type Passage struct {
-	Startups string // how long each has taken
-	Doubts   string // how their pages differ from those of the live instances; empty if they don't
+	Startups string // how long each App took to start, as text for the user
+	Doubts   string // how the Apps' web pages differ from those of the live instances; empty if they don't
 }
 
-// Run creates the sandbox, waits for all health gates, and deletes it. The caller must have the owner's lock, and must have swept.
+// Run creates the sandbox, waits until all Apps have passed their health gates, and deletes the sandbox. The caller must hold the lock of the stack or
+// App, and must have deleted the leftovers of earlier applies with temporary.Sweeper.
 func (s Sandbox) Run(ctx context.Context, fill Fill) (_ Passage, failure *rollout.Failure) {
 	owner := rollout.OwnerOf(s.Wants)
-	t, err := s.read(ctx)
+	t, err := s.prepareTrial(ctx)
 	if err == nil {
 		err = inventory.Errors(t.problems(ctx))
 	}
 	if err != nil {
 		return Passage{}, &rollout.Failure{Kind: err, App: owner, Cause: err}
 	}
+
 	results, err := t.start(ctx, fill)
 	s.Engine.Instances().Log(ctx, "delete the sandbox "+t.name, app.IsStep())
-	left := s.Engine.Sweeper(nil).Sweep(ctx, owner)
-	if err = cmp.Or(err, left); err == nil {
-		return t.passage(results), nil
+	cleanupErr := s.Engine.Sweeper(nil).Sweep(ctx, owner)
+	if err = cmp.Or(err, cleanupErr); err == nil {
+		return t.summarize(results), nil
 	}
+
 	failure = &rollout.Failure{Kind: err, App: owner, Cause: retry.ExplainCancel(err)}
 	if f := (*rollout.Failure)(nil); errors.As(err, &f) {
 		failure.Instance = f.Instance
@@ -69,25 +77,36 @@ func (s Sandbox) Run(ctx context.Context, fill Fill) (_ Passage, failure *rollou
 		failure.Cause = fmt.Errorf("could not %s: %w", f.Doing, f.Cause)
 		failure.Kind = failure.Cause
 	}
-	if ctx.Err() == nil && (errors.Is(err, rollout.ErrGate) || errors.Is(err, rollout.ErrSettle) || errors.Is(err, health.ErrExited)) {
+
+	if ctx.Err() == nil && isHealthFailure(err) {
 		failure.Kind = ErrUnhealthy
-		failure.Advice = "The sandbox lacks " + strings.Join(append([]string{"the internet, your network, other stacks and Apps"}, t.lacks...), ", ") + "."
-		if t.cramped { // it says nothing about the software
+		missing := append([]string{"the internet, your network, other stacks and Apps"}, t.missingFeatures...)
+		failure.Advice = "The sandbox lacks " + strings.Join(missing, ", ") + "."
+		// If memory is short, the failure doesn't show that the software is broken. Keep only the message, so that the error no longer matches a failed
+		// health gate.
+		if t.mayLackMemory {
 			failure.Cause = errors.New(failure.Cause.Error())
 			failure.Kind, failure.Advice = failure.Cause, "The server may lack the memory for a second copy. Free some, and apply again."
 		}
 	}
-	if left != nil {
-		failure.Now = []string{fmt.Sprintf("The sandbox %s could not be deleted: %s. The next apply or destroy deletes it.", t.name, left)}
+
+	if cleanupErr != nil {
+		failure.Now = []string{fmt.Sprintf("The sandbox %s could not be deleted: %s. The next apply or destroy deletes it.", t.name, cleanupErr)}
 	}
 	return Passage{}, failure
 }
 
+func isHealthFailure(err error) bool {
+	return errors.Is(err, rollout.ErrGate) || errors.Is(err, rollout.ErrSettle) || errors.Is(err, health.ErrExited)
+}
+
+// start creates the sandbox's network, its volumes and the copies of upstream Apps, and then deploys the Apps.
 func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) {
 	e := *t.Engine
 	e.Leases = nil
 	e.WithoutLogs = true
 	e.Instances().Log(ctx, "create the sandbox "+t.name, app.IsStep())
+
 	layout, err := t.layout()
 	if err == nil {
 		err = retry.WhileTemporary(ctx, e.Clock, func() error { return t.network.Connect(ctx, e.Incus, e.LockNetworks, layout, true) })
@@ -101,6 +120,7 @@ func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	volumes, err := e.Volumes(nil).Named(ctx, t.project.Pools(), func(name string) bool { return strings.HasPrefix(name, t.name) })
 	if err == nil {
 		err = t.copyUpstreams(ctx, volumes)
@@ -108,11 +128,13 @@ func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	t.usePoolsOf(volumes)
 	return e.ApplyGroup(ctx, t.requests)
 }
 
-func (t *trial) passage(results []rollout.Result) Passage {
+// summarize describes the results of a successful run for the user.
+func (t *trial) summarize(results []rollout.Result) Passage {
 	var startups, doubts []string
 	for n, result := range results {
 		instances := result.App.Instances()

@@ -86,7 +86,7 @@ func TestWhatASandboxGetsOfEachDevice(t *testing.T) {
 		if !maps.Equal(sealed["one"], want) || sealed["eth0"]["network"] != sandbox.network.Name() {
 			t.Errorf("%s: it gets %v", c.live, sealed)
 		}
-		if lacks := strings.Join(sandbox.lacks, ", "); !strings.HasPrefix(lacks, c.lacks) || (lacks == "") != (c.lacks == "") {
+		if lacks := strings.Join(sandbox.missingFeatures, ", "); !strings.HasPrefix(lacks, c.lacks) || (lacks == "") != (c.lacks == "") {
 			t.Errorf("%s: it lacks %q, want %q", c.live, lacks, c.lacks)
 		}
 	}
@@ -107,7 +107,7 @@ func TestWhichSettingsNoSandboxCanSeal(t *testing.T) {
 	} {
 		sandbox := newTrial()
 		sandbox.seal("web", map[string]string{c.key: c.value}, nil)
-		if got := len(sandbox.leaks) > 0; got != c.leaks {
+		if got := len(sandbox.unsealableApps) > 0; got != c.leaks {
 			t.Errorf("%s = %q leaks: %t", c.key, c.value, got)
 		}
 	}
@@ -161,7 +161,7 @@ func TestAppInASandboxHasNoDockerSocket(t *testing.T) {
 		if got := a.Container.Options.Docker; got.Server != "" || got.Paths != nil {
 			t.Errorf("the sandbox has %+v", got)
 		}
-		if got := strings.Join(sandbox.lacks, ", "); got != lacks {
+		if got := strings.Join(sandbox.missingFeatures, ", "); got != lacks {
 			t.Errorf("with %+v it lacks %q, want %q", live, got, lacks)
 		}
 	}

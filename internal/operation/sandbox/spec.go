@@ -4,7 +4,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// softwareOf returns the part of a spec that an App in the sandbox gets as it is. Any other field is empty there, unless trial.request sets it.
+// softwareOf returns the fields of a spec that an App keeps unchanged in the sandbox. This is an allowlist: every other field is empty in the sandbox,
+// unless trial.request sets it.
 func softwareOf(a renderer.AppSpec) renderer.AppSpec {
 	return renderer.AppSpec{
 		Type: a.Type, Description: a.Description, Image: a.Image, Version: a.Version, Replicas: a.Replicas, VM: a.VM, StableName: a.StableName,

@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// TestEachFieldOfASpecHasAFateInTheSandbox fails for a new field until softwareOf copies it, or a list in here has it.
+// TestEachFieldOfASpecHasAFateInTheSandbox fails for a new field until softwareOf copies it, or one of the lists in this test names it.
 func TestEachFieldOfASpecHasAFateInTheSandbox(t *testing.T) {
 	rewritten := []string{"Name", "Owner", "Network", "Config", "Devices", "Volumes", "HostPaths", "Upstreams"}
 	leftOut := []string{"Ports", "Floating", "Restore", "Backup"}

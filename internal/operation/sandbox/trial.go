@@ -23,27 +23,31 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// trial is a Sandbox with what the server says.
+// This file derives the configuration of a sandbox from that of the live Apps: it renames the Apps, puts them on the sandbox's network, and replaces
+// their volumes and devices.
+
+// trial holds the state of one run or check of a Sandbox.
 type trial struct {
 	Sandbox
-	name      string
-	network   network.Network
-	project   inventory.Project
-	live      restore.Live
-	node      string // empty on a standalone server
-	rootPool  string
-	lowLevel  bool              // the project allows raw.lxc
-	cramped   bool              // the server may lack the memory
-	config    map[string]string // for all instances
-	names     map[string]string // see Fill
-	upstreams []incus.Instance  // to copy
-	requests  []plan.Request    // one for each of Wants
-	lacks     []string          // what the live instances have
-	leaks     []string          // the Apps that can't be sealed
+	name            string // the sandbox's name, which replaces the name of the stack or App
+	network         network.Network
+	project         inventory.Project
+	live            restore.Live // the live instances and volumes
+	node            string       // empty on a standalone server
+	rootPool        string
+	allowsLowLevel  bool              // the project is not restricted, so it allows low-level settings such as raw.lxc
+	mayLackMemory   bool              // the server may not have enough memory for the sandbox
+	config          map[string]string // Incus settings for all instances in the sandbox
+	names           map[string]string // maps live names to names in the sandbox; see Fill
+	upstreams       []incus.Instance  // the instances to copy because the Apps depend on them; see upstreams.go
+	requests        []plan.Request    // the request in the sandbox for each element of Wants
+	missingFeatures []string          // what the live instances have and the sandbox doesn't, as text for the user
+	unsealableApps  []string          // the Apps whose settings could break the isolation
 }
 
-// read changes nothing.
-func (s Sandbox) read(ctx context.Context) (t *trial, err error) {
+// prepareTrial reads the state of the server, and builds the requests for the sandbox. It leaves out stopped services and Apps without replicas, and
+// changes nothing on the server.
+func (s Sandbox) prepareTrial(ctx context.Context) (t *trial, err error) {
 	e, owner := s.Engine, rollout.OwnerOf(s.Wants)
 	var stopped []string
 	for _, want := range s.Wants {
@@ -55,7 +59,8 @@ func (s Sandbox) read(ctx context.Context) (t *trial, err error) {
 	if len(s.Wants) == 0 {
 		return nil, inventory.Refusal("a sandbox would have nothing to start. Remove rehearse and drill_every").Err
 	}
-	t = &trial{Sandbox: s, name: temporary.SandboxName(owner), network: temporary.SandboxNetwork(e.Incus.Project(), owner), lacks: stopped}
+
+	t = &trial{Sandbox: s, name: temporary.SandboxName(owner), network: temporary.SandboxNetwork(e.Incus.Project(), owner), missingFeatures: stopped}
 	t.names = map[string]string{owner: t.name}
 	t.project, err = inventory.ReadProject(ctx, e.Incus, inventory.AllStates)
 	if err != nil {
@@ -68,6 +73,7 @@ func (s Sandbox) read(ctx context.Context) (t *trial, err error) {
 	if err := t.readServer(ctx); err != nil {
 		return nil, err
 	}
+
 	for _, want := range s.Wants {
 		t.names[want.App.Name] = t.name + strings.TrimPrefix(want.App.Name, owner)
 	}
@@ -75,16 +81,18 @@ func (s Sandbox) read(ctx context.Context) (t *trial, err error) {
 		t.live.Volumes = slices.DeleteFunc(t.live.Volumes, func(v volume.Stored) bool { return t.names[v.Identity().Holder()] == "" })
 	}
 	t.chooseUpstreams()
+
 	for n, want := range s.Wants {
-		at, err := e.HostLike(ctx, s.Wants[n:n+1])
-		if err != nil && at.Root() == nil { // the engine reports what else is missing
+		host, err := e.HostLike(ctx, s.Wants[n:n+1])
+		if err != nil && host.Root() == nil { // only the root disk is needed here; the rollout reports other problems
 			return nil, err
 		}
-		t.rootPool, t.requests = at.Root()["pool"], append(t.requests, t.request(want, at))
+		t.rootPool, t.requests = host.Root()["pool"], append(t.requests, t.request(want, host))
 	}
 	return t, nil
 }
 
+// readServer checks that the project supports a sandbox, and chooses the sandbox's node and the settings of its instances.
 func (t *trial) readServer(ctx context.Context) error {
 	server, err := t.Engine.Incus.GetServer(ctx)
 	if err != nil {
@@ -97,12 +105,15 @@ func (t *trial) readServer(ctx context.Context) error {
 	if app.IsTrue(project.Config["features.networks"]) && project.Name != "default" {
 		return inventory.Refusal("a sandbox needs a bridge, but project %q has networks of its own. Remove rehearse and drill_every", project.Name).Err
 	}
+
 	t.config = map[string]string{inventory.BootKey: inventory.NoBoot, "security.protection.delete": "false"}
-	t.lowLevel = !app.IsTrue(project.Config["restricted"])
-	if t.lowLevel && server.HasExtension("instance_limits_oom") {
+	t.allowsLowLevel = !app.IsTrue(project.Config["restricted"])
+	if t.allowsLowLevel && server.HasExtension("instance_limits_oom") {
 		t.config["limits.memory.oom_priority"] = "1000" // if the memory runs out, the kernel kills the sandbox first
 	}
-	if server.Environment.ServerClustered { // each node has its own bridge
+
+	// Each node has its own bridge, so the whole sandbox must run on one node.
+	if server.Environment.ServerClustered {
 		t.node = cmp.Or(append(t.live.Nodes(), t.Wants[0].Node, server.Environment.ServerName)...)
 		if first := t.Wants[0]; first.App.Alone {
 			t.node = cmp.Or(first.ReplicaList()[0].Node, t.node)
@@ -111,10 +122,11 @@ func (t *trial) readServer(ctx context.Context) error {
 	return nil
 }
 
-// request returns the request that creates an App in the sandbox. at has its settings with those of its profiles.
-func (t *trial) request(want plan.Request, at toolbox.Host) plan.Request {
+// request converts the request for a live App into the request that creates its copy in the sandbox. host holds the App's configuration and devices,
+// including those from its profiles.
+func (t *trial) request(want plan.Request, host toolbox.Host) plan.Request {
 	live := want.App
-	in := plan.Request{
+	sandboxed := plan.Request{
 		DesiredState: plan.DesiredState{
 			App:      renderer.App{AppSpec: softwareOf(live.AppSpec), Secrets: live.Secrets, Variables: live.Variables, WrittenPaths: live.WrittenPaths},
 			Replicas: want.Replicas, Nodes: want.Nodes, Node: t.node, OfflineNodes: want.OfflineNodes, Overrides: want.Overrides,
@@ -125,20 +137,25 @@ func (t *trial) request(want plan.Request, at toolbox.Host) plan.Request {
 		Expected: plan.Expected{Fingerprint: want.Expected.Fingerprint, Digest: want.Expected.Digest},
 	}
 	if live.IsService() && want.Replicas.PerNode { // a sandbox is on one node
-		in.Replicas, in.Nodes = app.Replicas{Count: 1}, nil
+		sandboxed.Replicas, sandboxed.Nodes = app.Replicas{Count: 1}, nil
 	}
-	in.Watch.Timing = want.Watch.Timing
-	in.Start.IsSandboxed = true
-	in.Page.Proxy = want.Proxy()
-	in.Page.Named = want.NamedPorts()
-	for _, p := range want.Start.Pages { // no proxy has a site for the sandbox
-		in.Page.Host = cmp.Or(in.Page.Host, p.Host)
+
+	sandboxed.Watch.Timing = want.Watch.Timing
+	sandboxed.Start.IsSandboxed = true
+	sandboxed.Page.Proxy = want.Proxy()
+	sandboxed.Page.Named = want.NamedPorts()
+	// No reverse proxy has a site for the sandbox, so the page check uses the host name of the live App's pages.
+	for _, p := range want.Start.Pages {
+		sandboxed.Page.Host = cmp.Or(sandboxed.Page.Host, p.Host)
 	}
-	in.SharesSafely = want.SharesSafely
-	in.Rollout.Rehearse = false
-	in.Rollout.MinHealthyTime += in.Rollout.SettleTime // a creation has none
-	in.Rollout.HealthyDeadline += in.Rollout.SettleTime
-	a := &in.App
+
+	sandboxed.SharesSafely = want.SharesSafely
+	sandboxed.Rollout.Rehearse = false
+	// A creation has no settle time, so extend the health gate by that time.
+	sandboxed.Rollout.MinHealthyTime += sandboxed.Rollout.SettleTime
+	sandboxed.Rollout.HealthyDeadline += sandboxed.Rollout.SettleTime
+
+	a := &sandboxed.App
 	a.Name = t.names[live.Name]
 	a.Alone = live.Alone
 	a.Owner = t.names[live.Owner]
@@ -150,36 +167,43 @@ func (t *trial) request(want plan.Request, at toolbox.Host) plan.Request {
 		a.Config[app.KeyStack] = a.Owner
 	}
 	if want.Replicas.Single() && !a.VM {
-		t.keepHostName(a.Config, at.Config, live.Name)
+		t.keepHostName(a.Config, host.Config, live.Name)
 	}
-	a.Container.Hosts = slices.DeleteFunc(slices.Clone(a.Container.Hosts), func(h renderer.Host) bool { // an overlay has the live services there
+
+	// Drop the hosts entries for the names of services, because on an overlay network they point to the live services.
+	a.Container.Hosts = slices.DeleteFunc(slices.Clone(a.Container.Hosts), func(h renderer.Host) bool {
 		return !strings.HasPrefix(h.Address, "127.") && slices.ContainsFunc(t.Layout, func(m network.Member) bool { return m.Names[h.Name] != "" })
 	})
-	t.mount(live, a, at)
+
+	t.mount(live, a, host)
 	t.replaceShares(a)
 	t.sealShares(&a.Container.Options)
 	if a.Container.Options.Docker.Server != "" {
 		a.Container.Options.Docker = launcher.Docker{}
-		t.lack("Docker's socket")
+		t.recordMissing("Docker's socket")
 	}
 	if shared := &a.Container.Options.Network; shared.Joins != "" {
-		shared.Joins = cmp.Or(t.names[shared.Joins], t.name) // never a live instance
+		shared.Joins = cmp.Or(t.names[shared.Joins], t.name) // never join the network namespace of a live instance
 		a.Devices["eth0"] = map[string]string{"type": "none"}
 	}
-	t.renameUpstreams(want, &in)
-	return in
+
+	t.renameUpstreams(want, &sandboxed)
+	return sandboxed
 }
 
-// mount gives an App in the sandbox its volumes and devices.
-func (t *trial) mount(live renderer.App, a *renderer.App, at toolbox.Host) {
+// mount sets the volumes and devices of a, the sandbox's copy of the App live. Managed volumes become volumes of the sandbox, and all other devices go
+// through seal.
+func (t *trial) mount(live renderer.App, a *renderer.App, host toolbox.Host) {
 	a.Devices = map[string]map[string]string{}
 	a.HostPaths = map[string]renderer.HostPath{}
 	a.Volumes = nil
 	maps.Copy(a.Devices, live.Devices)
+
 	for _, v := range live.Volumes {
-		if v.Existing != "" { // as a device, of which the engine takes no snapshot
-			pool := cmp.Or(v.Pool, at.Root()["pool"])
-			at.Devices[v.Name] = map[string]string{"type": "disk", "pool": pool, "source": v.Source(v.Existing), "path": v.Path}
+		// Mount a volume that the provider doesn't manage as a plain device, so that the rollout takes no snapshot of it.
+		if v.Existing != "" {
+			pool := cmp.Or(v.Pool, host.Root()["pool"])
+			host.Devices[v.Name] = map[string]string{"type": "disk", "pool": pool, "source": v.Source(v.Existing), "path": v.Path}
 			continue
 		}
 		if v.Common != nil {
@@ -188,17 +212,18 @@ func (t *trial) mount(live renderer.App, a *renderer.App, at toolbox.Host) {
 			v.Common.Folder = ""
 		}
 		a.Volumes = append(a.Volumes, v)
-		delete(at.Devices, v.Name)
+		delete(host.Devices, v.Name)
 	}
-	maps.Copy(a.Devices, t.seal(live.Name, at.Config, at.Devices))
+
+	maps.Copy(a.Devices, t.seal(live.Name, host.Config, host.Devices))
 	for name := range live.HostPaths {
 		if a.Devices[name]["type"] != "none" && a.Devices[name]["pool"] == "" {
-			a.HostPaths[name] = renderer.ExistingPath // a missing one is not created
+			a.HostPaths[name] = renderer.ExistingPath // don't create the path if it is missing
 		}
 	}
 }
 
-// replaceShares mounts the stand-ins of the shares that have one.
+// replaceShares replaces each network share for which StandIn returns a device with that device.
 func (t *trial) replaceShares(a *renderer.App) {
 	var live []launcher.Share
 	for _, share := range a.Container.Options.Shares {
@@ -217,7 +242,8 @@ func (t *trial) replaceShares(a *renderer.App) {
 	a.Container.Options.Shares = live
 }
 
-// usePoolsOf makes the Apps find their copies, also if the update moves the originals.
+// usePoolsOf points the requests to the storage pools that hold the copied volumes. These differ from the configured pools if the update moves a volume
+// to another pool.
 func (t *trial) usePoolsOf(copies []volume.Stored) {
 	for _, want := range t.requests {
 		for n, v := range want.App.Volumes {
@@ -229,7 +255,7 @@ func (t *trial) usePoolsOf(copies []volume.Stored) {
 	}
 }
 
-// layout puts all instances on one bridge, where they have the names of the live ones.
+// layout returns the sandbox's network layout: a single isolated bridge, on which the DNS names of the live instances resolve to their copies.
 func (t *trial) layout() (network.Layout, error) {
 	all := network.Member{App: t.name, Bridge: t.network.Bridge, Names: map[string]string{}, Access: network.Access{Internal: true, Sealed: true}}
 	for n, want := range t.requests {
@@ -241,6 +267,7 @@ func (t *trial) layout() (network.Layout, error) {
 		if err != nil {
 			return nil, fmt.Errorf("could not plan %s: %w", want.App.Name, err)
 		}
+
 		live := t.Wants[n].App.Name
 		first := cmp.Or(want.App.Container.Options.Network.Joins, p.Tasks[0].Instance)
 		for _, m := range t.Layout {
@@ -255,6 +282,7 @@ func (t *trial) layout() (network.Layout, error) {
 		}
 		all.Names[live] = first
 	}
+
 	for _, raw := range t.upstreams {
 		all.Names[raw.Name] = t.nameOfCopy(raw)
 	}
