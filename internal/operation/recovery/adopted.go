@@ -7,12 +7,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-func (w wanted) isAdopted() bool { return w.Common != nil && w.Common.Folder != "" }
+// isAdopted reports whether the volume has taken the place of a server folder through the argument adopt_folders.
+func (w desiredVolume) isAdopted() bool { return w.Common != nil && w.Common.Folder != "" }
 
-// adoptedAfter has a sentence for each volume that was still a folder at the time of a backup. A return changes no folder.
-func (j *Job) adoptedAfter(f *found) (text string) {
-	for _, w := range j.wanted() {
-		if w.isAdopted() && !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.is(v.Identity) }) {
+// describeAdoptedSince returns text to append to a warning about a return to a backup. It has a sentence for each volume that was still a server folder
+// when the backup was made. Such a volume keeps its current data, because a return never restores folders.
+func (j *Job) describeAdoptedSince(f *openedBackup) (text string) {
+	for _, w := range j.desiredVolumes() {
+		if w.isAdopted() && !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.matches(v.Identity) }) {
 			text += fmt.Sprintf(". The volume %s is not part of the backup, and keeps its present data", w.name)
 		}
 	}

@@ -13,7 +13,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// catalog is the backups of a repository that are complete or unverified, newest first.
+// This file chooses a backup from the list of a repository. Each backup has an owner (the stack or App) and an origin (the server and project that made
+// it). Several origins can back up the same owner, for example after the user has tried out a recovery on a second server.
+
+// catalog lists the restorable backups of a repository, newest first. A backup is restorable if it is complete, or if it is unverified, which means that
+// it has lost the tag that would show whether it is complete.
 type catalog []backup.Snapshot
 
 func (c catalog) where(wanted func(backup.Snapshot) bool) catalog {
@@ -28,7 +32,7 @@ func (c catalog) from(origin string) catalog {
 	return c.where(func(s backup.Snapshot) bool { return s.Origin == origin })
 }
 
-// byOrigin splits the backups. The origin with the newest one comes first.
+// byOrigin groups the backups by origin. The origin with the newest backup comes first.
 func (c catalog) byOrigin() (all []catalog) {
 	for _, s := range c {
 		if !slices.ContainsFunc(all, func(one catalog) bool { return one[0].Origin == s.Origin }) {
@@ -38,16 +42,17 @@ func (c catalog) byOrigin() (all []catalog) {
 	return all
 }
 
-// choose returns Latest, or the backup with an ID. here is the origin of the server that asks.
-func (c catalog) choose(id, here string, owners ...string) (backup.Snapshot, error) {
+// choose returns the backup with the given ID among the backups of the owners. id may also be Latest. localOrigin is this server's origin.
+func (c catalog) choose(id, localOrigin string, owners ...string) (backup.Snapshot, error) {
 	own := c.of(owners...)
 	switch {
 	case len(own) == 0:
-		return backup.Snapshot{}, refuse("the repository has no complete backup of %q, only of %q. Check repository and the name. "+
+		return backup.Snapshot{}, validationError("the repository has no complete backup of %q, only of %q. Check repository and the name. "+
 			"For a first start without data, remove backup.restore", owners[0], c.owners())
 	case id == Latest:
-		return own.latest(here)
+		return own.latest(localOrigin)
 	}
+
 	var choices []string
 	for _, s := range own {
 		if strings.HasPrefix(id, s.ID) {
@@ -55,7 +60,7 @@ func (c catalog) choose(id, here string, owners ...string) (backup.Snapshot, err
 		}
 		choices = append(choices, fmt.Sprintf("%s (%s)", s.ID, backup.When(s.Time)))
 	}
-	return backup.Snapshot{}, refuse("the repository has no complete backup %s of %q. Its latest are %s",
+	return backup.Snapshot{}, validationError("the repository has no complete backup %s of %q. Its latest are %s",
 		id, owners[0], strings.Join(choices[:min(len(choices), 5)], ", "))
 }
 
@@ -67,50 +72,53 @@ func (c catalog) owners() []string {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// aloneFor is how long a server must have been the only one to back up an owner, before Latest means its own backup to it.
-const aloneFor = 30 * 24 * time.Hour
+// soleOriginPeriod is how long this server must have been the only origin of an owner's backups before Latest selects its newest backup although other
+// origins exist.
+const soleOriginPeriod = 30 * 24 * time.Hour
 
-// latest returns the newest backup, unless the user may mean that of another origin, or one from before a loss.
+// latest returns the newest backup. It returns an error that lists the choices if the user may want another one: because the newest backup has lost most
+// of its data or is unverified, or because there are several origins.
 //
-// No order of backups tells a successor from a trial: a trial that was left running also outlives the real server, and keep deletes the backups
-// that show their overlap. So a server never chooses between other servers.
-func (c catalog) latest(here string) (backup.Snapshot, error) {
+// The order of the backups can't show which origin is the real server. A test server that was left running also outlives the real one, and the retention
+// policy deletes the older backups that would show that both ran at the same time. So latest never chooses between other servers.
+func (c catalog) latest(localOrigin string) (backup.Snapshot, error) {
 	newest := c[0]
-	origins := c.byOrigin() // backups that have lost their tags may be of any server, so they count as one more
+	origins := c.byOrigin() // backups without tags may come from any server, so they count as a separate origin
 	reason := fmt.Sprintf("several servers or projects have backed up %q, for example after a trial of the recovery. ", newest.Owner)
-	fuller, lost := newest.FullerIn(c)
+	beforeLoss, lost := newest.FullerIn(c)
 	switch {
 	case lost:
 		reason = fmt.Sprintf("the newest backup of %q has lost most of its data. The last one before that is:\n\n- %s: %s, %s\n\n",
-			newest.Owner, fuller.ID, backup.When(fuller.Time), content(fuller))
+			newest.Owner, beforeLoss.ID, backup.When(beforeLoss.Time), describeSize(beforeLoss))
 	case newest.Unverified:
 		reason = fmt.Sprintf("the newest backup of %q has lost the tag that shows that it is complete. ", newest.Owner)
-	case len(origins) == 1, newest.Origin == here && newest.Time.Sub(origins[1][0].Time) >= aloneFor:
+	case len(origins) == 1, newest.Origin == localOrigin && newest.Time.Sub(origins[1][0].Time) >= soleOriginPeriod:
 		return newest, nil
 	}
+
 	var list strings.Builder
 	for _, one := range origins {
-		list.WriteString("- " + one.candidate(here) + "\n")
+		list.WriteString("- " + one.describeOrigin(localOrigin) + "\n")
 	}
-	return backup.Snapshot{}, refuse("%sThe latest backup of each origin is:\n\n%s\nSet backup.restore to the ID that you want", reason, list.String())
+	return backup.Snapshot{}, validationError("%sThe latest backup of each origin is:\n\n%s\nSet backup.restore to the ID that you want", reason, list.String())
 }
 
-// candidate describes the backups of one origin.
-func (c catalog) candidate(here string) string {
+// describeOrigin returns one line for the user about the backups of a single origin.
+func (c catalog) describeOrigin(localOrigin string) string {
 	s := c[0]
 	origin := cmp.Or(c[0].Origin, "unknown")
 	history := "its only backup"
-	if s.Origin == here {
+	if s.Origin == localOrigin {
 		origin += " (this server)"
 	}
 	if len(c) > 1 {
 		history = fmt.Sprintf("%d backups since %s", len(c), c[len(c)-1].Time.UTC().Format(time.DateOnly))
 	}
-	return fmt.Sprintf("%s: %s, %s, origin %s, %s", s.ID, backup.When(s.Time), content(s), origin, history)
+	return fmt.Sprintf("%s: %s, %s, origin %s, %s", s.ID, backup.When(s.Time), describeSize(s), origin, history)
 }
 
-// content returns the size of a backup, with a note if files may be missing.
-func content(s backup.Snapshot) string {
+// describeSize returns the size of a backup as text, with a note if the backup may be incomplete.
+func describeSize(s backup.Snapshot) string {
 	size := humanize.IBytes(uint64(s.Size))
 	if s.Unverified {
 		return size + ", unverified"

@@ -19,9 +19,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-const notCovered = "Not in the backup"
+// This file contains the checks for a Terraform plan: whether the group can be backed up, which data its backups would miss, and which backup the apply
+// will restore.
 
-// Check returns what would keep the group from being backed up, and says what the apply will restore. It changes nothing.
+// notCoveredTitle is the title of warnings about data that backups don't include.
+const notCoveredTitle = "Not in the backup"
+
+// Check returns the errors that would keep the group from being backed up, and warnings that describe what the apply will restore. It changes nothing.
 func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 	if j.To == "" {
 		return nil, nil
@@ -29,7 +33,8 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 	if err := j.read(ctx); err != nil {
 		return nil, err
 	}
-	all, err := j.coverage(ctx)
+
+	all, err := j.coverageProblems(ctx)
 	if err == nil && (j.Drills || j.FirstDrill) {
 		var more []inventory.Problem
 		more, err = j.drillSandbox("").Check(ctx)
@@ -39,39 +44,42 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 		all = append(all, inventory.Warning("Drill is due", "at its end, this apply restores the latest backup into a sandbox, "+
 			"and runs the health checks there"))
 	}
-	return slices.Concat(all, j.foresee(ctx), j.archiveNotices()), err
+	return slices.Concat(all, j.previewRestore(ctx), j.archiveWarnings()), err
 }
 
-// foresee asks the repository. Trouble with that is no reason to fail, because the same apply may create or change the homelabops_backup.
-func (j *Job) foresee(ctx context.Context) []inventory.Problem {
-	s := j.situation()
-	all, err := j.foreseeRestore(ctx, s)
-	if errors.Is(err, errMisfit) {
+// previewRestore describes what the apply will restore. Except for an incompatible database, errors become warnings, because the same apply may still
+// create or fix the homelabops_backup through which the repository is read.
+func (j *Job) previewRestore(ctx context.Context) []inventory.Problem {
+	s := j.groupState()
+	all, err := j.previewVolumeRestore(ctx, s)
+	if errors.Is(err, errIncompatibleDatabase) {
 		return []inventory.Problem{{Err: err}}
 	}
 	if err != nil {
 		return []inventory.Problem{{WarningTitle: "Update will fail", Err: err}}
 	}
+
 	if j.Restores() && !s.serves && len(j.Folders) > 0 {
 		all = append(all, inventory.Warning("Folders will be restored", "the apply can restore the files that are missing in %s, and overwrites none. "+
 			"Mount their disks first", inventory.Joined(j.Folders)))
 	}
-	return append(all, s.withoutEffect(j.Before)...)
+	return append(all, s.noEffectWarnings(j.Before)...)
 }
 
-func (j *Job) foreseeRestore(ctx context.Context, s situation) ([]inventory.Problem, error) {
-	id := j.returnsTo()
-	switch _, absent := j.agents.On(""); {
+// previewVolumeRestore describes from which backup the volumes will be restored, for restore_point or for backup.restore.
+func (j *Job) previewVolumeRestore(ctx context.Context, s groupState) ([]inventory.Problem, error) {
+	id := j.restorePointBackupID()
+	switch _, agentErr := j.agents.On(""); {
 	case j.Restore == None && !s.serves && len(s.missing) > 0:
-		return []inventory.Problem{s.startsEmpty()}, nil
-	case absent != nil && id != "":
-		return []inventory.Problem{unchosen(id)}, nil
-	case absent != nil && j.Restores() && s.obstacle() == "":
-		return []inventory.Problem{unchosen(j.Restore)}, nil
-	case absent != nil:
+		return []inventory.Problem{s.emptyStartWarning()}, nil
+	case agentErr != nil && id != "":
+		return []inventory.Problem{deferredLookupWarning(id)}, nil
+	case agentErr != nil && j.Restores() && s.reasonNotToRestore() == "":
+		return []inventory.Problem{deferredLookupWarning(j.Restore)}, nil
+	case agentErr != nil:
 		return nil, nil
 	case id != "":
-		f, err := j.target(ctx, id)
+		f, err := j.openReturnTarget(ctx, id)
 		if err != nil {
 			return nil, err
 		}
@@ -80,13 +88,14 @@ func (j *Job) foreseeRestore(ctx context.Context, s situation) ([]inventory.Prob
 			folders = ". The folders of the server stay as they are"
 		}
 		return []inventory.Problem{inventory.Warning("Data will be restored", "the data returns to %s%s. The download comes before the downtime. "+
-			"The present data first becomes a restore point, so that you can undo this%s", f, f.without(), folders+j.adoptedAfter(f))}, nil
+			"The present data first becomes a restore point, so that you can undo this%s", f, f.exclusionsClause(), folders+j.describeAdoptedSince(f))}, nil
 	}
-	f, err := j.decide(ctx, s)
+
+	f, err := j.selectBackup(ctx, s)
 	if f == nil || err != nil {
 		return nil, err
 	}
-	all := s.notices(f, inPlan)
+	all := s.restoreWarnings(f, planTitles)
 	if j.LostData {
 		age := strings.TrimSpace(humanize.RelTime(f.Time, j.Engine.Clock.Now(), "", ""))
 		all[0].Err = fmt.Errorf("%w. The backup's age is %s, and it lacks all that was written since", all[0].Err, strings.Replace(age, "now", "0 seconds", 1))
@@ -94,8 +103,8 @@ func (j *Job) foreseeRestore(ctx context.Context, s situation) ([]inventory.Prob
 	return all, nil
 }
 
-// coverage returns what no backup can have.
-func (j *Job) coverage(ctx context.Context) ([]inventory.Problem, error) {
+// coverageProblems returns errors if the group can't be backed up as configured, and warnings about data that its backups would miss.
+func (j *Job) coverageProblems(ctx context.Context) ([]inventory.Problem, error) {
 	first := j.Wants[0]
 	kind, err := j.Engine.Types.Get(first.App.Type)
 	if err != nil {
@@ -105,60 +114,69 @@ func (j *Job) coverage(ctx context.Context) ([]inventory.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	namesake := j.checkNamesakes(project, j.owner(), first.App.Owner)
-	refusal := cmp.Or(j.checkArchive(), namesake)
+
+	nameConflict := j.checkNameConflict(project, j.owner(), first.App.Owner)
+	rejection := cmp.Or(j.checkArchive(), nameConflict)
 	if class, _ := plan.ClassOf(kind, first.App); class.Rolls() {
-		refusal = cmp.Or(j.checkCluster(), refusal)
+		rejection = cmp.Or(j.checkCluster(), rejection)
 	}
 	switch {
 	case j.Project != "" && j.Project != j.Engine.Incus.Project():
 		return []inventory.Problem{inventory.Refusal("backup %q is in project %q. Each project needs its own homelabops_backup", j.To, j.Project)}, nil
-	case refusal != nil:
-		return []inventory.Problem{{Err: refusal}}, nil
+	case rejection != nil:
+		return []inventory.Problem{{Err: rejection}}, nil
 	}
+
 	if err := cmp.Or(j.checkScope(ctx), j.checkRepositories(project, j.Before.Scope)); errors.Is(err, inventory.ErrRefused) {
 		return []inventory.Problem{{Err: err}}, nil
 	} else if err != nil {
 		return nil, err
 	}
+
 	all, err := j.poolProblems(ctx, project)
-	return slices.Concat(all, j.uncovered(project), j.staleExclusions()), err
+	return slices.Concat(all, j.uncoveredDataWarnings(project), j.staleExclusionWarnings()), err
 }
 
-// checkNamesakes refuses a name under which another resource has its backups. stack is empty for an App or an instance.
-func (p Policy) checkNamesakes(project inventory.Project, owner, stack string) error {
-	namesakes := project.Where(func(raw incus.Instance) bool {
-		shared := slices.ContainsFunc(app.BackupOf(raw.Config).Destinations(), func(name string) bool { return slices.Contains(p.Destinations(), name) })
-		return shared && cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp]) == owner && app.OwnerOf(raw.Config) != stack
+// checkNameConflict returns an error if another resource stores its backups under the same owner name in the same homelabops_backup. That can happen
+// because a stack and an App may have the same name. stack is the name of the stack, or "" for an App or an instance.
+func (p Policy) checkNameConflict(project inventory.Project, owner, stack string) error {
+	conflicts := project.Where(func(raw incus.Instance) bool {
+		sharesDestination := slices.ContainsFunc(app.BackupOf(raw.Config).Destinations(), func(name string) bool {
+			return slices.Contains(p.Destinations(), name)
+		})
+		itsStack := app.OwnerOf(raw.Config)
+		return sharesDestination && cmp.Or(itsStack, raw.Config[app.KeyApp]) == owner && itsStack != stack
 	})
-	if len(namesakes) == 0 {
+	if len(conflicts) == 0 {
 		return nil
 	}
-	return refuse("%s belongs to another resource that has its backups under the same name. Use another name or another homelabops_backup",
-		namesakes[0].Name)
+	return validationError("%s belongs to another resource that has its backups under the same name. Use another name or another homelabops_backup",
+		conflicts[0].Name)
 }
 
+// poolProblems runs checkPool on each storage pool that holds a volume of the backup, or will hold one.
 func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]inventory.Problem, error) {
-	like, _ := j.Engine.HostLike(ctx, j.Wants) // the engine reports what is missing
+	host, _ := j.Engine.HostLike(ctx, j.Wants) // the rollout reports this error
 	var used []string
 	for _, v := range j.live.Volumes {
 		if !j.owns(v.Identity()) || !j.Excludes(v.Config[app.KeyVolume]) {
 			used = append(used, v.Pool)
 		}
 	}
-	for _, w := range j.situation().missing {
-		used = append(used, cmp.Or(w.pool, like.Root()["pool"]))
+	for _, w := range j.groupState().missing {
+		used = append(used, cmp.Or(w.pool, host.Root()["pool"]))
 	}
+
 	pools, err := fleet.Pools(ctx, j.Engine.Incus, append(project.Pools(), used...)...)
 	for _, name := range used {
-		if refusal := j.checkPool(fleet.Find(pools, name)); refusal != nil {
-			return refusal, nil
+		if problems := j.checkPool(fleet.Find(pools, name)); problems != nil {
+			return problems, nil
 		}
 	}
 	return nil, err
 }
 
-// checkPool refuses a pool whose volumes can't be saved at one moment.
+// checkPool rejects a pool in which the group's volumes can't be snapshotted at a single point in time.
 func (j *Job) checkPool(pool fleet.Pool) []inventory.Problem {
 	first := j.Wants[0]
 	willSpread := first.Node == "" && len(first.ReplicaList()) > 1 && len(first.App.Volumes) > 0
@@ -168,7 +186,7 @@ func (j *Job) checkPool(pool fleet.Pool) []inventory.Problem {
 	case j.source != nil && pool.Driver == "dir":
 		return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, which can't take a snapshot of a running member at one moment. "+
 			"Put the volume of a cluster into a pool with btrfs, ZFS or LVM", pool.Name)}
-	case j.source != nil: // a backup needs only the volume of one member
+	case j.source != nil: // the backup of a cluster needs only one member's volume, so the cases below don't apply
 	case pool.Driver == "dir" && j.MaxPause == 0:
 		return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, so each backup freezes the instances while it copies all their data. "+
 			"To accept that, set backup.max_pause, such as \"10m\". On btrfs, ZFS and LVM, the pause takes seconds", pool.Name)}
@@ -179,9 +197,11 @@ func (j *Job) checkPool(pool fleet.Pool) []inventory.Problem {
 	return nil
 }
 
-// uncovered names the data outside the managed volumes.
-func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
+// uncoveredDataWarnings warns about data that the group uses and that its backups don't include.
+func (j *Job) uncoveredDataWarnings(project inventory.Project) []inventory.Problem {
 	var outside []string
+
+	// Disks, server folders, network shares and existing volumes that the Apps mount.
 	for _, want := range j.Wants {
 		devices := maps.Clone(want.App.Devices)
 		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
@@ -204,24 +224,30 @@ func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 			}
 		}
 	}
+
+	// Disks of the upstreams with restore = true, other than their managed volumes.
 	for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(j.Wants[0].App.Owned()...) {
 		outside = append(outside, slices.DeleteFunc(app.DataDisks(raw.Devices), func(disk string) bool {
 			return slices.ContainsFunc(j.live.Volumes, func(v volume.Stored) bool { return disk == "volume "+v.Name })
 		})...)
 	}
+
+	// Upstreams whose data is neither in this backup nor in a backup of their own.
 	for _, raw := range project.OfApp(j.Wants[0].App.Named()...) {
 		a, name := j.Wants[0].App, raw.Config[app.KeyApp]
-		mayRestore := a.Owner == "" && j.source == nil // a new cluster needs nothing of its upstreams' data
+		mayRestore := a.Owner == "" && j.source == nil // a restored cluster doesn't need the data of its upstreams
 		if mayRestore && !a.Restore[name] && app.HasDataDisk(raw.Devices) && app.BackupOf(raw.Config).To == "" {
 			outside = append(outside, fmt.Sprintf("the data of upstream App %q (set restore = true)", name))
 		}
 	}
+
 	switch {
 	case len(outside) > 0:
-		return []inventory.Problem{inventory.Warning(notCovered, "a backup has only backup.folders, and the volumes that the provider creates. It lacks %s",
+		return []inventory.Problem{inventory.Warning(notCoveredTitle,
+			"a backup has only backup.folders, and the volumes that the provider creates. It lacks %s",
 			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", ")).As(app.Once)}
-	case len(j.wanted())+len(j.Wants[0].App.Owned())+len(j.Folders) == 0:
-		note := inventory.Warning(notCovered, "it has no volumes, so its backups have no data. Root disks are not backed up")
+	case len(j.desiredVolumes())+len(j.Wants[0].App.Owned())+len(j.Folders) == 0:
+		note := inventory.Warning(notCoveredTitle, "it has no volumes, so its backups have no data. Root disks are not backed up")
 		return []inventory.Problem{note.As(app.Once)}
 	}
 	return nil

@@ -14,10 +14,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// The backup of a cluster has the volume of one member. A restore gives it to the first replica, and the engine forms a new cluster from that.
+// This file handles Apps whose replicas form a cluster, such as PostgreSQL. The backup of a cluster holds the data volume of one member, called the
+// seed. A restore gives the seed to the first replica, and the rollout forms a new cluster from it.
 
-// archive returns renderer.Source.Archive. A single server can have one too.
-func (j *Job) archive() string {
+// archiveSetting returns the name of the setting with which the App writes to an external archive, or "" if it writes to none; see
+// renderer.Source.Archive. A single server can have an archive too.
+func (j *Job) archiveSetting() string {
 	kind, _ := j.Engine.Types.Get(j.Wants[0].App.Type)
 	if seeder, ok := kind.(renderer.Seeder); ok {
 		return seeder.Source(j.Wants[0].App).Archive
@@ -25,38 +27,39 @@ func (j *Job) archive() string {
 	return ""
 }
 
-// checkCluster returns an error if the backups of a cluster could not bring it back.
+// checkCluster returns an error if the cluster could not be restored from its backups.
 func (j *Job) checkCluster() error {
 	if j.source == nil {
-		return refuse("its instances form a cluster, which a pause would disturb and which snapshots can't restore. " +
+		return validationError("its instances form a cluster, which a pause would disturb and which snapshots can't restore. " +
 			"Remove backup. Let the software write a dump to a volume of another App, and back that up")
 	}
-	return j.coversCluster(j.source.Volume, j.Wants[0].App.Volumes)
+	return j.checkClusterCoverage(j.source.Volume, j.Wants[0].App.Volumes)
 }
 
-// checkArchive refuses a copy that would write into the archive of its original.
+// checkArchive rejects the creation of a copy (backup.from) that would write into the archive of the original App.
 func (j *Job) checkArchive() error {
-	if j.archive() != "" && j.From != "" && j.Restores() && !j.serves() {
-		return refuse("a copy with backup.from would write into the archive of the original, because it has %s. "+
-			"Create it without that setting, and then give it an archive of its own", j.archive())
+	if j.archiveSetting() != "" && j.From != "" && j.Restores() && !j.serves() {
+		return validationError("a copy with backup.from would write into the archive of the original, because it has %s. "+
+			"Create it without that setting, and then give it an archive of its own", j.archiveSetting())
 	}
 	return nil
 }
 
-// checkSeed refuses the backup of a cluster for an App that can't start on it.
-func (j *Job) checkSeed(f *found) error {
+// checkSeed rejects the backup of a cluster if the App is configured as a plain server that can't start on that data.
+func (j *Job) checkSeed(f *openedBackup) error {
 	a := j.Wants[0].App
 	kind, _ := j.Engine.Types.Get(a.Type)
 	seeder, ok := kind.(renderer.Seeder)
 	if ok && seeder.Source(a).Path == "" && slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return v.Seed }) {
-		return refuse("%s has the data of a cluster, on which a plain server can't start. Restore it with the image and the upstreams of that time. "+
+		return validationError("%s has the data of a cluster, on which a plain server can't start. Restore it with the image and the upstreams of that time. "+
 			"One replica is enough", f)
 	}
 	return nil
 }
 
-// checkAgents refuses agents of an earlier release, which would freeze a cluster. Only an apply checks that, because it may replace them first.
-func (j *Job) checkAgents(ctx context.Context) error {
+// checkAgentsSupportClusters rejects backup agents from an earlier release, which would freeze all members of a cluster. A plan skips this check,
+// because the same apply may replace the agents first.
+func (j *Job) checkAgentsSupportClusters(ctx context.Context) error {
 	if j.source == nil {
 		return nil
 	}
@@ -68,32 +71,32 @@ func (j *Job) checkAgents(ctx context.Context) error {
 		}
 		for _, a := range agents {
 			if a.Running() && !a.Settings.Clusters {
-				return refuse("%s is from an earlier provider, and can't back up a cluster. First apply the homelabops_backup %q", a.Name, name)
+				return validationError("%s is from an earlier provider, and can't back up a cluster. First apply the homelabops_backup %q", a.Name, name)
 			}
 		}
 	}
 	return nil
 }
 
-// archiveNotices warns that restored data continues an archive from an earlier point.
-func (j *Job) archiveNotices() []inventory.Problem {
+// archiveWarnings warns that a restored App would write a second history into its archive, starting from an earlier point.
+func (j *Job) archiveWarnings() []inventory.Problem {
 	restores := j.Wants[0].GoesBackTo(j.Wants[0].Prior.App) != "" || (j.Restores() && !j.serves())
-	if !restores || j.archive() == "" {
+	if !restores || j.archiveSetting() == "" {
 		return nil
 	}
 	return []inventory.Problem{inventory.Warning("Archive gets a second history", "the restored cluster reuses timeline numbers that the archive "+
-		"of %s may already have. Point that setting to an empty archive in the same apply", j.archive())}
+		"of %s may already have. Point that setting to an empty archive in the same apply", j.archiveSetting())}
 }
 
-// asSeed makes a backup a restore point of a cluster. It reuses the download of an earlier apply.
-func (j *Job) asSeed(ctx context.Context, f *found) error {
+// createClusterRestorePoint downloads the seed of a backup as a restore point of the cluster, unless an earlier apply has done so.
+func (j *Job) createClusterRestorePoint(ctx context.Context, f *openedBackup) error {
 	p := j.pointOf(f)
 	existing, err := j.Engine.Points().OfCluster(ctx, j.owner())
 	if err != nil || slices.ContainsFunc(existing, func(have restore.Point) bool { return have.Name == p.Name }) {
 		return err
 	}
 
-	volumes, err := j.place(ctx, f)
+	volumes, err := j.planVolumes(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -101,13 +104,14 @@ func (j *Job) asSeed(ctx context.Context, f *found) error {
 	folder := f.Volumes[0].Folder
 	seed := volume.SeedFor(volumes[folder], p.Name, p.SeedTag())
 	seed.Config[app.KeyDownload] = j.owner()
-	return j.fill(ctx, f, map[string]volume.Partial{folder: seed})
+	return j.fillVolumes(ctx, f, map[string]volume.Partial{folder: seed})
 }
 
-// copiesNeeded returns the space that the members of a new cluster need for their copies of a backup, beside the live ones.
-func (j *Job) copiesNeeded(seed backup.Volume) map[inventory.Location]uint64 {
+// spaceForNewCluster returns the bytes needed in each pool for a return to a backup. Each member of the new cluster gets a copy of the seed while the
+// live volumes still exist.
+func (j *Job) spaceForNewCluster(seed backup.Volume) map[inventory.Location]uint64 {
 	if slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyReturn] != "" }) {
-		return nil // an interrupted return has passed this check, and its members have the space now
+		return nil // an interrupted return has already passed this check, and its members occupy the space now
 	}
 
 	needs := map[inventory.Location]uint64{}
@@ -119,8 +123,9 @@ func (j *Job) copiesNeeded(seed backup.Volume) map[inventory.Location]uint64 {
 	return needs
 }
 
-// alone returns the request for the drill of a cluster: its first replica, without upstreams. The user's health check may need the others.
-func alone(want plan.Request) plan.Request {
+// singleMemberRequest returns the request for the drill of a cluster: only the first replica, without upstreams. It drops the user's health check, which
+// may need the other members.
+func singleMemberRequest(want plan.Request) plan.Request {
 	if want.Replicas.PerNode {
 		want.Nodes = []string{want.ReplicaList()[0].Node}
 	} else {

@@ -10,71 +10,85 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file decides, without I/O, whether backup.restore acts and with which backup. It acts only for a group without instances, and never changes
-// a volume that has the group's data.
+// This file decides whether backup.restore takes effect, and with which backup. It does no I/O. A backup is restored only for a group without instances,
+// and a restore never changes a volume that holds the group's data.
+//
+// The decision has three steps: needsBackupList, then choose to pick a backup from that list, and shouldRestore once the backup's manifest has been
+// read.
 
-// situation holds a group's arguments for backups, and its state on the server.
-type situation struct {
+// groupState holds a group's backup policy and its state on the server.
+type groupState struct {
 	Policy
-	owner   string
-	origin  string // of this server; empty without an agent
-	serves  bool
-	data    []volume.Stored // its own, or that of an upstream with which it has run
-	fresh   []volume.Stored // of upstreams that Terraform has created before it
-	begun   []volume.Stored // from a restore that no successful apply has followed
-	missing []wanted
+	owner  string
+	origin string // identifies this server and project in backups; empty if no agent is running
+	serves bool   // the group has active instances
 
-	configured []wanted
+	// dataVolumes hold the group's data: its own volumes, and the volumes of upstreams with which it has already run.
+	dataVolumes []volume.Stored
+	// freshUpstreamVolumes belong to upstreams that Terraform has created before the group, and with which the group has not run yet.
+	freshUpstreamVolumes []volume.Stored
+	// restoringVolumes were restored by an earlier apply, and no apply has succeeded since.
+	restoringVolumes []volume.Stored
+	// missing lists the configured volumes that don't exist, except those that are excluded from backups.
+	missing []desiredVolume
+
+	// configured lists all volumes in the configuration.
+	configured []desiredVolume
 }
 
-func (s situation) lacksData() bool { return len(s.missing)+len(s.fresh) > 0 }
+func (s groupState) lacksData() bool { return len(s.missing)+len(s.freshUpstreamVolumes) > 0 }
 
-// obstacle says why no value of backup.restore would restore anything; empty if one would.
-func (s situation) obstacle() string {
+// reasonNotToRestore explains why no value of backup.restore would restore anything. It returns "" if a restore is possible.
+func (s groupState) reasonNotToRestore() string {
 	switch {
 	case s.serves:
 		return "its instances exist"
-	case len(s.begun) > 0, len(s.Folders) > 0:
+	case len(s.restoringVolumes) > 0, len(s.Folders) > 0:
 		return ""
-	case len(s.data) > 0:
-		return "the server has the volumes " + names(s.data)
+	case len(s.dataVolumes) > 0:
+		return "the server has the volumes " + describeVolumes(s.dataVolumes)
 	case !s.lacksData():
 		return "it has no volumes"
 	}
 	return ""
 }
 
-// asksRepository reports whether the decision depends on the backups. If not, nothing is restored.
-func (s situation) asksRepository() (bool, error) {
+// needsBackupList reports whether the decision depends on the backups in the repository. If it doesn't, no volume is restored.
+func (s groupState) needsBackupList() (bool, error) {
 	switch {
-	case s.serves, !s.lacksData() && len(s.begun) == 0:
+	case s.serves, !s.lacksData() && len(s.restoringVolumes) == 0:
 		return false, nil
-	case s.Restore == None && s.lacksData() && len(s.begun) > 0:
-		return false, refuse("an earlier apply has restored only a part of its data. Set backup.restore = %q, or delete the volumes %s",
-			Latest, names(s.begun))
+	case s.Restore == None && s.lacksData() && len(s.restoringVolumes) > 0:
+		return false, validationError("an earlier apply has restored only a part of its data. Set backup.restore = %q, or delete the volumes %s",
+			Latest, describeVolumes(s.restoringVolumes))
 	}
 	return s.Restore != None, nil
 }
 
-// choose returns the backup that accepts must judge; nil for none.
-func (s situation) choose(c catalog) (*backup.Snapshot, error) {
+// choose returns the backup to pass to shouldRestore, or nil if there is no backup to consider.
+func (s groupState) choose(c catalog) (*backup.Snapshot, error) {
 	id := cmp.Or(s.Restore, Latest)
 	from := cmp.Or(s.From, s.owner)
 	own := c.of(s.owner)
 	switch {
-	case len(s.begun) > 0:
-		if begun := s.begun[0].Config[app.KeyRestoring]; id == Latest {
+	case len(s.restoringVolumes) > 0: // an interrupted restore must continue with the same backup
+		if begun := s.restoringVolumes[0].Config[app.KeyRestoring]; id == Latest {
 			id = begun
 		} else if !strings.HasPrefix(id, begun) {
-			return nil, refuse("an earlier apply has restored backup %s. To use another one, first delete the volumes %s", begun, names(s.begun))
+			return nil, validationError("an earlier apply has restored backup %s. To use another one, first delete the volumes %s",
+				begun, describeVolumes(s.restoringVolumes))
 		}
-	case len(own) == 0 && !s.Restores():
+	case len(own) == 0 && !s.Restores(): // the first start of a new group
 		return nil, nil
-	case len(own) > 0 && len(s.data) > 0: // it is never restored, and only shows whether a missing volume has had data
+	case len(own) > 0 && len(s.dataVolumes) > 0:
+		// The group has data, so this backup is never restored. It only shows whether a missing volume used to have data. Prefer the newest backup from
+		// this server.
 		return &slices.Concat(own.from(s.origin), own)[0], nil
 	case len(own) > 0 && from != s.owner && id == Latest:
-		return nil, refuse("the repository has backups of both %q and %q. Remove backup.from, or set backup.restore to the ID of a backup", s.owner, from)
+		return nil, validationError("the repository has backups of both %q and %q. Remove backup.from, or set backup.restore to the ID of a backup",
+			s.owner, from)
 	}
+
 	chosen, err := c.choose(id, s.origin, from)
 	if err != nil {
 		return nil, err
@@ -82,34 +96,39 @@ func (s situation) choose(c catalog) (*backup.Snapshot, error) {
 	return &chosen, nil
 }
 
-// accepts reports whether the group starts with the chosen backup.
-func (s situation) accepts(f *found) (bool, error) {
-	at := slices.IndexFunc(f.Volumes, s.needs)
+// shouldRestore reports whether the group's volumes are restored from the chosen backup. It returns an error if the user has to decide, for example
+// because the group would start without data that the backup has.
+func (s groupState) shouldRestore(f *openedBackup) (bool, error) {
+	firstNeeded := slices.IndexFunc(f.Volumes, s.needs)
 	switch {
-	case len(s.data) > 0 && at < 0:
+	case len(s.dataVolumes) > 0 && firstNeeded < 0:
 		return false, nil
-	case len(s.data) > 0:
-		return false, refuse("the server has the volumes %s, but not the data of %s, which is in %s. Data from two moments may not fit together. "+
-			"To restore all, rename or delete these volumes. To go on without the backup, set backup.restore = %q", names(s.data), f.Volumes[at].Name, f, None)
-	case len(s.begun) > 0:
+	case len(s.dataVolumes) > 0:
+		return false, validationError("the server has the volumes %s, but not the data of %s, which is in %s. Data from two moments may not fit together. "+
+			"To restore all, rename or delete these volumes. To go on without the backup, set backup.restore = %q",
+			describeVolumes(s.dataVolumes), f.Volumes[firstNeeded].Name, f, None)
+	case len(s.restoringVolumes) > 0: // continue the interrupted restore
 	case !s.Restores():
-		return false, refuse("it would start without its data, but the repository has %s. Set backup.restore = %q to restore that, or %q to start empty",
+		return false, validationError(
+			"it would start without its data, but the repository has %s. Set backup.restore = %q to restore that, or %q to start empty",
 			f, Latest, None)
-	case s.adoptedSince(f) != "":
-		return false, refuse("%s has %s as a folder, and no volume in its place. Restore it without adopt_folders, and with that path in "+
-			"backup.folders. Then adopt the folder again. If the folder still has its files, backup.restore = %q copies these", f, s.adoptedSince(f), None)
-	case len(f.Volumes) == 0 && len(f.Folders) > 0: // all volumes are newer than it
+	case s.folderAdoptedSince(f) != "":
+		return false, validationError("%s has %s as a folder, and no volume in its place. Restore it without adopt_folders, and with that path in "+
+			"backup.folders. Then adopt the folder again. If the folder still has its files, backup.restore = %q copies these",
+			f, s.folderAdoptedSince(f), None)
+	case len(f.Volumes) == 0 && len(f.Folders) > 0: // all volumes were added after the backup
 		return false, nil
-	case at < 0:
-		return false, refuse("%s has none of its volumes. Use the configuration of that time", f)
+	case firstNeeded < 0:
+		return false, validationError("%s has none of its volumes. Use the configuration of that time", f)
 	}
 	return true, nil
 }
 
-// adoptedSince returns a folder of a backup that a missing volume has taken the place of, and which nothing would restore; empty for none.
-func (s situation) adoptedSince(f *found) string {
+// folderAdoptedSince returns the path of a server folder in the backup that has since been replaced by a volume (see adopt_folders), if that volume is
+// missing and nothing would restore the folder's files. It returns "" if there is no such folder.
+func (s groupState) folderAdoptedSince(f *openedBackup) string {
 	for _, w := range s.missing {
-		if w.Common == nil || slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.is(v.Identity) }) {
+		if w.Common == nil || slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.matches(v.Identity) }) {
 			continue
 		}
 		for _, folder := range f.Folders {
@@ -123,18 +142,20 @@ func (s situation) adoptedSince(f *found) string {
 }
 
 // needs reports whether a volume of a backup has data that the server lacks.
-func (s situation) needs(v backup.Volume) bool {
-	return isWanted(s.missing, v) || counterpart(s.fresh, v) != nil
+func (s groupState) needs(v backup.Volume) bool {
+	return isDesired(s.missing, v) || findCounterpart(s.freshUpstreamVolumes, v) != nil
 }
 
-func counterpart(all []volume.Stored, v backup.Volume) *volume.Stored {
+// findCounterpart returns the volume in all that corresponds to a volume of a backup, or nil if there is none.
+func findCounterpart(all []volume.Stored, v backup.Volume) *volume.Stored {
 	if at := slices.IndexFunc(all, func(have volume.Stored) bool { return have.Identity().Same(v.Identity) }); at >= 0 {
 		return &all[at]
 	}
 	return nil
 }
 
-func names(all []volume.Stored) string {
+// describeVolumes lists volumes with their locations, for use in a message.
+func describeVolumes(all []volume.Stored) string {
 	var texts []string
 	for _, v := range all {
 		texts = append(texts, v.Name+" in "+v.String())

@@ -11,40 +11,42 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file decides, without I/O, what the backup of a cluster may consist of, and which replica gets it.
+// This file contains the rules for backing up an App whose replicas form a cluster, such as PostgreSQL. Its backup holds the data volume of a single
+// member, called the seed, from which a restore forms a new cluster. The file does no I/O.
 
-// coversCluster returns an error unless a backup has all of the volume with the data, and nothing else. data is the key of that volume.
-func (p Policy) coversCluster(data string, volumes []renderer.Volume) error {
+// checkClusterCoverage returns an error unless the backup would contain the whole data volume and nothing else. dataVolume is that volume's name in the
+// configuration, or "" if the data is not on a volume.
+func (p Policy) checkClusterCoverage(dataVolume string, volumes []renderer.Volume) error {
 	for _, v := range volumes {
-		switch isData := v.Name == data; {
+		switch isData := v.Name == dataVolume; {
 		case isData && (v.Shared || v.Existing != ""):
-			return refuse("the members of a cluster need volumes of their own for a backup, but volume %q is shared or existing", v.Name)
+			return validationError("the members of a cluster need volumes of their own for a backup, but volume %q is shared or existing", v.Name)
 		case isData && (p.Excludes(v.Name) || len(p.ExcludedIn(v.Name)) > 0 || p.ExcludeCaches):
-			return refuse("a cluster can't start on a part of volume %q. Remove it from backup.exclude, and remove backup.exclude_caches", v.Name)
+			return validationError("a cluster can't start on a part of volume %q. Remove it from backup.exclude, and remove backup.exclude_caches", v.Name)
 		case !isData && v.Existing == "" && !p.Excludes(v.Name):
-			return refuse("the backup of a cluster has only the volume with its data, because two snapshots of a running member would not fit "+
+			return validationError("the backup of a cluster has only the volume with its data, because two snapshots of a running member would not fit "+
 				"together. Add %q to backup.exclude, or remove that volume", v.Name)
 		}
 	}
 
 	switch {
-	case data == "":
-		return refuse("its data is on no volume, so a backup would be empty. Add a volume for it")
+	case dataVolume == "":
+		return validationError("its data is on no volume, so a backup would be empty. Add a volume for it")
 	case p.MaxPause != 0:
-		return refuse("the backup of a cluster pauses nothing. Remove backup.max_pause")
+		return validationError("the backup of a cluster pauses nothing. Remove backup.max_pause")
 	case len(p.Folders) > 0:
-		return refuse("the backup of a cluster has only the volume with its data. Remove backup.folders")
+		return validationError("the backup of a cluster has only the volume with its data. Remove backup.folders")
 	}
 	return nil
 }
 
-// seeded returns the volumes of a backup as an App gets them. source is nil unless that App is a cluster. The volume from which a cluster starts goes
-// to the first replica. A single server can also start from it, and a cluster from the backup of a single server.
-func seeded(volumes []backup.Volume, want plan.DesiredState, source *app.Source) ([]backup.Volume, error) {
+// assignSeedVolume returns the volumes of a backup, with the seed renamed so that it belongs to the App's first replica. source is nil unless the App is
+// a cluster, which gets only the seed. A single server can also start from the backup of a cluster, and a cluster from the backup of a single server.
+func assignSeedVolume(volumes []backup.Volume, want plan.DesiredState, source *app.Source) ([]backup.Volume, error) {
 	if source != nil {
 		volumes = slices.DeleteFunc(volumes, func(v backup.Volume) bool { return v.Unused || v.Config[app.KeyVolume] != source.Volume })
 		if len(volumes) > 1 {
-			return nil, refuse("the backup has the volumes of several replicas, but a cluster starts from one. Restore it with the type of that time")
+			return nil, validationError("the backup has the volumes of several replicas, but a cluster starts from one. Restore it with the type of that time")
 		}
 	}
 

@@ -43,7 +43,7 @@ func TestWhatTheBackupOfAClusterMayConsistOf(t *testing.T) {
 			key = "data"
 		}
 
-		err := Policy{Backup: c.backup}.coversCluster(key, c.volumes)
+		err := Policy{Backup: c.backup}.checkClusterCoverage(key, c.volumes)
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %v, want %q", c.what, err, c.want)
 		}
@@ -76,7 +76,7 @@ func TestWhichReplicaGetsAVolumeOfABackup(t *testing.T) {
 		want := plan.DesiredState{Replicas: c.replicas}
 		want.App.Name = "db"
 
-		volumes, err := seeded(c.volumes, want, c.source)
+		volumes, err := assignSeedVolume(c.volumes, want, c.source)
 		var got []string
 		for _, v := range volumes {
 			got = append(got, v.Name+":"+v.Config[app.KeyReplica])

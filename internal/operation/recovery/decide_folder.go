@@ -2,57 +2,62 @@ package recovery
 
 import "github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 
-// This file decides, without I/O, whether a folder of the server gets the files that it lacks. No restore overwrites a file.
+// This file decides whether a server folder in backup.folders gets its missing files from a backup. It does no I/O. The decision is made only for a
+// group without instances, and a restore never overwrites a file.
 
-// folderAction reports whether a group without instances restores one folder.
+// folderAction is the decision about one folder.
 type folderAction int
 
 const (
-	leaveFolder   folderAction = iota
-	mentionFolder              // it stays as it is, with a warning
-	fillFolder
-	refuseFolder // the user has to say what happens
+	leaveFolder     folderAction = iota // leave the folder as it is
+	warnAboutFolder                     // leave the folder as it is, and warn that it lacks files
+	restoreFolder                       // restore the missing files
+	rejectFolder                        // fail, because the user must decide whether to restore
 )
 
-// folderState is a folder of the server, compared with a backup.
+// folderState describes how a server folder differs from its backup.
 type folderState struct {
-	backup.Gap      // zero if it is vacant
-	vacant     bool // see backup.Agent.Vacant
+	backup.Gap      // the missing files; zero if vacant is set
+	vacant     bool // the folder is missing, empty, or holds an unfinished restore; see backup.Agent.Vacant
 }
 
+// isLost reports whether all or most of the folder's data is missing.
 func (f folderState) isLost() bool { return f.vacant || f.IsMost() }
 
-// actionFor decides about a folder. withVolumes is set if the volumes come from the same backup.
+// actionFor decides what to do with a folder, given the backup from which it would be restored. withVolumes is set if the group's volumes are restored
+// from the same backup.
 //
-// Latest may stay in a configuration, and `apply -replace` is no recovery: it must not bring back the files that were deleted since last night.
-func (s situation) actionFor(folder folderState, from backup.Snapshot, withVolumes bool) folderAction {
+// A folder that lacks only some files is not always restored. backup.restore = "latest" may stay in a configuration permanently, and an ordinary
+// `terraform apply -replace` must not bring back the files that were deleted on purpose since the last backup.
+func (s groupState) actionFor(folder folderState, from backup.Snapshot, withVolumes bool) folderAction {
 	ofThisServer := from.Origin == s.origin
-	isCopy := ofThisServer && from.Owner != s.owner // the original may be using the folder
-	isRecovery := withVolumes || (!ofThisServer && len(s.data) == 0)
-	asked := s.Restores() || withVolumes
+	isCopy := ofThisServer && from.Owner != s.owner // a copy beside its original (backup.from), which may still be using the folder
+	isRecovery := withVolumes || (!ofThisServer && len(s.dataVolumes) == 0)
+	restoreRequested := s.Restores() || withVolumes
 
 	switch {
-	case !asked && folder.isLost():
-		return refuseFolder
-	case !asked:
+	case !restoreRequested && folder.isLost():
+		return rejectFolder
+	case !restoreRequested:
 		return leaveFolder
 	case folder.isLost():
-		return fillFolder
+		return restoreFolder
 	case !isCopy && (isRecovery || s.Restore != Latest):
-		return fillFolder
+		return restoreFolder
 	case folder.Missing > 0:
-		return mentionFolder
+		return warnAboutFolder
 	}
 	return leaveFolder
 }
 
-// needsRepository reports whether a group must not start if it can't compare its folders with a backup.
-func (s situation) needsRepository(anyVacant bool) bool {
+// requiresFolderComparison reports whether the apply must fail if the folders can't be compared with a backup, for example because the repository is
+// unreachable. Otherwise the group starts with a warning.
+func (s groupState) requiresFolderComparison(anyVacant bool) bool {
 	if anyVacant {
 		return true
 	}
 	if s.Restore == Latest {
-		return len(s.data) == 0
+		return len(s.dataVolumes) == 0
 	}
 	return s.Restores()
 }

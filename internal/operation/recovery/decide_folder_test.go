@@ -24,26 +24,26 @@ func TestWhichFolderGetsItsMissingFiles(t *testing.T) {
 		from                  backup.Snapshot
 		want                  folderAction
 	}{
-		{"a new server", "missing:db", Latest, vacant, former, fillFolder},
-		{"another stack has written a file", "missing:db", Latest, marked, former, fillFolder},
-		{"the folder has survived the server", "missing:db", Latest, used, former, fillFolder},
-		{"the folder has survived the pool", "missing:db", Latest, used, own, fillFolder},
-		{"a new server, and no volumes", "", Latest, used, former, fillFolder},
-		{"an interrupted restore, without restore", "begun:db", "", used, former, fillFolder},
-		{"only its disk is lost", "data:db", Latest, marked, own, fillFolder},
+		{"a new server", "missing:db", Latest, vacant, former, restoreFolder},
+		{"another stack has written a file", "missing:db", Latest, marked, former, restoreFolder},
+		{"the folder has survived the server", "missing:db", Latest, used, former, restoreFolder},
+		{"the folder has survived the pool", "missing:db", Latest, used, own, restoreFolder},
+		{"a new server, and no volumes", "", Latest, used, former, restoreFolder},
+		{"an interrupted restore, without restore", "begun:db", "", used, former, restoreFolder},
+		{"only its disk is lost", "data:db", Latest, marked, own, restoreFolder},
 		{"-replace", "data:db", Latest, whole, own, leaveFolder},
-		{"-replace after a deletion", "data:db", Latest, used, own, mentionFolder},
-		{"-replace after a deletion, and no volumes", "", Latest, used, own, mentionFolder},
-		{"-replace soon after a recovery", "data:db", Latest, used, former, mentionFolder},
-		{"-replace with an ID", "data:db", "n1", used, own, fillFolder},
+		{"-replace after a deletion", "data:db", Latest, used, own, warnAboutFolder},
+		{"-replace after a deletion, and no volumes", "", Latest, used, own, warnAboutFolder},
+		{"-replace soon after a recovery", "data:db", Latest, used, former, warnAboutFolder},
+		{"-replace with an ID", "data:db", "n1", used, own, restoreFolder},
 		{"-replace without restore", "data:db", "", used, own, leaveFolder},
-		{"restore is forgotten", "", "", vacant, former, refuseFolder},
-		{"restore is forgotten, and another stack has written a file", "", "", marked, former, refuseFolder},
-		{"a copy from another server", "missing:db", "a1", used, backup.Snapshot{Owner: "blog", Origin: "a"}, fillFolder},
-		{"a copy beside its original", "missing:db", "n1", used, blog, mentionFolder},
+		{"restore is forgotten", "", "", vacant, former, rejectFolder},
+		{"restore is forgotten, and another stack has written a file", "", "", marked, former, rejectFolder},
+		{"a copy from another server", "missing:db", "a1", used, backup.Snapshot{Owner: "blog", Origin: "a"}, restoreFolder},
+		{"a copy beside its original", "missing:db", "n1", used, blog, warnAboutFolder},
 	} {
 		s := onServer(c.server, Policy{Restore: c.restore})
-		if got := s.actionFor(c.folder, c.from, len(s.missing)+len(s.begun) > 0); got != c.want {
+		if got := s.actionFor(c.folder, c.from, len(s.missing)+len(s.restoringVolumes) > 0); got != c.want {
 			t.Errorf("%s: the action is %d, want %d", c.name, got, c.want)
 		}
 	}
@@ -58,7 +58,7 @@ func TestOnlyARecoveryWaitsForTheRepository(t *testing.T) {
 		{"data:db", "", true, true}, {"data:db", "", false, false}, {"data:db", Latest, false, false}, {"data:db", "a1", false, true},
 		{"", Latest, false, true}, {"", "", false, false},
 	} {
-		if got := onServer(c.server, Policy{Restore: c.restore}).needsRepository(c.vacant); got != c.want {
+		if got := onServer(c.server, Policy{Restore: c.restore}).requiresFolderComparison(c.vacant); got != c.want {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}

@@ -18,8 +18,8 @@ func stored(holder, name string) volume.Stored {
 }
 
 // onServer returns the situation of the App shop on the server "n". Each word is "serves", "folder", or a state and a volume.
-func onServer(words string, p Policy) situation {
-	s := situation{Policy: p, owner: "shop", origin: "n"}
+func onServer(words string, p Policy) groupState {
+	s := groupState{Policy: p, owner: "shop", origin: "n"}
 	for word := range strings.FieldsSeq(words) {
 		switch state, name, _ := strings.Cut(word, ":"); state {
 		case "serves":
@@ -27,23 +27,23 @@ func onServer(words string, p Policy) situation {
 		case "folder":
 			s.Folders = []string{"/srv/photos"}
 		case "data":
-			s.data = append(s.data, stored("shop", name))
+			s.dataVolumes = append(s.dataVolumes, stored("shop", name))
 		case "fresh":
-			s.fresh = append(s.fresh, stored("pg", name))
+			s.freshUpstreamVolumes = append(s.freshUpstreamVolumes, stored("pg", name))
 		case "begun":
 			v := stored("shop", name)
 			v.Config[app.KeyRestoring] = "a1"
-			s.begun = append(s.begun, v)
+			s.restoringVolumes = append(s.restoringVolumes, v)
 		case "missing":
-			s.missing = append(s.missing, wanted{Volume: renderer.Volume{Name: name}, name: "shop-0-" + name, app: "shop", replica: "0"})
+			s.missing = append(s.missing, desiredVolume{Volume: renderer.Volume{Name: name}, name: "shop-0-" + name, app: "shop", replica: "0"})
 		}
 	}
 	return s
 }
 
 // opened returns a backup with the volumes db and media of shop, and the volume rows of its upstream.
-func opened(c catalog, s backup.Snapshot) *found {
-	f := &found{snapshot: s, newest: c.of(s.Owner)[0], Manifest: backup.Manifest{Time: s.Time}}
+func opened(c catalog, s backup.Snapshot) *openedBackup {
+	f := &openedBackup{snapshot: s, newest: c.of(s.Owner)[0], Manifest: backup.Manifest{Time: s.Time}}
 	f.Apps = []backup.App{{Name: "shop"}, {Name: "pg", Upstream: "db"}}
 	for _, v := range []volume.Stored{stored("shop", "db"), stored("shop", "media"), stored("pg", "rows")} {
 		f.Volumes = append(f.Volumes, backup.Volume{Identity: v.Identity()})
@@ -52,15 +52,15 @@ func opened(c catalog, s backup.Snapshot) *found {
 }
 
 // decision returns the ID of the backup that is restored; empty for none.
-func decision(s situation, c catalog) (string, error) {
-	if needed, err := s.asksRepository(); !needed {
+func decision(s groupState, c catalog) (string, error) {
+	if needed, err := s.needsBackupList(); !needed {
 		return "", err
 	}
 	chosen, err := s.choose(c)
 	if chosen == nil {
 		return "", err
 	}
-	if accepted, err := s.accepts(opened(c, *chosen)); !accepted {
+	if accepted, err := s.shouldRestore(opened(c, *chosen)); !accepted {
 		return "", err
 	}
 	return chosen.ID, nil
@@ -116,7 +116,7 @@ func TestWhenTheRepositoryIsAsked(t *testing.T) {
 		server, restore string
 		asked           bool
 	}{{"missing:db", "", true}, {"data:db", Latest, false}, {"begun:db", Latest, true}, {"begun:db", None, false}} {
-		if got, err := onServer(c.server, Policy{Restore: c.restore}).asksRepository(); got != c.asked || err != nil {
+		if got, err := onServer(c.server, Policy{Restore: c.restore}).needsBackupList(); got != c.asked || err != nil {
 			t.Errorf("%+v: got %t, %v", c, got, err)
 		}
 	}
@@ -130,7 +130,7 @@ func TestOnlyABackupOfFoldersAloneMayLackAllVolumes(t *testing.T) {
 		f.Volumes = f.Volumes[:one.volumes]
 		f.Folders = make([]backup.Folder, one.folders)
 
-		accepted, err := onServer("missing:logs", Policy{Restore: Latest}).accepts(f)
+		accepted, err := onServer("missing:logs", Policy{Restore: Latest}).shouldRestore(f)
 		if mayLack := one.volumes == 0 && one.folders > 0; accepted || (err == nil) != mayLack {
 			t.Errorf("%+v: got %t, %v", one, accepted, err)
 		}
@@ -153,7 +153,7 @@ func TestChangedRestoreWithoutEffectSaysSo(t *testing.T) {
 		{"fresh:rows", "", Latest, ""},
 	} {
 		var got error
-		for _, notice := range onServer(c.server, Policy{Restore: c.now}).withoutEffect(Policy{Restore: c.before}) {
+		for _, notice := range onServer(c.server, Policy{Restore: c.now}).noEffectWarnings(Policy{Restore: c.before}) {
 			got = notice.Err
 		}
 		expect(t, c.server+" "+c.before+" "+c.now, "", got, c.want)
@@ -168,7 +168,7 @@ func TestEachNoticeOfARecoveryHasItsOwnTitle(t *testing.T) {
 		"backup a1 of shop (2026-01-01 03:30:00 UTC, 2.0 KiB). That replaces volume pg-0-rows", "lacks volume shop-0-logs, which starts empty",
 		"volume shop-0-media was in use", "lacks volume pg-0-wal of its upstream", "the newest is a2",
 	}
-	all, seen := slices.Concat(s.notices(opened(c, c[1]), inPlan), s.notices(opened(c, c[1]), inApply)), map[string]bool{}
+	all, seen := slices.Concat(s.restoreWarnings(opened(c, c[1]), planTitles), s.restoreWarnings(opened(c, c[1]), applyTitles)), map[string]bool{}
 	for n, notice := range all {
 		expect(t, notice.WarningTitle, "", notice.Err, want[n%len(want)])
 		seen[notice.WarningTitle] = true
@@ -203,12 +203,12 @@ func TestBackupFromBeforeAnAdoptionNeedsItsFolder(t *testing.T) {
 		}
 		s := onServer("missing:db", Policy{Restore: Latest})
 		common := &renderer.CommonVolume{Owner: "shop", Key: "srv", Folder: one.adopted}
-		s.missing = append(s.missing, wanted{Volume: renderer.Volume{Common: common}})
+		s.missing = append(s.missing, desiredVolume{Volume: renderer.Volume{Common: common}})
 		if one.isListed {
 			s.Folders = []string{one.folder.Path}
 		}
 
-		if accepted, err := s.accepts(f); accepted == one.isRefused || (err != nil) != one.isRefused {
+		if accepted, err := s.shouldRestore(f); accepted == one.isRefused || (err != nil) != one.isRefused {
 			t.Errorf("%s: got %t, %v", one.what, accepted, err)
 		}
 	}

@@ -21,15 +21,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
+// This file runs drills. A drill proves that the latest backup is usable: it restores the backup into a sandbox (an isolated copy of the group), and
+// waits for the health checks there. The argument backup.drill_every sets how often an apply runs a drill.
+
 // The states of an owner's drills.
 const (
-	Waiting = "waiting" // for a backup of the present instances
+	Waiting = "waiting" // no backup of the current instances exists yet
 	Due     = "due"
 	Passed  = "passed"
-	Failed  = "failed" // until there is a newer backup. A drill that failed in each apply would block all that depends on the owner.
+	// Failed lasts until there is a newer backup. Repeating the drill would fail every apply, and block all resources that depend on the owner.
+	Failed = "failed"
 )
 
-// DrillState returns the state of an owner's drills; empty if it has none.
+// DrillState returns the state of an owner's drills, or "" if drills are turned off.
 func (p Policy) DrillState(agents backup.Agents, project inventory.Project, owner string, now time.Time) string {
 	good := agents.Statuses()[owner].Good
 	newer := func(raw incus.Instance) bool { return raw.CreatedAt.After(good) }
@@ -46,14 +50,15 @@ func (p Policy) DrillState(agents backup.Agents, project inventory.Project, owne
 	return Due
 }
 
-// Drill runs the drill if it is due, and records its outcome. The error is a *rollout.Failure of the kind ErrDrill.
+// Drill runs a drill if one is due, and records its outcome unless the user cancelled the apply. The error is a *rollout.Failure of the kind ErrDrill.
 func (j *Job) Drill(ctx context.Context) (app.Warnings, error) {
 	if !j.Drills {
 		return nil, nil
 	}
+
 	j.warnings = nil
-	err := j.drill(ctx)
-	if byUser := errors.Is(context.Cause(ctx), context.Canceled); !byUser && len(j.agents) > 0 {
+	err := j.runDrill(ctx)
+	if cancelledByUser := errors.Is(context.Cause(ctx), context.Canceled); !cancelledByUser && len(j.agents) > 0 {
 		ctx, stop := retry.Detached(ctx, retry.OperationTimeout) // the drill may have used up the timeout
 		defer stop()
 		err = cmp.Or(err, j.agents[0].RecordDrill(ctx, j.owner(), j.Engine.Clock.Now(), err == nil))
@@ -61,8 +66,9 @@ func (j *Job) Drill(ctx context.Context) (app.Warnings, error) {
 	if err == nil {
 		return j.warnings, nil
 	}
+
 	failure := &rollout.Failure{App: j.owner(), Doing: "restore its latest backup into a sandbox", Cause: retry.ExplainCancel(err)}
-	errors.As(err, &failure)
+	errors.As(err, &failure) // use the sandbox's own failure, if err is one
 	if failure.Advice != "" {
 		failure.Now = append(failure.Now, failure.Advice)
 	}
@@ -72,8 +78,8 @@ func (j *Job) Drill(ctx context.Context) (app.Warnings, error) {
 	return nil, failure
 }
 
-// drill does in a sandbox what an apply of the same configuration would do on an empty server. It proves only the backups of this one.
-func (j *Job) drill(ctx context.Context) error {
+// runDrill does in a sandbox what an apply of the same configuration would do on an empty server. It tests only backups that this server has made.
+func (j *Job) runDrill(ctx context.Context) error {
 	c, err := j.catalog(ctx, Latest)
 	if err != nil {
 		return err
@@ -89,25 +95,29 @@ func (j *Job) drill(ctx context.Context) error {
 	if err := errors.Join(j.checkImages(ctx, f), j.checkComplete(f)); err != nil {
 		return err
 	}
-	like, err := j.Engine.HostLike(ctx, j.Wants)
+
+	host, err := j.Engine.HostLike(ctx, j.Wants)
 	if err != nil {
 		return err
 	}
-	pool := like.Root()["pool"]
+	pool := host.Root()["pool"]
 	box := j.drillSandbox(pool)
 	box.Wants = slices.Clone(box.Wants)
+
+	// Start each App with the build that wrote the backup, and compare its web pages with those recorded in the backup.
 	for n := range box.Wants {
 		want := &box.Wants[n]
-		f.pin(want)
-		then, _ := f.App(want.App.Name)
-		want.Start.Pages = page.Parse(then.Pages)
+		f.pinBuild(want)
+		saved, _ := f.App(want.App.Name)
+		want.Start.Pages = page.Parse(saved.Pages)
 		for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(want.App.Name) {
 			want.Start.Listens = raw.Config[app.KeyUnanswered] == ""
 			if want.Expected.Digest != "" && raw.Config[app.KeyDigest] == want.Expected.Digest {
-				want.Expected.Fingerprint = raw.Config[app.KeyImage] // the registry is not on trial
+				want.Expected.Fingerprint = raw.Config[app.KeyImage] // use the local image, because a drill doesn't test the registry
 			}
 		}
 	}
+
 	passed, failure := box.Run(ctx, func(ctx context.Context, _ restore.Live, names map[string]string) error {
 		if err := j.fillStandIn(ctx, f, pool); err != nil {
 			return err
@@ -116,18 +126,20 @@ func (j *Job) drill(ctx context.Context) error {
 	})
 	if failure != nil {
 		failure.Doing = "start " + f.String() + " in a sandbox"
-		failure.Advice = strings.TrimSpace(failure.Advice + j.sight())
+		failure.Advice = strings.TrimSpace(failure.Advice + j.describeDrillMounts())
 		return failure
 	}
-	j.warn("Drill passed", "%s was restored, and was healthy: %s.%s", f, passed.Startups, j.sight())
+
+	j.warn("Drill passed", "%s was restored, and was healthy: %s.%s", f, passed.Startups, j.describeDrillMounts())
 	if passed.Doubts != "" {
 		j.warn(page.ChangedTitle, "%s may lack data, because a page differs in its drill. %s. Check what the backup includes.", f, passed.Doubts)
 	}
 	return nil
 }
 
-// checkComplete returns an error if a volume would start empty. Most software is healthy without its data.
-func (j *Job) checkComplete(f *found) error {
+// checkComplete returns an error if the backup lacks a volume or folder that the group uses. The health checks would not reveal that, because most
+// software is healthy without its data.
+func (j *Job) checkComplete(f *openedBackup) error {
 	if j.source != nil {
 		if len(f.Volumes) == 0 {
 			return fmt.Errorf("%s lacks volume %s", f, j.source.Volume)
@@ -149,26 +161,29 @@ func (j *Job) checkComplete(f *found) error {
 	return nil
 }
 
-func (j *Job) fillSandbox(ctx context.Context, f *found, names map[string]string) error {
-	volumes, err := j.place(ctx, f)
+// fillSandbox restores the volumes of a backup into the sandbox. names maps the live names of the stack and its Apps to their names in the sandbox.
+func (j *Job) fillSandbox(ctx context.Context, f *openedBackup, names map[string]string) error {
+	volumes, err := j.planVolumes(ctx, f)
 	if err != nil {
 		return err
 	}
+
 	for _, v := range f.Volumes {
 		p := volumes[v.Folder]
-		used := !v.Unused || isWanted(j.wanted(), v)
-		if !used || names[v.Holder()] == "" { // its service has been removed
+		used := !v.Unused || isDesired(j.desiredVolumes(), v)
+		if !used || names[v.Holder()] == "" { // nothing mounts the volume, or its service is not in the sandbox
 			delete(volumes, v.Folder)
 			continue
 		}
-		in := volume.Identity{Name: p.Final, Config: p.Config}.For(names[v.Holder()])
-		volumes[v.Folder] = volume.Partial{Location: p.Location, Owner: temporary.SandboxName(j.owner()), Final: in.Name, Config: in.Config}
+		sandboxed := volume.Identity{Name: p.Final, Config: p.Config}.For(names[v.Holder()])
+		volumes[v.Folder] = volume.Partial{Location: p.Location, Owner: temporary.SandboxName(j.owner()), Final: sandboxed.Name, Config: sandboxed.Config}
 	}
-	return j.fillFor(ctx, temporary.SandboxName(j.owner()), f, volumes, func(err error) error { return damageInDrill(f, err) })
+	return j.fillThroughAgent(ctx, temporary.SandboxName(j.owner()), f, volumes, func(err error) error { return explainDrillDamage(f, err) })
 }
 
-// damageInDrill explains a backup.DamageError, which no drill accepts.
-func damageInDrill(f *found, err error) error {
+// explainDrillDamage adds an explanation to a backup.DamageError, and returns other errors unchanged. A drill always fails on damage, regardless of
+// backup.accept_damage.
+func explainDrillDamage(f *openedBackup, err error) error {
 	if errors.As(err, new(backup.DamageError)) {
 		return fmt.Errorf("%s is damaged in the repository. These files would be incomplete:\n\n%w", f, err)
 	}

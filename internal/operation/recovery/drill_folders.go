@@ -16,45 +16,49 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// A drill sees only what a recovery would have. One volume takes the place of the new server's disk: it has the folders of the backup at their
-// paths, and nothing else.
+// This file provides the server folders for a drill, which tests a backup by restoring it into a sandbox. The drill must see only what a recovery on a
+// new server would have. So a single "stand-in" volume takes the place of the server's disk: it contains the backup's folders at their original paths,
+// and nothing else.
 
 func (j *Job) standInName() string { return temporary.SandboxName(j.owner()) + ".server" }
 
-func (j *Job) seesLive(source string) bool {
+// drillMountsLive reports whether backup.drill_sees lets a drill mount the real server path.
+func (j *Job) drillMountsLive(source string) bool {
 	return slices.ContainsFunc(j.DrillSees, func(folder string) bool { return app.Within(source, folder) })
 }
 
-// standsIn reports whether a drill mounts its volume in place of a path of the server.
-func (j *Job) standsIn(source string) bool {
+// usesStandIn reports whether a drill mounts the stand-in volume in place of a server path or network share.
+func (j *Job) usesStandIn(source string) bool {
 	_, isData := app.ServerData(map[string]string{"type": "disk", "source": source})
-	isData = isData || slices.Contains(j.savedShares(), source)
-	return (isData || j.FolderOf(source) != "") && !j.seesLive(source)
+	isData = isData || slices.Contains(j.backedUpShares(), source)
+	return (isData || j.FolderOf(source) != "") && !j.drillMountsLive(source)
 }
 
-// drillSandbox returns the sandbox of a drill whose volume is in a pool.
+// drillSandbox returns the sandbox for a drill. pool is the storage pool of the stand-in volume.
 func (j *Job) drillSandbox(pool string) sandbox.Sandbox {
 	box := j.Sandbox
 	if j.source != nil && len(j.Wants[0].ReplicaList()) > 0 {
-		box.Wants = []plan.Request{alone(j.Wants[0])}
+		box.Wants = []plan.Request{singleMemberRequest(j.Wants[0])}
 	}
-	box.SavedShares = j.savedShares()
+
+	box.SavedShares = j.backedUpShares()
 	box.StandIn = func(device map[string]string) map[string]string {
-		if !j.standsIn(device["source"]) {
+		if !j.usesStandIn(device["source"]) {
 			return nil
 		}
-		in := map[string]string{"type": "disk", "pool": pool, "source": path.Join(j.standInName(), device["source"]), "path": device["path"]}
-		return inventory.Patched(in, map[string]string{"readonly": device["readonly"]})
+		standIn := map[string]string{"type": "disk", "pool": pool, "source": path.Join(j.standInName(), device["source"]), "path": device["path"]}
+		return inventory.Patched(standIn, map[string]string{"readonly": device["readonly"]})
 	}
 	return box
 }
 
-// fillStandIn creates the volume, if the drill needs it.
-func (j *Job) fillStandIn(ctx context.Context, f *found, pool string) error {
-	if !slices.ContainsFunc(j.mounted(), j.standsIn) {
+// fillStandIn creates the stand-in volume and restores the backup's folders into it, if the drill mounts that volume anywhere.
+func (j *Job) fillStandIn(ctx context.Context, f *openedBackup, pool string) error {
+	if !slices.ContainsFunc(j.mountedSources(), j.usesStandIn) {
 		return nil
 	}
-	node, err := j.node(ctx)
+
+	node, err := j.chooseNode(ctx)
 	if err != nil {
 		return err
 	}
@@ -62,15 +66,18 @@ func (j *Job) fillStandIn(ctx context.Context, f *found, pool string) error {
 	if err != nil {
 		return err
 	}
+
 	name := temporary.SandboxName(j.owner())
 	p := volume.Partial{Location: inventory.Location{Pool: pool, Node: node}, Owner: name, Final: j.standInName()}
 	p.Config = map[string]string{incus.ShiftedKey: "true"}
-	folders := slices.DeleteFunc(slices.Clone(j.Folders), j.seesLive)
+
+	folders := slices.DeleteFunc(slices.Clone(j.Folders), j.drillMountsLive)
 	if len(folders) > 0 {
 		if err := inventory.Errors(restore.SpaceProblems(ctx, j.Engine.Incus, map[inventory.Location]uint64{p.Location: uint64(f.snapshot.Size)})); err != nil {
 			return err
 		}
 	}
+
 	return j.Engine.Volumes(nil).FillAll(ctx, []volume.Partial{p}, func() error {
 		target := path.Join(backup.TargetFolder, name)
 		if err := agent.Mount(ctx, target, map[string]volume.Partial{"server": p}); err != nil {
@@ -79,9 +86,9 @@ func (j *Job) fillStandIn(ctx context.Context, f *found, pool string) error {
 		for _, source := range folders {
 			t := f.transfer(backup.Transfer{Mount: path.Join(target, "server"), Below: source, Owner: name}, *f.folder(source))
 			omitted, err := agent.Fetch(ctx, t)
-			j.noteOmitted(f, omitted)
+			j.warnOmittedMetadata(f, omitted)
 			if err != nil {
-				return damageInDrill(f, err)
+				return explainDrillDamage(f, err)
 			}
 			if err := agent.Publish(ctx, t); err != nil {
 				return err
@@ -91,10 +98,11 @@ func (j *Job) fillStandIn(ctx context.Context, f *found, pool string) error {
 	})
 }
 
-// sight says, in sentences, which paths of the server a drill has not got from the backup.
-func (j *Job) sight() (text string) {
-	live := slices.DeleteFunc(j.mounted(), func(source string) bool { return !j.seesLive(source) })
-	empty := slices.DeleteFunc(j.mounted(), func(source string) bool { return !j.standsIn(source) || j.FolderOf(source) != "" })
+// describeDrillMounts returns sentences, each with a leading space, about the mounted server paths that a drill did not restore from the backup: those
+// that it mounted live, and those outside backup.folders.
+func (j *Job) describeDrillMounts() (text string) {
+	live := slices.DeleteFunc(j.mountedSources(), func(source string) bool { return !j.drillMountsLive(source) })
+	empty := slices.DeleteFunc(j.mountedSources(), func(source string) bool { return !j.usesStandIn(source) || j.FolderOf(source) != "" })
 	if len(live) > 0 {
 		text += " It has seen the live " + inventory.Joined(live) + ", so it doesn't prove a recovery without that."
 	}

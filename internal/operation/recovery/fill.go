@@ -18,42 +18,53 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// unfinished returns the volume.Partial.Owner of the volumes with which a restore continues. The sweeper spares them, and DeleteDownloads ends them.
-func unfinished(owner string) string { return owner + "/restore" }
+// This file downloads the volumes of a backup into new Incus volumes. A backup stores each volume as a folder, so the maps of volumes in this file are
+// keyed by the name of that folder.
+
+// partialDownloadOwner returns the volume.Partial.Owner for an owner's unfinished downloads. It differs from the owner's name, so that the cleanup of
+// temporary objects keeps these volumes and a later apply can resume the download. DeleteDownloads deletes them.
+func partialDownloadOwner(owner string) string { return owner + "/restore" }
 
 var poolIsFull = regexp.MustCompile(`no space left on device|disk quota exceeded`)
 
-// fill restores folders of a backup into new volumes, which get their names only when all are complete. After a failure, the next call continues.
-func (j *Job) fill(ctx context.Context, f *found, volumes map[string]volume.Partial) error {
+// fillVolumes downloads a backup into new volumes, which get their final names only when all of them are complete. After a failure, the next call
+// resumes the download.
+func (j *Job) fillVolumes(ctx context.Context, f *openedBackup, volumes map[string]volume.Partial) error {
 	for folder, p := range volumes {
-		p.Owner, p.Source = unfinished(j.owner()), "backup "+f.snapshot.ID
+		p.Owner, p.Source = partialDownloadOwner(j.owner()), "backup "+f.snapshot.ID
 		volumes[folder] = p
 	}
-	err := j.fillFor(ctx, j.owner(), f, volumes, func(err error) error { return j.judgeDamage(f, j.noteDamage(err)) })
+
+	err := j.fillThroughAgent(ctx, j.owner(), f, volumes, func(err error) error { return j.checkDamage(f, j.collectDamage(err)) })
 	switch {
 	case err == nil, errors.Is(err, inventory.ErrRefused):
 		return err
-	case j.serves() && poolIsFull.MatchString(err.Error()): // its instances need the space
-		return errors.Join(err, j.Engine.Volumes(nil).DeletePartials(context.WithoutCancel(ctx), unfinished(j.owner())))
+	case j.serves() && poolIsFull.MatchString(err.Error()): // free the space, because the running instances need it
+		return errors.Join(err, j.Engine.Volumes(nil).DeletePartials(context.WithoutCancel(ctx), partialDownloadOwner(j.owner())))
 	}
-	return continues(err)
+	return withResumeHint(err)
 }
 
-func continues(err error) error {
+// withResumeHint adds to an error that the next apply resumes the download.
+func withResumeHint(err error) error {
 	return fmt.Errorf("%w\n\nWhat was downloaded is kept, and the next apply continues with it", err)
 }
 
-// fillFor mounts the volumes below the name of an owner or a sandbox. judge gets the outcome of the download, also if there is nothing to download.
-func (j *Job) fillFor(ctx context.Context, name string, f *found, volumes map[string]volume.Partial, judge func(error) error) error {
+// fillThroughAgent mounts the volumes in an agent, below a folder with the given name (of the owner or its sandbox), and has the agent fill them.
+// checkResult receives the error of the download and returns the error to report. It is called with nil if there is nothing to download.
+func (j *Job) fillThroughAgent(ctx context.Context, name string, f *openedBackup, volumes map[string]volume.Partial, checkResult func(error) error) error {
 	all := slices.SortedFunc(maps.Values(volumes), func(a, b volume.Partial) int { return strings.Compare(a.Final, b.Final) })
 	if len(all) == 0 {
-		return judge(nil)
+		return checkResult(nil)
 	}
-	if j.serves() || j.From != "" { // an estimate must not block the recovery of an empty server
+
+	// The space check is only an estimate, so it must not block a recovery on an empty server.
+	if j.serves() || j.From != "" {
 		if err := j.checkSpace(ctx, f, volumes); err != nil {
 			return err
 		}
 	}
+
 	agent, err := j.agents.On(slices.MaxFunc(all, func(a, b volume.Partial) int { return strings.Compare(a.Node, b.Node) }).Node)
 	if err != nil {
 		return err
@@ -65,21 +76,22 @@ func (j *Job) fillFor(ctx context.Context, name string, f *found, volumes map[st
 		}
 		j.Engine.Instances().Log(ctx, "restore "+f.String(), app.IsStep())
 		omitted, err := agent.Run(ctx, append([]string{"fill", f.snapshot.ID, f.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
-		j.noteOmitted(f, omitted)
-		return judge(err)
+		j.warnOmittedMetadata(f, omitted)
+		return checkResult(err)
 	})
 }
 
-// noteOmitted warns of the metadata that a download lists.
-func (j *Job) noteOmitted(f *found, list []byte) {
+// warnOmittedMetadata warns about file metadata that the agent could not restore. list is the agent's output, and is empty if nothing was omitted.
+func (j *Job) warnOmittedMetadata(f *openedBackup, list []byte) {
 	if len(list) > 0 {
 		j.warn("Restored without some metadata", "the agent may not restore this of backup %s. The content of the files is not affected:\n\n%s\n"+
 			"If you need it, restore these files with restic, as root on the server.", f.snapshot.ID, list)
 	}
 }
 
-// noteDamage returns any other error, so that one apply downloads all that it can, and names all damage.
-func (j *Job) noteDamage(err error) error {
+// collectDamage records the files of a backup.DamageError in j.damage and returns nil, so that one apply downloads as much as it can and reports all
+// damaged files together. It returns any other error unchanged.
+func (j *Job) collectDamage(err error) error {
 	var damage backup.DamageError
 	if !errors.As(err, &damage) {
 		return err
@@ -88,8 +100,9 @@ func (j *Job) noteDamage(err error) error {
 	return nil
 }
 
-// judgeDamage returns err, or else an error for the noted damage unless the user has accepted it.
-func (j *Job) judgeDamage(f *found, err error) error {
+// checkDamage reports and clears the damage that collectDamage has recorded. The damage is an error, or a warning if the user has accepted it with
+// backup.accept_damage. If err is not nil, checkDamage returns err instead.
+func (j *Job) checkDamage(f *openedBackup, err error) error {
 	files := j.damage
 	j.damage = ""
 	switch {
@@ -104,12 +117,13 @@ func (j *Job) judgeDamage(f *found, err error) error {
 	return nil
 }
 
-// checkSpace keeps a second copy from filling the pool of running instances.
-func (j *Job) checkSpace(ctx context.Context, f *found, volumes map[string]volume.Partial) error {
+// checkSpace returns an error if the download, a second copy of the data, could fill up a pool that running instances use.
+func (j *Job) checkSpace(ctx context.Context, f *openedBackup, volumes map[string]volume.Partial) error {
 	pools, err := fleet.Pools(ctx, j.Engine.Incus, inventory.Project{Instances: j.live.Instances}.Pools()...)
 	if err != nil {
 		return err
 	}
+
 	needs := map[inventory.Location]uint64{}
 	for _, v := range f.Volumes {
 		p, used := volumes[v.Folder]
@@ -120,10 +134,10 @@ func (j *Job) checkSpace(ctx context.Context, f *found, volumes map[string]volum
 		if err != nil {
 			return err
 		}
-		if !begun { // otherwise it has passed this check
+		if !begun { // a resumed download has already passed this check
 			needs[p.Location] += v.Bytes
 		}
-		if fleet.Find(pools, p.Pool).Driver == "dir" { // its restore point is another copy
+		if fleet.Find(pools, p.Pool).Driver == "dir" { // in a dir pool, the snapshot for the restore point is another full copy
 			needs[p.Location] += v.Bytes
 		}
 	}

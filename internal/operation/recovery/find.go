@@ -19,34 +19,41 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// found is a backup that can be restored. Its manifest has the names of the group that restores it.
-type found struct {
+// This file lists and opens backups, and checks that the configured images can start on the data of a backup.
+
+// openedBackup is a backup whose manifest has been read. The Apps and volumes in the manifest are renamed for the group that restores it.
+type openedBackup struct {
 	backup.Manifest
 	snapshot backup.Snapshot
-	newest   backup.Snapshot // of the same owner
+	newest   backup.Snapshot // the newest backup of the same owner
 }
 
-func (f *found) String() string {
-	return fmt.Sprintf("backup %s of %s (%s, %s)", f.snapshot.ID, f.snapshot.Owner, backup.When(f.Time), content(f.snapshot))
+// String describes the backup for messages, with its ID, owner, time and size.
+func (f *openedBackup) String() string {
+	return fmt.Sprintf("backup %s of %s (%s, %s)", f.snapshot.ID, f.snapshot.Owner, backup.When(f.Time), describeSize(f.snapshot))
 }
 
-// without continues a sentence about the backup with what was excluded from it.
-func (f *found) without() string {
+// exclusionsClause returns a clause that lists what was excluded from the backup, to append to a sentence about it. It returns "" if nothing was
+// excluded.
+func (f *openedBackup) exclusionsClause() string {
 	if len(f.Excluded()) == 0 {
 		return ""
 	}
 	return ", without what was excluded: " + strings.Join(f.Excluded(), ", ")
 }
 
-func (f *found) pin(want *plan.Request) {
-	then, _ := f.App(want.App.Name)
-	want.Start.Tries = plan.TriesAfter(then.Retried)
-	if then.Digest != "" && want.HasImage(then.Image) {
-		want.Expected.Fingerprint, want.Expected.Digest = "", then.Digest
+// pinBuild makes a request use the image build that wrote the backup's data, if the request has the same image. It also sets the number of start
+// attempts from the backup's record of the App.
+func (f *openedBackup) pinBuild(want *plan.Request) {
+	saved, _ := f.App(want.App.Name)
+	want.Start.Tries = plan.TriesAfter(saved.Retried)
+	if saved.Digest != "" && want.HasImage(saved.Image) {
+		want.Expected.Fingerprint, want.Expected.Digest = "", saved.Digest
 	}
 }
 
-// catalog lists the backups. If one is damaged, it can't tell the latest, but still finds one by its ID.
+// catalog lists the restorable backups. A damaged backup makes the full listing fail, so that the latest backup can't be determined. In that case,
+// catalog still looks up the backup with the given id, unless id is Latest.
 func (j *Job) catalog(ctx context.Context, id string) (catalog, error) {
 	all, err := j.agents.List(ctx)
 	if err != nil && id != Latest {
@@ -55,7 +62,7 @@ func (j *Job) catalog(ctx context.Context, id string) (catalog, error) {
 	return slices.DeleteFunc(all, func(s backup.Snapshot) bool { return !s.Complete && !s.Unverified }), err
 }
 
-// origin returns that of the backups which this server makes; empty without an agent.
+// origin returns the value that identifies this server and project in backups, or "" if no agent is running.
 func (j *Job) origin() string {
 	agent, err := j.agents.On("")
 	if err != nil {
@@ -64,78 +71,85 @@ func (j *Job) origin() string {
 	return agent.Settings.Origin()
 }
 
-func refuse(format string, args ...any) error { return inventory.Refusal(format, args...).Err }
+// validationError returns an error that matches inventory.ErrRefused.
+func validationError(format string, args ...any) error { return inventory.Refusal(format, args...).Err }
 
-// open reads the manifest of a backup.
-func (j *Job) open(ctx context.Context, c catalog, s backup.Snapshot) (*found, error) {
+// open reads the manifest of a backup, and adapts it to the group's current names.
+func (j *Job) open(ctx context.Context, c catalog, s backup.Snapshot) (*openedBackup, error) {
 	m, err := j.agents.Manifest(ctx, s)
 	if err != nil {
 		return nil, err
 	}
+
 	if j.Unpinned {
 		for n := range m.Apps {
 			m.Apps[n].Digest = ""
 		}
 	}
 	for n, folder := range m.Folders {
-		if folder.Shared { // the storage or the name of the stack may be another one now
+		if folder.Shared { // the path of the shared storage or the name of the stack may have changed
 			m.Folders[n].Path = cmp.Or(j.Shared, folder.Path)
 		}
 	}
+
 	a := j.Wants[0].App
 	owned := maps.Clone(a.Uses())
 	maps.DeleteFunc(owned, func(_, name string) bool { return !a.Restore[name] })
-	f := &found{Manifest: m.For(j.owner(), owned), snapshot: s, newest: c.of(s.Owner)[0]}
-	f.Volumes, err = seeded(f.Volumes, j.Wants[0].DesiredState, j.source)
+	f := &openedBackup{Manifest: m.For(j.owner(), owned), snapshot: s, newest: c.of(s.Owner)[0]}
+	f.Volumes, err = assignSeedVolume(f.Volumes, j.Wants[0].DesiredState, j.source)
 	return f, err
 }
 
-// downloadsBuild reports whether a restore needs the build of a backup from its registry.
-func (j *Job) downloadsBuild(want plan.Request, then backup.App) bool {
-	runs := slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyDigest] == then.Digest })
-	return then.Digest != "" && want.HasImage(then.Image) && !runs
+// downloadsBuild reports whether a restore would have to download the App's build from its registry: the request is pinned to the build in the backup,
+// and no existing instance has that build.
+func (j *Job) downloadsBuild(want plan.Request, saved backup.App) bool {
+	runs := slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyDigest] == saved.Digest })
+	return saved.Digest != "" && want.HasImage(saved.Image) && !runs
 }
 
 // checkImages returns an error if the images can't start on the data of a backup.
-func (j *Job) checkImages(ctx context.Context, f *found) error {
+func (j *Job) checkImages(ctx context.Context, f *openedBackup) error {
 	if err := cmp.Or(j.checkSeed(f), j.checkVersions(f), j.checkDatabases(ctx, f)); err != nil {
 		return err
 	}
 	for _, want := range j.Wants {
-		then, _ := f.App(want.App.Name)
-		if j.downloadsBuild(want, then) && j.isDeleted(ctx, want, then.Digest) {
-			return refuse("%s has the data of the build %s of %s, which the registry has deleted. To start with the build that the tag has now, "+
+		saved, _ := f.App(want.App.Name)
+		if j.downloadsBuild(want, saved) && j.isBuildDeleted(ctx, want, saved.Digest) {
+			return validationError("%s has the data of the build %s of %s, which the registry has deleted. To start with the build that the tag has now, "+
 				"set backup.pin_images = false. Or set the image to a tag with the version of that time (%s)",
-				f, then.Digest, then.Image, cmp.Or(then.Version, "unknown"))
+				f, saved.Digest, saved.Image, cmp.Or(saved.Version, "unknown"))
 		}
 	}
 	return nil
 }
 
-// errMisfit is an inventory.ErrRefused for a backup whose database a service could not open.
-var errMisfit = fmt.Errorf("%w", inventory.ErrRefused)
+// errIncompatibleDatabase means that a service could not open the database in a backup. It matches inventory.ErrRefused.
+var errIncompatibleDatabase = fmt.Errorf("%w", inventory.ErrRefused)
 
-func (j *Job) checkDatabases(ctx context.Context, f *found) error {
+// checkDatabases returns errIncompatibleDatabase if the tags of the backup's volumes show that an image can't open their data.
+func (j *Job) checkDatabases(ctx context.Context, f *openedBackup) error {
 	tags := map[string]map[string]string{}
 	for _, v := range f.Volumes {
 		tags[v.Name] = v.Config
 	}
 
 	for _, want := range j.Wants {
-		f.pin(&want)
+		f.pinBuild(&want)
 		if err := j.Engine.CheckEarlierData(ctx, want, want.Expected.Digest, tags); err != nil {
-			return fmt.Errorf("%w: %s %w", errMisfit, f, err)
+			return fmt.Errorf("%w: %s %w", errIncompatibleDatabase, f, err)
 		}
 	}
 	return nil
 }
 
-// isDeleted reports whether a registry has an App's tag, but not a build. The engine explains all other failures.
-func (j *Job) isDeleted(ctx context.Context, want plan.Request, digest string) bool {
+// isBuildDeleted reports whether the registry still has the App's image tag, but no longer the build with the given digest. It returns false after any
+// other registry error, which the rollout reports later.
+func (j *Job) isBuildDeleted(ctx context.Context, want plan.Request, digest string) bool {
 	tag, inRegistry := image.RegistryName(want.App.Image, j.Engine.Remotes)
 	if !inRegistry || j.Engine.Registry == nil {
 		return false
 	}
+
 	build := tag
 	build.Reference = digest
 	if _, err := j.Engine.Registry.Digest(ctx, build); !errors.Is(err, registry.ErrNotFound) {
@@ -145,22 +159,25 @@ func (j *Job) isDeleted(ctx context.Context, want plan.Request, digest string) b
 	return err == nil
 }
 
-// checkVersions returns an error if the type of an App knows that it can't open the data. A stack checks the tags of its volumes.
-func (j *Job) checkVersions(f *found) error {
-	for _, then := range f.Apps {
-		now := j.Wants[0].App
-		for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(then.Name) {
-			if then.Upstream != "" {
-				now.Type, now.Version = raw.Config[app.KeyType], raw.Config[app.KeyVersion]
+// checkVersions returns an error if an App's type, such as postgres, can't open the backup's data with the current version. It skips the services of a
+// stack, which are checked by the tags of their volumes.
+func (j *Job) checkVersions(f *openedBackup) error {
+	for _, saved := range f.Apps {
+		// For an upstream, the current type and version come from its instances instead of the configuration.
+		current := j.Wants[0].App
+		for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(saved.Name) {
+			if saved.Upstream != "" {
+				current.Type, current.Version = raw.Config[app.KeyType], raw.Config[app.KeyVersion]
 			}
 		}
-		kind, err := j.Engine.Types.Get(now.Type)
-		if err != nil || now.Owner != "" || now.Type != then.Type {
+
+		kind, err := j.Engine.Types.Get(current.Type)
+		if err != nil || current.Owner != "" || current.Type != saved.Type {
 			continue
 		}
-		if step := version.CheckStep(kind.Type().Versions, then.Version, now.Version); !step.Allowed || step.Upgrade {
-			return refuse("%s has the data of version %s of App %q, which version %s can't open. Restore it with that version, and then update",
-				f, then.Version, then.Name, now.Version)
+		if step := version.CheckStep(kind.Type().Versions, saved.Version, current.Version); !step.Allowed || step.Upgrade {
+			return validationError("%s has the data of version %s of App %q, which version %s can't open. Restore it with that version, and then update",
+				f, saved.Version, saved.Name, current.Version)
 		}
 	}
 	return nil

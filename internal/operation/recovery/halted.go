@@ -16,10 +16,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Halted is the argument backup of a group with running = false. No rollout gives it to the instances, so they get app.KeyHaltedBackup.
+// Halted is the backup policy of a group that is stopped by running = false. Normally a rollout stores the policy on the instances, where the backup
+// agents read it. A stopped group has no rollout, so its instances get the policy in a separate tag, app.KeyHaltedBackup.
 type Halted struct {
 	Policy
-	Images map[string]string // as the user wrote them, by the name of each App of the group
+	Images map[string]string // the image of each App in the group as the user wrote it, keyed by App name
 }
 
 func (h Halted) owns(raw incus.Instance) bool {
@@ -27,7 +28,7 @@ func (h Halted) owns(raw incus.Instance) bool {
 	return listed
 }
 
-// Check returns an error if an agent could not back up the group. Its next start checks the rest.
+// Check returns an error if the agents could not back up the group. The remaining checks of Job.Check run when the group is started again.
 func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) error {
 	if h.To == "" {
 		return nil
@@ -37,9 +38,10 @@ func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) erro
 	if err != nil || len(own) == 0 {
 		return err
 	}
+
 	for _, other := range append([]string{h.Project}, h.AlsoIn...) {
 		if other != "" && other != e.Incus.Project() {
-			return refuse("backup names a backup in project %q. Each project needs its own homelabops_backup", other)
+			return validationError("backup names a backup in project %q. Each project needs its own homelabops_backup", other)
 		}
 	}
 
@@ -50,18 +52,19 @@ func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) erro
 			return err
 		}
 		if len(agents) == 0 && !slices.Contains(before.Destinations(), name) {
-			return refuse("this project has no homelabops_backup named %q. Refer to its id in backup", name)
+			return validationError("this project has no homelabops_backup named %q. Refer to its id in backup", name)
 		}
 	}
-	return cmp.Or(h.checkNamesakes(project, owner, app.OwnerOf(own[0].Config)), h.checkRepositories(project, before.Scope))
+	return cmp.Or(h.checkNameConflict(project, owner, app.OwnerOf(own[0].Config)), h.checkRepositories(project, before.Scope))
 }
 
-// Apply tells the agents.
+// Apply stores the policy on each instance of the group whose current policy differs.
 func (h Halted) Apply(ctx context.Context, e *rollout.Engine) error {
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
 		return err
 	}
+
 	shared := sharedFolderOf(project.Where(h.owns))
 	for _, raw := range project.Where(h.owns) {
 		have := app.BackupOf(raw.Config)
@@ -74,7 +77,8 @@ func (h Halted) Apply(ctx context.Context, e *rollout.Engine) error {
 	return err
 }
 
-// Warnings tells the user if no agent will back up the stopped workload. If it can't tell, the first failed backup does.
+// Warnings warns if backups of the stopped group will fail because an earlier apply was interrupted. It ignores a failure to read the server, because
+// the first failed backup reports the problem too.
 func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) app.Warnings {
 	if h.To == "" {
 		return nil
@@ -87,7 +91,8 @@ func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) app.Warnings {
 		"versions, and each backup fails. Apply once without running = false, and then stop it again."}}
 }
 
-// EndHalted follows a rollout that has succeeded, and so has given app.KeyBackup to the instances.
+// EndHalted removes app.KeyHaltedBackup from an App's instances. It is called after a successful rollout, which has stored the current policy in
+// app.KeyBackup.
 func EndHalted(ctx context.Context, e *rollout.Engine, a inventory.App) (err error) {
 	for _, i := range a.Instances() {
 		if i.Config[app.KeyHaltedBackup] != "" {

@@ -1,5 +1,12 @@
-// Package recovery brings backups back: into new volumes, as a restore point, or into a sandbox. It works before and after the apply of a stack,
-// an App or an instance. The engine then finds volumes and restore points like any others.
+// Package recovery restores backups for a group of Apps (a stack, or a single App or instance). The group's name is the owner of its backups. The restic
+// repository is accessed through agents, the containers of a homelabops_backup. There are three kinds of restore:
+//
+// With backup.restore, a group without instances gets new volumes with the data of a backup. With restore_point, a backup is downloaded and becomes a
+// restore point, to which the running group then returns. With backup.drill_every, a drill tests the latest backup by starting the group on it in a
+// sandbox.
+//
+// The package runs before and after the rollout, which treats the resulting volumes and restore points like any others. An upstream is an App that the
+// group depends on, such as its database; with restore = true, its volumes are part of the group's backups.
 package recovery
 
 import (
@@ -21,24 +28,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Values of Policy.Restore, besides the ID of a backup.
+// Special values of Policy.Restore. Any other value that is not empty is the ID of a backup.
 const (
 	Latest = "latest"
 	None   = "none"
 )
 
-// Policy is the argument backup.
+// Policy holds the value of the resource's `backup` argument.
 type Policy struct {
 	app.Backup
-	Project    string // of Backup.To, if the user has written it
-	Restore    string
-	From       string // whose backups are restored; empty for the own ones
+	Project    string // the project of Backup.To, if the user has specified it
+	Restore    string // Latest, None, the ID of a backup, or empty
+	From       string // the owner whose backups are restored; empty for the group's own backups
 	DrillEvery time.Duration
 
-	AlsoIn       []string // the projects of Backup.AlsoTo, as far as the user has written them
-	DrillSees    []string // folders of the server
-	AcceptDamage string   // the ID of a backup
-	Unpinned     bool     // restored data starts with the present builds
+	AlsoIn       []string // the projects of Backup.AlsoTo that the user has specified
+	DrillSees    []string // the server folders that a drill mounts live, instead of restoring them
+	AcceptDamage string   // the ID of a backup that may be restored although it has damaged files
+	Unpinned     bool     // start restored data with the current image builds, not with the builds that wrote it
 }
 
 // Restores reports whether new volumes get the data of a backup.
@@ -47,22 +54,22 @@ func (p Policy) Restores() bool { return p.Restore != "" && p.Restore != None }
 // Intent describes the backups, restores and drills of an apply.
 type Intent struct {
 	Policy
-	Before     Policy // in the state
-	Drills     bool   // in this apply
+	Before     Policy // the policy in the Terraform state
+	Drills     bool   // this apply runs a drill
 	FirstDrill bool   // this apply turns drills on
-	LostData   bool   // the node with the data of a stack is gone, although services on other nodes may run
+	LostData   bool   // the node with a stack's data is lost, although services on other nodes may still run
 }
 
-// Job is the backup's part in one plan or apply. In an apply, its engine has the locks.
+// Job does the backup-related work of one plan or apply. In an apply, its engine must hold the group's locks.
 type Job struct {
 	sandbox.Sandbox
 	Intent
 
 	agents   backup.Agents
-	live     restore.Live
-	source   *app.Source // nil unless the job is for a cluster that can be backed up
-	restored *found      // what RestoreData has restored, now or in an earlier apply; nil for nothing
-	damage   string      // lists the files that the downloads could not give whole, until judgeDamage
+	live     restore.Live  // the group's existing instances and volumes
+	source   *app.Source   // nil unless the App is a cluster (such as PostgreSQL) that can be backed up
+	restored *openedBackup // the backup that RestoreData has restored, in this apply or an earlier one; nil if none
+	damage   string        // the damaged files that downloads have reported since the last checkDamage
 	warnings app.Warnings
 }
 
@@ -74,16 +81,19 @@ var (
 
 func (j *Job) owner() string { return rollout.OwnerOf(j.Wants) }
 
-// owns reports whether a volume is not that of an upstream. A stack has no upstreams, but the replicas of a service have volumes of their own.
+// owns reports whether a volume belongs to the group itself rather than to an upstream. A stack has no upstreams, so it owns every volume, including the
+// per-replica volumes that are tagged with the name of a service.
 func (j *Job) owns(v volume.Identity) bool {
 	return j.Wants[0].App.IsService() || v.Holder() == j.owner()
 }
 
-// hasHolder reports false for the volume of a replica whose service the configuration no longer has. Job.live lacks such volumes.
-func (j *Job) hasHolder(v volume.Identity) bool {
+// isHolderConfigured reports whether the stack or App that a volume belongs to is in the configuration. It is false for a per-replica volume of a
+// removed service. Job.live doesn't include such volumes.
+func (j *Job) isHolderConfigured(v volume.Identity) bool {
 	return v.Holder() == j.owner() || slices.ContainsFunc(j.Wants, func(want plan.Request) bool { return want.App.Name == v.Holder() })
 }
 
+// read sets j.source, and loads j.agents and j.live from the server.
 func (j *Job) read(ctx context.Context) (err error) {
 	kind, err := j.Engine.Types.Get(j.Wants[0].App.Type)
 	if err != nil {
@@ -98,14 +108,15 @@ func (j *Job) read(ctx context.Context) (err error) {
 	return err
 }
 
-// returnsTo returns the ID of the backup that restore_point asks for; empty for none.
-func (j *Job) returnsTo() (id string) {
+// restorePointBackupID returns the ID of the backup that restore_point asks for, or "" if it asks for none.
+func (j *Job) restorePointBackupID() (id string) {
 	for _, want := range j.Wants {
 		id = cmp.Or(id, app.BackupID(want.GoesBackTo(want.Prior.App)))
 	}
 	return id
 }
 
+// failure wraps cause in a *rollout.Failure, unless cause is nil or already contains one.
 func (j *Job) failure(kind error, doing string, cause error) error {
 	if errors.As(cause, new(*rollout.Failure)) || cause == nil {
 		return cause
@@ -116,28 +127,33 @@ func (j *Job) failure(kind error, doing string, cause error) error {
 	return &rollout.Failure{Kind: kind, App: j.owner(), Doing: doing, Cause: retry.ExplainCancel(cause), Now: []string{"None of its instances was changed."}}
 }
 
-// RestoreData restores what the apply needs. Errors contain a *rollout.Failure.
+// RestoreData runs before the rollout. It downloads the backup that restore_point names, or else restores the backup that backup.restore selects. Errors
+// contain a *rollout.Failure.
 func (j *Job) RestoreData(ctx context.Context) (app.Warnings, error) {
 	if j.To == "" {
 		return nil, nil
 	}
-	err := j.admit(ctx)
+
+	err := j.validateForApply(ctx)
 	if err != nil {
 		return nil, j.failure(err, "prepare its backup", err)
 	}
-	if id := j.returnsTo(); id != "" {
-		err = j.download(ctx, id)
+
+	if id := j.restorePointBackupID(); id != "" {
+		err = j.downloadRestorePoint(ctx, id)
 	} else {
 		err = j.restore(ctx)
 	}
 	return j.warnings, j.failure(ErrRestore, "restore its backup", err)
 }
 
-// admit repeats the checks of the plan. If the agent of a running group is gone, the refresh warns, and the apply goes on.
-func (j *Job) admit(ctx context.Context) error {
+// validateForApply repeats the checks of the plan, and checks that the agents exist. A missing agent is tolerated if the group is running and already
+// used that backup: the refresh warns about it, and the apply continues.
+func (j *Job) validateForApply(ctx context.Context) error {
 	if err := j.read(ctx); err != nil {
 		return err
 	}
+
 	if hadAgent := j.serves() && j.Before.To == j.To; len(j.agents) == 0 && !hadAgent {
 		return inventory.Refusal("this project has no homelabops_backup named %q. Refer to its id in backup.to", j.To).Err
 	}
@@ -146,32 +162,35 @@ func (j *Job) admit(ctx context.Context) error {
 			continue
 		}
 		if agents, err := backup.FindAgents(ctx, j.Engine.Points(), name); err != nil || len(agents) == 0 {
-			return cmp.Or(err, refuse("this project has no homelabops_backup named %q. Refer to its id in backup.also_to", name))
+			return cmp.Or(err, validationError("this project has no homelabops_backup named %q. Refer to its id in backup.also_to", name))
 		}
 	}
-	if err := j.checkAgents(ctx); err != nil {
+
+	if err := j.checkAgentsSupportClusters(ctx); err != nil {
 		return err
 	}
-	problems, err := j.coverage(ctx)
+	problems, err := j.coverageProblems(ctx)
 	return errors.Join(err, inventory.Errors(problems))
 }
 
-// Restored reports whether RestoreData has given the group its volumes.
+// Restored reports whether RestoreData has restored the group's data from a backup.
 func (j *Job) Restored() bool { return j.restored != nil }
 
-// WithBuild returns a request with the build that has written the restored data, if it has the same image. Its tag may have moved since.
+// WithBuild pins a request to the image build that wrote the restored data, because the image's tag may point to a newer build by now. The build is
+// pinned only if the request has the same image as the backup.
 func (j *Job) WithBuild(want plan.Request) plan.Request {
 	if j.restored != nil {
-		j.restored.pin(&want)
+		j.restored.pinBuild(&want)
 	}
 	return want
 }
 
-// Finish follows an apply that has succeeded.
+// Finish runs after a successful apply. It marks a restore as complete, and deletes downloaded backups.
 func (j *Job) Finish(ctx context.Context) app.Warnings {
 	if j.To == "" {
 		return nil
 	}
+
 	ctx, stop := retry.Detached(ctx, retry.OperationTimeout)
 	defer stop()
 	err := retry.WhileTemporary(ctx, j.Engine.Clock, func() error {
@@ -183,7 +202,8 @@ func (j *Job) Finish(ctx context.Context) app.Warnings {
 	return nil
 }
 
-// tagVolumes sets app.KeyRestoring and app.KeyInBackup.
+// tagVolumes sets app.KeyRestoring on all volumes of the group to restoring, the ID of a backup or "" to clear the tag. It also marks the volumes of
+// upstreams as part of the group's backups (app.KeyInBackup).
 func (j *Job) tagVolumes(ctx context.Context, restoring string) error {
 	live, err := j.Engine.ReadLive(ctx, j.Wants)
 	for _, v := range live.Volumes {
@@ -196,16 +216,18 @@ func (j *Job) tagVolumes(ctx context.Context, restoring string) error {
 	return err
 }
 
-// mayBeDownload judges a volume by its name. A download is named after the volume that it is for, which may be that of an upstream.
+// mayBeDownload reports whether a volume's name could be that of a downloaded backup. The owner can't be told from the name, because a download is named
+// after the volume that it will replace, which may belong to an upstream.
 func mayBeDownload(name string) bool {
 	return volume.IsPartial(name) || strings.Contains(name, "-"+app.BackupPoint(""))
 }
 
-// DeleteDownloads deletes an owner's downloads, also the unfinished ones, and the snapshots that a return has copied from them.
+// DeleteDownloads deletes the volumes that hold an owner's downloaded backups, including unfinished downloads. It also deletes the snapshots that were
+// copied from them during a return to a restore point.
 func DeleteDownloads(ctx context.Context, e *rollout.Engine, owner string) error {
 	volumes := e.Volumes(nil)
 	all, err := volumes.Where(ctx, nil, mayBeDownload, func(v volume.Stored) bool {
-		return v.Config[app.KeyDownload] == owner || volume.IsPartialOf(unfinished(owner), v.Name)
+		return v.Config[app.KeyDownload] == owner || volume.IsPartialOf(partialDownloadOwner(owner), v.Name)
 	})
 	for _, v := range all {
 		if at := strings.LastIndex(v.Name, app.BackupPoint("")); at >= 0 && v.Original() != "" {

@@ -41,7 +41,7 @@ func TestToWhichBackupAStackCanReturn(t *testing.T) {
 	} {
 		c.volume.Owner = "shop"
 		j := jobFor(renderer.AppSpec{Name: "web", Image: "web:1", Volumes: []renderer.Volume{{Common: &c.volume}}}, c.replicas)
-		expect(t, c.what, "", j.checkReturn(&found{Manifest: c.manifest}), c.want)
+		expect(t, c.what, "", j.checkReturn(&openedBackup{Manifest: c.manifest}), c.want)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestWhichVersionCanOpenABackup(t *testing.T) {
 		j := jobFor(renderer.AppSpec{Name: "db", Type: "postgres", Version: "17.1", Owner: c.stack}, 1)
 		j.Engine = &rollout.Engine{Types: types}
 		j.live.Instances = []incus.Instance{{Config: map[string]string{app.KeyApp: "db", app.KeyType: "postgres", app.KeyVersion: "15.2"}}}
-		expect(t, c.what, "", j.checkVersions(&found{Manifest: backup.Manifest{Apps: []backup.App{c.then}}}), c.want)
+		expect(t, c.what, "", j.checkVersions(&openedBackup{Manifest: backup.Manifest{Apps: []backup.App{c.then}}}), c.want)
 	}
 }
 
@@ -98,6 +98,6 @@ func TestToWhichBackupAClusterCanReturn(t *testing.T) {
 		}
 
 		manifest := backup.Manifest{Apps: []backup.App{{Name: "db", Image: "db:old", Version: c.then}}, Volumes: saved}
-		expect(t, c.what, "", j.checkReturn(&found{Manifest: manifest}), c.want)
+		expect(t, c.what, "", j.checkReturn(&openedBackup{Manifest: manifest}), c.want)
 	}
 }

@@ -11,36 +11,45 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-func (j *Job) situation() situation {
-	s := situation{Policy: j.Policy, owner: j.owner(), origin: j.origin(), serves: j.serves(), configured: j.wanted()}
+// This file carries out backup.restore: it gives a group without instances the volumes and server folders of a backup. The rules for whether and what to
+// restore are in decide.go and decide_folder.go.
+
+// groupState classifies the group's existing volumes, and finds the configured volumes that are missing.
+func (j *Job) groupState() groupState {
+	s := groupState{Policy: j.Policy, owner: j.owner(), origin: j.origin(), serves: j.serves(), configured: j.desiredVolumes()}
 	for _, v := range j.live.Volumes {
 		switch own := j.owns(v.Identity()); {
-		case own && j.Excludes(v.Config[app.KeyVolume]) && v.Config[app.KeyRestoring] == "": // it needs no moment
+		case own && j.Excludes(v.Config[app.KeyVolume]) && v.Config[app.KeyRestoring] == "":
+			// An excluded volume doesn't have to be consistent with the others, so it doesn't affect the decision.
 		case !own && v.Config[app.KeyInBackup] == "":
-			s.fresh = append(s.fresh, v)
+			s.freshUpstreamVolumes = append(s.freshUpstreamVolumes, v)
 		case v.Config[app.KeyRestoring] != "":
-			s.begun = append(s.begun, v)
+			s.restoringVolumes = append(s.restoringVolumes, v)
 		default:
-			s.data = append(s.data, v)
+			s.dataVolumes = append(s.dataVolumes, v)
 		}
 	}
-	s.missing = slices.DeleteFunc(j.wanted(), func(w wanted) bool {
-		return j.Excludes(w.key()) || slices.ContainsFunc(j.live.Volumes, func(v volume.Stored) bool { return w.is(v.Identity()) })
+
+	s.missing = slices.DeleteFunc(j.desiredVolumes(), func(w desiredVolume) bool {
+		return j.Excludes(w.key()) || slices.ContainsFunc(j.live.Volumes, func(v volume.Stored) bool { return w.matches(v.Identity()) })
 	})
 	return s
 }
 
+// serves reports whether the group has an active instance, not counting its upstreams. A stack that has lost the node with its data counts as not
+// serving, so that it can be restored.
 func (j *Job) serves() bool {
 	return !j.LostData && slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool {
 		return !j.Wants[0].App.Restore[raw.Config[app.KeyApp]] && app.Current(raw.Config)[app.KeyPhase] == string(app.Active)
 	})
 }
 
-// decide returns the backup that the group starts with; nil for none.
-func (j *Job) decide(ctx context.Context, s situation) (*found, error) {
-	if needed, err := s.asksRepository(); !needed {
+// selectBackup returns the backup from which the group's volumes are restored, or nil if they are not restored.
+func (j *Job) selectBackup(ctx context.Context, s groupState) (*openedBackup, error) {
+	if needed, err := s.needsBackupList(); !needed {
 		return nil, err
 	}
+
 	c, err := j.catalog(ctx, cmp.Or(j.Restore, Latest))
 	if err != nil {
 		return nil, fmt.Errorf("%w\nTo start without a look at the repository, set backup.restore = %q", err, None)
@@ -49,23 +58,25 @@ func (j *Job) decide(ctx context.Context, s situation) (*found, error) {
 	if chosen == nil {
 		return nil, err
 	}
+
 	f, err := j.open(ctx, c, *chosen)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkStorage(f, s.missing, nil); err != nil {
+	if err := checkStorageMatches(f, s.missing, nil); err != nil {
 		return nil, err
 	}
-	if accepted, err := s.accepts(f); !accepted {
+	if accepted, err := s.shouldRestore(f); !accepted {
 		return nil, err
 	}
 	return f, j.checkImages(ctx, f)
 }
 
-// restore gives a group without instances the volumes and the folders of a backup, as backup.restore says.
+// restore restores the volumes and server folders that backup.restore asks for. The folders' files are downloaded first, but are moved into place only
+// after the volumes have been restored.
 func (j *Job) restore(ctx context.Context) error {
-	s := j.situation()
-	f, err := j.decide(ctx, s)
+	s := j.groupState()
+	f, err := j.selectBackup(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -73,6 +84,7 @@ func (j *Job) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if err := j.fetchFolders(ctx, folders); err != nil {
 		return err
 	}
@@ -80,47 +92,56 @@ func (j *Job) restore(ctx context.Context) error {
 		if err := j.restoreVolumes(ctx, s, f); err != nil {
 			return err
 		}
-	} else if len(s.data) == 0 {
+	} else if len(s.dataVolumes) == 0 {
 		j.restored = folders.from
 	}
 	return j.publishFolders(ctx, folders)
 }
 
-func (j *Job) restoreVolumes(ctx context.Context, s situation, f *found) error {
-	volumes, err := j.place(ctx, f)
+// restoreVolumes creates and fills the volumes of a backup that the server lacks, and restores the group's new upstreams. It tags the volumes with the
+// backup's ID, so that an interrupted restore continues with the same backup.
+func (j *Job) restoreVolumes(ctx context.Context, s groupState, f *openedBackup) error {
+	volumes, err := j.planVolumes(ctx, f)
 	if err != nil {
 		return err
 	}
-	ofRemoved, err := j.Engine.Volumes(nil).Where(ctx, nil, volume.NamesOf(j.owner()), func(v volume.Stored) bool { return !j.hasHolder(v.Identity()) })
+	ofRemovedServices, err := j.Engine.Volumes(nil).Where(ctx, nil, volume.NamesOf(j.owner()), func(v volume.Stored) bool {
+		return !j.isHolderConfigured(v.Identity())
+	})
 	if err != nil {
 		return err
 	}
+
+	// Skip the volumes of upstreams, existing volumes, and excluded volumes that are no longer configured.
 	for _, v := range f.Volumes {
 		switch {
-		case !j.owns(v.Identity), counterpart(j.live.Volumes, v) != nil, counterpart(ofRemoved, v) != nil:
+		case !j.owns(v.Identity), findCounterpart(j.live.Volumes, v) != nil, findCounterpart(ofRemovedServices, v) != nil:
 			delete(volumes, v.Folder)
-		case j.Excludes(v.Config[app.KeyVolume]) && !isWanted(s.configured, v):
+		case j.Excludes(v.Config[app.KeyVolume]) && !isDesired(s.configured, v):
 			delete(volumes, v.Folder)
-		case j.hasHolder(v.Identity): // nothing would remove the tag from any other
+		case j.isHolderConfigured(v.Identity): // don't tag the volume of a removed service, because Finish would never clear that tag
 			volumes[v.Folder].Config[app.KeyRestoring] = f.snapshot.ID
 		}
 	}
-	if err := j.fill(ctx, f, volumes); err != nil {
+
+	if err := j.fillVolumes(ctx, f, volumes); err != nil {
 		return err
 	}
-	if err := j.restoreUpstreams(ctx, f, s.fresh); err != nil {
+	if err := j.restoreUpstreams(ctx, f, s.freshUpstreamVolumes); err != nil {
 		return err
 	}
-	for _, p := range s.notices(f, inApply) {
+
+	for _, p := range s.restoreWarnings(f, applyTitles) {
 		j.warnings = append(j.warnings, p.Warning())
 	}
 	j.restored = f
 	return j.tagVolumes(ctx, f.snapshot.ID)
 }
 
-// restoreUpstreams replaces the data with which the upstreams have started. Their own applies don't know of the backup.
-func (j *Job) restoreUpstreams(ctx context.Context, f *found, fresh []volume.Stored) error {
-	p, err := j.asPoint(ctx, f, fresh)
+// restoreUpstreams replaces the initial data of newly created upstreams with their data from the backup. Their own applies could not do that, because
+// the backup belongs to this group.
+func (j *Job) restoreUpstreams(ctx context.Context, f *openedBackup, fresh []volume.Stored) error {
+	p, err := j.createRestorePoint(ctx, f, fresh)
 	if err != nil || len(p.Volumes) == 0 {
 		return err
 	}

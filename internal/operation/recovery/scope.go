@@ -14,9 +14,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// mounted returns the paths of the server that the group mounts, and the shares of its backup.
-func (j *Job) mounted() []string {
-	sources := j.savedShares()
+// This file validates the arguments that define the scope of a backup: backup.also_to, backup.folders, backup.drill_sees and backup.exclude.
+
+// mountedSources returns the server paths that the group mounts, and the network shares that its backups cover, sorted.
+func (j *Job) mountedSources() []string {
+	sources := j.backedUpShares()
 	for _, want := range j.Wants {
 		for _, device := range want.App.Devices {
 			if app.IsHostPath(device) {
@@ -27,14 +29,15 @@ func (j *Job) mounted() []string {
 	return slices.Compact(slices.Sorted(slices.Values(sources)))
 }
 
-// checkScope refuses an entry of a list that would have no effect.
+// checkScope rejects list entries that would have no effect, such as a folder that the group doesn't mount.
 func (j *Job) checkScope(ctx context.Context) error {
 	for _, project := range j.AlsoIn {
 		if project != j.Engine.Incus.Project() {
-			return refuse("backup.also_to has a backup in project %q. Each project needs its own homelabops_backup", project)
+			return validationError("backup.also_to has a backup in project %q. Each project needs its own homelabops_backup", project)
 		}
 	}
-	mounted := j.mounted()
+
+	mounted := j.mountedSources()
 	listed := cmp.Or(inventory.Joined(mounted), "none")
 	if shares := j.shareNames(); len(shares) > 0 {
 		listed += ". Its shares are: " + inventory.Joined(shares)
@@ -42,26 +45,30 @@ func (j *Job) checkScope(ctx context.Context) error {
 	for _, folder := range j.Folders {
 		overlaps := func(source string) bool { return app.Within(source, folder) || app.Within(folder, source) }
 		if folder != j.Shared && !slices.ContainsFunc(mounted, overlaps) {
-			return refuse("backup.folders has %s, which it doesn't mount. Its paths of the server are: %s", folder, listed)
+			return validationError("backup.folders has %s, which it doesn't mount. Its paths of the server are: %s", folder, listed)
 		}
 	}
 	for _, folder := range j.DrillSees {
 		if !slices.ContainsFunc(mounted, func(source string) bool { return app.Within(source, folder) }) {
-			return refuse("backup.drill_sees has %s, which is not one of its mounts or above one. Its paths of the server are: %s", folder, listed)
+			return validationError("backup.drill_sees has %s, which is not one of its mounts or above one. Its paths of the server are: %s", folder, listed)
 		}
 	}
 	if err := j.checkExclude(); err != nil || len(j.Folders) == 0 {
 		return err
 	}
+
+	// Each node of a cluster has its own folders, so backup.folders requires all Apps to be pinned to the same node.
 	nodes, err := fleet.Read(ctx, j.Engine.Incus)
 	elsewhere := func(want plan.Request) bool { return want.Node == "" || want.Node != j.Wants[0].Node }
 	if err == nil && nodes.Mode == fleet.Cluster && slices.ContainsFunc(j.Wants, elsewhere) {
-		return refuse("each node of a cluster has its own %s. To use backup.folders, put all its instances on one node, with the argument node", j.Folders[0])
+		return validationError("each node of a cluster has its own %s. To use backup.folders, put all its instances on one node, with the argument node",
+			j.Folders[0])
 	}
 	return err
 }
 
-// checkRepositories refuses a new folder that has nothing but a repository. A folder that also has other files is backed up without it.
+// checkRepositories rejects a new entry of backup.folders that is a local backup repository, or lies inside one. A folder that contains a repository
+// among other files is allowed, and is backed up without the repository. before is the previous scope.
 func (p Policy) checkRepositories(project inventory.Project, before app.Scope) error {
 	for _, name := range p.Destinations() {
 		agents, err := backup.AgentsIn(project, nil, name)
@@ -71,20 +78,22 @@ func (p Policy) checkRepositories(project inventory.Project, before app.Scope) e
 		if len(agents) == 0 || agents[0].Settings.Folder() == "" {
 			continue
 		}
+
 		repository := agents[0].Settings.Folder()
 		for _, folder := range p.Folders {
 			if app.Within(folder, repository) && !slices.Contains(before.Folders, folder) {
-				return refuse("backup.folders has %s, which belongs to the repository of %q. Remove it, or choose another repository", folder, name)
+				return validationError("backup.folders has %s, which belongs to the repository of %q. Remove it, or choose another repository", folder, name)
 			}
 		}
 	}
 	return nil
 }
 
-// volumeKeys returns what backup.exclude can name. A backup also has the volumes that were kept after their last use.
+// volumeKeys returns the volume names that backup.exclude can refer to. They include volumes that are no longer mounted but were kept, because those are
+// backed up too.
 func (j *Job) volumeKeys() []string {
-	keys := j.sharedKeys()
-	for _, w := range j.wanted() {
+	keys := j.sharedVolumeKeys()
+	for _, w := range j.desiredVolumes() {
 		keys = append(keys, w.key())
 	}
 	for _, v := range j.live.Volumes {
@@ -95,33 +104,37 @@ func (j *Job) volumeKeys() []string {
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
-// lacksVolume reports whether an entry of backup.exclude begins with a volume that doesn't exist.
-func (j *Job) lacksVolume(entry string) bool {
+// namesUnknownVolume reports whether an entry of backup.exclude starts with the name of a volume that doesn't exist.
+func (j *Job) namesUnknownVolume(entry string) bool {
 	key, _, _ := strings.Cut(entry, "/")
 	return key != "" && j.FolderOf(entry) == "" && !slices.Contains(j.volumeKeys(), key)
 }
 
+// checkExclude validates backup.exclude. An unknown volume is an error only in a new entry, and not during a restore: an unmounted volume that was
+// excluded is in no backup, so it is expected to be missing on a new server.
 func (j *Job) checkExclude() error {
-	recovers := j.Restores() && !j.serves() // no backup brings back a kept volume that was excluded
+	recovers := j.Restores() && !j.serves()
 	for _, entry := range j.Exclude {
 		key, _, _ := strings.Cut(entry, "/")
 		isNew := !recovers && !slices.Contains(j.Before.Exclude, entry)
 		switch {
 		case slices.Contains(j.Folders, entry):
-			return refuse("%s is in both backup.folders and backup.exclude. Remove it from both", entry)
+			return validationError("%s is in both backup.folders and backup.exclude. Remove it from both", entry)
 		case key == "" && j.FolderOf(entry) == "":
-			return refuse("backup.exclude has %s, which is in none of backup.folders. For a path in a volume, begin with the name of that volume", entry)
-		case isNew && j.lacksVolume(entry):
-			return refuse("backup.exclude has %q, but it has no volume %q. Its volumes are: %s", entry, key, cmp.Or(inventory.Joined(j.volumeKeys()), "none"))
+			return validationError("backup.exclude has %s, which is in none of backup.folders. For a path in a volume, begin with the name of that volume",
+				entry)
+		case isNew && j.namesUnknownVolume(entry):
+			return validationError("backup.exclude has %q, but it has no volume %q. Its volumes are: %s",
+				entry, key, cmp.Or(inventory.Joined(j.volumeKeys()), "none"))
 		}
 	}
 	return nil
 }
 
-// staleExclusions returns a notice for each entry that checkExclude has let pass without its volume.
-func (j *Job) staleExclusions() (all []inventory.Problem) {
+// staleExclusionWarnings warns about each entry of backup.exclude that checkExclude allows although its volume doesn't exist.
+func (j *Job) staleExclusionWarnings() (all []inventory.Problem) {
 	for _, entry := range j.Exclude {
-		if j.lacksVolume(entry) {
+		if j.namesUnknownVolume(entry) {
 			all = append(all, inventory.Warning("Exclusion has no effect", "backup.exclude has %q, but it has no such volume. Remove that entry", entry))
 		}
 	}

@@ -11,9 +11,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// Shares and the shared storage of a stack are folders of its backup.
+// This file handles two kinds of storage that a backup treats as folders: the network shares that services mount, and a stack's shared storage (the
+// argument shared_storage), which has a subfolder for each volume key.
 
-// sources returns the shares of the group with their logins.
+// sources returns what an agent needs to mount the group's folders: the scope of the backup, and the network shares with their credentials.
 func (j *Job) sources() backup.Sources {
 	s := backup.Sources{Scope: j.Scope}
 	for _, want := range j.Wants {
@@ -25,7 +26,7 @@ func (j *Job) sources() backup.Sources {
 	return s
 }
 
-// shareNames returns the shares as a user writes them.
+// shareNames returns the sorted names of the group's network shares, in the form that the user writes.
 func (j *Job) shareNames() (names []string) {
 	for _, share := range j.sources().Shares {
 		names = append(names, share.String())
@@ -33,13 +34,13 @@ func (j *Job) shareNames() (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// savedShares returns those that the backup has, or has a folder of.
-func (j *Job) savedShares() []string {
+// backedUpShares returns the names of the network shares that the backup covers completely or in part.
+func (j *Job) backedUpShares() []string {
 	return slices.DeleteFunc(j.shareNames(), func(name string) bool { return !j.HasShare(name) })
 }
 
-// sharedKeys returns those of the volumes in shared storage.
-func (j *Job) sharedKeys() (keys []string) {
+// sharedVolumeKeys returns the keys of the volumes that are in shared storage.
+func (j *Job) sharedVolumeKeys() (keys []string) {
 	for _, want := range j.Wants {
 		for _, v := range want.App.Container.Options.Shared {
 			keys = append(keys, v.Key())
@@ -48,7 +49,8 @@ func (j *Job) sharedKeys() (keys []string) {
 	return keys
 }
 
-// sharedFolderOf returns app.Scope.Shared for some instances, which may have no backup yet.
+// sharedFolderOf returns the stack's folder in shared storage (app.Scope.Shared), given its instances. It also looks at their mounts, because the
+// instances may not have a backup policy yet.
 func sharedFolderOf(instances []incus.Instance) (shared string) {
 	for _, raw := range instances {
 		shared = cmp.Or(app.BackupOf(raw.Config).Shared, shared)
@@ -59,14 +61,14 @@ func sharedFolderOf(instances []incus.Instance) (shared string) {
 	return shared
 }
 
-// checkStorage refuses a backup whose data would not reach a volume, because only one of the two is in shared storage. shared has the keys of the
-// volumes that are to be filled there.
-func checkStorage(f *found, missing []wanted, shared []string) error {
+// checkStorageMatches rejects a backup whose data would not reach a volume, because the volume has moved into or out of shared storage, or has another
+// key there. missing lists the local volumes to restore, and shared lists the keys of the volumes to restore in shared storage.
+func checkStorageMatches(f *openedBackup, missing []desiredVolume, shared []string) error {
 	const advice = "Restore it with the shared_storage and the placement of that time, and change them afterwards"
 	for _, folder := range f.Folders {
 		for _, w := range missing {
 			if slices.Contains(folder.Volumes, w.key()) {
-				return refuse("%s has volume %s in shared storage, so the local one would start empty. %s", f, w.key(), advice)
+				return validationError("%s has volume %s in shared storage, so the local one would start empty. %s", f, w.key(), advice)
 			}
 		}
 	}
@@ -75,14 +77,14 @@ func checkStorage(f *found, missing []wanted, shared []string) error {
 		unused := slices.IndexFunc(folder.Volumes, func(key string) bool { return !slices.Contains(shared, key) })
 		lacking := slices.IndexFunc(shared, func(key string) bool { return !slices.Contains(folder.Volumes, key) })
 		if unused >= 0 && lacking >= 0 {
-			return refuse("%s has the shared volume %s, which no service mounts, and lacks %s, which would start empty. "+
+			return validationError("%s has the shared volume %s, which no service mounts, and lacks %s, which would start empty. "+
 				"Restore it with the keys of that time, and change them afterwards", f, folder.Volumes[unused], shared[lacking])
 		}
 	}
 
 	for _, v := range f.Volumes {
 		if key := v.Config[app.KeyVolume]; !v.Unused && slices.Contains(shared, key) {
-			return refuse("%s has %s as a local volume, so the one in shared storage would start empty. %s", f, key, advice)
+			return validationError("%s has %s as a local volume, so the one in shared storage would start empty. %s", f, key, advice)
 		}
 	}
 	return nil

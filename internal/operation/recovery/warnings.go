@@ -9,41 +9,43 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// titles has a title for each notice of a recovery. Terraform shows only the first warning of each title, and an apply also prints the warnings of its
-// plan. So each fact has a title of its own, and the apply has other titles than the plan.
-type titles struct{ restore, empty, unmounted, upstream, newer, folder string }
+// This file builds the warnings that tell the user what backup.restore restores, and what it doesn't.
+
+// warningTitles holds the title for each kind of warning about a restore. Terraform shows only the first warning with a given title, and an apply also
+// prints the warnings of its plan. So each kind needs its own title, and the titles of the apply must differ from those of the plan.
+type warningTitles struct{ restore, empty, unmounted, upstream, newer, folder string }
 
 var (
-	inPlan = titles{
+	planTitles = warningTitles{
 		restore: "Restore from a backup", empty: "Volume will start empty", unmounted: "Volume will not be mounted",
 		upstream: "Upstream will not be restored", newer: "A newer backup exists", folder: "Folder will not be restored",
 	}
-	inApply = titles{
+	applyTitles = warningTitles{
 		restore: "Restored from a backup", empty: "Volume was not restored", unmounted: "Volume is not mounted",
 		upstream: "Upstream was not restored", newer: "An older backup was restored", folder: folderNotRestored,
 	}
 )
 
-// notices says what a backup gives a group, and what not.
-func (s situation) notices(f *found, t titles) []inventory.Problem {
+// restoreWarnings describes a restore. The first warning names the backup, and the others list the differences between the backup and the configuration.
+func (s groupState) restoreWarnings(f *openedBackup, t warningTitles) []inventory.Problem {
 	var (
 		others   []inventory.Problem
 		replaced string
 	)
 	for _, w := range s.missing {
-		if !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.is(v.Identity) }) {
+		if !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.matches(v.Identity) }) {
 			others = append(others, inventory.Warning(t.empty, "backup %s lacks volume %s, which starts empty", f.snapshot.ID, w.name))
 		}
 	}
 	for _, v := range f.Volumes {
 		holder, _ := f.App(v.Holder())
-		comesBack := holder.Upstream == "" && !s.Excludes(v.Config[app.KeyVolume])
-		if comesBack && !v.Unused && !isWanted(s.configured, v) {
+		isRestored := holder.Upstream == "" && !s.Excludes(v.Config[app.KeyVolume])
+		if isRestored && !v.Unused && !isDesired(s.configured, v) {
 			others = append(others, inventory.Warning(t.unmounted, "volume %s was in use at the time of backup %s, but the configuration no longer "+
 				"has it. It comes back as a kept volume. Mount it, or delete it if you don't need its data", v.Name, f.snapshot.ID))
 		}
 	}
-	for _, have := range s.fresh {
+	for _, have := range s.freshUpstreamVolumes {
 		if slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return v.Same(have.Identity()) }) {
 			replaced += fmt.Sprintf(". That replaces volume %s of its upstream, which is kept under another name", have.Name)
 		} else {
@@ -55,15 +57,15 @@ func (s situation) notices(f *found, t titles) []inventory.Problem {
 			others = append(others, inventory.Warning(t.folder, "backup %s has folder %s, which is not in backup.folders", f.snapshot.ID, folder.Path))
 		}
 	}
-	if newest := f.newest; newest.Time.After(f.snapshot.Time) { // the ID may be left from an earlier recovery
+	if newest := f.newest; newest.Time.After(f.snapshot.Time) { // backup.restore may still hold the ID from an earlier restore
 		others = append(others, inventory.Warning(t.newer, "it gets backup %s, but the newest is %s (%s, origin %s)",
 			f.snapshot.ID, newest.ID, backup.When(newest.Time), newest.Origin))
 	}
-	return slices.Insert(others, 0, inventory.Warning(t.restore, "it starts with the data of %s%s%s", f, f.without(), replaced))
+	return slices.Insert(others, 0, inventory.Warning(t.restore, "it starts with the data of %s%s%s", f, f.exclusionsClause(), replaced))
 }
 
-// startsEmpty is the notice for None.
-func (s situation) startsEmpty() inventory.Problem {
+// emptyStartWarning returns the warning for backup.restore = "none".
+func (s groupState) emptyStartWarning() inventory.Problem {
 	var volumes []string
 	for _, w := range s.missing {
 		volumes = append(volumes, w.name)
@@ -72,24 +74,26 @@ func (s situation) startsEmpty() inventory.Problem {
 		None, inventory.Joined(volumes))
 }
 
-// unchosen is the notice of a plan that can't ask the repository.
-func unchosen(id string) inventory.Problem {
+// deferredLookupWarning returns the warning for a plan that can't read the repository, because no agent is running yet.
+func deferredLookupWarning(id string) inventory.Problem {
 	return inventory.Warning("Backup is looked up during the apply", "it gets the data of the backup %q. The agent doesn't run yet, so only the apply "+
 		"can name the ID and the date. To see them in a plan, first apply with -target for the homelabops_backup", id)
 }
 
-// withoutEffect returns a notice if backup.restore or backup.from has changed, and nothing is restored.
-func (s situation) withoutEffect(before Policy) []inventory.Problem {
+// noEffectWarnings warns if backup.restore or backup.from has changed, but nothing will be restored.
+func (s groupState) noEffectWarnings(before Policy) []inventory.Problem {
 	changed := s.Restore != before.Restore || s.From != before.From
-	if !changed || !s.Restores() || s.obstacle() == "" {
+	if !changed || !s.Restores() || s.reasonNotToRestore() == "" {
 		return nil
 	}
+
 	advice := ""
 	switch {
 	case s.serves:
 		advice = fmt.Sprintf(". To return to a backup, set restore_point = %q with its ID", app.BackupPoint("…"))
-	case len(s.data) > 0:
+	case len(s.dataVolumes) > 0:
 		advice = ". To restore the backup instead, first rename or delete them"
 	}
-	return []inventory.Problem{inventory.Warning("Nothing is restored", "backup.restore = %q has no effect, because %s%s", s.Restore, s.obstacle(), advice)}
+	return []inventory.Problem{inventory.Warning("Nothing is restored", "backup.restore = %q has no effect, because %s%s",
+		s.Restore, s.reasonNotToRestore(), advice)}
 }
