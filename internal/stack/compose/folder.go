@@ -167,25 +167,41 @@ func PrivatePaths(v *renderer.CommonVolume) []string {
 }
 
 // checkNestedFolders rejects a mounted relative folder that is inside another one. They would become two volumes, which don't share their files. A
-// writable file inside a mounted folder has the same problem, but only causes a note.
+// writable file inside a mounted folder has the same problem, but only causes a note. So does a folder inside "..", which earlier releases accepted.
 func (r *reader) checkNestedFolders() (errs []error) {
 	all := slices.Sorted(maps.Values(r.volumeOrigins))
 	for _, outer := range all {
+		outerPath, isFolder := strings.CutPrefix(outer, folderPrefix)
+		if !isFolder {
+			continue
+		}
+
 		for _, inner := range all {
-			outerIsProject := outer == folderPrefix+"."
-			name, isFile := strings.CutPrefix(inner, filePrefix)
-			if isFile && (strings.HasPrefix(folderPrefix+name, outer+"/") || outerIsProject) {
-				r.notes.Add(noEffectNote(Ignored, "%s is inside %s, and both are mounted. "+
-					"They are two volumes, so a service's changes to one don't show in the other.", inner, outer))
+			innerPath, isFile := strings.CutPrefix(inner, filePrefix)
+			if !isFile {
+				innerPath = strings.TrimPrefix(inner, folderPrefix)
+			}
+			if innerPath == inner || !r.isInside(innerPath, outerPath) { // without either prefix, it is a named or an anonymous volume
+				continue
 			}
 
-			isSubfolder := strings.HasPrefix(outer, folderPrefix) && strings.HasPrefix(inner, outer+"/")
-			isOtherLocalFolder := inner != outer && strings.HasPrefix(inner, folderPrefix) && !strings.HasPrefix(inner, folderPrefix+"~")
-			if isSubfolder || (outerIsProject && isOtherLocalFolder) {
-				errs = append(errs, &Error{r.displayPath(absPath(r.root, r.Files[0])), fmt.Sprintf("%s is inside %s, and both are mounted. "+
-					"As two volumes, they would not share their files. In a further Compose file, mount a named volume in place of one of them", inner, outer)})
+			if isFile || (outerPath != "." && !strings.HasPrefix(innerPath, outerPath+"/")) {
+				r.notes.Add(noEffectNote(Ignored, "%s is inside %s, and both are mounted. "+
+					"They are two volumes, so a service's changes to one don't show in the other.", inner, outer))
+				continue
 			}
+			errs = append(errs, &Error{r.displayPath(absPath(r.root, r.Files[0])), fmt.Sprintf("%s is inside %s, and both are mounted. "+
+				"As two volumes, they would not share their files. In a further Compose file, mount a named volume in place of one of them", inner, outer)})
 		}
 	}
 	return errs
+}
+
+// isInside reports whether one relative path of the Compose file is below another. A path that starts with ~ is only below another such path.
+func (r *reader) isInside(inner, outer string) bool {
+	if strings.HasPrefix(inner, "~") != strings.HasPrefix(outer, "~") {
+		return false
+	}
+	relative, err := filepath.Rel(absPath(r.folder, outer), absPath(r.folder, inner))
+	return err == nil && relative != "." && filepath.IsLocal(relative)
 }

@@ -24,6 +24,12 @@ func TestHomeFolderInAnIncludedFileIsAVolume(t *testing.T) {
 	equal(t, "paths of the server for nested folders", len(p.Services[0].App.HostPaths), 2)
 }
 
+func TestMountsAboveTheComposeFileAreComparedByTheirRealPaths(t *testing.T) {
+	const nested = "is inside"
+	equal(t, "note for siblings", strings.Contains(notes(load(t, input(t, web("volumes: [./:/app, ../data:/data]")))), nested), false)
+	equal(t, "note for a parent", strings.Contains(notes(load(t, input(t, web("volumes: ['..:/all', ./data:/data]")))), nested), true)
+}
+
 func TestUnsetVariableInAMountIsNamedWithItsLine(t *testing.T) {
 	_, err := Load(t.Context(), input(t, web("volumes: ['${DATA}:/data']")))
 	equal(t, "error", fmt.Sprint(err), "app/compose.yaml:4: the variable DATA is not set. Set it in `variables` or in .env")
