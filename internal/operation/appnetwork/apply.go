@@ -58,6 +58,8 @@ func (n Network) Apply(ctx context.Context) (subnet addresses.Subnet, err error)
 		switch {
 		case cause == nil:
 			return nil
+		case n.changesSubnet(state):
+			return n.failure(action, cause, "No instance uses the network, which may be incomplete or gone. The next apply sets it up again.")
 		case state.bridge != nil:
 			return n.failure(action, cause, mayBeCutOff)
 		case n.undoCreation(ctx) != nil:

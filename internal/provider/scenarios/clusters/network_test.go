@@ -2,6 +2,7 @@ package clusters_test
 
 import (
 	"context"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -79,6 +80,8 @@ func TestLifeOfANetwork(t *testing.T) {
 
 		shop.MustNot("destroy", shop.Destroy())
 		notes.MustNot("destroy", notes.Destroy())
+		site.Incus.FailNth(1, incustest.To(http.MethodPost, "/1.0/networks"), http.StatusBadRequest, "no more bridges")
+		Says(t, site.Apply(With(siteNetwork, "subnet", "10.78.0.0/24")), "Apply failed", "no more bridges", "No instance uses the network")
 		site.MustApply(With(siteNetwork, "subnet", "10.78.0.0/24"))
 		site.MustBeSettled(With(siteNetwork, "subnet", "10.78.0.0/24"))
 		site.MustNot("destroy", site.Destroy())
