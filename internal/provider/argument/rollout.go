@@ -56,8 +56,8 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		"healthy_deadline": schema.StringAttribute{
 			Optional: true, Validators: []validator.String{durationText{above: true}},
 			MarkdownDescription: "Timeout for a new instance to become healthy. " +
-				"If it is not set, it [follows the work](../guides/rollout-rules.md#the-deadline)." +
-				defaults("5m"),
+				"A value that you set is a fixed limit. Without one, the provider starts with 5 minutes, waits longer while a migration seems to run, " +
+				"and gives up earlier on an idle version that keeps failing; see [The deadline](../guides/rollout-rules.md#the-deadline).",
 		},
 		"settle_time": schema.StringAttribute{
 			Optional: true, Validators: []validator.String{durationText{}},
