@@ -23,6 +23,7 @@ func (m *movingTag) publishHomeServer(vaultwarden, jellyfin string) {
 	images["jellyfin/jellyfin:latest"] = filepath.Join(images["jellyfin/jellyfin:10.11.11"], jellyfin)
 	images["miniflux/miniflux:latest"] = images["miniflux/miniflux:2.3.6"]
 	images["postgres:17-trixie"], images["caddy:2"] = images["library/postgres:17.6"], images["library/caddy:2.11.2"]
+	images["library/postgres:17-trixie"], images["library/caddy:2"] = images["postgres:17-trixie"], images["caddy:2"] // as a mirror names them
 	m.now.Store(&registry.Registry{Images: images})
 }
 

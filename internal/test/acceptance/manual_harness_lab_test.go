@@ -130,13 +130,18 @@ func (r *learner) sees(release string, rows ...string) {
 	r.prints("dashboard-heimdall", "echo $RELEASE $(cat /config/rows)", strings.Join(append([]string{release}, rows...), " "))
 }
 
-// mirrorsDockerHub returns a function that moves the tag "latest" of the README's image. An empty release is the first one.
-func (r *learner) mirrorsDockerHub() (publish func(release string)) {
-	tags := newMovingTag(r.t)
+// mirrors makes the provider pull the images of Docker Hub from a registry of the test.
+func (r *learner) mirrors(tags *movingTag) {
 	r.cli.file("mirror.tf", `provider "homelabops" {
   image_remotes = { docker = { server = "https://`+tags.address+`", protocol = "oci" } }
 }`)
 	r.ofTheLab = append(r.ofTheLab, tags.address, "docker.io")
+}
+
+// mirrorsDockerHub returns a function that moves the tag "latest" of the README's image. An empty release is the first one.
+func (r *learner) mirrorsDockerHub() (publish func(release string)) {
+	tags := newMovingTag(r.t)
+	r.mirrors(tags)
 	return func(release string) {
 		images := officialDirectories()
 		images["linuxserver/heimdall:latest"] = filepath.Join(images["linuxserver/heimdall:2.7.4"], release)
