@@ -13,12 +13,12 @@ var tables = []table{
 		path: "internal/stack/plan_strategy_test.go",
 		rules: []string{
 			"plan_strategy.go", "plan_service_data.go", "plan_change.go restores applied GetsInstances", "plan.go passOnStrategy",
-			"plan_rolling.go changesReplicas asksToRoll obstacle scarceDevice whyNotRolling wantsRolling", "plan_writers.go sharesSafely",
+			"plan_rolling.go changesReplicas asksToRoll whyCannotRoll exclusiveDevice whyNotRolling wantsRolling", "plan_writers.go sharesSafely",
 		},
 		excuses: map[string]string{
 			`passOnStrategy: s.Want.StartsFirst() is true`: "any other service gets the same plan again",
 			`keepsImage: s.before != nil is true`:          "whyRestorePoint has already returned for a new service",
-			`leadsToData: s.Removed() is false`:            "no service reaches one that the file no longer has",
+			`canWriteData: s.Removed() is false`:           "no service reaches one that the file no longer has",
 			`wantsRolling: s.asksToRoll() is true`:         "whyNotRolling asks the same",
 		},
 	},
@@ -190,9 +190,9 @@ var tables = []table{
 	{path: "internal/stack/request_remount_test.go", rules: []string{"request_remount.go remounts remountAt formerVolume isDropped stillMounts"}},
 	{
 		path:  "internal/stack/check_mounts_test.go",
-		rules: []string{"check_mounts.go", "check_mounts_text.go note refusalOf", "read_files.go findData alreadyCopied", "read_facts.go isUnfinished"},
+		rules: []string{"check_mounts.go", "check_mounts_text.go recordVerdict refusalOf", "read_files.go findData alreadyCopied", "read_facts.go isUnfinished"},
 		excuses: map[string]string{
-			`importOf: !m.to.inStack() is false`:        "only a volume of the stack has an import",
+			`importOf: !m.to.inStackVolume() is false`:  "only a volume of the stack has an import",
 			`alreadyCopied: found[file] != nil is true`: deletedMeanwhile,
 			`findData: found[path] != nil is true`:      deletedMeanwhile,
 			`findData: copied[path] == "" is false`:     savesRequests,
@@ -200,19 +200,22 @@ var tables = []table{
 			`findData: len(ours) == 0 is false`:         savesRequests,
 		},
 	},
-	{path: "internal/stack/check_parts_test.go", rules: []string{"check_parts.go checkParts isNewPart checkPart", "read_files.go firstMissing folderHasFiles"}},
+	{
+		path:  "internal/stack/check_parts_test.go",
+		rules: []string{"check_parts.go checkSubpaths isNewSubpath checkSubpath", "read_files.go firstMissing folderHasFiles"},
+	},
 	{
 		path:  "internal/stack/check_volumes_test.go",
 		rules: []string{"check_volumes.go checkVolumeNames checkSharedNames", "check.go checkEnv", "deprecated.go checkTilde"},
 	},
-	{path: "internal/stack/request_imports_test.go", rules: []string{"request_imports.go expectingData needsNoImport"}},
+	{path: "internal/stack/request_imports_test.go", rules: []string{"request_imports.go withDataChecks needsNoImport"}},
 	{path: "internal/stack/request_folders_test.go", rules: []string{"request_folders.go startOf newFolders"}},
 	{path: "internal/stack/deploy/marks_test.go", rules: []string{"marks.go compareMarks checkName"}},
 	{path: "internal/stack/request_storage_test.go", rules: []string{"request_storage.go planVolume"}},
 	{path: "internal/stack/check_adopt_test.go", rules: []string{"check_adopt.go mayHaveAdopted isStale CheckFolders", "read_facts.go hasAdopted"}},
 	{path: "internal/stack/read_upgrade_test.go", rules: []string{"read_upgrade.go checkInnerMounts"}},
 	{path: "internal/stack/read_version_test.go", rules: []string{"read_version.go checkVersion"}},
-	{path: "internal/stack/read_clients_test.go", rules: []string{"read_clients.go isClient hasServerElsewhere dataFolders isOfServer"}},
+	{path: "internal/stack/read_clients_test.go", rules: []string{"read_clients.go isClient hasServerElsewhere dataFolders belongsToDatabase"}},
 	{
 		path:  "internal/stack/plan_follow_test.go",
 		rules: []string{"plan_follow.go followTags runs followedTags followsTags whyHeld updateOf joinsOtherStacks"},
@@ -227,10 +230,12 @@ var tables = []table{
 
 	// Other nodes.
 	{path: "internal/stack/placement/drain_test.go", rules: []string{"group.go canLeave"}},
-	{path: "internal/stack/plan_copies_test.go", rules: []string{"plan_copies.go sortCopies", "plan_nodes.go movesData"}},
+	{path: "internal/stack/plan_copies_test.go", rules: []string{"plan_copies.go classifyCopies", "plan_nodes.go movesData"}},
 	{
-		path:  "internal/stack/check_offline_test.go",
-		rules: []string{"check_offline.go checkAbandons whyNotBeside whyNotElsewhere lostVolumes losesData checkLostData", "check_move.go checkImportNodes"},
+		path: "internal/stack/check_offline_test.go",
+		rules: []string{
+			"check_offline.go checkAbandons whyCannotAbandon whyCannotStartElsewhere lostVolumes losesData checkLostData", "check_move.go checkImportNodes",
+		},
 		excuses: map[string]string{
 			`checkLostData: found.Recorded is true`: "a change retires a copy without a record only if it also gives up that node",
 		},
@@ -243,14 +248,14 @@ var tables = []table{
 	// The phases of an apply.
 	{
 		path:  "internal/operation/apply_test.go",
-		rules: []string{"apply.go kind take", "move.go needsOldCopies", "phases.go mayTidy", "check.go unprotected"},
+		rules: []string{"apply.go kind runPhases", "move.go needsAbandonedInstances", "phases.go mayCleanUp", "check.go unprotectedDataWarnings"},
 	},
 
 	// Backups.
 	{path: "internal/operation/recovery/catalog_test.go", rules: []string{"catalog.go choose latest"}},
 	{path: "internal/operation/recovery/point_test.go", rules: []string{"point.go checkReturn", "find.go checkVersions"}},
 	{path: "internal/operation/recovery/check_test.go", rules: []string{"check.go checkPool", "find.go downloadsBuild"}},
-	{path: "internal/operation/sandbox/check_test.go", rules: []string{"check.go obstacles", "rehearsal.go poolProblems"}},
+	{path: "internal/operation/sandbox/check_test.go", rules: []string{"check.go validationErrors", "rehearsal.go poolProblems"}},
 	{path: "internal/operation/recovery/decide_test.go", rules: []string{"decide.go"}},
 	{path: "internal/operation/recovery/decide_folder_test.go", rules: []string{"decide_folder.go"}},
 	{
