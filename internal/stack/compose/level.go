@@ -70,9 +70,10 @@ func (c *converter) dropLaterKeys() {
 
 		c.rawKeys = maps.Clone(c.rawKeys)
 		delete(c.rawKeys, key)
-		for field, value := range reflect.ValueOf(&c.config).Elem().Fields() {
+		typed := reflect.ValueOf(&c.config).Elem()
+		for _, field := range reflect.VisibleFields(typed.Type()) { // most keys are in embedded structs
 			if name, _, _ := strings.Cut(field.Tag.Get("yaml"), ","); name == key {
-				value.SetZero()
+				typed.FieldByIndex(field.Index).SetZero()
 			}
 		}
 	}
