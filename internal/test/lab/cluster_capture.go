@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Capture returns the frames that a member has exchanged with the other members during a call.
+// Capture calls during, and returns the Ethernet frames that the member sent and received in that time on its link to the other members.
 func (m Member) Capture(during func()) (frames [][]byte, err error) {
 	socket, err := openIn(m.networkNamespace(), func() (*packet.Conn, error) {
 		devices, err := net.Interfaces()
@@ -33,6 +33,8 @@ func (m Member) Capture(during func()) (frames [][]byte, err error) {
 		return nil, err
 	}
 	defer socket.Close() //nolint:errcheck // it was only read
+
+	// When during returns, an expired deadline ends the read loop below.
 	go func() {
 		during()
 		_ = socket.SetDeadline(time.Now())
@@ -49,7 +51,7 @@ func (m Member) Capture(during func()) (frames [][]byte, err error) {
 	}
 }
 
-// Command returns a command of this machine that runs in the network of a member.
+// Command returns a command that runs a program of the test machine in the member's network namespace.
 func (m Member) Command(ctx context.Context, arguments ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + m.networkNamespace()}, arguments...)...)
 }

@@ -13,10 +13,12 @@ import (
 // ordinaryBridge is the bridge that `incus admin init` creates.
 const ordinaryBridge = "incusbr0"
 
-// LANInterface is the interface with which each member is on the LAN. This machine is a client and the DHCP server there.
+// LANInterface is the interface that connects each member to the simulated LAN. On that LAN, the test machine is both a client and the DHCP
+// server.
 const LANInterface = "eth0"
 
-// OrdinaryCluster is a PrivateCluster as `incus admin init` makes it. Each member has its own copy of a NAT bridge, which this machine can't reach.
+// OrdinaryCluster starts a PrivateCluster and reconfigures it with the defaults of `incus admin init`. Instead of one network that all instances
+// share, each member has its own copy of a NAT bridge, which the test machine can't reach.
 func OrdinaryCluster(t testing.TB) *Cluster {
 	t.Helper()
 	c := PrivateCluster(t)
@@ -42,19 +44,21 @@ func OrdinaryCluster(t testing.TB) *Cluster {
 	return c
 }
 
-// LANAddress returns an unused address in the /24 of the LAN, outside its DHCP range. n is from 0 to 50.
+// LANAddress returns the n-th unused address in the LAN's /24, outside the DHCP range. n must be between 0 and 50.
 func (c *Cluster) LANAddress(n byte) netip.Addr { return c.record.Subnet.address(0, 200+n) }
 
-// PowerOff is Cut and Crash for some members at once. After Crash alone, a member's kernel still refuses connections, which clients notice sooner
-// than silence.
+// PowerOff simulates a power failure of the named members: it disconnects all of them (Cut), and then kills their daemons and instances (Crash).
+// Crash alone is less realistic, because the member's kernel still refuses connections, and clients notice that sooner than a host that doesn't
+// respond.
 func (c *Cluster) PowerOff(ctx context.Context, names ...string) error {
 	var pids []string
+	// Collect the PIDs of the running instances while the members are still reachable.
 	for _, name := range names {
-		own, err := c.Incus(ctx, "list", "location="+name, "status=running", "--columns", "p", "--format", "csv")
+		output, err := c.Incus(ctx, "list", "location="+name, "status=running", "--columns", "p", "--format", "csv")
 		if err != nil {
 			return err
 		}
-		pids = append(pids, strings.Fields(own)...)
+		pids = append(pids, strings.Fields(output)...)
 	}
 	for _, name := range names {
 		if err := c.Cut(ctx, name); err != nil {
@@ -62,7 +66,8 @@ func (c *Cluster) PowerOff(ctx context.Context, names ...string) error {
 		}
 	}
 
-	// The open connections of a killed container keep its network alive for minutes, and that would answer in place of its successor.
+	// Take down the interfaces of the running containers first. Open connections keep the network namespace of a killed container alive for
+	// minutes, and it would respond in place of the container's replacement.
 	for _, pid := range pids {
 		if err := shell(ctx, "nsenter", "--net=/proc/"+pid+"/ns/net", "ip", "link", "set", "group", "default", "down"); err != nil {
 			return err
@@ -76,12 +81,13 @@ func (c *Cluster) PowerOff(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// PowerOn starts a member's daemon. Unlike Start, it doesn't wait, because the daemon isn't ready before most members run.
+// PowerOn reconnects a member and starts its daemon. Unlike Start, it doesn't wait for the daemon, which only becomes ready once a majority of
+// the members is running.
 func (c *Cluster) PowerOn(ctx context.Context, name string) error {
 	return c.onMember(name, func(m Member) error { return errors.Join(m.heal(ctx), m.Server.spawn()) })
 }
 
-// Scrap deletes a member that the test has removed from the cluster.
+// Scrap deletes the remains of a member that the test has already removed from the Incus cluster.
 func (c *Cluster) Scrap(ctx context.Context, name string) error {
 	return c.onMember(name, func(m Member) error { return c.deleteMember(ctx, m) })
 }

@@ -11,13 +11,15 @@ import (
 	"testing"
 )
 
-// Number returns a number from 1 to 255 that no other test of this lab gets, for names and subnets. Tests run in several processes.
+// Number reserves a number from 1 to 255 that no other test of this lab gets, for use in names and subnets. Tests run in several processes, so a
+// number is reserved by creating a directory with that name. Numbers are not released until the lab is deleted.
 func Number(t testing.TB) int {
 	t.Helper()
 	dir := state(StateDir()).numbers()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatalf("reserve a number: %v", err)
 	}
+
 	for n := 1; n <= 255; n++ {
 		err := os.Mkdir(filepath.Join(dir, strconv.Itoa(n)), 0o700)
 		if err == nil {

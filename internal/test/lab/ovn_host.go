@@ -14,37 +14,41 @@ import (
 	"time"
 )
 
-// ovnTimeout limits each step of the start of OVN. Most take a few milliseconds.
+// ovnTimeout is the timeout for each step of starting OVN. Most steps take a few milliseconds.
 const ovnTimeout = time.Minute
 
-// onlyWarnings is an option of all daemons of OVN and Open vSwitch.
+// onlyWarnings is the flag that limits the log of an OVN or Open vSwitch daemon to warnings and errors.
 const onlyWarnings = "--verbose=warn"
 
-// ovnHost runs programs of OVN and Open vSwitch on this machine or on a member. Its methods fail the test.
+// ovnHost runs the programs of OVN and Open vSwitch for one host: the test machine or a cluster member. The programs are not installed, but run
+// from a directory of unpacked Debian packages. On an error, the methods fail the test.
 type ovnHost struct {
 	t         testing.TB
-	root      string // the unpacked packages
-	dir       string // databases, sockets and logs
-	namespace string // the network namespace; empty for this machine
+	root      string // directory with the unpacked packages
+	dir       string // directory for databases, sockets and logs
+	namespace string // path of the network namespace; empty for the test machine
 	daemons   []*exec.Cmd
 }
 
+// socket returns the address of a database's Unix socket, in the notation of Open vSwitch.
 func (h *ovnHost) socket(database string) string {
 	return "unix:" + filepath.Join(h.dir, database+".sock")
 }
 
+// command returns a command that runs in the host's network namespace, and finds the unpacked programs and libraries.
 func (h *ovnHost) command(ctx context.Context, program string, arguments ...string) *exec.Cmd {
 	libraries, _ := filepath.Glob(h.root + "/usr/lib/*-linux-gnu") // the pattern is valid
-	words := []string{
+	prefix := []string{
 		"env", "OVS_RUNDIR=" + h.dir, "OVN_RUNDIR=" + h.dir, "LD_LIBRARY_PATH=" + strings.Join(append(libraries, h.root+"/usr/lib"), ":"),
 		"PATH=" + strings.Join([]string{os.Getenv("PATH"), h.root + "/usr/bin", h.root + "/usr/sbin", h.root + "/usr/lib/openvswitch-switch"}, ":"),
 	}
 	if h.namespace != "" {
-		words = append([]string{"nsenter", "--net=" + h.namespace}, words...)
+		prefix = append([]string{"nsenter", "--net=" + h.namespace}, prefix...)
 	}
-	return exec.CommandContext(ctx, words[0], slices.Concat(words[1:], []string{program}, arguments)...)
+	return exec.CommandContext(ctx, prefix[0], slices.Concat(prefix[1:], []string{program}, arguments)...)
 }
 
+// run runs a program to completion and returns its output.
 func (h *ovnHost) run(program string, arguments ...string) string {
 	h.t.Helper()
 	ctx, cancel := context.WithTimeout(h.t.Context(), ovnTimeout)
@@ -56,35 +60,39 @@ func (h *ovnHost) run(program string, arguments ...string) string {
 	return strings.TrimSpace(string(output))
 }
 
-// start runs a daemon until the test ends or is killed. If the test fails, it shows the end of the daemon's log.
-func (h *ovnHost) start(name, program string, arguments ...string) {
+// startDaemon starts a daemon that runs until the test ends or the test process is killed. If the test fails, the end of the daemon's log is
+// added to the test's output.
+func (h *ovnHost) startDaemon(name, program string, arguments ...string) {
 	h.t.Helper()
 	log, err := os.Create(filepath.Join(h.dir, name+".log"))
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	defer log.Close()
+
 	daemon := h.command(h.t.Context(), program, arguments...)
 	daemon.Stderr = log
 	daemon.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := daemon.Start(); err != nil {
 		h.t.Fatal(err)
 	}
+
 	h.daemons = append(h.daemons, daemon)
 	h.t.Cleanup(func() {
-		_ = daemon.Wait() // the end of the test's context has killed it
+		_ = daemon.Wait() // the daemon was killed when the test's context ended
 		if h.t.Failed() {
 			h.t.Logf("%s:\n%s", log.Name(), Server{Log: log.Name()}.logTail())
 		}
 	})
 }
 
-// serve creates a database, and returns when its server answers.
-func (h *ovnHost) serve(database, schema string) {
+// serveDatabase creates an OVSDB database from a schema file, starts a server for it, and waits until the server responds.
+func (h *ovnHost) serveDatabase(database, schema string) {
 	h.t.Helper()
 	file := filepath.Join(h.dir, database+".db")
 	h.run("ovsdb-tool", "create", file, filepath.Join(h.root, "usr/share", schema))
-	h.start(database, "ovsdb-server", onlyWarnings, file, "--remote=p"+h.socket(database))
+	h.startDaemon(database, "ovsdb-server", onlyWarnings, file, "--remote=p"+h.socket(database))
+
 	for end := time.Now().Add(ovnTimeout); h.command(h.t.Context(), "ovsdb-client", "list-dbs", h.socket(database)).Run() != nil; {
 		if time.Now().After(end) {
 			h.t.Fatalf("%s doesn't answer after %s", h.socket(database), ovnTimeout)
@@ -93,8 +101,8 @@ func (h *ovnHost) serve(database, schema string) {
 	}
 }
 
-func (h *ovnHost) kill() {
+func (h *ovnHost) killDaemons() {
 	for _, daemon := range h.daemons {
-		_ = daemon.Process.Kill() // it may have ended
+		_ = daemon.Process.Kill() // the daemon may have exited already
 	}
 }

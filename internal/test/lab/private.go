@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// Private starts an empty server for this test only, which may reboot or delete it. Servers share the names of bridges, so each test needs
-// another name for its project.
+// Private starts a new Incus server with one empty project, and deletes it after the test. No other test uses this server, so the test may
+// reboot or delete it. Each test must choose a different project name, because bridge names are shared by all servers on the machine.
 func Private(t testing.TB, project string) *Lab {
 	t.Helper()
 	dir := fmt.Sprintf("/var/tmp/homelabops-test-%d-%s", os.Getpid(), rand.Text()[:8])
@@ -28,10 +28,11 @@ func Private(t testing.TB, project string) *Lab {
 	return l
 }
 
-// Delete deletes a private server at once, with the bridges of its stacks.
+// Delete deletes a server that Private started, without waiting for the end of the test. It also removes the network bridges that stacks
+// (deployed Compose files) have created on that server.
 func (l *Lab) Delete(t testing.TB) {
 	t.Helper()
-	bridges, _ := os.ReadDir(filepath.Join(l.server.Dir, "networks")) // none if it is deleted already
+	bridges, _ := os.ReadDir(filepath.Join(l.server.Dir, "networks")) // empty if the server was already deleted
 	err := Down(context.Background(), l.Dir(), true)
 	for _, bridge := range bridges {
 		err = errors.Join(err, removeBridge(context.Background(), bridge.Name()))

@@ -1,7 +1,8 @@
 //go:build linux
 
-// Package docker runs a real Docker with Compose for tests and benchmarks, inside tools/incus7. It has namespaces of its own, so it changes no
-// firewall, and reaches no registry. It shares /tmp and /var/tmp with its caller.
+// Package docker runs a real Docker engine with Compose for tests and benchmarks. It must run inside tools/incus7, the isolated test
+// environment. The engine has its own namespaces, so it doesn't change the machine's firewall and can't reach any registry. It shares /tmp and
+// /var/tmp with the caller.
 package docker
 
 import (
@@ -27,23 +28,25 @@ import (
 )
 
 //go:embed dockerd.sh
-var dockerd string
+var dockerdScript string
 
+// environment is the complete environment of the engine and of the commands that Run starts.
 var environment = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root"}
 
 // Docker is a running engine.
 type Docker struct {
-	pid  int
-	work string
+	pid     int
+	workDir string
 }
 
-// Start starts an engine with the lab's images of some repositories, such as "library/probe", or of one tag. It ends with the test.
+// Start starts an engine that runs until the test ends, and loads some of the lab's images into it. Each argument is either a repository, such
+// as "library/probe", to load all its tags, or a single image as REPOSITORY:TAG.
 func Start(t testing.TB, repositories ...string) *Docker {
 	t.Helper()
 	return StartWith(t, nil, repositories...)
 }
 
-// StartWith is Start with further options of dockerd.
+// StartWith is like Start, but passes additional command-line options to dockerd.
 func StartWith(t testing.TB, options []string, repositories ...string) *Docker {
 	t.Helper()
 	must := func(err error) {
@@ -55,14 +58,16 @@ func StartWith(t testing.TB, options []string, repositories ...string) *Docker {
 	if os.Getenv("HOMELABOPS_LAB_ISOLATED") == "" {
 		must(errors.New("run this in tools/incus7, as `make test-docker` does"))
 	}
+
 	system, err := image.Builder{Log: os.Stderr}.Build(t.Context(), image.Docker())
 	must(err)
-	work, err := os.MkdirTemp("/var/tmp", "docker-")
+	workDir, err := os.MkdirTemp("/var/tmp", "docker-")
 	must(err)
-	log, err := os.Create(filepath.Join(work, "log"))
+	log, err := os.Create(filepath.Join(workDir, "log"))
 	must(err)
 	defer log.Close()
-	cmd := exec.Command("bash", append([]string{"-c", dockerd, "dockerd", work, system.Rootfs}, options...)...)
+
+	cmd := exec.Command("bash", append([]string{"-c", dockerdScript, "dockerd", workDir, system.Rootfs}, options...)...)
 	cmd.Env = environment
 	cmd.Stdout = log
 	cmd.Stderr = log
@@ -71,31 +76,33 @@ func StartWith(t testing.TB, options []string, repositories ...string) *Docker {
 	}
 	must(cmd.Start())
 	t.Cleanup(func() {
-		_, _ = cmd.Process.Kill(), cmd.Wait() // with process 1, all of its namespace end
-		os.RemoveAll(work)
+		_, _ = cmd.Process.Kill(), cmd.Wait() // killing PID 1 kills every process in its namespace
+		os.RemoveAll(workDir)
 	})
-	d := &Docker{cmd.Process.Pid, work}
-	must(d.await(t.Context()))
+
+	d := &Docker{cmd.Process.Pid, workDir}
+	must(d.waitUntilReady(t.Context()))
 	for _, repository := range repositories {
-		must(d.loadAll(t.Context(), repository))
+		must(d.loadImages(t.Context(), repository))
 	}
 	return d
 }
 
-func (d *Docker) await(ctx context.Context) (err error) {
+// waitUntilReady waits up to a minute for the engine to respond. Its error includes the engine's log.
+func (d *Docker) waitUntilReady(ctx context.Context) (err error) {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 		if _, err = d.Run(ctx, "docker", "info"); err == nil {
 			return nil
 		}
 	}
-	log, _ := os.ReadFile(filepath.Join(d.work, "log"))
+	log, _ := os.ReadFile(filepath.Join(d.workDir, "log"))
 	return fmt.Errorf("%w\n%s", err, log)
 }
 
-// Pid returns the first process of the engine's namespaces.
+// Pid returns the ID of the init process of the engine's namespaces, as the caller sees it.
 func (d *Docker) Pid() int { return d.pid }
 
-// Run runs a command on Docker's server, and returns what it prints.
+// Run runs a command in the engine's namespaces, as if on the Docker host, and returns its combined output.
 func (d *Docker) Run(ctx context.Context, command ...string) (string, error) {
 	ctx, stop := context.WithTimeout(ctx, 3*time.Minute)
 	defer stop()
@@ -108,13 +115,13 @@ func (d *Docker) Run(ctx context.Context, command ...string) (string, error) {
 	return string(out), err
 }
 
-// Compose runs Compose for the project in a folder, whose name it takes.
+// Compose runs `docker compose` on the compose.yaml in folder. Compose names the project after the folder.
 func (d *Docker) Compose(ctx context.Context, folder string, arguments ...string) (string, error) {
 	command := []string{"env", "PWD=" + folder, "docker", "compose", "--project-directory", folder, "--file", folder + "/compose.yaml"}
 	return d.Run(ctx, append(command, arguments...)...)
 }
 
-// InNetwork calls do on a thread in the network of Docker's server. Sockets stay in the network in which they were opened.
+// InNetwork calls do on a thread in the engine's network namespace. Sockets that do opens stay in that namespace after it returns.
 func (d *Docker) InNetwork(do func() error) error {
 	network, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", d.pid))
 	if err != nil {
@@ -123,7 +130,7 @@ func (d *Docker) InNetwork(do func() error) error {
 	defer network.Close()
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // the thread ends with the goroutine
+		runtime.LockOSThread() // never unlocked, so that Go discards the thread with the goroutine
 		if err := unix.Setns(int(network.Fd()), unix.CLONE_NEWNET); err != nil {
 			done <- err
 			return
@@ -133,7 +140,7 @@ func (d *Docker) InNetwork(do func() error) error {
 	return <-done
 }
 
-// Dial connects from the network of Docker's server.
+// Dial opens a connection from the engine's network namespace.
 func (d *Docker) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	err = d.InNetwork(func() (err error) {
 		conn, err = (&net.Dialer{}).DialContext(ctx, network, address)
@@ -142,20 +149,22 @@ func (d *Docker) Dial(ctx context.Context, network, address string) (conn net.Co
 	return conn, err
 }
 
-func (d *Docker) loadAll(ctx context.Context, name string) (err error) {
+// loadImages loads the lab's images that match name, which is a repository or REPOSITORY:TAG, together with their other releases.
+func (d *Docker) loadImages(ctx context.Context, name string) (err error) {
 	for _, recipe := range image.Officials() {
 		if o, folder := recipe.Official, (image.Builder{}).Directory(recipe); o.Repository == name || o.Repository+":"+o.Tag == name {
-			err = errors.Join(err, d.load(ctx, folder, ".", o.Repository+":"+o.Tag))
+			err = errors.Join(err, d.loadImage(ctx, folder, ".", o.Repository+":"+o.Tag))
 			for tag := range o.Releases {
-				err = errors.Join(err, d.load(ctx, folder, tag, o.Repository+":"+tag))
+				err = errors.Join(err, d.loadImage(ctx, folder, tag, o.Repository+":"+tag))
 			}
 		}
 	}
 	return err
 }
 
-// load gives Docker the same configuration and the same layer that the lab's registry serves. release is the folder with the manifest.
-func (d *Docker) load(ctx context.Context, folder, release, name string) error {
+// loadImage loads a built image into Docker under the given name, with the same configuration and layer that the lab's registry serves. folder
+// is the image's directory, and release is the subdirectory that contains the manifest, or "." for the recipe's main tag.
+func (d *Docker) loadImage(ctx context.Context, folder, release, name string) error {
 	var manifest struct {
 		Config struct{ Digest string }
 		Layers [1]struct{ Digest string }
@@ -168,14 +177,16 @@ func (d *Docker) load(ctx context.Context, folder, release, name string) error {
 	if err = errors.Join(err, json.Unmarshal(text, &manifest)); err != nil {
 		return err
 	}
+
+	// Pack the configuration and the layer into the archive format of `docker load`.
 	config := filepath.Join(release, manifest.Config.Digest)
 	layer := manifest.Layers[0].Digest
-	archive := filepath.Join(d.work, "image.tar")
+	archive := filepath.Join(d.workDir, "image.tar")
 	list := fmt.Appendf(nil, `[{"Config": %q, "RepoTags": [%q], "Layers": [%q]}]`, config, name, layer)
-	if err := os.WriteFile(filepath.Join(d.work, "manifest.json"), list, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(d.workDir, "manifest.json"), list, 0o644); err != nil {
 		return err
 	}
-	if out, err := exec.CommandContext(ctx, "tar", "-cf", archive, "-C", d.work, "manifest.json", "-C", folder, config, layer).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "tar", "-cf", archive, "-C", d.workDir, "manifest.json", "-C", folder, config, layer).CombinedOutput(); err != nil {
 		return fmt.Errorf("pack %s: %w\n%s", name, err, out)
 	}
 	_, err = d.Run(ctx, "docker", "load", "--input", archive)

@@ -25,61 +25,67 @@ import (
 	"time"
 )
 
-// Inside is where Docker reaches the images of a Registry, without a login.
+// This file runs a private container registry that requires a login. Two processes serve the same storage: one with TLS and token authentication
+// for Incus and the provider, and one without either in Docker's network namespace.
+
+// Inside is the address at which Docker reaches the images of a Registry, without a login.
 const Inside = "127.0.0.1:5000"
 
-// Registry is Debian's docker-registry, with TLS and tokens. Incus trusts its certificate.
+// Registry is a running instance of Debian's docker-registry, with TLS and token authentication. Incus trusts its certificate.
 type Registry struct {
 	Address     string
 	Certificate string // in PEM
 
-	t      testing.TB
-	tokens *httptest.Server
+	t           testing.TB
+	tokenServer *httptest.Server
 }
 
-// StartRegistry starts a registry with one user. It ends with the test.
+// StartRegistry starts a registry that accepts one username and password, and runs until the test ends.
 func (d *Docker) StartRegistry(t testing.TB, username, password string) *Registry {
 	t.Helper()
 	r := &Registry{t: t}
-	r.tokens = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+	r.tokenServer = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		if name, secret, _ := request.BasicAuth(); name != username || secret != password {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
-		_ = json.NewEncoder(w).Encode(map[string]string{"token": r.token(request.URL.Query()["scope"]...)})
+		_ = json.NewEncoder(w).Encode(map[string]string{"token": r.signToken(request.URL.Query()["scope"]...)})
 	}))
-	t.Cleanup(r.tokens.Close)
+	t.Cleanup(r.tokenServer.Close)
 
+	// Find a free port for the registry.
 	free, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	r.must(err)
 	r.Address = free.Addr().String()
 	r.must(free.Close())
 
-	key, err := x509.MarshalPKCS8PrivateKey(r.tokens.TLS.Certificates[0].PrivateKey)
+	// The registry reuses the token server's key and certificate. The certificate goes where Incus looks for trusted ones.
+	key, err := x509.MarshalPKCS8PrivateKey(r.tokenServer.TLS.Certificates[0].PrivateKey)
 	r.must(err)
-	r.Certificate = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: r.tokens.Certificate().Raw}))
-	keyFile := r.write(filepath.Join(d.work, "key.pem"), string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
-	certificate := r.write(filepath.Join("/etc/containers/certs.d", r.Address, "ca.crt"), r.Certificate) // private to tools/incus7
+	r.Certificate = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: r.tokenServer.Certificate().Raw}))
+	keyFile := r.writeFile(filepath.Join(d.workDir, "key.pem"), string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
+	certificate := r.writeFile(filepath.Join("/etc/containers/certs.d", r.Address, "ca.crt"), r.Certificate) // tools/incus7 has its own /etc
 
-	common := fmt.Sprintf("version: 0.1\nlog: {level: error}\nstorage: {filesystem: {rootdirectory: %s/registry}}\n", d.work)
+	common := fmt.Sprintf("version: 0.1\nlog: {level: error}\nstorage: {filesystem: {rootdirectory: %s/registry}}\n", d.workDir)
 	outer := fmt.Sprintf("http: {addr: %q, tls: {certificate: %q, key: %q}}\nauth: {token: {realm: %q, service: lab, issuer: lab, rootcertbundle: %[2]q}}\n",
-		r.Address, certificate, keyFile, r.nameTokenServer())
+		r.Address, certificate, keyFile, r.registerTokenServerName())
 	program := fmt.Sprintf("/proc/%d/root/usr/bin/docker-registry", d.pid)
-	r.serve(r.Address, program, r.write(filepath.Join(d.work, "outer.yaml"), common+outer))
+	r.startServer(r.Address, program, r.writeFile(filepath.Join(d.workDir, "outer.yaml"), common+outer))
 	r.must(d.InNetwork(func() error {
-		r.serve(Inside, program, r.write(filepath.Join(d.work, "inner.yaml"), common+"http: {addr: '"+Inside+"'}\n"))
+		r.startServer(Inside, program, r.writeFile(filepath.Join(d.workDir, "inner.yaml"), common+"http: {addr: '"+Inside+"'}\n"))
 		return nil
 	}))
 	return r
 }
 
-// nameTokenServer returns its URL with the name in its certificate. The provider asks no token server at a bare private address.
-func (r *Registry) nameTokenServer() string {
+// registerTokenServerName adds the host name in the token server's certificate to /etc/hosts, and returns the server's URL with that name. The
+// name is needed because the provider doesn't contact a token server whose URL has a private IP address.
+func (r *Registry) registerTokenServerName() string {
 	const name = "example.com"
-	hosts, err := os.ReadFile("/etc/hosts") // private to tools/incus7
+	hosts, err := os.ReadFile("/etc/hosts") // tools/incus7 has its own /etc
 	r.must(err)
-	r.write("/etc/hosts", string(hosts)+"127.0.0.1 "+name+"\n")
-	return strings.Replace(r.tokens.URL, "127.0.0.1", name, 1)
+	r.writeFile("/etc/hosts", string(hosts)+"127.0.0.1 "+name+"\n")
+	return strings.Replace(r.tokenServer.URL, "127.0.0.1", name, 1)
 }
 
 func (r *Registry) must(err error) {
@@ -89,13 +95,15 @@ func (r *Registry) must(err error) {
 	}
 }
 
-func (r *Registry) write(file, content string) string {
+// writeFile writes a file, creating its directory if necessary, and returns its path.
+func (r *Registry) writeFile(file, content string) string {
 	r.must(os.MkdirAll(filepath.Dir(file), 0o755))
 	r.must(os.WriteFile(file, []byte(content), 0o600))
 	return file
 }
 
-func (r *Registry) serve(address, program, settings string) {
+// startServer starts docker-registry with the given configuration file, and waits until it listens on address.
+func (r *Registry) startServer(address, program, settings string) {
 	server := exec.CommandContext(r.t.Context(), program, "serve", settings)
 	server.Stderr = r.t.Output()
 	r.must(server.Start())
@@ -111,8 +119,8 @@ func (r *Registry) serve(address, program, settings string) {
 	r.t.Errorf("docker-registry doesn't listen on %s", address)
 }
 
-// token returns a JWT that grants scopes such as "repository:shop:pull,push".
-func (r *Registry) token(scopes ...string) string {
+// signToken returns a JWT that grants scopes such as "repository:shop:pull,push".
+func (r *Registry) signToken(scopes ...string) string {
 	var access []map[string]any
 	for _, scope := range scopes {
 		if parts := strings.Split(scope, ":"); len(parts) == 3 {
@@ -124,15 +132,15 @@ func (r *Registry) token(scopes ...string) string {
 		return base64.RawURLEncoding.EncodeToString(text)
 	}
 
-	header := encode(map[string]any{"typ": "JWT", "alg": "RS256", "x5c": [][]byte{r.tokens.Certificate().Raw}})
+	header := encode(map[string]any{"typ": "JWT", "alg": "RS256", "x5c": [][]byte{r.tokenServer.Certificate().Raw}})
 	claims := encode(map[string]any{"iss": "lab", "aud": "lab", "exp": time.Now().Add(5 * time.Minute).Unix(), "access": access})
 	sum := sha256.Sum256([]byte(header + "." + claims))
-	key, _ := r.tokens.TLS.Certificates[0].PrivateKey.(*rsa.PrivateKey)
-	signature, _ := rsa.SignPKCS1v15(rand.Reader, key, crypto.SHA256, sum[:]) // the registry refuses a bad one
+	key, _ := r.tokenServer.TLS.Certificates[0].PrivateKey.(*rsa.PrivateKey)
+	signature, _ := rsa.SignPKCS1v15(rand.Reader, key, crypto.SHA256, sum[:]) // on error, the registry rejects the token
 	return header + "." + claims + "." + base64.RawURLEncoding.EncodeToString(signature)
 }
 
-// Descriptor refers to a blob or a manifest.
+// Descriptor is an OCI content descriptor, which refers to a blob or a manifest.
 type Descriptor struct {
 	MediaType   string            `json:"mediaType"`
 	Digest      string            `json:"digest"`
@@ -141,20 +149,21 @@ type Descriptor struct {
 	Annotations map[string]string `json:"annotations,omitempty"`
 }
 
-func describe(mediaType string, content []byte) Descriptor {
+// newDescriptor returns the descriptor that refers to content.
+func newDescriptor(mediaType string, content []byte) Descriptor {
 	return Descriptor{MediaType: mediaType, Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(content)), Size: len(content)}
 }
 
 // PushBlob uploads a layer or a configuration.
 func (r *Registry) PushBlob(repository, mediaType string, content []byte) Descriptor {
 	r.t.Helper()
-	blob := describe(mediaType, content)
+	blob := newDescriptor(mediaType, content)
 	upload := r.send(http.MethodPost, repository, "https://"+r.Address+"/v2/"+repository+"/blobs/uploads/", "", nil)
 	r.send(http.MethodPut, repository, upload+"&digest="+blob.Digest, "application/octet-stream", content)
 	return blob
 }
 
-// PushManifest uploads a manifest or an index with some fields.
+// PushManifest uploads a manifest or an index under a tag. fields is its JSON content, to which PushManifest adds schemaVersion and mediaType.
 func (r *Registry) PushManifest(repository, tag, mediaType string, fields map[string]any) Descriptor {
 	r.t.Helper()
 	fields["schemaVersion"] = 2
@@ -163,17 +172,19 @@ func (r *Registry) PushManifest(repository, tag, mediaType string, fields map[st
 	r.must(err)
 
 	r.send(http.MethodPut, repository, "https://"+r.Address+"/v2/"+repository+"/manifests/"+tag, mediaType, content)
-	return describe(mediaType, content)
+	return newDescriptor(mediaType, content)
 }
 
+// send sends a request that is authorized for repository, and returns the Location header of the response. It fails the test unless the request
+// succeeds.
 func (r *Registry) send(method, repository, url, mediaType string, content []byte) (location string) {
 	r.t.Helper()
 	request, err := http.NewRequestWithContext(r.t.Context(), method, url, bytes.NewReader(content))
 	r.must(err)
-	request.Header.Set("Authorization", "Bearer "+r.token("repository:"+repository+":pull,push"))
+	request.Header.Set("Authorization", "Bearer "+r.signToken("repository:"+repository+":pull,push"))
 	request.Header.Set("Content-Type", mediaType)
 
-	response, err := r.tokens.Client().Do(request)
+	response, err := r.tokenServer.Client().Do(request)
 	r.must(err)
 	defer response.Body.Close()
 	if body, _ := io.ReadAll(response.Body); response.StatusCode >= http.StatusMultipleChoices {

@@ -2,7 +2,8 @@
 
 package image
 
-// Bindfs returns the recipe for a file system in user space, which a test copies to the emulated server.
+// Bindfs returns the recipe for an image with bindfs, a FUSE file system. A test copies the program from this image to the emulated server (see
+// lab.Host).
 func Bindfs() Recipe {
 	return Recipe{Name: "bindfs", Suite: "trixie", Description: "Debian trixie with bindfs", Packages: []string{"bindfs"}}
 }

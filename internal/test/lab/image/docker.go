@@ -2,6 +2,9 @@
 
 package image
 
+// This file contains the recipes for tests that compare the provider with Docker: the Docker engine itself, and container images that report on
+// the environment in which they run.
+
 // Docker returns the recipe for a Debian root file system with Docker, Compose and Docker's registry, for package lab/docker.
 func Docker() Recipe {
 	return Recipe{
@@ -15,8 +18,12 @@ func Docker() Recipe {
 	}
 }
 
-// probeScript writes the output of the commands in $SEE to /dev/shm/seen, which even a read-only service can write. It serves /www on port 8080.
-// $FIRST runs before all else, and $STOP at a signal, whose name is in $SIGNAL.
+// probeScript is the program of the probe images. It serves /www on port 8080, and runs the shell commands that a test passes in these
+// environment variables. The commands can use the functions at the top of the script.
+//
+//	FIRST  runs before anything else
+//	SEE    runs once the server is up; its output goes to /dev/shm/seen, which even a service with a read-only root can write
+//	STOP   runs when a signal arrives, with the signal's name in $SIGNAL
 const probeScript = `#!/bin/sh
 soon() { for _ in $(seq 100); do "$@" 2>/dev/null && return; sleep 0.2; done; echo "never: $*"; }
 get() { wget -q -O - "http://$1:8080/"; }
@@ -32,8 +39,9 @@ mv /dev/shm/seeing /dev/shm/seen
 while :; do sleep 3600 & wait; done
 `
 
-// probes returns the images whose program tells what it sees. They have the resolver of glibc, and that of busybox.
-func probes() []Recipe {
+// probeImages returns the recipes for the images that run probeScript, and for Traefik and Docker's registry. The probe images contain both the
+// DNS resolver of glibc and that of busybox.
+func probeImages() []Recipe {
 	probe := func(tag string, c Config) Recipe {
 		c.Entrypoint = []string{"probe"}
 		c.Cmd = []string{"from", "the image"}
@@ -53,11 +61,13 @@ func probes() []Recipe {
 			},
 		}
 	}
+
+	// This image runs as an ordinary user, and its busybox has a file capability.
 	capable := probe("capable", Config{User: "app"})
 	capable.Official.Repository, capable.Official.Tag = "library/capable", "latest"
 	capable.Official.Capable = []string{"/usr/bin/busybox"}
 
-	// Like Redis 8, its entry point gives up all capabilities, with the setpriv of util-linux.
+	// As in Redis 8, this image's entrypoint drops all capabilities with setpriv from util-linux.
 	dropping := probe("dropping", Config{})
 	dropping.Official.Repository, dropping.Official.Tag = "library/dropping", "latest"
 	dropping.Packages = append(dropping.Packages, "util-linux")
@@ -67,6 +77,7 @@ SETPRIV="/usr/bin/setpriv --nnp --inh-caps=-all"
 exec $SETPRIV --reuid 1000 --regid 1000 --clear-groups --bounding-set=-all probe
 `
 
+	// This image adds software that is typical of a home network: Avahi for mDNS, and OpenVPN.
 	home := probe("home", Config{})
 	home.Official.Repository, home.Official.Tag = "library/home", "latest"
 	home.Packages = append(home.Packages, "avahi-daemon", "libnss-mdns", "openvpn")
@@ -95,6 +106,7 @@ exec $SETPRIV --reuid 1000 --regid 1000 --clear-groups --bounding-set=-all probe
 			ExposedPorts: map[string]struct{}{"5000/tcp": {}}, Volumes: map[string]struct{}{"/var/lib/registry": {}},
 		}},
 	}
+
 	return []Recipe{
 		capable, dropping, home, traefik, registry,
 		probe("latest", Config{}),

@@ -2,10 +2,11 @@
 
 package image
 
-// guestbookScript stands in for a web application that keeps its data in PostgreSQL, at DATABASE_URL and with the secret "database".
+// guestbookScript simulates a web application that stores its data in PostgreSQL. It connects to DATABASE_URL, with the password from the secret
+// named "database". If BROKEN is set, both of its paths respond with 404.
 //
-//	GET /         adds a row, and answers with the release and the ID of that row
-//	GET /health   answers 404 if BROKEN is set, and so does /
+//	GET /         inserts a row, and responds with the release and the row's ID
+//	GET /health   responds with "ok"
 const guestbookScript = `#!/bin/sh
 trap 'exit 0' TERM INT
 PGPASSWORD=$(cat /etc/homelab-ops/secrets/database)
@@ -21,8 +22,8 @@ httpd -p 8080 -h /tmp/www
 while :; do sleep 3600 & wait; done
 `
 
-// guestbookSign pauses, so that a stream of requests leaves CPU time for the servers.
-const guestbookSign = `#!/bin/sh
+// guestbookSignScript is the CGI script behind GET /. It sleeps first, so that a stream of requests leaves CPU time for the servers.
+const guestbookSignScript = `#!/bin/sh
 sleep 0.2
 if id=$(timeout 4 psql "$DATABASE_URL" -XAtqc 'insert into entries default values returning id'); then
 	printf 'Content-Type: text/plain\r\n\r\n%s %s\n' "$RELEASE" "$id"
@@ -31,7 +32,7 @@ else
 fi
 `
 
-// officialGuestbook has the releases 1.0.0 and 1.0.1, and the broken 1.0.2.
+// officialGuestbook returns the recipe for the image that runs guestbookScript. Its releases 1.0.0 and 1.0.1 work, and 1.0.2 is broken.
 func officialGuestbook() Recipe {
 	return Recipe{
 		Name: "official-guestbook", Version: "1.0.0", Description: "A web application on PostgreSQL", Suite: "trixie",
@@ -39,7 +40,7 @@ func officialGuestbook() Recipe {
 		Links: map[string]string{"/usr/local/bin/psql": "/usr/lib/postgresql/17/bin/psql"},
 		Official: &Official{
 			Repository: "example/guestbook", Tag: "1.0.0", Busybox: true,
-			Programs: map[string]string{"/usr/local/bin/guestbook": guestbookScript, "/usr/local/bin/sign": guestbookSign},
+			Programs: map[string]string{"/usr/local/bin/guestbook": guestbookScript, "/usr/local/bin/sign": guestbookSignScript},
 			Config: Config{
 				Entrypoint: []string{"/usr/local/bin/guestbook"}, Env: []string{defaultPath, "RELEASE=1.0.0"},
 				ExposedPorts: map[string]struct{}{"8080/tcp": {}},

@@ -8,8 +8,11 @@ import (
 	"path/filepath"
 )
 
-// kubeadmNode returns the recipe for a Debian with systemd and cloud-init, like images:debian/13/cloud. It already has the packages that
-// examples/kubernetes installs, because tests have no access to a mirror.
+// This file contains the recipes for tests that set up Kubernetes with kubeadm: the system image of the nodes, and substitutes for the container
+// images that kubeadm pulls.
+
+// kubeadmNode returns the recipe for a Debian with systemd and cloud-init, like images:debian/13/cloud. The packages that examples/kubernetes
+// installs are preinstalled, because tests have no access to a Debian mirror.
 func kubeadmNode() Recipe {
 	return Recipe{
 		Name: "debian", Version: "13/systemd", Suite: "trixie", Complete: true, Systemd: true, Description: "Debian trixie with systemd and containerd",
@@ -22,7 +25,7 @@ func kubeadmNode() Recipe {
 			"/etc/machine-id":                                   "",
 			"/etc/systemd/system/networking.service":            networkingUnit,
 			"/etc/systemd/system/containerd.service.d/lab.conf": "[Service]\nExecStartPre=sh -e /etc/lab/cgroups\n",
-			"/etc/lab/cgroups":                                  separateCgroups,
+			"/etc/lab/cgroups":                                  separateCgroupsScript,
 			"/usr/local/sbin/init":                              systemdInit,
 		},
 		Links: map[string]string{
@@ -32,7 +35,8 @@ func kubeadmNode() Recipe {
 	}
 }
 
-// networkingUnit has the name that cloud-init waits for.
+// networkingUnit is a systemd unit that configures eth0 with DHCP. It is installed as networking.service, because cloud-init waits for a unit of
+// that name.
 const networkingUnit = `[Unit]
 DefaultDependencies=no
 Before=network.target network-online.target
@@ -43,14 +47,15 @@ ExecStartPre=ip link set eth0 up
 ExecStart=busybox udhcpc -i eth0 -T 1 -A 2 -s /etc/udhcpc/default.script
 `
 
-// systemdInit starts systemd 257, which needs these arguments on a machine with cgroup v1.
+// systemdInit is the image's init script. On a machine with cgroup v1, it passes the arguments that systemd 257 needs to start there.
 const systemdInit = `#!/bin/sh
 grep -q :memory: /proc/self/cgroup && set -- systemd.unified_cgroup_hierarchy=0 SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1
 exec /usr/lib/systemd/systemd "$@"
 `
 
-// separateCgroups mounts the controllers cpu and cpuacct of cgroup v1 if the machine has them apart. systemd can only mount them together.
-const separateCgroups = `for controller in cpu cpuacct; do
+// separateCgroupsScript mounts the cgroup v1 controllers cpu and cpuacct if the machine has them in separate hierarchies. systemd can only mount
+// the two together.
+const separateCgroupsScript = `for controller in cpu cpuacct; do
 	grep -q ":$controller:" /proc/self/cgroup && [ -L /sys/fs/cgroup/$controller ] || continue
 	mount -o remount,rw /sys/fs/cgroup
 	rm /sys/fs/cgroup/$controller
@@ -59,49 +64,55 @@ const separateCgroups = `for controller in cpu cpuacct; do
 done
 `
 
-// addSystemd is addSkeleton for an image with systemd.
+// addSystemd takes the place of addSkeleton for an image whose init is systemd. It removes and adds the files that the recipe lists, and makes
+// the recipe's init script executable, if there is one.
 func addSystemd(root string, recipe Recipe) error {
 	err := errors.Join(removeMatches(root, recipe.Remove), addFiles(root, recipe))
-	if _, hasOwn := recipe.Files["/usr/local/sbin/init"]; err != nil || !hasOwn {
+	if _, hasInitScript := recipe.Files["/usr/local/sbin/init"]; err != nil || !hasInitScript {
 		return err
 	}
 	return os.Chmod(filepath.Join(root, "usr/local/sbin/init"), 0o755)
 }
 
-// KubeadmImages returns the images that kubeadm pulls for a release of Kubernetes, and the image "web". Of a tag that kubeadm chooses, such
-// as that of CoreDNS, they have the tag "any".
+// KubeadmImages returns the recipes for the images that kubeadm pulls for a Kubernetes version, and for the test workload "web". Images whose
+// tag kubeadm chooses itself, such as CoreDNS, get the tag "any".
 func KubeadmImages(version string) []Recipe {
-	pod := func(name, version, tag string, c Config, packages ...string) Recipe {
+	podImage := func(name, version, tag string, c Config, packages ...string) Recipe {
 		c.Env = []string{defaultPath}
 		return Recipe{
 			Name: "kubeadm-" + name, Version: version, Description: name + " for a pod", Suite: "trixie", Packages: packages,
 			Remove: []string{"usr/lib/*/gconv"}, Official: &Official{Repository: name, Tag: tag, Busybox: true, Config: c},
 		}
 	}
-	program := func(name string, packages ...string) Recipe {
-		r := pod(name, version, "v"+version, Config{}, packages...)
+	componentImage := func(name string, packages ...string) Recipe {
+		r := podImage(name, version, "v"+version, Config{}, packages...)
 		r.Kubernetes = []string{name}
 		return r
 	}
-	proxy := program("kube-proxy", "iptables")
+
+	proxy := componentImage("kube-proxy", "iptables")
 	proxy.Links = map[string]string{}
 	for _, name := range []string{"iptables", "iptables-save", "iptables-restore", "ip6tables", "ip6tables-save", "ip6tables-restore"} {
 		proxy.Links["/usr/sbin/"+name] = "xtables-nft-multi"
 	}
-	dns := pod("coredns", "1.8.4", "any", Config{Entrypoint: []string{"/coredns"}}, "libc6")
+
+	dns := podImage("coredns", "1.8.4", "any", Config{Entrypoint: []string{"/coredns"}}, "libc6")
 	dns.Conda = "coredns=1.8.4"
-	dns.Official.Programs = map[string]string{"/coredns": oldCoreDNS}
-	web := pod("web", "1", "1", Config{Entrypoint: []string{"webserver", "-version", "1"}})
+	dns.Official.Programs = map[string]string{"/coredns": coreDNSWrapper}
+
+	web := podImage("web", "1", "1", Config{Entrypoint: []string{"webserver", "-version", "1"}})
 	web.Webserver = true
+
 	return []Recipe{
-		program("kube-apiserver", "libc6"), program("kube-controller-manager", "libc6"), program("kube-scheduler", "libc6"), proxy, dns, web,
-		pod("etcd", "3.5", "any", Config{}, "etcd-server"),
-		pod("pause", "1", "any", Config{Entrypoint: []string{"sleep", "inf"}, User: "65535:65535"}),
+		componentImage("kube-apiserver", "libc6"), componentImage("kube-controller-manager", "libc6"), componentImage("kube-scheduler", "libc6"),
+		proxy, dns, web,
+		podImage("etcd", "3.5", "any", Config{}, "etcd-server"),
+		podImage("pause", "1", "any", Config{Entrypoint: []string{"sleep", "inf"}, User: "65535:65535"}),
 	}
 }
 
-// oldCoreDNS leaves out a setting of kubeadm that CoreDNS 1.8 doesn't know.
-const oldCoreDNS = `#!/bin/sh
+// coreDNSWrapper starts CoreDNS without the `disable` lines of kubeadm's Corefile, which CoreDNS 1.8 doesn't support.
+const coreDNSWrapper = `#!/bin/sh
 grep -v '^ *disable ' "$2" >/dev/shm/Corefile
 exec /usr/bin/coredns -conf /dev/shm/Corefile
 `

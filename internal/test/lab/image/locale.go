@@ -15,7 +15,8 @@ import (
 // localeArchive is the file in which glibc looks for compiled locales.
 const localeArchive = "/usr/lib/locale/locale-archive"
 
-// withLocale adds the locale en_US.UTF-8 to a recipe, in the file archive.
+// withLocale returns a copy of the recipe that also contains the locale en_US.UTF-8. archive is the path of the compiled locale in the image,
+// usually localeArchive.
 func (r Recipe) withLocale(archive string) Recipe {
 	r.LocaleArchive = archive
 	r.Packages = slices.Concat(r.Packages, []string{"locales", "gzip"})
@@ -24,8 +25,8 @@ func (r Recipe) withLocale(archive string) Recipe {
 	return r
 }
 
-// addLocale compiles en_US.UTF-8 into the file archive, unless that is empty. It uses the image's own localedef, because the sort
-// order depends on the release of glibc.
+// addLocale compiles en_US.UTF-8 into the file archive of the root file system at root. It does nothing if archive is "". It uses the image's
+// own localedef, because the sort order depends on the version of glibc.
 func addLocale(ctx context.Context, root, archive string) error {
 	if archive == "" {
 		return nil

@@ -2,7 +2,8 @@
 
 package image
 
-// singleMariaDB is officialMariaDB with an entrypoint, and without Galera.
+// singleMariaDB returns the recipe for a standalone MariaDB server. Unlike officialMariaDB, on which it is based, it has an entrypoint and
+// doesn't contain Galera.
 func singleMariaDB() Recipe {
 	recipe := officialMariaDB("10.11", "bookworm")
 	recipe.Packages = []string{"mariadb-server"}
@@ -15,7 +16,7 @@ func singleMariaDB() Recipe {
 	return recipe
 }
 
-// mariaDBEntrypoint creates a database and its user from the variables of the official image.
+// mariaDBEntrypoint creates a database and its user at the first start. It reads the same environment variables as the official image.
 const mariaDBEntrypoint = `#!/bin/sh
 set -eu
 if [ "$1" = mariadbd ] && [ ! -d /var/lib/mysql/mysql ]; then

@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// BuildMatching builds the images that aren't cached and whose aliases match a regular expression.
+// BuildMatching builds every image whose alias matches the regular expression pattern, unless the image is already cached.
 func (b Builder) BuildMatching(ctx context.Context, pattern string) error {
 	selected, err := regexp.Compile(pattern)
 	if err != nil {

@@ -2,9 +2,10 @@
 
 package image
 
-// monitorImages returns Debian's ntfy, and its dnsmasq as the name server of a home.
+// monitorImages returns the recipes for two Debian packages: the notification server ntfy, and dnsmasq as the DNS
+// server of a home network. Each image has the tags 1 and 2.
 func monitorImages() []Recipe {
-	one := func(name, packageName string, command ...string) Recipe {
+	newRecipe := func(name, packageName string, command ...string) Recipe {
 		return Recipe{
 			Name: "official-" + name, Version: "1", Suite: "trixie", Description: name + " of Debian", Packages: []string{packageName},
 			Without: []string{"systemd*"},
@@ -14,5 +15,5 @@ func monitorImages() []Recipe {
 			},
 		}
 	}
-	return []Recipe{one("ntfy", "ntfy", "ntfy"), one("dnsmasq", "dnsmasq-base", "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv")}
+	return []Recipe{newRecipe("ntfy", "ntfy", "ntfy"), newRecipe("dnsmasq", "dnsmasq-base", "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv")}
 }

@@ -10,7 +10,8 @@ import (
 	"strings"
 )
 
-// addNPM installs a package of npm, such as "node-red@4.0.9", in /usr/src/NAME. It runs none of the packages' scripts.
+// addNPM installs an npm package, such as "node-red@4.0.9", in /usr/src/NAME of the root file system at root. It doesn't run the install scripts
+// of the package or its dependencies.
 func addNPM(ctx context.Context, root, spec string) error {
 	name, _, _ := strings.Cut(spec, "@")
 	install := exec.CommandContext(ctx, "npm", "install", "--prefix", filepath.Join(root, "usr/src", name),

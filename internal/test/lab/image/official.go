@@ -10,9 +10,9 @@ import (
 // Officials returns the recipes of images that are laid out like official container images: the same paths, user,
 // entrypoint, environment, volumes and stop signal. Most contain the software from Debian's packages.
 func Officials() []Recipe {
-	return append(slices.Concat(selfHosted(), probes(), phpApplications(), backupImages(), monitorImages(), trialApplications()),
-		reporter("1.0", "SIGQUIT"),
-		reporter("1.1", ""),
+	return append(slices.Concat(selfHosted(), probeImages(), phpApplications(), backupImages(), monitorImages(), trialApplications()),
+		reporterImage("1.0", "SIGQUIT"),
+		reporterImage("1.1", ""),
 		officialBusybox("library", ""),
 		officialService(),
 		officialGuestbook(),

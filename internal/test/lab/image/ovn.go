@@ -2,7 +2,8 @@
 
 package image
 
-// OVN returns the recipe for the programs of OVN and Open vSwitch. They run in tools/incus7, with its C library.
+// OVN returns the recipe for the programs of OVN and Open vSwitch. The image is never started: tests unpack it and run the programs inside
+// tools/incus7, the isolated test environment. They use that environment's C library, so the recipe omits libc6.
 func OVN() Recipe {
 	return Recipe{
 		Name: "ovn", Suite: "trixie", Description: "OVN of Debian trixie",

@@ -7,16 +7,18 @@ import (
 	"slices"
 )
 
-// phpApplications returns the recipes of WordPress and MediaWiki, in the releases of Debian 12 and 13, and of WordPress's database.
+// phpApplications returns the recipes for WordPress and MediaWiki, each in the versions of Debian 12 and 13, and for the MariaDB that WordPress
+// needs.
 func phpApplications() []Recipe {
 	bookworm, trixie := php{suite: "bookworm", version: "8.2"}, php{suite: "trixie", version: "8.4"}
 	return []Recipe{bookworm.wordPress("6.1"), trixie.wordPress("6.8"), bookworm.mediaWiki("1.39"), trixie.mediaWiki("1.43"), singleMariaDB()}
 }
 
-// php is the PHP release of a Debian suite.
+// php identifies a Debian suite and its PHP version. Its methods return recipes for the PHP applications of that suite.
 type php struct{ suite, version string }
 
-// apache is like the Apache variant of https://github.com/docker-library/php. It serves the application in the Debian package name.
+// apache returns the recipe for an image that serves the Debian package name with Apache and the given PHP extensions. It imitates the Apache
+// variant of https://github.com/docker-library/php.
 func (p php) apache(name, tag string, extensions ...string) Recipe {
 	settings := "zend_extension=opcache\ndisplay_errors=Off\nlog_errors=On\n"
 	for _, extension := range extensions {
@@ -44,6 +46,7 @@ func (p php) apache(name, tag string, extensions ...string) Recipe {
 	}
 }
 
+// apacheConfig is the format string for apache2.conf. Its argument is the PHP version.
 const apacheConfig = `LoadModule mpm_prefork_module /usr/lib/apache2/modules/mod_mpm_prefork.so
 LoadModule authz_core_module /usr/lib/apache2/modules/mod_authz_core.so
 LoadModule dir_module /usr/lib/apache2/modules/mod_dir.so
@@ -62,8 +65,8 @@ DirectoryIndex index.php
 </Files>
 `
 
-// wordPress has the variables of https://github.com/docker-library/wordpress, and no theme. Unlike there, the code is not copied
-// to a volume, so a new image updates it.
+// wordPress returns the recipe for WordPress without a theme. It reads the same database variables as
+// https://github.com/docker-library/wordpress. Unlike that image, it doesn't copy the code to a volume, so a new image updates the code.
 func (p php) wordPress(tag string) Recipe {
 	recipe := p.apache("wordpress", tag, "ctype", "mysqlnd", "mysqli", "xml")
 	recipe.Without = append(recipe.Without, "mariadb-*",
@@ -82,7 +85,8 @@ require_once ABSPATH . 'wp-settings.php';
 	return recipe
 }
 
-// mediaWiki supports PostgreSQL, and has no extensions, skins or translations. It reads /etc/mediawiki/LocalSettings.php.
+// mediaWiki returns the recipe for MediaWiki with support for PostgreSQL, and without extensions, skins or translations. MediaWiki reads its
+// settings from /etc/mediawiki/LocalSettings.php.
 func (p php) mediaWiki(tag string) Recipe {
 	recipe := p.apache("mediawiki", tag, "calendar", "ctype", "dom", "fileinfo", "iconv", "intl", "mbstring", "pgsql", "xml", "xmlreader")
 	recipe.Packages = append(recipe.Packages, "php-pgsql")
@@ -90,14 +94,14 @@ func (p php) mediaWiki(tag string) Recipe {
 	recipe.Remove = []string{"var/lib/mediawiki/extensions/*"}
 	for _, pattern := range slices.Concat(
 		[]string{"extensions-core", "skins/*", "resources/lib", "vendor/endroid/qr-code/assets"},
-		translations("languages/i18n"), translations("languages/i18n/*"), translations("includes/*/i18n"),
+		translationPatterns("languages/i18n"), translationPatterns("languages/i18n/*"), translationPatterns("includes/*/i18n"),
 	) {
 		recipe.Remove = append(recipe.Remove, "usr/share/mediawiki/"+pattern)
 	}
 	return recipe
 }
 
-// translations returns patterns for the message files in a directory, except the English ones.
-func translations(directory string) []string {
+// translationPatterns returns glob patterns that match the message files in a directory, except the English ones.
+func translationPatterns(directory string) []string {
 	return []string{directory + "/[^e]*.json", directory + "/e[^n]*.json"}
 }

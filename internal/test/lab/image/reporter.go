@@ -2,9 +2,10 @@
 
 package image
 
-// reporter returns an image whose program writes what it sees to files in /tmp. It leaves a daemon behind, takes 3 seconds to stop, and
-// exits at once on SIGUSR1.
-func reporter(tag, stopSignal string) Recipe {
+// reporterImage returns the recipe for an image that lets tests check how a container's program is started and stopped. The program writes its
+// PID, arguments, environment, user and groups to files in /tmp, and starts a background daemon that it never stops. On SIGTERM, SIGINT or
+// SIGQUIT, it records the signal and takes 3 seconds to exit. On SIGUSR1, it exits at once.
+func reporterImage(tag, stopSignal string) Recipe {
 	return Recipe{
 		Name: "official-reporter", Version: tag, Description: "A program that reports how it runs",
 		Users:       []User{{Name: "app", ID: 1000, Home: "/home/app"}, {Name: "other", ID: 1001, Home: "/home/other"}},

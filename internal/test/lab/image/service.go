@@ -2,13 +2,14 @@
 
 package image
 
-// serviceScript stands in for any service of a Compose file. It ignores its arguments.
+// serviceScript is a program that can stand in for any service of a Compose file. It ignores its arguments. Release 3 of the image simulates a
+// bad update, and tests choose the behaviour with these environment variables:
 //
-//	STANDIN_PORTS  the ports on which it serves /release and /name
-//	STANDIN_DATA   its folders. Release 3 overwrites the file "rows" in each, as a migration does.
-//	STANDIN_FAILS  if set, release 3 then exits with 1
-//	STANDIN_PAGE   if set, it also serves /. Release 3 prints an error, keeps its ports open, and answers 500 there.
-//	STANDIN_ENDS   if set, it exits with this status
+//	STANDIN_PORTS  the ports on which the script serves /release and /name
+//	STANDIN_DATA   data directories; release 3 overwrites the file "rows" in each of them, as a migration would
+//	STANDIN_FAILS  if set, release 3 exits with status 1 after that migration
+//	STANDIN_PAGE   if set, the script also serves /; release 3 prints an error, keeps its ports open, and responds to / with status 500
+//	STANDIN_ENDS   if set, the script exits with this status instead of serving
 const serviceScript = `#!/bin/sh
 trap 'exit 0' TERM INT
 if [ "$RELEASE" = 3 ]; then
@@ -28,8 +29,8 @@ for port in $STANDIN_PORTS; do httpd -p "$port" -h /tmp/www; done
 while :; do sleep 3600 & wait; done
 `
 
-// officialService has the releases 1, 2 and 3. Like many images, it declares a VOLUME, and a port on which only some of its services listen.
-// It has the symbolic link /link.
+// officialService returns the recipe for the image that runs serviceScript, with the releases 1, 2 and 3. Like many real images, it declares a
+// VOLUME, and exposes a port on which not every service that uses the image listens. It also contains the symbolic link /link.
 func officialService() Recipe {
 	return Recipe{
 		Links: map[string]string{"/link": "/srv/target"},
@@ -45,7 +46,7 @@ func officialService() Recipe {
 	}
 }
 
-// officialElsewhere is officialService with a /var/run that is no link to /run.
+// officialElsewhere returns a variant of officialService in which /var/run links to /srv/run instead of the usual /run.
 func officialElsewhere() Recipe {
 	recipe := officialService()
 	recipe.Name = "official-elsewhere"

@@ -7,7 +7,11 @@ import (
 	"strings"
 )
 
-// trialApplications returns the recipes that only the trial of real applications uses. A tag is the Debian suite if that suite's release still changes.
+// This file contains the recipes for the "trial": the acceptance tests that deploy and update real applications (see TESTING.md). Tests can't
+// pull from public registries, so most recipes imitate an application's official container image with a package from Debian, conda-forge or npm.
+
+// trialApplications returns the recipes that only the trial uses. If an application's version in a Debian suite can still change, the image is
+// tagged with the name of the suite instead of a version.
 func trialApplications() []Recipe {
 	trixie := php{suite: "trixie", version: "8.4"}
 	return []Recipe{
@@ -32,7 +36,8 @@ func trialApplications() []Recipe {
 	}
 }
 
-// wordPressWithFailingMigration bundles a plugin that migrates at the first request, as plugins do. It drops the posts before it has copied them.
+// wordPressWithFailingMigration returns the recipe for a WordPress with a broken plugin. Like real plugins, it migrates the database at the
+// first request, but it drops the table of posts before copying it.
 func (p php) wordPressWithFailingMigration(tag string) Recipe {
 	recipe := p.wordPress(tag)
 	recipe.Files["/usr/share/wordpress/wp-content/mu-plugins/articles.php"] = `<?php
@@ -43,7 +48,7 @@ $wpdb->query('create table wp_articles as select * from wp_posts');
 	return recipe
 }
 
-// dokuWiki has no accounts. Its data belongs to the user of Apache.
+// dokuWiki returns the recipe for a DokuWiki without user accounts. Apache's user owns the data directory.
 func (p php) dokuWiki(tag string) Recipe {
 	recipe := p.apache("dokuwiki", tag, "ctype", "iconv", "xml")
 	recipe.Without = append(recipe.Without, "perl*")
@@ -55,7 +60,8 @@ func (p php) dokuWiki(tag string) Recipe {
 	return recipe
 }
 
-// packagedTransmission has the ports and the folder of https://github.com/linuxserver/docker-transmission. It looks for no peers.
+// packagedTransmission returns the recipe for Debian's Transmission, with the ports and the configuration directory of
+// https://github.com/linuxserver/docker-transmission. Peer discovery is turned off.
 func packagedTransmission(tag, suite string) Recipe {
 	return Recipe{
 		Name: "official-transmission", Version: tag, Suite: suite, Description: "Debian's Transmission",
@@ -71,7 +77,7 @@ func packagedTransmission(tag, suite string) Recipe {
 	}
 }
 
-// packagedMiniflux is officialMiniflux from Debian's package, which needs no compiler.
+// packagedMiniflux returns a variant of officialMiniflux that uses Debian's package, so that nothing has to be compiled.
 func packagedMiniflux(tag, suite string) Recipe {
 	recipe := officialMiniflux(tag)
 	recipe.Module = ""
@@ -81,7 +87,7 @@ func packagedMiniflux(tag, suite string) Recipe {
 	return recipe
 }
 
-// officialGitea is like https://github.com/go-gitea/gitea/blob/main/Dockerfile.rootless, but doesn't turn variables into settings.
+// officialGitea imitates https://github.com/go-gitea/gitea/blob/main/Dockerfile.rootless, but doesn't convert environment variables to settings.
 func officialGitea(version string) Recipe {
 	return Recipe{
 		Name: "official-gitea", Version: version, Suite: "trixie", Description: "Gitea like the official rootless image",
@@ -100,6 +106,7 @@ func officialGitea(version string) Recipe {
 	}
 }
 
+// giteaEntrypoint writes a minimal app.ini at the first start, and runs Gitea.
 const giteaEntrypoint = `#!/bin/sh
 set -e
 mkdir -p "$HOME" "$GITEA_CUSTOM"
@@ -107,7 +114,7 @@ mkdir -p "$HOME" "$GITEA_CUSTOM"
 exec gitea --config /etc/gitea/app.ini web
 `
 
-// officialNodeRED is like https://github.com/node-red/node-red-docker.
+// officialNodeRED imitates https://github.com/node-red/node-red-docker.
 func officialNodeRED(version string) Recipe {
 	const check = "require('http').get('http://127.0.0.1:1880', answer => process.exit(answer.statusCode < 500 ? 0 : 1))\n"
 	return Recipe{
@@ -128,7 +135,7 @@ func officialNodeRED(version string) Recipe {
 	}
 }
 
-// officialRadicale is like https://github.com/Kozea/Radicale/blob/master/Dockerfile.
+// officialRadicale imitates https://github.com/Kozea/Radicale/blob/master/Dockerfile.
 func officialRadicale(tag, suite string) Recipe {
 	return Recipe{
 		Name: "official-radicale", Version: tag, Suite: suite, Description: "Radicale like the official image",
@@ -145,7 +152,7 @@ func officialRadicale(tag, suite string) Recipe {
 	}
 }
 
-// officialRabbitMQ is like the variant "management" of https://github.com/docker-library/rabbitmq.
+// officialRabbitMQ imitates the "management" variant of https://github.com/docker-library/rabbitmq.
 func officialRabbitMQ(version, suite string) Recipe {
 	const home = "/var/lib/rabbitmq"
 	return Recipe{
@@ -173,7 +180,7 @@ func officialRabbitMQ(version, suite string) Recipe {
 	}
 }
 
-// officialMosquitto is like https://github.com/eclipse-mosquitto/mosquitto/tree/master/docker.
+// officialMosquitto imitates https://github.com/eclipse-mosquitto/mosquitto/tree/master/docker.
 func officialMosquitto(tag, suite string) Recipe {
 	const settings = "/mosquitto/config/mosquitto.conf"
 	return Recipe{
@@ -193,7 +200,7 @@ func officialMosquitto(tag, suite string) Recipe {
 	}
 }
 
-// setOf returns the words of a text in the form that an image has for ports and volumes.
+// setOf converts a space-separated list to a set, which is how an OCI image configuration stores ports and volumes.
 func setOf(words string) map[string]struct{} {
 	set := map[string]struct{}{}
 	for word := range strings.FieldsSeq(words) {

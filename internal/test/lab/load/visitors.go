@@ -8,17 +8,19 @@ import (
 )
 
 const (
-	// VisitorPause is the time between two visitors.
+	// VisitorPause is the interval between two requests of StartVisitors.
 	VisitorPause = 50 * time.Millisecond
-	// patience is how long a visitor waits for an answer, as a browser does.
-	patience = time.Minute
+	// visitorTimeout is how long a request waits for its response. It is long, as in a browser.
+	visitorTimeout = time.Minute
 )
 
-// StartVisitors sends 20 requests a second until Stop is called. Each has its own connection, and none waits for another. dial may be nil.
+// StartVisitors simulates independent visitors of a web site: it sends 20 requests per second to url until Stop is called. Unlike with Start,
+// every request has its own connection and is sent on time, even if earlier requests are still waiting. If dial is nil, the default dialer is
+// used.
 func StartVisitors(ctx context.Context, dial func(ctx context.Context, network, address string) (net.Conn, error), url string) *Load {
 	ctx, stop := context.WithCancel(ctx)
 	l := newLoad(url, stop)
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}, Timeout: patience}
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}, Timeout: visitorTimeout}
 
 	l.done.Go(func() {
 		for next := time.Tick(VisitorPause); ctx.Err() == nil; <-next {

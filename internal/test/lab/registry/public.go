@@ -15,10 +15,12 @@ import (
 	"time"
 )
 
-// publicHosts are the names that tools/incus7 resolves to the lab's registry.
+// publicHosts are the public registries that the lab's registry stands in for. Inside tools/incus7, the isolated test environment, these names
+// resolve to the lab's registry.
 var publicHosts = []string{"index.docker.io", "ghcr.io", "quay.io"}
 
-// ServePublic serves the registry with TLS, in place of the public registries. It writes its new certificate to a file.
+// ServePublic serves the registry over TLS at address, in place of publicHosts. It creates a self-signed certificate for these names, and writes
+// it to certificateFile so that clients can trust it. It blocks until the server fails.
 func (r Registry) ServePublic(address, certificateFile string) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -34,6 +36,7 @@ func (r Registry) ServePublic(address, certificateFile string) error {
 	if err := os.WriteFile(certificateFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o600); err != nil {
 		return err
 	}
+
 	server := &http.Server{
 		Addr: address, Handler: r, ReadHeaderTimeout: time.Minute,
 		TLSConfig: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}}, MinVersion: tls.VersionTLS12},

@@ -1,4 +1,5 @@
-// Package sample chooses the cases that a test runs of a large table. The choice follows from a seed, which is fixed unless SEED is set.
+// Package sample lets a test run only a sample of a table of cases that is too large to run every time. The sample depends on a seed, which is
+// fixed unless the environment variable SEED is set. The variables THOROUGH and TORTURE select larger samples.
 package sample
 
 import (
@@ -11,16 +12,16 @@ import (
 	"testing"
 )
 
-// Torture reports whether `make torture` asks for more cases.
+// Torture reports whether TORTURE is set, as it is by `make torture`, to run many more cases.
 func Torture() bool { return os.Getenv("TORTURE") != "" }
 
-// All reports whether TORTURE=all asks for every case.
+// All reports whether TORTURE=all is set, to run every case.
 func All() bool { return os.Getenv("TORTURE") == "all" }
 
-// Thorough reports whether `make check` or `make torture` asks for larger tables in memory.
+// Thorough reports whether tests that run in memory should try more cases, as they do under `make check` and `make torture`.
 func Thorough() bool { return os.Getenv("THOROUGH") != "" || Torture() }
 
-// Seed returns the number in the variable SEED, or else 1.
+// Seed returns the value of the environment variable SEED, or 1 if it is unset or invalid.
 func Seed() int {
 	if seed, err := strconv.ParseUint(os.Getenv("SEED"), 10, 31); err == nil {
 		return int(seed)
@@ -28,7 +29,8 @@ func Seed() int {
 	return 1
 }
 
-// offset returns a number below limit that depends on the seed and on the test. Consecutive seeds give consecutive numbers.
+// offset returns the starting point of a test's sample: a number below limit that depends on the seed and on the test's name. Consecutive seeds
+// give consecutive offsets, so that a series of seeds covers every case.
 func offset(t testing.TB, limit int) int {
 	t.Helper()
 	if limit > 1 {
@@ -37,64 +39,69 @@ func offset(t testing.TB, limit int) int {
 	return (Seed()%limit + int(crc32.ChecksumIEEE([]byte(t.Name()))>>1)%limit) % limit
 }
 
-// These are how many more cases Thorough and Torture try.
+// These are the factors by which Each enlarges its sample if Thorough or Torture is true.
 const (
 	thoroughFactor = 4
 	tortureFactor  = 33
 )
 
-// Each calls try with one in `usual` of the numbers from 0, or with more of them for Thorough. It ends when the test has failed, or when try
-// reports that the table has no such case. It returns the number of cases, which is at least 1.
-func Each(t testing.TB, usual int, try func(n int) (exists bool)) (cases int) {
+// Each samples a table of unknown length whose cases are numbered from 0. It calls try for every stride-th case, or for more cases if Thorough
+// is true. try must run case n, or return false if n is beyond the end of the table. Each stops at that point, or as soon as the test has
+// failed. It returns the number of cases that ran, which is at least 1.
+func Each(t testing.TB, stride int, try func(n int) (exists bool)) (cases int) {
 	t.Helper()
 	switch {
 	case All():
-		usual = 1
+		stride = 1
 	case Torture():
-		usual = (usual + tortureFactor - 1) / tortureFactor
+		stride = (stride + tortureFactor - 1) / tortureFactor
 	case Thorough():
-		usual = primeFrom(usual / thoroughFactor)
+		stride = nextPrime(stride / thoroughFactor)
 	}
-	first := offset(t, usual)
-	for !try(first) && !t.Failed() { // the table is shorter than the distance between two cases
+
+	// If the table is shorter than the stride, the offset may be beyond its end. Halve the offset until a case exists.
+	first := offset(t, stride)
+	for !try(first) && !t.Failed() {
 		if first == 0 {
 			t.Error("the table has no case")
 		}
 		first /= 2
 	}
+
 	cases = 1
-	for !t.Failed() && try(first+cases*usual) {
+	for !t.Failed() && try(first+cases*stride) {
 		cases++
 	}
 	return cases
 }
 
-// Kills is Each for a table that kills an apply after each of its writes, in memory. Torture tries all of them.
-func Kills(t testing.TB, usual int, try func(n int) (exists bool)) {
+// Kills is like Each, for in-memory tests whose case n kills an apply after its n-th write. If Torture is true, it tries every case.
+func Kills(t testing.TB, stride int, try func(n int) (exists bool)) {
 	t.Helper()
 	if Torture() {
-		usual = 1
+		stride = 1
 	}
-	t.Logf("torture: kills=%d", Each(t, usual, try))
+	t.Logf("torture: kills=%d", Each(t, stride, try))
 }
 
-// Of returns count cases that are spread over a table, in their order. For All, it returns the whole table.
+// Of returns count cases that are spread evenly over table, in their original order. If All is true, it returns the whole table.
 func Of[Case any](t testing.TB, count int, table []Case) []Case {
 	t.Helper()
 	if All() || count >= len(table) {
 		return table
 	}
+
 	var chosen []Case
 	shift := offset(t, len(table))
-	for n, one := range table {
+	for n, testCase := range table {
 		if (n+shift)*count%len(table) < count {
-			chosen = append(chosen, one)
+			chosen = append(chosen, testCase)
 		}
 	}
 	return chosen
 }
 
-// Few is Of for a table in memory. For Thorough, it returns the whole table.
+// Few is like Of, for cases that run in memory. It returns the whole table if Thorough is true.
 func Few[Case any](t testing.TB, count int, table []Case) []Case {
 	t.Helper()
 	if Thorough() {
@@ -103,7 +110,7 @@ func Few[Case any](t testing.TB, count int, table []Case) []Case {
 	return Of(t, count, table)
 }
 
-// One runs one of several slow tests as a subtest, or all of them for All.
+// One picks one of several slow tests and runs it as a subtest. If All is true, it runs all of them.
 func One(t *testing.T, tests map[string]func(*testing.T)) {
 	t.Helper()
 	for _, name := range Of(t, 1, slices.Sorted(maps.Keys(tests))) {
@@ -111,9 +118,9 @@ func One(t *testing.T, tests map[string]func(*testing.T)) {
 	}
 }
 
-// primeFrom returns the first prime that is at least n; 1 for less than 2. With any other distance, a table whose kinds of cases repeat could
-// get only some of them.
-func primeFrom(n int) int {
+// nextPrime returns the smallest prime that is at least n, or 1 if n is less than 2. A stride should be prime: in a table whose kinds of cases
+// repeat periodically, another stride could hit only some of the kinds.
+func nextPrime(n int) int {
 	for n > 1 && !big.NewInt(int64(n)).ProbablyPrime(0) {
 		n++
 	}

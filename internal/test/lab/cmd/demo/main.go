@@ -1,8 +1,11 @@
 //go:build linux
 
-// Command demo demonstrates the provider on a private Incus server. Its arguments name the stories, which it tells one after the other.
-// "apps" updates a stateful and a stateless App while clients use them, first to a good version and then to a bad one, which is rolled back.
-// "stack" shows the rollback of a stack, and needs tools/incus7. It deletes everything afterwards, unless KEEP=1 is set.
+// Command demo demonstrates the provider on a private Incus server. Its arguments select the demos, which run one after the other:
+//
+//	stack  rolls back a stack, which is a deployed Compose file; it must run inside tools/incus7
+//	apps   updates a stateful and a stateless App while clients use them: first to a good version, then to a bad one that is rolled back
+//
+// The command deletes everything afterwards, unless KEEP=1 is set.
 package main
 
 import (
@@ -20,13 +23,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 )
 
-// limit is the timeout of the whole demo.
-const limit = 10 * time.Minute
+// demoTimeout is the timeout of the whole demo.
+const demoTimeout = 10 * time.Minute
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, demoTimeout)
 	defer cancel()
 	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
@@ -37,35 +40,36 @@ func main() {
 func run(ctx context.Context) (err error) {
 	begin := time.Now()
 	keep := os.Getenv("KEEP") == "1"
-	l, ours, err := openLab(ctx)
+	l, started, err := openLab(ctx)
 	if err != nil {
 		return err
 	}
-	if ours && !keep {
+	if started && !keep {
 		defer func() {
-			after, stop := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+			cleanupCtx, stop := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 			defer stop()
-			if down := lab.Down(after, l.Dir(), true); err == nil {
-				err = down
+			if downErr := lab.Down(cleanupCtx, l.Dir(), true); err == nil {
+				err = downErr
 			}
 		}()
 	}
-	w, err := terraform.New(ctx, ".", filepath.Join(os.TempDir(), "homelabops-demo"))
+
+	built, err := terraform.New(ctx, ".", filepath.Join(os.TempDir(), "homelabops-demo"))
 	if err != nil {
 		return err
 	}
 	if !keep {
-		defer os.RemoveAll(w.Dir)
+		defer os.RemoveAll(built.Dir)
 	}
 
 	var results table
 	if slices.Contains(os.Args, "stack") {
-		if err := stackStory(ctx, l, w, &results); err != nil {
+		if err := runStackDemo(ctx, l, built, &results); err != nil {
 			return err
 		}
 	}
 	if slices.Contains(os.Args, "apps") {
-		if err := appsStory(ctx, l, w, keep, &results); err != nil {
+		if err := runAppsDemo(ctx, l, built, keep, &results); err != nil {
 			return err
 		}
 	}
@@ -75,8 +79,9 @@ func run(ctx context.Context) (err error) {
 	return nil
 }
 
-// openLab returns the running lab, or starts one. ours reports whether it started the lab.
-func openLab(ctx context.Context) (l *lab.Lab, ours bool, err error) {
+// openLab returns the lab, the private Incus server for tests, and starts it if it isn't running. started reports whether openLab had to start
+// it.
+func openLab(ctx context.Context) (l *lab.Lab, started bool, err error) {
 	if l, err := lab.Open(lab.StateDir()); err == nil {
 		return l, false, nil
 	}
@@ -84,4 +89,6 @@ func openLab(ctx context.Context) (l *lab.Lab, ours bool, err error) {
 	return l, true, err
 }
 
-func traffic(r load.Result) string { return fmt.Sprintf("%d of %d requests failed", r.Failed, r.Sent) }
+func describeTraffic(r load.Result) string {
+	return fmt.Sprintf("%d of %d requests failed", r.Failed, r.Sent)
+}

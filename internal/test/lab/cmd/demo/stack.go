@@ -13,6 +13,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 )
 
+// This file is the "stack" demo. It deploys a Compose file with a web service and a database, and then updates it twice to a release whose
+// migration drops a column and whose web page fails. The first update is rolled back together with the data. The second is rehearsed, which
+// means tried on a copy first, and so is rejected without any downtime.
+
+// stackConfiguration is the format string for main.tf. Its arguments are the Incus socket, healthy_deadline and rehearse.
 const stackConfiguration = `terraform {
   required_providers {
     homelabops = { source = "homelabops/homelabops" }
@@ -30,7 +35,8 @@ resource "homelabops_stack" "shop" {
 }
 `
 
-// composeFile needs the release of the service web, and its migration. Release 3 keeps its port open and answers 500, and web has no check.
+// composeFile is the format string for compose.yaml. Its arguments are the image tag of the service web, and the SQL of the migration. Release 3
+// of web keeps its port open but responds with status 500, and the service defines no health check.
 const composeFile = `services:
   web:
     image: example/service:%s
@@ -53,16 +59,16 @@ volumes: {db: }
 configs: {hba: {content: "local all all trust\nhost all all all scram-sha-256\n"}}
 `
 
-// stackStep is an apply of the stack.
+// stackStep describes one apply of the stack and its expected exit code.
 type stackStep struct {
-	text, release, migration string
-	rehearses                bool
-	status                   int
+	title, release, migration string
+	rehearse                  bool
+	wantExitCode              int
 }
 
-// stackStory updates a stack to a release that migrates the database and then fails, without a rehearsal and with one. The server ends with
-// the demo, so it cleans up nothing there.
-func stackStory(ctx context.Context, l *lab.Lab, built *terraform.Workspace, results *table) error {
+// runStackDemo runs the demo with the provider from the workspace built, and adds a row to results for each step. It doesn't destroy the stack,
+// because the Incus server ends together with the demo.
+func runStackDemo(ctx context.Context, l *lab.Lab, built *terraform.Workspace, results *table) error {
 	const (
 		orders = "create table if not exists orders as select generate_series(1, 1000) as price"
 		drop   = "alter table orders drop column price"
@@ -73,39 +79,41 @@ func stackStory(ctx context.Context, l *lab.Lab, built *terraform.Workspace, res
 	}
 
 	for _, step := range []stackStep{
-		{text: "Stack: create it from compose.yaml", release: "1", migration: orders},
-		{text: "Stack: a version that drops a column", release: "3", migration: drop, status: 1},
-		{text: "Stack: the same, first on a copy", release: "3", migration: drop, status: 1, rehearses: true},
+		{title: "Stack: create it from compose.yaml", release: "1", migration: orders},
+		{title: "Stack: a version that drops a column", release: "3", migration: drop, wantExitCode: 1},
+		{title: "Stack: the same, first on a copy", release: "3", migration: drop, wantExitCode: 1, rehearse: true},
 	} {
-		if err := step.take(ctx, l, u, results); err != nil {
+		if err := step.run(ctx, l, u, results); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// configuration returns the main.tf for this step.
 func (s stackStep) configuration(l *lab.Lab) string {
 	deadline := "2m"
-	if s.status != 0 { // by default, an idle page that answers 500 gets a minute
+	if s.wantExitCode != 0 { // fail sooner: by default, an idle service whose page responds with 500 gets a minute to recover
 		deadline = "20s"
 	}
-	return fmt.Sprintf(stackConfiguration, l.Socket(), deadline, s.rehearses)
+	return fmt.Sprintf(stackConfiguration, l.Socket(), deadline, s.rehearse)
 }
 
-func (s stackStep) take(ctx context.Context, l *lab.Lab, u user, results *table) error {
+// run applies the step while clients send requests. It checks that the apply ends as expected, and that the database still has all its data.
+func (s stackStep) run(ctx context.Context, l *lab.Lab, u user, results *table) error {
 	if err := errors.Join(u.Write("main.tf", s.configuration(l)), u.Write("compose.yaml", fmt.Sprintf(composeFile, s.release, s.migration))); err != nil {
 		return err
 	}
 
 	clients := load.StartVisitors(ctx, nil, "http://127.0.0.1:8000/release")
-	out, err := u.applies(ctx, s.text, s.status)
+	out, err := u.apply(ctx, s.title, s.wantExitCode)
 	requests := clients.Stop()
 	switch {
 	case err != nil:
 		return err
-	case s.status != 0 && !strings.Contains(out.Text, "answers 500"):
-		return fmt.Errorf("%q has not failed because of its page", s.text)
-	case s.rehearses && requests.Failed > 0:
+	case s.wantExitCode != 0 && !strings.Contains(out.Text, "answers 500"):
+		return fmt.Errorf("%q has not failed because of its page", s.title)
+	case s.rehearse && requests.Failed > 0:
 		return fmt.Errorf("requests have failed during the rehearsal: %v", requests.Errors)
 	}
 
@@ -115,12 +123,12 @@ func (s stackStep) take(ctx context.Context, l *lab.Lab, u user, results *table)
 	}
 
 	switch {
-	case s.status == 0:
-		results.row(s.text, out.Took, "", "runs with 1000 prices")
-	case s.rehearses:
-		results.row(s.text, out.Took, traffic(requests), "refused, never stopped")
+	case s.wantExitCode == 0:
+		results.row(s.title, out.Took, "", "runs with 1000 prices")
+	case s.rehearse:
+		results.row(s.title, out.Took, describeTraffic(requests), "refused, never stopped")
 	default:
-		results.row(s.text, out.Took, traffic(requests), "rolled back with all 1000 prices")
+		results.row(s.title, out.Took, describeTraffic(requests), "rolled back with all 1000 prices")
 	}
 	return nil
 }

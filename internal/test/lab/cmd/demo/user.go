@@ -18,10 +18,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 )
 
-// user has installed the provider, and works in the folder of one story.
+// user is a Terraform workspace for one demo, set up as a real user's would be: the provider is installed with `terraform init`.
 type user struct{ *terraform.Workspace }
 
-// newUser installs the provider that a workspace has built, and initializes a configuration.
+// newUser creates a workspace in the subdirectory folder of built, with configuration as its main.tf. It offers the provider binary of built
+// through a filesystem mirror, and runs `terraform init`.
 func newUser(ctx context.Context, built *terraform.Workspace, folder, configuration string) (user, error) {
 	u := user{built.In(filepath.Join(built.Dir, folder))}
 	u.Env = []string{"TF_CLI_CONFIG_FILE=" + filepath.Join(u.Dir, "terraform.rc"), "TERRAFORM=" + u.CLI}
@@ -31,8 +32,8 @@ func newUser(ctx context.Context, built *terraform.Workspace, folder, configurat
 
 	mirror := filepath.Join(u.Dir, "plugins")
 	for _, host := range []string{"registry.terraform.io", "registry.opentofu.org"} {
-		at := filepath.Join(mirror, host, "homelabops/homelabops/0.0.1/linux_"+runtime.GOARCH)
-		if err := errors.Join(os.MkdirAll(at, 0o755), os.Symlink(u.program(), at+"/terraform-provider-homelabops_v0.0.1")); err != nil {
+		pluginDir := filepath.Join(mirror, host, "homelabops/homelabops/0.0.1/linux_"+runtime.GOARCH)
+		if err := errors.Join(os.MkdirAll(pluginDir, 0o755), os.Symlink(u.providerBinary(), pluginDir+"/terraform-provider-homelabops_v0.0.1")); err != nil {
 			return u, err
 		}
 	}
@@ -48,16 +49,17 @@ func newUser(ctx context.Context, built *terraform.Workspace, folder, configurat
 	return u, err
 }
 
-func (u user) program() string {
+// providerBinary returns the path of the provider's executable, which is also the `homelabops` command.
+func (u user) providerBinary() string {
 	return filepath.Join(filepath.Dir(u.Dir), "terraform-provider-homelabops")
 }
 
-// applies runs `homelabops apply` for a step of a story, and shows its output. It returns an error unless it ends with a status.
-func (u user) applies(ctx context.Context, step string, status int, arguments ...string) (terraform.Output, error) {
+// apply prints step as a heading, runs `homelabops apply` and shows its output. It returns an error unless the command exits with wantExitCode.
+func (u user) apply(ctx context.Context, step string, wantExitCode int, arguments ...string) (terraform.Output, error) {
 	fmt.Printf("\n# %s\n$ %s\n", step, strings.Join(append([]string{"homelabops apply -auto-approve"}, arguments...), " "))
 
 	var text bytes.Buffer
-	cmd := exec.CommandContext(ctx, u.program(), append([]string{"apply", "-auto-approve"}, arguments...)...)
+	cmd := exec.CommandContext(ctx, u.providerBinary(), append([]string{"apply", "-auto-approve"}, arguments...)...)
 	cmd.Dir = u.Dir
 	cmd.Env = u.Command(ctx).Env
 	cmd.Stdout = io.MultiWriter(os.Stdout, &text)
@@ -67,8 +69,8 @@ func (u user) applies(ctx context.Context, step string, status int, arguments ..
 	begin := time.Now()
 	err := cmd.Run()
 	out := terraform.Output{Text: text.String(), Code: cmd.ProcessState.ExitCode(), Took: time.Since(begin)}
-	if out.Code != status {
-		return out, errors.Join(fmt.Errorf("%q has ended with status %d instead of %d", step, out.Code, status), err)
+	if out.Code != wantExitCode {
+		return out, errors.Join(fmt.Errorf("%q has ended with status %d instead of %d", step, out.Code, wantExitCode), err)
 	}
 	return out, nil
 }
