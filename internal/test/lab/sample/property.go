@@ -41,7 +41,7 @@ func Check(t *testing.T, runs, tortureRuns int, property func(rt *rapid.T, count
 		if t.Failed() { // rapid stops at the first failing case
 			broken = 1
 		}
-		t.Logf("torture: runs=%d broken=%d %s", casesRun, broken, strings.Trim(fmt.Sprint(counts), "map[]"))
+		t.Logf("torture: runs=%d broken=%d %s", casesRun, broken, strings.Trim(strings.TrimPrefix(fmt.Sprint(counts), "map"), "[]"))
 	}()
 
 	rapid.Check(t, func(rt *rapid.T) {
