@@ -11,55 +11,58 @@ import (
 	"github.com/kballard/go-shellquote"
 )
 
-// The flags of `terraform apply`, by who gets them if it is split into a plan and the apply of that plan.
+// `homelabops apply` runs in two steps: it saves a plan, and then applies the saved plan. These lists sort the flags of `terraform apply`
+// by the step that needs them.
 var (
-	ofPlan  = []string{"destroy", "refresh", "replace", "target", "target-file", "exclude", "exclude-file"}
-	ofApply = []string{"state-out", "backup"}
-	ofBoth  = []string{"var", "var-file", "lock", "lock-timeout", "parallelism", "state"} // an ephemeral variable is not in the plan
-	ofText  = []string{"no-color", "compact-warnings", "concise"}
+	planFlags   = []string{"destroy", "refresh", "replace", "target", "target-file", "exclude", "exclude-file"}
+	applyFlags  = []string{"state-out", "backup"}
+	sharedFlags = []string{"var", "var-file", "lock", "lock-timeout", "parallelism", "state"} // the plan doesn't store ephemeral variables
+	formatFlags = []string{"no-color", "compact-warnings", "concise"}                         // dropped, because both steps print JSON
 
-	withoutValue = slices.Concat(ofText, []string{"destroy", "refresh", "lock", "input", "auto-approve"})
+	booleanFlags = slices.Concat(formatFlags, []string{"destroy", "refresh", "lock", "input", "auto-approve"})
 )
 
-// Split has the arguments of `terraform apply` for its two halves.
+// Split holds the arguments of `terraform apply`, divided between the plan step and the apply step.
 type Split struct {
 	Plan, Apply []string
 	Approves    bool // -auto-approve
 	NoInput     bool // -input=false
 }
 
-// SplitApply reports false for a saved plan, for variables from a pipe, and for a flag that it doesn't know, such as -json or -refresh-only.
-func SplitApply(arguments []string) (s Split, splits bool) {
+// SplitApply divides the arguments of `terraform apply` between the two steps. It returns false if that is impossible: the arguments name a saved
+// plan, read variables from a pipe, or contain a flag that isn't listed above, such as -json or -refresh-only.
+func SplitApply(arguments []string) (s Split, ok bool) {
 	for len(arguments) > 0 {
 		isFlag := strings.HasPrefix(arguments[0], "-")
 		name, value, hasValue := strings.Cut(strings.TrimLeft(arguments[0], "-"), "=")
 		count := 1
-		if !hasValue && !slices.Contains(withoutValue, name) {
+		if !hasValue && !slices.Contains(booleanFlags, name) {
 			count = 2
 		}
 		if !isFlag || count > len(arguments) {
 			return s, false
 		}
+
 		words := arguments[:count]
 		arguments = arguments[count:]
-		if name == "var-file" && isPipe(cmp.Or(value, words[count-1])) { // only one half could read it
+		if name == "var-file" && isPipe(cmp.Or(value, words[count-1])) { // both steps need the file, but a pipe can be read only once
 			return s, false
 		}
 
-		isOn, invalid := strconv.ParseBool(cmp.Or(value, "true"))
+		isOn, parseErr := strconv.ParseBool(cmp.Or(value, "true"))
 		switch {
-		case name == "auto-approve" && invalid == nil:
+		case name == "auto-approve" && parseErr == nil:
 			s.Approves = isOn
-		case name == "input" && invalid == nil:
+		case name == "input" && parseErr == nil:
 			s.NoInput = !isOn
-		case slices.Contains(ofPlan, name):
+		case slices.Contains(planFlags, name):
 			s.Plan = append(s.Plan, words...)
-		case slices.Contains(ofApply, name):
+		case slices.Contains(applyFlags, name):
 			s.Apply = append(s.Apply, words...)
-		case slices.Contains(ofBoth, name):
+		case slices.Contains(sharedFlags, name):
 			s.Plan = append(s.Plan, words...)
 			s.Apply = append(s.Apply, words...)
-		case !slices.Contains(ofText, name):
+		case !slices.Contains(formatFlags, name):
 			return s, false
 		}
 	}
@@ -71,7 +74,7 @@ func isPipe(path string) bool {
 	return strings.HasPrefix(path, "/dev/") || (err == nil && !info.Mode().IsRegular())
 }
 
-// Variables returns the flags -var and -var-file among some arguments.
+// Variables returns the -var and -var-file flags in arguments, with their values.
 func Variables(arguments []string) (all []string) {
 	for n, word := range arguments {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(word, "-"), "=")
@@ -86,17 +89,17 @@ func Variables(arguments []string) (all []string) {
 	return all
 }
 
-// WithImplied puts the arguments first that the environment gives a command, as Terraform does.
+// WithImplied prepends the arguments from TF_CLI_ARGS and TF_CLI_ARGS_<command>, as Terraform does.
 func WithImplied(command string, arguments []string) ([]string, error) {
 	implied, err := shellquote.Split(os.Getenv("TF_CLI_ARGS_"+command) + " " + os.Getenv("TF_CLI_ARGS"))
 	return append(implied, arguments...), err
 }
 
-// NoneImplied are the variables for a command that has got the result of WithImplied.
+// NoneImplied holds environment entries that clear TF_CLI_ARGS, so that Terraform doesn't add the arguments from WithImplied a second time.
 var NoneImplied = []string{"TF_CLI_ARGS=", "TF_CLI_ARGS_plan=", "TF_CLI_ARGS_apply=", "TF_CLI_ARGS_show="}
 
 // Workspace returns the name of the selected workspace.
 func Workspace() string {
-	selected, _ := os.ReadFile(filepath.Join(cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform"), "environment")) // it is missing for the default one
+	selected, _ := os.ReadFile(filepath.Join(cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform"), "environment")) // absent for the default workspace
 	return cmp.Or(os.Getenv("TF_WORKSPACE"), strings.TrimSpace(string(selected)), "default")
 }

@@ -15,12 +15,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/spelling"
 )
 
+// This file reads the provider block from the configuration files, so that the CLI can find the server without running Terraform. It evaluates only a
+// small subset of Terraform's language.
+
 var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "provider", LabelNames: []string{"name"}}, {Type: "variable", LabelNames: []string{"name"}}, {Type: "locals"},
 }}
 
-// ProviderArguments returns the arguments of the block provider "homelabops" that has no alias. A value is unknown if it needs more than
-// variables, locals and the function file.
+// ProviderArguments returns the arguments of the `provider "homelabops"` block that has no alias. A value is unknown if it depends on anything other
+// than variables, locals, path.module, path.root and the file function.
 func ProviderArguments(folder string) (map[string]cty.Value, error) {
 	if names := spelling.InvalidIn(folder); len(names) > 0 {
 		return nil, fmt.Errorf("could not read %s, which may name the server. It is invalid, too large or too deeply nested. "+
@@ -37,13 +40,14 @@ func ProviderArguments(folder string) (map[string]cty.Value, error) {
 			maps.Copy(all, arguments)
 		}
 	}
-	delete(all, "version") // it is Terraform's
+	delete(all, "version") // a meta-argument of Terraform, not an argument of the provider
 	return all, nil
 }
 
+// evaluate returns the values of the attributes in body. A value that can't be evaluated in scope is unknown.
 func evaluate(body hcl.Body, scope *hcl.EvalContext) map[string]cty.Value {
 	all := map[string]cty.Value{}
-	attributes, _ := body.JustAttributes() // it complains of blocks, and returns the attributes all the same
+	attributes, _ := body.JustAttributes() // nested blocks cause an error, but the attributes are still returned
 	for name, attribute := range attributes {
 		value, problems := attribute.Expr.Value(scope)
 		if problems.HasErrors() && value.IsWhollyKnown() {
@@ -54,6 +58,7 @@ func evaluate(body hcl.Body, scope *hcl.EvalContext) map[string]cty.Value {
 	return all
 }
 
+// scopeOf returns the variables, locals and functions that expressions in the provider block can use.
 func scopeOf(folder string, blocks hcl.Blocks) *hcl.EvalContext {
 	here := cty.StringVal(folder)
 	scope := &hcl.EvalContext{
@@ -72,7 +77,8 @@ func scopeOf(folder string, blocks hcl.Blocks) *hcl.EvalContext {
 	return scope
 }
 
-// variablesOf reads the sources of variables in Terraform's order.
+// variablesOf returns the values of the input variables. As in Terraform, later sources take precedence: defaults, TF_VAR_*, terraform.tfvars, and
+// then *.auto.tfvars.
 func variablesOf(folder string, blocks hcl.Blocks) map[string]cty.Value {
 	all := map[string]cty.Value{}
 	for _, b := range blocks.OfType("variable") {
@@ -93,7 +99,7 @@ func variablesOf(folder string, blocks hcl.Blocks) map[string]cty.Value {
 		}
 
 		file := spelling.Parse(filepath.Join(folder, name))
-		if file == nil { // it may set any of them
+		if file == nil { // the unreadable file could override any variable, so none is known
 			return nil
 		}
 		maps.Copy(all, evaluate(file.Body, nil))
@@ -101,6 +107,7 @@ func variablesOf(folder string, blocks hcl.Blocks) map[string]cty.Value {
 	return all
 }
 
+// readFile implements Terraform's file function.
 var readFile = function.New(&function.Spec{
 	Params: []function.Parameter{{Type: cty.String}},
 	Type:   function.StaticReturnType(cty.String),

@@ -9,16 +9,16 @@ import (
 	"strings"
 )
 
-// Event is a line of Terraform's output with -json.
+// Event is one line of Terraform's output with -json.
 type Event struct {
 	Message      string `json:"@message"`
-	Type         string // empty for a line that is no JSON
+	Type         string // empty if the line is not JSON
 	Diagnostic   Diagnostic
 	Hook, Change Action
 	Outputs      map[string]Output
 }
 
-// Action is planned or done for a resource.
+// Action is an operation on a resource, either planned (Event.Change) or in progress (Event.Hook).
 type Action struct {
 	Action   string
 	Resource struct{ Addr string }
@@ -27,7 +27,8 @@ type Action struct {
 
 var ephemeral = regexp.MustCompile(`^(module\.[^.\[]+(\[.*\])?\.)*ephemeral\.`)
 
-// Changes reports whether it creates, changes or deletes something. OpenTofu 1.11 also plans to open each ephemeral resource.
+// Changes reports whether the action creates, updates or deletes a resource. Ephemeral resources don't count, although OpenTofu 1.11 plans an action
+// to open each of them.
 func (a Action) Changes() bool {
 	return !slices.Contains([]string{"read", "noop"}, a.Action) && !ephemeral.MatchString(a.Resource.Addr)
 }
@@ -47,7 +48,7 @@ type Diagnostic struct {
 	}
 }
 
-// Place returns the resource of a diagnostic, or else its file and line; empty for neither.
+// Place returns the resource address of the diagnostic, or else its file and line, or else "".
 func (d Diagnostic) Place() string {
 	if d.Address != "" || d.Range == nil {
 		return d.Address
@@ -58,7 +59,7 @@ func (d Diagnostic) Place() string {
 // IsError reports whether the event is an error.
 func (e Event) IsError() bool { return e.Diagnostic.Severity == "error" }
 
-// ParseEvent reads a line. If that is no JSON, it becomes the Message.
+// ParseEvent parses one line of output. A line that is not a JSON event becomes the Message of an Event without a Type.
 func ParseEvent(line []byte) (e Event) {
 	if json.Unmarshal(line, &e) != nil || e.Type == "" {
 		return Event{Message: strings.TrimSpace(string(line))}
@@ -69,7 +70,7 @@ func ParseEvent(line []byte) (e Event) {
 // Events is the output of a command.
 type Events []Event
 
-// ParseEvents reads all lines but the empty ones.
+// ParseEvents parses each non-empty line of output.
 func ParseEvents(output []byte) (all Events) {
 	for line := range bytes.Lines(output) {
 		if len(bytes.TrimSpace(line)) > 0 {
@@ -89,7 +90,7 @@ func (all Events) Diagnostics() (found []Diagnostic) {
 	return found
 }
 
-// Text returns the lines that are no JSON. A remote run prints nothing else.
+// Text returns the lines that are not JSON. A remote run prints only such lines.
 func (all Events) Text() string {
 	var lines []string
 	for _, e := range all {
@@ -100,12 +101,12 @@ func (all Events) Text() string {
 	return strings.Join(lines, "\n")
 }
 
-// IsComplete reports whether a plan or an apply has come to its end, and has said so in JSON.
+// IsComplete reports whether the events include the summary that ends a plan or an apply.
 func (all Events) IsComplete() bool {
 	return slices.ContainsFunc(all, func(e Event) bool { return e.Type == "change_summary" })
 }
 
-// AreOfOpenTofu reports whether OpenTofu has printed the events.
+// AreOfOpenTofu reports whether the events come from OpenTofu rather than Terraform.
 func (all Events) AreOfOpenTofu() bool {
 	return slices.ContainsFunc(all, func(e Event) bool { return e.Type == "version" && strings.HasPrefix(e.Message, "OpenTofu") })
 }

@@ -10,11 +10,11 @@ import (
 	"path/filepath"
 )
 
-// RunsRemotely reports whether the plans of a folder run in HCP Terraform, or in a service like it. A workspace there may also just store the
-// state, and only the service knows which it does.
+// RunsRemotely reports whether plans for the configuration in folder are executed by HCP Terraform or a similar service.
 //
-// It asks through the program, which has the login: that refuses -parallelism for a remote run before it starts one. A local run finds no
-// resource to plan.
+// The backend type isn't enough to decide, because a remote workspace may only store the state, and only the service knows its execution mode.
+// Terraform has the credentials for the service, so RunsRemotely starts a plan with -parallelism as a probe. Terraform rejects that flag before it
+// starts a remote run. A local run does nothing, because it targets a resource that doesn't exist.
 func RunsRemotely(ctx context.Context, program, folder string) bool {
 	if !hasRemoteBackend(folder) {
 		return false
@@ -24,10 +24,11 @@ func RunsRemotely(ctx context.Context, program, folder string) bool {
 	probe := Command(program, folder, "plan", "-no-color", "-input=false", "-lock=false", "-refresh=false", "-parallelism=1", "-target=terraform_data.homelabops_probe")
 	probe.Env = append(probe.Environ(), NoneImplied...)
 	probe.Stdout, probe.Stderr = &output, &output
-	_, _ = Run(ctx, probe, io.Discard) // after any other failure, the command that follows fails too, and shows why
+	_, _ = Run(ctx, probe, io.Discard) // any other failure recurs in the caller's next command, which reports it
 	return bytes.Contains(output.Bytes(), []byte("parallelism values are currently not supported"))
 }
 
+// hasRemoteBackend reports whether `terraform init` has configured the cloud or remote backend.
 func hasRemoteBackend(folder string) bool {
 	data := cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform")
 	if !filepath.IsAbs(data) {

@@ -1,4 +1,4 @@
-// Package terraform runs the user's Terraform or OpenTofu, and reads the provider block of a configuration.
+// Package terraform runs the user's Terraform or OpenTofu, parses its JSON output, and reads the provider block of a configuration.
 package terraform
 
 import (
@@ -13,14 +13,15 @@ import (
 	"slices"
 )
 
-// Find returns the program for the configuration in a folder. If there is none, Run says so.
+// Find returns the executable to use for the configuration in folder: $TERRAFORM if set, or else terraform or tofu, preferring the one that wrote the
+// lock file. If neither is installed, it still returns a name, and Run reports the error.
 func Find(folder string) string {
 	if chosen := os.Getenv("TERRAFORM"); chosen != "" {
 		return chosen
 	}
 
 	names := []string{"terraform", "tofu"}
-	locks, _ := os.ReadFile(filepath.Join(folder, ".terraform.lock.hcl")) // it is missing before init
+	locks, _ := os.ReadFile(filepath.Join(folder, ".terraform.lock.hcl")) // the file doesn't exist before `terraform init`
 	if bytes.Contains(locks, []byte(`"registry.opentofu.org/`)) {
 		slices.Reverse(names)
 	}
@@ -34,15 +35,15 @@ func Find(folder string) string {
 	return names[0]
 }
 
-// Command returns a command in a folder. No context ends it: Terraform gets the terminal's Ctrl-C itself, and after a second signal it would exit
-// without saving its state.
+// Command returns a command that runs in folder. It is deliberately not tied to a context: Terraform receives the terminal's Ctrl-C directly, and a
+// second signal would make it exit without saving its state.
 func Command(program, folder string, arguments ...string) *exec.Cmd {
 	cmd := exec.CommandContext(context.Background(), program, arguments...)
 	cmd.Dir = folder
 	return cmd
 }
 
-// Run returns the exit code of a Command. If ctx ends meanwhile, it tells the user why it still waits.
+// Run runs a command created by Command and returns its exit code. If ctx is cancelled meanwhile, Run keeps waiting, and says so on user.
 func Run(ctx context.Context, cmd *exec.Cmd, user io.Writer) (int, error) {
 	if ctx.Err() != nil {
 		return 1, errors.New("interrupted")

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Shown is the output of `terraform show -json`, for a saved plan or for the state. It has sensitive values in plain text.
+// Shown is the output of `terraform show -json` for a saved plan or for the state. It contains sensitive values in plain text.
 type Shown struct {
 	Values  Values
 	Prior   struct{ Values Values }    `json:"prior_state"`
@@ -15,18 +15,18 @@ type Shown struct {
 	Actions []struct{ Address string } `json:"action_invocations"`
 }
 
-// Values has the resources of a state.
+// Values holds the resources of a state.
 type Values struct {
 	Root Module `json:"root_module"`
 }
 
-// Module has resources.
+// Module holds the resources of a module, and its child modules.
 type Module struct {
 	Resources []Resource
 	Children  []Module `json:"child_modules"`
 }
 
-// Ours returns the resources of this provider.
+// Ours returns this provider's managed resources in the module and its descendants.
 func (m Module) Ours() (all []Resource) {
 	for _, r := range m.Resources {
 		if r.IsOurs() {
@@ -45,12 +45,12 @@ type Resource struct {
 	Values              Object
 }
 
-// IsOurs reports whether it is a resource of this provider.
+// IsOurs reports whether r is a managed resource of this provider.
 func (r Resource) IsOurs() bool {
 	return r.Mode == "managed" && strings.HasPrefix(r.Type, "homelabops_")
 }
 
-// ResourceChange is the plan of a resource.
+// ResourceChange is the planned change of one resource.
 type ResourceChange struct {
 	Resource
 	Previous string `json:"previous_address"`
@@ -59,7 +59,10 @@ type ResourceChange struct {
 	Change   Change
 }
 
-// Change is the plan of a resource or an output. Each mark is true, or has the shape of its value.
+// Change describes how a resource or an output changes.
+//
+// Unknown, BeforeSensitive and AfterSensitive are marks. A mark is either true, which covers the whole value, or mirrors the structure of the value
+// with true at each covered part. See IsMarked.
 type Change struct {
 	Actions         []string
 	Before, After   any
@@ -70,16 +73,16 @@ type Change struct {
 	Importing       *struct{}
 }
 
-// Object has attributes. Their types differ between resources.
+// Object is a decoded JSON object, such as the attributes of a resource. It is untyped because the attributes differ between resource types.
 type Object map[string]any
 
-// AsObject returns nil for any other value.
+// AsObject returns value as an Object, or nil if it is not a JSON object.
 func AsObject(value any) Object {
 	o, _ := value.(map[string]any)
 	return o
 }
 
-// Text returns a string attribute; empty for any other.
+// Text returns a string attribute, or "" if the attribute is missing or not a string.
 func (o Object) Text(name string) string {
 	text, _ := o[name].(string)
 	return text
@@ -99,18 +102,19 @@ func (o Object) Texts(name string) (all []string) {
 // Child returns an attribute that is an object or a map.
 func (o Object) Child(name string) Object { return AsObject(o[name]) }
 
-// Summary returns rollout_plan.summary without its number.
+// Summary returns the provider's one-line description of an update, rollout_plan.summary, without its leading number ("#2: ").
 func (o Object) Summary() string {
 	_, text, _ := strings.Cut(o.Child("rollout_plan").Text("summary"), ": ")
 	return text
 }
 
-// IsMarked reports whether a mark covers an attribute, or a part of it.
+// IsMarked reports whether a mark (see Change) covers all or part of an attribute.
 func IsMarked(mark any, attribute string) bool {
 	isWhole, _ := mark.(bool)
 	return isWhole || hasMark(AsObject(mark)[attribute])
 }
 
+// hasMark reports whether mark contains true at any depth.
 func hasMark(mark any) bool {
 	var parts []any
 	switch m := mark.(type) {
