@@ -16,7 +16,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 )
 
-func failedIn(all terraform.Events) (addresses []string) {
+// This file runs Terraform for the nightly job, and extracts problems and changed resources from its JSON events.
+
+// failedResources returns the addresses of the resources that have an error.
+func failedResources(all terraform.Events) (addresses []string) {
 	for _, e := range all {
 		if e.IsError() && e.Diagnostic.Address != "" {
 			addresses = append(addresses, e.Diagnostic.Address)
@@ -25,7 +28,8 @@ func failedIn(all terraform.Events) (addresses []string) {
 	return addresses
 }
 
-func pendingIn(all terraform.Events) (addresses []string) {
+// pendingResources returns the addresses of the resources that have a planned change.
+func pendingResources(all terraform.Events) (addresses []string) {
 	for _, e := range all {
 		if e.Type == "planned_change" && e.Change.Changes() {
 			addresses = append(addresses, e.Change.Resource.Addr)
@@ -34,21 +38,23 @@ func pendingIn(all terraform.Events) (addresses []string) {
 	return addresses
 }
 
-func hasBegun(all terraform.Events) bool {
+// hasStartedChanges reports whether an apply got past its plan and started to change a resource.
+func hasStartedChanges(all terraform.Events) bool {
 	return slices.ContainsFunc(all, func(e terraform.Event) bool { return e.Type == "apply_start" && e.Hook.Changes() })
 }
 
-// isDoubt reports whether a health gate has passed an update that may be broken.
-func isDoubt(d terraform.Diagnostic) bool {
+// isSuspectUpdate reports whether d warns that an update passed its health checks but may be broken, judging by the service's web pages.
+func isSuspectUpdate(d terraform.Diagnostic) bool {
 	return strings.HasPrefix(d.Summary, page.ChangedTitle) || strings.HasPrefix(d.Summary, health.NoPageTitle)
 }
 
-func textOf(d terraform.Diagnostic) string {
+// formatDiagnostic formats an error or a warning for the report.
+func formatDiagnostic(d terraform.Diagnostic) string {
 	return strings.TrimPrefix(d.Place()+": ", ": ") + d.Summary + "\n" + d.Detail
 }
 
-// call runs Terraform with further variables. failure is empty if it has succeeded.
-func (n *night) call(ctx context.Context, variables []string, arguments ...string) (output []byte, failure string) {
+// execute runs Terraform with additional environment variables, and logs its standard error. failure is a message for the report, or "" on success.
+func (n *jobRun) execute(ctx context.Context, variables []string, arguments ...string) (output []byte, failure string) {
 	var stdout, stderr bytes.Buffer
 	cmd := terraform.Command(n.Program, n.Folder, arguments...)
 	cmd.Env = append(cmd.Environ(), variables...)
@@ -66,10 +72,11 @@ func (n *night) call(ctx context.Context, variables []string, arguments ...strin
 	return stdout.Bytes(), failure
 }
 
-// run runs a plan or an apply, and logs its output. Each error is a problem. So is each doubt of a health gate, and each resource that it destroys.
-func (n *night) run(ctx context.Context, variables []string, arguments ...string) (all terraform.Events, ok bool) {
+// runAndRecord runs a plan or an apply, logs its output, and records the resources that it changes. It records a problem for each error, suspect
+// update and destroyed resource, and for each warning of an apply about lost data.
+func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments ...string) (all terraform.Events, ok bool) {
 	fmt.Fprintf(n.log, "%s%s: terraform %s\n", app.NightHeading, time.Now().Format(time.DateTime), strings.Join(arguments, " "))
-	output, failure := n.call(ctx, variables, append(arguments, "-json", "-input=false", "-lock-timeout=10m")...)
+	output, failure := n.execute(ctx, variables, append(arguments, "-json", "-input=false", "-lock-timeout=10m")...)
 
 	all = terraform.ParseEvents(output)
 	for _, e := range all {
@@ -77,21 +84,21 @@ func (n *night) run(ctx context.Context, variables []string, arguments ...string
 
 		isDone := e.Type == "apply_complete" && e.Hook.Changes()
 		switch {
-		case e.IsError(), isDoubt(e.Diagnostic), arguments[0] == "apply" && brief.MessageOf(e.Diagnostic).IsLoss():
-			n.note(textOf(e.Diagnostic))
+		case e.IsError(), isSuspectUpdate(e.Diagnostic), arguments[0] == "apply" && brief.MessageOf(e.Diagnostic).IsLoss():
+			n.addProblem(formatDiagnostic(e.Diagnostic))
 		case isDone && e.Hook.Action == "delete":
-			n.note(e.Hook.Resource.Addr + ": Destroyed\nThis night has destroyed it.")
+			n.addProblem(e.Hook.Resource.Addr + ": Destroyed\nThis night has destroyed it.")
 		case isDone:
 			n.changed = append(n.changed, e.Hook.Resource.Addr)
 		}
 	}
 
 	switch {
-	case slices.ContainsFunc(all, terraform.Event.IsError):
+	case slices.ContainsFunc(all, terraform.Event.IsError): // already recorded above
 	case failure != "":
-		n.note(failure)
+		n.addProblem(failure)
 	case all.Text() != "" && !all.IsComplete():
-		n.note("Terraform has printed text in place of JSON, as it does for a remote run. So this report lacks changes and warnings. " +
+		n.addProblem("Terraform has printed text in place of JSON, as it does for a remote run. So this report lacks changes and warnings. " +
 			"Read them in the folder logs, or at the remote service.")
 	}
 	return all, failure == ""

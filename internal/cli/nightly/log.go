@@ -11,17 +11,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// toldPrefix begins the line of a hold whose report was delivered.
-const toldPrefix = app.NightHeading + "Told: "
+// reportedPrefix starts a log line that records a held update (an image build that the plan won't install yet) as reported to the user. Later runs
+// read these lines, so that each held update counts as a problem only once.
+const reportedPrefix = app.NightHeading + "Told: "
 
-// openLog opens the log of today, and deletes those that are older than 30 days.
+// openLog opens today's log for appending, and deletes the logs that are older than 30 days.
 func openLog(folder string) (*os.File, error) {
 	logs := filepath.Join(folder, app.NightFolder)
 	if err := os.Mkdir(logs, app.NightFolderMode); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
 
-	entries, _ := os.ReadDir(logs) // an old log does no harm
+	entries, _ := os.ReadDir(logs) // deleting old logs is best effort
 	for _, entry := range entries {
 		if day, err := time.Parse(app.NightLogName, entry.Name()); err == nil && time.Since(day) > 31*24*time.Hour {
 			_ = os.Remove(filepath.Join(logs, entry.Name()))
@@ -30,10 +31,11 @@ func openLog(folder string) (*os.File, error) {
 	return os.OpenFile(filepath.Join(logs, time.Now().Format(app.NightLogName)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 }
 
-// toldHolds returns the holds in all logs, because a night without its registry knows of none.
-func toldHolds(folder string) (all []string) {
+// readReportedHolds returns the held updates that earlier runs have reported. It reads all logs rather than only the latest, because a run that
+// couldn't reach the registry records no held updates.
+func readReportedHolds(folder string) (all []string) {
 	logs := filepath.Join(folder, app.NightFolder)
-	entries, _ := os.ReadDir(logs) // without them, each hold is new
+	entries, _ := os.ReadDir(logs) // without logs, every held update counts as new
 	for _, entry := range entries {
 		name := filepath.Join(logs, entry.Name())
 		if !app.IsNightlyLog(name) {
@@ -42,7 +44,7 @@ func toldHolds(folder string) (all []string) {
 
 		text, _ := os.ReadFile(name)
 		for line := range strings.Lines(string(text)) {
-			if hold, isTold := strings.CutPrefix(line, toldPrefix); isTold {
+			if hold, isReported := strings.CutPrefix(line, reportedPrefix); isReported {
 				all = append(all, strings.TrimSpace(hold))
 			}
 		}

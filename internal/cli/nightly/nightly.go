@@ -1,4 +1,5 @@
-// Package nightly applies a configuration without a user, and reports what it has updated, and what has needed or needs attention.
+// Package nightly implements `homelabops nightly`, an unattended apply for cron. It reports the updates that it has made, and the problems that need
+// the user's attention.
 package nightly
 
 import (
@@ -23,23 +24,24 @@ type Job struct {
 	Out     io.Writer
 }
 
-// night is one run of a Job.
-type night struct {
+// jobRun holds the state of one run of a Job. A "hold" is an available image build that the plan doesn't install, or not yet.
+type jobRun struct {
 	Job
-	log      io.Writer
-	told     []string // the holds that earlier nights have delivered
-	holds    []string // those of this night
-	problems []string
-	notes    []string // they need no action
-	changed  []string // the addresses of the resources that it has created or updated
+	log           io.Writer
+	reportedHolds []string // holds that earlier runs have reported
+	holds         []string // holds that this run has found
+	problems      []string // messages that make the run count as failed
+	notes         []string // messages that need no action
+	changed       []string // addresses of the resources that this run has created or updated
 }
 
-// Run reports whether the night was free of problems. It returns an error if it could not deliver its report.
+// Run applies the configuration, and prints and sends the report. It reports whether the run was free of problems, and returns an error only if the
+// report could not be delivered.
 func (j Job) Run(ctx context.Context) (good bool, err error) {
-	n := &night{Job: j, log: io.Discard}
-	n.told = toldHolds(j.Folder)
+	n := &jobRun{Job: j, log: io.Discard}
+	n.reportedHolds = readReportedHolds(j.Folder)
 	if log, err := openLog(j.Folder); err != nil {
-		n.note(fmt.Sprintf("Nothing was applied, because the log can't be written: %s.", err))
+		n.addProblem(fmt.Sprintf("Nothing was applied, because the log can't be written: %s.", err))
 	} else {
 		defer func() { _ = log.Close() }()
 		n.log = log
@@ -56,26 +58,28 @@ func (j Job) Run(ctx context.Context) (good bool, err error) {
 		return good, err
 	}
 
+	// Mark the holds as reported only now, so that they count as new again if the delivery has failed.
 	for _, hold := range n.holds {
-		fmt.Fprintln(n.log, toldPrefix+hold)
+		fmt.Fprintln(n.log, reportedPrefix+hold)
 	}
 	return good, nil
 }
 
-func (n *night) apply(ctx context.Context) {
+func (n *jobRun) apply(ctx context.Context) {
 	if terraform.RunsRemotely(ctx, n.Program, n.Folder) {
-		n.note("Nothing was applied, because the workspace runs remotely, where the nightly job can't follow its runs. " +
+		n.addProblem("Nothing was applied, because the workspace runs remotely, where the nightly job can't follow its runs. " +
 			"Set its execution mode to local, or schedule the runs in that service.")
 		return
 	}
 
-	before := n.survey(ctx)
-	n.update(ctx)
-	n.noteUpdates(ctx, before)
-	n.noteOutages(before, n.review(ctx))
+	before := n.readStateBefore(ctx)
+	n.applyChanges(ctx)
+	n.recordUpdates(ctx, before)
+	n.recordOutages(before, n.checkRemaining(ctx))
 }
 
-func (n *night) note(problems ...string) {
+// addProblem adds problems to the report, without duplicates.
+func (n *jobRun) addProblem(problems ...string) {
 	for _, problem := range problems {
 		if !slices.Contains(n.problems, problem) {
 			n.problems = append(n.problems, problem)
@@ -83,106 +87,112 @@ func (n *night) note(problems ...string) {
 	}
 }
 
-// survey looks first, because the apply repairs what is down.
-func (n *night) survey(ctx context.Context) []resource {
-	work, err := os.MkdirTemp("", "tmp.")
+// readStateBefore returns the refreshed resources before the apply. The apply repairs services that are down, so their outages would otherwise go
+// unnoticed.
+func (n *jobRun) readStateBefore(ctx context.Context) []resource {
+	tempDir, err := os.MkdirTemp("", "tmp.")
 	if err != nil {
-		n.note(fmt.Sprintf("The state before the apply could not be read: %s.", err))
+		n.addProblem(fmt.Sprintf("The state before the apply could not be read: %s.", err))
 		return nil
 	}
-	defer func() { _ = os.RemoveAll(work) }()
+	defer func() { _ = os.RemoveAll(tempDir) }()
 
-	found := filepath.Join(work, "found")
-	if _, ok := n.run(ctx, nil, "plan", "-refresh-only", "-out="+found); !ok {
+	planFile := filepath.Join(tempDir, "found")
+	if _, ok := n.runAndRecord(ctx, nil, "plan", "-refresh-only", "-out="+planFile); !ok {
 		return nil
 	}
-	return n.show(ctx, found)
+	return n.readResources(ctx, planFile)
 }
 
-// noteOutages leaves out an instance that keeps crashing, which the survey has found between two runs.
-func (n *night) noteOutages(before []resource, warnings []terraform.Diagnostic) {
+// recordOutages records a problem for each instance that was down before the apply. It skips an instance that already has a crash loop warning,
+// because that instance was merely observed between two restarts.
+func (n *jobRun) recordOutages(before []resource, warnings []terraform.Diagnostic) {
 	for _, r := range before {
 		for _, o := range r.outages() {
 			keepsCrashing := slices.ContainsFunc(warnings, func(d terraform.Diagnostic) bool {
 				return d.Address == o.address && strings.HasPrefix(d.Summary, app.CrashTitle) && strings.Contains(d.Detail, o.instance+" ")
 			})
 			if !keepsCrashing {
-				n.note(o.String())
+				n.addProblem(o.String())
 			}
 		}
 	}
 }
 
-func (n *night) update(ctx context.Context) {
-	applied, ok := n.run(ctx, nil, "apply", "-auto-approve")
-	failed := failedIn(applied)
+// applyChanges runs `terraform apply`. If some resources fail, it tries to apply the others anyway.
+func (n *jobRun) applyChanges(ctx context.Context) {
+	applied, ok := n.runAndRecord(ctx, nil, "apply", "-auto-approve")
+	failed := failedResources(applied)
 	if ok || len(failed) == 0 {
 		return
 	}
 	hasFailed := func(address string) bool { return slices.Contains(failed, address) }
 
-	if !hasBegun(applied) { // an error in the plan of one resource stops all
-		for _, address := range slices.DeleteFunc(n.listOurs(ctx), hasFailed) {
-			n.run(ctx, nil, "apply", "-auto-approve", "-target="+address)
+	// An error in the plan of one resource blocks the whole apply, so apply the other resources one by one.
+	if !hasStartedChanges(applied) {
+		for _, address := range slices.DeleteFunc(n.listAddresses(ctx), hasFailed) {
+			n.runAndRecord(ctx, nil, "apply", "-auto-approve", "-target="+address)
 		}
 		return
 	}
 
-	// Terraform has skipped what depends on a failed resource. If that resource has nothing left to try, go on.
-	planned, ok := n.run(ctx, nil, "plan")
-	if pending := pendingIn(planned); ok && len(pending) > 0 && !slices.ContainsFunc(pending, hasFailed) {
-		n.run(ctx, nil, "apply", "-auto-approve")
+	// Terraform has skipped the dependents of the failed resources. Apply again, unless that would retry a failed resource.
+	planned, ok := n.runAndRecord(ctx, nil, "plan")
+	if pending := pendingResources(planned); ok && len(pending) > 0 && !slices.ContainsFunc(pending, hasFailed) {
+		n.runAndRecord(ctx, nil, "apply", "-auto-approve")
 	}
 }
 
-func (n *night) noteUpdates(ctx context.Context, before []resource) {
+// recordUpdates describes each changed resource in the report. A change counts as a problem only if it has removed a service or a replica.
+func (n *jobRun) recordUpdates(ctx context.Context, before []resource) {
 	if len(n.changed) == 0 {
 		return
 	}
 
-	ours := n.show(ctx)
+	ours := n.readResources(ctx)
 	for _, address := range slices.Compact(slices.Sorted(slices.Values(n.changed))) {
 		text, removes := address+": Applied", false
 		if at := slices.IndexFunc(ours, func(r resource) bool { return r.Address == address }); at >= 0 {
-			text, removes = ours[at].updateSince(before)
+			text, removes = ours[at].describeUpdate(before)
 		}
 
 		if removes {
-			n.note(text)
+			n.addProblem(text)
 		} else {
 			n.notes = append(n.notes, text)
 		}
 	}
 }
 
-// review notes and returns what a plan still warns of: a held update, a crashing or unhealthy service, a full pool, a failed backup.
-func (n *night) review(ctx context.Context) []terraform.Diagnostic {
-	planned, _ := n.run(ctx, []string{"HOMELABOPS_CHECK_HEALTH=true"}, "plan")
+// checkRemaining runs a final plan with health checks, records its warnings and unapplied changes, and returns its diagnostics. The warnings cover
+// held updates, crashing or unhealthy services, full pools and failed backups.
+func (n *jobRun) checkRemaining(ctx context.Context) []terraform.Diagnostic {
+	planned, _ := n.runAndRecord(ctx, []string{"HOMELABOPS_CHECK_HEALTH=true"}, "plan")
 	for _, d := range planned.Diagnostics() {
 		switch m := brief.MessageOf(d); {
-		case d.Severity != "warning" || d.Range == nil: // about Terraform itself
+		case d.Severity != "warning" || d.Range == nil: // errors are already recorded, and a warning without a location is about Terraform itself
 		case m.IsHold():
-			n.noteHolds(d, m.Items())
+			n.recordHolds(d, m.Items())
 		default:
-			n.note(textOf(d))
+			n.addProblem(formatDiagnostic(d))
 		}
 	}
-	for _, address := range pendingIn(planned) {
-		n.note(address + ": Not applied\nThe plan still has a change for this resource.")
+	for _, address := range pendingResources(planned) {
+		n.addProblem(address + ": Not applied\nThe plan still has a change for this resource.")
 	}
 	return planned.Diagnostics()
 }
 
-// noteHolds makes a warning a problem only if one of its holds is new.
-func (n *night) noteHolds(d terraform.Diagnostic, reasons []string) {
+// recordHolds records a warning about held updates. It counts as a problem only if one of the holds has not been reported before.
+func (n *jobRun) recordHolds(d terraform.Diagnostic, reasons []string) {
 	var lines []string
 	for _, why := range reasons {
 		lines = append(lines, d.Address+": Still held: "+strings.Join(strings.Fields(why), " "))
 	}
 	n.holds = append(n.holds, lines...)
 
-	if slices.ContainsFunc(lines, func(line string) bool { return !slices.Contains(n.told, line) }) {
-		n.note(textOf(d))
+	if slices.ContainsFunc(lines, func(line string) bool { return !slices.Contains(n.reportedHolds, line) }) {
+		n.addProblem(formatDiagnostic(d))
 		return
 	}
 	n.notes = append(n.notes, lines...)

@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/ping"
 )
 
-// sendReport calls the URL in the file ping_url, if there is one.
+// sendReport sends the outcome of a run to the monitoring URL in the file ping_url. It does nothing if that file doesn't exist.
 func sendReport(ctx context.Context, folder string, good bool, report string) error {
 	text, err := os.ReadFile(filepath.Join(folder, "ping_url"))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -15,20 +15,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 )
 
-// resource is one of this provider.
+// This file reads this provider's resources from Terraform's state, and describes their outages and updates for the nightly report.
+
+// resource is a managed resource of this provider.
 type resource terraform.Resource
 
+// isHalted reports whether a resource or a service override sets `running = false`.
 func isHalted(o terraform.Object) bool {
 	running, isSet := o["running"].(bool)
 	return isSet && !running
 }
 
-// show returns the resources that a saved plan has found, or else those of the state.
-func (n *night) show(ctx context.Context, plan ...string) (all []resource) {
+// readResources returns this provider's resources from the state or, if a saved plan is given, from the refreshed state in that plan.
+func (n *jobRun) readResources(ctx context.Context, plan ...string) (all []resource) {
 	var shown terraform.Shown
-	output, failure := n.call(ctx, nil, append([]string{"show", "-json"}, plan...)...)
+	output, failure := n.execute(ctx, nil, append([]string{"show", "-json"}, plan...)...)
 	if err := json.Unmarshal(output, &shown); err != nil {
-		n.note(cmp.Or(failure, fmt.Sprintf("The state could not be read: %s.", err)))
+		n.addProblem(cmp.Or(failure, fmt.Sprintf("The state could not be read: %s.", err)))
 	}
 
 	values := shown.Values
@@ -46,9 +49,9 @@ var (
 	dataAddress = regexp.MustCompile(`(^|\.)data\.homelabops_`)
 )
 
-// listOurs returns the addresses of this provider's resources. Unlike show, it also works if the state has an earlier schema.
-func (n *night) listOurs(ctx context.Context) (addresses []string) {
-	output, _ := n.call(ctx, nil, "state", "list") // it fails before the first apply
+// listAddresses returns the addresses of this provider's resources. Unlike readResources, it also works if the state has an older schema version.
+func (n *jobRun) listAddresses(ctx context.Context) (addresses []string) {
+	output, _ := n.execute(ctx, nil, "state", "list") // fails if nothing has been applied yet
 	for line := range strings.Lines(string(output)) {
 		if ourAddress.MatchString(line) && !dataAddress.MatchString(line) {
 			addresses = append(addresses, strings.TrimSpace(line))
@@ -57,7 +60,7 @@ func (n *night) listOurs(ctx context.Context) (addresses []string) {
 	return addresses
 }
 
-// parts returns the resource itself, its replicas and its services, by name.
+// parts returns the attributes of the resource itself and of each of its replicas and services, keyed by name.
 func (r resource) parts() map[string]terraform.Object {
 	all := map[string]terraform.Object{r.Values.Text("name"): r.Values}
 	for _, attribute := range []string{"instances", "services"} {
@@ -68,28 +71,30 @@ func (r resource) parts() map[string]terraform.Object {
 	return all
 }
 
-// outage is a part of a resource that was down before the apply.
+// outage is a resource, replica or service that was down before the apply.
 type outage struct{ address, part, instance, status string }
 
 func (o outage) String() string {
 	return fmt.Sprintf("%s: Found before the apply\n%s had the status %s.", o.address, o.part, o.status)
 }
 
-// outages returns what is down, unless `running = false` has stopped it.
+// outages returns the parts of the resource that are down, except those stopped on purpose with `running = false`.
 func (r resource) outages() (all []outage) {
 	parts := r.parts()
 	for _, name := range slices.Sorted(maps.Keys(parts)) {
 		status := parts[name].Text("status")
-		isWanted := isHalted(r.Values) || isHalted(r.Values.Child("overrides").Child(name))
-		if !isWanted && !slices.Contains([]string{"", "running", "completed", "drifted", "outdated"}, status) {
+		isStoppedOnPurpose := isHalted(r.Values) || isHalted(r.Values.Child("overrides").Child(name))
+		isDown := !slices.Contains([]string{"", "running", "completed", "drifted", "outdated"}, status)
+		if !isStoppedOnPurpose && isDown {
 			all = append(all, outage{r.Address, name, cmp.Or(parts[name].Text("instance"), name), status})
 		}
 	}
 	return all
 }
 
-// updateSince describes a change of the resource in the words of its plan. removes is set if it has lost a service or a replica.
-func (r resource) updateSince(before []resource) (text string, removes bool) {
+// describeUpdate describes how the resource differs from its state in before, using the summary from its plan. removes is true if the update has
+// removed a service or a replica.
+func (r resource) describeUpdate(before []resource) (text string, removes bool) {
 	at := slices.IndexFunc(before, func(old resource) bool { return old.Address == r.Address })
 	if at < 0 {
 		return strings.TrimSpace(r.Address + ": Applied\n" + r.Values.Summary()), false
@@ -100,7 +105,7 @@ func (r resource) updateSince(before []resource) (text string, removes bool) {
 	if summary := r.Values.Child("rollout_plan").Text("summary"); summary != old.Values.Child("rollout_plan").Text("summary") {
 		lines = append(lines, r.Values.Summary())
 	}
-	if from, to := buildOf(old.Values), buildOf(r.Values); from != to { // only the summary of a stack names its builds
+	if from, to := buildOf(old.Values), buildOf(r.Values); from != to { // unlike a stack's summary, an App's doesn't name the builds
 		lines = append(lines, fmt.Sprintf("%s: %s → %s", r.Values.Text("name"), from, to))
 	}
 	if from, to := old.ports(), r.ports(); from != to {
@@ -125,6 +130,7 @@ func (r resource) ports() string {
 	return cmp.Or(strings.Join(all, ", "), "none")
 }
 
+// buildOf identifies the image build of a resource by its version and short digest. It returns "none" for a resource without an image attribute.
 func buildOf(o terraform.Object) string {
 	if o.Text("image") == "" {
 		return "none"

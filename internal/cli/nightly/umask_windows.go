@@ -1,4 +1,4 @@
 package nightly
 
-// KeepFilesPrivate does nothing, because new files inherit their rights.
+// KeepFilesPrivate does nothing on Windows, where new files inherit the permissions of their folder.
 func KeepFilesPrivate() {}
