@@ -1,5 +1,7 @@
-// Package brief makes the short form of a saved plan. The provider says what a change does, in its attributes and warnings, and this package
-// only arranges that. Of the other values in the plan, it takes only names and ports, so it shows no secret.
+// Package brief condenses a saved Terraform plan into the short form that `homelabops plan` prints.
+//
+// The provider already describes each change in its attributes and warnings, and this package only arranges those texts. The only other values that
+// it takes from the plan are names and ports, so the short form contains no secrets.
 package brief
 
 import (
@@ -13,34 +15,34 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 )
 
-// Plan is the short form. Its JSON is the output of `homelabops plan`.
+// Plan is the short form of a plan. `homelabops plan --json` prints it as JSON.
 type Plan struct {
-	Resources []Resource `json:"resources"` // those that delete something come first
-	Outputs   []string   `json:"outputs"`   // the names of those that change
+	Resources []Resource `json:"resources"` // changes that delete something come first
+	Outputs   []string   `json:"outputs"`   // names of the outputs that change
 	Messages  []Message  `json:"messages"`  // the errors, and the warnings that belong to no resource
 }
 
-// Resource is one that changes, or has a warning.
+// Resource is a resource that changes or has a warning.
 type Resource struct {
 	Address  string    `json:"address"`
-	Name     string    `json:"name"` // the address, unless a name is clear
+	Name     string    `json:"name"` // the name argument if it is known and unique, or else the address
 	Action   Action    `json:"action"`
 	Summary  string    `json:"summary"`
 	Downtime string    `json:"downtime"` // such as "about 14s"; empty if there is none, or no estimate
-	Deletes  bool      `json:"deletes"`  // the resource, a part of it, or data
-	Held     []string  `json:"held"`     // why builds of its tags are not installed
-	Notes    []string  `json:"notes"`    // what needs no action
+	Deletes  bool      `json:"deletes"`  // the change deletes the resource, a part of it, or data
+	Held     []string  `json:"held"`     // reasons why new builds of its image tags are not installed
+	Notes    []string  `json:"notes"`    // information that needs no action
 	Warnings []Message `json:"warnings"`
-	// Differences has the notes on differences from Docker.
+	// Differences lists the ways in which a stack behaves differently than it would in Docker.
 	Differences []string `json:"differences"`
 
-	isRisky bool // it takes protection away, or exposes something
+	isRisky bool // a warning says that the change removes a protection or exposes something
 }
 
 // Action says what Terraform does with a resource.
 type Action string
 
-// The actions. A resource that is imported or moved, and also changes, has the action of that change.
+// The actions. A resource that is imported or moved, and also changes, gets the action of the change.
 const (
 	Destroy Action = "destroy"
 	Replace Action = "replace"
@@ -61,7 +63,7 @@ type Message struct {
 	Text     string `json:"text"`
 }
 
-// Of returns the short form of a saved plan, with the diagnostics of the command that has saved it.
+// Of returns the short form of a saved plan. diagnostics are the errors and warnings of the `terraform plan` that saved it.
 func Of(saved terraform.Shown, diagnostics []terraform.Diagnostic) Plan {
 	p := Plan{Resources: []Resource{}, Outputs: []string{}, Messages: []Message{}}
 	for _, c := range saved.Changes {
@@ -87,8 +89,8 @@ func Of(saved terraform.Shown, diagnostics []terraform.Diagnostic) Plan {
 		}
 	}
 
-	p.Resources = slices.DeleteFunc(p.Resources, Resource.isQuiet)
-	p.avoidNamesakes()
+	p.Resources = slices.DeleteFunc(p.Resources, Resource.hasNothingToShow)
+	p.disambiguateNames()
 	slices.SortStableFunc(p.Resources, func(a, b Resource) int { return cmp.Compare(a.rank(), b.rank()) })
 	return p
 }
@@ -100,7 +102,7 @@ func newResource(address string, action Action, summary string) Resource {
 	}
 }
 
-// Paragraphs returns what the short plan prints about a resource, apart from its warnings.
+// Paragraphs returns the text that is printed for a resource, apart from its warnings.
 func (r Resource) Paragraphs() (all []string) {
 	if r.Summary != "" {
 		all = append(all, mask.Plain(r.Summary))
@@ -112,7 +114,7 @@ func (r Resource) Paragraphs() (all []string) {
 
 	var differences []string
 	for _, note := range r.Differences {
-		if ignored, is := strings.CutPrefix(note, withoutEffect); is {
+		if ignored, is := strings.CutPrefix(note, ignoredKeysPrefix); is {
 			all = append(all, "Ignored in the Compose file: "+oneLine(ignored))
 		} else {
 			differences = append(differences, note)
@@ -124,7 +126,8 @@ func (r Resource) Paragraphs() (all []string) {
 	return all
 }
 
-// differencesLine says how to read the notes if they don't fit. The provider leaves them out of later plans.
+// differencesLine returns the differences from Docker in one line or, if they are too long, the command that shows them. That command sets
+// HOMELABOPS_REPEAT_NOTES, because the provider omits these notes from later plans.
 func differencesLine(notes []string) string {
 	const longest = 100
 	if text := oneLine(strings.Join(notes, " ")); len(text) <= longest {
@@ -135,10 +138,12 @@ func differencesLine(notes []string) string {
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-func (r Resource) isQuiet() bool {
+// hasNothingToShow reports whether the resource has neither a change nor a message.
+func (r Resource) hasNothingToShow() bool {
 	return r.Action == None && len(r.Held)+len(r.Notes)+len(r.Warnings)+len(r.Differences) == 0
 }
 
+// rank returns the sort key of a resource: deletions first, then risky changes, other changes, and unchanged resources.
 func (r Resource) rank() int {
 	switch {
 	case r.Deletes:
@@ -151,7 +156,8 @@ func (r Resource) rank() int {
 	return 3
 }
 
-func (p Plan) avoidNamesakes() {
+// disambiguateNames replaces each name that several resources share with their addresses.
+func (p Plan) disambiguateNames() {
 	count := map[string]int{}
 	for _, r := range p.Resources {
 		count[r.Name]++
@@ -163,7 +169,7 @@ func (p Plan) avoidNamesakes() {
 	}
 }
 
-// NameOf returns what the short form calls a resource.
+// NameOf returns the name under which the short form lists the resource with the given address.
 func (p Plan) NameOf(address string) string {
 	if at := slices.IndexFunc(p.Resources, func(r Resource) bool { return r.Address == address }); at >= 0 {
 		return p.Resources[at].Name

@@ -12,17 +12,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// change is the plan of one resource.
+// This file writes the one-line summary of a resource's planned change.
+
+// change is the planned change of one resource, with its attributes before and after.
 type change struct {
 	terraform.ResourceChange
 	before, after terraform.Object
 }
 
+// describe returns the short form of a planned change, without its warnings.
 func describe(planned terraform.ResourceChange) Resource {
 	c := change{planned, terraform.AsObject(planned.Change.Before), terraform.AsObject(planned.Change.After)}
 	r := newResource(c.Address, c.action(), "")
 	r.Deletes = r.Action == Destroy || r.Action == Replace || c.losesPart()
-	if name := c.name(); name != "" && r.Action != Destroy && r.Action != Replace { // these are worth their whole address
+	if name := c.name(); name != "" && r.Action != Destroy && r.Action != Replace { // destructive changes show the full address
 		r.Name = name
 	}
 
@@ -51,7 +54,7 @@ func (c change) action() Action {
 		return Forget
 	case has("create"):
 		return Create
-	case !has("no-op"): // also an action of a later Terraform
+	case !has("no-op"): // "update", or an action that a later Terraform version introduces
 		return Update
 	case c.Change.Importing != nil:
 		return Import
@@ -65,6 +68,7 @@ func (c change) isSecret(attribute string) bool {
 	return terraform.IsMarked(c.Change.BeforeSensitive, attribute) || terraform.IsMarked(c.Change.AfterSensitive, attribute)
 }
 
+// name returns the planned name argument of one of this provider's resources, or "" if there is none that may be shown.
 func (c change) name() string {
 	if !c.IsOurs() || c.isSecret("name") {
 		return ""
@@ -81,9 +85,9 @@ func (c change) summary(action Action) string {
 	case Forget:
 		return "remove from the state, and leave as it is"
 	case Create:
-		return cmp.Or(c.ownSummary(), "create")
+		return cmp.Or(c.providerSummary(), "create")
 	case Update:
-		return cmp.Or(c.ownSummary(), c.edits())
+		return cmp.Or(c.providerSummary(), c.changedAttributes())
 	case Import, Move, Invoke, None:
 	}
 	return ""
@@ -93,19 +97,20 @@ func (c change) destruction() string {
 	if c.Deposed != "" {
 		return "DESTROY the old object of an earlier replacement" + c.effectsOfDestroy()
 	}
-	return "DESTROY" + c.subject() + c.effectsOfDestroy()
+	return "DESTROY" + c.typeAndName() + c.effectsOfDestroy()
 }
 
 func (c change) replacement() string {
-	text := "REPLACE" + c.subject() + c.whyReplaced()
+	text := "REPLACE" + c.typeAndName() + c.whyReplaced()
 	if effects := c.effectsOfDestroy(); effects != "" {
 		text += "; down until it is created again, without a restore point or a rollback" + effects
 	}
 	return text
 }
 
-// ownSummary returns rollout_plan.summary, if that is about this change.
-func (c change) ownSummary() string {
+// providerSummary returns the provider's own description of the change, rollout_plan.summary. It returns "" if that attribute is sensitive, or is
+// unchanged and therefore describes the previous apply.
+func (c change) providerSummary() string {
 	isNew := c.after.Child("rollout_plan").Text("summary") != c.before.Child("rollout_plan").Text("summary")
 	if !c.IsOurs() || !isNew || c.isSecret("rollout_plan") {
 		return ""
@@ -114,8 +119,8 @@ func (c change) ownSummary() string {
 	return c.after.Summary()
 }
 
-// edits names the attributes that change.
-func (c change) edits() string {
+// changedAttributes describes an update by listing the attributes that change.
+func (c change) changedAttributes() string {
 	var known, unknown []string
 	names := slices.Concat(slices.Collect(maps.Keys(c.before)), slices.Collect(maps.Keys(c.after)))
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
@@ -153,7 +158,8 @@ func (c change) whyReplaced() string {
 	return ""
 }
 
-// effectsOfDestroy returns what the provider has recorded in on_destroy.
+// effectsOfDestroy returns a suffix for the summary that says what destroying the resource does to its data. The provider records that text in the
+// on_destroy attribute.
 func (c change) effectsOfDestroy() string {
 	text := c.before.Text("on_destroy")
 	switch _, hasAttribute := c.before["on_destroy"]; {
@@ -165,16 +171,18 @@ func (c change) effectsOfDestroy() string {
 	return "; " + text
 }
 
-// subject names a resource as the server knows it, because its address may be the same in each workspace.
-func (c change) subject() string {
+// typeAndName returns the resource's type and its name on the server, with a leading space. The address alone is ambiguous, because it may be the
+// same in every workspace.
+func (c change) typeAndName() string {
 	if name := c.before.Text("name"); c.IsOurs() && name != "" && !c.isSecret("name") {
 		return fmt.Sprintf(" %s %q", strings.TrimPrefix(c.Type, "homelabops_"), name)
 	}
 	return ""
 }
 
-// portChanges names the ports of the server that a change opens and closes.
+// portChanges describes the server ports that the change publishes and closes.
 func (c change) portChanges() (parts []string) {
+	// Compare the computed endpoints if they are known, and the ports argument otherwise.
 	attribute := "endpoints"
 	if _, isKnown := c.after[attribute].([]any); !isKnown || terraform.IsMarked(c.Change.Unknown, attribute) {
 		attribute = "ports"
@@ -182,6 +190,7 @@ func (c change) portChanges() (parts []string) {
 	if !c.IsOurs() || c.after == nil {
 		return nil
 	}
+
 	isStackWithUnknownPorts := c.Type == "homelabops_stack" && terraform.IsMarked(c.Change.Unknown, "endpoints")
 	if isStackWithUnknownPorts || terraform.IsMarked(c.Change.Unknown, attribute) {
 		return []string{"its published ports are known only after apply"}
@@ -210,7 +219,7 @@ func (c change) losesPart() bool {
 	})
 }
 
-// Missing returns the keys that a map has lost.
+// Missing returns the sorted keys that are in before but not in after.
 func Missing(before, after terraform.Object) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(before)), func(key string) bool {
 		_, stays := after[key]

@@ -12,48 +12,53 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// The provider names the resource in the title and in the text of a warning, because Terraform folds warnings with the same title.
+// This file attaches the provider's warnings to the resources of the short form. Terraform passes a warning on as plain text, so its kind (data loss,
+// downtime, held update and so on) is recognized by its title.
+
+// These patterns match the resource name that the provider adds to the title and text of a warning. The provider adds it because Terraform
+// merges warnings that have the same title.
 var (
-	subjectInTitle = regexp.MustCompile(` \((apply of |destroy of )?(App|instance|stack|backup|monitor|network|Docker socket) "[^"]*"\)$`)
-	subjectInText  = regexp.MustCompile(`^(App|Instance|Stack|Backup|Monitor|Network|Docker socket) "[^"]*":\s`)
+	resourceInTitle = regexp.MustCompile(` \((apply of |destroy of )?(App|instance|stack|backup|monitor|network|Docker socket) "[^"]*"\)$`)
+	resourceInText  = regexp.MustCompile(`^(App|Instance|Stack|Backup|Monitor|Network|Docker socket) "[^"]*":\s`)
 )
 
-// ofLoss has the titles for Message.IsLoss.
-var ofLoss = []string{
+// dataLossTitles lists the titles of the warnings about lost data.
+var dataLossTitles = []string{
 	"Data will be restored", "Root disk will be replaced", "The renamed resource starts without data", "The new resource starts without data",
 	"Old copy is deleted", "Node is given up", "Changes to a file are lost", "Data is not copied to the folder", "Data is not copied to the volume",
 	"Volume will start empty", "Interrupted update", app.GoneTitle, app.DeletedFileTitle,
 }
 
-// MessageOf returns a diagnostic without the words that only repeat its place.
+// MessageOf converts a diagnostic to a Message. If the diagnostic has a resource address, the redundant resource name is removed from its text.
 func MessageOf(d terraform.Diagnostic) Message {
 	m := Message{Severity: d.Severity, Place: d.Place(), Title: mask.Plain(d.Summary), Text: mask.Plain(d.Detail)}
 	if d.Address != "" {
-		m.Title = subjectInTitle.ReplaceAllString(m.Title, "")
-		m.Text = subjectInText.ReplaceAllString(m.Text, "")
+		m.Title = resourceInTitle.ReplaceAllString(m.Title, "")
+		m.Text = resourceInText.ReplaceAllString(m.Text, "")
 	}
 	return m
 }
 
-// IsHold reports whether the message says that a build is not installed, or not yet.
+// IsHold reports whether the message says that a new image build is held back, or is waiting for min_age.
 func (m Message) IsHold() bool { return m.Title == app.HeldTitle || m.Title == app.WaitsTitle }
 
 // IsLoss reports whether the message says that data is deleted, overwritten or left behind.
-func (m Message) IsLoss() bool { return slices.Contains(ofLoss, m.Title) }
+func (m Message) IsLoss() bool { return slices.Contains(dataLossTitles, m.Title) }
 
 // IsDowntime reports whether the message describes the downtime of an update.
 func (m Message) IsDowntime() bool {
 	return m.Severity == "warning" && strings.Contains(m.Title, app.WillBeDown)
 }
 
+// addWarning adds a warning to the resource. Routine warnings are merged into the summary or the notes, and the others are kept in Warnings.
 func (r *Resource) addWarning(m Message) {
 	hasParagraph := func(title string) bool { return strings.Contains(m.Text, "\n\n"+title+": ") }
-	r.Deletes = r.Deletes || m.IsLoss() || slices.ContainsFunc(ofLoss, hasParagraph)
+	r.Deletes = r.Deletes || m.IsLoss() || slices.ContainsFunc(dataLossTitles, hasParagraph)
 
 	r.isRisky = r.isRisky || m.Title == app.UnprotectedTitle || m.Title == app.ExposedTitle
 
 	switch {
-	case m.IsDowntime() && r.Action == Replace: // it describes the update that Terraform has planned first
+	case m.IsDowntime() && r.Action == Replace: // obsolete: it describes the update that was planned before Terraform chose to replace
 	case m.IsDowntime():
 		_, r.Downtime, _ = strings.Cut(m.Title, app.WillBeDown)
 		r.Summary = withDowntime(r.Summary, r.Downtime, m.Text)
@@ -63,14 +68,14 @@ func (r *Resource) addWarning(m Message) {
 	case m.Title == compose.Differs:
 		r.Differences = append(r.Differences, m.Items()...)
 	case m.Title == compose.Ignored:
-		r.Differences = append(r.Differences, withoutEffect+strings.Join(m.Items(), " "))
+		r.Differences = append(r.Differences, ignoredKeysPrefix+strings.Join(m.Items(), " "))
 	default:
 		r.Warnings = append(r.Warnings, m)
 		slices.SortStableFunc(r.Warnings, func(a, b Message) int { return b.urgency() - a.urgency() })
 	}
 }
 
-// urgency sorts a loss of data first, and then a loss of protection, so that long routine warnings don't bury them.
+// urgency ranks data loss highest, followed by a loss of protection, so that long routine warnings don't bury them.
 func (m Message) urgency() int {
 	switch {
 	case m.IsLoss():
@@ -81,10 +86,10 @@ func (m Message) urgency() int {
 	return 0
 }
 
-// withoutEffect begins the entry of Resource.Differences that names the ignored keys of a Compose file.
-const withoutEffect = "without effect: "
+// ignoredKeysPrefix starts the entry of Resource.Differences that lists the ignored keys of a Compose file.
+const ignoredKeysPrefix = "without effect: "
 
-// withDowntime completes a summary from the warning about its downtime.
+// withDowntime adds the expected downtime to a summary, with details from the text of the downtime warning.
 func withDowntime(summary, duration, warning string) string {
 	description, _, _ := strings.Cut(warning, "\n\n")
 	if strings.Contains(description, app.ClientsWait) {
@@ -100,7 +105,7 @@ func withDowntime(summary, duration, warning string) string {
 	return summary + "; down for " + duration
 }
 
-// Items returns the texts that the provider has joined under one title.
+// Items splits a message whose text is a bulleted list into its items. Any other text is returned as a single item.
 func (m Message) Items() []string {
 	if list, isList := strings.CutPrefix(m.Text, "- "); isList {
 		return strings.Split(list, "\n- ")
