@@ -21,30 +21,34 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
+// This file reads files from a single backup. It runs `restic ls` and `restic dump` in the backup agent (the instance that has access to the
+// repository) and streams their output. The backup's manifest maps volumes and server folders to paths in the repository.
+
 // Backup is one backup of a stack, an App or an instance.
 type Backup struct {
 	backup.Snapshot
 	manifest backup.Manifest
-	among    Backups
+	backups  Backups
 }
 
-// Source returns what the backup has of a path of an instance.
+// Source returns the backed-up copy of the path name in instance i, as a source for Copy.
 func (b Backup) Source(ctx context.Context, i *inventory.Instance, name string) Source {
 	return Source{name, func(visit func(entry) error) error {
-		inside, err := b.locate(i, name)
+		repoPath, err := b.locate(i, name)
 		if err != nil {
 			return err
 		}
-		top, err := b.describe(ctx, inside)
+		top, err := b.stat(ctx, repoPath)
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s does not exist in backup %s. %s", name, b.ID, b.among.adviceOn(ctx, inside))
+			return fmt.Errorf("%s does not exist in backup %s. %s", name, b.ID, b.backups.suggestBackup(ctx, repoPath))
 		}
 		if err != nil {
 			return fmt.Errorf("could not read %s in backup %s: %w", name, b.ID, err)
 		}
 
+		// restic dumps a file as its raw content, and a folder as a tar archive.
 		if top.mode.IsRegular() {
-			return b.dump(ctx, b.ID, inside, func(content io.Reader) error {
+			return b.dump(ctx, b.ID, repoPath, func(content io.Reader) error {
 				top.content = content
 				return visit(top)
 			})
@@ -52,22 +56,23 @@ func (b Backup) Source(ctx context.Context, i *inventory.Instance, name string) 
 		if err := visit(top); err != nil {
 			return err
 		}
-		return b.dump(ctx, b.ID+":"+inside, "/", func(archive io.Reader) error { return walkArchive(archive, visit) })
+		return b.dump(ctx, b.ID+":"+repoPath, "/", func(archive io.Reader) error { return walkArchive(archive, visit) })
 	}}
 }
 
-// locate returns the path in the repository for a path of an instance.
+// locate translates a path in an instance to its path in the repository.
 func (b Backup) locate(i *inventory.Instance, name string) (string, error) {
-	inside, found := b.pathOf(i, locateIn(i, name))
+	relative, found := b.pathOf(i, locateIn(i, name))
 	if !found {
 		return "", fmt.Errorf("%s of %s is in no volume and no folder of backup %s", name, i.Name, b.ID)
 	}
-	return path.Join(backup.SourceFolder, b.Owner, inside), nil
+	return path.Join(backup.SourceFolder, b.Owner, relative), nil
 }
 
+// pathOf returns the path of a location relative to the workload's folder in the backup, or false if the backup doesn't cover the location.
 func (b Backup) pathOf(i *inventory.Instance, at location) (string, bool) {
 	for _, v := range b.manifest.Volumes {
-		if v.Seed { // it is the volume of any member
+		if v.Seed { // a seed was taken from one member of a cluster, and stands in for every replica's volume
 			v.Name = i.VolumeAt(v.Config[app.KeyVolume])
 		}
 		if v.Name == at.volume {
@@ -82,7 +87,7 @@ func (b Backup) pathOf(i *inventory.Instance, at location) (string, bool) {
 	return "", false
 }
 
-// node is a line of `restic ls`.
+// node is a file or folder in the output of `restic ls --json`.
 type node struct {
 	Owner
 	Path  string
@@ -91,7 +96,7 @@ type node struct {
 	Mtime time.Time
 }
 
-// list returns the node of a path, and for a folder also those directly in it. It returns none if the backup lacks the path.
+// list returns the node of a repository path followed, for a folder, by its direct children. It returns no nodes if the path doesn't exist.
 func (b Backup) list(ctx context.Context, name string) (nodes []node, err error) {
 	err = b.restic(ctx, []string{"ls", "--no-lock", "--json", b.ID, name}, func(list io.Reader) error {
 		lines := bufio.NewScanner(list)
@@ -106,10 +111,11 @@ func (b Backup) list(ctx context.Context, name string) (nodes []node, err error)
 	return nodes, err
 }
 
-// maxListLine leaves room for the first line of `restic ls`, which has all tags and exclusions of the backup.
+// maxListLine is the maximum line length in the output of `restic ls`. The first line is long, because it lists all tags and exclusions.
 const maxListLine = 1 << 20
 
-func (b Backup) describe(ctx context.Context, name string) (entry, error) {
+// stat returns the metadata of a repository path as the root entry of a copy.
+func (b Backup) stat(ctx context.Context, name string) (entry, error) {
 	nodes, err := b.list(ctx, name)
 	if err != nil {
 		return entry{}, err
@@ -129,17 +135,17 @@ func (b Backup) dump(ctx context.Context, snapshot, name string, read func(io.Re
 	return b.restic(ctx, []string{"dump", "--no-lock", "--quiet", snapshot, name}, read)
 }
 
-// errEnded takes the place of io.EOF, which package tar would take for the end of an archive that was cut off.
+// errEnded marks the end of restic's output. It replaces io.EOF, which would make package tar accept a truncated archive as complete.
 var errEnded = errors.New("the output of restic has ended")
 
-// restic passes the output of a command to read while it runs.
+// restic runs a restic command in the backup agent, and streams its output to read. It returns an error if read or the command fails.
 func (b Backup) restic(ctx context.Context, arguments []string, read func(io.Reader) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	output, input := io.Pipe()
 	var running sync.WaitGroup
 	running.Go(func() {
 		post := incus.ExecPost{Command: append([]string{backup.Program, "restic"}, arguments...), Cwd: "/", Output: input}
-		ended, err := b.among.agent.Points.Instances.Exec(ctx, b.among.agent.Name, post)
+		ended, err := b.backups.agent.Points.Instances.Exec(ctx, b.backups.agent.Name, post)
 		if err == nil && ended.ExitCode != 0 {
 			err = fmt.Errorf("restic has ended with status %d: %s", ended.ExitCode, ended.Stderr)
 		}
@@ -152,16 +158,19 @@ func (b Backup) restic(ctx context.Context, arguments []string, read func(io.Rea
 	if err := read(output); err != nil {
 		return err
 	}
+
+	// Drain the output to learn whether restic has succeeded.
 	if _, err := io.Copy(io.Discard, output); !errors.Is(err, errEnded) {
 		return err
 	}
 	return nil
 }
 
+// walkArchive calls visit for each entry of a tar archive.
 func walkArchive(stream io.Reader, visit func(entry) error) error {
 	for archive := tar.NewReader(stream); ; {
 		h, err := archive.Next()
-		if err == io.EOF { // a lost connection may wrap it
+		if err == io.EOF { // not errors.Is, because the error of a lost connection may wrap io.EOF
 			return nil
 		}
 		if err != nil {

@@ -14,7 +14,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// parallelLists limits the processes of restic in an agent, each of which loads the index of the repository.
+// This file selects one of a workload's backups, and searches all of them for a path. The backups are restic snapshots, which are read through a
+// backup agent (an instance that has access to the repository).
+
+// parallelLists limits the number of concurrent restic processes in an agent, because each one loads the repository's index.
 const parallelLists = 3
 
 // Backups holds the backups of a stack, an App or an instance.
@@ -24,7 +27,7 @@ type Backups struct {
 	agent     backup.Agent
 }
 
-// ListBackups returns an error if an owner has no backup.
+// ListBackups returns the backups of the workload named owner, or an error if it has none.
 func ListBackups(ctx context.Context, agents backup.Agents, owner string) (Backups, error) {
 	agent, err := agents.On("")
 	if err != nil {
@@ -42,14 +45,14 @@ func ListBackups(ctx context.Context, agents backup.Agents, owner string) (Backu
 	return Backups{all, agents, agent}, nil
 }
 
-// Open returns the backup with an ID. "latest" is the newest complete one that this server has made.
+// Open returns the backup with the given ID. The ID "latest" selects the newest complete backup that this server has made.
 func (all Backups) Open(ctx context.Context, id string) (Backup, error) {
 	var others []string
 	for _, s := range all.snapshots {
 		isLatest := id == "latest" && s.Complete && s.Origin == all.agent.Settings.Origin()
 		if isLatest || strings.HasPrefix(id, s.ID) {
 			manifest, err := all.agents.Manifest(ctx, s)
-			s.Time = manifest.Time // of its data, as all messages have it
+			s.Time = manifest.Time // the time of the data, which all other messages show too
 			return Backup{s, manifest, all}, err
 		}
 		others = append(others, fmt.Sprintf("%s (%s)", s.ID, backup.When(s.Time)))
@@ -59,10 +62,10 @@ func (all Backups) Open(ctx context.Context, id string) (Backup, error) {
 	return Backup{}, fmt.Errorf("%s has no backup %q. Choose an ID, such as %s", owner, id, strings.Join(others[:min(len(others), 5)], ", "))
 }
 
-// adviceOn names the newest backup that has a path of the repository.
-func (all Backups) adviceOn(ctx context.Context, inside string) string {
+// suggestBackup returns a hint for an error message that names the newest backup containing repoPath.
+func (all Backups) suggestBackup(ctx context.Context, repoPath string) string {
 	for _, s := range all.snapshots {
-		nodes, err := Backup{Snapshot: s, among: all}.list(ctx, inside)
+		nodes, err := Backup{Snapshot: s, backups: all}.list(ctx, repoPath)
 		if err != nil {
 			return "The other backups could not be searched: " + err.Error()
 		}
@@ -73,7 +76,7 @@ func (all Backups) adviceOn(ctx context.Context, inside string) string {
 	return "No other backup has it either"
 }
 
-// Listing is what one backup has of a path: the file itself, or the content of the folder.
+// Listing is the content of a path in one backup: the file itself, or the entries of the folder.
 type Listing struct {
 	ID    string
 	Files []Listed
@@ -87,9 +90,9 @@ type Listed struct {
 	Modified time.Time
 }
 
-// ListPath returns a Listing for each backup that has a path of an instance, newest first.
+// ListPath returns a Listing for each backup that contains the path name of instance i, newest first.
 func (all Backups) ListPath(ctx context.Context, i *inventory.Instance, name string) ([]Listing, error) {
-	inside, err := all.locate(ctx, i, name)
+	repoPath, err := all.locate(ctx, i, name)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +102,7 @@ func (all Backups) ListPath(ctx context.Context, i *inventory.Instance, name str
 	lists.SetLimit(parallelLists)
 	for n, s := range all.snapshots {
 		lists.Go(func() (err error) {
-			found[n], err = Backup{Snapshot: s, among: all}.list(ctx, inside)
+			found[n], err = Backup{Snapshot: s, backups: all}.list(ctx, repoPath)
 			return err
 		})
 	}
@@ -118,22 +121,23 @@ func (all Backups) ListPath(ctx context.Context, i *inventory.Instance, name str
 
 		l := Listing{ID: all.snapshots[n].ID}
 		for _, one := range nodes {
-			l.Files = append(l.Files, Listed{path.Join(name, strings.TrimPrefix(one.Path, inside)), one.Mode.IsDir(), one.Size, one.Mtime})
+			l.Files = append(l.Files, Listed{path.Join(name, strings.TrimPrefix(one.Path, repoPath)), one.Mode.IsDir(), one.Size, one.Mtime})
 		}
 		listings = append(listings, l)
 	}
 	return listings, nil
 }
 
-// locate is Backup.locate for all backups. A volume has the same place in each, but the latest ones may have left it out.
+// locate translates a path in an instance to its path in the repository. That path is the same in every backup, but the newest backups may have left
+// out the volume, so locate tries them in turn.
 func (all Backups) locate(ctx context.Context, i *inventory.Instance, name string) (string, error) {
 	for _, s := range all.snapshots {
 		b, err := all.Open(ctx, s.ID)
 		if err != nil {
 			return "", err
 		}
-		if inside, err := b.locate(i, name); err == nil {
-			return inside, nil
+		if repoPath, err := b.locate(i, name); err == nil {
+			return repoPath, nil
 		}
 	}
 	return "", fmt.Errorf("%s of %s is in no volume and no folder that is backed up", name, i.Name)

@@ -1,4 +1,5 @@
-// Package files copies between this machine, instances and backups. A file gets its name only when it is complete.
+// Package files implements `homelabops cp`: it copies files between the local machine and instances, and out of backups. Each file is written under a
+// temporary name and renamed when it is complete, so a failed copy never leaves a truncated file.
 package files
 
 import (
@@ -14,39 +15,42 @@ import (
 	"time"
 )
 
-// Side is this machine or an instance. Its paths have slashes.
+// Side is one end of a copy: the local machine or an instance. Its paths use forward slashes.
 type Side interface {
-	// resolve replaces the links in a path.
+	// resolve returns a path with its symbolic links resolved.
 	resolve(name string) string
-	// find returns the disk that has a resolved path, and the path there.
-	find(name string) (disk, string, error)
-	checkReplace(name string) error
+	// find returns the file system that contains a resolved path, and the path within that file system.
+	find(name string) (fileSystem, string, error)
+	// checkWritable returns an error if a mount prevents the path from being created or replaced.
+	checkWritable(name string) error
+	// user returns the user who runs the software, and who is the default owner of new files.
 	user() Owner
 }
 
 // entry is a file, a folder or a link to be copied.
 type entry struct {
-	name     string // below the source, which is "." itself
+	name     string // relative to the source; "." for the source itself
 	mode     fs.FileMode
 	modified time.Time
 	size     int64
 	content  io.Reader
-	target   string // of a link
-	owner    *Owner // set by a backup
+	target   string // set only for a symbolic link
+	owner    *Owner // set only if the entry comes from a backup
 }
 
-// Source is a file or a folder.
+// Source is a file or a folder to be copied.
 type Source struct {
 	name string // as the user wrote it
 	// walk visits each folder before its content.
 	walk func(visit func(entry) error) error
 }
 
-// On returns the source at a path of a Side. It follows a link at that path, and copies the links below it.
+// On returns the Source for a path on a Side. If the path itself is a symbolic link, it is followed. Links inside a folder are copied as links.
 func On(side Side, name string) Source {
 	return Source{name, func(visit func(entry) error) error { return walk(side, side.resolve(name), ".", visit) }}
 }
 
+// walk calls visit for the entry name, which is relative to top, and then for everything below it.
 func walk(side Side, top, name string, visit func(entry) error) error {
 	unreadable := func(err error) error { return fmt.Errorf("could not read %s: %w", path.Join(top, name), err) }
 	d, at, err := side.find(path.Join(top, name))
@@ -71,7 +75,7 @@ func walk(side Side, top, name string, visit func(entry) error) error {
 			return unreadable(err)
 		}
 		defer func() { _ = file.Close() }()
-		e.content = bufio.NewReaderSize(file, int(min(e.size, 1<<20))) // SFTP sends the requests of a large read at once
+		e.content = bufio.NewReaderSize(file, int(min(e.size, 1<<20))) // SFTP splits a large read into concurrent requests
 	}
 	if err != nil {
 		return unreadable(err)
@@ -88,10 +92,12 @@ func walk(side Side, top, name string, visit func(entry) error) error {
 	return nil
 }
 
-// Copy copies a source to a path, by the rules of `docker cp`. It returns the sockets, pipes and devices that it has left out.
+// Copy copies a source to the path name, following the rules of `docker cp`. It returns the sockets, pipes and devices that it has skipped.
 func Copy(ctx context.Context, from Source, to Side, name string) (skipped []string, err error) {
 	var top string
-	isFolder := map[string]bool{} // nothing is written through a link
+
+	// An entry is accepted only if its parent was copied as a folder. This prevents a source from writing through a symbolic link.
+	isFolder := map[string]bool{}
 	err = from.walk(func(e entry) (err error) {
 		isSpecial := e.mode.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0
 		switch {
@@ -119,7 +125,7 @@ func Copy(ctx context.Context, from Source, to Side, name string) (skipped []str
 	return skipped, err
 }
 
-// destination returns the path that the source itself gets.
+// destination returns the path that the root of the source is copied to: inside name if that is an existing folder, and otherwise name itself.
 func destination(from Source, top entry, to Side, name string) (string, error) {
 	resolved := to.resolve(name)
 	d, at, err := to.find(resolved)

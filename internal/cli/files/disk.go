@@ -11,8 +11,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// disk is this machine, the files of an instance, or a volume.
-type disk interface {
+// fileSystem provides the file operations that a copy needs, on the local machine, in an instance or in a volume. The exported methods match
+// incus.Tree, so that remote gets them by embedding.
+type fileSystem interface {
 	Lstat(name string) (fs.FileInfo, error)
 	ReadLink(name string) (string, error)
 	Mkdir(name string) error
@@ -30,7 +31,8 @@ type disk interface {
 	create(name string, content io.Reader) (int64, error)
 }
 
-// local is this machine. Its copies belong to the user, so they get no setuid bit.
+// local is the local machine, both as a fileSystem and as a Side. Local copies belong to the current user, so Chown does nothing and Chmod drops
+// special bits such as setuid.
 type local struct{}
 
 func (local) Lstat(name string) (fs.FileInfo, error)    { return os.Lstat(name) }
@@ -62,12 +64,12 @@ func (local) create(name string, content io.Reader) (int64, error) {
 	return size, cmp.Or(err, file.Close())
 }
 
-// Local returns this machine.
+// Local returns the Side for the local machine.
 func Local() Side { return local{} }
 
-func (l local) find(name string) (disk, string, error) { return l, name, nil }
-func (local) user() Owner                              { return Owner{} }
-func (local) checkReplace(string) error                { return nil }
+func (l local) find(name string) (fileSystem, string, error) { return l, name, nil }
+func (local) user() Owner                                    { return Owner{} }
+func (local) checkWritable(string) error                     { return nil }
 
 func (local) resolve(name string) string {
 	if resolved, err := filepath.EvalSymlinks(name); err == nil {
@@ -76,6 +78,7 @@ func (local) resolve(name string) string {
 	return filepath.ToSlash(filepath.Clean(name))
 }
 
+// remote is the fileSystem of an instance or a volume, accessed through Incus's SFTP API.
 type remote struct{ incus.Tree }
 
 func (r remote) open(name string) (io.ReadCloser, error) { return r.Open(name) }

@@ -12,37 +12,40 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// tidyTime is how long the connections outlive a cancellation, so that a partial file can be deleted.
-const tidyTime = 10 * time.Second
+// cleanupGracePeriod is how long the connections stay open after a cancellation, so that a partial file can still be deleted.
+const cleanupGracePeriod = 10 * time.Second
 
-// Instance is the Side of an instance. Incus shows only the root disk of a stopped one, so Instance opens its volumes itself.
+// Instance is the Side for an Incus instance. While an instance is stopped, Incus exposes only its root disk, so Instance then connects to the
+// mounted volumes directly.
 type Instance struct {
-	of      *inventory.Instance
-	writer  *Owner
-	connect func(incus.FileTree) (incus.Tree, error)
-	trees   map[incus.FileTree]incus.Tree
+	instance *inventory.Instance
+	writer   *Owner // see Open
+	connect  func(incus.FileTree) (incus.Tree, error)
+	trees    map[incus.FileTree]incus.Tree // open connections
 }
 
-// Open returns the Side of an instance. writer is the user of its software, or nil if nothing is written.
+// Open returns the Side for an instance. writer is the user who runs the instance's software, or nil if the instance is only read.
 func Open(ctx context.Context, server *incus.Client, i *inventory.Instance, writer *Owner) *Instance {
-	lasting, cut := context.WithCancel(context.WithoutCancel(ctx))
-	context.AfterFunc(ctx, func() { time.AfterFunc(tidyTime, cut) })
+	connCtx, disconnect := context.WithCancel(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() { time.AfterFunc(cleanupGracePeriod, disconnect) })
 
 	open := server.OpenTree
 	if writer != nil {
 		open = server.OpenTreeToWrite
 	}
-	connect := func(t incus.FileTree) (incus.Tree, error) { return open(lasting, t) }
-	return &Instance{of: i, writer: writer, connect: connect, trees: map[incus.FileTree]incus.Tree{}}
+	connect := func(t incus.FileTree) (incus.Tree, error) { return open(connCtx, t) }
+	return &Instance{instance: i, writer: writer, connect: connect, trees: map[incus.FileTree]incus.Tree{}}
 }
 
-// Close ends its connections.
+// Close closes the connections to the instance and its volumes.
 func (i *Instance) Close() {
 	for _, tree := range i.trees {
 		tree.Close()
 	}
 }
 
+// locateIn returns the storage behind a path in an instance. Network shares are not Incus devices, so they are read from the settings of the
+// launcher, which mounts them when the instance starts.
 func locateIn(i *inventory.Instance, name string) location {
 	settings, _ := launcher.Parse(i.Config[launcher.Key])
 	var shares []string
@@ -52,19 +55,19 @@ func locateIn(i *inventory.Instance, name string) location {
 	return locate(path.Join("/", name), i.Devices, shares)
 }
 
-func (i *Instance) isStopped() bool { return i.of.Status == incus.StatusStopped }
+func (i *Instance) isStopped() bool { return i.instance.Status == incus.StatusStopped }
 
-func (i *Instance) find(name string) (disk, string, error) {
-	wanted := incus.FileTree{Instance: i.of.Name}
-	switch at := locateIn(i.of, name); {
-	case !i.isStopped(), at.storage == rootDisk:
+func (i *Instance) find(name string) (fileSystem, string, error) {
+	wanted := incus.FileTree{Instance: i.instance.Name}
+	switch at := locateIn(i.instance, name); {
+	case !i.isStopped(), at.storage == rootDisk: // reachable through the instance
 	case at.storage == inVolume:
 		wanted = incus.FileTree{Pool: at.pool, Volume: at.volume}
 		name = at.path
 	case at.storage == onServer:
-		return nil, "", fmt.Errorf("%s is stopped, and %s is %s on the server. Use that path there, or start the instance", i.of.Name, name, at.path)
+		return nil, "", fmt.Errorf("%s is stopped, and %s is %s on the server. Use that path there, or start the instance", i.instance.Name, name, at.path)
 	default:
-		return nil, "", fmt.Errorf("%s is stopped, and has %s only while it runs. Start it first", i.of.Name, at.mount)
+		return nil, "", fmt.Errorf("%s is stopped, and has %s only while it runs. Start it first", i.instance.Name, at.mount)
 	}
 
 	if _, isOpen := i.trees[wanted]; !isOpen {
@@ -83,15 +86,15 @@ func (i *Instance) resolve(name string) string {
 		if err != nil {
 			return ""
 		}
-		target, _ := d.ReadLink(inside) // it fails for all but a link
+		target, _ := d.ReadLink(inside) // an error means that the path is not a link
 		return target
 	})
 }
 
 func (i *Instance) user() Owner { return *i.writer }
 
-func (i *Instance) checkReplace(name string) error {
-	switch at := locateIn(i.of, name); {
+func (i *Instance) checkWritable(name string) error {
+	switch at := locateIn(i.instance, name); {
 	case at.readOnly:
 		return fmt.Errorf("%s is mounted read-only", at.mount)
 	case at.mount == name && at.storage == onServer:

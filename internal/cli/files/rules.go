@@ -8,11 +8,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// Owner is a user and a group, as an instance sees them.
+// This file contains two rules of a copy: who owns a copied file, and which storage is behind a path in an instance.
+
+// Owner is a user ID and a group ID, as seen inside an instance.
 type Owner struct{ UID, GID int }
 
-// ownerOf returns the owner of a copy. recorded is that in a backup, and replaced that of the file in its place; each may be nil.
-// Many images start as root and then become the user who has their data, so the folder tells more than root does.
+// ownerOf chooses the owner of a copied file. In order of preference, that is the owner recorded in the backup, the owner of the file being replaced
+// (either may be nil), the user who runs the software, and the owner of the parent folder.
+//
+// The folder's owner is preferred to root, because many images start as root and then switch to the user who owns their data.
 func ownerOf(recorded, replaced *Owner, user, folder Owner) Owner {
 	switch {
 	case recorded != nil:
@@ -25,26 +29,27 @@ func ownerOf(recorded, replaced *Owner, user, folder Owner) Owner {
 	return folder
 }
 
-// storage describes the volume or the folder behind a path of an instance.
+// storage is the kind of storage behind a path in an instance.
 type storage int
 
 const (
-	rootDisk storage = iota
-	inVolume
-	onServer
-	onlyRunning // a tmpfs, a share or the kernel
+	rootDisk    storage = iota
+	inVolume            // an Incus storage volume
+	onServer            // a file or folder of the server
+	onlyRunning         // exists only while the instance runs: a tmpfs, a network share, or a kernel file system
 )
 
-// location says where the data at a path of an instance is.
+// location describes where the data behind a path in an instance is stored.
 type location struct {
 	storage      storage
 	pool, volume string
-	path         string // in the storage
-	mount        string // in the instance
+	path         string // the path within the storage
+	mount        string // the mount point in the instance; empty for the root disk
 	readOnly     bool
 }
 
-// locate finds a path that has no links. shares has the paths at which the launcher mounts one.
+// locate returns the location of a path, which must not contain symbolic links, by finding the innermost mount above it. devices are the instance's
+// Incus devices, and shares are the mount points of its network shares.
 func locate(name string, devices map[string]map[string]string, shares []string) location {
 	mounts := map[string]location{}
 	for _, at := range append([]string{"/dev", "/proc", "/run", "/sys"}, shares...) {
@@ -66,6 +71,7 @@ func locate(name string, devices map[string]map[string]string, shares []string) 
 	return location{path: name}
 }
 
+// locationOf returns the location that an Incus disk device mounts.
 func locationOf(disk map[string]string) location {
 	switch {
 	case disk["pool"] != "":

@@ -11,9 +11,10 @@ import (
 	"path"
 )
 
-const allRights = fs.ModePerm | fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky
+const permissionBits = fs.ModePerm | fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky
 
-// write creates or replaces one entry. A folder that exists stays as it is, and a replaced file passes on its rights.
+// write creates or replaces one entry at the path name. An existing folder is left unchanged, and a replaced file keeps its permissions. The entry is
+// created under a temporary name and then renamed, so a failure leaves the old file intact.
 func write(ctx context.Context, to Side, name string, e entry) error {
 	d, at, err := to.find(name)
 	if err != nil {
@@ -25,60 +26,64 @@ func write(ctx context.Context, to Side, name string, e entry) error {
 	}
 
 	var replaced *Owner
-	rights := e.mode & allRights
-	switch there, err := d.Lstat(at); {
+	permissions := e.mode & permissionBits
+	switch existing, err := d.Lstat(at); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
-	case there.IsDir() && e.mode.IsDir():
+	case existing.IsDir() && e.mode.IsDir():
 		return nil
 	case e.mode.IsDir():
 		return errors.New("it exists, and is not a folder")
-	case there.Mode().IsRegular():
-		replaced = new(ownerOn(d, there))
-		rights = there.Mode() & allRights
-	case there.Mode().Type() != fs.ModeSymlink:
+	case existing.Mode().IsRegular():
+		replaced = new(ownerOn(d, existing))
+		permissions = existing.Mode() & permissionBits
+	case existing.Mode().Type() != fs.ModeSymlink:
 		return errors.New("it exists, and is not a file")
 	}
-	if err := to.checkReplace(name); err != nil {
+	if err := to.checkWritable(name); err != nil {
 		return err
 	}
 
+	// The temporary name depends only on the final name, so that a later copy can remove a partial file that this one leaves behind.
 	partial := path.Join(path.Dir(at), fmt.Sprintf(".homelabops-%.8x.partial", sha256.Sum256([]byte(path.Base(at)))))
-	_ = d.Remove(partial) // a killed copy may have left it
-	err = prepare(ctx, d, partial, e, ownerOf(e.owner, replaced, to.user(), ownerOn(d, folder)), rights)
+	_ = d.Remove(partial)
+	err = createEntry(ctx, d, partial, e, ownerOf(e.owner, replaced, to.user(), ownerOn(d, folder)), permissions)
 	if err == nil {
 		err = d.PosixRename(partial, at)
 	}
 	if err != nil {
-		_ = d.Remove(partial) // or else the next copy does
+		_ = d.Remove(partial)
 	}
 	return err
 }
 
-func ownerOn(d disk, info fs.FileInfo) Owner {
+func ownerOn(d fileSystem, info fs.FileInfo) Owner {
 	uid, gid := d.Owner(info)
 	return Owner{uid, gid}
 }
 
-// prepare makes an entry under another name.
-func prepare(ctx context.Context, d disk, name string, e entry, owner Owner, rights fs.FileMode) (err error) {
+// createEntry creates an entry at name, with its content, modification time, owner and permissions.
+func createEntry(ctx context.Context, d fileSystem, name string, e entry, owner Owner, permissions fs.FileMode) (err error) {
 	switch {
 	case e.mode.IsDir():
-		rights |= 0o700 // it is yet to be filled
+		permissions |= 0o700 // the folder must be writable, because its content is copied next
 		err = d.Mkdir(name)
 	case e.mode.IsRegular():
-		err = fill(ctx, d, name, e)
+		err = writeContent(ctx, d, name, e)
 	default:
 		return d.Symlink(e.target, name)
 	}
 	if err != nil {
 		return err
 	}
-	return cmp.Or(d.Chtimes(name, e.modified, e.modified), d.Chown(name, owner.UID, owner.GID), d.Chmod(name, rights)) // chown clears setuid
+
+	// Chmod comes last, because chown clears the setuid bit.
+	return cmp.Or(d.Chtimes(name, e.modified, e.modified), d.Chown(name, owner.UID, owner.GID), d.Chmod(name, permissions))
 }
 
-func fill(ctx context.Context, d disk, name string, e entry) error {
+// writeContent creates a file with the entry's content. It returns an error if ctx is cancelled or the content is shorter than its declared size.
+func writeContent(ctx context.Context, d fileSystem, name string, e entry) error {
 	content := readerFunc(func(data []byte) (int, error) {
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
