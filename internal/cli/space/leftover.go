@@ -10,66 +10,72 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
+// This file decides which volumes, images and profiles are left over from destroyed workloads. The user is told how to delete them for good, so
+// nothing counts as left over while its owner (a stack or an App) may still exist.
+
 // serverState holds the objects that were read from the server.
 type serverState struct {
 	project     string
 	volumes     []volume
 	images      []incus.Image
 	lockProject string
-	profiles    []lease.Stored
+	profiles    []lease.Stored // the Incus profiles in which the provider stores locks and version histories
 
-	// These cover all projects, which may share their volumes and images.
+	// These fields cover all Incus projects, because projects can share volumes and images.
 	owners     map[string]bool // the stacks and Apps that have instances
-	imageUsers map[string]int  // the instances and the snapshots that need each image
-	isPartial  bool            // a node is offline, so the two may lack something
+	imageUsers map[string]int  // number of instances and snapshots that need each image, by fingerprint
+	isPartial  bool            // a node is offline, so owners and imageUsers may be incomplete
 
-	unsettled map[string]bool // the owners whose lock an apply has
+	lockedOwners map[string]bool // true for the owners that are locked, for example by an apply
 }
 
+// volume is a storage volume with its size and its restore points (the snapshots that the provider can roll back to).
 type volume struct {
 	incus.StorageVolume
 	pool, node string
-	bytes      *uint64
+	bytes      *uint64  // nil if the size is unknown
 	points     []string // the names of its restore points
-	images     []string // that each of them needs
-	pointOwner string
-	seedOwner  string // set if the whole volume belongs to a restore point of a cluster
-	original   string // set for a spare, which a restore has left
+	images     []string // fingerprints of the images that the restore points need, once per restore point
+	pointOwner string   // the stack or App that the restore points belong to
+	seedOwner  string   // set if the whole volume belongs to a restore point of a cluster
+	original   string   // set for a spare, which holds another volume's snapshots after a restore: that volume's name
 }
 
-// ownerOf returns "" for a volume of the user. A spare has no tags, and belongs to the owner of its original.
-func (f serverState) ownerOf(v volume) string {
+// ownerOf returns the stack or App that a volume belongs to, or "" if the user has created the volume. A spare has no owner tags, so it belongs to
+// the owner of its original or, if that is gone, to the owner of its restore points.
+func (s serverState) ownerOf(v volume) string {
 	if v.original != "" {
-		at := slices.IndexFunc(f.volumes, func(other volume) bool { return other.Name == v.original })
+		at := slices.IndexFunc(s.volumes, func(other volume) bool { return other.Name == v.original })
 		if at < 0 {
 			return v.pointOwner
 		}
-		v = f.volumes[at]
+		v = s.volumes[at]
 	}
 	return cmp.Or(v.Config[app.KeyStack], v.Config[app.KeyApp], v.seedOwner)
 }
 
 // isGone reports whether a stack or an App was destroyed.
-func (f serverState) isGone(owner string) bool {
-	return !f.isPartial && !f.owners[owner] && !f.unsettled[owner]
+func (s serverState) isGone(owner string) bool {
+	return !s.isPartial && !s.owners[owner] && !s.lockedOwners[owner]
 }
 
-// isLeftVolume is false as long as the owner exists. It may need a volume that nothing mounts: for a service that is switched off, or as its way back.
-func (f serverState) isLeftVolume(v volume) bool {
-	return f.ownerOf(v) != "" && len(v.UsedBy) == 0 && f.isGone(f.ownerOf(v))
+// isLeftoverVolume reports whether a volume is unmounted and its owner was destroyed. An existing owner may still need an unmounted volume, for a
+// disabled service or for a rollback.
+func (s serverState) isLeftoverVolume(v volume) bool {
+	return s.ownerOf(v) != "" && len(v.UsedBy) == 0 && s.isGone(s.ownerOf(v))
 }
 
-// isLeftImage reports whether an image was downloaded, and only volumes that are left over need it.
-func (f serverState) isLeftImage(i incus.Image) bool {
-	isUsers := slices.ContainsFunc(i.Aliases, func(alias incus.ImageAliasName) bool { return !image.IsKeptBy(alias) })
-	if f.isPartial || isUsers || i.UpdateSource == nil {
+// isLeftoverImage reports whether an image was downloaded, has no alias from the user, and is needed by nothing except leftover volumes.
+func (s serverState) isLeftoverImage(i incus.Image) bool {
+	hasUserAlias := slices.ContainsFunc(i.Aliases, func(alias incus.ImageAliasName) bool { return !image.IsKeptBy(alias) })
+	if s.isPartial || hasUserAlias || i.UpdateSource == nil {
 		return false
 	}
 
-	users := f.imageUsers[i.Fingerprint]
-	for _, v := range f.volumes {
+	users := s.imageUsers[i.Fingerprint]
+	for _, v := range s.volumes {
 		for _, needed := range v.images {
-			if needed == i.Fingerprint && f.isLeftVolume(v) {
+			if needed == i.Fingerprint && s.isLeftoverVolume(v) {
 				users--
 			}
 		}
@@ -77,15 +83,16 @@ func (f serverState) isLeftImage(i incus.Image) bool {
 	return users == 0
 }
 
-// isDeserted reports whether the server has no workload, and no apply creates one.
-func (f serverState) isDeserted() bool {
-	return !f.isPartial && len(f.owners) == 0 && !slices.ContainsFunc(f.profiles, func(p lease.Stored) bool { return p.Held })
+// hasNoWorkloads reports whether the server has no workloads, and no apply that could be creating one.
+func (s serverState) hasNoWorkloads() bool {
+	return !s.isPartial && len(s.owners) == 0 && !slices.ContainsFunc(s.profiles, func(p lease.Stored) bool { return p.Held })
 }
 
-// isLeftProfile takes the owner of a history; empty for a lock, and for the history of another project.
-func (f serverState) isLeftProfile(owner string) bool {
+// isLeftoverProfile reports whether a profile is left over. owner is the workload whose version history the profile stores. It is empty for a lock
+// and for a history from another project, which are left over only once the server has no workloads at all.
+func (s serverState) isLeftoverProfile(owner string) bool {
 	if owner == "" {
-		return f.isDeserted()
+		return s.hasNoWorkloads()
 	}
-	return f.isGone(owner)
+	return s.isGone(owner)
 }

@@ -18,7 +18,7 @@ func TestWhatIsLeftOver(t *testing.T) {
 		"a node is offline":      {func(f *serverState) { f.isPartial = true }, ""},
 		"another stack runs":     {func(f *serverState) { f.owners["wiki"] = true }, "volume image history"},
 		"another stack is new":   {func(f *serverState) { f.profiles[0].Held = true }, "volume image history"},
-		"an apply is unfinished": {func(f *serverState) { f.unsettled["shop"] = true }, "lock"},
+		"an apply is unfinished": {func(f *serverState) { f.lockedOwners["shop"] = true }, "lock"},
 		"its stack runs":         {func(f *serverState) { f.owners["shop"] = true }, ""},
 		"a volume of the user":   {func(f *serverState) { f.volumes[0].Config = nil }, "history lock"},
 		"a mounted volume":       {func(f *serverState) { f.volumes[0].UsedBy = []string{"an instance"} }, "history lock"},
@@ -35,12 +35,13 @@ func TestWhatIsLeftOver(t *testing.T) {
 		kept := []incus.ImageAliasName{{Name: "homelabops-stack-shop-1", Description: "{}"}}
 		f := serverState{
 			volumes: []volume{v}, images: []incus.Image{{Fingerprint: "a", Aliases: kept, UpdateSource: &incus.ImageUpdateSource{}}},
-			profiles: []lease.Stored{{}}, owners: map[string]bool{}, unsettled: map[string]bool{}, imageUsers: map[string]int{"a": 1},
+			profiles: []lease.Stored{{}}, owners: map[string]bool{}, lockedOwners: map[string]bool{}, imageUsers: map[string]int{"a": 1},
 		}
 		c.change(&f)
 
 		for kind, isLeft := range map[string]bool{
-			"volume": f.isLeftVolume(f.volumes[0]), "image": f.isLeftImage(f.images[0]), "history": f.isLeftProfile("shop"), "lock": f.isLeftProfile(""),
+			"volume": f.isLeftoverVolume(f.volumes[0]), "image": f.isLeftoverImage(f.images[0]),
+			"history": f.isLeftoverProfile("shop"), "lock": f.isLeftoverProfile(""),
 		} {
 			if isLeft != strings.Contains(c.want, kind) {
 				t.Errorf("%s: the %s is left over: %t", name, kind, isLeft)

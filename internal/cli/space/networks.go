@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// networkItems returns each homelabops_network, whose space is its addresses.
+// networkItems returns an item for each homelabops_network, with a note on how many of its addresses are in use.
 func networkItems(ctx context.Context, server *incus.Client) (all []Item, err error) {
 	project, err := inventory.ReadProject(ctx, server, inventory.NoStates)
 	if err != nil {

@@ -21,42 +21,45 @@ import (
 	managed "github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
+// This file reads from the server everything that `homelabops df` lists, and the facts that leftover.go needs to decide what is left over.
+
 // parallelReads is how many volumes are measured at the same time.
 const parallelReads = 4
 
-// read measures the volumes first, so that the facts about their owners are fresh.
-func read(ctx context.Context, server *incus.Client, leases *lease.Leases) (f serverState, gauges []restore.PoolUsage, err error) {
-	f = serverState{project: server.Project(), owners: map[string]bool{}, imageUsers: map[string]int{}}
+// readServer returns the state of the server and the usage of its pools. Measuring the volumes can be slow, so it comes first. That way, the
+// information about their owners is still current when it is used.
+func readServer(ctx context.Context, server *incus.Client, leases *lease.Leases) (s serverState, poolUsage []restore.PoolUsage, err error) {
+	s = serverState{project: server.Project(), owners: map[string]bool{}, imageUsers: map[string]int{}}
 	pools, err := fleet.Pools(ctx, server)
 	if err != nil {
-		return f, nil, err
+		return s, nil, err
 	}
 	for _, pool := range pools {
 		volumes, err := readVolumes(ctx, server, pool.Name)
 		if err != nil {
-			return f, nil, err
+			return s, nil, err
 		}
-		f.volumes = append(f.volumes, volumes...)
-		gauges = append(gauges, readGauges(ctx, server, pool.Name, volumes)...)
+		s.volumes = append(s.volumes, volumes...)
+		poolUsage = append(poolUsage, readPoolUsage(ctx, server, pool.Name, volumes)...)
 	}
 
-	if f, err = f.withUsers(ctx, server, pools); err != nil {
-		return f, nil, err
+	if s, err = s.withUsers(ctx, server, pools); err != nil {
+		return s, nil, err
 	}
-	f.images, err = server.GetImages(ctx)
+	s.images, err = server.GetImages(ctx)
 	if err != nil {
-		return f, nil, err
+		return s, nil, err
 	}
-	f.lockProject, f.profiles, err = leases.List(ctx, f.project)
+	s.lockProject, s.profiles, err = leases.List(ctx, s.project)
 	if err != nil {
-		return f, nil, err
+		return s, nil, err
 	}
-	f.unsettled, err = f.readUnsettled(ctx, leases)
-	return f, gauges, err
+	s.lockedOwners, err = s.readLockedOwners(ctx, leases)
+	return s, poolUsage, err
 }
 
-// readGauges reads a pool on each node that has one of its volumes.
-func readGauges(ctx context.Context, server *incus.Client, pool string, volumes []volume) (all []restore.PoolUsage) {
+// readPoolUsage returns the usage of a pool on each node that holds one of the volumes.
+func readPoolUsage(ctx context.Context, server *incus.Client, pool string, volumes []volume) (all []restore.PoolUsage) {
 	nodes := map[string]bool{}
 	for _, v := range volumes {
 		nodes[v.node] = true
@@ -66,13 +69,14 @@ func readGauges(ctx context.Context, server *incus.Client, pool string, volumes 
 	}
 
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
-		if g, err := restore.ReadPoolUsage(ctx, server, inventory.Location{Pool: pool, Node: node}); err == nil { // a restricted client may not
+		if g, err := restore.ReadPoolUsage(ctx, server, inventory.Location{Pool: pool, Node: node}); err == nil { // a restricted client may be denied access
 			all = append(all, g)
 		}
 	}
 	return all
 }
 
+// readVolumes returns the volumes of a pool, sorted by name and node.
 func readVolumes(ctx context.Context, server *incus.Client, pool string) ([]volume, error) {
 	stored, err := server.GetStoragePoolVolumes(ctx, pool, incus.AllNames)
 	if err != nil {
@@ -93,6 +97,7 @@ func readVolumes(ctx context.Context, server *incus.Client, pool string) ([]volu
 	return all, err
 }
 
+// readVolume reads the restore points and the size of a volume.
 func readVolume(ctx context.Context, server *incus.Client, pool string, stored incus.StorageVolume) (volume, error) {
 	v := volume{StorageVolume: stored, pool: pool, original: managed.Stored{StorageVolume: stored}.Original()}
 	if stored.Location != "none" {
@@ -112,18 +117,19 @@ func readVolume(ctx context.Context, server *incus.Client, pool string, stored i
 		}
 	}
 
+	// A seed is a volume that belongs to a restore point of a cluster as a whole, rather than through its snapshots.
 	if owner, point := restore.SeedOf(v.Config); owner != "" {
 		v.seedOwner = owner
 		v.points = append(v.points, point)
 	}
 
-	if size, err := measure(ctx, server, v); err == nil { // Incus 6.0 can't
+	if size, err := measure(ctx, server, v); err == nil { // the size stays unknown on failure, as with Incus 6.0
 		v.bytes = &size
 	}
 	return v, nil
 }
 
-// measure adds up the files of a volume if Incus doesn't know its size, as on Btrfs without quotas.
+// measure returns the bytes that a volume uses. If Incus doesn't know the size, as on Btrfs without quotas, it adds up the file sizes.
 func measure(ctx context.Context, server *incus.Client, v volume) (size uint64, err error) {
 	state, err := server.GetStoragePoolVolumeState(ctx, v.pool, v.Name)
 	if err == nil && state.Usage != nil && state.Usage.Used > 0 {
@@ -139,6 +145,7 @@ func measure(ctx context.Context, server *incus.Client, v volume) (size uint64, 
 		return server.SizeOfFiles(ctx, at, "/")
 	}
 
+	// This is a log volume. Old output is discarded by punching a hole in the file, so the apparent size of each file has to be capped.
 	tree, err := server.OpenTree(ctx, at)
 	if err != nil {
 		return 0, err
@@ -146,61 +153,62 @@ func measure(ctx context.Context, server *incus.Client, v volume) (size uint64, 
 	defer tree.Close()
 	runs, err := tree.ReadDir("/")
 	for _, run := range runs {
-		size += uint64(min(run.Size(), launcher.LogKept*3/2)) // the rest is a hole
+		size += uint64(min(run.Size(), launcher.LogKept*3/2))
 	}
 	return size, err
 }
 
-// withUsers adds the facts about all projects.
-func (f serverState) withUsers(ctx context.Context, server *incus.Client, pools []fleet.Pool) (serverState, error) {
+// withUsers returns the state with owners, imageUsers and isPartial filled in from the instances and snapshots of all projects.
+func (s serverState) withUsers(ctx context.Context, server *incus.Client, pools []fleet.Pool) (serverState, error) {
 	instances, err := server.GetInstancesOfAllProjects(ctx)
 	if err != nil {
-		return f, err
+		return s, err
 	}
 	for _, raw := range instances {
-		f.isPartial = f.isPartial || raw.Unreachable()
-		f.imageUsers[raw.Config["volatile.base_image"]]++
-		f.owners[raw.Config[app.KeyApp]] = true
-		f.owners[raw.Config[app.KeyStack]] = true
+		s.isPartial = s.isPartial || raw.Unreachable()
+		s.imageUsers[raw.Config["volatile.base_image"]]++
+		s.owners[raw.Config[app.KeyApp]] = true
+		s.owners[raw.Config[app.KeyStack]] = true
 	}
-	delete(f.owners, "")
+	delete(s.owners, "")
 
 	for _, pool := range pools {
 		snapshots, err := server.GetAllStoragePoolVolumeSnapshots(ctx, pool.Name)
 		if err != nil {
-			return f, err
+			return s, err
 		}
 		for _, snapshot := range snapshots {
 			_, images := restore.PointOf(snapshot)
 			for _, fingerprint := range images {
-				f.imageUsers[fingerprint]++
+				s.imageUsers[fingerprint]++
 			}
 		}
 	}
-	return f, nil
+	return s, nil
 }
 
-// readUnsettled looks at the owners of all that may be left over. An apply creates volumes before their instances.
-func (f serverState) readUnsettled(ctx context.Context, leases *lease.Leases) (map[string]bool, error) {
-	unsettled := map[string]bool{}
-	for _, v := range f.volumes {
+// readLockedOwners reports, for the owner of each possible leftover, whether it is locked. A locked owner must not be taken for destroyed, because an
+// apply creates volumes before their instances.
+func (s serverState) readLockedOwners(ctx context.Context, leases *lease.Leases) (map[string]bool, error) {
+	locked := map[string]bool{}
+	for _, v := range s.volumes {
 		if len(v.UsedBy) == 0 {
-			unsettled[f.ownerOf(v)] = false
+			locked[s.ownerOf(v)] = false
 		}
 	}
-	for _, p := range f.profiles {
-		unsettled[rollout.OwnerOfHistory(f.project, p.Profile)] = false
+	for _, p := range s.profiles {
+		locked[rollout.OwnerOfHistory(s.project, p.Profile)] = false
 	}
-	delete(unsettled, "")
+	delete(locked, "")
 
-	for owner := range unsettled {
+	for owner := range locked {
 		for _, lock := range []string{lease.OfOwner(owner), owner} {
-			holder, err := leases.Status(ctx, f.project, lock)
+			holder, err := leases.Status(ctx, s.project, lock)
 			if err != nil {
 				return nil, err
 			}
-			unsettled[owner] = unsettled[owner] || holder != nil
+			locked[owner] = locked[owner] || holder != nil
 		}
 	}
-	return unsettled, nil
+	return locked, nil
 }

@@ -1,4 +1,5 @@
-// Package space finds what takes the space of a server, and what is left over. It deletes nothing.
+// Package space implements `homelabops df`. It lists what uses space on a server, and what is left over from destroyed workloads. It deletes nothing
+// itself, but returns the commands that would.
 package space
 
 import (
@@ -17,32 +18,33 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Item is something on the server. Its JSON is the output of `homelabops df`.
+// Item is one row of `homelabops df`, such as a pool, a volume or an image.
 type Item struct {
 	Kind   string  `json:"kind"`
 	Name   string  `json:"name"`
 	Owner  string  `json:"owner"`
-	Bytes  *uint64 `json:"bytes"` // nil if Incus doesn't tell
+	Bytes  *uint64 `json:"bytes"` // nil if the size is unknown
 	Note   string  `json:"note"`
-	Delete string  `json:"delete"` // the command that deletes it, if it is left over
-	// Protects is set for a history, which keeps other major versions away from data that may still exist.
+	Delete string  `json:"delete"` // the command that deletes the item; set only for a leftover
+	// Protects is set for a version history. The provider uses that history to keep a different major version from starting on data outside volumes,
+	// and such data may still exist.
 	Protects bool `json:"protects_data"`
 }
 
-// List returns the items of a project. Their commands work in this order.
+// List returns the items of a project, in an order in which their Delete commands can be run.
 func List(ctx context.Context, server *incus.Client, leases *lease.Leases) ([]Item, error) {
-	f, gauges, err := read(ctx, server, leases)
+	s, poolUsage, err := readServer(ctx, server, leases)
 	if err != nil {
 		return nil, err
 	}
 
 	all := []Item{}
-	for _, g := range gauges {
+	for _, g := range poolUsage {
 		note := fmt.Sprintf("%d%% used, %s free", g.Percent(), humanize.IBytes(g.Free()))
 		all = append(all, Item{Kind: "pool", Name: onNode(g.Pool, g.Node), Bytes: &g.Used, Note: note})
 	}
 	networks, err := networkItems(ctx, server)
-	return append(all, slices.Concat(networks, f.volumeItems(), f.folderItems(), f.pointItems(), f.imageItems(), f.profileItems())...), err
+	return append(all, slices.Concat(networks, s.volumeItems(), s.folderItems(), s.restorePointItems(), s.imageItems(), s.profileItems())...), err
 }
 
 func onNode(name, node string) string {
@@ -52,9 +54,9 @@ func onNode(name, node string) string {
 	return name + " on " + node
 }
 
-func (f serverState) volumeItems() (all []Item) {
-	for _, v := range f.volumes {
-		item := Item{Kind: "volume", Name: onNode(v.pool+"/"+v.Name, v.node), Owner: f.ownerOf(v), Bytes: v.bytes}
+func (s serverState) volumeItems() (all []Item) {
+	for _, v := range s.volumes {
+		item := Item{Kind: "volume", Name: onNode(v.pool+"/"+v.Name, v.node), Owner: s.ownerOf(v), Bytes: v.bytes}
 		if v.Config[app.KeyLog] != "" {
 			item.Kind = "log"
 		}
@@ -62,11 +64,11 @@ func (f serverState) volumeItems() (all []Item) {
 			item.Note = "not mounted"
 		}
 
-		command := []string{"incus", "storage", "volume", "delete", "--project", f.project, v.pool, v.Name}
+		command := []string{"incus", "storage", "volume", "delete", "--project", s.project, v.pool, v.Name}
 		if v.node != "" {
 			command = append(command, "--target", v.node)
 		}
-		if f.isLeftVolume(v) {
+		if s.isLeftoverVolume(v) {
 			item.Delete = shellquote.Join(command...)
 		}
 		all = append(all, item)
@@ -74,14 +76,14 @@ func (f serverState) volumeItems() (all []Item) {
 	return all
 }
 
-// folderItems has no commands, because another cluster may use the same storage.
-func (f serverState) folderItems() (all []Item) {
-	for _, p := range f.profiles {
-		item := Item{Kind: "folder", Owner: rollout.OwnerOfHistory(f.project, p.Profile), Note: "in shared storage"}
+// folderItems returns the workloads' folders in shared storage. They never get a Delete command, because another cluster may use the same storage.
+func (s serverState) folderItems() (all []Item) {
+	for _, p := range s.profiles {
+		item := Item{Kind: "folder", Owner: rollout.OwnerOfHistory(s.project, p.Profile), Note: "in shared storage"}
 		if item.Owner == "" {
 			continue
 		}
-		if f.isLeftProfile(item.Owner) {
+		if s.isLeftoverProfile(item.Owner) {
 			item.Note += ", kept by a destroy"
 		}
 
@@ -93,49 +95,51 @@ func (f serverState) folderItems() (all []Item) {
 	return all
 }
 
-func (f serverState) pointItems() (all []Item) {
-	for _, v := range f.volumes {
+// restorePointItems returns one item for each restore point, with a note that lists its volumes.
+func (s serverState) restorePointItems() (all []Item) {
+	for _, v := range s.volumes {
 		for _, name := range v.points {
 			if at := slices.IndexFunc(all, func(item Item) bool { return item.Name == name }); at >= 0 {
 				all[at].Note += ", " + v.Name
 			} else {
-				all = append(all, Item{Kind: "restore point", Name: name, Owner: f.ownerOf(v), Note: "of " + v.Name})
+				all = append(all, Item{Kind: "restore point", Name: name, Owner: s.ownerOf(v), Note: "of " + v.Name})
 			}
 		}
 	}
 	return all
 }
 
-func (f serverState) imageItems() (all []Item) {
-	for _, i := range f.images {
+func (s serverState) imageItems() (all []Item) {
+	for _, i := range s.images {
 		item := Item{Kind: "image", Name: fmt.Sprintf("%.12s", i.Fingerprint), Bytes: new(uint64(max(i.Size, 0))), Note: i.Properties["description"]}
 		if i.UpdateSource != nil {
 			item.Note, _, _ = strings.Cut(i.UpdateSource.Alias, "@")
 		}
-		if f.isLeftImage(i) {
-			item.Delete = shellquote.Join("incus", "image", "delete", "--project", f.project, item.Name)
+		if s.isLeftoverImage(i) {
+			item.Delete = shellquote.Join("incus", "image", "delete", "--project", s.project, item.Name)
 		}
 		all = append(all, item)
 	}
 	return all
 }
 
-// profileItems returns only those that are left over, because profiles take no space.
-func (f serverState) profileItems() (all []Item) {
-	for _, p := range f.profiles {
-		item := Item{Kind: "profile", Name: p.Name, Owner: rollout.OwnerOfHistory(f.project, p.Profile), Note: "a lock"}
+// profileItems returns the leftover profiles, in which the provider stores locks and version histories. Profiles take no space, so those in use are
+// not listed. If no workload remains, it also returns the default project for locks.
+func (s serverState) profileItems() (all []Item) {
+	for _, p := range s.profiles {
+		item := Item{Kind: "profile", Name: p.Name, Owner: rollout.OwnerOfHistory(s.project, p.Profile), Note: "a lock"}
 		if p.Config[app.KeyHistory] != "" {
 			item.Protects = true
 			item.Note = "the versions that have run on data outside volumes"
 		}
-		if f.isLeftProfile(item.Owner) {
-			item.Delete = shellquote.Join("incus", "profile", "delete", "--project", f.lockProject, p.Name)
+		if s.isLeftoverProfile(item.Owner) {
+			item.Delete = shellquote.Join("incus", "profile", "delete", "--project", s.lockProject, p.Name)
 			all = append(all, item)
 		}
 	}
 
-	if f.isDeserted() && f.lockProject == lease.DefaultProject {
-		all = append(all, Item{Kind: "project", Name: f.lockProject, Note: "for locks", Delete: "incus project delete " + f.lockProject})
+	if s.hasNoWorkloads() && s.lockProject == lease.DefaultProject {
+		all = append(all, Item{Kind: "project", Name: s.lockProject, Note: "for locks", Delete: "incus project delete " + s.lockProject})
 	}
 	return all
 }
