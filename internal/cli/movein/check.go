@@ -15,9 +15,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// check reads the project as a plan would, and adds the errors and the warnings.
+// This file validates a generated resource with the provider's own Compose loader, so that the errors and warnings of the first plan already appear
+// as comments in the generated configuration.
+
+// check loads the resource's Compose files as a plan would, and adds the errors and warnings as comments.
 func (r *resource) check(ctx context.Context) {
-	if r.isNeedless() {
+	if r.isUnnecessary() {
 		return
 	}
 	for _, text := range changedByTerraform(r.arguments()) {
@@ -34,7 +37,7 @@ func (r *resource) check(ctx context.Context) {
 		for line := range strings.Lines(secrets.Message(err.Error())) {
 			r.refusef("%s", strings.TrimSpace(line))
 		}
-		r.nameUnread()
+		r.reportUnreadable()
 		return
 	}
 
@@ -43,7 +46,7 @@ func (r *resource) check(ctx context.Context) {
 	for _, note := range loaded.Notes {
 		text := secrets.Message(note.String())
 		switch {
-		case slices.ContainsFunc(r.explained, func(other app.Warning) bool { return reflect.DeepEqual(note, other) }):
+		case slices.ContainsFunc(r.explained, func(other app.Warning) bool { return reflect.DeepEqual(note, other) }): // already has a comment
 		case note.Kind == app.Always:
 			r.todof("%s", text)
 		default:
@@ -52,8 +55,8 @@ func (r *resource) check(ctx context.Context) {
 	}
 }
 
-// nameUnread names the mounts of a project whose files are invalid.
-func (r *resource) nameUnread() {
+// reportUnreadable explains that there is no resource if the project's files couldn't be parsed, and lists the mounts that are left behind.
+func (r *resource) reportUnreadable() {
 	if len(r.project.Services) > 0 {
 		return
 	}
@@ -64,38 +67,43 @@ func (r *resource) nameUnread() {
 	}
 }
 
-// load also gets a stack the env files that it shares with others. It may read a file outside its folders only if env_files has it.
+// load loads the project with the resource's arguments.
+//
+// The provider reads a file outside a stack's folders only if env_files lists it, so loading fails for a project that shares an env file with others.
+// In that case, load adds the shared files to env_files, provided that the result is the same as with unrestricted access.
 func (r *resource) load(ctx context.Context) (*compose.Project, error) {
-	if len(r.changes) > 0 {
-		text, err := json.Marshal(r.changes)
+	if len(r.composeOverride) > 0 {
+		text, err := json.Marshal(r.composeOverride)
 		if err != nil {
 			return nil, err
 		}
 		r.input.Contents = []string{string(text)}
 	}
 
-	loaded, refusal := compose.Load(ctx, r.input)
-	if refusal == nil {
+	loaded, loadErr := compose.Load(ctx, r.input)
+	if loadErr == nil {
 		return loaded, nil
 	}
 
-	anywhere := r.input
-	anywhere.Root = r.project.input.Root
-	wanted, err := compose.Load(ctx, anywhere)
+	// Load without the restriction on folders. If that fails too, shared env files are not the cause.
+	unrestricted := r.input
+	unrestricted.Root = r.project.input.Root
+	wanted, err := compose.Load(ctx, unrestricted)
 	if err != nil {
-		return nil, refusal
+		return nil, loadErr
 	}
 
 	listed := r.input
 	listed.EnvFiles = r.withSharedEnvFiles()
 	loaded, err = compose.Load(ctx, listed)
 	if err != nil || loaded.Digest != wanted.Digest {
-		return nil, fmt.Errorf("%w\nOr run this command in a folder above these files, and keep main.tf there", refusal)
+		return nil, fmt.Errorf("%w\nOr run this command in a folder above these files, and keep main.tf there", loadErr)
 	}
 	r.input = listed
 	return loaded, nil
 }
 
+// withSharedEnvFiles returns the services' env files that are outside the project's folder, followed by the project's own env files.
 func (r *resource) withSharedEnvFiles() []string {
 	own := r.input.EnvFiles
 	if file := filepath.Join(r.project.folder(), ".env"); len(own) == 0 && isFile(file) {
@@ -108,7 +116,7 @@ func (r *resource) withSharedEnvFiles() []string {
 	return slices.Concat(shared, own)
 }
 
-// checkPorts names the ports that an earlier stack has too.
+// checkPorts adds a TODO for each port that an earlier stack also publishes.
 func checkPorts(all []*resource) {
 	for n, r := range all {
 		for _, port := range r.ports() {
@@ -127,7 +135,7 @@ func (r *resource) ports() (all []app.Published) {
 	return all
 }
 
-// services returns those that the configuration runs.
+// services returns the services that the resource will run. A resource with errors runs none, because it is commented out.
 func (r *resource) services() []compose.Service {
 	if len(r.refusals) > 0 {
 		return nil

@@ -1,7 +1,9 @@
-// Package movein is `homelabops init`. It prints a configuration that moves the Compose projects of a home into stacks, with their data.
+// Package movein implements `homelabops init`. It finds the Docker Compose projects below a folder, and prints a Terraform configuration that
+// migrates each project, with its data, to a homelabops_stack resource.
 //
-// It reads the files (find.go, project.go), Docker (docker.go) and the mounted folders (disk.go). fate.go then decides what becomes of each mount.
-// resource.go and data.go turn that into arguments, check.go reads them as a plan would, and print.go writes them.
+// It inspects the Compose files (find.go, project.go), Docker's containers (docker.go) and the mounts (mount.go, disk.go, role.go).
+// decision.go then decides how to migrate each mount.
+// resource.go and data.go turn the decisions into arguments, check.go validates those as a plan would, and print.go writes them.
 package movein
 
 import (
@@ -13,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Command returns the command init.
+// Command returns the init command.
 func Command() *cobra.Command {
 	return &cobra.Command{
 		Use:   "init [FOLDER]",
@@ -44,12 +46,12 @@ func run(cmd *cobra.Command, arguments []string) error {
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		c, err = configure(cmd.Context(), folder, thisMachine(cmd.Context(), root))
+		c, err = buildConfiguration(cmd.Context(), folder, thisMachine(cmd.Context(), root))
 		done <- err
 	}()
 	select {
 	case err = <-done:
-	case <-cmd.Context().Done(): // neither a parser nor a share that hangs heeds the context
+	case <-cmd.Context().Done(): // don't wait: a slow parser or a hanging network share can't be cancelled
 		err = cmd.Context().Err()
 	}
 	if err != nil {
@@ -63,36 +65,38 @@ func run(cmd *cobra.Command, arguments []string) error {
 	return nil
 }
 
-// configuration is all that the command prints.
+// configuration is the generated main.tf: general comments, and a resource for each project.
 type configuration struct {
 	comments
 	resources []*resource
 }
 
-func configure(ctx context.Context, folder string, m machine) (configuration, error) {
-	h, err := findHome(ctx, absolute(m.root, folder), m)
+// buildConfiguration generates the configuration for the projects in and below folder.
+func buildConfiguration(ctx context.Context, folder string, m machine) (configuration, error) {
+	found, err := findProjects(ctx, absolute(m.root, folder), m)
 	if err != nil {
 		return configuration{}, err
 	}
 
-	uses := usesOfOthers(h.projects, m)
-	for _, p := range h.projects {
-		uses = append(uses, p.uses(ctx, m)...)
+	// Collect all mounts first, because how a folder is migrated depends on who else mounts it.
+	mounts := mountsOfOtherContainers(found.projects, m)
+	for _, p := range found.projects {
+		mounts = append(mounts, p.inspectMounts(ctx, m)...)
 	}
 
-	c := configuration{comments: h.comments}
+	c := configuration{comments: found.comments}
 	if m.dockerError != nil {
 		c.todof("Docker was not asked (%v), so anonymous volumes are not imported. It has one for each VOLUME of an image that the files don't mount. "+
 			"Run this command as a user who may run `docker ps`, or see %s#find-the-data", m.dockerError, guide)
 	}
-	for _, p := range h.projects {
-		r := newResource(p, uses, m)
+	for _, p := range found.projects {
+		r := newResource(p, mounts, m)
 		r.check(ctx)
 		c.resources = append(c.resources, r)
 	}
 
 	checkPorts(c.resources)
 	c.shareSecretLabels()
-	c.nameReaders(uses)
+	c.reportBlockingReaders(mounts)
 	return c, ctx.Err()
 }

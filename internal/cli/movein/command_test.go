@@ -20,7 +20,7 @@ import (
 
 type files = map[string]string
 
-// writeHome writes files into a new folder, for which /HOME stands in them.
+// writeHome writes files into a new folder. "/HOME" in their content is replaced with the path of that folder.
 func writeHome(t *testing.T, all files) string {
 	t.Helper()
 	home := filepath.Join(realPath(t.TempDir()), "srv")
@@ -34,10 +34,11 @@ func writeHome(t *testing.T, all files) string {
 	return home
 }
 
-// prints checks that the configuration is valid, and has each text. It must lack those that begin with "!".
+// prints checks that the generated configuration is valid and contains each text. A text that begins with "!" must be absent instead.
 func prints(t *testing.T, home, root string, containers []container, texts ...string) {
 	t.Helper()
-	c, err := configure(t.Context(), home, machine{root: root, user: user.User{HomeDir: home + "/me"}, card: "enp3s0", containers: containers})
+	m := machine{root: root, user: user.User{HomeDir: home + "/me"}, networkInterface: "enp3s0", containers: containers}
+	c, err := buildConfiguration(t.Context(), home, m)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,11 +8,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 )
 
-// comments stand above a resource, or above all.
+// comments collects the comments that are printed above one resource, or at the top of the generated configuration.
 type comments struct {
-	refusals []string // why the resource can't be applied
-	todos    []string // what the user has to check
-	notes    []string
+	refusals []string // errors that prevent the resource from being applied
+	todos    []string // things that the user has to check
+	notes    []string // information that needs no action
 }
 
 func (c *comments) refusef(format string, args ...any) {
@@ -34,11 +34,13 @@ func addOnce(all []string, text string) []string {
 	return append(all, text)
 }
 
+// lines returns all comments in Terraform syntax, the most serious first.
 func (c *comments) lines() string {
-	return commented(strings.Join(slices.Concat(c.refusals, c.todos, c.notes), "\n"))
+	return commentOut(strings.Join(slices.Concat(c.refusals, c.todos, c.notes), "\n"))
 }
 
-func commented(text string) string {
+// commentOut prefixes each line of text with "#".
+func commentOut(text string) string {
 	var out strings.Builder
 	for line := range strings.Lines(mask.Plain(text)) {
 		out.WriteString(strings.TrimSpace("# "+line) + "\n")

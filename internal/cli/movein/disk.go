@@ -13,22 +13,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// content describes a path on this machine.
+// This file inspects the source of a mount on the local file system.
+
+// content describes what exists at a local path.
 type content int
 
 const (
-	filled content = iota // a folder
-	empty
-	missing
-	unreadable
-	noFolder
+	nonEmpty   content = iota // a folder with at least one entry
+	empty                     // an empty folder
+	missing                   // a folder that doesn't exist
+	unreadable                // a folder that can't be listed
+	notFolder                 // a file, or an inaccessible or missing path whose name suggests a file
 )
 
 func contentOf(path string) content {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && !info.IsDir(), err != nil && !compose.SeemsFolder(path):
-		return noFolder
+		return notFolder
 	case errors.Is(err, fs.ErrNotExist):
 		return missing
 	}
@@ -40,7 +42,7 @@ func contentOf(path string) content {
 	case err != nil:
 		return unreadable
 	}
-	return filled
+	return nonEmpty
 }
 
 func firstEntries(folder string, count int) ([]fs.DirEntry, error) {
@@ -54,9 +56,9 @@ func firstEntries(folder string, count int) ([]fs.DirEntry, error) {
 
 var databaseFile = regexp.MustCompile(`\.(db|sqlite3?|bolt)$|^(PG_VERSION|ibdata1|WiredTiger|dump\.rdb|chunks_head)$`)
 
-// hasDatabase looks for the files of one among the first entries of a folder, down to a depth.
+// hasDatabase reports whether a folder contains typical database files. It searches depth levels, and only the first entries of each folder.
 func hasDatabase(folder string, depth int) bool {
-	entries, _ := firstEntries(folder, 100) // what can't be read shows none
+	entries, _ := firstEntries(folder, 100) // an unreadable folder counts as having no database
 	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
 		if databaseFile.MatchString(entry.Name()) {
 			return entry.Name() != "Thumbs.db"
@@ -65,7 +67,8 @@ func hasDatabase(folder string, depth int) bool {
 	})
 }
 
-// isCopyable reports whether each plan can read a file or a folder. It leaves most of a stack's limits to the other mounts.
+// isCopyable reports whether a file or folder is readable and small enough for the provider to read in every plan and copy into the stack. It allows
+// a quarter of a stack's limits, to leave room for the other mounts. A missing path counts as copyable.
 func isCopyable(top string) bool {
 	files, bytes := compose.MaxFiles/4, int64(compose.MaxTotalSize/4)
 	err := filepath.Walk(top, func(path string, info fs.FileInfo, err error) error {
@@ -96,6 +99,7 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
+// absolute returns path as an absolute path, resolving a relative one against folder.
 func absolute(folder, path string) string {
 	if filepath.IsAbs(path) {
 		return filepath.Clean(path)
@@ -103,8 +107,10 @@ func absolute(folder, path string) string {
 	return filepath.Join(folder, path)
 }
 
+// realPath returns path with its symbolic links resolved.
 func realPath(path string) string { return compose.Resolved(path) }
 
+// within reports whether path is folder or is below it.
 func within(path, folder string) bool {
 	return app.Within(filepath.ToSlash(path), filepath.ToSlash(folder))
 }

@@ -14,14 +14,15 @@ import (
 	"time"
 )
 
-// Only Docker knows the anonymous volumes of a project, and the options with which it was started.
+// This file queries the docker command for information that the Compose files lack: a project's anonymous volumes, and the options with
+// which the project was started.
 
 const (
 	dockerTimeout = 30 * time.Second
 	composeLabel  = "com.docker.compose."
 )
 
-// container is a part of what `docker inspect` prints.
+// container holds the fields that are needed from the output of `docker inspect`.
 type container struct {
 	ID, Name string
 	State    struct{ Running bool }
@@ -37,19 +38,20 @@ type dockerMount struct {
 	RW                        bool
 }
 
+// label returns the value of one of the labels that Compose sets, given its name without the prefix.
 func (c container) label(name string) string { return c.Config.Labels[composeLabel+name] }
 
-// owner returns its project, or its own name if it has none.
+// owner returns the container's Compose project, or the container's name if it belongs to no project.
 func (c container) owner() string { return cmp.Or(c.label("project"), strings.TrimPrefix(c.Name, "/")) }
 
-// paths returns those in a label.
+// paths returns the comma-separated paths in a Compose label.
 func (c container) paths(label string) []string {
 	return strings.FieldsFunc(c.label(label), func(r rune) bool { return r == ',' })
 }
 
 func (c container) files() []string { return c.paths("project.config_files") }
 
-// sourceOf returns the path of the server that is mounted at a path; empty for none.
+// sourceOf returns the server path that is mounted at target in the container, or "" if there is none.
 func (c container) sourceOf(target string) string {
 	at := slices.IndexFunc(c.Mounts, func(m dockerMount) bool { return m.Destination == target })
 	if at < 0 {
@@ -58,14 +60,15 @@ func (c container) sourceOf(target string) string {
 	return c.Mounts[at].Source
 }
 
-// listContainers returns those of all services and the others that run, newest first.
+// listContainers returns the containers of all Compose services and all other running containers, newest first. It omits the one-off containers of
+// `docker compose run`.
 func listContainers(ctx context.Context) (all []container, err error) {
-	ids, err := askDocker(ctx, "ps", "--all", "--quiet")
+	ids, err := runDocker(ctx, "ps", "--all", "--quiet")
 	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
 
-	text, err := askDocker(ctx, append([]string{"container", "inspect"}, strings.Fields(string(ids))...)...)
+	text, err := runDocker(ctx, append([]string{"container", "inspect"}, strings.Fields(string(ids))...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +85,8 @@ func dockerCommand(ctx context.Context, arguments ...string) *exec.Cmd {
 	return cmd
 }
 
-func askDocker(ctx context.Context, arguments ...string) ([]byte, error) {
+// runDocker runs a docker command with a timeout, and returns its output.
+func runDocker(ctx context.Context, arguments ...string) ([]byte, error) {
 	ctx, stop := context.WithTimeout(ctx, dockerTimeout)
 	defer stop()
 
@@ -98,7 +102,7 @@ func askDocker(ctx context.Context, arguments ...string) ([]byte, error) {
 	return nil, fmt.Errorf("`docker %s` failed: %w", arguments[0], err)
 }
 
-// isEmpty reports whether a folder of the container is known to be empty. On the server, only root can look into a volume.
+// isEmpty reports whether a folder in the container is known to be empty. It uses `docker cp`, because only root can read a volume's folder on the server.
 func (c container) isEmpty(ctx context.Context, folder string) bool {
 	ctx, stop := context.WithTimeout(ctx, dockerTimeout)
 	defer stop()
@@ -112,9 +116,9 @@ func (c container) isEmpty(ctx context.Context, folder string) bool {
 	archive := tar.NewReader(out)
 	_, first := archive.Next() // the folder itself
 	_, second := archive.Next()
-	hasEnded := first == nil && errors.Is(second, io.EOF)
-	if !hasEnded {
-		stop()
+	hasNoEntries := first == nil && errors.Is(second, io.EOF)
+	if !hasNoEntries {
+		stop() // don't download the rest
 	}
-	return cmd.Wait() == nil && hasEnded
+	return cmd.Wait() == nil && hasNoEntries
 }

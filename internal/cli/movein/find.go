@@ -18,58 +18,62 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// deepest is the number of levels below the home in which projects are found.
-const deepest = 6
+// This file searches a folder tree for Compose projects. It first collects every Compose file as a candidate, and then drops the candidates that are
+// not projects of their own: included files, variants such as compose.dev.yml, and files inside another project's data.
+
+// maxSearchDepth is the number of folder levels that are searched below the starting folder.
+const maxSearchDepth = 6
 
 // standardNames lists the file names that Compose looks for, in its order.
 var standardNames = []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"}
 
-// home is the projects in and below a folder.
-type home struct {
+// searchResult holds the projects that were found, and comments about anything that was left out.
+type searchResult struct {
 	comments
 	projects []*project
 }
 
-func findHome(ctx context.Context, folder string, m machine) (h home, err error) {
+// findProjects returns the Compose projects in and below folder, or an error if there are none.
+func findProjects(ctx context.Context, folder string, m machine) (result searchResult, err error) {
 	if _, err := os.ReadDir(folder); err != nil {
-		return h, fmt.Errorf("could not read the folder %q: %w", folder, errors.Unwrap(err))
+		return result, fmt.Errorf("could not read the folder %q: %w", folder, errors.Unwrap(err))
 	}
 
 	s := search{machine: m, top: realPath(folder), seen: map[string]bool{}}
-	s.visit(ctx, s.top, deepest)
+	s.visit(ctx, s.top, maxSearchDepth)
 	if ctx.Err() != nil {
-		return h, ctx.Err()
+		return result, ctx.Err()
 	}
 
 	for _, p := range s.candidates {
 		file := p.input.Files[0]
-		switch why := s.whyNoProject(p, h.projects); {
-		case slices.ContainsFunc(s.candidates, p.isPartOf):
+		switch why := s.reasonToSkip(p, result.projects); {
+		case slices.ContainsFunc(s.candidates, p.isPartOf): // migrated with the other project
 		case why != "":
-			h.todof("%s is left out, because %s.", file, why)
+			result.todof("%s is left out, because %s.", file, why)
 		default:
-			h.projects = append(h.projects, p)
+			result.projects = append(result.projects, p)
 		}
 	}
-	if len(h.projects) == 0 {
-		return h, fmt.Errorf("there is no Compose project in %q, or up to %d levels below it", folder, deepest)
+	if len(result.projects) == 0 {
+		return result, fmt.Errorf("there is no Compose project in %q, or up to %d levels below it", folder, maxSearchDepth)
 	}
 
-	for _, closed := range s.unreadable {
-		if !slices.ContainsFunc(h.projects, func(p *project) bool { return p.mounts(closed) }) {
-			h.todof("%s can't be read. If it has a project, run this command as its owner.", closed)
+	for _, unreadablePath := range s.unreadable {
+		if !slices.ContainsFunc(result.projects, func(p *project) bool { return p.mounts(unreadablePath) }) {
+			result.todof("%s can't be read. If it has a project, run this command as its owner.", unreadablePath)
 		}
 	}
 	for _, c := range m.containers {
-		if !slices.ContainsFunc(h.projects, func(p *project) bool { return p.input.Name == c.label("project") }) {
-			h.todof("Docker also has %s (from %s), which is left out with its data.", c.owner(), cmp.Or(c.label("project.config_files"), "`docker run`"))
+		if !slices.ContainsFunc(result.projects, func(p *project) bool { return p.input.Name == c.label("project") }) {
+			result.todof("Docker also has %s (from %s), which is left out with its data.", c.owner(), cmp.Or(c.label("project.config_files"), "`docker run`"))
 		}
 	}
-	nameStacks(h.projects)
-	return h, nil
+	nameStacks(result.projects)
+	return result, nil
 }
 
-// search finds all that may be a project.
+// search holds the state of the walk that collects candidate projects.
 type search struct {
 	machine
 	top        string
@@ -78,8 +82,10 @@ type search struct {
 	unreadable []string
 }
 
-var withoutProjects = regexp.MustCompile(`^(\..*|node_modules|overlay2|lost\+found|@eaDir|#recycle)$`)
+// skippedNames matches the files and folders that are not searched.
+var skippedNames = regexp.MustCompile(`^(\..*|node_modules|overlay2|lost\+found|@eaDir|#recycle)$`)
 
+// visit collects the candidates in folder, and in up to levels levels below it.
 func (s *search) visit(ctx context.Context, folder string, levels int) {
 	if ctx.Err() != nil || levels < 0 || s.seen[realPath(folder)] {
 		return
@@ -90,7 +96,7 @@ func (s *search) visit(ctx context.Context, folder string, levels int) {
 	if errors.Is(err, fs.ErrPermission) {
 		s.unreadable = append(s.unreadable, folder)
 	}
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return withoutProjects.MatchString(e.Name()) })
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return skippedNames.MatchString(e.Name()) })
 	s.readFolder(ctx, folder, entries)
 
 	for _, entry := range entries {
@@ -99,12 +105,12 @@ func (s *search) visit(ctx context.Context, folder string, levels int) {
 		case entry.IsDir():
 			s.visit(ctx, below, levels-1)
 		case entry.Type() == fs.ModeSymlink && !within(realPath(below), s.top):
-			s.visit(ctx, below, min(levels-1, 1)) // it may point to a whole disk
+			s.visit(ctx, below, min(levels-1, 1)) // stay shallow, because the link may point to a whole disk
 		}
 	}
 }
 
-// readFolder adds the project that `docker compose` would start in a folder, and then one for each other Compose file.
+// readFolder adds the project that `docker compose` would start in a folder, and then a candidate for each other Compose file.
 func (s *search) readFolder(ctx context.Context, folder string, entries []fs.DirEntry) {
 	env := filepath.Join(folder, ".env")
 	if listed := compose.ListedFiles(env); len(listed) > 0 {
@@ -128,12 +134,14 @@ func (s *search) readFolder(ctx context.Context, folder string, entries []fs.Dir
 	}
 }
 
+// add adds a candidate with the given Compose files, unless an earlier candidate already uses the first of them.
 func (s *search) add(ctx context.Context, files []string, envFiles ...string) {
 	if !slices.ContainsFunc(s.candidates, func(p *project) bool { return slices.Contains(p.input.Files, files[0]) }) {
 		s.candidates = append(s.candidates, readProject(ctx, compose.Input{Files: files, EnvFiles: envFiles}, s.top, s.machine))
 	}
 }
 
+// withOverride returns file, followed by the override file that Compose would merge into it, if there is one.
 func withOverride(file string) []string {
 	for _, name := range compose.OverrideNames {
 		if override := filepath.Join(filepath.Dir(file), name); isFile(override) {
@@ -148,7 +156,7 @@ var (
 	likeCompose = regexp.MustCompile(`(?ms)^\x{feff}?services:.*\bimage:`)
 )
 
-// isComposeFile judges a file by its content.
+// isComposeFile reports whether a YAML file looks like a Compose file, judging mainly by its content.
 func isComposeFile(file string) (bool, error) {
 	if !yamlName.MatchString(file) {
 		return false, nil
@@ -178,7 +186,8 @@ func isComposeFile(file string) (bool, error) {
 	return includes || slices.ContainsFunc(slices.Collect(maps.Values(document.Services)), func(s service) bool { return s != service{} }), nil
 }
 
-// decodeTopKeys decodes only services and include, unless they are too large. The library compares each key of a mapping with each other.
+// decodeTopKeys decodes only the top-level keys services and include, and fails if they are too large. Decoding an arbitrary file could take very
+// long, because the YAML library compares every key of a mapping with every other key.
 func decodeTopKeys(text []byte, into any) error {
 	var file yaml.Node
 	if err := yaml.Unmarshal(text, &file); err != nil || len(file.Content) == 0 {
@@ -203,7 +212,8 @@ func isHuge(n *yaml.Node) bool {
 	return len(n.Content) > 4*compose.MaxDeclared || slices.ContainsFunc(n.Content, isHuge)
 }
 
-// isPartOf reports whether another project has the file among its own, includes it, or has it only to extend its services.
+// isPartOf reports whether p's first file merely belongs to the project other, which lists it, includes it, or extends its services. That is never so
+// if Docker has containers from the file, or if an extended file has a standard name such as compose.yaml.
 func (p *project) isPartOf(other *project) bool {
 	file := p.input.Files[0]
 	if len(p.containers) > 0 || slices.Contains(p.Files, other.input.Files[0]) {
@@ -215,8 +225,8 @@ func (p *project) isPartOf(other *project) bool {
 	return slices.Contains(other.Files, file)
 }
 
-// whyNoProject returns why a candidate is left out; empty if it is not. earlier has the projects so far.
-func (s *search) whyNoProject(p *project, earlier []*project) string {
+// reasonToSkip returns why a candidate is not treated as a project, or "" if it is a project. earlier holds the projects accepted so far.
+func (s *search) reasonToSkip(p *project, earlier []*project) string {
 	if len(p.containers) > 0 {
 		return ""
 	}
@@ -238,15 +248,16 @@ func (s *search) whyNoProject(p *project, earlier []*project) string {
 	}
 
 	for _, other := range earlier {
-		if other.hasData(p.folder()) {
+		if other.hasInData(p.folder()) {
 			return "it is in the data of " + other.input.Files[0] + ". If it is a project, run this command for its folder"
 		}
 	}
 	return ""
 }
 
-// isUnusedPartOf reports whether another project includes a file in the same folder, or in several folders beside it. A file that
-// `docker compose` finds by itself, and that is valid alone, is a project in any case.
+// isUnusedPartOf reports whether p looks like a fragment of the project other that is currently not included. That is so if other includes a file
+// from p's folder, or files from several sibling folders. A file that `docker compose` finds by default and that is valid on its own is never such a
+// fragment.
 func (p *project) isUnusedPartOf(other *project) bool {
 	if p.folder() == other.folder() || (p.isDefault() && len(p.Services) > 0) {
 		return false
@@ -262,11 +273,12 @@ func (p *project) isUnusedPartOf(other *project) bool {
 	return len(beside) > 1 || slices.Contains(beside, p.folder())
 }
 
+// isDefault reports whether `docker compose` would find the project's files without the -f flag.
 func (p *project) isDefault() bool {
 	return len(p.input.Files) > 1 || slices.Contains(standardNames, filepath.Base(p.input.Files[0]))
 }
 
-// isVariantOf reports whether Docker would take two candidates for one project, and a service of one would replace that of the other.
+// isVariantOf reports whether Docker would treat two candidates as the same project, and they declare a service with the same name.
 func (p *project) isVariantOf(other *project) bool {
 	isSameProject := p.folder() == other.folder() && (p.Name == "" || p.Name == other.Name)
 	return isSameProject && slices.ContainsFunc(p.Declared, func(name string) bool { return slices.Contains(other.Declared, name) })

@@ -12,16 +12,18 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// The values of a configuration are these, strings, bools and lists.
+// This file formats Go values as expressions in Terraform's language (HCL).
+
+// A value in the generated configuration is a string, a bool, a []any, or one of these types.
 type (
 	object     map[string]any
-	asYAML     object
-	modulePath string // relative to the configuration
-	reference  string
+	asYAML     object // printed inside yamlencode()
+	modulePath string // a relative path, printed after ${path.module}/
+	reference  string // an expression, printed without quotes
 )
 
-// at returns the object with a key, and creates it if necessary.
-func (o object) at(key string) object {
+// child returns the nested object under key, and creates it if necessary.
+func (o object) child(key string) object {
 	inner, exists := o[key].(object)
 	if !exists {
 		inner = object{}
@@ -81,7 +83,8 @@ func fitsLine(parts []string) bool {
 	return len(line) <= 100 && !strings.Contains(line, "\n")
 }
 
-// quote writes a dollar or a percent sign before an escaped template by its number, because HCL 2.24 would take it for a part of that escape.
+// quote returns text as an HCL string literal. A "$" or "%" directly before an escaped template ("$${" or "%%{") is written as a Unicode escape,
+// because HCL 2.24 would otherwise read it as part of the template's escape.
 func quote(text string) string {
 	quoted := string(hclwrite.TokensForValue(cty.StringVal(text)).Bytes())
 	return beforeEscape.ReplaceAllStringFunc(quoted, strings.NewReplacer("${", "{", "%{", "{", "$", `\u0024`, "%", `\u0025`).Replace)
@@ -89,7 +92,8 @@ func quote(text string) string {
 
 var beforeEscape = regexp.MustCompile(`[$%]{3,}\{`)
 
-// changedByTerraform returns the texts in a value that no configuration can have.
+// changedByTerraform returns the strings in value that Terraform would not preserve, because they are invalid UTF-8 or not in Unicode's composed form
+// (NFC).
 func changedByTerraform(value any) (all []string) {
 	switch value := value.(type) {
 	case string:

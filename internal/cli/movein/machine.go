@@ -8,31 +8,33 @@ import (
 	"strings"
 )
 
-// machine is the computer that runs the command.
+// machine holds facts about the computer that runs the command, which is expected to be the Docker host.
 type machine struct {
-	root        string    // the folder of the configuration
-	user        user.User // who has started the projects
-	card        string    // the network card with the default route
-	containers  []container
-	dockerError error
+	root             string    // the folder that will contain main.tf
+	user             user.User // the user who is assumed to have started the projects
+	networkInterface string    // the network interface with the default route
+	containers       []container
+	dockerError      error // why the containers could not be listed, if they couldn't
 }
 
 func thisMachine(ctx context.Context, root string) machine {
-	m := machine{root: realPath(root), user: caller(), card: defaultCard()}
+	m := machine{root: realPath(root), user: invokingUser(), networkInterface: defaultInterface()}
 	m.containers, m.dockerError = listContainers(ctx)
 	return m
 }
 
-func caller() user.User {
+// invokingUser returns the user who runs the command or, under sudo, the user who ran sudo.
+func invokingUser() user.User {
 	if found, err := user.Lookup(os.Getenv("SUDO_USER")); err == nil {
 		return *found
 	}
-	home, _ := os.UserHomeDir() // it is empty without the variable HOME
+	home, _ := os.UserHomeDir() // empty if HOME is not set
 	return user.User{Username: cmp.Or(os.Getenv("USER"), "root"), HomeDir: cmp.Or(home, "/root")}
 }
 
-func defaultCard() string {
-	routes, _ := os.ReadFile("/proc/net/route") // only Linux has it
+// defaultInterface returns the network interface with the default route, or "eth0" if that is unknown.
+func defaultInterface() string {
+	routes, _ := os.ReadFile("/proc/net/route") // exists only on Linux
 	for line := range strings.Lines(string(routes)) {
 		if fields := strings.Fields(line); len(fields) > 1 && fields[1] == "00000000" {
 			return fields[0]

@@ -8,6 +8,8 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 )
 
+// This file renders the generated configuration as the text of main.tf.
+
 const introduction = `# Read the comments, stop the projects with "docker compose stop", and run "terraform init" and "terraform apply".
 # The apply copies what import_from and adopt_folders name into volumes. The sources stay as they are, and get no new data.
 # See ` + guide + "\n"
@@ -31,7 +33,7 @@ func (c *configuration) String() string {
 	}
 
 	var out strings.Builder
-	secrets := c.exposedSecrets()
+	secrets := c.secretMasker()
 	for line := range strings.Lines(strings.Join(parts, "\n")) {
 		if strings.HasPrefix(line, "#") {
 			line = secrets.Replace(line)
@@ -41,8 +43,9 @@ func (c *configuration) String() string {
 	return out.String()
 }
 
-// exposedSecrets hides those in paths, which the comments of any stack may name.
-func (c *configuration) exposedSecrets() *strings.Replacer {
+// secretMasker returns a replacer that turns the secrets in mount paths back into their variable references. It covers all projects, because a
+// comment on one stack may mention a path of another.
+func (c *configuration) secretMasker() *strings.Replacer {
 	var pairs []string
 	for _, r := range c.resources {
 		for name, value := range r.project.Exposed {
@@ -52,6 +55,7 @@ func (c *configuration) exposedSecrets() *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
+// summary returns the line with totals that is printed after the configuration.
 func (c *configuration) summary() string {
 	var stacks, refused int
 	todos := len(c.todos)
@@ -59,27 +63,28 @@ func (c *configuration) summary() string {
 		todos += len(r.todos)
 		if len(r.refusals) > 0 {
 			refused++
-		} else if !r.isNeedless() {
+		} else if !r.isUnnecessary() {
 			stacks++
 		}
 	}
 	return fmt.Sprintf("Projects: %d. Stacks: %d. Marked REFUSED: %d. Comments with TODO: %d.", len(c.resources), stacks, refused, todos)
 }
 
-// String returns the resource with its comments. If it is refused, it is a comment itself, so that the others can be applied.
+// String returns the resource block with its comments. A rejected resource is commented out, so that the others can still be applied. The block is
+// omitted if the project only manages Docker, could not be read, or has a secret in a mount path.
 func (r *resource) String() string {
-	head := commented("--- "+r.input.Files[0]) + r.lines()
+	head := commentOut("--- "+r.input.Files[0]) + r.lines()
 	switch {
-	case r.isNeedless(), len(r.project.Services) == 0, len(r.project.Exposed) > 0:
+	case r.isUnnecessary(), len(r.project.Services) == 0, len(r.project.Exposed) > 0:
 		return head
 	case len(r.refusals) > 0:
-		return head + commented(r.block())
+		return head + commentOut(r.block())
 	}
 	return head + r.block()
 }
 
-// paragraphs has the order of the arguments.
-var paragraphs = [][]string{
+// argumentGroups gives the order of the arguments in a resource block. Groups are separated by a blank line.
+var argumentGroups = [][]string{
 	{"name", "files", "env_files", "variables"}, {"contents"}, {"adopt_folders", "volumes"},
 	{"docker_socket", "share_secret_labels", "host_network", "overrides"},
 }
@@ -87,7 +92,7 @@ var paragraphs = [][]string{
 func (r *resource) block() string {
 	arguments := r.arguments()
 	var body []string
-	for _, names := range paragraphs {
+	for _, names := range argumentGroups {
 		var lines []string
 		for _, name := range names {
 			if value, isSet := arguments[name]; isSet {
@@ -101,14 +106,15 @@ func (r *resource) block() string {
 	return string(hclwrite.Format(fmt.Appendf(nil, "resource \"homelabops_stack\" %q {\n%s\n}\n", r.input.Name, strings.Join(body, "\n\n"))))
 }
 
+// arguments returns the arguments of the resource block by name.
 func (r *resource) arguments() object {
 	in := r.input
 	all := object{"name": in.Name, "files": r.localFiles(in.Files)}
 	if len(in.EnvFiles) > 0 {
 		all["env_files"] = r.localFiles(in.EnvFiles)
 	}
-	if len(r.changes) > 0 {
-		all["contents"] = []any{asYAML(r.changes)}
+	if len(r.composeOverride) > 0 {
+		all["contents"] = []any{asYAML(r.composeOverride)}
 	}
 	if len(in.Adopted) > 0 {
 		all["adopt_folders"] = listOf(in.Adopted)
@@ -124,13 +130,13 @@ func (r *resource) arguments() object {
 	}
 
 	for name, value := range in.Variables {
-		all.at("variables")[name] = value
+		all.child("variables")[name] = value
 	}
 	for key, source := range r.imports {
-		all.at("volumes")[key] = object{"import_from": source}
+		all.child("volumes")[key] = object{"import_from": source}
 	}
 	for name, o := range in.Overrides {
-		override := all.at("overrides").at(name)
+		override := all.child("overrides").child(name)
 		if o.Skip {
 			override["skip"] = true
 		}
@@ -150,14 +156,15 @@ func (r *resource) addGPUs(arguments object) {
 		if !r.input.Overrides[s.Name].HasGPU {
 			continue
 		}
-		override := arguments.at("overrides").at(s.Name)
-		override.at("devices")["gpu"] = object{"type": "gpu", "mode": "0666"}
+		override := arguments.child("overrides").child(s.Name)
+		override.child("devices")["gpu"] = object{"type": "gpu", "mode": "0666"}
 		for key, value := range s.GPU.Config() {
-			override.at("config")[key] = value
+			override.child("config")[key] = value
 		}
 	}
 }
 
+// localFiles returns the paths of files as values: relative to path.module if they are below the configuration's folder, and absolute otherwise.
 func (r *resource) localFiles(files []string) (all []any) {
 	for _, file := range files {
 		if relative, err := filepath.Rel(r.input.Root, file); err == nil && filepath.IsLocal(relative) {

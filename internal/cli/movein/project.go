@@ -14,17 +14,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
+// This file reconstructs how a Compose project was started (its name, files, env files, variables and profiles), and chooses its stack name.
+
 // project is a Compose project as Docker runs it.
 type project struct {
 	compose.Inspection
-	input      compose.Input // its name is that in Docker
+	input      compose.Input // input.Name is the project's name in Docker
 	containers []container
-	stack      string
+	stack      string // the name of the generated stack, set by nameStacks
 }
 
 func (p *project) folder() string { return filepath.Dir(p.input.Files[0]) }
 
-// readProject completes an Input with what a shell and the options of `docker compose` would add. top is the folder of the home.
+// readProject reads a project, and completes in with the settings that the user's shell and the options of `docker compose` would have supplied. top
+// is the folder in which the search began.
 func readProject(ctx context.Context, in compose.Input, top string, m machine) *project {
 	p := &project{input: in}
 	p.input.Name = cmp.Or(loader.NormalizeProjectName(filepath.Base(p.folder())), "home")
@@ -33,9 +36,10 @@ func readProject(ctx context.Context, in compose.Input, top string, m machine) *
 	p.findContainers(m.containers)
 	p.Inspection = compose.Inspect(ctx, p.input)
 
+	// The first inspection shows which variables and profiles are missing. Fill them in, and then inspect again.
 	p.tryEnvFilesAbove(ctx, top)
 	if slices.Equal(p.input.EnvFiles, []string{filepath.Join(p.folder(), ".env")}) {
-		p.input.EnvFiles = nil
+		p.input.EnvFiles = nil // that file is the default
 	}
 	for name, value := range map[string]string{"HOME": m.user.HomeDir, "USER": m.user.Username} {
 		if slices.Contains(p.Unset, name) || slices.Contains(p.Empty, name) {
@@ -53,7 +57,8 @@ func readProject(ctx context.Context, in compose.Input, top string, m machine) *
 	return p
 }
 
-// findContainers takes those that were started from the project's first file, and the options of the newest one.
+// findContainers records the containers that were started from the project's first file. It takes the project's name, Compose files and env files
+// from the labels of the newest one.
 func (p *project) findContainers(all []container) {
 	for _, c := range all {
 		if files := c.files(); len(files) > 0 && realPath(files[0]) == realPath(p.input.Files[0]) {
@@ -73,7 +78,7 @@ func (p *project) findContainers(all []container) {
 	}
 }
 
-// containerOf returns that of a service; the zero value for none.
+// containerOf returns the container of a service, or the zero value if there is none.
 func (p *project) containerOf(service string) container {
 	for _, c := range p.containers {
 		if c.label("project") == p.input.Name && c.label("service") == service {
@@ -83,7 +88,7 @@ func (p *project) containerOf(service string) container {
 	return container{}
 }
 
-// tryEnvFilesAbove takes each .env from the home down to the project, if they have variables that it lacks.
+// tryEnvFilesAbove uses all .env files from top down to the project's folder, if they set a variable that is otherwise missing.
 func (p *project) tryEnvFilesAbove(ctx context.Context, top string) {
 	if len(p.Unset) == 0 || len(p.input.EnvFiles) > 0 {
 		return
@@ -96,14 +101,14 @@ func (p *project) tryEnvFilesAbove(ctx context.Context, top string) {
 		}
 	}
 
-	survey := compose.Inspect(ctx, in)
-	if slices.ContainsFunc(p.Unset, func(name string) bool { return !slices.Contains(survey.Unset, name) }) {
+	inspection := compose.Inspect(ctx, in)
+	if slices.ContainsFunc(p.Unset, func(name string) bool { return !slices.Contains(inspection.Unset, name) }) {
 		p.input = in
-		p.Inspection = survey
+		p.Inspection = inspection
 	}
 }
 
-// startedProfiles returns the inactive profiles of which Docker has all services, as after `docker compose --profile`.
+// startedProfiles returns the inactive profiles whose services all have containers, which suggests that the user passed --profile.
 func (p *project) startedProfiles() (all []string) {
 	var lacking []string
 	for _, s := range p.Services {
@@ -117,16 +122,16 @@ func (p *project) startedProfiles() (all []string) {
 	return slices.DeleteFunc(slices.Compact(all), func(name string) bool { return slices.Contains(lacking, name) })
 }
 
-// moves reports whether the stack runs a service.
-func moves(s compose.InspectedService) bool {
+// isMigrated reports whether the stack will run a service. It won't if the service needs an inactive profile, has no replicas, or only manages Docker.
+func isMigrated(s compose.InspectedService) bool {
 	return len(s.NeedsProfile) == 0 && s.Replicas > 0 && !compose.IncompatibilityOf(s.Image).IsNeedless
 }
 
-// mountedFolders returns those of the services that move.
+// mountedFolders returns the absolute sources of the bind mounts of the migrated services.
 func (p *project) mountedFolders() (all []string) {
 	for _, s := range p.Services {
 		for _, m := range s.Mounts {
-			if m.Kind == compose.BindMount && moves(s) {
+			if m.Kind == compose.BindMount && isMigrated(s) {
 				all = append(all, absolute(p.folder(), m.Source))
 			}
 		}
@@ -134,20 +139,21 @@ func (p *project) mountedFolders() (all []string) {
 	return all
 }
 
-// mounts reports whether a path is in a mounted folder other than those above the project.
+// mounts reports whether path is in a folder that the project mounts. Mounts that contain the project's own folder don't count.
 func (p *project) mounts(path string) bool {
 	return slices.ContainsFunc(p.mountedFolders(), func(folder string) bool { return within(path, folder) && !within(p.folder(), folder) })
 }
 
-// hasData reports whether a path is in a mounted folder below that of the project.
-func (p *project) hasData(path string) bool { return within(path, p.folder()) && p.mounts(path) }
+// hasInData reports whether path is in a mounted folder below the project's folder.
+func (p *project) hasInData(path string) bool { return within(path, p.folder()) && p.mounts(path) }
 
 var (
-	notInName     = regexp.MustCompile(`[^a-z0-9]+`)
-	notOfProjects = regexp.MustCompile(`(?i)(docker[-_])?compose|\.ya?ml$`)
+	invalidNameChars     = regexp.MustCompile(`[^a-z0-9]+`)
+	genericFileNameParts = regexp.MustCompile(`(?i)(docker[-_])?compose|\.ya?ml$`)
 )
 
-// nameStacks gives each project its name in Docker if it can. Projects that share a folder and a name get those of their files.
+// nameStacks gives each project a unique stack name, based on its name in Docker. Projects that share both a folder and a name are named after their
+// files instead.
 func nameStacks(all []*project) {
 	taken := map[string]bool{}
 	for _, p := range all {
@@ -156,7 +162,7 @@ func nameStacks(all []*project) {
 			return other != p && other.folder() == p.folder() && other.input.Name == p.input.Name
 		}
 		if slices.ContainsFunc(all, isTwin) {
-			wanted = cmp.Or(notOfProjects.ReplaceAllString(filepath.Base(p.input.Files[0]), ""), wanted)
+			wanted = cmp.Or(genericFileNameParts.ReplaceAllString(filepath.Base(p.input.Files[0]), ""), wanted)
 		}
 
 		p.stack = stackName(wanted, "")
@@ -167,8 +173,9 @@ func nameStacks(all []*project) {
 	}
 }
 
+// stackName converts wanted to a valid stack name that ends in suffix.
 func stackName(wanted, suffix string) string {
-	name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(wanted), "-"), "-")
+	name := strings.Trim(invalidNameChars.ReplaceAllString(strings.ToLower(wanted), "-"), "-")
 	if name == "" || name[0] < 'a' {
 		name = "stack-" + name
 	}

@@ -9,23 +9,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
+// This file builds the stack resource for one project, and handles the settings of its services. data.go handles the mounts.
+
 const guide = app.Manual + "guides/move-from-docker.md"
 
-// resource is the homelabops_stack for a project.
+// resource is the homelabops_stack resource that is generated for a project.
 type resource struct {
 	comments
-	project *project
-	input   compose.Input
-	imports map[string]string // import_from, by the key in volumes
-	changes object            // a further Compose file
-	loaded  compose.Project   // empty if the provider refuses it
+	project         *project
+	input           compose.Input     // the resource's arguments, in the form that the Compose loader takes
+	imports         map[string]string // the import_from values, by their key in the volumes argument
+	composeOverride object            // an additional Compose file that overrides the project's files
+	loaded          compose.Project   // the result of check; zero if the provider rejects the project
 
-	explained app.Warnings // the provider's notes for which it has a comment with the reason
+	explained app.Warnings // provider warnings to omit, because a more specific comment covers them
 }
 
-// newResource chooses the arguments. uses has those of all projects.
-func newResource(p *project, uses []use, m machine) *resource {
-	r := &resource{project: p, input: p.input, imports: map[string]string{}, changes: object{}}
+// newResource chooses the resource's arguments for a project. allMounts holds the mounts of all projects and containers.
+func newResource(p *project, allMounts []mountInfo, m machine) *resource {
+	r := &resource{project: p, input: p.input, imports: map[string]string{}, composeOverride: object{}}
 	r.input.Name = p.stack
 	r.input.Root = m.root
 	r.input.Overrides = map[string]compose.Override{}
@@ -40,27 +42,28 @@ func newResource(p *project, uses []use, m machine) *resource {
 	}
 
 	for _, s := range p.Services {
-		if moves(s) {
+		if isMigrated(s) {
 			r.addService(s, m)
-			r.checkUnwritten(s)
+			r.checkUndeclaredMounts(s)
 		} else {
 			r.leaveOut(s)
 		}
 	}
-	for _, u := range uses {
+	for _, u := range allMounts {
 		if u.stack == p.stack {
-			r.addData(u, fateOf(u, uses))
+			r.addMount(u, decide(u, allMounts))
 		}
 	}
 	return r
 }
 
-// isNeedless reports whether the project only manages Docker.
-func (r *resource) isNeedless() bool {
+// isUnnecessary reports whether all services of the project are skipped, as in a project that only manages Docker.
+func (r *resource) isUnnecessary() bool {
 	isKept := func(s compose.InspectedService) bool { return !r.input.Overrides[s.Name].Skip }
 	return len(r.project.Services) > 0 && !slices.ContainsFunc(r.project.Services, isKept)
 }
 
+// leaveOut adds a comment that explains why a service is not migrated, and which data it leaves behind.
 func (r *resource) leaveOut(s compose.InspectedService) {
 	var written []string
 	for _, m := range s.Mounts {
@@ -73,10 +76,10 @@ func (r *resource) leaveOut(s compose.InspectedService) {
 		subject += " with its data (" + strings.Join(written, ", ") + ")"
 	}
 
-	switch misfit := compose.IncompatibilityOf(s.Image); {
-	case misfit.IsNeedless:
+	switch incompatibility := compose.IncompatibilityOf(s.Image); {
+	case incompatibility.IsNeedless:
 		r.input.Overrides[s.Name] = compose.Override{Skip: true}
-		r.notef("%s, because it %s. Instead, %s.", subject, misfit.Does, misfit.Instead)
+		r.notef("%s, because it %s. Instead, %s.", subject, incompatibility.Does, incompatibility.Instead)
 	case len(s.NeedsProfile) > 0:
 		r.todof("%s. If you use it, add %s to COMPOSE_PROFILES in .env, and run this command again.", subject, s.NeedsProfile[0])
 	default:
@@ -84,6 +87,7 @@ func (r *resource) leaveOut(s compose.InspectedService) {
 	}
 }
 
+// addService adds the overrides and comments that a service needs on Incus: for Docker's socket, image builds, GPUs and host networking.
 func (r *resource) addService(s compose.InspectedService, m machine) {
 	var o compose.Override
 	r.connectDocker(s, &o)
@@ -96,6 +100,7 @@ func (r *resource) addService(s compose.InspectedService, m machine) {
 			r.notef("Volume %s has a driver or options, so its data stays where it is, outside restore points.", mount.Source)
 		}
 	}
+
 	if s.Builds && !strings.Contains(s.Image, "/") {
 		o.Image = compose.ExampleImage(r.input.Name, s.Name)
 		r.refusef("service %s has build, and the provider builds no images. %s", s.Name, compose.BuildAdvice(r.input, s.Name, s.Image))
@@ -104,14 +109,17 @@ func (r *resource) addService(s compose.InspectedService, m machine) {
 		o.HasGPU = true
 		r.todof("Service %s gets the server's GPU. For one of NVIDIA, the server needs its driver and its container toolkit.", s.Name)
 	}
-	if o.Skip || o.HasGPU || o.Image != "" || len(o.Ignore) > 0 {
+
+	needsOverride := o.Skip || o.HasGPU || o.Image != "" || len(o.Ignore) > 0
+	if needsOverride {
 		r.input.Overrides[s.Name] = o
 	}
 
 	if s.NeedsCard {
-		r.input.HostNetwork.Parent = m.card
-		r.todof("Service %s gets an address of its own on your home network. Check that %s is the server's network card.", s.Name, m.card)
+		r.input.HostNetwork.Parent = m.networkInterface
+		r.todof("Service %s gets an address of its own on your home network. Check that %s is the server's network card.", s.Name, m.networkInterface)
 	}
+
 	keepsData := slices.ContainsFunc(s.Mounts, func(m compose.Mount) bool { return !m.ReadOnly && compose.MayBeData(m.Target) })
 	if compose.IsDatabaseImage(s.Image) && !keepsData && r.project.containerOf(s.Name).ID == "" {
 		r.todof("Service %s starts empty, because its data is in an anonymous volume. Unless it is a cache, see %s#find-the-data", s.Name, guide)

@@ -10,28 +10,31 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// role is the purpose of a folder. Only the data of an application moves into a volume: other programs and people use the other folders.
+// This file guesses the purpose of a mounted folder from its path, its mount point and the image. Only an application's own data moves into a volume.
+// Other folders stay on the server, because other programs or people use them.
+
+// role is the purpose of a mounted folder.
 type role int
 
 const (
-	applicationData role = iota
-	usersFiles
-	systemFiles
+	applicationData role = iota // private to the application, such as its database
+	userFiles                   // media, documents, backups and the like
+	systemFiles                 // part of the server's operating system
 	unclear
 )
 
 // clues holds the facts from which the role of a folder is guessed.
 type clues struct {
 	source, target, image string
-	folder                string   // of the project
-	names                 []string // of the project and the service
+	folder                string   // the project's folder
+	names                 []string // the names of the project and the service
 	hasDatabase           bool
 }
 
 var (
-	systemSource = regexp.MustCompile(`^/(|tmp|var|var/lib|var/tmp|var/log(/.*)?|boot)$`)
-	wholeDisk    = regexp.MustCompile(`^(/home|/mnt|/media|/mnt/user)?/[^/]+$`)
-	usersName    = regexp.MustCompile(`(?i)/(media|movies|films|tv|(tv.?)?shows|series|anime|music|videos?|photos|pictures|(audio|e)?books|comics|podcasts|` +
+	systemSource   = regexp.MustCompile(`^/(|tmp|var|var/lib|var/tmp|var/log(/.*)?|boot)$`)
+	wholeDisk      = regexp.MustCompile(`^(/home|/mnt|/media|/mnt/user)?/[^/]+$`)
+	userFolderName = regexp.MustCompile(`(?i)/(media|movies|films|tv|(tv.?)?shows|series|anime|music|videos?|photos|pictures|(audio|e)?books|comics|podcasts|` +
 		`recordings|downloads?|torrents|usenet|documents|backups?|dumps?|consume|import|export|watch|sync|share)$`)
 	backupSource = regexp.MustCompile(`(?i)[/_-](backups?|dumps?)(/|$)`)
 	dataTarget   = regexp.MustCompile(`^/(var/lib|bitnami|etc)/.|^/(prometheus|loki|alertmanager|app/data)$|/\.?(config|db|database|pgdata)$`)
@@ -39,31 +42,35 @@ var (
 	dataImage    = regexp.MustCompile(`postgres|mariadb|mysql|mongo|influxdb|prometheus|victoria-|(elastic|open|meili)search|couchdb|clickhouse|vaultwarden`)
 )
 
+// role guesses the folder's role. The cases are ordered from the strongest evidence to the weakest.
 func (c clues) role() role {
 	_, isData := app.ServerData(map[string]string{"type": "disk", "source": c.source})
-	isOwn := within(c.source, c.folder)
+	isInProject := within(c.source, c.folder)
 	switch {
-	case !isData && !isOwn, systemSource.MatchString(c.source):
+	case !isData && !isInProject, systemSource.MatchString(c.source):
 		return systemFiles
-	case within(c.folder, c.source), usersName.MatchString(c.target), backupSource.MatchString(c.source) && !isOwn:
-		return usersFiles
+	case within(c.folder, c.source), userFolderName.MatchString(c.target), backupSource.MatchString(c.source) && !isInProject:
+		return userFiles
 	case dataTarget.MatchString(c.target), compose.IsDatabaseImage(c.image), dataImage.MatchString(path.Base(c.image)):
 		return applicationData
-	case usersName.MatchString(c.source):
-		return usersFiles
-	case isOwn, dataSource.MatchString(c.source), c.namesApplication(), c.hasDatabase && !wholeDisk.MatchString(c.source):
+	case userFolderName.MatchString(c.source):
+		return userFiles
+	case isInProject, dataSource.MatchString(c.source), c.isNamedAfterApplication(), c.hasDatabase && !wholeDisk.MatchString(c.source):
 		return applicationData
 	}
 	return unclear
 }
 
-// namesApplication reports whether one of the last two parts of the source is named after the project, the service or the image.
-func (c clues) namesApplication() bool {
+// isNamedAfterApplication reports whether one of the last two elements of the source path contains the name of the project, the service or the image.
+// Generic names such as "data" don't count.
+func (c clues) isNamedAfterApplication() bool {
 	program, _, _ := strings.Cut(path.Base(c.image), ":")
-	words := func(text string) string { return "-" + notInName.ReplaceAllString(strings.ToLower(text), "-") + "-" }
+	words := func(text string) string {
+		return "-" + invalidNameChars.ReplaceAllString(strings.ToLower(text), "-") + "-"
+	}
 	end := words(path.Base(path.Dir(c.source)) + "/" + path.Base(c.source))
 	return slices.ContainsFunc(append([]string{program}, c.names...), func(name string) bool {
-		isOfAnyServer := slices.Contains([]string{"home", "srv", "mnt", "opt", "data", "storage", "nas"}, name) || usersName.MatchString("/"+name)
-		return !isOfAnyServer && strings.Contains(end, words(name))
+		isGeneric := slices.Contains([]string{"home", "srv", "mnt", "opt", "data", "storage", "nas"}, name) || userFolderName.MatchString("/"+name)
+		return !isGeneric && strings.Contains(end, words(name))
 	})
 }

@@ -9,7 +9,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// socketID stands for the ID of socketResource while the files are checked.
+// This file handles services that use Docker's API. On Incus, a homelabops_docker_socket resource emulates the read-only part of that API.
+
+// socketID is a placeholder for the ID of socketResource, which is used while the Compose files are validated.
 const socketID = "default/home"
 
 const socketResource = `# Services that mount Docker's socket can read the names, labels and addresses of all stacks, but change nothing.
@@ -20,12 +22,12 @@ resource "homelabops_docker_socket" "home" {
 }
 `
 
-// connectDocker gives a service the socket, or says why that won't do.
+// connectDocker gives a service the emulated socket if it mounts Docker's. It rejects the resource if the image is known to need more than read access.
 func (r *resource) connectDocker(s compose.InspectedService, o *compose.Override) {
-	switch misfit := compose.IncompatibilityOf(s.Image); {
-	case misfit.Does != "" && (s.HasSocket || s.HasDockerHost):
+	switch incompatibility := compose.IncompatibilityOf(s.Image); {
+	case incompatibility.Does != "" && (s.HasSocket || s.HasDockerHost):
 		o.Skip = true
-		r.refusef("service %s %s, which Docker's socket can't do on Incus. Instead, %s.", s.Name, misfit.Does, misfit.Instead)
+		r.refusef("service %s %s, which Docker's socket can't do on Incus. Instead, %s.", s.Name, incompatibility.Does, incompatibility.Instead)
 	case s.HasSocket:
 		r.input.DockerSocket = socketID
 		r.notef("Service %s can list and describe containers through Docker's socket. It can't control them, or read their logs.", s.Name)
@@ -34,12 +36,13 @@ func (r *resource) connectDocker(s compose.InspectedService, o *compose.Override
 	}
 }
 
-// hasSocket reports whether a stack needs socketResource, now or after a correction.
+// hasSocket reports whether any stack needs socketResource, including stacks that are commented out until the user fixes them.
 func (c *configuration) hasSocket() bool {
 	return slices.ContainsFunc(c.resources, func(r *resource) bool { return r.input.DockerSocket != "" })
 }
 
-// shareSecretLabels lets the socket list the labels with secrets, as Docker does, and says who can read them.
+// shareSecretLabels sets share_secret_labels on each stack whose labels contain secrets, so that the socket lists those labels as Docker does. It
+// adds a comment that says who can read them.
 func (c *configuration) shareSecretLabels() {
 	if !c.hasSocket() {
 		return

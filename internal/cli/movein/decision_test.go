@@ -9,13 +9,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// usesOf reads "STACK SOURCE TRAITS…", separated by commas. The project of a stack is in /srv/STACK.
-func usesOf(text string) (all []use) {
-	contents := map[string]content{"empty": empty, "missing": missing, "file": noFolder, "unreadable": unreadable}
-	roles := map[string]role{"users": usersFiles, "system": systemFiles, "unclear": unclear}
+// parseMounts reads "STACK SOURCE TRAITS…", separated by commas. The project of a stack is in /srv/STACK.
+func parseMounts(text string) (all []mountInfo) {
+	contents := map[string]content{"empty": empty, "missing": missing, "file": notFolder, "unreadable": unreadable}
+	roles := map[string]role{"users": userFiles, "system": systemFiles, "unclear": unclear}
 	for one := range strings.SplitSeq(text, ",") {
 		words := strings.Fields(one)
-		u := use{stack: words[0], service: "web", Mount: compose.Mount{Source: words[1]}, path: absolute("/srv/"+words[0], words[1])}
+		u := mountInfo{stack: words[0], service: "web", Mount: compose.Mount{Source: words[1]}, path: absolute("/srv/"+words[0], words[1])}
 		if !strings.Contains(u.Source, "/") {
 			u.Kind = compose.VolumeMount
 			u.path = path.Join("/docker", u.Source)
@@ -86,8 +86,8 @@ func TestWhatBecomesOfTheFirstMount(t *testing.T) {
 		"a /x/db, a /x ro":                      "stays it is in /x, which is mounted read-only",
 		"a /x/db, a /x, b /x/other":             "stays it is in /x, which is shared with another stack",
 	} {
-		all := usesOf(uses)
-		f := fateOf(all[0], all)
+		all := parseMounts(uses)
+		f := decide(all[0], all)
 		if got := strings.TrimSpace(string(f.action) + " " + f.folder + f.why); got != want {
 			t.Errorf("%s: got %q, want %q", uses, got, want)
 		}
@@ -104,7 +104,7 @@ func TestWhichReadersKeepFoldersFromBecomingVolumes(t *testing.T) {
 		"a /x/db empty, b /x ro":          "[] keep []",
 		"a /x/db stackless, b /x ro":      "[] keep []",
 	} {
-		readers, stacks := readersOfOthers(usesOf(uses))
+		readers, stacks := blockingReaders(parseMounts(uses))
 
 		var paths []string
 		for _, reader := range readers {
@@ -129,10 +129,10 @@ func TestWhatAFolderIsFor(t *testing.T) {
 		"/var/lib/docker/volumes/a/_data:/a:x": applicationData,
 		"/home/me:/data:sqlite":                unclear,
 		"/mnt/data:/data:x":                    unclear,
-		"/tank/a:/backups:postgres":            usersFiles,
-		"/nas/backups/a:/db:mysql-backup":      usersFiles,
-		"/tank/Books:/a:sqlite":                usersFiles,
-		"/srv/home:/config:x":                  usersFiles,
+		"/tank/a:/backups:postgres":            userFiles,
+		"/nas/backups/a:/db:mysql-backup":      userFiles,
+		"/tank/Books:/a:sqlite":                userFiles,
+		"/srv/home:/config:x":                  userFiles,
 		"/etc/a:/config:x":                     systemFiles,
 		"/var/log/a:/logs:a":                   systemFiles,
 	} {
