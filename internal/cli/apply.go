@@ -19,7 +19,7 @@ func applyCommand() *cobra.Command {
 		Use:   "apply [ARGUMENT...]",
 		Short: "Show the short plan, ask, and apply it step by step",
 		Long: "Show the short plan, ask, and apply that plan step by step. It takes the\narguments of terraform apply.\n\n" +
-			whichProgram,
+			programHelp,
 		Example:               "  homelabops apply\n  homelabops apply -auto-approve -target=homelabops_stack.shop",
 		DisableFlagParsing:    true,
 		DisableFlagsInUseLine: true,
@@ -29,18 +29,21 @@ func applyCommand() *cobra.Command {
 	return cmd
 }
 
-func apply(cmd *cobra.Command, written []string) error {
+// apply implements `homelabops apply`. It saves a plan, prints the short form of that plan, asks for confirmation, and applies the saved plan. If the
+// arguments or the workspace don't allow these separate steps, it runs a plain `terraform apply` instead.
+func apply(cmd *cobra.Command, userArgs []string) error {
 	r, err := newRunner(cmd)
 	if err != nil {
 		return err
 	}
 	defer r.close()
 
-	written, isFull := cutFlag(written, fullFlag)
-	arguments, err := terraform.WithImplied("apply", written)
-	split, splits := terraform.SplitApply(arguments)
-	if isFull || err != nil || !splits || runsRemotely(cmd) {
-		return r.passOn("apply", written)
+	userArgs, isFull := cutFlag(userArgs, fullFlag)
+	arguments, err := terraform.WithImplied("apply", userArgs)
+	split, canSplit := terraform.SplitApply(arguments)
+	needsPlainApply := isFull || err != nil || !canSplit || runsRemotely(cmd)
+	if needsPlainApply {
+		return r.runInteractively("apply", userArgs)
 	}
 
 	saved, err := r.plan(split.Plan)
@@ -48,24 +51,25 @@ func apply(cmd *cobra.Command, written []string) error {
 		return err
 	}
 	if saved.lacksVariable() && !split.NoInput {
-		return r.passOnToAsk("apply", written)
+		return r.runToPromptForVariable("apply", userArgs)
 	}
 	printPlan(cmd, saved)
 	if saved.hasFailed() {
 		return exitCode(saved.code)
 	}
 
-	// A plan without changes is applied too: the state remembers what the refresh has found, such as a build that waits for min_age.
+	// A plan without changes needs no confirmation. It is still applied, so that the state records the results of the refresh, such as a
+	// new image build that is waiting for min_age.
 	if saved.short.Totals() != "" && !split.Approves {
-		if err := ask(cmd, split); err != nil {
+		if err := confirmApply(cmd, split); err != nil {
 			return err
 		}
 	}
 	return r.applySaved(saved, split.Apply)
 }
 
-// ask returns nil if the user says yes. The answer may also come from a pipe.
-func ask(cmd *cobra.Command, split terraform.Split) error {
+// confirmApply asks for confirmation and returns nil if the user answers "yes". The answer may also come from a pipe.
+func confirmApply(cmd *cobra.Command, split terraform.Split) error {
 	const unanswered = "nothing was applied, because there is no answer. To apply without a question, add -auto-approve"
 	if split.NoInput {
 		return errors.New(unanswered)
@@ -87,6 +91,7 @@ func ask(cmd *cobra.Command, split terraform.Split) error {
 	return exitCode(1)
 }
 
+// readLine reads one line from in, or returns early if ctx is cancelled.
 func readLine(ctx context.Context, in io.Reader) (string, error) {
 	lines := make(chan string, 1)
 	go func() {
@@ -102,15 +107,16 @@ func readLine(ctx context.Context, in io.Reader) (string, error) {
 	}
 }
 
-// passOn lets Terraform talk to the user itself.
-func (r runner) passOn(command string, arguments []string) error {
+// runInteractively runs a Terraform command with the user's standard input and output, so that Terraform shows its own plan and prompts.
+func (r runner) runInteractively(command string, arguments []string) error {
 	run := terraform.Command(r.program, "", slices.Concat([]string{command}, arguments)...)
 	run.Stdin = r.cmd.InOrStdin()
 	run.Stdout, run.Stderr = r.cmd.OutOrStdout(), r.cmd.ErrOrStderr()
 	return r.runWithSteps(run)
 }
 
-func (r runner) passOnToAsk(command string, arguments []string) error {
+// runToPromptForVariable explains that a variable has no value, and runs Terraform interactively so that it can prompt for the value.
+func (r runner) runToPromptForVariable(command string, arguments []string) error {
 	r.cmd.PrintErrln("A variable has no value, so Terraform asks for it, and shows its own plan. For the short plan, set TF_VAR_NAME.")
-	return r.passOn(command, arguments)
+	return r.runInteractively(command, arguments)
 }

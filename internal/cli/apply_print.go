@@ -21,40 +21,47 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 )
 
+// This file shows the progress of an apply while Terraform runs. Progress comes from two files: the provider appends a line to "steps" for each step
+// of a rollout, and Terraform's JSON output is redirected to "events". Both files are polled for new lines.
+
 const (
-	readPause = 50 * time.Millisecond
-	// foreignPause is the time between two lines about a resource of another provider that takes long.
-	foreignPause = 30
+	// progressPollInterval is the time between two reads of the progress files.
+	progressPollInterval = 50 * time.Millisecond
+	// foreignProgressSeconds is the interval between progress lines for a slow resource of another provider.
+	foreignProgressSeconds = 30
 )
 
-// growing is a file to which another process appends lines. Unlike a pipe, it doesn't end that process if this one is killed.
-type growing struct {
-	file    *os.File
-	show    func(line string)
-	lines   *bufio.Reader
-	started string // a line that has no end yet
+// tailedFile follows a file to which another process appends lines, like `tail -f`. A pipe is not used, because a broken pipe would end the writing
+// process if this process were killed.
+type tailedFile struct {
+	file        *os.File
+	show        func(line string)
+	lines       *bufio.Reader
+	partialLine string // the start of a line whose newline has not been written yet
 }
 
-func (r runner) newGrowing(name string, show func(line string)) (*growing, error) {
-	file, err := os.OpenFile(filepath.Join(r.work, name), os.O_RDONLY|os.O_CREATE, 0o600)
-	return &growing{file: file, show: show, lines: bufio.NewReader(file)}, err
+// tailFile opens or creates a file in the runner's temporary directory. showNewLines passes each of its lines to show.
+func (r runner) tailFile(name string, show func(line string)) (*tailedFile, error) {
+	file, err := os.OpenFile(filepath.Join(r.tempDir, name), os.O_RDONLY|os.O_CREATE, 0o600)
+	return &tailedFile{file: file, show: show, lines: bufio.NewReader(file)}, err
 }
 
-func (g *growing) showNew() {
+func (g *tailedFile) showNewLines() {
 	for {
 		part, err := g.lines.ReadString('\n')
-		g.started += part
+		g.partialLine += part
 		if err != nil {
 			return
 		}
-		g.show(strings.TrimSuffix(g.started, "\n"))
-		g.started = ""
+		g.show(strings.TrimSuffix(g.partialLine, "\n"))
+		g.partialLine = ""
 	}
 }
 
-// runWithSteps runs Terraform, and shows the provider's steps and the lines of further files meanwhile.
-func (r runner) runWithSteps(run *exec.Cmd, further ...*growing) error {
-	steps, err := r.newGrowing("steps", r.printStep)
+// runWithSteps runs Terraform, and meanwhile prints the provider's steps and the new lines of otherFiles. It returns Terraform's exit status as an
+// exitCode, even on success.
+func (r runner) runWithSteps(run *exec.Cmd, otherFiles ...*tailedFile) error {
+	steps, err := r.tailFile("steps", r.printStep)
 	if err != nil {
 		return err
 	}
@@ -65,11 +72,13 @@ func (r runner) runWithSteps(run *exec.Cmd, further ...*growing) error {
 		hasEnded atomic.Bool
 		showing  sync.WaitGroup
 	)
+
+	// Read the files once more after Terraform has exited, so that the last lines aren't lost.
 	showing.Go(func() {
-		for isLast := false; !isLast; time.Sleep(readPause) {
+		for isLast := false; !isLast; time.Sleep(progressPollInterval) {
 			isLast = hasEnded.Load()
-			for _, g := range append([]*growing{steps}, further...) {
-				g.showNew()
+			for _, g := range append([]*tailedFile{steps}, otherFiles...) {
+				g.showNewLines()
 			}
 		}
 	})
@@ -80,16 +89,17 @@ func (r runner) runWithSteps(run *exec.Cmd, further ...*growing) error {
 	return cmp.Or[error](err, exitCode(code))
 }
 
+// printStep prints a progress line with the current time to standard error.
 func (r runner) printStep(text string) {
 	out := r.cmd.ErrOrStderr()
 	clock := "  " + time.Now().Format(time.TimeOnly) + " "
 	fmt.Fprintln(out, clock+strings.ReplaceAll(wrap(out, mask.Plain(text), len(clock)), "\n", "\n"+strings.Repeat(" ", len(clock))))
 }
 
-// applySaved applies the plan that the user has seen. Terraform refuses it if the state has changed since.
+// applySaved applies the plan that was shown to the user. Terraform rejects the plan if the state has changed since it was saved.
 func (r runner) applySaved(saved savedPlan, arguments []string) error {
 	report := &applyReport{runner: r, saved: saved}
-	events, err := r.newGrowing("events", func(line string) { report.show(terraform.ParseEvent([]byte(line))) })
+	events, err := r.tailFile("events", func(line string) { report.show(terraform.ParseEvent([]byte(line))) })
 	if err != nil {
 		return err
 	}
@@ -103,13 +113,13 @@ func (r runner) applySaved(saved savedPlan, arguments []string) error {
 	run := r.command(slices.Concat([]string{"apply", "-json", "-input=false"}, arguments, []string{saved.file})...)
 	run.Stdout = output
 	err = r.runWithSteps(run, events)
-	for _, m := range report.errors { // last, so that they stay on the screen
+	for _, m := range report.errors { // errors come last, so that they stay on the screen
 		printMessage(r.cmd, m)
 	}
 	return err
 }
 
-// applyReport shows the events of an apply.
+// applyReport prints Terraform's events during an apply, and collects the errors for the end.
 type applyReport struct {
 	runner
 	saved  savedPlan
@@ -131,7 +141,7 @@ func (a *applyReport) show(e terraform.Event) {
 			a.printStep(fmt.Sprintf("%s: %s after %s", name, cmp.Or(pastTenses[e.Hook.Action], "done"), time.Duration(e.Hook.Seconds)*time.Second))
 		}
 	case "apply_progress":
-		if isForeign && math.Mod(e.Hook.Seconds, foreignPause) == 0 {
+		if isForeign && math.Mod(e.Hook.Seconds, foreignProgressSeconds) == 0 {
 			a.printStep(e.Message)
 		}
 	case "provision_progress", "action_progress", "log", "":
@@ -147,7 +157,8 @@ func (a *applyReport) show(e terraform.Event) {
 	}
 }
 
-// showMessage leaves out what the plan has said. The apply plans each change again.
+// showMessage collects an error, or prints a warning unless it was already shown with the plan. Warnings repeat because Terraform plans each change
+// again during the apply.
 func (a *applyReport) showMessage(m brief.Message) {
 	wasShown := slices.ContainsFunc(a.saved.events.Diagnostics(), func(d terraform.Diagnostic) bool {
 		shown := brief.MessageOf(d)
@@ -168,7 +179,7 @@ func (a *applyReport) showOutput(name string, o terraform.Output) {
 	if o.Sensitive {
 		value = "<sensitive>"
 	}
-	if value != "" { // OpenTofu repeats the outputs of the plan, which have none
+	if value != "" { // OpenTofu also repeats the plan's outputs, which have no values
 		fmt.Fprintf(a.cmd.OutOrStdout(), "%s = %s\n", name, value)
 	}
 }

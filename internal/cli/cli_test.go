@@ -87,7 +87,7 @@ provider "homelabops" {
 		}
 
 		s := settings{options: provider.Options{Configuration: folder}, remote: c.flag}
-		if got, err := s.arguments(); !strings.Contains(fmt.Sprint(string(got), err), c.want) {
+		if got, err := s.providerConfig(); !strings.Contains(fmt.Sprint(string(got), err), c.want) {
 			t.Errorf("%.60s: got %.99s (%v), want %s", c.argument, got, err, c.want)
 		}
 	}
@@ -174,20 +174,20 @@ func TestWhyABuildIsHeld(t *testing.T) {
 	now := time.Date(2027, 1, 3, 12, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
 		what, next string
-		edit       func(*move)
+		edit       func(*movedTag)
 		want       string
 	}{
-		{"a patch", "1.0.1", func(*move) {}, ""},
-		{"a failed one", "1.0.1", func(m *move) { m.last.Digest = "new" }, "held: this build was rolled back"},
-		{"after a failed one", "1.0.2", func(m *move) { m.last.Digest = "other" }, ""},
-		{"a young one", "1.0.1", func(m *move) { m.minAge = 2 * time.Hour }, "waits for min_age, at least until 2027-01-03 12:55 UTC"},
-		{"one that is old enough", "1.0.1", func(m *move) { m.minAge = time.Minute }, ""},
-		{"a major version", "2.0.0", func(*move) {}, "held: this is another major version than 1.0.0, and may convert the data"},
-		{"with consent", "2.0.0", func(m *move) { m.version = "2" }, ""},
-		{"without data", "2.0.0", func(m *move) { m.hasData = false }, ""},
-		{"of a tag that is not followed", "2.0.0", func(m *move) { m.follows = false }, ""},
+		{"a patch", "1.0.1", func(*movedTag) {}, ""},
+		{"a failed one", "1.0.1", func(m *movedTag) { m.last.Digest = "new" }, "held: this build was rolled back"},
+		{"after a failed one", "1.0.2", func(m *movedTag) { m.last.Digest = "other" }, ""},
+		{"a young one", "1.0.1", func(m *movedTag) { m.minAge = 2 * time.Hour }, "waits for min_age, at least until 2027-01-03 12:55 UTC"},
+		{"one that is old enough", "1.0.1", func(m *movedTag) { m.minAge = time.Minute }, ""},
+		{"a major version", "2.0.0", func(*movedTag) {}, "held: this is another major version than 1.0.0, and may convert the data"},
+		{"with consent", "2.0.0", func(m *movedTag) { m.version = "2" }, ""},
+		{"without data", "2.0.0", func(m *movedTag) { m.hasData = false }, ""},
+		{"of a tag that is not followed", "2.0.0", func(m *movedTag) { m.follows = false }, ""},
 	} {
-		m := move{following: following{follows: true}, hasData: true, present: follow.Build{Version: "1.0.0"}}
+		m := movedTag{followSettings: followSettings{follows: true}, hasData: true, present: follow.Build{Version: "1.0.0"}}
 		m.latest = follow.Build{Version: c.next, Digest: "new", Created: now.Add(-time.Hour)}
 		c.edit(&m)
 		if got := m.whyHeld(now); (got == "") != (c.want == "") || !strings.HasPrefix(got, c.want) {

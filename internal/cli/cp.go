@@ -20,16 +20,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
-// operand is an argument of cp.
+// operand is the source or destination of cp: either a local path or NAME[/SERVICE]:PATH.
 type operand struct {
-	words []string // NAME and perhaps SERVICE; none for this machine
+	words []string // NAME and optionally SERVICE; nil for a local path
 	path  string
 }
 
-var inInstance = regexp.MustCompile(`(?s)^(\w[\w.-]*(?:/[\w.-]+)?):(.*)$`)
+var remoteOperand = regexp.MustCompile(`(?s)^(\w[\w.-]*(?:/[\w.-]+)?):(.*)$`)
 
+// parseOperand parses an argument of cp. A path with a Windows drive letter is local, despite its colon.
 func parseOperand(text string) operand {
-	match := inInstance.FindStringSubmatch(text)
+	match := remoteOperand.FindStringSubmatch(text)
 	if match == nil || filepath.VolumeName(text) != "" {
 		return operand{path: filepath.ToSlash(text)}
 	}
@@ -38,15 +39,15 @@ func parseOperand(text string) operand {
 
 func (p operand) isLocal() bool { return p.words == nil }
 
-// copying is a run of cp.
-type copying struct {
+// copyJob holds the arguments and flags of one run of cp.
+type copyJob struct {
 	from, to      operand
 	backup, index string
-	notes         io.Writer
+	stderr        io.Writer
 }
 
 func cpCommand(s *settings) *cobra.Command {
-	var c copying
+	var c copyJob
 	cmd := &cobra.Command{
 		Use:   "cp SOURCE DESTINATION",
 		Short: "Copy a file or a folder to or from a service, or out of a backup",
@@ -60,21 +61,21 @@ go to the service's user, or if that is root, to the owner of their folder.`,
 		Example: `  homelabops cp notes.txt shop/web:/data/
   homelabops cp shop/web:/data/photos .
   homelabops cp --backup latest shop/web:/data/a.jpg shop/web:/data/`,
-		Args: takes(2, 2),
+		Args: argsBetween(2, 2),
 		PreRunE: func(cmd *cobra.Command, arguments []string) error {
 			c.from = parseOperand(arguments[0])
 			c.to = parseOperand(arguments[1])
-			c.notes = cmd.ErrOrStderr()
+			c.stderr = cmd.ErrOrStderr()
 			return c.check()
 		},
-		RunE: s.connected(func(ctx context.Context, on server, _ []string) error { return c.run(ctx, on) }),
+		RunE: s.withServer(func(ctx context.Context, on server, _ []string) error { return c.run(ctx, on) }),
 	}
 	cmd.Flags().StringVar(&c.backup, "backup", "", "take the source from the backup with this `ID`, or from the \"latest\"")
 	cmd.Flags().StringVar(&c.index, "index", "", indexUsage)
 	return cmd
 }
 
-func (c copying) check() error {
+func (c copyJob) check() error {
 	switch paths := []string{c.from.path, c.to.path}; {
 	case slices.Contains(paths, ""), slices.Contains(paths, "-"):
 		return errors.New("cp needs two paths. For a stream, use `homelabops exec` with cat or tar")
@@ -86,7 +87,8 @@ func (c copying) check() error {
 	return nil
 }
 
-func (c copying) run(ctx context.Context, on server) error {
+// run performs the copy. The workload is locked while files of its instance are read or written; reading a backup needs no lock.
+func (c copyJob) run(ctx context.Context, on server) error {
 	if c.backup == "" && c.to.isLocal() {
 		return c.whileLocked(ctx, on, c.from, func(ctx context.Context, r replica) error {
 			instance := files.Open(ctx, on.Client, r.Instance, nil)
@@ -95,6 +97,7 @@ func (c copying) run(ctx context.Context, on server) error {
 		})
 	}
 
+	// In the remaining cases, the source is local or in a backup.
 	source, err := c.source(ctx, on)
 	if err != nil {
 		return err
@@ -117,16 +120,16 @@ func (c copying) run(ctx context.Context, on server) error {
 	})
 }
 
-func (c copying) copy(ctx context.Context, from files.Source, to files.Side) error {
+func (c copyJob) copy(ctx context.Context, from files.Source, to files.Side) error {
 	skipped, err := files.Copy(ctx, from, to, c.to.path)
 	for _, name := range skipped {
-		fmt.Fprintf(c.notes, "Left out %q, which is a socket, a pipe or a device.\n", name)
+		fmt.Fprintf(c.stderr, "Left out %q, which is a socket, a pipe or a device.\n", name)
 	}
 	return err
 }
 
-// source returns one on this machine or in a backup.
-func (c copying) source(ctx context.Context, on server) (files.Source, error) {
+// source returns the source of a copy from the local machine or from a backup.
+func (c copyJob) source(ctx context.Context, on server) (files.Source, error) {
 	if c.from.isLocal() {
 		return files.On(files.Local(), c.from.path), nil
 	}
@@ -144,30 +147,33 @@ func (c copying) source(ctx context.Context, on server) (files.Source, error) {
 	if err != nil {
 		return files.Source{}, err
 	}
-	fmt.Fprintf(c.notes, "Reading backup %s of %s (%s).\n", found.ID, backup.When(found.Time), found.Outcome())
+	fmt.Fprintf(c.stderr, "Reading backup %s of %s (%s).\n", found.ID, backup.When(found.Time), found.Outcome())
 	return found.Source(ctx, r.Instance, c.from.path), nil
 }
 
-// whileLocked refuses to begin during an apply, whose rollback would undo the copy. An apply or a backup that comes later waits.
-// A download needs that too: Incus completes no shutdown while a file of the instance is being read.
-func (c copying) whileLocked(ctx context.Context, on server, at operand, use func(context.Context, replica) error) error {
-	r, err := on.findOne(ctx, at.words, c.index)
+// whileLocked locks the workload that an operand names, and calls use with its replica.
+//
+// It fails if an apply is in progress, because a rollback would undo the copy. An apply or a backup that starts later waits for the lock. Downloads
+// need the lock too, because Incus doesn't finish stopping an instance while one of its files is being read.
+func (c copyJob) whileLocked(ctx context.Context, on server, target operand, use func(context.Context, replica) error) error {
+	r, err := on.findOne(ctx, target.words, c.index)
 	if err != nil {
 		return err
 	}
 
 	owner := r.owner()
 	leases := *on.Engine.Leases
-	leases.Awaited = true
+	leases.Awaited = true // other runs wait for this copy instead of failing
 	leases.Wait = 0
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
+
 	locks := []string{lease.OfOwner(owner)}
-	if owner == r.Tags.App { // a service has no lock of its own
+	if owner == r.Tags.App { // an App also has its own lock, whereas a service has only its stack's
 		locks = append(locks, owner)
 	}
 	for _, name := range locks {
-		slow := time.AfterFunc(10*time.Second, func() { fmt.Fprintf(c.notes, "Waiting for a backup or another copy of %s.\n", owner) })
+		slow := time.AfterFunc(10*time.Second, func() { fmt.Fprintf(c.stderr, "Waiting for a backup or another copy of %s.\n", owner) })
 		held, err := leases.Take(ctx, on.Project, name, rand.Text())
 		slow.Stop()
 		if errors.Is(err, lease.ErrHeld) {
@@ -178,14 +184,17 @@ func (c copying) whileLocked(ctx context.Context, on server, at operand, use fun
 		}
 
 		held.Keep(ctx, lost)
+
+		// Forget also deletes the stored lock. An App's lock must be kept, because its instances refer to the lock's term numbers.
 		release := held.Forget
-		if name == r.Tags.App { // its instances refer to its terms
+		if name == r.Tags.App {
 			release = held.Release
 		}
-		defer func() { _ = release(context.WithoutCancel(ctx)) }() // or else it expires
+		defer func() { _ = release(context.WithoutCancel(ctx)) }() // if this fails, the lock expires
 	}
 
-	if r, err = on.findOne(ctx, at.words, c.index); err != nil { // an apply may just have replaced it
+	// Look up the replica again, because an apply may have replaced its instance just before the lock was taken.
+	if r, err = on.findOne(ctx, target.words, c.index); err != nil {
 		return err
 	}
 	return use(ctx, r)

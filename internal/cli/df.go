@@ -21,12 +21,12 @@ commands that delete what is left over. It deletes nothing.
 If Incus doesn't know the size of a volume, as on Btrfs, it adds up the files.
 That takes a while if there are many.`,
 		Example:           "  homelabops df",
-		Args:              takes(0, 0),
+		Args:              argsBetween(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	asJSON := jsonFlag(cmd)
 
-	cmd.RunE = s.connected(func(ctx context.Context, on server, _ []string) error {
+	cmd.RunE = s.withServer(func(ctx context.Context, on server, _ []string) error {
 		items, err := space.List(ctx, on.Client, on.Engine.Leases)
 		if err != nil {
 			return err
@@ -39,9 +39,12 @@ That takes a while if there are many.`,
 	return cmd
 }
 
+// printSpace prints the items as a table, followed by the commands that delete the leftover ones.
 func printSpace(out io.Writer, host string, items []space.Item) error {
 	rows := [][]string{{"KIND", "NAME", "OWNER", "SIZE", "NOTE"}}
 	var commands []string
+
+	// Version histories protect data outside volumes, which may outlive its workload, so their delete commands get a caution.
 	firstHistory := slices.IndexFunc(items, func(item space.Item) bool { return item.Protects })
 	for n, item := range items {
 		if n == firstHistory {
@@ -58,9 +61,9 @@ func printSpace(out io.Writer, host string, items []space.Item) error {
 		rows = append(rows, []string{item.Kind, item.Name, item.Owner, size, item.Note})
 	}
 
-	below := []string{"The rest of a pool is restore points, unpacked images and the disks of instances."}
+	footer := []string{"The rest of a pool is restore points, unpacked images and the disks of instances."}
 	if len(commands) > 0 {
-		below = append(below, "", "To delete what is left over, with its data and for good, run on "+oneLine(host)+":")
+		footer = append(footer, "", "To delete what is left over, with its data and for good, run on "+oneLine(host)+":")
 	}
-	return printTable(out, rows, append(below, commands...))
+	return printTable(out, rows, append(footer, commands...))
 }

@@ -46,10 +46,11 @@ func execCommand(s *settings) *cobra.Command {
 	var target, command []string
 	cmd.Args = func(cmd *cobra.Command, words []string) (err error) {
 		target, command, err = splitAtDash(cmd, words)
-		return cmp.Or(err, takes(1, 2)(cmd, target), takes(1, len(words))(cmd, command))
+		return cmp.Or(err, argsBetween(1, 2)(cmd, target), argsBetween(1, len(words))(cmd, command))
 	}
 
-	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
+	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
+		// Without "--", the word after NAME may be either a service or the command. Only the server's list of services can decide that.
 		if hasNoDash := len(target)+len(command) == len(words); hasNoDash {
 			found, err := on.find(ctx, target[0])
 			if err != nil {
@@ -82,16 +83,17 @@ func execCommand(s *settings) *cobra.Command {
 	return cmd
 }
 
-// splitAtDash takes the words from NAME on. Flags may stand between NAME and a "--". If the first "--" belongs to the command, or there is
-// none, all words after NAME are the command.
+// splitAtDash splits the arguments from NAME onwards into the target (NAME [SERVICE]) and the command, and parses any flags between NAME and "--". If
+// there is no "--", or the first one belongs to the command, all words after NAME are returned as the command.
 func splitAtDash(cmd *cobra.Command, words []string) (target, command []string, err error) {
 	words = slices.Clone(words)
 	dash := slices.Index(words, "--")
 	flags := cmd.Flags()
 	flags.SetInterspersed(true)
 
-	isOurs := dash >= 0 && flags.ParseAll(words[:dash], func(*pflag.Flag, string) error { return nil }) == nil && flags.NArg() <= 2
-	if !isOurs {
+	// The "--" is our separator if it is preceded only by valid flags and at most two names. ParseAll checks that without setting the flags.
+	isSeparator := dash >= 0 && flags.ParseAll(words[:dash], func(*pflag.Flag, string) error { return nil }) == nil && flags.NArg() <= 2
+	if !isSeparator {
 		name := min(len(words), 1)
 		return words[:name], words[name:], nil
 	}
@@ -99,15 +101,18 @@ func splitAtDash(cmd *cobra.Command, words []string) (target, command []string, 
 	return flags.Args(), words[dash+1:], err
 }
 
-// withService moves the first word of a command to its target if it names a service. Only a stack with one service needs none.
+// withService moves the first word of command to target if that word is a service name. In a stack with several services it always is, because the
+// service may only be omitted if there is just one.
 func (all replicas) withService(target, command []string) (newTarget, newCommand []string) {
-	services := all.names(replica.service)
+	services := all.distinct(replica.service)
 	if len(services) > 1 || slices.Contains(services, command[0]) {
 		return []string{target[0], command[0]}, command[1:]
 	}
 	return target, command
 }
 
+// request builds the Incus request that runs command with the user, directory and environment of the replica's main process. If the instance uses the
+// launcher (the provider's wrapper that starts the main process), the command runs through the launcher too.
 func (f execFlags) request(ctx context.Context, on server, r replica, command []string) (incus.ExecPost, error) {
 	user := cmp.Or(f.user, r.user())
 	launch, hasLauncher := launcher.Parse(r.Config[launcher.Key])
@@ -140,12 +145,13 @@ func (f execFlags) request(ctx context.Context, on server, r replica, command []
 	return post, nil
 }
 
-// user returns as whom the software starts.
+// user returns the USER[:GROUP] as which the replica's main process starts.
 func (r replica) user() string {
 	launch, _ := launcher.Parse(r.Config[launcher.Key])
 	return cmp.Or(launch.User, cmp.Or(r.Config["oci.uid"], "0")+":"+cmp.Or(r.Config["oci.gid"], "0"))
 }
 
+// accountOf resolves USER[:GROUP] to numeric IDs, using the instance's /etc/passwd and /etc/group.
 func (s server) accountOf(ctx context.Context, r replica, user string) (files.Owner, error) {
 	if user == "0:0" {
 		return files.Owner{}, nil
@@ -166,29 +172,31 @@ func (s server) accountOf(ctx context.Context, r replica, user string) (files.Ow
 	return files.Owner{UID: account.UID, GID: account.GID}, nil
 }
 
+// attach runs a command in the replica's instance, connected to console, and returns its exit status as an exitCode. The command gets a terminal only
+// if wantsTerminal is set and both input and output are terminals.
 func (s server) attach(ctx context.Context, r replica, post incus.ExecPost, console incus.Console, wantsTerminal bool) error {
-	keyboard, hasKeyboard := terminalOf(console.In)
-	screen, hasScreen := terminalOf(console.Out)
-	ending := "\n"
-	if wantsTerminal && hasKeyboard && hasScreen {
-		before, err := term.MakeRaw(keyboard)
+	stdin, stdinIsTerminal := terminalOf(console.In)
+	stdout, stdoutIsTerminal := terminalOf(console.Out)
+	newline := "\n"
+	if wantsTerminal && stdinIsTerminal && stdoutIsTerminal {
+		before, err := term.MakeRaw(stdin)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = term.Restore(keyboard, before) }()
+		defer func() { _ = term.Restore(stdin, before) }()
 
-		ending = "\r\n"
-		post.Environment["TERM"] = cmp.Or(post.Environment["TERM"], "xterm") // as in Docker: few images know others
+		newline = "\r\n"
+		post.Environment["TERM"] = cmp.Or(post.Environment["TERM"], "xterm") // Docker's default; few images know other terminal types
 		console.Window = func() incus.Window {
-			width, height, _ := term.GetSize(screen) // a serial line has none
+			width, height, _ := term.GetSize(stdout) // a serial line reports no size
 			return incus.Window{Width: cmp.Or(width, 80), Height: cmp.Or(height, 24)}
 		}
 	}
 
 	code, err := s.Client.AttachInstance(ctx, r.Name, post, console)
-	if errors.Is(err, incus.ErrCommandNotFound) { // Incus says so after the codes 126 and 127
-		if post.Command[0] != launcher.Path { // the launcher has said why
-			fmt.Fprintf(console.Err, "Error: %s could not find or run the command%s", r.Name, ending)
+	if errors.Is(err, incus.ErrCommandNotFound) { // Incus returns this error for the exit codes 126 and 127
+		if post.Command[0] != launcher.Path { // the launcher prints its own message
+			fmt.Fprintf(console.Err, "Error: %s could not find or run the command%s", r.Name, newline)
 		}
 		return exitCode(cmp.Or(max(code, 0), 127))
 	}

@@ -18,35 +18,39 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
-// entry is a restore point or a backup. Its JSON is the output of `homelabops history`.
-type entry struct {
-	Name     string            `json:"name"` // the value of restore_point that returns to it
+// This file implements `homelabops history NAME`, which lists the points in time that a workload can be restored to. These are restore points (images
+// and volume snapshots on the server) and backups (in a restic repository). history_return.go prints the steps to restore one of them, and
+// history_path.go lists a single path in the backups.
+
+// historyEntry is a restore point or a backup, as printed by `homelabops history --json`.
+type historyEntry struct {
+	Name     string            `json:"name"` // the value for the restore_point argument that restores this entry
 	Kind     string            `json:"kind"`
 	Time     time.Time         `json:"time"`
 	Cause    string            `json:"cause"`
-	Versions map[string]string `json:"versions"` // by service, or by App
-	// Caution says why its data may be damaged or incomplete; empty if nothing is known against it.
+	Versions map[string]string `json:"versions"` // keyed by service or App name
+	// Caution explains why the entry's data may be damaged or incomplete. It is empty if no problem is known.
 	Caution string `json:"caution,omitempty"`
 
-	point    *restore.Point   // nil for a backup that is only in its repository
+	point    *restore.Point   // nil for a backup
 	snapshot *backup.Snapshot // nil for a restore point
 }
 
-// The kinds of entries.
+// Values of historyEntry.Kind.
 const (
 	restorePointKind = "restore point"
 	backupKind       = "backup"
 )
 
-// past is the history of a stack, an App or an instance.
-type past struct {
-	replicas replicas
-	agents   backup.Agents // nil without the argument backup
-	entries  []entry       // newest first
-	unread   error         // why the backups are missing
+// workloadHistory holds the restore points and backups of a stack, an App or an instance.
+type workloadHistory struct {
+	replicas   replicas
+	agents     backup.Agents  // the instances that run restic; nil if the workload has no `backup` argument
+	entries    []historyEntry // newest first
+	backupsErr error          // why the backups could not be listed, if they couldn't
 }
 
-func (p past) owner() string { return p.replicas[0].owner() }
+func (p workloadHistory) owner() string { return p.replicas[0].owner() }
 
 func historyCommand(s *settings) *cobra.Command {
 	cmd := &cobra.Command{
@@ -57,14 +61,14 @@ first. With an entry of that list, print the edits that return to it.
 
 With a path, list that file or folder in the backups, for use with cp --backup.`,
 		Example:               "  homelabops history shop\n  homelabops history shop shop-g3\n  homelabops history shop/web:/data/photos",
-		Args:                  takes(1, 2),
+		Args:                  argsBetween(1, 2),
 		ValidArgsFunction:     s.complete(1),
 		DisableFlagsInUseLine: true,
 	}
 	asJSON := jsonFlag(cmd)
 	index := cmd.Flags().String("index", "", indexUsage)
 
-	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
+	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
 		var (
 			result printable
 			err    error
@@ -75,9 +79,9 @@ With a path, list that file or folder in the backups, for use with cp --backup.`
 		case !at.isLocal():
 			result, err = on.historyOfPath(ctx, at, *index)
 		case len(words) > 1:
-			result, err = on.wayBack(ctx, words[0], words[1])
+			result, err = on.restoreInstructions(ctx, words[0], words[1])
 		default:
-			result, err = on.history(ctx, words[0])
+			result, err = on.listHistory(ctx, words[0])
 		}
 
 		switch {
@@ -91,35 +95,40 @@ With a path, list that file or folder in the backups, for use with cp --backup.`
 	return cmd
 }
 
-// printable is an output that has a form for people, besides its JSON.
+// printable is a result that can be printed as text as well as JSON.
 type printable interface{ print(io.Writer) error }
 
-// history is the list of entries.
-type history struct {
-	Name     string   `json:"name"`
-	Entries  []entry  `json:"entries"`
-	Problems []string `json:"problems"`
+// historyOutput is the output of `homelabops history NAME`.
+type historyOutput struct {
+	Name     string         `json:"name"`
+	Entries  []historyEntry `json:"entries"`
+	Problems []string       `json:"problems"`
 }
 
-func (s server) history(ctx context.Context, name string) (history, error) {
-	p, err := s.readPast(ctx, name)
+func (s server) listHistory(ctx context.Context, name string) (historyOutput, error) {
+	p, err := s.readHistory(ctx, name)
 	if err != nil {
-		return history{}, err
+		return historyOutput{}, err
 	}
 
-	h := history{Name: p.owner(), Entries: append([]entry{}, p.entries...), Problems: []string{}}
-	if p.unread != nil {
-		h.Problems = append(h.Problems, "the backups could not be listed: "+oneLine(p.unread.Error()))
+	h := historyOutput{Name: p.owner(), Entries: append([]historyEntry{}, p.entries...), Problems: []string{}}
+	if p.backupsErr != nil {
+		h.Problems = append(h.Problems, "the backups could not be listed: "+oneLine(p.backupsErr.Error()))
 	}
 	return h, nil
 }
 
-func (s server) readPast(ctx context.Context, name string) (p past, err error) {
+// readHistory reads the restore points and backups of a workload. A failure to list the backups is stored in backupsErr instead of being returned, so
+// that the restore points can still be shown.
+func (s server) readHistory(ctx context.Context, name string) (p workloadHistory, err error) {
 	named, err := s.find(ctx, name)
 	if err != nil {
 		return p, err
 	}
-	if p.replicas, err = s.find(ctx, named[0].owner()); err != nil { // name may be that of one instance
+
+	// name may select a single instance, but the history covers its whole workload.
+	p.replicas, err = s.find(ctx, named[0].owner())
+	if err != nil {
 		return p, err
 	}
 
@@ -131,18 +140,18 @@ func (s server) readPast(ctx context.Context, name string) (p past, err error) {
 		p.entries = append(p.entries, entryOfPoint(point))
 	}
 
-	p.agents, p.unread = s.agentsOf(p.replicas[0])
+	p.agents, p.backupsErr = s.agentsOf(p.replicas[0])
 	if p.agents != nil {
 		var snapshots []backup.Snapshot
-		snapshots, p.unread = p.agents.List(ctx)
+		snapshots, p.backupsErr = p.agents.List(ctx)
 		p.addBackups(snapshots)
 	}
 
-	slices.SortStableFunc(p.entries, func(a, b entry) int { return b.Time.Compare(a.Time) })
+	slices.SortStableFunc(p.entries, func(a, b historyEntry) int { return b.Time.Compare(a.Time) })
 	return p, nil
 }
 
-// agentsOf returns the agents of the repository from which a replica is restored; nil if it has no backup.
+// agentsOf returns the backup agents of the repository that a replica would be restored from, or nil if the replica is not backed up.
 func (s server) agentsOf(r replica) (backup.Agents, error) {
 	raw := r.app.Project.Where(func(raw incus.Instance) bool { return raw.Name == r.Name })[0]
 	name := app.BackupOf(raw.Config).To
@@ -160,8 +169,8 @@ func (s server) agentsOf(r replica) (backup.Agents, error) {
 	return agents, nil
 }
 
-func entryOfPoint(p restore.Point) entry {
-	e := entry{Name: p.Name, Kind: restorePointKind, Time: p.Time.UTC(), Cause: p.Why(), Versions: map[string]string{}, point: &p}
+func entryOfPoint(p restore.Point) historyEntry {
+	e := historyEntry{Name: p.Name, Kind: restorePointKind, Time: p.Time.UTC(), Cause: p.Why(), Versions: map[string]string{}, point: &p}
 	for _, a := range p.Apps {
 		e.Versions[strings.TrimPrefix(a.Name, p.Owner+"-")] = a.Release()
 	}
@@ -175,15 +184,16 @@ func entryOfPoint(p restore.Point) entry {
 	return e
 }
 
-// addBackups leaves out a backup that a return has downloaded, because its restore point has the same name.
-func (p *past) addBackups(snapshots []backup.Snapshot) {
+// addBackups adds an entry for each of the workload's backups. It skips a backup that a restore has already downloaded, because that one is listed as
+// a restore point with the same name.
+func (p *workloadHistory) addBackups(snapshots []backup.Snapshot) {
 	for _, s := range snapshots {
 		name := app.BackupPoint(s.ID)
-		if s.Owner != p.owner() || slices.ContainsFunc(p.entries, func(e entry) bool { return e.Name == name }) {
+		if s.Owner != p.owner() || slices.ContainsFunc(p.entries, func(e historyEntry) bool { return e.Name == name }) {
 			continue
 		}
 
-		e := entry{Name: name, Kind: backupKind, Time: s.Time.UTC(), Cause: "scheduled", Versions: map[string]string{}, snapshot: &s}
+		e := historyEntry{Name: name, Kind: backupKind, Time: s.Time.UTC(), Cause: "scheduled", Versions: map[string]string{}, snapshot: &s}
 		if s.Manual {
 			e.Cause = "on request"
 		}
@@ -201,7 +211,7 @@ func (p *past) addBackups(snapshots []backup.Snapshot) {
 	}
 }
 
-func (e entry) versionText() string {
+func (e historyEntry) versionText() string {
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(e.Versions)) {
 		all = append(all, name+" "+e.Versions[name])
@@ -209,13 +219,13 @@ func (e entry) versionText() string {
 	return strings.Join(all, ", ")
 }
 
-func (h history) print(out io.Writer) error {
-	var below []string
+func (h historyOutput) print(out io.Writer) error {
+	var footer []string
 	for _, problem := range h.Problems {
-		below = append(below, paint(out, red, "PROBLEM:")+" "+problem)
+		footer = append(footer, colourize(out, red, "PROBLEM:")+" "+problem)
 	}
 	if len(h.Entries) == 0 {
-		_, err := fmt.Fprintln(out, strings.Join(append([]string{h.Name + " has no restore point and no backup."}, below...), "\n"))
+		_, err := fmt.Fprintln(out, strings.Join(append([]string{h.Name + " has no restore point and no backup."}, footer...), "\n"))
 		return err
 	}
 
@@ -231,13 +241,14 @@ func (h history) print(out io.Writer) error {
 		rows = append(rows, []string{e.Name, backup.When(e.Time), e.versionText(), cause})
 	}
 
-	sound := h.Entries[max(slices.IndexFunc(h.Entries, func(e entry) bool { return e.Caution == "" }), 0)]
-	below = append(below, fmt.Sprintf("To see how to return to an entry, name it: homelabops history %s %s", h.Name, sound.Name))
-	return printTable(out, rows, below)
+	// The example names the newest entry without a caution, if there is one.
+	example := h.Entries[max(slices.IndexFunc(h.Entries, func(e historyEntry) bool { return e.Caution == "" }), 0)]
+	footer = append(footer, fmt.Sprintf("To see how to return to an entry, name it: homelabops history %s %s", h.Name, example.Name))
+	return printTable(out, rows, footer)
 }
 
-// find takes the ID of a backup as well as the name of an entry.
-func (p past) find(name string) (entry, error) {
+// find returns the entry with the given name or backup ID.
+func (p workloadHistory) find(name string) (historyEntry, error) {
 	var names []string
 	for _, e := range p.entries {
 		if e.Name == name || e.Name == app.BackupPoint(name) {
@@ -246,8 +257,8 @@ func (p past) find(name string) (entry, error) {
 		names = append(names, e.Name)
 	}
 
-	if p.unread != nil {
-		return entry{}, fmt.Errorf("%s has no restore point %q, and its backups could not be listed: %w", p.owner(), name, p.unread)
+	if p.backupsErr != nil {
+		return historyEntry{}, fmt.Errorf("%s has no restore point %q, and its backups could not be listed: %w", p.owner(), name, p.backupsErr)
 	}
-	return entry{}, fmt.Errorf("%s has no entry %q. It has: %s", p.owner(), name, cmp.Or(strings.Join(names, ", "), "none"))
+	return historyEntry{}, fmt.Errorf("%s has no entry %q. It has: %s", p.owner(), name, cmp.Or(strings.Join(names, ", "), "none"))
 }

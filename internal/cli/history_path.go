@@ -17,16 +17,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// pathHistory lists a file, or the content of a folder, in all backups.
+// This file implements `homelabops history NAME[/SERVICE]:PATH`, which shows the versions of a file or folder across all backups, so that the user
+// can choose one for `homelabops cp --backup`.
+
+// pathHistory lists the versions of a file, or of the entries of a folder, in all backups.
 type pathHistory struct {
-	Path    string        `json:"path"`    // as cp takes it
-	Backups []string      `json:"backups"` // the IDs of those that have the path, newest first
+	Path    string        `json:"path"`    // in the form NAME[/SERVICE]:PATH, which cp accepts
+	Backups []string      `json:"backups"` // IDs of the backups that contain the path, newest first
 	Files   []fileVersion `json:"files"`
 }
 
-// fileVersion is a file or a folder that is the same in some backups.
+// fileVersion is one version of a file or folder, with the backups that contain that version.
 type fileVersion struct {
-	Path     string    `json:"path"` // as cp takes it
+	Path     string    `json:"path"` // in the same form as pathHistory.Path
 	IsFolder bool      `json:"is_folder"`
 	Size     int64     `json:"size_bytes"`
 	Modified time.Time `json:"modified"`
@@ -58,7 +61,7 @@ func (s server) historyOfPath(ctx context.Context, at operand, index string) (pa
 		h.Backups = append(h.Backups, l.ID)
 		for _, f := range l.Files {
 			one := fileVersion{Path: prefix + f.Path, IsFolder: f.IsFolder, Size: f.Size, Modified: f.Modified.UTC()}
-			versions[f.Path] = withVersion(versions[f.Path], one, l.ID)
+			versions[f.Path] = addVersion(versions[f.Path], one, l.ID)
 		}
 	}
 	h.Files = []fileVersion{}
@@ -68,8 +71,9 @@ func (s server) historyOfPath(ctx context.Context, at operand, index string) (pa
 	return h, nil
 }
 
-// withVersion records that a backup has a version of a file. A folder has only one version, because its time says little about its content.
-func withVersion(known []fileVersion, found fileVersion, id string) []fileVersion {
+// addVersion records in known that the backup id contains the version found. Versions of a file differ in size or modification time. A folder counts
+// as a single version, because its modification time says little about its content.
+func addVersion(known []fileVersion, found fileVersion, id string) []fileVersion {
 	at := slices.IndexFunc(known, func(v fileVersion) bool {
 		return v.IsFolder == found.IsFolder && (v.IsFolder || (v.Size == found.Size && v.Modified.Equal(found.Modified)))
 	})
@@ -80,7 +84,7 @@ func withVersion(known []fileVersion, found fileVersion, id string) []fileVersio
 	return known
 }
 
-// backupsOf returns an error unless the owner of a replica has backups.
+// backupsOf returns the backups of the workload that a replica belongs to, or an error if there are none.
 func (s server) backupsOf(ctx context.Context, r replica) (files.Backups, error) {
 	agents, err := s.agentsOf(r)
 	if err != nil {
@@ -103,9 +107,10 @@ func (h pathHistory) print(out io.Writer) error {
 		rows = append(rows, []string{shellquote.Join(f.Path), size, backup.When(f.Modified), f.Backups[0], count})
 	}
 
+	// For the example command, prefer a version that the newest backup lacks. It was deleted or changed, so the user is most likely looking for it.
 	example := fileVersion{Path: h.Path, Backups: h.Backups}
 	if at := slices.IndexFunc(h.Files, func(f fileVersion) bool { return f.Backups[0] != h.Backups[0] }); at >= 0 {
-		example = h.Files[at] // it was deleted or changed, so it is the most likely one to be missed
+		example = h.Files[at]
 	}
 	download := shellquote.Join("homelabops", "cp", "--backup", example.Backups[0], example.Path, ".")
 	return printTable(out, rows, []string{"To download one: " + download})

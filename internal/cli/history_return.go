@@ -12,39 +12,47 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
-// wayBack has the edits that return to an entry of the history.
-type wayBack struct {
-	entry
+// This file implements `homelabops history NAME ENTRY`. It restores nothing itself. It prints the configuration edits that make the next apply return
+// the workload to the images and data of a restore point or backup.
+
+// restoreInstructions lists the edits that restore an entry of the history.
+type restoreInstructions struct {
+	historyEntry
 	Owner string `json:"owner"`
-	// Images has the images to put back, by service. For an App or an instance, the key is its name.
+	// Images holds the images that must be set again, keyed by service name, or by the name of the App or instance.
 	Images map[string]string `json:"images"`
 	Steps  []string          `json:"steps"`
 }
 
-func (s server) wayBack(ctx context.Context, name, chosen string) (wayBack, error) {
-	p, err := s.readPast(ctx, name)
+func (s server) restoreInstructions(ctx context.Context, name, chosen string) (restoreInstructions, error) {
+	p, err := s.readHistory(ctx, name)
 	if err != nil {
-		return wayBack{}, err
+		return restoreInstructions{}, err
 	}
 	e, err := p.find(chosen)
 	if err != nil {
-		return wayBack{}, err
+		return restoreInstructions{}, err
 	}
-	then, err := p.appsOf(ctx, e)
+	pastApps, err := p.appsOf(ctx, e)
 	if err != nil {
-		return wayBack{}, err
+		return restoreInstructions{}, err
 	}
 
-	w := wayBack{entry: e, Owner: p.owner(), Images: map[string]string{}}
-	if p.replicas[0].Tags.Restored == e.Name { // the argument acts only when it changes, and no old image may start before that
+	w := restoreInstructions{historyEntry: e, Owner: p.owner(), Images: map[string]string{}}
+
+	// restore_point only takes effect when its value changes, so restoring the same entry again needs an apply without it. That apply must come
+	// before the image edits, or an old image would start on the current data.
+	if p.replicas[0].Tags.Restored == e.Name {
 		w.addStep("Remove restore_point from the resource, and run `homelabops apply`. That line has acted once, and has to be absent for one apply.")
 	}
-	for _, r := range p.replicas.firstOfEach() {
-		if at := slices.IndexFunc(then, func(a restore.App) bool { return a.Name == r.Tags.App }); at >= 0 {
-			w.putBack(r, then[at], s.Remotes)
+
+	// Revert the images of the existing services, then add the services that have been removed since.
+	for _, r := range p.replicas.onePerApp() {
+		if at := slices.IndexFunc(pastApps, func(a restore.App) bool { return a.Name == r.Tags.App }); at >= 0 {
+			w.addImageSteps(r, pastApps[at], s.Remotes)
 		}
 	}
-	for _, a := range then {
+	for _, a := range pastApps {
 		if !a.Upstream && !slices.Contains(p.replicas.apps(), a.Name) {
 			w.addStep("In the Compose file, add the service %s again, with `image: %s`.", strings.TrimPrefix(a.Name, p.owner()+"-"), a.Image)
 		}
@@ -55,8 +63,8 @@ func (s server) wayBack(ctx context.Context, name, chosen string) (wayBack, erro
 	return w, nil
 }
 
-// appsOf returns the Apps as they were at the time of an entry.
-func (p past) appsOf(ctx context.Context, e entry) (all []restore.App, err error) {
+// appsOf returns the workload's Apps, with their images and versions, as they were at the time of an entry.
+func (p workloadHistory) appsOf(ctx context.Context, e historyEntry) (all []restore.App, err error) {
 	if e.point != nil {
 		return e.point.Apps, nil
 	}
@@ -71,35 +79,37 @@ func (p past) appsOf(ctx context.Context, e entry) (all []restore.App, err error
 	return all, nil
 }
 
-func (w *wayBack) addStep(format string, arguments ...any) {
+func (w *restoreInstructions) addStep(format string, arguments ...any) {
 	w.Steps = append(w.Steps, fmt.Sprintf(format, arguments...))
 }
 
-// putBack adds the steps that give a replica the image and the version that it had. A followed tag needs none: the return brings its build back.
-func (w *wayBack) putBack(r replica, then restore.App, remotes map[string]plan.ImageRemote) {
-	now, _ := r.image()
+// addImageSteps adds the steps that set a replica's image and version back to their values in pastApp. No step is needed for an unchanged tag that has
+// moved to a newer build, because the restore brings back the old build.
+func (w *restoreInstructions) addImageSteps(r replica, pastApp restore.App, remotes map[string]plan.ImageRemote) {
+	currentImage, _ := r.image()
 	switch service := r.service(); {
-	case then.Image == "" && then.Version != r.Tags.Version: // an earlier provider has not recorded the image
-		w.addStep("Give %s the image of version %s.", r.Tags.App, then.Version)
-	case then.Image == "" || plan.SameImage(then.Image, now, remotes):
+	case pastApp.Image == "" && pastApp.Version != r.Tags.Version: // earlier provider releases didn't record the image
+		w.addStep("Give %s the image of version %s.", r.Tags.App, pastApp.Version)
+	case pastApp.Image == "" || plan.SameImage(pastApp.Image, currentImage, remotes): // nothing to edit
 	case service != "":
-		w.Images[service] = then.Image
-		w.addStep("In the Compose file, give the service %s `image: %s`. It now has %s.", service, w.Images[service], now)
+		w.Images[service] = pastApp.Image
+		w.addStep("In the Compose file, give the service %s `image: %s`. It now has %s.", service, w.Images[service], currentImage)
 	default:
-		w.Images[r.Tags.App] = then.Image
-		w.addStep("In the resource with name = %q, set `image = %q`. It now has %q.", r.Tags.App, then.Image, now)
+		w.Images[r.Tags.App] = pastApp.Image
+		w.addStep("In the resource with name = %q, set `image = %q`. It now has %q.", r.Tags.App, pastApp.Image, currentImage)
 	}
 
-	if written := r.following().version; written != "" && then.Version != "" && then.Version != r.Tags.Version {
+	versionDiffers := pastApp.Version != "" && pastApp.Version != r.Tags.Version
+	if written := r.followSettings().version; written != "" && versionDiffers {
 		argument := "version"
 		if r.service() != "" {
 			argument = "overrides." + r.service() + ".version"
 		}
-		w.addStep("In the resource with name = %q, change %s from %q to %q.", r.owner(), argument, written, then.Version)
+		w.addStep("In the resource with name = %q, change %s from %q to %q.", r.owner(), argument, written, pastApp.Version)
 	}
 }
 
-func (w wayBack) print(out io.Writer) error {
+func (w restoreInstructions) print(out io.Writer) error {
 	lines := []string{fmt.Sprintf("To return %s to its versions and data of %s:", w.Owner, backup.When(w.Time)), ""}
 	for n, step := range w.Steps {
 		lines = append(lines, fmt.Sprintf("%d. %s", n+1, step))
@@ -107,7 +117,7 @@ func (w wayBack) print(out io.Writer) error {
 
 	lines = append(lines, "", "What was written since then is lost to the application. The present data first becomes a restore point, so you can undo this.")
 	if w.Caution != "" {
-		lines = append(lines, paint(out, yellow, "CAUTION:")+" "+w.Name+" "+w.Caution+".")
+		lines = append(lines, colourize(out, yellow, "CAUTION:")+" "+w.Name+" "+w.Caution+".")
 	}
 	_, err := fmt.Fprintln(out, strings.Join(lines, "\n"))
 	return err

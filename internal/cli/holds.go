@@ -19,130 +19,138 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// This file tells `status` and `outdated` what a plan holds back. They have no state, so they go by the tags of the instances.
+// This file explains, for `status` and `outdated`, why an update is held. A workload with follow_tag gets each new build of its image tag,
+// unless the plan holds the build back: because it was rolled back, is younger than min_age, or is a major version that needs consent.
+// The commands don't read Terraform's state, so they repeat that decision from the metadata on the instances.
 
 const (
-	// registryLimit is how long `status` waits for registries.
-	registryLimit = 3 * time.Second
-	// newsLimit is how long `status` tells of a rollback or a doubt.
-	newsLimit = 7 * 24 * time.Hour
-	dayLayout = "2006-01-02 15:04 UTC"
+	// registryTimeout is how long `status` waits for registries.
+	registryTimeout = 3 * time.Second
+	// noticeMaxAge is how long `status` keeps reporting an update that was rolled back, or that passed its checks but may be broken.
+	noticeMaxAge = 7 * 24 * time.Hour
+	dayLayout    = "2006-01-02 15:04 UTC"
 )
 
-// following has the arguments by which a replica follows its tag.
-type following struct {
-	follows       bool
+// followSettings holds the resource arguments that control how a replica follows its image tag.
+type followSettings struct {
+	follows       bool // follow_tag of an App, or follow_tags of a stack
 	minAge        time.Duration
-	version       string // the consent to a major version
-	upgradeTo     string
-	sharesNetwork bool
+	version       string // the `version` argument, with which the user accepts a major version
+	upgradeTo     string // the database version that the user has agreed to upgrade to
+	sharesNetwork bool   // the service is on a network that is shared with other stacks
 }
 
-func (r replica) following() (f following) {
+// followSettings reads the settings from the copy of the resource's arguments that is stored on the instance.
+func (r replica) followSettings() (f followSettings) {
 	packed, flag := r.Config[app.KeyArguments], "follow_tag"
 	if r.service() != "" {
 		packed, f.sharesNetwork = stack.RunningArguments(r.Config)
 		flag = "follow_tags"
 	}
 
-	all, _ := argument.Unpack(packed, tftypes.DynamicPseudoType) // without them, it follows nothing
+	all, _ := argument.Unpack(packed, tftypes.DynamicPseudoType) // without stored arguments, all settings stay zero
 	_ = all[flag].As(&f.follows)
-	f.minAge = argument.ParseInterval(textIn(all, "min_age"))
-	f.version = cmp.Or(textIn(all, "version"), textIn(all, "overrides", r.service(), "version"))
-	f.upgradeTo = textIn(all, "overrides", r.service(), "upgrade_to")
+	f.minAge = argument.ParseInterval(stringAt(all, "min_age"))
+	f.version = cmp.Or(stringAt(all, "version"), stringAt(all, "overrides", r.service(), "version"))
+	f.upgradeTo = stringAt(all, "overrides", r.service(), "upgrade_to")
 	return f
 }
 
-func textIn(all map[string]tftypes.Value, path ...string) (text string) {
+// stringAt returns the string at a path of nested attributes, or "" if there is none.
+func stringAt(all map[string]tftypes.Value, path ...string) (text string) {
 	value, exists := all[path[0]]
 	if !exists {
 		return ""
 	}
 	if len(path) == 1 {
-		_ = value.As(&text) // it stays empty for null
+		_ = value.As(&text) // text stays empty for null
 		return text
 	}
 
 	var inner map[string]tftypes.Value
 	_ = value.As(&inner)
-	return textIn(inner, path[1:]...)
+	return stringAt(inner, path[1:]...)
 }
 
-// hasData reports whether a new version of a replica can change data.
+// hasData reports whether a new version of the replica could modify persistent data.
 func (r replica) hasData() bool {
 	settings, _ := launcher.Parse(r.Config[launcher.Key])
 	hasShares := len(settings.WrittenShares())+len(settings.Shared) > 0
-	return app.HoldsData(r.Devices) || hasShares || r.following().sharesNetwork
+	return app.HoldsData(r.Devices) || hasShares || r.followSettings().sharesNetwork
 }
 
-// move is a tag that has another build than a replica runs.
-type move struct {
-	following
+// movedTag describes an image tag that now points to a different build than the one that a replica runs.
+type movedTag struct {
+	followSettings
 	present, latest follow.Build
 	last            app.LastUpdate
 	rules           versionRules
 	hasData         bool
 }
 
-// whyHeld returns why a plan doesn't install the latest build; empty if the tags don't tell.
-func (m move) whyHeld(now time.Time) string {
+// whyHeld returns the reason why a plan would not install the latest build, or "" if the instance's metadata shows none.
+func (m movedTag) whyHeld(now time.Time) string {
 	p := plan.Plan{Versions: m.rules.ofType, To: m.version}
 	u := follow.Update{
 		From: m.present.Version, To: m.latest.Version, Data: m.hasData, Plan: p, Without: p, Tagged: true,
 		Database: m.present.Contains(), NextDatabase: m.latest.Contains(), Written: m.version,
 	}
-	objection, _, _ := strings.Cut(u.HoldReason(), ". ") // a plan has the advice
+	holdReason, _, _ := strings.Cut(u.HoldReason(), ". ") // only the first sentence; the plan shows the advice that follows
 	isUpgraded := m.upgradeTo != "" && m.upgradeTo == u.NextDatabase.Version
 
-	switch ripe := follow.EligibleAt(m.latest.Created, m.minAge); {
+	switch eligibleAt := follow.EligibleAt(m.latest.Created, m.minAge); {
 	case !m.follows:
 		return ""
 	case m.last.Digest == m.latest.Digest:
 		return "held: this build was rolled back on " + m.last.Time.Format(dayLayout)
-	case m.minAge > 0 && ripe.After(now):
-		return "waits for min_age, at least until " + ripe.UTC().Format(dayLayout)
-	case objection != "" && !isUpgraded:
-		return "held: " + objection
+	case m.minAge > 0 && eligibleAt.After(now):
+		return "waits for min_age, at least until " + eligibleAt.UTC().Format(dayLayout)
+	case holdReason != "" && !isUpgraded:
+		return "held: " + holdReason
 	}
 	return ""
 }
 
-// notice is something about an update that is no problem of a running service.
-type notice struct {
+// updateNotice reports an update that was held, rolled back, or passed its checks but may be broken ("doubt"). Unlike a problem in `status`, it
+// doesn't mean that the running service is failing.
+type updateNotice struct {
 	Name    string `json:"name"`
 	Service string `json:"service"`
 	Kind    string `json:"kind"` // "rolled back", "doubt" or "held"
 	Text    string `json:"text"`
 }
 
-func (n notice) String() string {
+// String returns the notice as a line of `status`.
+func (n updateNotice) String() string {
 	return fmt.Sprintf("%s: %s.", strings.TrimSuffix(n.Name+"/"+n.Service, "/"), n.Text)
 }
 
-// notices asks only the registries of followed tags, and leaves out one that doesn't answer at once.
-func (s server) notices(ctx context.Context, chosen replicas) []notice {
-	ctx, stop := context.WithTimeout(ctx, registryLimit)
+// updateNotices returns the notices for the chosen replicas. It queries registries only for followed tags, and ignores a registry that doesn't
+// respond within registryTimeout.
+func (s server) updateNotices(ctx context.Context, chosen replicas) []updateNotice {
+	ctx, stop := context.WithTimeout(ctx, registryTimeout)
 	defer stop()
 
-	first := chosen.firstOfEach()
-	found := make([][]notice, len(first))
-	var asking sync.WaitGroup
+	first := chosen.onePerApp()
+	found := make([][]updateNotice, len(first))
+	var queries sync.WaitGroup
 	for n, r := range first {
-		asking.Go(func() { found[n] = s.noticesOf(ctx, r, chosen) })
+		queries.Go(func() { found[n] = s.noticesOf(ctx, r, chosen) })
 	}
-	asking.Wait()
-	return append([]notice{}, slices.Concat(found...)...)
+	queries.Wait()
+	return append([]updateNotice{}, slices.Concat(found...)...)
 }
 
-func (s server) noticesOf(ctx context.Context, r replica, all replicas) (found []notice) {
+// noticesOf returns the notices for one replica. all must include the other replicas of its stack.
+func (s server) noticesOf(ctx context.Context, r replica, all replicas) (found []updateNotice) {
 	add := func(kind, format string, args ...any) {
-		found = append(found, notice{Name: r.owner(), Service: r.service(), Kind: kind, Text: fmt.Sprintf(format, args...)})
+		found = append(found, updateNotice{Name: r.owner(), Service: r.service(), Kind: kind, Text: fmt.Sprintf(format, args...)})
 	}
 
 	last, isHeld := app.LastUpdateOf(r.Config), false
-	if r.following().follows {
+	if r.followSettings().follows {
 		if image, err := s.imageOf(r); err == nil && image != nil {
-			if u, _ := image.moved(ctx, all); u.Held != "" {
+			if u, _ := image.checkMovedTag(ctx, all); u.Held != "" {
 				add("held", "%s %s", u.Available, strings.Replace(u.Held, "held: ", "is not installed: ", 1))
 				isHeld = true
 			}
@@ -150,7 +158,7 @@ func (s server) noticesOf(ctx context.Context, r replica, all replicas) (found [
 	}
 
 	switch when := last.Time.Format(dayLayout); {
-	case time.Since(last.Time) > newsLimit:
+	case time.Since(last.Time) > noticeMaxAge: // too old to report
 	case last.Doubt != "":
 		add("doubt", "the update of %s has passed, but %s", when, last.Doubt)
 	case last.Image != "" && !isHeld:

@@ -17,19 +17,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
 )
 
-const (
-	// linePause is the time between two looks for new lines, and listPause that between two looks for new instances.
-	linePause, listPause = 250 * time.Millisecond, 3 * time.Second
-	// logPatience is how long a log that is followed may be unreadable before the user hears of it.
-	logPatience = 10 * time.Second
+// This file implements `homelabops logs`. Each replica writes its output to a log volume that outlives its instances, so a log can be followed
+// through crashes and updates. logs_volume.go reads those volumes.
 
-	noTimes = "The log has the time of each start, but not of each line, so there is no -t and no --since."
+const (
+	// lineInterval is the time between polls for new lines, and listInterval the time between polls for new instances.
+	lineInterval, listInterval = 250 * time.Millisecond, 3 * time.Second
+	// outageReportDelay is how long a followed log may be unreadable before the user is told.
+	outageReportDelay = 10 * time.Second
+
+	noTimestampsHelp = "The log has the time of each start, but not of each line, so there is no -t and no --since."
 )
 
-// logView is a run of logs.
+// logView holds the state of one run of `homelabops logs`.
 type logView struct {
 	server
-	out, notes        io.Writer
+	out, stderr       io.Writer
 	follows, noPrefix bool
 	logs              []*replicaLog
 }
@@ -38,9 +41,9 @@ func logsCommand(s *settings) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "logs NAME [SERVICE...]",
 		Short:             "Print the output of services, through updates and crashes",
-		Long:              "Print the output of a stack, an App or an instance, also if it is stopped.\n\n" + noTimes,
+		Long:              "Print the output of a stack, an App or an instance, also if it is stopped.\n\n" + noTimestampsHelp,
 		Example:           "  homelabops logs shop\n  homelabops logs -f --tail 20 shop web",
-		Args:              takes(1, math.MaxInt),
+		Args:              argsBetween(1, math.MaxInt),
 		ValidArgsFunction: s.complete(math.MaxInt),
 	}
 	var v logView
@@ -48,7 +51,7 @@ func logsCommand(s *settings) *cobra.Command {
 	cmd.Flags().BoolVar(&v.noPrefix, "no-log-prefix", false, "leave out the name before each line")
 	tail := cmd.Flags().StringP("tail", "n", "all", "print only the last `LINES` of each log")
 
-	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
+	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
 		lines, err := strconv.Atoi(*tail)
 		if *tail == "all" {
 			lines = -1
@@ -57,27 +60,28 @@ func logsCommand(s *settings) *cobra.Command {
 		}
 
 		v.server = on
-		v.out, v.notes = cmd.OutOrStdout(), cmd.ErrOrStderr()
+		v.out, v.stderr = cmd.OutOrStdout(), cmd.ErrOrStderr()
 		return v.run(ctx, words, lines)
 	})
 	return cmd
 }
 
+// run prints the logs that words select, and then follows them if requested. tail is the number of lines per log, or negative for all.
 func (v *logView) run(ctx context.Context, words []string, tail int) error {
 	chosen, err := v.find(ctx, words...)
 	if err != nil {
 		return err
 	}
-	defer v.watch(nil)
+	defer v.watch(nil) // closes all logs
 	v.watch(chosen)
 
 	if unlogged := chosen.where(func(r replica) bool { return logs.In(r.Devices) == logs.Volume{} }); len(unlogged) > 0 {
-		lack := fmt.Errorf("no log is kept for %s. Use `incus console --show-log`, or journalctl in a system image",
+		noLogErr := fmt.Errorf("no log is kept for %s. Use `incus console --show-log`, or journalctl in a system image",
 			unlogged.list(func(r replica) string { return r.Name }))
 		if len(v.logs) == 0 {
-			return lack
+			return noLogErr
 		}
-		fmt.Fprintf(v.notes, "Note: %s.\n", lack)
+		fmt.Fprintf(v.stderr, "Note: %s.\n", noLogErr)
 	}
 
 	for _, l := range v.logs {
@@ -94,14 +98,14 @@ func (v *logView) run(ctx context.Context, words []string, tail int) error {
 
 	first, services := chosen[0], words[1:]
 	return v.follow(ctx, func(r replica) bool {
-		if words[0] != first.owner() { // the name of an instance, which an update may change
+		if words[0] != first.owner() { // the user named an instance; follow its replica, since an update may replace the instance
 			return r.Tags.App == first.Tags.App && r.key() == first.key()
 		}
 		return r.owner() == first.owner() && (len(services) == 0 || slices.Contains(services, r.service()))
 	})
 }
 
-// watch adds the logs of some replicas. It closes all others, so that their volumes can be deleted.
+// watch makes the logs of the chosen replicas the ones that are followed. It closes all other logs, so that their volumes can be deleted.
 func (v *logView) watch(chosen replicas) {
 	isWanted := map[logs.Volume]bool{}
 	for _, r := range chosen {
@@ -110,7 +114,7 @@ func (v *logView) watch(chosen replicas) {
 			label += "-" + r.key()
 		}
 
-		for _, i := range r.app.Replicas[r.key()].Instances() { // a candidate on another node has another log
+		for _, i := range r.app.Replicas[r.key()].Instances() { // an update's new instance has its own log if it is on another node
 			volume := logs.In(i.Devices)
 			isWanted[volume] = true
 			if volume.Name != "" && !slices.ContainsFunc(v.logs, func(l *replicaLog) bool { return l.volume == volume }) {
@@ -127,26 +131,28 @@ func (v *logView) watch(chosen replicas) {
 	}
 }
 
-// follow ends only with ctx or with its output. It outlasts a server that is restarted.
+// follow prints new lines of the matching replicas until ctx is cancelled or writing the output fails. It retries after read errors, so it survives a
+// restart of the server.
 func (v *logView) follow(ctx context.Context, matches func(replica) bool) error {
-	for listed := time.Now(); v.Engine.Clock.Sleep(ctx, linePause) == nil; {
-		isDue := time.Since(listed) > listPause
+	for listed := time.Now(); v.Engine.Clock.Sleep(ctx, lineInterval) == nil; {
+		isListDue := time.Since(listed) > listInterval
 		for _, l := range v.logs {
-			if !l.isWanted || (l.isClosed() && !isDue) {
+			// A log is closed after a failed read. Reconnect only at the longer interval.
+			if !l.isWanted || (l.isClosed() && !isListDue) {
 				continue
 			}
 
 			before := l.text.Len()
-			if err := l.read(ctx, v.Client, -1); err != nil && ctx.Err() == nil && l.isNewlyLost() {
-				fmt.Fprintf(v.notes, "Note: %s. Still trying.\n", oneLine(err.Error()))
+			if err := l.read(ctx, v.Client, -1); err != nil && ctx.Err() == nil && l.shouldReportOutage() {
+				fmt.Fprintf(v.stderr, "Note: %s. Still trying.\n", oneLine(err.Error()))
 			}
 			if err := v.print(l, l.text.Len() == before); err != nil {
 				return err
 			}
 		}
 
-		if isDue {
-			if all, err := v.find(ctx); err == nil { // the logs tell of a lost server
+		if isListDue {
+			if all, err := v.find(ctx); err == nil { // an unreachable server is already reported by the reads above
 				v.watch(all.where(matches))
 			}
 			listed = time.Now()
@@ -155,7 +161,7 @@ func (v *logView) follow(ctx context.Context, matches func(replica) bool) error 
 	return ctx.Err()
 }
 
-// print writes the lines that were read. An unfinished one waits until the log is idle.
+// print writes the buffered lines of a log. An incomplete last line is held back until isIdle says that no more output has arrived.
 func (v *logView) print(l *replicaLog, isIdle bool) error {
 	size := l.text.Len()
 	if !isIdle {
@@ -170,6 +176,7 @@ func (v *logView) print(l *replicaLog, isIdle bool) error {
 	return out.Flush()
 }
 
+// prefixOf returns the padded, coloured label that precedes each line of a log.
 func (v *logView) prefixOf(l *replicaLog) string {
 	if v.noPrefix {
 		return ""
@@ -179,5 +186,5 @@ func (v *logView) prefixOf(l *replicaLog) string {
 	for _, other := range v.logs {
 		width = max(width, len(other.label))
 	}
-	return paint(v.out, red+1+colour(slices.Index(v.logs, l)%5), fmt.Sprintf("%-*s |", width, l.label)) + " "
+	return colourize(v.out, red+1+colour(slices.Index(v.logs, l)%5), fmt.Sprintf("%-*s |", width, l.label)) + " "
 }

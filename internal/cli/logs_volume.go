@@ -15,16 +15,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
 )
 
-// replicaLog reads a log from its volume, which outlives the instances. It stays connected, because Incus syncs the pool after each connection.
+// replicaLog reads a replica's log from its log volume, which outlives the instances. The connection is kept open between reads, because Incus syncs
+// the storage pool after each connection.
+//
+// It implements fs.FS, through which printer reads the log files.
 type replicaLog struct {
 	volume   logs.Volume
 	label    string
-	isWanted bool
+	isWanted bool // the replica still exists and is being followed
 
 	tree     incus.Tree
 	printer  *runs.Printer
 	text     bytes.Buffer // read, but not printed yet
-	lastRead time.Time    // zero after isNewlyLost
+	lastRead time.Time    // last successful read; zero once an outage has been reported
 }
 
 func newReplicaLog(volume logs.Volume, label string) *replicaLog {
@@ -33,7 +36,7 @@ func newReplicaLog(volume logs.Volume, label string) *replicaLog {
 	return l
 }
 
-// read adds the new lines to l.text, or only the last ones unless tail is negative.
+// read appends the log's new lines to l.text, connecting first if necessary. If tail is not negative, it reads only that many lines from the end.
 func (l *replicaLog) read(ctx context.Context, server *incus.Client, tail int) (err error) {
 	if l.isClosed() {
 		l.tree, err = server.OpenTree(ctx, incus.FileTree{Pool: l.volume.Pool, Volume: l.volume.Name})
@@ -50,9 +53,9 @@ func (l *replicaLog) read(ctx context.Context, server *incus.Client, tail int) (
 	return nil
 }
 
-// isNewlyLost reports true once for each outage.
-func (l *replicaLog) isNewlyLost() bool {
-	if l.lastRead.IsZero() || time.Since(l.lastRead) < logPatience {
+// shouldReportOutage reports whether the log has been unreadable for outageReportDelay. It returns true only once per outage.
+func (l *replicaLog) shouldReportOutage() bool {
+	if l.lastRead.IsZero() || time.Since(l.lastRead) < outageReportDelay {
 		return false
 	}
 	l.lastRead = time.Time{}

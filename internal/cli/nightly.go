@@ -21,9 +21,9 @@ problems to that URL with /fail, and exits with 1. A build that is held back is
 a problem only in its first night. The folder logs has the output of the last
 30 days.
 
-` + whichProgram,
+` + programHelp,
 		Example: "  # in crontab -e\n  0 4 * * * ~/.local/bin/homelabops nightly /srv/homelab",
-		Args:    takes(0, 1),
+		Args:    argsBetween(0, 1),
 		RunE: func(cmd *cobra.Command, arguments []string) error {
 			folder := cmp.Or(cmp.Or(arguments...), ".")
 			nightly.KeepFilesPrivate()

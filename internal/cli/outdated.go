@@ -22,16 +22,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// update is a build or a version that a workload could get, or the reason why that is unknown.
+// This file implements `homelabops outdated`, which queries the registries for two kinds of updates: a moved tag (the same tag now points to a
+// different build), and newer version tags. outdated_versions.go compares the tags.
+
+// update is one row of the output: a build or version that is available for a workload, or the error that prevented the check.
 type update struct {
 	Name      string         `json:"name"`
 	Service   string         `json:"service"`
 	Image     string         `json:"image"`
 	Available string         `json:"available"`
-	Moved     bool           `json:"moved"` // the same tag has another build
+	Moved     bool           `json:"moved"` // the current tag points to a different build
 	Change    version.Change `json:"change"`
 	Note      string         `json:"note"`
-	Held      string         `json:"held"` // why a plan doesn't install it, or that it was rolled back
+	Held      string         `json:"held"` // why a plan won't install the update, or when it was rolled back
 	Error     string         `json:"error"`
 }
 
@@ -45,12 +48,12 @@ container image. It compares tags of the same form: 1.2-alpine with 1.3-alpine.
 It takes logins and mirrors from image_remotes in the provider block of this folder.
 It exits with 1 if it could not check an image.`,
 		Example:           "  homelabops outdated\n  homelabops outdated shop --json",
-		Args:              takes(0, 1),
+		Args:              argsBetween(0, 1),
 		ValidArgsFunction: s.complete(1),
 	}
 	asJSON := jsonFlag(cmd)
 
-	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
+	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
 		chosen, err := on.find(ctx, words...)
 		if err != nil {
 			return err
@@ -92,26 +95,26 @@ func printUpdates(out io.Writer, all []update) error {
 	return printTable(out, rows, nil)
 }
 
-// firstOfEach returns the first replica of each service, App or instance.
-func (all replicas) firstOfEach() replicas {
+// onePerApp returns the first replica of each service, App or instance, without the provider's own agents. all must be grouped by App.
+func (all replicas) onePerApp() replicas {
 	own := all.where(func(r replica) bool { return !app.IsAgent(r.Config) })
 	return slices.CompactFunc(own, func(a, b replica) bool { return a.Tags.App == b.Tags.App })
 }
 
-// findUpdates asks for one image at a time, and leaves a registry alone once its limit is reached.
+// findUpdates checks the images one at a time. Once a registry reports its rate limit, it gets no further requests.
 func (s server) findUpdates(ctx context.Context, chosen replicas) []update {
 	all := []update{}
-	limits := map[string]error{}
-	for _, r := range chosen.firstOfEach() {
+	rateLimitErrs := map[string]error{}
+	for _, r := range chosen.onePerApp() {
 		var found []update
 		running, err := s.imageOf(r)
 		if running != nil {
 			server := running.source.Name.Server
-			if err = limits[server]; err == nil {
+			if err = rateLimitErrs[server]; err == nil {
 				found, err = running.updates(ctx, chosen)
 			}
 			if errors.Is(err, registry.ErrRateLimit) {
-				limits[server] = err
+				rateLimitErrs[server] = err
 			}
 		}
 		if err != nil {
@@ -128,13 +131,13 @@ func (s server) findUpdates(ctx context.Context, chosen replicas) []update {
 	return all
 }
 
-// image returns the name that the user has written.
+// image returns the image name as written in the configuration, and the database software recorded for a service, if any.
 func (r replica) image() (string, version.Database) {
 	name, database := stack.RunningImage(r.Config)
 	return cmp.Or(name, argument.PackedText(r.Config[app.KeyArguments], "image")), database
 }
 
-// runningImage is the tag of a replica in its registry.
+// runningImage is the image tag that a replica runs, with everything needed to look it up in its registry.
 type runningImage struct {
 	replica
 	tag      string
@@ -143,7 +146,7 @@ type runningImage struct {
 	registry *registry.Client
 }
 
-// imageOf returns nil for an image that has no tag in a registry.
+// imageOf returns the image that a replica runs. It returns nil without an error if there is no registry tag to check.
 func (s server) imageOf(r replica) (*runningImage, error) {
 	name, database := r.image()
 	if !r.IsContainerImage() {
@@ -165,12 +168,12 @@ func (s server) imageOf(r replica) (*runningImage, error) {
 
 	at.Reference = ref.Tag
 	source, _ := follow.SourceOf(s.Engine, name, kind)
-	source.Name = at // with the tag in place of a digest
+	source.Name = at // look up the tag, even if the name also pins a digest
 	rules := versionRules{ofType: kind.Type().Versions, ofDatabase: database.Policy()}
 	return &runningImage{replica: r, tag: ref.Tag, source: source, rules: rules, registry: s.Engine.Registry}, nil
 }
 
-// updates returns the build of a moved tag, and then the newer tags. others includes the replicas of the same stack.
+// updates returns the new build of the current tag, if it has moved, followed by the newer tags. others must include the replicas of the same stack.
 func (i runningImage) updates(ctx context.Context, others replicas) (all []update, err error) {
 	if i.rules.isVersion(i.tag) {
 		tags, err := i.registry.Tags(ctx, i.source.Name)
@@ -187,15 +190,15 @@ func (i runningImage) updates(ctx context.Context, others replicas) (all []updat
 		}
 	}
 
-	u, err := i.moved(ctx, others)
+	u, err := i.checkMovedTag(ctx, others)
 	if u.Moved {
 		all = slices.Insert(all, 0, u)
 	}
 	return all, err
 }
 
-// moved returns zero unless the tag has another build.
-func (i runningImage) moved(ctx context.Context, others replicas) (update, error) {
+// checkMovedTag returns the update to the build that the tag now points to, or the zero update if the tag has not moved.
+func (i runningImage) checkMovedTag(ctx context.Context, others replicas) (update, error) {
 	if i.Tags.Digest == "" {
 		return update{}, errors.New("its instance doesn't record which build of the tag it has")
 	}
@@ -210,7 +213,7 @@ func (i runningImage) moved(ctx context.Context, others replicas) (update, error
 	u.Moved = true
 	if err == nil {
 		hasData := slices.ContainsFunc(others, func(r replica) bool { return r.owner() == i.owner() && r.hasData() })
-		m := move{following: i.following(), present: present, latest: latest, last: app.LastUpdateOf(i.Config), rules: i.rules, hasData: hasData}
+		m := movedTag{followSettings: i.followSettings(), present: present, latest: latest, last: app.LastUpdateOf(i.Config), rules: i.rules, hasData: hasData}
 		u.Held = m.whyHeld(time.Now())
 	}
 	return u, err

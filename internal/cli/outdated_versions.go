@@ -10,7 +10,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 )
 
-// versionRules holds the policies by which a plan judges an update. Each may be nil.
+// This file selects, from all tags of an image, the newer versions that `homelabops outdated` reports.
+
+// versionRules holds the version policies that a plan applies to an update: the policy of the App's type, and the policy of the database software in
+// the image. Either may be nil.
 type versionRules struct{ ofType, ofDatabase *version.Policy }
 
 func (r versionRules) policy() *version.Policy { return cmp.Or(r.ofType, r.ofDatabase) }
@@ -20,6 +23,7 @@ func (r versionRules) isVersion(tag string) bool {
 	return err == nil
 }
 
+// classify describes the update between two versions: its size (patch, minor or major), and whether a plan would reject it or need a data upgrade.
 func (r versionRules) classify(from, to string) update {
 	u := update{Available: to}
 	u.Change, _ = version.Classify(r.policy(), from, to)
@@ -38,12 +42,13 @@ var (
 	leadingYear = regexp.MustCompile(`^(v?)\d{4,}`)
 )
 
-// formOf returns a tag without its numbers. Many images also have tags with dates, which are no later versions.
-func formOf(tag string) string {
+// tagPattern replaces each number in a tag with "#", so that "1.2-alpine" and "1.3-alpine" have the same pattern. A leading number of four or more
+// digits becomes "@" instead, because many images also have date tags, which must not count as later versions.
+func tagPattern(tag string) string {
 	return number.ReplaceAllString(leadingYear.ReplaceAllString(tag, "$1@"), "#")
 }
 
-// isNewer compares two tags of one form. The numbers of a build, as in "-ls12", decide between equal versions.
+// isNewer reports whether tag is newer than another tag with the same pattern. If the versions are equal, build numbers such as "-ls12" decide.
 func (r versionRules) isNewer(tag, than string) bool {
 	a, invalid := version.ParseFor(r.policy(), tag)
 	b, err := version.ParseFor(r.policy(), than)
@@ -55,11 +60,13 @@ func (r versionRules) isNewer(tag, than string) bool {
 	return cmp.Or(a.Compare(b), slices.CompareFunc(number.FindAllString(tag, -1), number.FindAllString(than, -1), byValue)) > 0
 }
 
-// updatesAmong is newerThan without the major versions whose images are much older than the present one, as after a new way of numbering.
-// Each call of created counts as a pull at Docker Hub.
+// updatesAmong is like newerThan, but skips major versions whose images are much older than the present image. Such tags remain when a project
+// changes its numbering scheme.
+//
+// created returns the build time of a tag. It is called sparingly, because Docker Hub counts each call as a pull.
 func (r versionRules) updatesAmong(present string, tags []string, created func(tag string) time.Time) []update {
-	const muchOlder = 365 * 24 * time.Hour // each series is rebuilt at its own time
-	const mostSeries = 5
+	const muchOlder = 365 * 24 * time.Hour // generous, because each major version is rebuilt on its own schedule
+	const maxSkippedMajors = 5
 
 	isOld := func(u update) bool {
 		if u.Change != version.Major {
@@ -69,8 +76,9 @@ func (r versionRules) updatesAmong(present string, tags []string, created func(t
 		return !built.IsZero() && created(present).Sub(built) > muchOlder
 	}
 
+	// Drop one obsolete major version at a time, since the next highest may be obsolete too.
 	all := r.newerThan(present, tags)
-	for range mostSeries {
+	for range maxSkippedMajors {
 		at := slices.IndexFunc(all, isOld)
 		if at < 0 {
 			return all
@@ -82,16 +90,17 @@ func (r versionRules) updatesAmong(present string, tags []string, created func(t
 	return slices.DeleteFunc(all, isOld)
 }
 
-// newerThan returns the newest tag for each kind of change. If a plan would refuse it, it also returns the newest that it would accept.
+// newerThan returns the newest tag for each kind of change (patch, minor, major), oldest first. If a plan would reject that tag, it also returns the
+// newest tag that a plan would accept.
 func (r versionRules) newerThan(present string, tags []string) []update {
 	type kind struct {
 		change  version.Change
 		allowed bool
 	}
 	newest := map[kind]update{}
-	form := formOf(present)
+	pattern := tagPattern(present)
 	for _, tag := range tags {
-		if formOf(tag) != form || !r.isNewer(tag, present) {
+		if tagPattern(tag) != pattern || !r.isNewer(tag, present) {
 			continue
 		}
 

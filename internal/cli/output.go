@@ -15,7 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 )
 
-// colour is a code of ANSI. The five after red tell the services in a log apart.
+// colour is an ANSI colour code. `homelabops logs` uses the five codes after red to distinguish services.
 type colour int
 
 const (
@@ -23,7 +23,7 @@ const (
 	yellow colour = 33
 )
 
-// terminalOf returns the descriptor of a stream, and whether that is a terminal.
+// terminalOf returns the file descriptor of a stream, and whether the stream is a terminal.
 func terminalOf(stream any) (int, bool) {
 	file, isFile := stream.(*os.File)
 	if !isFile {
@@ -32,17 +32,19 @@ func terminalOf(stream any) (int, bool) {
 	return int(file.Fd()), term.IsTerminal(int(file.Fd()))
 }
 
-func paint(out io.Writer, c colour, text string) string {
+// colourize returns text in colour c if out is a terminal that accepts colours, and unchanged otherwise.
+func colourize(out io.Writer, c colour, text string) string {
 	if _, isTerminal := terminalOf(out); !isTerminal || os.Getenv("NO_COLOR") != "" || os.Getenv("TERM") == "dumb" {
 		return text
 	}
 	return fmt.Sprintf("\x1b[%dm%s\x1b[0m", c, text)
 }
 
+// oneLine removes control characters from text and collapses its whitespace into single spaces.
 func oneLine(text string) string { return strings.Join(strings.Fields(mask.Plain(text)), " ") }
 
-// printTable prints rows, and then some lines as a paragraph.
-func printTable(out io.Writer, rows [][]string, below []string) error {
+// printTable prints rows in aligned columns, with "-" for empty cells. The footer lines follow after a blank line.
+func printTable(out io.Writer, rows [][]string, footer []string) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
 		var cells []string
@@ -51,11 +53,11 @@ func printTable(out io.Writer, rows [][]string, below []string) error {
 		}
 		fmt.Fprintln(table, strings.Join(cells, "\t"))
 	}
-	if err := table.Flush(); err != nil || len(below) == 0 {
+	if err := table.Flush(); err != nil || len(footer) == 0 {
 		return err
 	}
 
-	_, err := fmt.Fprintf(out, "\n%s\n", strings.Join(below, "\n"))
+	_, err := fmt.Fprintf(out, "\n%s\n", strings.Join(footer, "\n"))
 	return err
 }
 

@@ -19,7 +19,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 )
 
-const whichProgram = `It runs the program in the variable TERRAFORM, or else terraform or tofu,
+// This file implements `homelabops plan`, and the runner that `homelabops apply` shares with it. The runner saves a plan to a file and reads it back
+// with `terraform show -json`. Package brief then condenses it into the "short plan", with one line per change.
+
+// programHelp is the paragraph of the help text that explains which Terraform executable is used.
+const programHelp = `It runs the program in the variable TERRAFORM, or else terraform or tofu,
 whichever has initialized the folder.`
 
 const fullFlag, jsonFlagName = "full", "json"
@@ -29,7 +33,7 @@ func planCommand() *cobra.Command {
 		Use:   "plan [ARGUMENT...]",
 		Short: "Run terraform plan, and show each change in one line",
 		Long: "Run terraform plan with these arguments, and show each change in one line.\n" +
-			"Deletions come first.\n\n" + whichProgram,
+			"Deletions come first.\n\n" + programHelp,
 		Example:               "  homelabops plan\n  homelabops plan --json -target=homelabops_stack.shop",
 		DisableFlagParsing:    true,
 		DisableFlagsInUseLine: true,
@@ -40,7 +44,7 @@ func planCommand() *cobra.Command {
 	return cmd
 }
 
-// withHelp is for a command that passes its flags on.
+// withHelp handles -h and --help for a command that disables cobra's flag parsing in order to pass its flags to Terraform.
 func withHelp(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, arguments []string) error {
 		if slices.ContainsFunc(arguments, func(word string) bool { return word == "-h" || isFlag(word, "help") }) {
@@ -52,15 +56,16 @@ func withHelp(run func(*cobra.Command, []string) error) func(*cobra.Command, []s
 
 func isFlag(word, name string) bool { return word == "-"+name || word == "--"+name }
 
-// cutFlag removes a flag without a value.
+// cutFlag removes a flag that takes no value from arguments, and reports whether the flag was present.
 func cutFlag(arguments []string, name string) (others []string, found bool) {
 	others = slices.DeleteFunc(slices.Clone(arguments), func(word string) bool { return isFlag(word, name) })
 	return others, len(others) < len(arguments)
 }
 
-func showPlan(cmd *cobra.Command, written []string) error {
-	written, isFull := cutFlag(written, fullFlag)
-	others, asJSON := cutFlag(written, jsonFlagName)
+// showPlan implements `homelabops plan`. It falls back to Terraform's own output if the plan has no short form.
+func showPlan(cmd *cobra.Command, userArgs []string) error {
+	userArgs, isFull := cutFlag(userArgs, fullFlag)
+	others, asJSON := cutFlag(userArgs, jsonFlagName)
 	arguments, err := terraform.WithImplied("plan", others)
 	onlyRefreshes := slices.ContainsFunc(arguments, func(word string) bool { return strings.Contains(word, "-refresh-only") })
 	hasNoShortForm := err != nil || onlyRefreshes || runsRemotely(cmd)
@@ -74,7 +79,7 @@ func showPlan(cmd *cobra.Command, written []string) error {
 	}
 	defer r.close()
 	if isFull || hasNoShortForm {
-		return r.passOn("plan", written)
+		return r.runInteractively("plan", userArgs)
 	}
 
 	saved, err := r.plan(arguments)
@@ -84,7 +89,7 @@ func showPlan(cmd *cobra.Command, written []string) error {
 	case asJSON:
 		err = printJSON(cmd.OutOrStdout(), saved.short)
 	case saved.lacksVariable():
-		return r.passOnToAsk("plan", written)
+		return r.runToPromptForVariable("plan", userArgs)
 	default:
 		printPlan(cmd, saved)
 	}
@@ -98,20 +103,21 @@ func runsRemotely(cmd *cobra.Command) bool {
 	return terraform.RunsRemotely(cmd.Context(), terraform.Find("."), ".")
 }
 
-// runner runs Terraform in the working folder.
+// runner runs Terraform in the working directory.
 type runner struct {
 	cmd     *cobra.Command
 	program string
-	work    string // a private folder, because a saved plan has secrets
+	tempDir string // private to the user, because a saved plan contains secrets
 }
 
 func newRunner(cmd *cobra.Command) (runner, error) {
-	work, err := os.MkdirTemp("", "homelabops-")
-	return runner{cmd: cmd, program: terraform.Find("."), work: work}, err
+	tempDir, err := os.MkdirTemp("", "homelabops-")
+	return runner{cmd: cmd, program: terraform.Find("."), tempDir: tempDir}, err
 }
 
-func (r runner) close() { _ = os.RemoveAll(r.work) }
+func (r runner) close() { _ = os.RemoveAll(r.tempDir) }
 
+// command returns a Terraform command that ignores TF_CLI_ARGS, because the caller has already added those arguments.
 func (r runner) command(arguments ...string) *exec.Cmd {
 	run := terraform.Command(r.program, "", arguments...)
 	run.Env = append(run.Environ(), terraform.NoneImplied...)
@@ -119,6 +125,7 @@ func (r runner) command(arguments ...string) *exec.Cmd {
 	return run
 }
 
+// output runs Terraform and returns its standard output and exit code.
 func (r runner) output(ctx context.Context, arguments ...string) (output []byte, code int, err error) {
 	var stdout bytes.Buffer
 	run := r.command(arguments...)
@@ -134,19 +141,20 @@ type savedPlan struct {
 	file      string
 	code      int
 	events    terraform.Events
-	short     brief.Plan // after a failure, it has only messages
+	short     brief.Plan // contains only messages if the plan has failed
 }
 
-func (s savedPlan) hasFailed() bool { return s.code != 0 && s.code != 2 } // 2 is for -detailed-exitcode
+func (s savedPlan) hasFailed() bool { return s.code != 0 && s.code != 2 } // with -detailed-exitcode, 2 means that there are changes
 
 func (s savedPlan) lacksVariable() bool {
 	return slices.ContainsFunc(s.events.Diagnostics(), func(d terraform.Diagnostic) bool { return d.Summary == "No value for required variable" })
 }
 
+// plan saves a plan and builds its short form. If `terraform plan` itself fails, that is reported by savedPlan.hasFailed, not by the error.
 func (r runner) plan(arguments []string) (s savedPlan, err error) {
 	ctx := r.cmd.Context()
 	s.arguments = arguments
-	s.file = cmp.Or(chosenFile(arguments), filepath.Join(r.work, "plan"))
+	s.file = cmp.Or(outFlagValue(arguments), filepath.Join(r.tempDir, "plan"))
 	output, code, err := r.output(ctx, slices.Concat([]string{"plan", "-json", "-input=false", "-out=" + s.file}, arguments)...)
 	if err != nil {
 		return s, err
@@ -156,14 +164,15 @@ func (r runner) plan(arguments []string) (s savedPlan, err error) {
 	var shown terraform.Shown
 	if !s.hasFailed() {
 		var variables []string
-		if s.events.AreOfOpenTofu() { // they may have the key of an encrypted plan
+		if s.events.AreOfOpenTofu() { // OpenTofu may need a variable to decrypt the plan
 			variables = terraform.Variables(arguments)
 		}
 		output, code, err = r.output(ctx, slices.Concat([]string{"show", "-json"}, variables, []string{s.file})...)
 		if err != nil {
 			return s, err
 		}
-		if code != 0 || json.Unmarshal(output, &shown) != nil || !s.events.IsComplete() {
+		isUnreadable := code != 0 || json.Unmarshal(output, &shown) != nil || !s.events.IsComplete()
+		if isUnreadable {
 			return s, fmt.Errorf("could not read the plan of %s. Nothing was changed. Add --full", filepath.Base(r.program))
 		}
 	}
@@ -171,8 +180,8 @@ func (r runner) plan(arguments []string) (s savedPlan, err error) {
 	return s, nil
 }
 
-// chosenFile returns the value of -out; empty for none.
-func chosenFile(arguments []string) (file string) {
+// outFlagValue returns the value of the last -out flag, or "" if there is none.
+func outFlagValue(arguments []string) (file string) {
 	for n, word := range arguments {
 		name, value, hasValue := strings.Cut(word, "=")
 		if isFlag(name, "out") && hasValue {

@@ -16,9 +16,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 )
 
-// maxNameWidth keeps a long address from moving all lines to the right.
+// maxNameWidth limits the width of the name column, so that one long address doesn't push all lines to the right.
 const maxNameWidth = 28
 
+// printPlan prints the short form of a plan: the resources, the remaining errors and warnings, and the totals.
 func printPlan(cmd *cobra.Command, saved savedPlan) {
 	out := cmd.OutOrStdout()
 	width := 0
@@ -51,17 +52,18 @@ func printPlan(cmd *cobra.Command, saved savedPlan) {
 	fmt.Fprintln(out, "No changes.")
 }
 
+// printResource prints a resource's name in a column of the given width, with its change and warnings beside it.
 func printResource(out io.Writer, r brief.Resource, width int) {
 	paragraphs := r.Paragraphs()
 	for _, w := range r.Warnings {
-		paragraphs = append(paragraphs, paint(out, yellow, w.Title+":")+" "+strings.ReplaceAll(w.Text, "\n\n", "\n"))
+		paragraphs = append(paragraphs, colourize(out, yellow, w.Title+":")+" "+strings.ReplaceAll(w.Text, "\n\n", "\n"))
 	}
 
 	name := fmt.Sprintf("%-*s  ", width, mask.Plain(r.Name))
 	indent := strings.Repeat(" ", width+2)
 	text := wrap(out, strings.Join(paragraphs, "\n"), utf8.RuneCountInString(name))
 	if r.Deletes {
-		name = paint(out, red, name)
+		name = colourize(out, red, name)
 	}
 	fmt.Fprintln(out, name+strings.ReplaceAll(text, "\n", "\n"+indent))
 }
@@ -87,13 +89,13 @@ func wholePlanCommand(arguments []string) string {
 	return strings.Join(words, " ")
 }
 
-// printMessage prints an error to the stream of errors, as Terraform does.
+// printMessage prints a warning to standard output or an error to standard error, as Terraform does.
 func printMessage(cmd *cobra.Command, m brief.Message) {
 	out := cmd.OutOrStdout()
-	label := paint(out, yellow, "Warning:")
+	label := colourize(out, yellow, "Warning:")
 	if m.Severity == "error" {
 		out = cmd.ErrOrStderr()
-		label = paint(out, red, "Error:")
+		label = colourize(out, red, "Error:")
 	}
 
 	if m.Place != "" {
@@ -105,7 +107,7 @@ func printMessage(cmd *cobra.Command, m brief.Message) {
 	}
 }
 
-// wrap breaks lines between words, if out is a terminal.
+// wrap breaks text between words to fit the width of the terminal minus indent. It returns text unchanged if out is not a terminal or is too narrow.
 func wrap(out io.Writer, text string, indent int) string {
 	const narrowest = 30
 	descriptor, isTerminal := terminalOf(out)

@@ -15,17 +15,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// replica is the instance that serves for a replica, or else its candidate.
+// This file resolves the NAME [SERVICE] arguments of a command to instances. The commands don't read Terraform's state, so it relies on the tags that
+// the provider stores on each instance. Each service of a stack is stored as an App of its own.
+
+// replica is one replica of an App, represented by its active instance or, if there is none, by the candidate (the new instance of an update).
 type replica struct {
 	*inventory.Instance
 	app inventory.App
 }
 
-// owner returns the name of its stack, App or instance in Terraform.
+// owner returns the name of the Terraform resource (stack, App or instance) that the replica belongs to.
 func (r replica) owner() string { return cmp.Or(app.OwnerOf(r.Config), r.Tags.App) }
 
+// service returns the replica's Compose service, or "" if it is not part of a stack.
 func (r replica) service() string { return r.Config[app.KeyService] }
 
+// key returns the ordinal or node name that identifies the replica within its App.
 func (r replica) key() string { return r.Tags.Replica }
 
 type replicas []replica
@@ -34,8 +39,8 @@ func (all replicas) where(matches func(replica) bool) replicas {
 	return slices.DeleteFunc(slices.Clone(all), func(r replica) bool { return !matches(r) })
 }
 
-// names returns the different values of a property.
-func (all replicas) names(of func(replica) string) (names []string) {
+// distinct returns the distinct non-empty values of a property, in order of first appearance.
+func (all replicas) distinct(of func(replica) string) (names []string) {
 	for _, r := range all {
 		if name := of(r); name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
@@ -44,14 +49,18 @@ func (all replicas) names(of func(replica) string) (names []string) {
 	return names
 }
 
+// list returns the distinct values of a property as text for an error message.
 func (all replicas) list(of func(replica) string) string {
-	return cmp.Or(strings.Join(all.names(of), ", "), "none")
+	return cmp.Or(strings.Join(all.distinct(of), ", "), "none")
 }
 
-func (all replicas) apps() []string { return all.names(func(r replica) string { return r.Tags.App }) }
+func (all replicas) apps() []string {
+	return all.distinct(func(r replica) string { return r.Tags.App })
+}
 
-// replicas also returns the instances on offline nodes, whose owners Incus doesn't tell.
-func (s server) replicas(ctx context.Context) (all replicas, offline []string, err error) {
+// listReplicas returns all replicas in the project, sorted by App. It also returns the names of the instances on offline nodes, whose owners are
+// unknown because Incus doesn't report their tags.
+func (s server) listReplicas(ctx context.Context) (all replicas, offline []string, err error) {
 	project, err := inventory.ReadProject(ctx, s.Client, inventory.NoStates)
 	if err != nil {
 		return nil, nil, err
@@ -82,9 +91,9 @@ func (s server) replicas(ctx context.Context) (all replicas, offline []string, e
 	return all, offline, nil
 }
 
-// find returns the replicas that the words NAME [SERVICE...] mean. Without words, it returns all.
+// find returns the replicas that the arguments NAME [SERVICE...] select, or all replicas if there are no arguments.
 func (s server) find(ctx context.Context, words ...string) (replicas, error) {
-	all, offline, err := s.replicas(ctx)
+	all, offline, err := s.listReplicas(ctx)
 	if err != nil || len(words) == 0 {
 		return all, err
 	}
@@ -96,7 +105,7 @@ func (s server) find(ctx context.Context, words ...string) (replicas, error) {
 	return found, err
 }
 
-// named also takes the name that an instance has in Incus.
+// named returns the replicas of the workload called name, restricted to the given services, if any. name may also be the Incus name of a single instance.
 func (all replicas) named(project, name string, services []string) (replicas, error) {
 	found := all.where(func(r replica) bool { return r.owner() == name })
 	if len(found) == 0 {
@@ -107,14 +116,15 @@ func (all replicas) named(project, name string, services []string) (replicas, er
 	}
 
 	for _, service := range services {
-		if !slices.Contains(found.names(replica.service), service) {
+		if !slices.Contains(found.distinct(replica.service), service) {
 			return nil, fmt.Errorf("%s has no service %q. It has: %s", name, service, found.list(replica.service))
 		}
 	}
 	return found.where(func(r replica) bool { return len(services) == 0 || slices.Contains(services, r.service()) }), nil
 }
 
-// findOne returns the replica with an index, or else the first one that runs.
+// findOne returns one replica of the App or service that words select: the one whose key is index or, if index is empty, the first that is running.
+// If none is running, it returns the first.
 func (s server) findOne(ctx context.Context, words []string, index string) (replica, error) {
 	found, err := s.find(ctx, words...)
 	if err != nil {
@@ -136,20 +146,21 @@ func (s server) findOne(ctx context.Context, words []string, index string) (repl
 
 const indexUsage = "number or node of the replica (default: the first that runs)"
 
-// complete offers the names, and then the services, for at most some words.
-func (s *settings) complete(most int) cobra.CompletionFunc {
+// complete returns a shell completion function for up to maxArgs arguments. It offers workload names for the first argument, and that workload's
+// services for the others.
+func (s *settings) complete(maxArgs int) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, words []string, _ string) (choices []string, _ cobra.ShellCompDirective) {
 		property := replica.service
 		if len(words) == 0 {
 			property = replica.owner
 		}
-		offer := s.connected(func(ctx context.Context, on server, name []string) error {
+		offer := s.withServer(func(ctx context.Context, on server, name []string) error {
 			found, err := on.find(ctx, name...)
-			choices = found.names(property)
+			choices = found.distinct(property)
 			return err
 		})
 
-		if len(words) < most && offer(cmd, words[:min(len(words), 1)]) != nil {
+		if len(words) < maxArgs && offer(cmd, words[:min(len(words), 1)]) != nil {
 			return nil, cobra.ShellCompDirectiveError
 		}
 		return choices, cobra.ShellCompDirectiveNoFileComp

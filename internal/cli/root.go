@@ -1,4 +1,8 @@
-// Package cli is the command homelabops, which does the chores around Terraform. It creates, changes and deletes no workload.
+// Package cli implements the homelabops command, a companion to Terraform for day-to-day tasks such as status, logs, exec and backup. It also wraps
+// `terraform plan` and `terraform apply` with shorter output. Only Terraform creates, changes or deletes workloads.
+//
+// Commands address a workload by its name in Terraform. A workload is a stack (a Compose file with its services), an App (one image with replicas) or
+// a single instance.
 package cli
 
 import (
@@ -18,36 +22,39 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 )
 
-// exitCode ends the command without a message.
+// exitCode is an error that ends the command with the given exit code and without a message. exitCode(0) means success.
 type exitCode int
 
 func (c exitCode) Error() string { return fmt.Sprint("exit status ", int(c)) }
 
 // Main runs the command with the arguments of this process, and returns its exit code.
 func Main(version string) int {
-	endings := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // as by nohup
-		endings = append(endings, syscall.SIGHUP)
+	stopSignals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and it must stay ignored
+		stopSignals = append(stopSignals, syscall.SIGHUP)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), endings...)
+	ctx, stop := signal.NotifyContext(context.Background(), stopSignals...)
 	defer stop()
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed pipe is then an error, after which the command tidies up
+
+	// With SIGPIPE handled, writing to a closed pipe returns an error instead of killing the process, so the command can still clean up.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 
 	options := provider.Options{Version: version, Registries: registry.Network(), Manifests: registry.DefaultCache(), Configuration: "."}
 	return execute(ctx, rootCommand(options))
 }
 
+// execute runs the command, prints its error, if any, and returns the exit code. As in a shell, 130 means SIGINT and 141 means SIGPIPE.
 func execute(ctx context.Context, root *cobra.Command) int {
 	err := root.ExecuteContext(ctx)
 	code, isSilent := errors.AsType[exitCode](err)
-	written, _ := errors.AsType[*fs.PathError](err)
-	failed, _ := errors.AsType[*task.Error](err)
+	pathErr, _ := errors.AsType[*fs.PathError](err)
+	taskErr, _ := errors.AsType[*task.Error](err)
 
 	switch {
 	case err == nil, isSilent:
 		return int(code)
-	case failed != nil: // it says what runs now, which matters most after an interruption
-		root.PrintErrln(paint(root.ErrOrStderr(), red, "Error:"), failed.Error())
+	case taskErr != nil: // printed even after an interruption, because it tells the user what is running now
+		root.PrintErrln(colourize(root.ErrOrStderr(), red, "Error:"), taskErr.Error())
 		if ctx.Err() != nil {
 			return 130
 		}
@@ -55,11 +62,11 @@ func execute(ctx context.Context, root *cobra.Command) int {
 	case ctx.Err() != nil:
 		root.PrintErrln("Interrupted.")
 		return 130
-	case written != nil && errors.Is(written, syscall.EPIPE):
+	case pathErr != nil && errors.Is(pathErr, syscall.EPIPE):
 		root.PrintErrln("Stopped, because the output was closed.")
 		return 141
 	}
-	root.PrintErrln(paint(root.ErrOrStderr(), red, "Error:"), oneLine(err.Error()))
+	root.PrintErrln(colourize(root.ErrOrStderr(), red, "Error:"), oneLine(err.Error()))
 	return 1
 }
 
@@ -94,8 +101,8 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 	return root
 }
 
-// takes accepts a number of arguments.
-func takes(least, most int) cobra.PositionalArgs {
+// argsBetween returns a validator that accepts from least to most positional arguments, and otherwise reports the command's usage.
+func argsBetween(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, arguments []string) error {
 		if len(arguments) < least || len(arguments) > most {
 			return fmt.Errorf("usage: %s", cmd.UseLine())

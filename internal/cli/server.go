@@ -18,23 +18,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 )
 
-// contactLimit is the time for the first answer of the server.
-const contactLimit = 15 * time.Second
+// This file connects to the Incus server that the provider would use. The settings come from the provider block in the working directory, from the
+// HOMELABOPS_* environment variables, and from the --remote and --project flags.
 
-// settings say how to find the server.
+// connectTimeout is how long to wait for the server's first response.
+const connectTimeout = 15 * time.Second
+
+// settings holds the options and flags that select the server.
 type settings struct {
 	options         provider.Options
 	remote, project string
 }
 
-// server is an Incus server that has answered.
+// server is a working connection to an Incus server.
 type server struct {
 	*connection.Connection
 	name string
 }
 
-// connected returns the function of a command that needs the server.
-func (s *settings) connected(run func(context.Context, server, []string) error) func(*cobra.Command, []string) error {
+// withServer returns a cobra RunE function that connects to the server, calls run, and closes the connection.
+func (s *settings) withServer(run func(context.Context, server, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, arguments []string) error {
 		found, err := s.connect(cmd.Context())
 		if err != nil {
@@ -45,8 +48,9 @@ func (s *settings) connected(run func(context.Context, server, []string) error) 
 	}
 }
 
+// connect connects to the server and checks that it responds.
 func (s *settings) connect(ctx context.Context) (server, error) {
-	arguments, err := s.arguments()
+	arguments, err := s.providerConfig()
 	if err != nil {
 		return server{}, err
 	}
@@ -55,11 +59,11 @@ func (s *settings) connect(ctx context.Context) (server, error) {
 		return server{}, err
 	}
 
-	ctx, stop := context.WithTimeout(ctx, contactLimit)
+	ctx, stop := context.WithTimeout(ctx, connectTimeout)
 	defer stop()
 	info, err := c.Client.GetServer(ctx)
 	if ctx.Err() != nil {
-		return server{}, fmt.Errorf("could not use Incus at %s: no answer within %s. %s", c.Client.Address(), contactLimit,
+		return server{}, fmt.Errorf("could not use Incus at %s: no answer within %s. %s", c.Client.Address(), connectTimeout,
 			strings.TrimSuffix(connection.NoResponseAdvice, "."))
 	}
 	if err != nil {
@@ -68,11 +72,14 @@ func (s *settings) connect(ctx context.Context) (server, error) {
 	return server{c, info.Environment.ServerName}, nil
 }
 
-// ofTheServer has the arguments of the provider block that --remote replaces.
-var ofTheServer = []string{"address", "remote", "client_certificate", "client_key", "server_certificate", "oidc_token"}
+// serverArguments lists the arguments of the provider block that identify the server and the client. The --remote flag replaces them.
+var serverArguments = []string{"address", "remote", "client_certificate", "client_key", "server_certificate", "oidc_token"}
 
-// arguments returns the provider block with the flags, as JSON. It guesses no server: an unknown value needs its environment variable.
-func (s *settings) arguments() ([]byte, error) {
+// providerConfig returns the arguments of the provider block as JSON, with --remote and --project applied.
+//
+// Some values can only be computed by Terraform. If such a value selects the server or the project, its environment variable must be set, because
+// falling back to a default could address the wrong server.
+func (s *settings) providerConfig() ([]byte, error) {
 	all, err := terraform.ProviderArguments(s.options.Configuration)
 	if err != nil {
 		return nil, err
@@ -80,7 +87,7 @@ func (s *settings) arguments() ([]byte, error) {
 
 	if s.remote != "" {
 		maps.DeleteFunc(all, func(name string, _ cty.Value) bool {
-			return slices.Contains(ofTheServer, name) || name == "trust_token"
+			return slices.Contains(serverArguments, name) || name == "trust_token"
 		})
 		all["remote"] = cty.StringVal(s.remote)
 	}
@@ -88,9 +95,11 @@ func (s *settings) arguments() ([]byte, error) {
 		all["project"] = cty.StringVal(s.project)
 	}
 
-	for _, name := range append([]string{"project", "lock_project"}, ofTheServer...) {
+	for _, name := range append([]string{"project", "lock_project"}, serverArguments...) {
 		variable := "HOMELABOPS_" + strings.ToUpper(name)
-		if value, has := all[name]; has && !value.IsWhollyKnown() && os.Getenv(variable) == "" {
+		value, isSet := all[name]
+		isUnknown := isSet && !value.IsWhollyKnown()
+		if isUnknown && os.Getenv(variable) == "" {
 			return nil, fmt.Errorf("only Terraform can compute %s in the provider block of this folder. Set %s to its value", name, variable)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // status is the output of `homelabops status`.
 type status struct {
 	monitor.Overview
-	Updates []notice `json:"updates"`
+	Updates []updateNotice `json:"updates"`
 }
 
 func statusCommand(s *settings) *cobra.Command {
@@ -29,12 +29,12 @@ func statusCommand(s *settings) *cobra.Command {
 			"For the members of a database cluster, it also shows the node, the role and the lag.\n" +
 			"With a name, it also asks the web pages of that stack or App.",
 		Example:           "  homelabops status\n  homelabops status shop --json",
-		Args:              takes(0, 1),
+		Args:              argsBetween(0, 1),
 		ValidArgsFunction: s.complete(1),
 	}
 	asJSON := jsonFlag(cmd)
 
-	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
+	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
 		chosen, err := on.find(ctx, words...)
 		if err != nil {
 			return err
@@ -49,7 +49,7 @@ func statusCommand(s *settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		overview.Updates = on.notices(ctx, chosen)
+		overview.Updates = on.updateNotices(ctx, chosen)
 		overview.Problems = append(overview.Problems, on.audit(ctx, chosen)...)
 
 		if *asJSON {
@@ -60,9 +60,9 @@ func statusCommand(s *settings) *cobra.Command {
 	return cmd
 }
 
-// audit returns the known weaknesses of the instances.
+// audit returns the known weaknesses of the chosen workloads, such as a software release that can lose data.
 func (s server) audit(ctx context.Context, chosen replicas) (problems []string) {
-	for _, r := range chosen.firstOfEach() {
+	for _, r := range chosen.onePerApp() {
 		for _, w := range s.Engine.Audit(ctx, r.app) {
 			problems = append(problems, r.owner()+": "+strings.TrimSuffix(w.Text, "."))
 		}
@@ -70,7 +70,7 @@ func (s server) audit(ctx context.Context, chosen replicas) (problems []string) 
 	return problems
 }
 
-// roleColumn is where the columns for the members of clusters begin. Other projects don't have them.
+// roleColumn is the position at which the NODE, ROLE and LAG columns are inserted. They appear only if a database cluster is listed.
 const roleColumn = 5
 
 func lagText(bytes *int64) string {
@@ -95,15 +95,15 @@ func printStatus(out io.Writer, o status) error {
 		rows = append(rows, row)
 	}
 
-	var below []string
+	var footer []string
 	for _, use := range o.Networks {
-		below = append(below, fmt.Sprintf("Network %s: %s.", use.Name, use))
+		footer = append(footer, fmt.Sprintf("Network %s: %s.", use.Name, use))
 	}
 	for _, n := range o.Updates {
-		below = append(below, paint(out, yellow, strings.ToUpper(n.Kind)+":")+" "+oneLine(n.String()))
+		footer = append(footer, colourize(out, yellow, strings.ToUpper(n.Kind)+":")+" "+oneLine(n.String()))
 	}
 	for _, problem := range o.Problems {
-		below = append(below, paint(out, red, "PROBLEM:")+" "+oneLine(problem)+".")
+		footer = append(footer, colourize(out, red, "PROBLEM:")+" "+oneLine(problem)+".")
 	}
-	return printTable(out, rows, below)
+	return printTable(out, rows, footer)
 }

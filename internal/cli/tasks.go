@@ -14,10 +14,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// This file has the commands that Terraform also has as actions.
+// This file implements restart, backup and switchover. The provider offers the same tasks as Terraform actions, and both use package task.
 
-// runner returns a task.Runner that prints its steps to the standard error, so that the standard output has only the result.
-func (s server) runner(cmd *cobra.Command) task.Runner {
+// taskRunner returns a task.Runner that prints its progress to standard error, so that standard output contains only the result.
+func (s server) taskRunner(cmd *cobra.Command) task.Runner {
 	return task.NewRunner(s.Connection, func(line string) { cmd.PrintErrln(line) })
 }
 
@@ -31,16 +31,17 @@ is healthy. It stops as in an update, with pre_stop and the grace period.
 Replicas restart one at a time. The primary of a database comes last, after a
 switchover. Unless you name them, services that have ended stay stopped.`,
 		Example:           "  homelabops restart shop web\n  homelabops restart pg-db",
-		Args:              takes(1, math.MaxInt),
+		Args:              argsBetween(1, math.MaxInt),
 		ValidArgsFunction: s.complete(math.MaxInt),
 	}
 	asJSON := jsonFlag(cmd)
 
-	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
-		secrets := &mask.Mask{} // an error quotes the output of the service, and may end up in the log of a CI job
-		result, err := on.runner(cmd).Restart(secrets.In(ctx), words[0], words[1:])
+	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
+		// Secrets are masked because an error may quote the service's output, and may end up in the log of a CI job.
+		secrets := &mask.Mask{}
+		result, err := on.taskRunner(cmd).Restart(secrets.In(ctx), words[0], words[1:])
 		for _, w := range result.Warnings {
-			cmd.PrintErrln(paint(cmd.ErrOrStderr(), yellow, w.Title+":"), oneLine(secrets.Message(w.Text)))
+			cmd.PrintErrln(colourize(cmd.ErrOrStderr(), yellow, w.Title+":"), oneLine(secrets.Message(w.Text)))
 		}
 
 		if *asJSON {
@@ -62,13 +63,13 @@ func backupCommand(s *settings) *cobra.Command {
 		Long: `Back up a stack, an App or an instance to each of its repositories now. Without
 a name, back up all that have the argument backup.`,
 		Example:           "  homelabops backup shop\n  homelabops backup --json",
-		Args:              takes(0, 1),
+		Args:              argsBetween(0, 1),
 		ValidArgsFunction: s.complete(1),
 	}
 	asJSON := jsonFlag(cmd)
 
-	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
-		made, err := on.runner(cmd).BackUp(ctx, cmp.Or(words...))
+	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
+		made, err := on.taskRunner(cmd).BackUp(ctx, cmp.Or(words...))
 		if *asJSON {
 			return errors.Join(err, printJSON(cmd.OutOrStdout(), append([]task.Backup{}, made...)))
 		}
@@ -81,7 +82,7 @@ a name, back up all that have the argument backup.`,
 	return cmd
 }
 
-// member is an instance in the output of switchover.
+// member identifies the old or the new primary in the JSON output of switchover.
 type member struct {
 	Instance string `json:"instance"`
 	Node     string `json:"node"`
@@ -96,14 +97,14 @@ func switchoverCommand(s *settings) *cobra.Command {
 		Long: `Move the primary of a postgres App, or the leader of an etcd App, to a member
 that has caught up. No committed write is lost, but clients have to reconnect.`,
 		Example:           "  homelabops switchover pg-db\n  homelabops switchover pg-db --to node2",
-		Args:              takes(1, 1),
+		Args:              argsBetween(1, 1),
 		ValidArgsFunction: s.complete(1),
 	}
 	to := cmd.Flags().String("to", "", "`NODE` or instance of the new primary (default: any standby that is ready)")
 	asJSON := jsonFlag(cmd)
 
-	cmd.RunE = s.connected(func(ctx context.Context, on server, words []string) error {
-		result, err := on.runner(cmd).Switchover(ctx, words[0], *to)
+	cmd.RunE = s.withServer(func(ctx context.Context, on server, words []string) error {
+		result, err := on.taskRunner(cmd).Switchover(ctx, words[0], *to)
 		if err != nil {
 			return err
 		}
