@@ -21,20 +21,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// opened is a stack in one call of Terraform.
-type opened struct {
+// This file connects stacks to workload.Lifecycle, which implements Create, Read, Update and Delete for all kinds of workloads. Lifecycle calls Open
+// once per Terraform request. In an apply, it then calls Goal to learn what to do, does it, and calls Record for the new state.
+
+// stackWorkload implements workload.Workload. It holds the data of one stack for the duration of one Terraform request.
+type stackWorkload struct {
 	*Resource
-	next, state *model // either may be nil; see workload.Stored
-	private     workload.Private
-	known       stack.Memory
-	change      stack.Change // set by Change
+	next    *model // the planned state; nil in a refresh or a destroy
+	state   *model // the prior state; nil in a creation
+	private workload.Private
+	memory  stack.Memory // decoded from private
+	change  stack.Change // set by Goal
 }
 
 // Open implements workload.Opener.
 func (r *Resource) Open(ctx context.Context, stored workload.Stored) (workload.Workload, diag.Diagnostics) {
-	o := &opened{Resource: r, private: stored.Private}
+	o := &stackWorkload{Resource: r, private: stored.Private}
 	var diags diag.Diagnostics
-	o.known, diags = recall(ctx, stored.Private)
+	o.memory, diags = loadMemory(ctx, stored.Private)
+
 	if stored.Plan != nil {
 		o.next = &model{}
 		diags.Append(stored.Plan.Get(ctx, o.next)...)
@@ -43,25 +48,28 @@ func (r *Resource) Open(ctx context.Context, stored workload.Stored) (workload.W
 		o.state = &model{}
 		diags.Append(stored.State.Get(ctx, o.state)...)
 	}
+
 	r.hideSecrets(ctx, o.state, nil)
 	return o, diags
 }
 
 // Header implements workload.Workload.
-func (o *opened) Header() workload.Header {
+func (o *stackWorkload) Header() workload.Header {
 	m := cmp.Or(o.next, o.state)
-	limits := m.limits()
-	limits.Copies = limits.Copies || o.mayMove()
+	limits := m.timeouts()
+	limits.Copies = limits.Copies || o.mayMoveVolumes()
 	return workload.Header{ID: cmp.Or(o.state, o.next).ID, Name: m.Name, Limits: limits}
 }
 
-// mayMove reports whether an apply may copy the volumes to another node. Without the argument node, the files decide that.
-func (o *opened) mayMove() bool {
-	return o.next != nil && o.known.Cluster != nil && o.known.Cluster.Data != "" && o.known.Cluster.Data != o.next.Node.ValueString()
+// mayMoveVolumes reports whether the apply may copy the volumes to another node. If the argument `node` is not set, that depends on the Compose
+// files, so a move is assumed to be possible.
+func (o *stackWorkload) mayMoveVolumes() bool {
+	return o.next != nil && o.memory.Cluster != nil && o.memory.Cluster.Data != "" && o.memory.Cluster.Data != o.next.Node.ValueString()
 }
 
-// Goal implements workload.Workload. It reads the files again, and the server.
-func (o *opened) Goal(ctx context.Context, written tfsdk.Config) (goal operation.Goal, diags diag.Diagnostics) {
+// Goal implements workload.Workload. It reads the Compose files again, computes the change, and checks the change against the server. It fails if the
+// files have changed since the plan.
+func (o *stackWorkload) Goal(ctx context.Context, written tfsdk.Config) (goal operation.Goal, diags diag.Diagnostics) {
 	var config model
 	diags = written.Get(ctx, &config)
 	arguments, more := readArguments(ctx, &config, o.Connection.Project)
@@ -70,108 +78,116 @@ func (o *opened) Goal(ctx context.Context, written tfsdk.Config) (goal operation
 	}
 
 	arguments.Packed = argument.Pack(written)
-	d, more := load(ctx, arguments, o.known)
-	o.hideSecrets(ctx, o.state, d)
+	draft, more := loadDraft(ctx, arguments, o.memory)
+	o.hideSecrets(ctx, o.state, draft)
 	if diags.Append(more...); diags.HasError() {
 		return goal, diags
 	}
-	o.known, more = o.withCluster(ctx, &config, d, o.known)
+	o.memory, more = o.withCluster(ctx, &config, draft, o.memory)
 	if diags.Append(more...); diags.HasError() {
 		return goal, diags
 	}
 
-	name := d.Input.Name
-	c := o.planOf(d, o.state, o.known, true) // without an edit, no plan that waits for a node is applied
-	if !o.next.Digest.IsUnknown() && o.next.Digest.ValueString() != c.Project.Digest {
+	name := draft.Input.Name
+	// Treat the stack as edited: if an unavailable node blocks a stack without edits, its plan is empty and there is no apply.
+	change := o.computeChange(draft, o.state, o.memory, true)
+	if !o.next.Digest.IsUnknown() && o.next.Digest.ValueString() != change.Project.Digest {
 		diags.AddError("Plan is stale", fmt.Sprintf("Stack %q: its files have changed since the plan was created. Nothing was changed. "+
 			"Run `terraform plan` again.", name))
 		return goal, diags
 	}
 
-	w, err := c.Inspect(ctx, o.Connection.Engine, o.Connection.Client)
+	work, err := change.Inspect(ctx, o.Connection.Engine, o.Connection.Client)
 	if err != nil {
-		return goal, append(diags, o.refusal(ctx, name, err))
+		return goal, append(diags, o.diagnoseCheckError(ctx, name, err))
 	}
-	if len(w.Unread) > 0 {
+	if len(work.Unread) > 0 {
 		diags.AddError("Image not available",
-			fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(w.Unread...)), unreadAdvice(w.Unread...)))
+			fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(work.Unread...)), unreadableImageAdvice(work.Unread...)))
 	}
 
-	o.change = c
+	o.change = change
 	if o.next.Drill.IsUnknown() {
-		o.next.Plan(o.state.protection(), c.OutdatesBackup() || c.Repairs())
+		o.next.Plan(o.state.protection(), change.OutdatesBackup() || change.Repairs())
 	}
-	return o.next.request(w, o.state), diags
+	return o.next.goal(work, o.state), diags
 }
 
-// request returns the operation that leads from a state, which may be nil, to m.
-func (m *model) request(w *stack.Work, state *model) operation.Goal {
-	q := m.Request(state.protection())
-	q.Stack = w
-	q.Backup.Backup = w.Backup()
-	q.Backup.LostData = w.LostData
-	return q
+// goal returns the operation that takes the stack from state to m. state is nil for a new stack.
+func (m *model) goal(work *stack.Work, state *model) operation.Goal {
+	goal := m.Request(state.protection())
+	goal.Stack = work
+	goal.Backup.Backup = work.Backup()
+	goal.Backup.LostData = work.LostData
+	return goal
 }
 
-// Record implements workload.Workload.
-func (o *opened) Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics) {
-	o.known.RecordApply(ctx, o.change, report.Committed, report.Err)
+// Record implements workload.Workload. It reads the stack from the server after an apply, and returns the model to save in the state. It returns nil
+// if a creation has failed and left nothing to track.
+func (o *stackWorkload) Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics) {
+	o.memory.RecordApply(ctx, o.change, report.Committed, report.Err)
 	o.change.NameService(report.Err)
 	if o.state == nil {
-		adviseOnCheck(report.Err)
+		addHealthCheckAdvice(report.Err)
 	}
 
+	// The result has to be recorded even if the apply was cancelled.
 	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
-	now := *o.next
+	observed := *o.next
 	if !report.Committed && o.state != nil {
-		now = *o.state
+		observed = *o.state
 	}
-	for _, unread := range o.observe(ctx, o.Connection.Engine, &now) {
+	for _, unread := range o.observe(ctx, o.Connection.Engine, &observed) {
 		diags.AddWarning("State may be out of date", unread.Detail())
 	}
 
 	switch {
 	case report.Committed:
-		o.next.complete(o.change, report.Work, o.state, now)
+		o.next.resolveUnknowns(o.change, report.Work, o.state, observed)
 		o.next.RecordDrill(report)
-	case o.state != nil:
-		o.next = &now
-	case !report.Remains() || o.known.Services.Empty():
+	case o.state != nil: // a failed update keeps the previous arguments
+		o.next = &observed
+	case !report.Remains() || o.memory.Services.Empty(): // a failed creation that has left nothing behind
 		return nil, diags
-	default: // a failed creation that has left instances
-		o.next.Services = now.Services // instead of those that were promised
+	default: // a failed creation that has left instances behind
+		o.next.Services = observed.Services // the services that exist, instead of the planned ones
 		o.next.Digest = types.StringNull()
-		o.next.complete(o.change, report.Work, nil, now)
+		o.next.resolveUnknowns(o.change, report.Work, nil, observed)
 	}
-	return o.next, append(diags, remember(ctx, o.private, o.known)...)
+	return o.next, append(diags, saveMemory(ctx, o.private, o.memory)...)
 }
 
-// adviseOnCheck adds to the failure of a creation that the health check may be the wrong one.
-func adviseOnCheck(err error) {
+// addHealthCheckAdvice adds a hint to the error of a failed creation that the health check may not suit the service. It does so only if the health
+// check failed and no more specific cause is known.
+func addHealthCheckAdvice(err error) {
 	hasCause := errors.Is(err, health.ErrExited) || errors.Is(err, health.ErrNoAddress)
-	if f := (*rollout.Failure)(nil); errors.As(err, &f) && errors.Is(err, rollout.ErrGate) && f.Instruction() == "" && !hasCause {
+	var f *rollout.Failure
+	failedHealthGate := errors.As(err, &f) && errors.Is(err, rollout.ErrGate)
+	if failedHealthGate && f.Instruction() == "" && !hasCause {
 		f.Advice = "Fix the cause and apply again. If the check doesn't suit the service, set its health in overrides."
 	}
 }
 
-// Removal implements workload.Workload. It reads no files.
-func (o *opened) Removal(ctx context.Context) (operation.Removal, diag.Diagnostics) {
-	q := o.state.Removal(o.state.Name.ValueString(), o.state.Rollout)
-	q.Network = new(o.state.network(o.Connection.Project))
-	all, err := stack.Observe(ctx, o.Connection.Engine, q.Owner, o.known.Services)
+// Removal implements workload.Workload. It describes what a destroy has to delete. It uses only the state and the server, so a destroy works without
+// the Compose files.
+func (o *stackWorkload) Removal(ctx context.Context) (operation.Removal, diag.Diagnostics) {
+	removal := o.state.Removal(o.state.Name.ValueString(), o.state.Rollout)
+	removal.Network = new(o.state.network(o.Connection.Project))
+	all, err := stack.Observe(ctx, o.Connection.Engine, removal.Owner, o.memory.Services)
 	if err != nil {
-		return q, diag.Diagnostics{o.Connection.Diagnose(ctx, fmt.Sprintf("read stack %q", q.Owner), err)}
+		return removal, diag.Diagnostics{o.Connection.Diagnose(ctx, fmt.Sprintf("read stack %q", removal.Owner), err)}
 	}
-	w := all.Workload(q.Owner)
-	q.Apps = w.Apps
-	q.ImageOf = w.ImageOf
-	q.SharesNetwork = w.SharesNetwork
-	q.Images = map[string]string{}
-	q.Named = map[string]string{}
+
+	w := all.Workload(removal.Owner)
+	removal.Apps = w.Apps
+	removal.ImageOf = w.ImageOf
+	removal.SharesNetwork = w.SharesNetwork
+	removal.Images = map[string]string{}
+	removal.Named = map[string]string{}
 	for _, s := range all.Sorted() {
-		maps.Copy(q.Named, s.Named)
-		q.Images[s.Seen.Name] = s.Image
+		maps.Copy(removal.Named, s.Named)
+		removal.Images[s.Seen.Name] = s.Image
 	}
-	return q, nil
+	return removal, nil
 }

@@ -26,18 +26,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
+// This file validates the Terraform arguments of a stack, converts them to stack.Arguments, and loads the Compose files that they name.
+
 var variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
-// reader reads the arguments of a stack.
-type reader struct {
+// argumentReader converts the configuration m into the embedded stack.Arguments. The embedded argument.Reader collects the validation errors, which
+// are added with Refuse.
+type argumentReader struct {
 	argument.Reader
 	stack.Arguments
 	m *model
 }
 
-// readArguments reads and checks a configuration, without its files. Arguments with unknown values are left out.
+// readArguments validates and converts a configuration without reading its Compose files. Arguments with unknown values are left out. project is the
+// Incus project, or empty if it is not known yet.
 func readArguments(ctx context.Context, m *model, project string) (stack.Arguments, diag.Diagnostics) {
-	d := &reader{m: m}
+	d := &argumentReader{m: m}
 	d.Arguments = stack.Arguments{
 		Secrets: map[string]string{}, SecretsVersion: m.SecretsVersion.ValueInt64(), Overrides: map[string]stack.Override{},
 		Network: m.network(project), Node: m.Node.ValueString(), StoragePool: m.StoragePool.ValueString(),
@@ -45,6 +49,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 		FollowTags: m.FollowTags.ValueBool(), Follow: follow.Policy{Retry: m.FollowRetry.ValueString(), OfStack: true},
 	}
 	d.Follow.MinAge = d.MinAge(m.MinAge, "follow_tags", m.FollowTags)
+
 	d.Input = compose.Input{
 		Root: ".", // Terraform starts providers in the folder of the configuration
 		Name: d.Name(m.Name), Files: d.List("files", m.Files), Variables: d.Texts("variables", m.Variables), Overrides: map[string]compose.Override{},
@@ -54,44 +59,51 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 	if len(d.Input.Name) > compose.MaxStackName {
 		d.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use at most %d.", d.Input.Name, len(d.Input.Name), compose.MaxStackName)
 	}
+
 	d.Profiles = d.List("profiles", m.Profiles)
 	if m.Profiles.IsNull() {
 		d.Profiles = []string{"default"}
 	}
 	_, d.DefaultChecks = d.Health(ctx, types.Object{})
+
 	policy := d.Reader.Backup(ctx, m.Backup)
 	d.Arguments.Backup = policy.Backup
 	d.RestoresBackup = policy.Restores()
 	d.StartsEmpty = policy.Restore == recovery.None
+
 	d.readPolicy(ctx)
 	d.readSecrets()
-	d.readStorage(ctx)
+	d.readVolumes(ctx)
 	d.readSharedStorage(ctx)
-	d.readAdopted()
+	d.readAdoptFolders()
 	d.readNetwork()
 	d.readHostNetwork(ctx)
 	d.readDockerSocket(project)
 	d.Input.SharesSecretLabels = m.SharesLabels.ValueBool()
+
 	for name, value := range m.Overrides.Elements() {
-		var one overrideModel
-		if object, _ := value.(types.Object); d.Given("overrides", object) && d.Fields(ctx, path.Root("overrides").AtMapKey(name), object, &one) {
-			d.readOverride(ctx, name, one)
+		var override overrideModel
+		if object, _ := value.(types.Object); d.Given("overrides", object) && d.Fields(ctx, path.Root("overrides").AtMapKey(name), object, &override) {
+			d.readOverride(ctx, name, override)
 		}
 	}
 	return d.Arguments, d.Diagnostics()
 }
 
+// network identifies the stack's network in the given Incus project.
 func (m *model) network(project string) network.Network {
 	return network.Network{Project: project, Owner: m.Name.ValueString(), Uplink: m.Uplink.ValueString()}
 }
 
-func (d *reader) readNetwork() {
+// readNetwork reads the arguments listen_address, uplink and subnet.
+func (d *argumentReader) readNetwork() {
 	d.Listen = d.Text("listen_address", d.m.ListenAddress)
 	if d.Listen != "" {
 		if ip, err := netip.ParseAddr(d.Listen); err != nil || !ip.Is4() || !ip.IsGlobalUnicast() {
 			d.Refuse(path.Root("listen_address"), "Invalid listen address", "%q is not an IPv4 address that clients can reach, such as 203.0.113.7.", d.Listen)
 		}
 	}
+
 	d.Input.Overlay = !d.m.Uplink.IsNull()
 	if text := d.Text("subnet", d.m.Subnet); text != "" {
 		var err error
@@ -102,34 +114,37 @@ func (d *reader) readNetwork() {
 	}
 }
 
-// readDockerSocket refuses the socket of another project, which would show that project's workloads. project is empty if it is unknown.
-func (d *reader) readDockerSocket(project string) {
+// readDockerSocket reads the argument docker_socket, an ID of the form "<project>/<name>". It rejects a socket in another project, which would expose
+// that project's workloads. project is empty if it is not known yet.
+func (d *argumentReader) readDockerSocket(project string) {
 	id := d.Text("docker_socket", d.m.DockerSocket)
 	d.Input.DockerSocket = id
 
-	switch of, name, _ := strings.Cut(id, "/"); {
+	switch socketProject, name, _ := strings.Cut(id, "/"); {
 	case id == "":
 	case app.CheckName(name) != nil:
 		d.Refuse(path.Root("docker_socket"), "Invalid Docker socket", "%q is not the ID of a socket. Write homelabops_docker_socket.NAME.id.", id)
-	case project != "" && of != project:
-		d.Refuse(path.Root("docker_socket"), "Invalid Docker socket", "The socket is in project %q, but the stack is in %q. Add a socket there.", of, project)
+	case project != "" && socketProject != project:
+		d.Refuse(path.Root("docker_socket"), "Invalid Docker socket",
+			"The socket is in project %q, but the stack is in %q. Add a socket there.", socketProject, project)
 	}
 }
 
-// readPolicy reads "rollout" as an App does, but without allow_downtime: choosing a stack is consent.
-func (d *reader) readPolicy(ctx context.Context) {
+// readPolicy reads the argument `rollout`. Unlike an App, a stack has no allow_downtime setting: using a stack implies accepting downtime.
+func (d *argumentReader) readPolicy(ctx context.Context) {
 	d.Policy = d.Rollout(ctx, d.m.Rollout)
 	d.Policy.AllowDowntime = true
 }
 
-func (d *reader) readSecrets() {
+// readSecrets reads the argument secrets_wo. The name of a secret is recorded even if its value is not known yet.
+func (d *argumentReader) readSecrets() {
 	for name, value := range d.m.Secrets.Elements() {
 		text, _ := value.(types.String)
 		refuse := func(why string) { d.Refuse(path.Root("secrets_wo"), "Invalid secret", "The secret %q %s.", name, why) }
-		switch _, twice := d.Input.Variables[name]; {
+		switch _, alsoVariable := d.Input.Variables[name]; {
 		case !variableName.MatchString(name):
 			refuse("needs the name of a variable: letters, digits and underscores")
-		case twice:
+		case alsoVariable:
 			refuse("is also in variables. Remove it there")
 		case text.IsUnknown():
 		case text.ValueString() == "" || strings.ContainsRune(text.ValueString(), 0):
@@ -141,8 +156,12 @@ func (d *reader) readSecrets() {
 	}
 }
 
-func (d *reader) readOverride(ctx context.Context, name string, m overrideModel) {
-	var r argument.Reader // it reports the paths of an App's arguments
+// readOverride reads the element of `overrides` for the service with the given name.
+func (d *argumentReader) readOverride(ctx context.Context, name string, m overrideModel) {
+	// The parsers are shared with Apps and report errors under an App's attribute paths. Collect the errors in a separate reader, and report them
+	// under overrides[name] at the end.
+	var r argument.Reader
+
 	o := stack.Override{Version: m.Version.ValueString(), Config: r.Texts("config", m.Config), HasTimeout: argument.HasTimeout(m.Health)}
 	o.UpgradeTo = m.UpgradeTo.ValueString()
 	o.StartEmpty = r.List("start_empty", m.StartEmpty)
@@ -155,12 +174,14 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 		r.Refuse(path.Root("devices"), "Duplicate device", "The device eth0 connects the service to its stack. For an address on your home network, "+
 			"use network_mode: host with host_network. For a MAC address, use mac_address. Give any other device another name.")
 	}
+
 	d.Overrides[name] = o
 	d.Input.Overrides[name] = compose.Override{
 		Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore), ShareSafe: m.ShareSafe.ValueString(), OnUnhealthy: m.OnUnhealthy.ValueString(),
 		Image:  m.Image.ValueString(),
 		HasGPU: slices.ContainsFunc(slices.Collect(maps.Values(o.Devices)), func(device map[string]string) bool { return device["type"] == "gpu" }),
 	}
+
 	if r.Known("health", "config") {
 		for _, p := range renderer.CheckApp(renderer.App{AppSpec: renderer.AppSpec{Health: o.Health, Config: o.Config}}) {
 			r.AddProblem(p)
@@ -171,8 +192,9 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 	}
 }
 
-// known reports whether Terraform knows all that the plan of a stack depends on. That excludes the values of secrets.
-func (m *model) known(ctx context.Context) bool {
+// isFullyKnown reports whether all arguments that the plan depends on are known. The values of secrets may be unknown, because the plan only needs
+// their names.
+func (m *model) isFullyKnown(ctx context.Context) bool {
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
 		m.Volumes, m.Backup, m.Contents, m.EnvFiles, m.AdoptFolders, m.SharedStorage, m.DockerSocket, m.SharesLabels,
 		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.MinAge,
@@ -186,15 +208,17 @@ func (m *model) known(ctx context.Context) bool {
 
 const invalidProject = "Invalid Compose project"
 
-// load reads the files.
-func load(ctx context.Context, a stack.Arguments, known stack.Memory) (*stack.Draft, diag.Diagnostics) {
-	d, err := stack.Load(ctx, a, known.Services)
+// loadDraft parses the Compose files and returns them together with the arguments, ready for planning.
+func loadDraft(ctx context.Context, a stack.Arguments, memory stack.Memory) (*stack.Draft, diag.Diagnostics) {
+	d, err := stack.Load(ctx, a, memory.Services)
 	if err != nil {
 		return d, loadFailure(a.Input.Name, err)
 	}
 	return d, nil
 }
 
+// loadFailure converts an error from loading the Compose files into a diagnostic. It ends each line with a period, except for indented code and for
+// lines that end with a colon.
 func loadFailure(name string, err error) (diags diag.Diagnostics) {
 	lines := slices.Compact(strings.Split(err.Error(), "\n"))
 	for n, line := range lines {
@@ -206,7 +230,7 @@ func loadFailure(name string, err error) (diags diag.Diagnostics) {
 	return diags
 }
 
-// prior returns what a state says; nil without a state.
+// prior returns the facts from the state m that planning needs. It returns nil if m is nil, as it is for a new stack.
 func (m *model) prior() *stack.Prior {
 	if m == nil {
 		return nil

@@ -20,10 +20,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// Statuses that replicas of an App don't have.
+// This file builds the Terraform values of the computed attributes services, endpoints and rollout_plan.
+
+// Status values in addition to those in package replica.
 const (
-	completed = "completed"
-	ready     = "ready"
+	completed = "completed" // of a service whose program has exited normally
+	ready     = "ready"     // of the stack's network
 )
 
 var (
@@ -31,9 +33,10 @@ var (
 	planType    = map[string]attr.Type{"strategy": types.StringType, "summary": types.StringType, "services": types.MapType{ElemType: types.StringType}}
 )
 
-// entry is an element of the attribute "services".
+// entry holds the attributes of one object in a map of objects, usually one service in the attribute "services".
 type entry map[string]attr.Value
 
+// entriesOf converts a Terraform map of objects to Go maps. Null and unknown objects are left out.
 func entriesOf(m types.Map) map[string]entry {
 	all := map[string]entry{}
 	for name, value := range m.Elements() {
@@ -44,6 +47,7 @@ func entriesOf(m types.Map) map[string]entry {
 	return all
 }
 
+// servicesValue converts entries to the value of the attribute "services".
 func servicesValue(all map[string]entry) types.Map {
 	elements := map[string]attr.Value{}
 	for name, one := range all {
@@ -52,30 +56,32 @@ func servicesValue(all map[string]entry) types.Map {
 	return types.MapValueMust(serviceType, elements)
 }
 
-// statusOf returns the first problem of the service's replicas, if there is one.
-func statusOf(s *stack.Service) string {
+// serviceStatus returns the status of a service. That is the status of its first replica with a problem, or else "running" or "completed".
+func serviceStatus(s *stack.Service) string {
 	replicas := replica.Observed(nil, s.Seen, s.Rendered)
 	if config, _ := s.Config(); len(replicas) < max(len(config.ReplicaList()), 1) {
 		return replica.Missing
 	}
+
+	// Setting running = false has stopped some of the instances, but others still run.
 	isPartlyHalted := s.Seen.Halted() && slices.ContainsFunc(s.Seen.Instances(), (*inventory.Instance).Running)
 
 	status := replica.Running
 	for _, key := range slices.Sorted(maps.Keys(replicas)) {
-		switch one := replicas[key].Status.ValueString(); {
-		case one == replica.Stopped && s.Ended:
+		switch replicaStatus := replicas[key].Status.ValueString(); {
+		case replicaStatus == replica.Stopped && s.Ended:
 			status = completed
-		case one == replica.Stopped && isPartlyHalted: // a plan with running = false has to see that something runs
+		case replicaStatus == replica.Stopped && isPartlyHalted: // "stopped" would hide from the next plan that instances still have to be stopped
 			return replica.Unfinished
-		case one != replica.Running:
-			return one
+		case replicaStatus != replica.Running:
+			return replicaStatus
 		}
 	}
 	return status
 }
 
-// observedEntries returns the attribute "services" as the server shows it.
-// It keeps from the prior entries what only the files say.
+// observedEntries builds the entries of the attribute "services" from the services on the server. Attributes that come from the Compose files are
+// copied from the prior entries.
 func observedEntries(all stack.Services, project string, prior map[string]entry) map[string]entry {
 	entries := map[string]entry{}
 	for name, s := range all {
@@ -86,13 +92,15 @@ func observedEntries(all stack.Services, project string, prior map[string]entry)
 			digest = i.Tags.Digest
 			version = i.Tags.Version
 		}
+
 		entries[s.Name] = entry{
 			"id": types.StringValue(project + "/" + name), "image": outcome.Text(s.Image), "digest": outcome.Text(cmp.Or(digest, s.Facts.Digest)),
-			"version": outcome.Text(version), "instance": outcome.Text(instance), "address": outcome.Text(address), "status": types.StringValue(statusOf(s)),
+			"version": outcome.Text(version), "instance": outcome.Text(instance), "address": outcome.Text(address),
+			"status":       types.StringValue(serviceStatus(s)),
 			"home_address": outcome.Text(s.Addresses().LAN), "mac_address": outcome.Text(s.Addresses().MAC), "nodes": nodesValue(s.Nodes()),
 			"host": outcome.Text(s.Host()),
 		}
-		for key, null := range ofFiles {
+		for key, null := range composeOnlyAttributes {
 			entries[s.Name][key] = null
 			if value := prior[s.Name][key]; value != nil && !value.IsUnknown() {
 				entries[s.Name][key] = value
@@ -102,6 +110,7 @@ func observedEntries(all stack.Services, project string, prior map[string]entry)
 	return entries
 }
 
+// nodesValue returns the attribute "nodes" of a service, which is null if there are no nodes.
 func nodesValue(nodes []string) types.List {
 	if len(nodes) == 0 {
 		return types.ListNull(types.StringType)
@@ -109,8 +118,9 @@ func nodesValue(nodes []string) types.List {
 	return outcome.Texts(nodes)
 }
 
-// withUnreachable returns the attribute "services" with that status for those that have a replica on an offline node. It reports false if none has.
-func withUnreachable(services types.Map, all stack.Services) (types.Map, bool) {
+// markUnreachable returns a copy of services in which each service with a replica on an offline node has the status "unreachable". It also reports
+// whether there is such a service.
+func markUnreachable(services types.Map, all stack.Services) (types.Map, bool) {
 	entries, found := entriesOf(services), false
 	for _, s := range all {
 		if !slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Unreachable() }) {
@@ -124,19 +134,25 @@ func withUnreachable(services types.Map, all stack.Services) (types.Map, bool) {
 	return servicesValue(entries), found
 }
 
-// ofFiles has the null values of the attributes that the server doesn't know.
-var ofFiles = entry{"labels": types.MapNull(types.StringType), "port": types.Int64Null()}
+// composeOnlyAttributes lists the attributes of a service that come from the Compose files and cannot be read from the server, each with its null
+// value.
+var composeOnlyAttributes = entry{"labels": types.MapNull(types.StringType), "port": types.Int64Null()}
 
-// withoutNewValues leaves ofFiles, single labels and the host null where an earlier release or an import has, so that these alone cause no change.
-func withoutNewValues(planned types.Map, state *model, project *compose.Project) types.Map {
+// keepLegacyValues prevents a plan from showing an update only because the state was written by an import or by an earlier release of the provider.
+// Such a state may lack labels, port and host, or hold values that were computed differently. In these cases, the values from the state replace the
+// planned ones.
+func keepLegacyValues(planned types.Map, state *model, project *compose.Project) types.Map {
 	if state == nil {
 		return planned
 	}
 	entries := entriesOf(planned)
 	for name, prior := range entriesOf(state.Services) {
 		s, _ := project.Service(name)
-		former, _ := types.MapValueFrom(context.Background(), types.StringType, s.FormerLabels)  // can't fail for strings
-		if entries[name] != nil && prior["port"].Equal(portValue(s.Exposed)) && s.Exposed != 0 { // see stack.ServiceChange.LowestPort
+		// Earlier releases left more label values null. The conversion can't fail for strings.
+		formerLabels, _ := types.MapValueFrom(context.Background(), types.StringType, s.FormerLabels)
+
+		// Keep a port that the Compose file exposes, even if the image exposes a lower one. See stack.ServiceChange.LowestPort.
+		if entries[name] != nil && prior["port"].Equal(portValue(s.Exposed)) && s.Exposed != 0 {
 			entries[name]["port"] = prior["port"]
 		}
 		if entries[name] != nil && prior["host"].IsNull() {
@@ -145,9 +161,9 @@ func withoutNewValues(planned types.Map, state *model, project *compose.Project)
 		switch {
 		case entries[name] == nil:
 		case prior["labels"].IsNull():
-			maps.Copy(entries[name], ofFiles)
-		case prior["labels"].Equal(former):
-			entries[name]["labels"] = former
+			maps.Copy(entries[name], composeOnlyAttributes)
+		case prior["labels"].Equal(formerLabels):
+			entries[name]["labels"] = formerLabels
 		}
 	}
 	return servicesValue(entries)
@@ -168,8 +184,8 @@ func sortedTexts(texts []string) types.List {
 	return outcome.Texts(append([]string{}, slices.Sorted(slices.Values(texts))...))
 }
 
-// planValue returns the attribute rollout_plan. state may be nil.
-func planValue(c stack.Change, state *model, edits argument.Edits) types.Object {
+// rolloutPlanValue returns the value of the attribute rollout_plan. edits names the arguments that have changed. state is nil for a new stack.
+func rolloutPlanValue(c stack.Change, state *model, edits argument.Edits) types.Object {
 	summary := outcome.Summary(cmp.Or(state, &model{}).RolloutPlan, c.Summary(edits.Names))
 	if edits.Unknown {
 		summary = types.StringUnknown()

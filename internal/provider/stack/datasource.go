@@ -21,13 +21,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
+// healthModel is the state of the data source homelabops_stack_health.
 type healthModel struct {
 	Name     string                    `tfsdk:"name"`
 	Healthy  bool                      `tfsdk:"healthy"`
 	Services map[string]*serviceHealth `tfsdk:"services"`
 }
 
-// serviceHealth lacks the output of a failed check, which could put a secret into the state.
+// serviceHealth is the result for one service. It omits the output of a failed check, which could leak a secret into the state.
 type serviceHealth struct {
 	Healthy bool   `tfsdk:"healthy"`
 	Status  string `tfsdk:"status"`
@@ -52,6 +53,7 @@ func NewHealthSource() datasource.DataSource {
 	}})
 }
 
+// readHealth runs the health checks of all services of a stack concurrently.
 func readHealth(ctx context.Context, c *connection.Connection, config tfsdk.Config) (any, diag.Diagnostics) {
 	m := healthModel{Healthy: true, Services: map[string]*serviceHealth{}}
 	diags := config.GetAttribute(ctx, path.Root("name"), &m.Name)
@@ -63,30 +65,35 @@ func readHealth(ctx context.Context, c *connection.Connection, config tfsdk.Conf
 		diags.AddError("No such stack", fmt.Sprintf("Project %q has no stack %q. Check the name and the project.", c.Project, m.Name))
 		return nil, diags
 	}
+
 	var checks sync.WaitGroup
 	for _, s := range all {
-		one := &serviceHealth{}
-		m.Services[s.Name] = one
-		checks.Go(func() { *one = healthOf(ctx, c.Engine, s) })
+		result := &serviceHealth{}
+		m.Services[s.Name] = result
+		checks.Go(func() { *result = checkServiceHealth(ctx, c.Engine, s) })
 	}
 	checks.Wait()
+
+	// A service that should exist but has no instance counts as missing.
 	for _, name := range all.Expected() {
 		m.Services[name] = cmp.Or(m.Services[name], &serviceHealth{Status: replica.Missing})
 	}
-	for _, one := range m.Services {
-		m.Healthy = m.Healthy && one.Healthy
+	for _, result := range m.Services {
+		m.Healthy = m.Healthy && result.Healthy
 	}
 	return &m, diags
 }
 
-func healthOf(ctx context.Context, e *rollout.Engine, s *stack.Service) serviceHealth {
+// checkServiceHealth runs the health check of a service once. A service that is missing, stopped or completed is not checked.
+func checkServiceHealth(ctx context.Context, e *rollout.Engine, s *stack.Service) serviceHealth {
 	want, stored := s.CheckableConfig()
-	switch status := statusOf(s); {
+	switch status := serviceStatus(s); {
 	case !stored || s.Seen.First() == nil:
 		return serviceHealth{Status: replica.Missing}
 	case status == completed, status == replica.Stopped, status == replica.Missing:
 		return serviceHealth{status == completed, status}
 	}
+
 	switch checked, err := e.CheckNow(ctx, stack.Kind, want, s.Seen); {
 	case errors.Is(err, health.ErrRestarting):
 		return serviceHealth{Status: "restarting"}

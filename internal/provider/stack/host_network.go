@@ -12,6 +12,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
+// This file defines and reads the argument host_network. Services that use the host's network under Docker get their own address on the user's home
+// network instead.
+
 type hostNetworkModel struct {
 	Parent    types.String `tfsdk:"parent"`
 	Addresses types.Map    `tfsdk:"addresses"`
@@ -31,18 +34,20 @@ func hostNetworkAttribute() schema.Attribute {
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Fixed addresses by service, such as `192.168.1.50/24`. Other services use DHCP.",
 			},
-			"gateway": text("Router for the services in `addresses`. Without it, they reach other networks through the server."),
+			"gateway": optionalString("Router for the services in `addresses`. Without it, they reach other networks through the server."),
 		},
 	}
 }
 
-func (d *reader) readHostNetwork(ctx context.Context) {
+// readHostNetwork validates the argument host_network and stores it in d.Input.
+func (d *argumentReader) readHostNetwork(ctx context.Context) {
 	const name, invalid = "host_network", "Invalid address"
 	at := path.Root(name)
 	var m hostNetworkModel
 	if !d.Given(name, d.m.HostNetwork) || !d.Fields(ctx, at, d.m.HostNetwork, &m) {
 		return
 	}
+
 	lan := compose.HostNetwork{Parent: m.Parent.ValueString(), Addresses: map[string]netip.Prefix{}}
 	for service, value := range m.Addresses.Elements() {
 		text, _ := value.(types.String)
@@ -52,6 +57,7 @@ func (d *reader) readHostNetwork(ctx context.Context) {
 		}
 		lan.Addresses[service] = address
 	}
+
 	if text := m.Gateway.ValueString(); text != "" {
 		lan.Gateway, _ = netip.ParseAddr(text)
 		if !lan.Gateway.Is4() {

@@ -12,8 +12,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// duringOutage is the plan of a stack without its node. If the user has changed nothing, it only warns, so that other resources go on.
-func duringOutage(name string, outage stack.Outage, unchanged bool) diag.Diagnostics {
+// outageDiagnostics reports that a stack cannot be changed because a cluster node that it needs is offline or evacuated. If the user has changed
+// nothing, the result is only a warning, so that other resources can still be applied.
+func outageDiagnostics(name string, outage stack.Outage, unchanged bool) diag.Diagnostics {
 	if unchanged {
 		return outcome.Warnings(noun, name, app.Warnings{{Title: "Stack is without its node", Text: outage.String() + "."}})
 	}
@@ -21,18 +22,19 @@ func duringOutage(name string, outage stack.Outage, unchanged bool) diag.Diagnos
 	return diag.Diagnostics{diag.NewErrorDiagnostic("Node is offline", text)}
 }
 
-// checkDeletion refuses to begin a destroy that could not delete the stack's network.
+// checkDeletion rejects a destroy while a node is offline, because Incus could not delete the stack's network then.
 func (r *Resource) checkDeletion(ctx context.Context, name string) diag.Diagnostics {
 	if !r.Connection.Known() {
 		return nil
 	}
+
 	nodes, err := fleet.Read(ctx, r.Connection.Reader.Incus)
 	if err != nil {
-		return nil // the destroy itself reports it
+		return nil // the destroy itself will report this error
 	}
 	err = stack.NetworkIsFixed(nodes, "a destroy deletes its network")
 	if err == nil {
 		return nil
 	}
-	return diag.Diagnostics{r.refusal(ctx, name, err)}
+	return diag.Diagnostics{r.diagnoseCheckError(ctx, name, err)}
 }

@@ -12,6 +12,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 )
 
+// This file defines and reads the `page` setting in a service's overrides. It configures the page check, which sends HTTP requests to the old and the
+// new version of a service, and fails an update if a page that used to respond no longer does.
+
 func pageAttribute() schema.Attribute {
 	return schema.SingleNestedAttribute{
 		Optional: true, MarkdownDescription: "[Page check](../guides/rollout-rules.md#the-page-check): a new version must answer where the old one did.",
@@ -19,8 +22,8 @@ func pageAttribute() schema.Attribute {
 			"enabled": schema.BoolAttribute{
 				Optional: true, MarkdownDescription: "If `false`, neither the pages nor the ports of the service are compared. Defaults to `true`.",
 			},
-			"path": text("URL path. Defaults to `/`."),
-			"host": text("Host header. Defaults to the name in a proxy's label or site, or else to `localhost`."),
+			"path": optionalString("URL path. Defaults to `/`."),
+			"host": optionalString("Host header. Defaults to the name in a proxy's label or site, or else to `localhost`."),
 		},
 	}
 }
@@ -30,7 +33,7 @@ var (
 	pageHost = regexp.MustCompile(`^([\w.-]+(:\d{1,5})?)?$`)
 )
 
-// readPage returns nil if the argument is not set.
+// readPage validates the `page` setting and reports problems to r. It returns nil if the setting is null or unknown.
 func readPage(r *argument.Reader, object types.Object) *page.Settings {
 	if !argument.Written(object) {
 		return nil

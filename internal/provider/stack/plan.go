@@ -25,22 +25,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
+// This file computes the Terraform plan of a stack. The planned values depend on the configuration, the Compose files and stack.Memory, which is the
+// stack as the last refresh saw it. The change is then checked against the server, which only adds warnings and errors. Configurations with unknown
+// values are handled in unknown.go.
+
 // ModifyPlan implements resource.ResourceWithModifyPlan.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	r.Plan(ctx, req, resp, r.plan)
 }
 
+// plan is the part of ModifyPlan that is specific to stacks.
 func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
-	if req.Plan.Raw.IsNull() {
+	if req.Plan.Raw.IsNull() { // a destroy
 		var name string
 		resp.Diagnostics.Append(req.State.GetAttribute(ctx, path.Root("name"), &name)...)
 		resp.Diagnostics.Append(r.checkDeletion(ctx, name)...)
 		return
 	}
+
 	var (
 		config, next model
 		state        *model
-		known        stack.Memory
+		memory       stack.Memory
 		project      string
 	)
 	resp.Diagnostics.Append(req.Config.Get(ctx, &config)...)
@@ -48,27 +54,34 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	if !req.State.Raw.IsNull() {
 		var diags diag.Diagnostics
 		state = &model{}
-		known, diags = recall(ctx, req.Private)
+		memory, diags = loadMemory(ctx, req.Private)
 		resp.Diagnostics.Append(slices.Concat(diags, req.State.Get(ctx, state), r.Connection.CheckProject(noun, state.ID.ValueString()))...)
 		defer func() { resp.Diagnostics = outcome.ExplainRemoval(resp.Diagnostics) }()
 	}
 	if r.Connection.Known() {
 		project = r.Connection.Project
 	}
+
 	arguments, diags := readArguments(ctx, &config, project)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
-	replaced := state != nil && (differs(config.Name, state.Name) || differs(config.Uplink, state.Uplink)) // Terraform then plans again, without a state
+
+	// A new name or uplink forces a new resource. Terraform then calls plan a second time, without a state, for the creation.
+	replaced := state != nil && (differs(config.Name, state.Name) || differs(config.Uplink, state.Uplink))
 	if replaced && r.Connection.Known() {
-		for name := range known.Services {
+		for name := range memory.Services {
 			r.Connection.Names.RecordSuccessor(name, arguments.Input.Name)
 		}
 	}
-	renames := workload.SuccessionIn(ctx, resp.Private).Renames // it was checked under its old name, and its node follows from the data
-	var d *stack.Draft
-	if config.known(ctx) && !replaced {
-		d, diags = load(ctx, arguments, known)
+
+	// A stack that takes over the data of its old name (renamed_from) is not planned in detail. It was checked under the old name, and its node
+	// depends on where the data is.
+	renames := workload.SuccessionIn(ctx, resp.Private).Renames
+
+	var draft *stack.Draft
+	if config.isFullyKnown(ctx) && !replaced {
+		draft, diags = loadDraft(ctx, arguments, memory)
 		if state != nil && slices.ContainsFunc(arguments.Input.Files, isMissing) {
 			diags = outcome.WithRemoval(diags)
 		}
@@ -76,72 +89,81 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 			return
 		}
 	}
-	if d != nil && state == nil {
-		resp.Diagnostics.Append(r.noteCreation(ctx, d, resp.Private)...)
+	if draft != nil && state == nil {
+		resp.Diagnostics.Append(r.recordCreation(ctx, draft, resp.Private)...)
 	}
-	if d == nil || renames || !r.Connection.Known() {
-		next.leaveUnknown(project)
+
+	// Without a complete plan, the computed attributes stay unknown. If unknown arguments are the only obstacle, plan as much as possible.
+	if draft == nil || renames || !r.Connection.Known() {
+		next.setComputedUnknown(project)
 		if !replaced && !renames && r.Connection.Known() {
-			warnings, diags := r.planPartly(ctx, req, &next, state, known)
+			warnings, diags := r.planWithUnknowns(ctx, req, &next, state, memory)
 			shown, more := r.Notes(req, resp).Filter(ctx, warnings)
 			resp.Diagnostics.Append(slices.Concat(diags, more, outcome.Warnings(noun, arguments.Input.Name, shown))...)
 		}
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 		return
 	}
-	known, diags = r.withCluster(ctx, &config, d, known)
+
+	memory, diags = r.withCluster(ctx, &config, draft, memory)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
-	r.hideSecrets(ctx, state, d)
+	r.hideSecrets(ctx, state, draft)
 	resp.Diagnostics.Append(r.Connection.UnknownDrained(ctx)...)
-	unchanged := req.Plan.Raw.Equal(req.State.Raw) && d.Project.Digest == state.Digest.ValueString()
-	c := r.planOf(d, state, known, !unchanged)
-	if c.Outage != nil {
-		resp.Diagnostics.Append(duringOutage(d.Input.Name, *c.Outage, unchanged)...)
+
+	unchanged := req.Plan.Raw.Equal(req.State.Raw) && draft.Project.Digest == state.Digest.ValueString()
+	change := r.computeChange(draft, state, memory, !unchanged)
+	if change.Outage != nil {
+		resp.Diagnostics.Append(outageDiagnostics(draft.Input.Name, *change.Outage, unchanged)...)
 		return
 	}
-	if c.Refusal != nil {
-		resp.Diagnostics.Append(r.refusal(ctx, d.Input.Name, c.Refusal))
+	if change.Refusal != nil {
+		resp.Diagnostics.Append(r.diagnoseCheckError(ctx, draft.Input.Name, change.Refusal))
 		return
 	}
 
-	r.claim(c, known)
-	if _, err := stack.CheckFolders(c.FolderUses(), r.Connection.Claims.UseFolders(d.Input.Name, c.FolderUses())); err != nil {
-		resp.Diagnostics.Append(r.refusal(ctx, d.Input.Name, err))
+	r.announceNewServices(change, memory)
+	if _, err := stack.CheckFolders(change.FolderUses(), r.Connection.Claims.UseFolders(draft.Input.Name, change.FolderUses())); err != nil {
+		resp.Diagnostics.Append(r.diagnoseCheckError(ctx, draft.Input.Name, err))
 		return
 	}
-	next.fill(c, state)
+
+	// First set the plan without the values that must not cause an update on their own: rollout_plan, and attributes that an older state lacks. They
+	// are added below if there is an update anyway.
+	next.setPlannedAttributes(change, state)
 	services := next.Services
-	next.Services = withoutNewValues(services, state, c.Project)
+	next.Services = keepLegacyValues(services, state, change.Project)
 	if state != nil {
 		next.RolloutPlan = state.RolloutPlan
 	}
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 
 	var warnings app.Warnings
+	hasChanges := len(change.Descriptions()) > 0 || !resp.Plan.Raw.Equal(req.State.Raw)
 	switch {
-	case len(c.Descriptions()) > 0 || !resp.Plan.Raw.Equal(req.State.Raw):
+	case hasChanges:
 		next.Services = services
-		next.RolloutPlan = planValue(c, state, argument.EditsOf(req.Config, req.State.Raw))
-		next.RestorePoints = next.plannedPoints(ctx, c, state)
-		next.PointDetails = next.plannedDetails(state)
+		next.RolloutPlan = rolloutPlanValue(change, state, argument.EditsOf(req.Config, req.State.Raw))
+		next.RestorePoints = next.plannedRestorePoints(ctx, change, state)
+		next.PointDetails = next.plannedPointDetails(state)
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
-		warnings, diags = r.review(ctx, c, &next, state)
-	case r.Connection.RepeatsNotes:
-		warnings, diags = r.review(ctx, c, &next, state)
+		warnings, diags = r.reviewChange(ctx, change, &next, state)
+	case r.Connection.RepeatsNotes: // the user wants to see all warnings again, even without a change
+		warnings, diags = r.reviewChange(ctx, change, &next, state)
 		diags = workload.Postpone(diags)
 	default:
-		warnings = slices.Concat(c.Warnings, c.WarningsWithoutChange())
+		warnings = slices.Concat(change.Warnings, change.WarningsWithoutChange())
 	}
 	resp.Diagnostics.Append(diags...)
 
 	shown, diags := r.Notes(req, resp).Filter(ctx, warnings)
-	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, d.Input.Name, shown), r.troubles(ctx, c, known))...)
+	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, draft.Input.Name, shown), r.healthWarnings(ctx, change, memory))...)
 }
 
-// planOf returns the change of a stack. edited is stack.Prior.Edited.
-func (r *Resource) planOf(d *stack.Draft, state *model, known stack.Memory, edited bool) stack.Change {
+// computeChange computes the change that takes the stack from state to the draft d. edited tells whether the arguments or the Compose files have
+// changed since the last apply.
+func (r *Resource) computeChange(d *stack.Draft, state *model, memory stack.Memory, edited bool) stack.Change {
 	d.Drained = r.Connection.Drained
 	d.Replaced = r.WasReplaced(d.Input.Name)
 	d.Follow.OnlyTroubles = r.Connection.ChecksHealth
@@ -149,7 +171,7 @@ func (r *Resource) planOf(d *stack.Draft, state *model, known stack.Memory, edit
 	if prior != nil {
 		prior.Edited = edited
 	}
-	return d.Plan(prior, known)
+	return d.Plan(prior, memory)
 }
 
 func isMissing(file string) bool {
@@ -160,66 +182,75 @@ func isMissing(file string) bool {
 // differs reports whether an argument is known to change.
 func differs(next, prior types.String) bool { return !next.IsUnknown() && !next.Equal(prior) }
 
-// claim keeps Apps that use a new service from reporting it as missing.
-func (r *Resource) claim(c stack.Change, known stack.Memory) {
+// announceNewServices records the services that the change creates, so that the plans of Apps that use them don't report them as missing.
+func (r *Resource) announceNewServices(c stack.Change, memory stack.Memory) {
 	for _, s := range c.Services {
-		if !s.Removed() && known.Services[s.Want.App.Name] == nil {
+		if !s.Removed() && memory.Services[s.Want.App.Name] == nil {
 			r.Connection.Claims.See(s.Want.App.Name)
 		}
 	}
 }
 
-// review returns all warnings and errors of a change.
-func (r *Resource) review(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
+// reviewChange returns all warnings and errors of a change, including those from checks on the server.
+func (r *Resource) reviewChange(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
 	warnings := slices.Concat(c.Warnings, c.AllWarnings())
-	found, diags := r.look(ctx, c, next, state)
-	if state == nil && c.Replaced && diags.HasError() { // with -replace, Terraform would show these beside those of the update, under the same titles
+	found, diags := r.checkOnServer(ctx, c, next, state)
+	// With -replace, Terraform plans both an update and a creation, and would show the warnings of both under the same titles.
+	if state == nil && c.Replaced && diags.HasError() {
 		warnings = nil
 	}
 	warnings.Add(found...)
 
-	if c.Unattended { // an error would also block other resources, and a destroy
+	// If only a moved image tag causes the update, report errors as warnings. An error would also block other resources, and a destroy.
+	if c.Unattended {
 		diags = workload.Postpone(diags)
 	}
 	return warnings, diags
 }
 
-// troubles returns the warnings about services that keep crashing or are unhealthy, and about their pools and adopted folders.
-// It leaves out those that the plan changes. A start is no change: the refresh may have come between a crash and the next run.
-func (r *Resource) troubles(ctx context.Context, c stack.Change, known stack.Memory) diag.Diagnostics {
-	all := known.Services.WrittenFolders(ctx, r.Connection.Client)
-	var pools diag.Diagnostics
-	serves := map[string]bool{}
+// healthWarnings warns about services that keep crashing or are unhealthy, about full storage pools, and about adopted folders that were modified
+// after they were copied into a volume.
+//
+// The health of a service is not reported if the plan changes its instances. Merely starting an instance does not count as such a change, because the
+// refresh may have seen the instance between a crash and its restart.
+func (r *Resource) healthWarnings(ctx context.Context, c stack.Change, memory stack.Memory) diag.Diagnostics {
+	warnings := memory.Services.WrittenFolders(ctx, r.Connection.Client)
+	var poolWarnings diag.Diagnostics
+	needsCheck := map[string]bool{} // by App name: the service should be running and has no known problem
 	for _, s := range c.Services {
-		before := known.Services[s.Want.App.Name]
+		before := memory.Services[s.Want.App.Name]
 		if before == nil {
 			continue
 		}
 
-		pools.Append(r.Connection.FullPools(ctx, before.Seen)...)
+		poolWarnings.Append(r.Connection.FullPools(ctx, before.Seen)...)
 		if !s.Plan.ChangesInstances() && !s.IsStopped() {
 			found := r.Connection.Reader.HealthWarnings(ctx, before.Seen)
-			all = append(all, found...)
-			serves[s.Want.App.Name] = len(found) == 0 && s.Plan.Empty() && !before.Ended
+			warnings = append(warnings, found...)
+			needsCheck[s.Want.App.Name] = len(found) == 0 && s.Plan.Empty() && !before.Ended
 		}
 	}
+
+	// If the provider is configured to do so, also run the health checks now.
 	if r.Connection.ChecksHealth {
-		w, _ := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client) // after an error, it may still have some services
+		w, _ := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client) // even after an error, w may contain some services
 		for _, want := range w.Deployment.Services {
-			if serves[want.App.Name] {
-				all = append(all, r.Connection.Engine.Unhealthy(ctx, stack.Kind, want.DesiredState)...)
+			if needsCheck[want.App.Name] {
+				warnings = append(warnings, r.Connection.Engine.Unhealthy(ctx, stack.Kind, want.DesiredState)...)
 			}
 		}
 	}
-	return append(outcome.Warnings(noun, c.Input.Name, all), pools...)
+	return append(outcome.Warnings(noun, c.Input.Name, warnings), poolWarnings...)
 }
 
-// leaveUnknown plans the attributes without the files. project is empty if it is unknown.
-func (m *model) leaveUnknown(project string) {
+// setComputedUnknown plans the computed attributes when the change cannot be computed yet, which makes most of them unknown. project is the Incus
+// project, or empty if it is not known yet.
+func (m *model) setComputedUnknown(project string) {
 	m.ID = types.StringUnknown()
 	if project != "" && !m.Name.IsUnknown() {
 		m.ID = types.StringValue(project + "/" + m.Name.ValueString())
 	}
+
 	m.Network = types.StringUnknown()
 	m.Drill = types.StringNull()
 	m.Sandbox = types.StringNull()
@@ -235,8 +266,8 @@ func (m *model) leaveUnknown(project string) {
 	m.RolloutPlan = types.ObjectUnknown(planType)
 }
 
-// refusal returns the diagnostic for an error of stack.Change.Inspect.
-func (r *Resource) refusal(ctx context.Context, name string, err error) diag.Diagnostic {
+// diagnoseCheckError converts an error from planning a change, or from checking it on the server, into a diagnostic.
+func (r *Resource) diagnoseCheckError(ctx context.Context, name string, err error) diag.Diagnostic {
 	text := fmt.Sprintf("Stack %q: %s\n\nNothing was changed.", name, outcome.Cause(err))
 	switch {
 	case errors.Is(err, inventory.ErrExists):
@@ -247,7 +278,8 @@ func (r *Resource) refusal(ctx context.Context, name string, err error) diag.Dia
 	return r.Connection.Diagnose(ctx, fmt.Sprintf("check stack %q on the server", name), err)
 }
 
-func unreadAdvice(errs ...error) string {
+// unreadableImageAdvice tells the user what to do about errors from reading an image's metadata from its registry.
+func unreadableImageAdvice(errs ...error) string {
 	const need = "A stack needs it to find the image's volumes and health check. "
 	switch err := errors.Join(errs...); {
 	case errors.Is(err, registry.ErrRateLimit):
@@ -261,38 +293,40 @@ func unreadAdvice(errs ...error) string {
 	return need + "Check the name, and `image_remotes` of the provider."
 }
 
-// look queries the server for problems that would fail the apply.
-func (r *Resource) look(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
+// checkOnServer queries the server for problems that would make the apply fail.
+func (r *Resource) checkOnServer(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
 	name := c.Input.Name
-	w, err := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client)
-	if state == nil && errors.Is(err, inventory.ErrExists) { // the same apply may destroy it first
-		w.Warnings.Addf("Name in use", "unless this plan replaces it, the apply fails: %s", outcome.Cause(err))
-		return w.Warnings, r.checkReplacement(ctx, c, next)
+	work, err := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client)
+	// A name conflict is only a warning, because the same apply may destroy the existing stack first.
+	if state == nil && errors.Is(err, inventory.ErrExists) {
+		work.Warnings.Addf("Name in use", "unless this plan replaces it, the apply fails: %s", outcome.Cause(err))
+		return work.Warnings, r.checkReplacement(ctx, c, next)
 	}
 	if err != nil {
-		return w.Warnings, diag.Diagnostics{r.refusal(ctx, name, err)}
+		return work.Warnings, diag.Diagnostics{r.diagnoseCheckError(ctx, name, err)}
 	}
 
-	for _, err := range w.Unread {
-		w.Warnings.Addf("Update will fail", "%s %s", outcome.Cause(err), unreadAdvice(err))
+	for _, err := range work.Unread {
+		work.Warnings.Addf("Update will fail", "%s %s", outcome.Cause(err), unreadableImageAdvice(err))
 	}
+
 	var deadline time.Duration
-	for _, want := range w.Deployment.Services {
+	for _, want := range work.Deployment.Services {
 		deadline = max(deadline, want.Rollout.HealthyDeadline)
 	}
-	w.Warnings.Add(next.limits().Warnings(state == nil, deadline)...)
+	work.Warnings.Add(next.timeouts().Warnings(state == nil, deadline)...)
 
-	forecast, err := w.Forecast(ctx)
-	w.Warnings.Add(forecast.Warnings...)
+	forecast, err := work.Forecast(ctx)
+	work.Warnings.Add(forecast.Warnings...)
 	if err != nil {
-		return w.Warnings, diag.Diagnostics{r.refusal(ctx, name, err)}
+		return work.Warnings, diag.Diagnostics{r.diagnoseCheckError(ctx, name, err)}
 	}
-	more, err := operation.Check(ctx, w.Reader(), next.request(w, state), forecast.Services)
+	more, err := operation.Check(ctx, work.Reader(), next.goal(work, state), forecast.Services)
 	if err != nil {
-		return w.Warnings, diag.Diagnostics{r.refusal(ctx, name, err)}
+		return work.Warnings, diag.Diagnostics{r.diagnoseCheckError(ctx, name, err)}
 	}
 
 	warnings, diags := r.Diagnose(name, append(forecast.Problems, more...))
-	w.Warnings.Add(warnings...)
-	return w.Warnings, diags
+	work.Warnings.Add(warnings...)
+	return work.Warnings, diags
 }

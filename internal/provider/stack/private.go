@@ -12,46 +12,53 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
+// This file stores stack.Memory, which is the stack as it was last read from the server, in Terraform's private state. The observed instances of each
+// service are stored under separate keys, with the same functions that an App uses.
+
+// memoryKey is the key of stack.Memory in the private state.
 const memoryKey = "stack"
 
-// ofService is the part of private state that belongs to one service.
-type ofService struct {
+// servicePrivateState gives one service its own keys in the private state, by appending the name of the service's App to each key.
+type servicePrivateState struct {
 	workload.Private
 	app string
 }
 
 // GetKey implements outcome.Private.
-func (p ofService) GetKey(ctx context.Context, key string) ([]byte, diag.Diagnostics) {
+func (p servicePrivateState) GetKey(ctx context.Context, key string) ([]byte, diag.Diagnostics) {
 	return p.Private.GetKey(ctx, key+"/"+p.app)
 }
 
 // SetKey implements outcome.PrivateSetter.
-func (p ofService) SetKey(ctx context.Context, key string, value []byte) diag.Diagnostics {
+func (p servicePrivateState) SetKey(ctx context.Context, key string, value []byte) diag.Diagnostics {
 	return p.Private.SetKey(ctx, key+"/"+p.app, value)
 }
 
-func recall(ctx context.Context, from workload.Private) (stack.Memory, diag.Diagnostics) {
+// loadMemory reads stack.Memory from the private state. The result is empty if nothing usable is stored.
+func loadMemory(ctx context.Context, from workload.Private) (stack.Memory, diag.Diagnostics) {
 	var m stack.Memory
-	kept, diags := outcome.Load(ctx, from, memoryKey, &m)
-	if !kept {
+	found, diags := outcome.Load(ctx, from, memoryKey, &m)
+	if !found {
 		m = stack.Memory{}
 	}
 	for name, s := range m.Services {
 		var more diag.Diagnostics
-		s.Seen, _, more = outcome.LoadObserved(ctx, ofService{from, name})
+		s.Seen, _, more = outcome.LoadObserved(ctx, servicePrivateState{from, name})
 		diags.Append(more...)
 	}
+
 	if m.Tags == nil {
 		m.Tags = map[string]*follow.Record{}
 	}
 	return m, diags
 }
 
-func remember(ctx context.Context, to workload.Private, m stack.Memory) diag.Diagnostics {
+// saveMemory writes m to the private state.
+func saveMemory(ctx context.Context, to workload.Private, m stack.Memory) diag.Diagnostics {
 	m.Format = app.Format
 	diags := outcome.Save(ctx, to, memoryKey, m)
 	for name, s := range m.Services {
-		diags.Append(outcome.SaveObserved(ctx, ofService{to, name}, s.Seen)...)
+		diags.Append(outcome.SaveObserved(ctx, servicePrivateState{to, name}, s.Seen)...)
 	}
 	return diags
 }

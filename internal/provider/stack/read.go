@@ -22,64 +22,75 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// Refresh implements workload.Workload. It reads no files, so a refresh works without them.
-func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics) {
+// Refresh implements workload.Workload. It returns the state as read from the server, or nil if the stack no longer exists. It does not read the
+// Compose files, so a refresh works without them.
+func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics) {
 	m := o.state
-	var former []*inventory.Instance
-	for _, s := range o.known.Services {
-		former = append(former, s.Seen.Instances()...)
+	var previousInstances []*inventory.Instance
+	for _, s := range o.memory.Services {
+		previousInstances = append(previousInstances, s.Seen.Instances()...)
 	}
 
 	reader := *o.Connection.Reader
-	reader.States = inventory.OwnStates // a list with all states is no quicker for a whole home, and much slower for one stack
+	// Request the runtime state of this stack's instances only. Listing the states of all instances is no faster for a refresh of all stacks, and
+	// much slower for a single stack.
+	reader.States = inventory.OwnStates
 	if diags = o.observe(ctx, &reader, m); diags.HasError() {
 		return nil, diags
 	}
-	if o.known.Services.Empty() {
+
+	// The stack is gone only if neither its instances nor its network exist.
+	if o.memory.Services.Empty() {
 		if exists, err := m.network(o.Connection.Project).Exists(ctx, o.Connection.Client); err == nil && !exists {
-			return nil, append(diags, outcome.Warnings(noun, m.Name.ValueString(), app.GoneVolumes(reader.GoneVolumes(ctx, former)))...)
+			return nil, append(diags, outcome.Warnings(noun, m.Name.ValueString(), app.GoneVolumes(reader.GoneVolumes(ctx, previousInstances)))...)
 		}
 	}
-	if all := o.known.Services.Sorted(); len(all) > 0 {
+
+	if all := o.memory.Services.Sorted(); len(all) > 0 {
 		diags.Append(o.RefreshProtection(ctx, m.Name.ValueString(), &m.Protection, m.Rollout, all[0].Seen.Project)...)
-		diags.Append(o.noteLostRules(ctx, m, all[0].Seen.Project)...)
+		diags.Append(o.checkFirewallRules(ctx, m, all[0].Seen.Project)...)
 		diags.Append(outcome.Warnings(noun, m.Name.ValueString(), stack.MissingSockets(all[0].Seen.Project, m.Name.ValueString()))...)
 	}
-	for _, s := range o.known.Services {
+	for _, s := range o.memory.Services {
 		o.Connection.Reader.MarkUnhealthy(ctx, s.Seen)
 	}
 	diags.Append(o.refreshTags(ctx)...)
-	return m, append(diags, remember(ctx, o.private, o.known)...)
+	return m, append(diags, saveMemory(ctx, o.private, o.memory)...)
 }
 
-// noteLostRules makes the next plan restore the stack's rules in the server's firewall. Incus changes no bridge while a node is offline.
-func (o *opened) noteLostRules(ctx context.Context, m *model, project inventory.Project) diag.Diagnostics {
+// checkFirewallRules warns if the stack's rules are missing from the server's firewall, and marks the network as drifted so that the next apply
+// restores them. The network is not marked while a node is offline, because Incus cannot change a bridge then.
+func (o *stackWorkload) checkFirewallRules(ctx context.Context, m *model, project inventory.Project) diag.Diagnostics {
 	lost, warnings := o.Connection.Reader.LostRules(ctx, project, m.Name.ValueString())
-	if len(lost) > 0 && len(o.known.Cluster.Offline()) == 0 {
+	if len(lost) > 0 && len(o.memory.Cluster.Offline()) == 0 {
 		m.NetworkStatus = types.StringValue(replica.Drifted)
 	}
 	return outcome.Warnings(noun, m.Name.ValueString(), warnings)
 }
 
-// observe updates the computed attributes of m and the memory from the server.
-func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.Diagnostics {
-	name, n := m.Name.ValueString(), m.network(o.Connection.Project)
+// observe reads the stack from the server, and updates the computed attributes of m and o.memory.
+func (o *stackWorkload) observe(ctx context.Context, e *rollout.Engine, m *model) diag.Diagnostics {
+	name, stackNetwork := m.Name.ValueString(), m.network(o.Connection.Project)
 	failed := func(err error) diag.Diagnostics {
 		return diag.Diagnostics{o.Connection.Diagnose(ctx, fmt.Sprintf("refresh stack %q", name), err)}
 	}
-	all, err := stack.Observe(ctx, e, name, o.known.Services)
+
+	all, err := stack.Observe(ctx, e, name, o.memory.Services)
 	if err != nil {
 		return failed(err)
 	}
-	o.known.Cluster, err = stack.ReadCluster(ctx, e, o.siteOf(m), all)
+	o.memory.Cluster, err = stack.ReadCluster(ctx, e, o.clusterSettings(m), all)
 	if err != nil {
 		return failed(err)
 	}
-	if services, hidden := withUnreachable(m.Services, all); hidden { // the server tells only the names of the instances
-		o.known.Services, m.Services = all, services
+
+	// For instances on an offline node, Incus reports only the names. Mark their services as unreachable, and keep the rest of the state.
+	if services, anyUnreachable := markUnreachable(m.Services, all); anyUnreachable {
+		o.memory.Services, m.Services = all, services
 		return nil
 	}
-	matches, err := all.NetworkMatches(ctx, e, n, o.known.Cluster)
+
+	matches, err := all.NetworkMatches(ctx, e, stackNetwork, o.memory.Cluster)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return failed(err)
 	}
@@ -93,71 +104,77 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 			endpoints = append(endpoints, endpointsOf(config)...)
 		}
 	}
-	o.known.Services = all
-	o.known.RecordSpace(points, m.policy(ctx).KeepSnapshots)
-	m.ID = types.StringValue(n.Project + "/" + name)
-	m.Network = types.StringValue(all.MainNetwork(n))
+
+	o.memory.Services = all
+	o.memory.RecordSpace(points, m.policy(ctx).KeepSnapshots)
+	m.ID = types.StringValue(stackNetwork.Project + "/" + name)
+	m.Network = types.StringValue(all.MainNetwork(stackNetwork))
 	m.NetworkStatus = types.StringValue(ready)
 	if !matches {
 		m.NetworkStatus = types.StringValue(replica.Drifted)
 	}
-	m.Services = servicesValue(observedEntries(all, n.Project, entriesOf(m.Services)))
+	m.Services = servicesValue(observedEntries(all, stackNetwork.Project, entriesOf(m.Services)))
 	m.Endpoints = sortedTexts(endpoints)
 	m.RestorePoints = pointNames(points)
 	m.PointDetails = pointDetails(points)
 	return nil
 }
 
-func (r *Resource) siteOf(m *model) stack.ClusterSettings {
-	at := stack.ClusterSettings{Stack: m.Name.ValueString(), ManagerGroup: r.Connection.ManagerGroup, StoragePool: m.StoragePool.ValueString()}
-	at.Profiles = new(argument.Reader).List("profiles", m.Profiles)
+// clusterSettings returns the settings that stack.ReadCluster needs.
+func (r *Resource) clusterSettings(m *model) stack.ClusterSettings {
+	settings := stack.ClusterSettings{Stack: m.Name.ValueString(), ManagerGroup: r.Connection.ManagerGroup, StoragePool: m.StoragePool.ValueString()}
+	settings.Profiles = new(argument.Reader).List("profiles", m.Profiles)
 	if m.Profiles.IsNull() {
-		at.Profiles = []string{"default"}
+		settings.Profiles = []string{"default"}
 	}
-	return at
+	return settings
 }
 
-// withCluster completes a memory that no refresh has written: that of a new stack, or of an earlier release.
-func (r *Resource) withCluster(ctx context.Context, m *model, d *stack.Draft, known stack.Memory) (stack.Memory, diag.Diagnostics) {
-	if known.Cluster != nil {
-		return known, nil
+// withCluster returns memory with its Cluster field set, and reads the cluster from the server if necessary. The field is missing for a new stack,
+// and in private state that an earlier release of the provider wrote.
+func (r *Resource) withCluster(ctx context.Context, m *model, d *stack.Draft, memory stack.Memory) (stack.Memory, diag.Diagnostics) {
+	if memory.Cluster != nil {
+		return memory, nil
 	}
 
-	at := r.siteOf(m)
+	settings := r.clusterSettings(m)
 	for _, s := range d.Project.Services {
-		at.Apps = append(at.Apps, s.App.Name)
+		settings.Apps = append(settings.Apps, s.App.Name)
 	}
 
 	var err error
-	known.Cluster, err = stack.ReadCluster(ctx, r.Connection.Reader, at, known.Services)
+	memory.Cluster, err = stack.ReadCluster(ctx, r.Connection.Reader, settings, memory.Services)
 	if err != nil {
-		return known, diag.Diagnostics{r.refusal(ctx, m.Name.ValueString(), err)}
+		return memory, diag.Diagnostics{r.diagnoseCheckError(ctx, m.Name.ValueString(), err)}
 	}
-	return known, nil
+	return memory, nil
 }
 
-// refreshTags asks the registries about the tags of the services.
-func (o *opened) refreshTags(ctx context.Context) diag.Diagnostics {
+// refreshTags implements follow_tags. It queries the registries for the builds that the services' image tags point to now, and records them in
+// o.memory for the plan. Records of images that are no longer followed are deleted.
+func (o *stackWorkload) refreshTags(ctx context.Context) diag.Diagnostics {
 	policy := follow.Policy{MinAge: argument.ParseInterval(o.state.MinAge.ValueString()), OnlyTroubles: o.Connection.ChecksHealth}
 	now := o.Connection.Reader.Clock.Now()
 
 	var warnings app.Warnings
-	asked, tags := map[string]bool{}, o.known.Tags
-	for _, s := range o.known.Services.Sorted() {
+	queried, tags := map[string]bool{}, o.memory.Tags
+	for _, s := range o.memory.Services.Sorted() {
 		source, ok := follow.SourceOf(o.Connection.Reader, s.Image, stack.Kind)
-		i := s.Seen.First()
-		if !o.state.FollowTags.ValueBool() || !ok || i == nil || asked[s.Image] {
+		first := s.Seen.First()
+		if !o.state.FollowTags.ValueBool() || !ok || first == nil || queried[s.Image] {
 			continue
 		}
-		asked[s.Image] = true
+
+		queried[s.Image] = true
 		tags[s.Image] = cmp.Or(tags[s.Image], &follow.Record{})
 		tags[s.Image].RecordDevices(s.Seen)
-		if err := tags[s.Image].Refresh(ctx, source, i.Tags.Digest, i.Tags.Image); err != nil {
+		if err := tags[s.Image].Refresh(ctx, source, first.Tags.Digest, first.Tags.Image); err != nil {
 			warnings = append(warnings, o.TagNotChecked(s.Image, source, err))
 		}
-		tags[s.Image].Recall(i, o.state.FollowRetry.ValueString())
-		tags[s.Image].Track(ctx, source, policy, now, i)
+		tags[s.Image].Recall(first, o.state.FollowRetry.ValueString())
+		tags[s.Image].Track(ctx, source, policy, now, first)
 	}
-	maps.DeleteFunc(tags, func(image string, _ *follow.Record) bool { return !asked[image] })
+
+	maps.DeleteFunc(tags, func(image string, _ *follow.Record) bool { return !queried[image] })
 	return outcome.Warnings(noun, o.state.Name.ValueString(), warnings)
 }

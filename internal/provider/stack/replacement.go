@@ -13,8 +13,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// noteCreation tells a destroy that may come first, and the Apps that use the services, what a creation brings.
-func (r *Resource) noteCreation(ctx context.Context, d *stack.Draft, private workload.Private) diag.Diagnostics {
+// This file checks plans in which Terraform replaces the whole resource, for example with -replace. Terraform plans the creation while the old stack
+// still exists, and then destroys the old stack first. A problem that only the creation noticed would leave the user without a running stack, so it
+// has to be found in the plan.
+
+// recordCreation records what a planned creation will need and provide. The images go into the private state, for a destroy that may precede the
+// creation. The names of the services are announced to the plans of Apps that use them.
+func (r *Resource) recordCreation(ctx context.Context, d *stack.Draft, private workload.Private) diag.Diagnostics {
 	var apps []renderer.App
 	for _, s := range d.Project.Services {
 		apps = append(apps, s.App)
@@ -25,8 +30,8 @@ func (r *Resource) noteCreation(ctx context.Context, d *stack.Draft, private wor
 	return workload.RecordImages(ctx, private, apps...)
 }
 
-// checkReplacement returns the errors of a creation whose stack still runs. It checks the update to the same configuration, because the creation
-// finds the same data, and would refuse only after the destroy.
+// checkReplacement returns the errors of a planned creation whose stack still exists. It checks the creation as if it were an update to the same
+// configuration, because the new stack will find the same data.
 func (r *Resource) checkReplacement(ctx context.Context, creation stack.Change, next *model) diag.Diagnostics {
 	name := creation.Input.Name
 	if diags := r.checkDeletion(ctx, name); diags.HasError() {
@@ -34,13 +39,14 @@ func (r *Resource) checkReplacement(ctx context.Context, creation stack.Change, 
 	}
 	problems, err := r.problemsAsUpdate(ctx, creation, next)
 	if err != nil {
-		return diag.Diagnostics{r.refusal(ctx, name, err)}
+		return diag.Diagnostics{r.diagnoseCheckError(ctx, name, err)}
 	}
 
 	_, errs := r.Diagnose(name, problems)
 	return errs
 }
 
+// problemsAsUpdate plans the configuration of a creation as an update of the existing stack, and returns the problems of that update.
 func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, next *model) ([]inventory.Problem, error) {
 	name := creation.Input.Name
 	running, err := stack.Observe(ctx, r.Connection.Reader, name, nil)
@@ -52,21 +58,24 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := stack.ReadCluster(ctx, reader, r.siteOf(next), running)
+	cluster, err := stack.ReadCluster(ctx, reader, r.clusterSettings(next), running)
 	if err != nil {
 		return nil, err
 	}
 
+	// A creation has no state, so rebuild the prior state from the record that is stored on the instances.
 	prior := stack.Prior{Digest: stored.Digest, RestorePoint: argument.PackedText(stored.Arguments, "restore_point"), Applied: true, Edited: true}
 	d := stack.Draft{Arguments: creation.Arguments, Project: creation.Project}
 	w, err := d.Plan(&prior, stack.Memory{Services: running, Cluster: cluster}).Inspect(ctx, reader, r.Connection.Client)
 	if err != nil {
 		return nil, err
 	}
-	if what := w.ReplacementBlocker(); what != "" {
-		return []inventory.Problem{workload.RefuseReplacement(what)}, nil
+
+	if blocker := w.ReplacementBlocker(); blocker != "" {
+		return []inventory.Problem{workload.RefuseReplacement(blocker)}, nil
 	}
-	if argument.PackedText(stored.Arguments, "uplink") != creation.Network.Uplink { // it gets another kind of network
+	// With another uplink, the new stack gets another kind of network, so the checks of an update don't apply.
+	if argument.PackedText(stored.Arguments, "uplink") != creation.Network.Uplink {
 		return nil, nil
 	}
 
@@ -74,28 +83,29 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 	if err != nil {
 		return nil, err
 	}
-	more, err := operation.Check(ctx, reader, next.request(w, next), forecast.Services)
+	more, err := operation.Check(ctx, reader, next.goal(w, next), forecast.Services)
 	return append(forecast.Problems, more...), err
 }
 
-// checkReplacementPartly refuses the arguments that a replacement would not carry out, whatever its unknown values are.
-func (p *partial) checkReplacementPartly(ctx context.Context) diag.Diagnostics {
+// checkReplacementArguments is the counterpart of checkReplacement for a configuration with unknown values. It rejects arguments that only an update
+// would act on, regardless of what the unknown values turn out to be.
+func (p *partialPlanner) checkReplacementArguments(ctx context.Context) diag.Diagnostics {
 	if p.state != nil || p.unknown.Has("name") {
 		return nil
 	}
 
-	arguments, _ := readArguments(ctx, &p.assumed, p.Connection.Project) // a value that was left out may be required
+	arguments, _ := readArguments(ctx, &p.assumed, p.Connection.Project) // ignore errors, which may be about an unknown value that was left out
 	name := arguments.Input.Name
 	running, err := stack.Observe(ctx, p.Connection.Reader, name, nil)
-	if err != nil || !running.WasCreated() { // its project may not exist yet
+	if err != nil || !running.WasCreated() { // an error may only mean that the Incus project does not exist yet
 		return nil
 	}
 
 	stored, _ := running.Stored()
-	what := arguments.ReplacementBlocker(running, argument.PackedText(stored.Arguments, "restore_point"))
-	if what == "" {
+	blocker := arguments.ReplacementBlocker(running, argument.PackedText(stored.Arguments, "restore_point"))
+	if blocker == "" {
 		return nil
 	}
-	_, errs := p.Diagnose(name, []inventory.Problem{workload.RefuseReplacement(what)})
+	_, errs := p.Diagnose(name, []inventory.Problem{workload.RefuseReplacement(blocker)})
 	return errs
 }

@@ -1,4 +1,6 @@
-// Package stack implements homelabops_stack. It has the schema, the state and the diagnostics; internal/stack has the logic.
+// Package stack implements the resource homelabops_stack, which runs the services of a Compose file on Incus, and the data source
+// homelabops_stack_health. It handles the Terraform side: schema, state and diagnostics. The planning and deployment logic is in internal/stack,
+// which the files of this package import under the same name, stack.
 package stack
 
 import (
@@ -13,9 +15,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
+// noun names the resource in diagnostics.
 const noun = "Stack"
 
-// Resource implements homelabops_stack.
+// Resource implements homelabops_stack. The embedded Lifecycle provides Create, Read, Update and Delete, and calls Open for the steps that are
+// specific to stacks.
 type Resource struct{ workload.Lifecycle }
 
 var (
@@ -38,7 +42,7 @@ func (r *Resource) Metadata(_ context.Context, req resource.MetadataRequest, res
 	resp.TypeName = req.ProviderTypeName + "_stack"
 }
 
-// ValidateConfig implements resource.ResourceWithValidateConfig. It reads no files: the plan does.
+// ValidateConfig implements resource.ResourceWithValidateConfig. It only checks the arguments. The Compose files are checked in the plan.
 func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConfigRequest, resp *resource.ValidateConfigResponse) {
 	var config model
 	if resp.Diagnostics.Append(req.Config.Get(ctx, &config)...); !resp.Diagnostics.HasError() {
@@ -47,12 +51,13 @@ func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConf
 	}
 }
 
-// ImportState implements resource.ResourceWithImportState. It reads the arguments that are stored on the stack's instances.
+// ImportState implements resource.ResourceWithImportState. It restores the arguments from the copy that is stored on the stack's instances.
 func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequest, resp *resource.ImportStateResponse) {
 	name, diags := r.ImportedName(ctx, req)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
+
 	all, err := stack.Observe(ctx, r.Connection.Engine, name, nil)
 	if err != nil {
 		r.ImportFailed(ctx, name, err, resp)
@@ -65,6 +70,7 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 			r.Connection.Project, name))
 		return
 	}
+
 	argument.Restore(ctx, &resp.State, record.Arguments) // arguments that are missing appear as changes in the next plan
 	resp.Diagnostics.Append(resp.State.SetAttribute(ctx, path.Root("digest"), record.Digest)...)
 	r.Imported(ctx, name, resp)

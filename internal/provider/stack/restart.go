@@ -16,22 +16,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// Restart restarts some services of a stack in the order in which they start. Without services, it restarts all that should run.
+// Restart restarts the given services of a stack in their start order. If services is empty, it restarts all services that should be running. It runs
+// outside an apply, so it uses the configuration that is stored on the instances.
 func Restart(ctx context.Context, c *connection.Connection, name string, services []string) (rollout.Restarted, error) {
 	r := NewResource().(*Resource)
 	r.Connection = c
 	r.hideSecrets(ctx, nil, nil)
 
-	var unchecked app.Warnings
+	// Secrets are not stored with the configuration, so a health check that needs one is skipped with a warning.
+	var skippedChecks app.Warnings
 	choose := func(ctx context.Context, e *rollout.Engine) ([]plan.Request, error) {
 		all, err := stack.Observe(ctx, e, name, nil)
 		if err != nil {
 			return nil, err
 		}
+
 		wants, err := restartRequests(all, services)
 		for _, want := range wants {
 			if stored, _ := all[want.App.Name].Config(); stored.App.Health != nil && want.App.Health == nil {
-				unchecked.Addf("Health check skipped", "the check of %s needs a secret, so the restart only saw that it keeps running. "+
+				skippedChecks.Addf("Health check skipped", "the check of %s needs a secret, so the restart only saw that it keeps running. "+
 					"`homelabops status %s` shows the result of its own check.", want.App.Name, name)
 			}
 		}
@@ -39,19 +42,23 @@ func Restart(ctx context.Context, c *connection.Connection, name string, service
 	}
 
 	result, err := operation.RestartServices(ctx, c.Engine, network.Network{Project: c.Project, Owner: name}, choose)
-	result.Warnings.Add(unchecked...)
+	result.Warnings.Add(skippedChecks...)
 	return result, err
 }
 
+// restartRequests returns the requests for restarting the chosen services, or all services that should be running if chosen is empty.
 func restartRequests(all stack.Services, chosen []string) (wants []plan.Request, err error) {
 	stored, _ := all.Stored()
 	for _, s := range all.Sorted() {
-		if s.Seen.WasInterrupted() && !s.Seen.Halted() { // its rollback may have to stop the other services
+		// Rolling back an interrupted apply may have to stop the other services too, so no service is restarted until that is done.
+		if s.Seen.WasInterrupted() && !s.Seen.Halted() {
 			return nil, errors.New("an apply was interrupted. Apply again first")
 		}
 
-		shouldRun := !s.Ended && !s.Seen.Halted() // a migration must not run again unless the user names it
-		if !slices.Contains(chosen, s.Name) && (len(chosen) > 0 || !shouldRun) {
+		// A service that has completed, such as a database migration, or that is stopped by running = false, is only restarted if the user names it.
+		shouldRun := !s.Ended && !s.Seen.Halted()
+		selected := slices.Contains(chosen, s.Name) || (len(chosen) == 0 && shouldRun)
+		if !selected {
 			continue
 		}
 

@@ -26,6 +26,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
+// model holds the arguments and the computed attributes of a homelabops_stack. Schema describes each of them.
 type model struct {
 	workload.Protection
 
@@ -70,14 +71,17 @@ type model struct {
 	RolloutPlan   types.Object `tfsdk:"rollout_plan"`
 }
 
-func (m *model) limits() workload.TimeLimits {
-	return m.Extend(workload.TimeLimits{Timeouts: m.Timeouts, Rollout: m.Rollout, Copies: m.imports() || m.upgrades()}, m.RestorePoint)
+// timeouts returns the settings that determine the timeouts of an operation. Imports and database upgrades may copy any amount of data.
+func (m *model) timeouts() workload.TimeLimits {
+	return m.Extend(workload.TimeLimits{Timeouts: m.Timeouts, Rollout: m.Rollout, Copies: m.importsData() || m.upgradesDatabase()}, m.RestorePoint)
 }
 
-func (m *model) upgrades() bool {
+// upgradesDatabase reports whether any service sets upgrade_to.
+func (m *model) upgradesDatabase() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(entriesOf(m.Overrides))), func(e entry) bool { return !e["upgrade_to"].IsNull() })
 }
 
+// overrideModel is one element of the argument `overrides`.
 type overrideModel struct {
 	Skip        types.Bool   `tfsdk:"skip"`
 	Image       types.String `tfsdk:"image"`
@@ -94,31 +98,33 @@ type overrideModel struct {
 	Devices     types.Map    `tfsdk:"devices"`
 }
 
-func text(description string) schema.StringAttribute {
+func optionalString(description string) schema.StringAttribute {
 	return schema.StringAttribute{Optional: true, MarkdownDescription: description, Validators: workload.NotEmpty}
 }
 
-func texts(description string) schema.ListAttribute {
+func optionalStringList(description string) schema.ListAttribute {
 	return schema.ListAttribute{Optional: true, ElementType: types.StringType, MarkdownDescription: description}
 }
 
-func computed(description string) schema.Attribute {
+func computedString(description string) schema.Attribute {
 	return schema.StringAttribute{Computed: true, MarkdownDescription: description}
 }
 
 // Schema implements resource.Resource.
 func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
-	uplink := text("Uplink network. If it is set, the stack's network is an [OVN overlay](../guides/clusters.md#a-stack-on-an-overlay) instead of a bridge. " +
-		"Changing this forces a new resource.")
+	uplink := optionalString(
+		"Uplink network. If it is set, the stack's network is an [OVN overlay](../guides/clusters.md#a-stack-on-an-overlay) instead of a bridge. " +
+			"Changing this forces a new resource.")
 	uplink.PlanModifiers = []planmodifier.String{argument.ReplaceIfKnown("")}
-	listen := text("With `uplink`: the address on which the ports are published. It must be in the uplink's subnet or `ipv4.routes`.")
+	listen := optionalString("With `uplink`: the address on which the ports are published. It must be in the uplink's subnet or `ipv4.routes`.")
 	listen.Validators = []validator.String{stringvalidator.AlsoRequires(path.MatchRoot("uplink"))}
-	subnet := text("[Subnet](../guides/networking.md#subnets) of the stack's main bridge, such as `172.30.5.0/24`. " +
+	subnet := optionalString("[Subnet](../guides/networking.md#subnets) of the stack's main bridge, such as `172.30.5.0/24`. " +
 		"Defaults to the `ipam` of the files, or else to a free one.")
 	subnet.Validators = append([]validator.String{stringvalidator.ConflictsWith(path.MatchRoot("uplink"))}, subnet.Validators...)
 	rollout := argument.RolloutAttribute(false).(schema.SingleNestedAttribute)
 	delete(rollout.Attributes, "allow_downtime")
 	rollout.Attributes["drain_timeout"] = argument.DrainTimeoutAttribute()
+
 	resp.Schema = schema.Schema{
 		Version:             app.Format,
 		MarkdownDescription: "Runs a Compose file. If an update fails, all services and their data are rolled back.",
@@ -134,10 +140,11 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				MarkdownDescription: "Paths of the Compose files. Later files override earlier ones, as with `docker compose -f`. " +
 					"Set this, `contents`, or both.",
 			},
-			"contents": texts("Texts of further Compose files, as from `templatefile()`. They follow `files`, and are in the state. " +
+			"contents": optionalStringList("Texts of further Compose files, as from `templatefile()`. They follow `files`, and are in the state. " +
 				"Their relative paths begin at the first of `files`, or else at the root module."),
-			"env_files": texts("Paths of the files that take the place of `.env`, as with `docker compose --env-file`. Later files override earlier ones."),
-			"adopt_folders": texts("Folders of the server. Each writable mount at or below one " +
+			"env_files": optionalStringList(
+				"Paths of the files that take the place of `.env`, as with `docker compose --env-file`. Later files override earlier ones."),
+			"adopt_folders": optionalStringList("Folders of the server. Each writable mount at or below one " +
 				"[becomes a volume](../guides/move-from-docker.md), which gets a copy of the folder once."),
 			"variables": schema.MapAttribute{
 				Optional: true, ElementType: types.StringType,
@@ -156,7 +163,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"follow_tags": schema.BoolAttribute{
 				Optional: true, MarkdownDescription: "Plan an [update when a tag moves](../guides/updates.md#update-every-night). Defaults to `false`.",
 			},
-			"follow_tags_retry": text("Change this to try builds again that were rolled back."),
+			"follow_tags_retry": optionalString("Change this to try builds again that were rolled back."),
 			"min_age":           argument.MinAgeAttribute(),
 			"running":           argument.RunningAttribute(),
 			"overrides":         overridesAttribute(),
@@ -174,15 +181,15 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			},
 			"rollout":      rollout,
 			"renamed_from": workload.RenamedFromAttribute(),
-			"restore_point": text("One of `restore_points` to " +
+			"restore_point": optionalString("One of `restore_points` to " +
 				"[return to](../guides/failed-updates.md#the-update-passed-but-the-application-is-broken), or `backup.<ID>`. " +
 				"It acts once, when it is set or changed."),
-			"storage_pool": text("Storage pool of root disks and new volumes. Defaults to the profiles' pool."),
+			"storage_pool": optionalString("Storage pool of root disks and new volumes. Defaults to the profiles' pool."),
 			"profiles": schema.ListAttribute{
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Incus profiles, in order. Defaults to `[\"default\"]`. For Compose's profiles, set the variable `COMPOSE_PROFILES`.",
 			},
-			"node": text("Node that runs all services. Changing it [moves the stack](../guides/clusters.md#move-a-stack). " +
+			"node": optionalString("Node that runs all services. Changing it [moves the stack](../guides/clusters.md#move-a-stack). " +
 				"Without it, a stack uses all nodes."),
 			"backup":         argument.BackupAttribute(),
 			"backup_drill":   argument.DrillAttribute(),
@@ -195,10 +202,10 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"on_failure":     workload.OnFailureAttribute(),
 			"timeouts":       workload.TimeoutsAttribute(ctx),
 
-			"id":             computed("`<project>/<name>`."),
-			"digest":         computed("Digest of the files and variables."),
-			"network":        computed("Name of the stack's main bridge, or of its overlay."),
-			"network_status": computed("`ready`, or `drifted` if the names, the firewall or the links of the network need a repair."),
+			"id":             computedString("`<project>/<name>`."),
+			"digest":         computedString("Digest of the files and variables."),
+			"network":        computedString("Name of the stack's main bridge, or of its overlay."),
+			"network_status": computedString("`ready`, or `drifted` if the names, the firewall or the links of the network need a repair."),
 			"services":       servicesAttribute(),
 			"endpoints": schema.ListAttribute{
 				Computed: true, ElementType: types.StringType, MarkdownDescription: "Published ports, such as `tcp://0.0.0.0:8000`.",
@@ -213,7 +220,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"rollout_plan": schema.SingleNestedAttribute{
 				Computed: true, MarkdownDescription: "Planned or most recent change.",
 				Attributes: map[string]schema.Attribute{
-					"strategy": computed("`create`, `in-place`, `rolling` if nothing stops, " +
+					"strategy": computedString("`create`, `in-place`, `rolling` if nothing stops, " +
 						"`replace` if only the changed services stop, or `recreate` if the update takes a restore point."),
 					"services": schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "What changes in each service."},
 					"summary":  outcome.SummaryAttribute("#2: replace web 1.0.0 → 1.1.0 (minor); restart db; recreate, with downtime; changed: image"),
@@ -228,7 +235,7 @@ func overridesAttribute() schema.Attribute {
 		Optional: true, MarkdownDescription: "What Compose can't say, by service.",
 		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
 			"skip":  schema.BoolAttribute{Optional: true, MarkdownDescription: "Run the stack without this service. Defaults to `false`."},
-			"image": text("Image that takes the place of the service's `image` and `build`."),
+			"image": optionalString("Image that takes the place of the service's `image` and `build`."),
 			"running": schema.BoolAttribute{
 				Optional:            true,
 				MarkdownDescription: "If `false`, this service [stays stopped](../guides/stack-commands.md#stop-one-service). Defaults to `true`.",
@@ -243,9 +250,10 @@ func overridesAttribute() schema.Attribute {
 				MarkdownDescription: "Paths in the container that may get an [empty volume](../guides/storage.md#a-path-gets-another-volume), " +
 					"although they have data.",
 			},
-			"share_safe": text("Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to all volumes and folders of the service. " +
-				"Prefer `share_safe` in `volumes`."),
-			"version": text("Software version. Set it to accept a new major version. To upgrade the data of PostgreSQL, set `upgrade_to` instead."),
+			"share_safe": optionalString(
+				"Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to all volumes and folders of the service. " +
+					"Prefer `share_safe` in `volumes`."),
+			"version": optionalString("Software version. Set it to accept a new major version. To upgrade the data of PostgreSQL, set `upgrade_to` instead."),
 			"upgrade_to": schema.StringAttribute{
 				Optional: true, MarkdownDescription: "Major version of PostgreSQL, such as `18`. When the image has it, the apply " +
 					"[upgrades the data](../guides/upgrade-database.md).",
@@ -264,17 +272,17 @@ func overridesAttribute() schema.Attribute {
 
 func servicesAttribute() schema.Attribute {
 	fields := map[string]schema.Attribute{
-		"id":       computed("ID of the service's App, for the `upstreams` of other Apps."),
-		"image":    computed("Full name of the image."),
-		"digest":   computed("Digest of the image."),
-		"version":  computed("Software version. Null if unknown."),
-		"instance": computed("Name of the first instance."),
-		"host":     computed("Name that resolves to all its [replicas](../guides/replicas.md), on any node. If it is null, use `instance`."),
-		"address":  computed("IPv4 address of the first instance."),
-		"status":   computed("`running`, `completed`, or a [problem](../guides/rollout-rules.md#drift) such as `stopped`."),
+		"id":       computedString("ID of the service's App, for the `upstreams` of other Apps."),
+		"image":    computedString("Full name of the image."),
+		"digest":   computedString("Digest of the image."),
+		"version":  computedString("Software version. Null if unknown."),
+		"instance": computedString("Name of the first instance."),
+		"host":     computedString("Name that resolves to all its [replicas](../guides/replicas.md), on any node. If it is null, use `instance`."),
+		"address":  computedString("IPv4 address of the first instance."),
+		"status":   computedString("`running`, `completed`, or a [problem](../guides/rollout-rules.md#drift) such as `stopped`."),
 
-		"home_address": computed("IPv4 address on the [home network](../guides/networking.md#an-address-on-your-home-network). Null if it has none."),
-		"mac_address":  computed("MAC address on the home network, or else the one in the file. Null if it has neither."),
+		"home_address": computedString("IPv4 address on the [home network](../guides/networking.md#an-address-on-your-home-network). Null if it has none."),
+		"mac_address":  computedString("MAC address on the home network, or else the one in the file. Null if it has neither."),
 		"nodes": schema.ListAttribute{
 			Computed: true, ElementType: types.StringType, MarkdownDescription: "Nodes of its replicas. Null on a single server.",
 		},

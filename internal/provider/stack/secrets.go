@@ -9,16 +9,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// hideSecrets lets the Mask of a call find out about the stack's instances. state is nil for a new stack, and d if the files are not read.
+// hideSecrets keeps secrets out of the instance output that diagnostics quote. It registers a callback with the mask.Mask in ctx, which redacts such
+// output. The callback teaches the mask the secrets of an instance, and the variables from the prior state.
+//
+// state is nil for a new stack. d is nil if the Compose files have not been loaded.
 func (r *Resource) hideSecrets(ctx context.Context, state *model, d *stack.Draft) {
-	var former map[string]string
+	var priorVariables map[string]string
 	if state != nil {
-		former = new(argument.Reader).Texts("variables", state.Variables)
+		priorVariables = new(argument.Reader).Texts("variables", state.Variables)
 	}
 
 	r.LearnSecrets(ctx, func(ctx context.Context, raw *incus.Instance) bool {
 		known := stack.LearnSecrets(ctx, r.Connection.Engine.Instances(), raw, d)
-		mask.Of(ctx).Variables(former)
+		mask.Of(ctx).Variables(priorVariables)
 		return known
 	})
 }

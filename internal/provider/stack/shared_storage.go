@@ -25,15 +25,17 @@ func sharedStorageAttribute() schema.Attribute {
 		MarkdownDescription: "[Storage that all nodes reach](../guides/storage.md#shared-storage), for the volumes of services that may run on any node. " +
 			"On a single server, all volumes stay local.",
 		Attributes: map[string]schema.Attribute{
-			"nfs":  text("Export on an NFS 4.1 server, such as `nas.lan:/export`. Set either `nfs` or `path`."),
-			"path": text("Folder at which each node has mounted the same storage, such as `/mnt/shared`."),
+			"nfs":  optionalString("Export on an NFS 4.1 server, such as `nas.lan:/export`. Set either `nfs` or `path`."),
+			"path": optionalString("Folder at which each node has mounted the same storage, such as `/mnt/shared`."),
 		},
 	}
 }
 
+// nfsExport matches "host:/path" and captures the host and the path. The host may be an IPv6 address in brackets.
 var nfsExport = regexp.MustCompile(`^(\w[\w.-]*|\[[0-9a-fA-F:]+\]):(/\PC*)$`)
 
-func (d *reader) readSharedStorage(ctx context.Context) {
+// readSharedStorage validates the argument shared_storage, and sets d.SharedStorage to either an NFS export or the path of a folder.
+func (d *argumentReader) readSharedStorage(ctx context.Context) {
 	const name, invalid = "shared_storage", "Invalid shared storage"
 	at := tfpath.Root(name)
 	var m sharedStorageModel
@@ -42,9 +44,10 @@ func (d *reader) readSharedStorage(ctx context.Context) {
 	}
 
 	export := nfsExport.FindStringSubmatch(m.NFS.ValueString())
+	// isData is false for a relative path and for system folders such as /etc.
 	folder, isData := app.ServerData(map[string]string{"type": "disk", "source": path.Clean(m.Path.ValueString())})
 	switch {
-	case m.NFS.IsUnknown(), m.Path.IsUnknown():
+	case m.NFS.IsUnknown(), m.Path.IsUnknown(): // checked again when the values are known
 	case m.NFS.IsNull() == m.Path.IsNull():
 		d.Refuse(at, invalid, "Set either nfs or path.")
 	case export != nil:

@@ -16,33 +16,36 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// With unknown values, a stack is planned twice: as if they changed, and as if they stayed. The first plan has the warnings. What both have in
-// common is certain, if the values can't have any other effect.
+// This file plans a stack whose configuration contains unknown values, such as a variable that comes from another resource. The stack is planned
+// twice: once assuming that the unknown values change, and once assuming that they stay as they are in the state. The first plan provides the
+// warnings. An attribute on which both plans agree is planned as known, provided that no other value could lead to a different result.
 
-// inPlace has the arguments whose change replaces no instance, and changes no computed attribute of a service.
-var inPlace = []string{"backup", "rollout", "on_failure"}
+// inPlaceArguments lists the arguments that can change without replacing an instance or changing a computed attribute of a service.
+var inPlaceArguments = []string{"backup", "rollout", "on_failure"}
 
-// partial is the plan of a stack with unknown values.
-type partial struct {
+// partialPlanner plans a stack whose configuration contains unknown values.
+type partialPlanner struct {
 	*Resource
 	unknown argument.Unknowns
-	assumed model  // the configuration; see argument.Assume
+	assumed model  // the configuration, with unknown values taken from the state or left out; see argument.Assume
 	state   *model // nil for a new stack
-	known   stack.Memory
+	memory  stack.Memory
 }
 
-// trial is a plan with assumed values.
-type trial struct {
-	change  *stack.Change // nil if there is no plan
+// trialPlan is the result of planning with assumed values.
+type trialPlan struct {
+	change  *stack.Change // nil if planning failed
 	planned model
 	diags   diag.Diagnostics
-	unsure  bool // its errors may be due to the assumptions
+	unsure  bool // the errors in diags may be caused by the assumed values
 }
 
-// planPartly checks a configuration with unknown values, and sets the attributes of next that they can't change.
-func (r *Resource) planPartly(ctx context.Context, req resource.ModifyPlanRequest, next, state *model, known stack.Memory) (app.Warnings, diag.Diagnostics) {
+// planWithUnknowns checks a configuration with unknown values, and sets those attributes of next that do not depend on the unknown values.
+func (r *Resource) planWithUnknowns(
+	ctx context.Context, req resource.ModifyPlanRequest, next, state *model, memory stack.Memory,
+) (app.Warnings, diag.Diagnostics) {
 	config, unknown := argument.Assume(req.Config, req.State.Raw)
-	p := &partial{Resource: r, unknown: unknown, state: state, known: known}
+	p := &partialPlanner{Resource: r, unknown: unknown, state: state, memory: memory}
 	if diags := config.Get(ctx, &p.assumed); diags.HasError() {
 		return nil, diags
 	}
@@ -50,35 +53,39 @@ func (r *Resource) planPartly(ctx context.Context, req resource.ModifyPlanReques
 		p.unknown = append(p.unknown, argument.Unknown{Argument: "secrets_wo"})
 	}
 
-	if diags := p.checkReplacementPartly(ctx); diags.HasError() {
+	if diags := p.checkReplacementArguments(ctx); diags.HasError() {
 		return nil, diags
 	}
 
-	var changed, same trial
+	var changed, same trialPlan
+	// Planning needs the name of the stack, the names of its secrets, and at least one Compose file.
 	if !p.unknown.Has("name") && !p.unknown.Has("secrets_wo") && len(p.assumed.Files.Elements())+len(p.assumed.Contents.Elements()) > 0 {
-		changed, same = p.try(ctx, true), p.try(ctx, false)
+		changed, same = p.planAssuming(ctx, true), p.planAssuming(ctx, false)
 	}
-	p.keep(next, changed, same)
+	p.setCertainAttributes(next, changed, same)
 
+	// Check the plan against the server, unless a value had to be made up for a variable that has neither a previous value nor a default.
 	checked := changed.change != nil && !changed.change.Project.Guesses.Invented
 	var warnings app.Warnings
 	if checked {
-		warnings, changed.diags = r.review(ctx, *changed.change, &changed.planned, state)
+		warnings, changed.diags = r.reviewChange(ctx, *changed.change, &changed.planned, state)
 	} else if changed.change != nil {
 		warnings = changed.change.Warnings
 	}
 
-	sure := p.onlyTexts() && !changed.unsure
-	if sure && changed.diags.HasError() {
+	// An error fails the plan only if the assumptions cannot have caused it and both plans fail. Otherwise it becomes a warning at the end.
+	errorsAreCertain := p.onlyVariablesUnknown() && !changed.unsure
+	if errorsAreCertain && changed.diags.HasError() {
 		if same.change != nil {
-			_, same.diags = r.review(ctx, *same.change, &same.planned, state)
+			_, same.diags = r.reviewChange(ctx, *same.change, &same.planned, state)
 		}
 		if same.diags.HasError() {
 			return nil, same.diags
 		}
 	}
 
-	if complete := state == nil && checked && sure; !complete {
+	// Tell the user that some checks have to wait for the apply.
+	if complete := state == nil && checked && errorsAreCertain; !complete {
 		restores := state != nil && !next.RestorePoint.IsNull() && !next.RestorePoint.Equal(state.RestorePoint)
 		gap := outcome.Gap{Values: p.unknown.Names(), Checked: checked, Exists: state != nil, Restores: restores}
 		warnings = append(warnings, gap.Warning())
@@ -86,8 +93,8 @@ func (r *Resource) planPartly(ctx context.Context, req resource.ModifyPlanReques
 	return warnings, outcome.ErrorsAsWarning(changed.diags)
 }
 
-// variables returns the names of the unknown variables. It reports false if even those are unknown.
-func (p *partial) variables() (names []string, named bool) {
+// unknownVariables returns the names of the variables with unknown values. namesKnown is false if the whole map `variables` is unknown.
+func (p *partialPlanner) unknownVariables() (names []string, namesKnown bool) {
 	for _, u := range p.unknown {
 		if u.Argument == "variables" {
 			names = append(names, u.Key)
@@ -96,92 +103,99 @@ func (p *partial) variables() (names []string, named bool) {
 	return names, !slices.Contains(names, "")
 }
 
-// onlyTexts reports whether no argument is unknown but single variables, the version of the secrets, and further ones.
-func (p *partial) onlyTexts(further ...string) bool {
-	_, named := p.variables()
-	return named && p.unknown.In(append([]string{"variables", "secrets_wo_version"}, further...)...)
+// onlyVariablesUnknown reports whether all unknown values are individual variables, secrets_wo_version, or in the arguments listed in except.
+func (p *partialPlanner) onlyVariablesUnknown(except ...string) bool {
+	_, namesKnown := p.unknownVariables()
+	return namesKnown && p.unknown.In(append([]string{"variables", "secrets_wo_version"}, except...)...)
 }
 
-// try plans as if the unknown values changed, or stayed. It asks the server only about its nodes.
-func (p *partial) try(ctx context.Context, changes bool) trial {
-	t := trial{planned: p.assumed, unsure: true}
+// planAssuming plans the stack as if the unknown values changed, or as if they stayed the same if changes is false. It only queries the server for
+// its nodes.
+func (p *partialPlanner) planAssuming(ctx context.Context, changes bool) trialPlan {
+	t := trialPlan{planned: p.assumed, unsure: true}
 	arguments, diags := readArguments(ctx, &p.assumed, p.Connection.Project)
-	if diags.HasError() { // a value that was left out is required
+	if diags.HasError() { // an unknown value that was left out is required
 		return t
 	}
-	names, _ := p.variables()
+
+	// A variable that is assumed to stay the same uses its previous value. It remains unknown only if it has none.
+	names, _ := p.unknownVariables()
 	arguments.Input.Unknown = slices.DeleteFunc(names, func(name string) bool {
-		_, former := arguments.Input.Variables[name]
-		return name == "" || (former && !changes)
+		_, hasPriorValue := arguments.Input.Variables[name]
+		return name == "" || (hasPriorValue && !changes)
 	})
 	if changes && p.unknown.Has("secrets_wo_version") {
 		arguments.SecretsVersion++
 	}
 
-	d, err := stack.Load(ctx, arguments, p.known.Services)
+	d, err := stack.Load(ctx, arguments, p.memory.Services)
 	if err != nil {
 		t.diags, t.unsure = loadFailure(arguments.Input.Name, err), errors.As(err, new(compose.UnsureError))
 		return t
 	}
 	t.unsure = len(d.Project.Guesses.Keys) > 0
-	if changes && !p.onlyTexts(inPlace...) {
+	if changes && !p.onlyVariablesUnknown(inPlaceArguments...) {
 		d.Project.AssumeChange()
 	}
 
-	known, diags := p.withCluster(ctx, &p.assumed, d, p.known)
+	memory, diags := p.withCluster(ctx, &p.assumed, d, p.memory)
 	if diags.HasError() {
 		t.diags = diags
 		return t
 	}
-	switch c := p.planOf(d, p.state, known, changes); {
+	switch c := p.computeChange(d, p.state, memory, changes); {
 	case c.Outage != nil:
-		t.diags = duringOutage(d.Input.Name, *c.Outage, !changes)
+		t.diags = outageDiagnostics(d.Input.Name, *c.Outage, !changes)
 	case c.Refusal != nil:
-		t.diags = diag.Diagnostics{p.refusal(ctx, d.Input.Name, c.Refusal)}
+		t.diags = diag.Diagnostics{p.diagnoseCheckError(ctx, d.Input.Name, c.Refusal)}
 	default:
 		t.change = &c
-		t.planned.fill(c, p.state)
-		p.claim(c, known)
+		t.planned.setPlannedAttributes(c, p.state)
+		p.announceNewServices(c, memory)
 	}
 	return t
 }
 
-// keep sets the attributes that are the same with any value.
-func (p *partial) keep(next *model, changed, same trial) {
-	_, named := p.variables()
-	listed := named && !slices.ContainsFunc([]string{"files", "contents", "env_files", "overrides"}, p.unknown.Has)
-	if changed.change == nil || same.change == nil || !listed || !changed.change.Project.Guesses.KeepServices() {
+// setCertainAttributes sets those computed attributes of next that are the same for all possible values of the unknown arguments. changed and same
+// are the two results of planAssuming.
+func (p *partialPlanner) setCertainAttributes(next *model, changed, same trialPlan) {
+	_, namesKnown := p.unknownVariables()
+	sourcesKnown := namesKnown && !slices.ContainsFunc([]string{"files", "contents", "env_files", "overrides"}, p.unknown.Has)
+	bothPlanned := changed.change != nil && same.change != nil
+	if !bothPlanned || !sourcesKnown || !changed.change.Project.Guesses.KeepServices() {
 		return
 	}
 
+	// guessed lists the Compose keys, such as "image", in which an unknown variable is used. If those variables can affect nothing but the image, the
+	// two plans cover all outcomes.
 	guessed := changed.change.Project.Guesses.Keys
 	guessesImage := slices.Contains(guessed, "image")
 	guessesMore := slices.ContainsFunc(guessed, func(key string) bool { return key != "image" })
-	placesAgain := guessesImage && changed.change.OnCluster() // an image may bring volumes
-	precise := p.onlyTexts(inPlace...) && !guessesMore && !placesAgain
+	mayChangeNodes := guessesImage && changed.change.OnCluster() // another image may declare volumes, which affect the choice of nodes
+	coversAllOutcomes := p.onlyVariablesUnknown(inPlaceArguments...) && !guessesMore && !mayChangeNodes
 
-	entries, others := entriesOf(changed.planned.Services), entriesOf(withoutNewValues(same.planned.Services, p.state, same.change.Project))
+	entries, sameEntries := entriesOf(changed.planned.Services), entriesOf(keepLegacyValues(same.planned.Services, p.state, same.change.Project))
 	for _, s := range changed.change.Project.Services {
 		for key, value := range entries[s.Name] {
-			holds := precise
+			certain := coversAllOutcomes
 			switch {
 			case key == "id":
-				holds = true
+				certain = true
 			case guessesImage && s.Undecided:
-				holds = false
+				certain = false
 			case key == "image":
-				holds = true
+				certain = true
 			case key == "labels":
-				holds = precise && s.KnowsLabels()
+				certain = coversAllOutcomes && s.KnowsLabels()
 			}
-			if !holds || !value.Equal(others[s.Name][key]) {
+			if !certain || !value.Equal(sameEntries[s.Name][key]) {
 				entries[s.Name][key] = unknownEntry[key]
 			}
 		}
 	}
 	next.Services = servicesValue(entries)
 
-	if precise && changed.planned.Network.Equal(same.planned.Network) {
+	if coversAllOutcomes && changed.planned.Network.Equal(same.planned.Network) {
 		next.Network, next.Endpoints = changed.planned.Network, changed.planned.Endpoints
 	}
 }

@@ -17,9 +17,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// This file has the arguments volumes and adopt_folders.
+// This file defines and reads the argument `volumes`, and reads adopt_folders. An adopted folder is a folder on the server whose bind mounts are
+// replaced with volumes that start with a copy of its contents.
 
-type storageModel struct {
+// volumeModel is one element of the argument `volumes`.
+type volumeModel struct {
 	Size       types.String `tfsdk:"size"`
 	Pool       types.String `tfsdk:"pool"`
 	ImportFrom types.String `tfsdk:"import_from"`
@@ -37,44 +39,51 @@ func volumesAttribute() schema.Attribute {
 			"size": schema.StringAttribute{
 				Optional: true, Validators: argument.IsSize, MarkdownDescription: "Size, such as `500GiB`. It grows without downtime, and can't shrink.",
 			},
-			"pool":       text("Storage pool in which the volume is created. Defaults to `storage_pool`."),
-			"local":      text("Why the volume must stay out of `shared_storage`. Its services then run on the node with the local volumes."),
-			"share_safe": text("Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to the volume."),
-			"accept_data": text("Uses a folder in `shared_storage` that has [another mark](../guides/storage.md#whose-data-a-folder-has) than the stack " +
-				"expects. The refusal gives the value."),
-			"import_from": text("[Fills the volume](../guides/move-from-docker.md) if it doesn't exist yet: from the absolute path of a folder on the " +
-				"Incus server, from a local file that ends with `.tar`, `.tar.gz` or `.tgz`, or with `docker` from the same volume in Docker."),
+			"pool":       optionalString("Storage pool in which the volume is created. Defaults to `storage_pool`."),
+			"local":      optionalString("Why the volume must stay out of `shared_storage`. Its services then run on the node with the local volumes."),
+			"share_safe": optionalString("Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to the volume."),
+			"accept_data": optionalString(
+				"Uses a folder in `shared_storage` that has [another mark](../guides/storage.md#whose-data-a-folder-has) than the stack " +
+					"expects. The refusal gives the value."),
+			"import_from": optionalString(
+				"[Fills the volume](../guides/move-from-docker.md) if it doesn't exist yet: from the absolute path of a folder on the " +
+					"Incus server, from a local file that ends with `.tar`, `.tar.gz` or `.tgz`, or with `docker` from the same volume in Docker."),
 		}},
 	}
 }
 
-func (m *model) imports() bool {
+// importsData reports whether the configuration copies existing data into volumes, with adopt_folders or import_from.
+func (m *model) importsData() bool {
 	hasSource := func(e entry) bool { return !e["import_from"].IsNull() }
 	return !m.AdoptFolders.IsNull() || slices.ContainsFunc(slices.Collect(maps.Values(entriesOf(m.Volumes))), hasSource)
 }
 
-func (d *reader) readStorage(ctx context.Context) {
+// readVolumes validates the argument `volumes` and stores the settings by normalized key. Two spellings of the same key are an error.
+func (d *argumentReader) readVolumes(ctx context.Context) {
 	d.Storage = map[string]stack.Storage{}
 	d.Input.ShareSafe = map[string]string{}
 	elements := d.m.Volumes.Elements()
 	for _, name := range slices.Sorted(maps.Keys(elements)) {
-		var one storageModel
+		var settings volumeModel
 		at, key := tfpath.Root("volumes").AtMapKey(name), compose.KeyOf(name)
-		if object, _ := elements[name].(types.Object); !d.Given("volumes", object) || !d.Fields(ctx, at, object, &one) {
+		if object, _ := elements[name].(types.Object); !d.Given("volumes", object) || !d.Fields(ctx, at, object, &settings) {
 			continue
 		}
-		s := stack.Storage{Written: name, Size: one.Size.ValueString(), Pool: one.Pool.ValueString(), From: one.ImportFrom.ValueString()}
-		s.Local = one.Local.ValueString()
-		s.Accepts = one.AcceptData.ValueString()
-		d.Input.ShareSafe[key] = one.ShareSafe.ValueString()
-		if other, twice := d.Storage[key]; twice {
+
+		s := stack.Storage{Written: name, Size: settings.Size.ValueString(), Pool: settings.Pool.ValueString(), From: settings.ImportFrom.ValueString()}
+		s.Local = settings.Local.ValueString()
+		s.Accepts = settings.AcceptData.ValueString()
+		d.Input.ShareSafe[key] = settings.ShareSafe.ValueString()
+		if other, duplicate := d.Storage[key]; duplicate {
 			d.Refuse(at, "Invalid volume", "%q and %q are the same volume. Remove one of the two.", other.Written, name)
 		}
 		d.Storage[key] = s
+
 		if s.From == "" {
 			continue
 		}
-		if s.From != stack.FromDocker && !deploy.IsArchive(s.From) && (!path.IsAbs(s.From) || path.Clean(s.From) == "/") {
+		isServerFolder := path.IsAbs(s.From) && path.Clean(s.From) != "/"
+		if s.From != stack.FromDocker && !deploy.IsArchive(s.From) && !isServerFolder {
 			d.Refuse(at.AtName("import_from"), "Invalid volume", "import_from is %q. Write the absolute path of a folder on the Incus server, "+
 				"the path of a local file that ends with .tar, .tar.gz or .tgz, or \"docker\".", s.From)
 		}
@@ -82,7 +91,8 @@ func (d *reader) readStorage(ctx context.Context) {
 	}
 }
 
-func (d *reader) readAdopted() {
+// readAdoptFolders validates the argument adopt_folders and stores the folders in d.Input.
+func (d *argumentReader) readAdoptFolders() {
 	for _, folder := range d.List("adopt_folders", d.m.AdoptFolders) {
 		_, isData := app.ServerData(map[string]string{"type": "disk", "source": path.Clean(folder)})
 		if !isData || path.Clean(folder) == "/" {

@@ -14,9 +14,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// This file gives the computed attributes their values, in a plan and after an apply.
+// This file sets the computed attributes of a stack. setPlannedAttributes predicts them during a plan, and leaves unknown whatever only the apply can
+// determine. resolveUnknowns fills in those values after the apply.
 
-// protection returns the attributes about backups of a state, which may be nil.
+// protection returns the attributes about backups, or the zero value if m is nil.
 func (m *model) protection() workload.Protection {
 	if m == nil {
 		return workload.Protection{}
@@ -24,8 +25,8 @@ func (m *model) protection() workload.Protection {
 	return m.Protection
 }
 
-// fill plans the computed attributes, except rollout_plan.
-func (m *model) fill(c stack.Change, state *model) {
+// setPlannedAttributes plans the computed attributes, except for rollout_plan. state is nil for a new stack.
+func (m *model) setPlannedAttributes(c stack.Change, state *model) {
 	var (
 		prior     map[string]entry
 		endpoints []string
@@ -36,6 +37,7 @@ func (m *model) fill(c stack.Change, state *model) {
 		m.PointDetails = state.PointDetails
 	}
 	m.Plan(state.protection(), c.OutdatesBackup() || c.Repairs())
+
 	all := map[string]entry{}
 	for _, s := range c.Services {
 		if !s.Removed() {
@@ -43,13 +45,16 @@ func (m *model) fill(c stack.Change, state *model) {
 			endpoints = append(endpoints, endpointsOf(s.Want.DesiredState)...)
 		}
 	}
+
 	m.ID = types.StringValue(c.Network.Project + "/" + c.Input.Name)
 	m.Digest = types.StringValue(c.Project.Digest)
 	m.Network = types.StringValue(c.MainNetwork())
 	m.NetworkStatus = types.StringValue(ready)
 	m.Services = servicesValue(all)
 	m.Endpoints = sortedTexts(endpoints)
-	if c.HasWaiting() && state != nil { // only the server knows the ports that a stopped service still has
+
+	// A stopped service with deferred changes keeps its old ports, which only the server knows.
+	if c.HasWaiting() && state != nil {
 		m.Endpoints = state.Endpoints
 		if len(c.Descriptions()) > 0 {
 			m.Endpoints = types.ListUnknown(types.StringType)
@@ -57,33 +62,36 @@ func (m *model) fill(c stack.Change, state *model) {
 	}
 }
 
-// stoppedEntry is plannedEntry for a service that keeps its stopped instances.
+// stoppedEntry returns the planned entry of a service that keeps its instances and is stopped after the apply.
 func stoppedEntry(s stack.ServiceChange, prior entry) entry {
 	e := maps.Clone(prior)
 	if s.NeedsStop() {
-		for _, key := range ofRunning {
+		for _, key := range runtimeAttributes {
 			e[key] = types.StringUnknown()
 		}
 	}
 	return e
 }
 
-// ofRunning are the attributes that change when a service starts or stops.
-var ofRunning = []string{"address", "home_address", "status"}
+// runtimeAttributes lists the attributes that change when a service starts or stops.
+var runtimeAttributes = []string{"address", "home_address", "status"}
 
+// plannedEntry returns the planned entry of a service in the attribute "services". prior is its entry in the state, or nil for a new service.
 func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	if s.StaysStopped() && prior != nil {
 		return stoppedEntry(s, prior)
 	}
-	if s.Waits() && prior != nil {
+	if s.Waits() && prior != nil { // the service's node is offline
 		return prior
 	}
 
-	a, unknown := s.Want.App, types.StringUnknown()
+	// The values of the instances are unknown, unless the service keeps its instances.
+	wantApp, unknown := s.Want.App, types.StringUnknown()
 	e := entry{"digest": unknown, "version": unknown, "address": unknown, "home_address": unknown, "status": unknown}
 	if prior != nil && !s.Plan.Has(plan.Create, plan.Replace) {
 		maps.Copy(e, prior)
 	}
+
 	e["host"] = outcome.Text(c.HostOf(s))
 	e["nodes"] = prior["nodes"]
 	if prior == nil || !s.KeepsNodes() {
@@ -92,8 +100,9 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	if !c.OnCluster() {
 		e["nodes"] = nodesValue(nil)
 	}
-	e["id"] = types.StringValue(c.Network.Project + "/" + a.Name)
-	e["image"] = types.StringValue(a.Image)
+
+	e["id"] = types.StringValue(c.Network.Project + "/" + wantApp.Name)
+	e["image"] = types.StringValue(wantApp.Image)
 	e["instance"] = outcome.Text(s.FirstInstance())
 	if s.Want.Replicas.PerNode && s.Plan.Has(plan.Create, plan.Remove) { // the first node may change
 		e["instance"], e["address"] = unknown, unknown
@@ -103,29 +112,33 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 			e[name] = types.StringValue(text)
 		}
 	}
+
+	// A service that is started may get another address, and one that is allowed to exit may already have completed when the apply ends.
 	starts := s.Plan.Has(plan.Start) || c.StopsService(s) || prior == nil
 	if s.Plan.Has(plan.Start) || (starts && s.MayEnd()) {
 		e["address"], e["status"] = unknown, unknown
 		e["home_address"] = unknown
 	}
-	addresses := stack.AddressesOf(a)
+
+	addresses := stack.AddressesOf(wantApp)
 	e["mac_address"] = outcome.Text(addresses.MAC)
 	if !addresses.Leased {
 		e["home_address"] = outcome.Text(addresses.LAN)
 	}
 	e["labels"], _ = types.MapValueFrom(context.Background(), types.StringType, s.Labels()) // can't fail for strings
 	e["port"] = plannedPort(s)
+
 	if !s.MayEnd() || (!starts && !s.Want.Ended) {
 		e["status"] = types.StringValue(replica.Running)
 	}
-	if s.Plan.Has(plan.Skip) { // a replica waits for its node
+	if s.Plan.Has(plan.Skip) { // a replica is skipped until its node is back
 		e["status"] = unknown
 		if s.Plan.Empty() && !starts {
 			e["status"] = prior["status"]
 		}
 	}
 	if s.IsStopped() {
-		for _, key := range ofRunning {
+		for _, key := range runtimeAttributes {
 			e[key] = unknown
 		}
 	}
@@ -140,6 +153,7 @@ func plannedPort(s stack.ServiceChange) types.Int64 {
 	return portValue(port)
 }
 
+// portValue returns the attribute "port", which is null if port is 0.
 func portValue(port int) types.Int64 {
 	if port == 0 {
 		return types.Int64Null()
@@ -147,15 +161,17 @@ func portValue(port int) types.Int64 {
 	return types.Int64Value(int64(port))
 }
 
-// complete sets the attributes that were unknown in the plan. now is the stack after the apply.
-func (m *model) complete(c stack.Change, w *stack.Work, state *model, now model) {
+// resolveUnknowns sets the attributes that were unknown in the plan m. observed is the stack as it was read from the server after the apply. Known
+// values are left alone, because Terraform rejects a result that differs from the plan.
+func (m *model) resolveUnknowns(c stack.Change, w *stack.Work, state *model, observed model) {
+	// The plan may have been made with unknown arguments, so plan again now that all of them are known.
 	planned := *m
-	planned.fill(c, state)
-	for to, value := range map[*types.String]types.String{
+	planned.setPlannedAttributes(c, state)
+	for field, value := range map[*types.String]types.String{
 		&m.ID: planned.ID, &m.Digest: planned.Digest, &m.Network: planned.Network, &m.NetworkStatus: planned.NetworkStatus,
 	} {
-		if to.IsUnknown() {
-			*to = value
+		if field.IsUnknown() {
+			*field = value
 		}
 	}
 	if m.Services.IsUnknown() {
@@ -165,34 +181,35 @@ func (m *model) complete(c stack.Change, w *stack.Work, state *model, now model)
 		m.Endpoints = planned.Endpoints
 	}
 	if m.Endpoints.IsUnknown() {
-		m.Endpoints = now.Endpoints
+		m.Endpoints = observed.Endpoints
 	}
 	if m.RolloutPlan.IsUnknown() {
-		m.RolloutPlan = planValue(c, state, argument.Edits{})
+		m.RolloutPlan = rolloutPlanValue(c, state, argument.Edits{})
 	}
 
-	m.RestorePoints = completedPoints(m.RestorePoints, now.RestorePoints)
+	m.RestorePoints = resolveRestorePoints(m.RestorePoints, observed.RestorePoints)
 	if m.PointDetails.IsUnknown() {
-		m.PointDetails = types.MapValueMust(types.StringType, now.PointDetails.Elements())
+		m.PointDetails = types.MapValueMust(types.StringType, observed.PointDetails.Elements())
 	}
 
-	entries, seen := entriesOf(m.Services), entriesOf(now.Services)
+	entries, observedServices := entriesOf(m.Services), entriesOf(observed.Services)
 	for _, s := range c.Services {
-		if one := entries[s.Name]; !s.Removed() && one != nil && one["port"].IsUnknown() {
-			one["port"] = portValue(w.LowestPort(s))
+		if service := entries[s.Name]; !s.Removed() && service != nil && service["port"].IsUnknown() {
+			service["port"] = portValue(w.LowestPort(s))
 		}
 	}
 
-	for name, one := range entries {
-		for key, value := range one {
+	// Take the remaining values of the services from the server. All of them are strings, except for "nodes".
+	for name, service := range entries {
+		for key, value := range service {
 			if value.IsUnknown() && key == "nodes" {
-				one[key] = nodesValue(nil)
-				if found := seen[name][key]; found != nil && !found.IsUnknown() {
-					one[key] = found
+				service[key] = nodesValue(nil)
+				if found := observedServices[name][key]; found != nil && !found.IsUnknown() {
+					service[key] = found
 				}
 			} else if value.IsUnknown() {
-				text, _ := seen[name][key].(types.String)
-				one[key] = outcome.KnownOrNull(text)
+				text, _ := observedServices[name][key].(types.String)
+				service[key] = outcome.KnownOrNull(text)
 			}
 		}
 	}

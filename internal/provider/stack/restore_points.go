@@ -13,7 +13,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// This file has the attributes restore_points and restore_point_details.
+// This file computes the attributes restore_points and restore_point_details. A restore point holds the images and data of a stack at one moment,
+// usually just before an update.
 
 func pointNames(points []restore.Point) types.List {
 	names := []string{}
@@ -31,15 +32,17 @@ func pointDetails(points []restore.Point) types.Map {
 	return types.MapValueMust(types.StringType, details)
 }
 
-// policy returns the argument rollout.
+// policy returns the settings in the argument `rollout`.
 func (m *model) policy(ctx context.Context) plan.Policy {
-	d := &reader{m: m}
+	d := &argumentReader{m: m}
 	d.readPolicy(ctx)
 	return d.Policy
 }
 
-// plannedPoints is unknown only if the apply may delete a restore point, because Terraform shows each element of such a list as removed.
-func (m *model) plannedPoints(ctx context.Context, c stack.Change, state *model) types.List {
+// plannedRestorePoints plans the attribute restore_points. New restore points are unknown elements at the start of the list. The whole list is
+// unknown only for a new stack or if the apply may delete a restore point, because Terraform shows every element of a list that becomes unknown as
+// removed.
+func (m *model) plannedRestorePoints(ctx context.Context, c stack.Change, state *model) types.List {
 	count, known := c.NewPoints()
 	if !known || state == nil || m.policy(ctx).KeepSnapshots < state.policy(ctx).KeepSnapshots {
 		return types.ListUnknown(types.StringType)
@@ -49,16 +52,19 @@ func (m *model) plannedPoints(ctx context.Context, c stack.Change, state *model)
 	return types.ListValueMust(types.StringType, append(added, state.RestorePoints.Elements()...))
 }
 
-// plannedDetails is known only if the planned restore points are the present ones, because a map can't have an unknown key.
-func (m *model) plannedDetails(state *model) types.Map {
+// plannedPointDetails plans the attribute restore_point_details. A map cannot have an unknown key, so the whole map is unknown unless the restore
+// points stay the same.
+func (m *model) plannedPointDetails(state *model) types.Map {
 	if state == nil || !m.RestorePoints.Equal(state.RestorePoints) {
 		return types.MapUnknown(types.StringType)
 	}
 	return state.PointDetails
 }
 
-// completedPoints completes the planned list from the observed one. Terraform allows no other difference, so the next refresh has to record that.
-func completedPoints(planned, observed types.List) types.List {
+// resolveRestorePoints fills in the unknown parts of the planned list with the names that were observed after the apply. An apply adds at most one
+// restore point, so only the first element can be unknown. Terraform rejects any other difference from the plan, so such differences are left to the
+// next refresh.
+func resolveRestorePoints(planned, observed types.List) types.List {
 	names := append([]attr.Value{}, observed.Elements()...)
 	if planned.IsUnknown() {
 		return types.ListValueMust(types.StringType, names)
