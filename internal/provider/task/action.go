@@ -16,17 +16,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 )
 
-// Actions returns the Terraform actions.
+// Actions returns the constructors of the provider's Terraform actions.
 func Actions() []func() action.Action {
 	return []func() action.Action{newRestartAction, newBackupAction, newSwitchoverAction}
 }
 
-// taskAction is the Terraform action of one task.
+// taskAction exposes one task as a Terraform action.
 type taskAction struct {
-	name    string
-	failure string // the title of its error
-	schema  schema.Schema
-	// run returns the lines that report its result, also if it fails.
+	name       string
+	errorTitle string // the summary of the diagnostic if run fails
+	schema     schema.Schema
+	// run performs the task and adds warnings to its last argument. It returns lines that describe the result, which are shown even if it also
+	// returns an error.
 	run func(context.Context, Runner, tfsdk.Config, *diag.Diagnostics) ([]string, error)
 
 	connection *connection.Connection
@@ -49,7 +50,7 @@ func (a *taskAction) Configure(_ context.Context, req action.ConfigureRequest, r
 	a.connection, resp.Diagnostics = connection.Of(req.ProviderData)
 }
 
-// Invoke implements action.Action. Its messages end up in the log of a remote run, so it hides secrets as an apply does.
+// Invoke implements action.Action. Its messages end up in the log of a remote Terraform run, so it redacts secrets as an apply does.
 func (a *taskAction) Invoke(ctx context.Context, req action.InvokeRequest, resp *action.InvokeResponse) {
 	if !a.connection.Known() {
 		resp.Diagnostics.Append(connection.NotKnown("run the action"))
@@ -57,23 +58,23 @@ func (a *taskAction) Invoke(ctx context.Context, req action.InvokeRequest, resp 
 	}
 
 	secrets := &mask.Mask{}
-	tell := func(line string) { resp.SendProgress(action.InvokeProgressEvent{Message: secrets.Message(line)}) }
+	progress := func(line string) { resp.SendProgress(action.InvokeProgressEvent{Message: secrets.Message(line)}) }
 	var warnings diag.Diagnostics
-	lines, err := a.run(secrets.In(ctx), NewRunner(a.connection, tell), req.Config, &warnings)
+	lines, err := a.run(secrets.In(ctx), NewRunner(a.connection, progress), req.Config, &warnings)
 
 	for _, line := range lines {
-		tell(line)
+		progress(line)
 	}
 	for _, w := range warnings {
 		resp.Diagnostics.AddWarning(w.Summary(), secrets.Message(w.Detail()))
 	}
 	if err != nil {
-		resp.Diagnostics.AddError(a.failure, secrets.Message(sentence.Of(err)))
+		resp.Diagnostics.AddError(a.errorTitle, secrets.Message(sentence.Of(err)))
 	}
 }
 
-// read fills the model of an action.
-func read(ctx context.Context, config tfsdk.Config, model any) error {
+// readConfig decodes the configuration of an action into model.
+func readConfig(ctx context.Context, config tfsdk.Config, model any) error {
 	if invalid := config.Get(ctx, model).Errors(); len(invalid) > 0 {
 		return fmt.Errorf("the configuration of the action is not valid: %s", invalid[0].Detail())
 	}
@@ -86,7 +87,7 @@ func newRestartAction() action.Action {
 			Name     string   `tfsdk:"name"`
 			Services []string `tfsdk:"services"`
 		}
-		if err := read(ctx, config, &m); err != nil {
+		if err := readConfig(ctx, config, &m); err != nil {
 			return nil, err
 		}
 
@@ -98,7 +99,7 @@ func newRestartAction() action.Action {
 		return []string{RestartText(result)}, nil
 	}
 
-	return &taskAction{name: "restart", failure: "Restart failed", run: run, schema: schema.Schema{
+	return &taskAction{name: "restart", errorTitle: "Restart failed", run: run, schema: schema.Schema{
 		MarkdownDescription: "Restarts a stack, an App or an instance, and waits until it is healthy.",
 		Attributes: map[string]schema.Attribute{
 			"name": schema.StringAttribute{Required: true, MarkdownDescription: "Name of the stack, the App or the instance."},
@@ -114,7 +115,7 @@ func newBackupAction() action.Action {
 		var m struct {
 			Name types.String `tfsdk:"name"`
 		}
-		if err := read(ctx, config, &m); err != nil {
+		if err := readConfig(ctx, config, &m); err != nil {
 			return nil, err
 		}
 
@@ -125,7 +126,7 @@ func newBackupAction() action.Action {
 		return lines, err
 	}
 
-	return &taskAction{name: "backup", failure: "Backup failed", run: run, schema: schema.Schema{
+	return &taskAction{name: "backup", errorTitle: "Backup failed", run: run, schema: schema.Schema{
 		MarkdownDescription: "Makes a backup now, and reports its ID.",
 		Attributes: map[string]schema.Attribute{
 			"name": schema.StringAttribute{
@@ -141,7 +142,7 @@ func newSwitchoverAction() action.Action {
 			Name string       `tfsdk:"name"`
 			To   types.String `tfsdk:"to"`
 		}
-		if err := read(ctx, config, &m); err != nil {
+		if err := readConfig(ctx, config, &m); err != nil {
 			return nil, err
 		}
 
@@ -152,7 +153,7 @@ func newSwitchoverAction() action.Action {
 		return []string{SwitchoverText(result)}, nil
 	}
 
-	return &taskAction{name: "switchover", failure: "Switchover failed", run: run, schema: schema.Schema{
+	return &taskAction{name: "switchover", errorTitle: "Switchover failed", run: run, schema: schema.Schema{
 		MarkdownDescription: "Moves the primary of a `postgres` App, or the leader of an `etcd` App, to another member.",
 		Attributes: map[string]schema.Attribute{
 			"name": schema.StringAttribute{Required: true, MarkdownDescription: "Name of the App."},

@@ -19,14 +19,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Backup describes a new backup. Its JSON is the output of `homelabops backup`.
+// Backup describes a backup that was just made. Its JSON encoding is the output of `homelabops backup`.
 type Backup struct {
-	Name  string    `json:"name"` // of the stack, the App or the instance
-	To    string    `json:"to"`   // the name of the homelabops_backup
+	Name  string    `json:"name"` // the name of the stack, App or instance
+	To    string    `json:"to"`   // the name of the homelabops_backup resource
 	ID    string    `json:"id"`
 	Time  time.Time `json:"time"`
 	Size  int64     `json:"size_bytes"`
-	Added int64     `json:"added_bytes"` // to the repository
+	Added int64     `json:"added_bytes"` // the bytes that the backup added to the repository
 }
 
 func (b Backup) String() string {
@@ -34,14 +34,14 @@ func (b Backup) String() string {
 		humanize.IBytes(uint64(b.Size)), humanize.IBytes(uint64(b.Added)))
 }
 
-// BackUp backs up a stack, an App or an instance to each of its repositories. Without a name, it backs up all that have the argument backup.
-// One failure doesn't stop the others, so there may be both backups and an error.
+// BackUp backs up a stack, an App or an instance to each of its repositories. If name is empty, it backs up all workloads that have the argument
+// `backup`. It continues after a failure, so it may return both backups and an error.
 func (r Runner) BackUp(ctx context.Context, name string) (made []Backup, err error) {
 	project, err := inventory.ReadProject(ctx, r.Client, inventory.NoStates)
 	if err != nil {
 		return nil, err
 	}
-	chosen, err := r.withBackup(project, name)
+	chosen, err := r.backupTargets(project, name)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (r Runner) BackUp(ctx context.Context, name string) (made []Backup, err err
 	var failures []string
 	for _, t := range chosen {
 		for _, to := range t.destinations() {
-			one, err := r.backUpTo(rollout.WithLogPrefix(ctx, t.name), project, t, to)
+			created, err := r.backUpTo(rollout.WithLogPrefix(ctx, t.name), project, t, to)
 			if ctx.Err() != nil {
 				return made, &Error{"The backup of " + t.name + " was cancelled. It counts as failed until the next one.", ctx.Err()}
 			}
@@ -57,11 +57,12 @@ func (r Runner) BackUp(ctx context.Context, name string) (made []Backup, err err
 				failures = append(failures, fmt.Sprintf("Could not back up %s to %s: %s", t.name, to, strings.TrimPrefix(err.Error(), t.name+": ")))
 				continue
 			}
-			made = append(made, one)
+			made = append(made, created)
 		}
 	}
 
-	if name == "" && slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool { return raw.Unreachable() }) {
+	isUnreachable := func(raw incus.Instance) bool { return raw.Unreachable() }
+	if name == "" && slices.ContainsFunc(project.Instances, isUnreachable) {
 		failures = append(failures, "A node is offline, so what runs only there was not backed up.")
 	}
 	if len(failures) > 0 {
@@ -70,17 +71,19 @@ func (r Runner) BackUp(ctx context.Context, name string) (made []Backup, err err
 	return made, nil
 }
 
-func (r Runner) withBackup(project inventory.Project, name string) (chosen []target, err error) {
+// backupTargets returns the workload with the given name, or all workloads with the argument `backup` if name is empty. It returns an error if there
+// is nothing to back up.
+func (r Runner) backupTargets(project inventory.Project, name string) (chosen []target, err error) {
 	all := targetsIn(project)
 	maps.DeleteFunc(all, func(_ string, t target) bool { return len(t.destinations()) == 0 })
 	names := slices.Sorted(maps.Keys(all))
 
 	if name != "" {
-		if _, err := r.find(project, name); err != nil {
+		if _, err := r.findTarget(project, name); err != nil {
 			return nil, err
 		}
 		if !slices.Contains(names, name) {
-			return nil, fmt.Errorf("%s has no argument `backup`. These have it: %s", name, listOf(names))
+			return nil, fmt.Errorf("%s has no argument `backup`. These have it: %s", name, formatNames(names))
 		}
 		names = []string{name}
 	}
@@ -106,6 +109,7 @@ func (t target) destinations() (names []string) {
 	return names
 }
 
+// backUpTo has the agents of the homelabops_backup named to back up t. Agents are the instances that run restic.
 func (r Runner) backUpTo(ctx context.Context, project inventory.Project, t target, to string) (Backup, error) {
 	agents, err := backup.AgentsIn(project, r.Engine.Points(), to)
 	if err != nil {
@@ -116,14 +120,15 @@ func (r Runner) backUpTo(ctx context.Context, project inventory.Project, t targe
 		return Backup{}, err
 	}
 
-	all, err := agents.List(ctx)
-	agent, _ := agents.On("") // it has just run
-	at := slices.IndexFunc(all, func(s backup.Snapshot) bool {
+	// The new backup is the newest manual one of this workload from this origin. The list is sorted newest first.
+	snapshots, err := agents.List(ctx)
+	agent, _ := agents.On("") // an agent has just made the backup, so one is running
+	index := slices.IndexFunc(snapshots, func(s backup.Snapshot) bool {
 		return s.Owner == t.name && s.Manual && s.Origin == agent.Settings.Origin()
 	})
-	if at < 0 {
+	if index < 0 {
 		return Backup{}, fmt.Errorf("the backup was made, but its ID could not be read: %w", cmp.Or(err, errors.New("the repository doesn't list it")))
 	}
-	s := all[at]
+	s := snapshots[index]
 	return Backup{Name: t.name, To: to, ID: s.ID, Time: s.Time.UTC(), Size: s.Size, Added: s.Added}, nil
 }

@@ -17,9 +17,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Restart restarts a stack, some of its services, an App or an instance.
+// Restart restarts a stack, an App or an instance. For a stack, services selects the services to restart; if it is empty, all services that should be
+// running are restarted.
 func (r Runner) Restart(ctx context.Context, name string, services []string) (rollout.Restarted, error) {
-	t, err := r.read(ctx, name)
+	t, err := r.readTarget(ctx, name)
 	if err == nil {
 		err = t.checkServices(services)
 	}
@@ -34,17 +35,18 @@ func (r Runner) Restart(ctx context.Context, name string, services []string) (ro
 				result.Warnings.Add(rollout.NotRestarted(instance))
 			}
 		}
-		return result, r.explain(ctx, t, err)
+		return result, r.explainFailure(ctx, t, err)
 	}
 
 	var result rollout.Restarted
-	err = r.withApp(ctx, t, func(ctx context.Context, e *rollout.Engine, want plan.Request) (err error) {
+	err = r.withLockedApp(ctx, t, func(ctx context.Context, e *rollout.Engine, want plan.Request) (err error) {
 		result, err = e.Restart(ctx, want)
 		return err
 	})
 	return result, err
 }
 
+// checkServices returns an error if chosen names a service that the target does not have.
 func (t target) checkServices(chosen []string) error {
 	var all []string
 	for _, raw := range t.instances {
@@ -55,15 +57,16 @@ func (t target) checkServices(chosen []string) error {
 
 	for _, service := range chosen {
 		if !slices.Contains(all, service) {
-			return fmt.Errorf("%s has no service %q. It has: %s", t.name, service, choices(all, t.offline))
+			return fmt.Errorf("%s has no service %q. It has: %s", t.name, service, formatChoices(all, t.offline))
 		}
 	}
 	return nil
 }
 
-// Switchover moves the primary of a cluster to the node or the instance to. If to is empty, any standby that is ready will do.
+// Switchover moves the primary of a postgres App, or the leader of an etcd App, to another replica. to names that replica's node or instance. If to
+// is empty, any standby that is ready may be chosen.
 func (r Runner) Switchover(ctx context.Context, name, to string) (result rollout.Switched, err error) {
-	t, err := r.read(ctx, name)
+	t, err := r.readTarget(ctx, name)
 	if err != nil {
 		return result, err
 	}
@@ -71,45 +74,49 @@ func (r Runner) Switchover(ctx context.Context, name, to string) (result rollout
 		return result, errors.New(name + " is a stack, which has no primary. Only a postgres or etcd App with several replicas has one")
 	}
 
-	err = r.withApp(ctx, t, func(ctx context.Context, e *rollout.Engine, want plan.Request) (err error) {
+	err = r.withLockedApp(ctx, t, func(ctx context.Context, e *rollout.Engine, want plan.Request) (err error) {
 		result, err = e.Switchover(ctx, want, to)
 		return err
 	})
 	return result, err
 }
 
-// withApp locks an App or an instance, and only then reads its configuration, because an apply may just have changed it.
-func (r Runner) withApp(ctx context.Context, t target, do func(context.Context, *rollout.Engine, plan.Request) error) error {
-	e, locked, release, err := r.Engine.LockApp(ctx, t.name)
+// withLockedApp locks an App or an instance and calls do with its deployed configuration. The configuration is read after the lock is acquired,
+// because an apply may just have changed it.
+func (r Runner) withLockedApp(ctx context.Context, t target, do func(context.Context, *rollout.Engine, plan.Request) error) error {
+	e, lockCtx, release, err := r.Engine.LockApp(ctx, t.name)
 	if err != nil {
-		return r.explain(ctx, t, err)
+		return r.explainFailure(ctx, t, err)
 	}
 	defer release()
 
-	seen, err := e.Observe(locked, t.name, inventory.App{})
+	seen, err := e.Observe(lockCtx, t.name, inventory.App{})
 	if err != nil {
 		return err
 	}
-	want, err := r.deployed(locked, seen)
+	want, err := r.deployedConfig(lockCtx, seen)
 	if err != nil {
 		return err
 	}
-	return r.explain(locked, t, do(locked, e, want))
+	return r.explainFailure(lockCtx, t, do(lockCtx, e, want))
 }
 
-func (r Runner) deployed(ctx context.Context, seen inventory.App) (plan.Request, error) {
+// deployedConfig rebuilds the configuration of an App or a homelabops_instance from the copy that is stored on its instances, because a task has no
+// access to Terraform's state.
+func (r Runner) deployedConfig(ctx context.Context, seen inventory.App) (plan.Request, error) {
 	first := seen.First()
 	switch {
 	case first == nil:
 		return plan.Request{}, fmt.Errorf("%s has no instance that serves. Apply first", seen.Name)
 	case first.Config[app.KeyAgent] != "":
 		return plan.Request{}, fmt.Errorf("%s is an agent of the provider. To restart it, run `incus restart --project %s %s`", seen.Name, r.Project, first.Name)
-	case first.Tags.Type == machine.TypeName:
-		form := instance.NewResource().(*instance.Resource)
-		return form.Deployed(ctx, r.Connection, form, seen)
+	case first.Tags.Type == machine.TypeName: // a homelabops_instance
+		res := instance.NewResource().(*instance.Resource)
+		return res.Deployed(ctx, r.Connection, res, seen)
 	}
-	form := appresource.NewResource(r.Types).(*appresource.Resource)
-	return form.Deployed(ctx, r.Connection, form, seen)
+
+	res := appresource.NewResource(r.Types).(*appresource.Resource)
+	return res.Deployed(ctx, r.Connection, res, seen)
 }
 
 // RestartText reports a successful restart.

@@ -1,5 +1,5 @@
-// Package task has the everyday tasks that change nothing which Terraform manages: restart, backup and switchover. The command homelabops and
-// Terraform's actions both call them.
+// Package task implements the operations that run outside an apply: restart, backup and switchover. They change nothing that Terraform manages. Both
+// the homelabops command and the provider's Terraform actions call them.
 package task
 
 import (
@@ -22,29 +22,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// Runner runs tasks on one server. The text of its errors is ready to be shown, and may have several paragraphs.
+// Runner runs tasks on one server. Its error messages can be shown to the user as they are, and may consist of several paragraphs.
 type Runner struct {
 	*connection.Connection
 }
 
-// NewRunner returns a Runner that calls tell with a line for each step.
-func NewRunner(c *connection.Connection, tell func(line string)) Runner {
+// NewRunner returns a Runner that calls progress with one line for each step of a task.
+func NewRunner(c *connection.Connection, progress func(line string)) Runner {
 	var steps connection.StepFilter
 	engine := *c.Engine
 	engine.Log = func(ctx context.Context, message string, fields map[string]any) {
 		if line := steps.LineFor(engine.Clock.Now(), rollout.LogPrefix(ctx), mask.Of(ctx).Message(message), fields); line != "" {
-			tell(line)
+			progress(line)
 		}
 		c.Engine.Log(ctx, message, fields)
 	}
 	return Runner{&connection.Connection{Client: c.Client, Engine: &engine, Reader: &engine, Types: c.Types, Project: c.Project, Remotes: c.Remotes}}
 }
 
-// target is a stack, an App or an instance.
+// target is the workload that a task acts on: a stack, an App or a homelabops_instance.
 type target struct {
 	name      string
 	instances []incus.Instance
-	offline   []string // the instances on offline nodes that may be its services. Incus shows only their names.
+	// offline lists the instances on offline nodes that may belong to the target. Incus reports only their names, so they are matched by prefix.
+	offline []string
 }
 
 func (t target) isStack() bool { return t.instances[0].Config[app.KeyStack] != "" }
@@ -56,7 +57,8 @@ func (t target) noun() string {
 	return "App"
 }
 
-// targetsIn returns the user's workloads by name.
+// targetsIn groups the project's instances by workload name. It skips the provider's temporary instances, and the link instances that connect a
+// network across nodes.
 func targetsIn(project inventory.Project) map[string]target {
 	all := map[string]target{}
 	for _, raw := range project.Instances {
@@ -68,8 +70,8 @@ func targetsIn(project inventory.Project) map[string]target {
 	return all
 }
 
-// find returns the workload with a name. Its error lists the names that exist.
-func (r Runner) find(project inventory.Project, name string) (target, error) {
+// findTarget returns the workload with the given name. If there is none, the error lists the names that exist.
+func (r Runner) findTarget(project inventory.Project, name string) (target, error) {
 	var offline []string
 	for _, raw := range project.Where(func(raw incus.Instance) bool { return raw.Unreachable() }) {
 		offline = append(offline, raw.Name)
@@ -78,33 +80,35 @@ func (r Runner) find(project inventory.Project, name string) (target, error) {
 	all := targetsIn(project)
 	t, exists := all[name]
 	if !exists {
-		return t, fmt.Errorf("project %s has no stack, App or instance %q. It has: %s", r.Project, name, choices(slices.Collect(maps.Keys(all)), offline))
+		return t, fmt.Errorf("project %s has no stack, App or instance %q. It has: %s", r.Project, name, formatChoices(slices.Collect(maps.Keys(all)), offline))
 	}
 	t.offline = slices.DeleteFunc(offline, func(instance string) bool { return !strings.HasPrefix(instance, name+"-") })
 	return t, nil
 }
 
-// choices lists the names that exist, and the instances whose owners are unknown because their nodes are offline.
-func choices(names, offline []string) string {
+// formatChoices lists the valid names for an error message, followed by the instances on offline nodes, whose owners cannot be determined.
+func formatChoices(names, offline []string) string {
 	if len(offline) == 0 {
-		return listOf(names)
+		return formatNames(names)
 	}
-	return listOf(names) + ". On offline nodes: " + listOf(offline)
+	return formatNames(names) + ". On offline nodes: " + formatNames(offline)
 }
 
-func (r Runner) read(ctx context.Context, name string) (target, error) {
+// readTarget reads the project from the server and returns the workload with the given name.
+func (r Runner) readTarget(ctx context.Context, name string) (target, error) {
 	project, err := inventory.ReadProject(ctx, r.Client, inventory.NoStates)
 	if err != nil {
 		return target{}, err
 	}
-	return r.find(project, name)
+	return r.findTarget(project, name)
 }
 
-func listOf(names []string) string {
+// formatNames returns the distinct names, sorted and separated by commas, or "none".
+func formatNames(names []string) string {
 	return cmp.Or(strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", "), "none")
 }
 
-// Error is the failure of a task that has begun. Its text has several paragraphs.
+// Error reports that a task failed after it had started. Its message may consist of several paragraphs.
 type Error struct {
 	text  string
 	cause error
@@ -114,8 +118,9 @@ func (e *Error) Error() string { return e.text }
 
 func (e *Error) Unwrap() error { return e.cause }
 
-// explain returns the error for a failure of the engine, whose own advice is for an apply.
-func (r Runner) explain(ctx context.Context, t target, err error) error {
+// explainFailure converts a rollout.Failure into an Error with secrets redacted. The advice in a Failure is written for an apply, so it is replaced
+// if the lock is held or the task was cancelled. Other errors are returned unchanged.
+func (r Runner) explainFailure(ctx context.Context, t target, err error) error {
 	f, isFailure := errors.AsType[*rollout.Failure](err)
 	if !isFailure {
 		return err
