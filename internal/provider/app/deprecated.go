@@ -11,13 +11,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 )
 
-// deprecatedModel has the former names of attributes of the resource.
+// This file keeps the old names of renamed attributes working: per_member (now overrides), members (now instances) and lease (now lock).
+
+// deprecatedModel holds the deprecated attributes of the resource.
 type deprecatedModel struct {
 	PerMember types.Dynamic `tfsdk:"per_member"`
 	Members   types.Map     `tfsdk:"members"`
 }
 
-// overrides returns the per-replica overrides, and the name of the argument that has them.
+// overrides returns the per-replica overrides and the name of the argument that they were read from.
 func (m *model) overrides() (types.Dynamic, string) {
 	if m.Overrides.IsNull() && !m.PerMember.IsNull() {
 		return m.PerMember, "per_member"
@@ -25,6 +27,7 @@ func (m *model) overrides() (types.Dynamic, string) {
 	return m.Overrides, "overrides"
 }
 
+// addDeprecated adds the deprecated attributes to the schema of the resource.
 func addDeprecated(attributes map[string]schema.Attribute) {
 	attributes["per_member"] = schema.DynamicAttribute{
 		Optional: true, MarkdownDescription: "Use `overrides` instead.", DeprecationMessage: "Rename per_member to overrides. This replaces no instance.",
@@ -36,12 +39,13 @@ func addDeprecated(attributes map[string]schema.Attribute) {
 	}
 }
 
-// deprecatedDataModel has the former names of attributes of the data source.
+// deprecatedDataModel holds the deprecated attributes of the data source.
 type deprecatedDataModel struct {
 	Members types.Map  `tfsdk:"members"`
 	Lease   *lockModel `tfsdk:"lease"`
 }
 
+// addDeprecatedData adds the deprecated attributes to the schema of the data source, as copies of the attributes that replace them.
 func addDeprecatedData(attributes map[string]data.Attribute) {
 	members, lease := attributes["instances"].(data.MapNestedAttribute), attributes["lock"].(data.SingleNestedAttribute)
 	members.MarkdownDescription, members.DeprecationMessage = "Use `instances` instead.", "Use instances instead."

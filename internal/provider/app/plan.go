@@ -54,7 +54,7 @@ func (r *Resource) CheckOnServer(ctx context.Context, p *workload.Planning) diag
 	if diags.HasError() {
 		return diags
 	}
-	diags.Append(r.describeOwned(ctx, p)...)
+	diags.Append(r.describeRestoredUpstreams(ctx, p)...)
 	diags.Append(r.checkGroup(ctx, p)...)
 	diags.Append(warnNotOnManager(p)...)
 	diags.Append(r.checkNodeConflicts(ctx, p.Draft)...)

@@ -14,21 +14,27 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 )
 
-// describeOwned adds the configuration of each upstream with restore = true to the draft: the planned one, or else the stored one.
-func (r *Resource) describeOwned(ctx context.Context, p *workload.Planning) diag.Diagnostics {
+// This file deals with an App's restore points, which hold its image and data at one moment. A restore point can include the data of upstreams, which
+// are other Apps that this App depends on, such as its database.
+
+// describeRestoredUpstreams adds the configuration of each upstream with restore = true to the desired state in p.Draft. It uses the upstream's
+// planned configuration if this Terraform run has planned one, and otherwise the configuration that is stored on the server.
+func (r *Resource) describeRestoredUpstreams(ctx context.Context, p *workload.Planning) diag.Diagnostics {
 	want := &p.Draft.Want
 	if p.Plan == nil || len(want.App.Owned()) == 0 {
 		return nil
 	}
+
 	diags := r.describeUpstreams(ctx, p.Draft)
 	for _, name := range want.App.Owned() {
-		if planned, there := r.Connection.Claims.PlannedConfig(name); there {
+		if planned, found := r.Connection.Claims.PlannedConfig(name); found {
 			want.Others.Upstreams[name] = planned
 		}
 	}
 	return diags
 }
 
+// restorePointModel is one element of the data source's attribute restore_points.
 type restorePointModel struct {
 	Name    string       `tfsdk:"name"`
 	Time    string       `tfsdk:"time"`
@@ -61,7 +67,7 @@ func restorePointsAttribute() schema.Attribute {
 	}
 }
 
-// readRestorePoints sets the attribute restore_points. An offline node is only a warning, as for the instances.
+// readRestorePoints sets the attribute restore_points. A failure to read them, for example because a node is offline, is only a warning.
 func (d *DataSource) readRestorePoints(ctx context.Context, m *dataModel) (diags diag.Diagnostics) {
 	name := m.Name.ValueString()
 	points, err := d.connection.Engine.RestorePoints(ctx, name)
@@ -70,16 +76,19 @@ func (d *DataSource) readRestorePoints(ctx context.Context, m *dataModel) (diags
 			fmt.Sprintf("Could not read the restore points of App %q: %s", name, outcome.Cause(err)))
 		return diags
 	}
+
 	m.RestorePoints = []restorePointModel{}
 	for _, p := range points {
-		own, _ := p.App(name)
-		one := restorePointModel{Name: p.Name, Time: p.Time.UTC().Format(time.RFC3339), Image: outcome.Text(own.Image), Version: outcome.Text(own.Version)}
-		one.Reason = p.Why()
-		for _, a := range p.Apps {
-			one.Apps = append(one.Apps, a.Name)
+		thisApp, _ := p.App(name)
+		point := restorePointModel{
+			Name: p.Name, Time: p.Time.UTC().Format(time.RFC3339), Image: outcome.Text(thisApp.Image), Version: outcome.Text(thisApp.Version),
 		}
-		one.Volumes = p.Holders()
-		m.RestorePoints = append(m.RestorePoints, one)
+		point.Reason = p.Why()
+		for _, a := range p.Apps {
+			point.Apps = append(point.Apps, a.Name)
+		}
+		point.Volumes = p.Holders()
+		m.RestorePoints = append(m.RestorePoints, point)
 	}
 	return nil
 }
