@@ -19,15 +19,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
+// listModel is the state of the data source homelabops_backups. NewDataSource describes its attributes.
 type listModel struct {
 	Backup  string                 `tfsdk:"backup"`
 	Name    types.String           `tfsdk:"name"`
 	Backups []snapshotModel        `tfsdk:"backups"`
 	Status  map[string]statusModel `tfsdk:"status"`
-	Data    []itemModel            `tfsdk:"data"`
+	Data    []dataItemModel        `tfsdk:"data"`
 }
 
-type itemModel struct {
+// dataItemModel is one element of the attribute "data": a mounted volume or folder, and whether it is backed up.
+type dataItemModel struct {
 	Name        string       `tfsdk:"name"`
 	Kind        string       `tfsdk:"kind"`
 	Source      string       `tfsdk:"source"`
@@ -36,6 +38,7 @@ type itemModel struct {
 	Excluded    []string     `tfsdk:"excluded"`
 }
 
+// snapshotModel is one element of the attribute "backups": a snapshot in the restic repository.
 type snapshotModel struct {
 	ID           string            `tfsdk:"id"`
 	RestorePoint string            `tfsdk:"restore_point"`
@@ -47,6 +50,7 @@ type snapshotModel struct {
 	Outcome      string            `tfsdk:"outcome"`
 }
 
+// statusModel is one element of the attribute "status": the results of the latest runs for one workload. A drill is a test restore.
 type statusModel struct {
 	LastRun     types.String `tfsdk:"last_run"`
 	LastSuccess types.String `tfsdk:"last_success"`
@@ -104,13 +108,15 @@ func NewDataSource() datasource.DataSource {
 	}})
 }
 
-func timeText(at time.Time) types.String {
+// timeValue formats a time as RFC 3339. It returns null for the zero time.
+func timeValue(at time.Time) types.String {
 	if at.IsZero() {
 		return types.StringNull()
 	}
 	return types.StringValue(at.UTC().Format(time.RFC3339))
 }
 
+// readBackups reads the data source. Its information comes from the backup's agents, which are the instances that run restic.
 func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Config) (any, diag.Diagnostics) {
 	var m listModel
 	diags := config.Get(ctx, &m)
@@ -119,36 +125,40 @@ func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Con
 	if err != nil {
 		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("read backup %q", name), err))
 	}
+
 	wanted := func(owner string) bool { return m.Name.IsNull() || owner == m.Name.ValueString() }
 	m.Status = map[string]statusModel{}
 	for owner, s := range agents.Statuses() {
 		if wanted(owner) {
 			m.Status[owner] = statusModel{
-				timeText(s.Began), timeText(s.Good), timeText(agents.LastDrill(owner)), outcome.Text(s.Error), s.Pause.Round(time.Millisecond).String(),
+				timeValue(s.Began), timeValue(s.Good), timeValue(agents.LastDrill(owner)), outcome.Text(s.Error), s.Pause.Round(time.Millisecond).String(),
 			}
 		}
 	}
+
 	items, err := backup.Coverage(ctx, c.Engine.Points(), name)
 	if err != nil {
 		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("read the data of backup %q", name), err))
 	}
-	m.Data = []itemModel{}
+	m.Data = []dataItemModel{}
 	for _, item := range items {
-		one := itemModel{item.Owner, item.Kind, item.Source, timeText(item.Good), outcome.Text(item.Reason), append([]string{}, item.Excluded...)}
+		element := dataItemModel{item.Owner, item.Kind, item.Source, timeValue(item.Good), outcome.Text(item.Reason), append([]string{}, item.Excluded...)}
 		if wanted(item.Owner) {
-			m.Data = append(m.Data, one)
+			m.Data = append(m.Data, element)
 		}
 	}
-	all, err := agents.List(ctx)
-	if err != nil { // an error would block the apply that repairs it
+
+	snapshots, err := agents.List(ctx)
+	if err != nil { // only warn, because an error would block the apply that repairs the agent
 		diags.AddWarning("Backups are not available", fmt.Sprintf("Backup %q: %s", name, outcome.Cause(err)))
 		return &m, diags
 	}
+
 	m.Backups = []snapshotModel{}
-	for _, s := range all {
-		one := snapshotModel{s.ID, app.BackupPoint(s.ID), s.Owner, timeText(s.Time), s.Size, s.Added, s.Versions, s.Outcome()}
+	for _, s := range snapshots {
+		element := snapshotModel{s.ID, app.BackupPoint(s.ID), s.Owner, timeValue(s.Time), s.Size, s.Added, s.Versions, s.Outcome()}
 		if wanted(s.Owner) {
-			m.Backups = append(m.Backups, one)
+			m.Backups = append(m.Backups, element)
 		}
 	}
 	return &m, diags

@@ -1,4 +1,5 @@
-// Package backup implements the resource homelabops_backup, and the data source homelabops_backups.
+// Package backup implements the resource homelabops_backup and the data source homelabops_backups. The resource installs agents, which are instances
+// that back up workloads to a restic repository on a schedule. There is one agent on each node.
 package backup
 
 import (
@@ -19,7 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 )
 
-// Resource implements homelabops_backup. A creation takes over the agents that have its name and its repository.
+// Resource implements homelabops_backup. Creating it adopts existing agents that have the same name and repository.
 type Resource struct{ agent.Resource[model, *model] }
 
 var (
@@ -33,7 +34,8 @@ func NewResource() resource.Resource {
 	return &Resource{agent.Resource[model, *model]{Base: workload.NewBase("Backup", "backup")}}
 }
 
-// ModifyPlan implements resource.ResourceWithModifyPlan.
+// ModifyPlan implements resource.ResourceWithModifyPlan. Besides changes to the arguments, it plans the repair of an agent that is stopped, missing
+// or outdated.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	if r.PlanName(ctx, req, resp); resp.Diagnostics.HasError() {
 		return
@@ -41,27 +43,31 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	if req.Plan.Raw.IsNull() {
 		return // a deletion
 	}
+
 	resp.Diagnostics.Append(r.compareSecrets(ctx, req)...)
 	resp.Diagnostics.Append(r.WarnOfRisks(req)...)
+
+	// The framework makes the status unknown if any argument changes. A known status therefore means that no argument changes.
 	var next model
 	if resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...); resp.Diagnostics.HasError() || next.Status.ValueString() == install.Running {
-		return // the agent runs, and no argument changes: otherwise the status would be unknown
+		return // nothing to do
 	}
-	repairs := !next.Status.IsUnknown() // no argument changes
+
+	onlyRepairs := !next.Status.IsUnknown()
 	next.Status = types.StringValue(install.Running)
 	next.Instances = types.ListUnknown(types.StringType)
-	if repairs || !req.Config.Raw.IsFullyKnown() { // the apply may find that nothing changes
+	if onlyRepairs || !req.Config.Raw.IsFullyKnown() { // the apply may find that nothing changes
 		next.Status = types.StringUnknown()
 	}
-	if repairs {
+	if onlyRepairs { // report errors as warnings, so that they don't block other resources
 		defer func() { resp.Diagnostics = workload.Postpone(resp.Diagnostics) }()
 	}
 	resp.Diagnostics.Append(r.PlanOnServer(ctx, &next)...)
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 }
 
-// Update implements resource.Resource. If only the agent needs a repair, a failure is a warning: Terraform would skip all stacks and Apps that
-// refer to the backup.
+// Update implements resource.Resource. If the update only repairs the agent, a failure is reported as a warning, because after an error Terraform
+// would skip all stacks and Apps that refer to the backup.
 func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
 	var next, state model
 	if resp.Diagnostics.Append(slices.Concat(req.Plan.Get(ctx, &next), req.State.Get(ctx, &state))...); resp.Diagnostics.HasError() {
@@ -70,7 +76,8 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 
 	r.Resource.Update(ctx, req, resp)
 	diags := resp.Diagnostics
-	if repairs := next.Status.IsUnknown(); !repairs || !diags.HasError() || ctx.Err() != nil { // ModifyPlan makes it unknown for a repair
+	onlyRepairs := next.Status.IsUnknown() // ModifyPlan leaves the status unknown for a repair
+	if !onlyRepairs || !diags.HasError() || ctx.Err() != nil {
 		return
 	}
 
@@ -82,7 +89,8 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.ProjectOr(state.ID.ValueString()), state.Name)...)
 }
 
-func (m *model) on(e *rollout.Engine) install.Backup {
+// installer returns the install.Backup that manages the agents described by m. It ignores invalid arguments, which Validate reports.
+func (m *model) installer(e *rollout.Engine) install.Backup {
 	b := readArguments(m).Backup
 	b.Engine = e
 	return b
@@ -92,11 +100,13 @@ func (m *model) on(e *rollout.Engine) install.Backup {
 func (m *model) Validate() diag.Diagnostics { return readArguments(m).Diagnostics() }
 
 // CheckServer implements agent.Model.
-func (m *model) CheckServer(ctx context.Context, e *rollout.Engine) error { return m.on(e).Check(ctx) }
+func (m *model) CheckServer(ctx context.Context, e *rollout.Engine) error {
+	return m.installer(e).Check(ctx)
+}
 
 // Apply implements agent.Model.
 func (m *model) Apply(ctx context.Context, e *rollout.Engine, prior *model) (app.Warnings, error) {
-	instances, warnings, err := m.on(e).Apply(ctx, prior == nil)
+	instances, warnings, err := m.installer(e).Apply(ctx, prior == nil)
 	m.Instances = outcome.Texts(slices.Sorted(slices.Values(instances)))
 	m.Secrets = types.MapNull(types.StringType)
 	return warnings, err
@@ -104,10 +114,12 @@ func (m *model) Apply(ctx context.Context, e *rollout.Engine, prior *model) (app
 
 // Refresh implements agent.Model.
 func (m *model) Refresh(ctx context.Context, e *rollout.Engine) (app.Warnings, error) {
-	states, warnings, err := m.on(e).Read(ctx)
+	states, warnings, err := m.installer(e).Read(ctx)
 	m.Instances = m.RecordStates(states)
 	return warnings, err
 }
 
 // Destroy implements agent.Model.
-func (m *model) Destroy(ctx context.Context, e *rollout.Engine) error { return m.on(e).Destroy(ctx) }
+func (m *model) Destroy(ctx context.Context, e *rollout.Engine) error {
+	return m.installer(e).Destroy(ctx)
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 )
 
+// model holds the arguments and the computed attributes of a homelabops_backup. Schema describes each of them.
 type model struct {
 	agent.Reporting
 	Repository     types.String `tfsdk:"repository"`
@@ -30,6 +31,7 @@ type model struct {
 	Instances types.List `tfsdk:"instances"`
 }
 
+// checkModel is the argument `check`.
 type checkModel struct {
 	Every types.String `tfsdk:"every"`
 	Read  types.String `tfsdk:"read"`

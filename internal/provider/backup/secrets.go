@@ -15,24 +15,27 @@ import (
 
 const passwordName = "RESTIC_PASSWORD"
 
-// compareSecrets warns if secrets_wo has changed, but secrets_wo_version hasn't. It plans no change, because some secrets are new in each run.
+// compareSecrets warns if secrets_wo differs from the secrets of the installed agent although secrets_wo_version is unchanged. Terraform cannot
+// detect this itself, because write-only values are not in the state. No update is planned, because some secrets are different in every run.
 func (r *Resource) compareSecrets(ctx context.Context, req resource.ModifyPlanRequest) diag.Diagnostics {
 	if req.State.Raw.IsNull() || !r.Connection.Known() {
 		return nil
 	}
+
 	var prior, config model
 	diags := slices.Concat(req.State.Get(ctx, &prior), req.Config.Get(ctx, &config))
-	same := config.Name.Equal(prior.Name) && config.SecretsVersion.Equal(prior.SecretsVersion)
-	if diags.HasError() || !same || !argument.Written(config.Secrets) {
+	sameNameAndVersion := config.Name.Equal(prior.Name) && config.SecretsVersion.Equal(prior.SecretsVersion)
+	if diags.HasError() || !sameNameAndVersion || !argument.Written(config.Secrets) {
 		return diags
 	}
-	b := config.on(r.Connection.Reader)
-	agent, changed, err := b.ChangedSecrets(ctx)
+
+	installer := config.installer(r.Connection.Reader)
+	agent, changed, err := installer.ChangedSecrets(ctx)
 	difference := fmt.Sprintf("Backup %q: secrets_wo and the agent differ in %s, but secrets_wo_version is the same.",
-		b.Settings.Name, strings.Join(changed, ", "))
+		installer.Settings.Name, strings.Join(changed, ", "))
 	switch {
 	case err != nil:
-		diags.AddWarning("Backup secrets are not compared", fmt.Sprintf("Backup %q: %s", b.Settings.Name, outcome.Cause(err)))
+		diags.AddWarning("Backup secrets are not compared", fmt.Sprintf("Backup %q: %s", installer.Settings.Name, outcome.Cause(err)))
 	case slices.Contains(changed, passwordName):
 		diags.AddWarning("Backup password differs", fmt.Sprintf("%s Backups and drills use the agent's password, so the one in the configuration "+
 			"may open no backup after the loss of the server. The next agent gets it, for example after an upgrade of the provider, and that apply "+
