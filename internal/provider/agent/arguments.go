@@ -15,10 +15,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// MaxName leaves room for a node in the names of instances.
+// MaxName is the maximum length of an agent's name. It leaves room for a node name in the names of the agent's instances.
 const MaxName = 24
 
-// Common has the attributes of each kind of agent.
+// Common holds the attributes that all kinds of agents have.
 type Common struct {
 	Name     types.String   `tfsdk:"name"`
 	Image    types.String   `tfsdk:"image"`
@@ -29,21 +29,22 @@ type Common struct {
 	Status types.String `tfsdk:"status"`
 }
 
-// Reporting has the attributes of an agent that reports over a network.
+// Reporting holds the attributes of an agent that sends reports over the network, such as the monitor.
 type Reporting struct {
 	Common
 	PingURL types.String `tfsdk:"ping_url"`
 	Network types.String `tfsdk:"network"`
 }
 
-// ReadApp adds the network to Common.ReadApp.
+// ReadApp is like Common.ReadApp, but also sets the network.
 func (c *Reporting) ReadApp(r *argument.Reader) renderer.App {
 	a := c.Common.ReadApp(r)
 	a.Network = c.Network.ValueString()
 	return a
 }
 
-// RecordStates sets the status from that of each agent, and returns their names.
+// RecordStates sets Status from states, which maps the name of each agent instance to its status. Status is "running" only if all instances are
+// running. RecordStates returns the sorted instance names.
 func (c *Common) RecordStates(states map[string]string) types.List {
 	names := slices.Sorted(maps.Keys(states))
 	c.Status = types.StringValue(install.Running)
@@ -58,9 +59,9 @@ func (c *Common) RecordStates(states map[string]string) types.List {
 // Shared implements Model.
 func (c *Common) Shared() *Common { return c }
 
-func (c *Common) limits() workload.TimeLimits { return workload.TimeLimits{Timeouts: c.Timeouts} }
+func (c *Common) timeouts() workload.TimeLimits { return workload.TimeLimits{Timeouts: c.Timeouts} }
 
-// ReadName returns the name; empty if it is unknown.
+// ReadName validates and returns the name. It returns "" if the name is unknown.
 func (c *Common) ReadName(r *argument.Reader) string {
 	name := r.Name(c.Name)
 	if len(name) > MaxName {
@@ -69,7 +70,7 @@ func (c *Common) ReadName(r *argument.Reader) string {
 	return name
 }
 
-// ReadApp returns the image and the profiles of the agent's instances.
+// ReadApp returns the App that the agent's instances run as, with only its image and profiles set.
 func (c *Common) ReadApp(r *argument.Reader) (a renderer.App) {
 	a.Profiles = r.List("profiles", c.Profiles)
 	if c.Profiles.IsNull() {
@@ -81,7 +82,8 @@ func (c *Common) ReadApp(r *argument.Reader) (a renderer.App) {
 	return a
 }
 
-// ReadURL returns the URL of a receiver, and refuses an invalid one under a title.
+// ReadURL returns the value of the argument name, a URL that the agent sends reports to. If the URL is invalid, it adds an error with the given title
+// to r.
 func ReadURL(r *argument.Reader, title, name string, value types.String) string {
 	if problem := argument.URLProblem(value.ValueString()); argument.Written(value) && problem != "" {
 		r.Refuse(path.Root(name), title, "%s %s", name, problem)

@@ -1,4 +1,5 @@
-// Package agent has the resource of an agent, which homelabops_backup, homelabops_monitor and homelabops_docker_socket are.
+// Package agent implements the Terraform lifecycle that homelabops_backup, homelabops_monitor and homelabops_docker_socket share. Each of these
+// resources installs agents: helper instances that keep working on the server between applies.
 package agent
 
 import (
@@ -23,19 +24,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Model is a pointer to the attributes M of one kind of agent. Apply and Refresh set the computed attributes that only this kind has.
+// Model is implemented by a pointer to M, the struct with the Terraform attributes of one kind of agent. Apply and Refresh set the computed
+// attributes that are specific to that kind.
 type Model[M any] interface {
 	*M
+	// Shared returns the attributes that all kinds have in common.
 	Shared() *Common
+	// Validate checks the arguments without contacting the server.
 	Validate() diag.Diagnostics
+	// CheckServer looks for problems on the server that would make Apply fail.
 	CheckServer(ctx context.Context, e *rollout.Engine) error
-	// Apply gets nil as prior in a creation.
+	// Apply installs or updates the agents. prior is the previous state, or nil in a creation.
 	Apply(ctx context.Context, e *rollout.Engine, prior *M) (app.Warnings, error)
 	Refresh(ctx context.Context, e *rollout.Engine) (app.Warnings, error)
 	Destroy(ctx context.Context, e *rollout.Engine) error
 }
 
-// Resource lacks only the schema and the plan. It needs no import, because a creation takes over the agents that have its name.
+// Resource implements an agent resource, except for Schema and ModifyPlan, which the embedding type provides. Import is not needed, because a
+// creation adopts existing agents with the same name.
 type Resource[M any, P Model[M]] struct{ workload.Base }
 
 func (r *Resource[M, P]) kind() string { return strings.ToLower(r.Noun) }
@@ -54,8 +60,8 @@ func (r *Resource[M, P]) ValidateConfig(ctx context.Context, req resource.Valida
 	}
 }
 
-// PlanOnServer sets the id, so that the plans of stacks and Apps are complete, and asks the server. It does nothing if the name or the
-// provider's settings are unknown.
+// PlanOnServer checks the planned agent against the server. It also sets the id, so that stacks and Apps that refer to it can be planned without
+// unknown values. It does nothing if the name or the provider's configuration is unknown.
 func (r *Resource[M, P]) PlanOnServer(ctx context.Context, next P) (diags diag.Diagnostics) {
 	name := next.Shared().Name.ValueString()
 	if !r.Connection.Known() || name == "" {
@@ -82,7 +88,7 @@ func (r *Resource[M, P]) Create(ctx context.Context, req resource.CreateRequest,
 	r.RecordCreated(resp.State)
 }
 
-// Update implements resource.Resource. If it fails, state keeps the old arguments.
+// Update implements resource.Resource. If it fails, the state keeps the old arguments.
 func (r *Resource[M, P]) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
 	prior := new(M)
 	resp.Diagnostics.Append(req.State.Get(ctx, prior)...)
@@ -91,24 +97,26 @@ func (r *Resource[M, P]) Update(ctx context.Context, req resource.UpdateRequest,
 	}
 }
 
-func (r *Resource[M, P]) apply(ctx context.Context, written tfsdk.Config, prior *M, state *tfsdk.State, id *tfsdk.ResourceIdentity) diag.Diagnostics {
+// apply implements Create and Update, and writes state and id only if it succeeds. prior is nil in a creation.
+func (r *Resource[M, P]) apply(ctx context.Context, config tfsdk.Config, prior *M, state *tfsdk.State, id *tfsdk.ResourceIdentity) diag.Diagnostics {
 	verb := "update"
 	if prior == nil {
 		verb = "create"
 	}
 	next := P(new(M))
-	unread := written.Get(ctx, next)
+	decodeDiags := config.Get(ctx, next)
 	common := next.Shared()
 
-	bounded, stop, diags := r.Begin(ctx, verb, types.StringNull(), common.limits())
+	timeoutCtx, stop, diags := r.Begin(ctx, verb, types.StringNull(), common.timeouts())
 	defer stop()
-	diags = slices.Concat(diags, unread, next.Validate())
+	diags = slices.Concat(diags, decodeDiags, next.Validate())
 	if diags.HasError() {
 		return diags
 	}
 
-	mask.Of(ctx).LearnWith(func(context.Context, string) bool { return true }) // an agent masks its own output
-	warnings, err := next.Apply(bounded, r.Connection.Engine, prior)
+	// An agent redacts the secrets in its own output, so error messages may quote that output as it is.
+	mask.Of(ctx).LearnWith(func(context.Context, string) bool { return true })
+	warnings, err := next.Apply(timeoutCtx, r.Connection.Engine, prior)
 	diags.Append(r.Report(ctx, common.Name.ValueString(), warnings, err)...)
 	if err != nil {
 		return diags
@@ -119,7 +127,8 @@ func (r *Resource[M, P]) apply(ctx context.Context, written tfsdk.Config, prior 
 	return slices.Concat(diags, state.Set(ctx, next), identity.Set(ctx, id, r.Connection.Project, common.Name))
 }
 
-// Read implements resource.Resource. A resource without instances stays in state, so that its next apply or destroy removes their certificates.
+// Read implements resource.Resource. The resource stays in the state even if its instances are gone, so that the next apply or destroy can remove
+// their certificates.
 func (r *Resource[M, P]) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
 	state := P(new(M))
 	resp.Diagnostics.Append(req.State.Get(ctx, state)...)
@@ -128,7 +137,7 @@ func (r *Resource[M, P]) Read(ctx context.Context, req resource.ReadRequest, res
 		return
 	}
 
-	ctx, stop, diags := r.Begin(ctx, "read", common.ID, common.limits())
+	ctx, stop, diags := r.Begin(ctx, "read", common.ID, common.timeouts())
 	defer stop()
 	resp.Diagnostics.Append(diags...)
 	if diags.HasError() {
@@ -149,14 +158,14 @@ func (r *Resource[M, P]) Delete(ctx context.Context, req resource.DeleteRequest,
 	state := P(new(M))
 	resp.Diagnostics.Append(req.State.Get(ctx, state)...)
 	if workload.SuccessionIn(ctx, req.Private).TakesOver(req.State.Raw) {
-		return
+		return // Terraform is replacing the resource, and the new one takes over the agents
 	}
 
 	common := state.Shared()
-	bounded, stop, diags := r.Begin(ctx, "delete", common.ID, common.limits())
+	timeoutCtx, stop, diags := r.Begin(ctx, "delete", common.ID, common.timeouts())
 	defer stop()
 	resp.Diagnostics.Append(diags...)
 	if !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(r.Report(ctx, common.Name.ValueString(), nil, state.Destroy(bounded, r.Connection.Engine))...)
+		resp.Diagnostics.Append(r.Report(ctx, common.Name.ValueString(), nil, state.Destroy(timeoutCtx, r.Connection.Engine))...)
 	}
 }
