@@ -1,4 +1,5 @@
-// Package dockersocket implements the resource homelabops_docker_socket.
+// Package dockersocket implements the resource homelabops_docker_socket. It installs an agent, a helper instance on each node, that describes the
+// project's workloads through the Docker API to services such as Traefik.
 package dockersocket
 
 import (
@@ -67,14 +68,16 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 	}
 }
 
-// ModifyPlan implements resource.ResourceWithModifyPlan. It plans the repair of an agent that doesn't run as it should.
+// ModifyPlan implements resource.ResourceWithModifyPlan. Besides changes to the arguments, it plans the repair of an agent that is stopped, missing
+// or outdated.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	if r.PlanName(ctx, req, resp); resp.Diagnostics.HasError() || req.Plan.Raw.IsNull() {
 		return
 	}
+
 	var next model
 	resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...)
-	status := next.Status.ValueString() // the framework makes it unknown if an argument changes
+	status := next.Status.ValueString() // empty if any argument changes, because the framework then makes the status unknown
 	if resp.Diagnostics.HasError() || status == install.Running {
 		return
 	}
@@ -82,50 +85,55 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	next.Status = types.StringUnknown()
 	next.Instances = types.ListUnknown(types.StringType)
 	diags := r.PlanOnServer(ctx, &next)
-	if onlyRepairs := status != ""; onlyRepairs { // an error would block all other resources
+	if onlyRepairs := status != ""; onlyRepairs { // report errors as warnings, so that they don't block other resources
 		diags = workload.Postpone(diags)
 	}
 	if req.State.Raw.IsNull() && r.Connection.Known() {
-		diags.Append(outcome.Warnings(r.Noun, next.Name.ValueString(), next.on(r.Connection.Reader).UnlistedStacks(ctx))...)
+		diags.Append(outcome.Warnings(r.Noun, next.Name.ValueString(), next.installer(r.Connection.Reader).UnlistedStacks(ctx))...)
 	}
 	resp.Diagnostics.Append(diags...)
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 }
 
-// read leaves out unknown values.
-func (m *model) read(e *rollout.Engine) (install.DockerSocket, diag.Diagnostics) {
+// readArguments validates the arguments and converts them to an install.DockerSocket. Unknown values are left out.
+func (m *model) readArguments(e *rollout.Engine) (install.DockerSocket, diag.Diagnostics) {
 	var r argument.Reader
 	socket := install.DockerSocket{Engine: e, Name: m.ReadName(&r), App: m.ReadApp(&r)}
 	return socket, r.Diagnostics()
 }
 
-func (m *model) on(e *rollout.Engine) install.DockerSocket {
-	socket, _ := m.read(e) // Validate reports the problems
+// installer returns the install.DockerSocket that manages the agents described by m.
+func (m *model) installer(e *rollout.Engine) install.DockerSocket {
+	socket, _ := m.readArguments(e) // Validate reports the problems
 	return socket
 }
 
 // Validate implements agent.Model.
 func (m *model) Validate() diag.Diagnostics {
-	_, diags := m.read(nil)
+	_, diags := m.readArguments(nil)
 	return diags
 }
 
 // CheckServer implements agent.Model.
-func (m *model) CheckServer(ctx context.Context, e *rollout.Engine) error { return m.on(e).Check(ctx) }
+func (m *model) CheckServer(ctx context.Context, e *rollout.Engine) error {
+	return m.installer(e).Check(ctx)
+}
 
 // Apply implements agent.Model.
 func (m *model) Apply(ctx context.Context, e *rollout.Engine, _ *model) (app.Warnings, error) {
-	instances, warnings, err := m.on(e).Apply(ctx)
+	instances, warnings, err := m.installer(e).Apply(ctx)
 	m.Instances = outcome.Texts(slices.Sorted(slices.Values(instances)))
 	return warnings, err
 }
 
 // Refresh implements agent.Model.
 func (m *model) Refresh(ctx context.Context, e *rollout.Engine) (app.Warnings, error) {
-	states, warnings, err := m.on(e).Read(ctx)
+	states, warnings, err := m.installer(e).Read(ctx)
 	m.Instances = m.RecordStates(states)
 	return warnings, err
 }
 
 // Destroy implements agent.Model.
-func (m *model) Destroy(ctx context.Context, e *rollout.Engine) error { return m.on(e).Destroy(ctx) }
+func (m *model) Destroy(ctx context.Context, e *rollout.Engine) error {
+	return m.installer(e).Destroy(ctx)
+}
