@@ -20,6 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 )
 
+// model holds the arguments and the computed attributes of a homelabops_monitor. Schema describes each of them.
 type model struct {
 	agent.Reporting
 	NotifyURL types.String `tfsdk:"notify_url"`
@@ -27,8 +28,8 @@ type model struct {
 	Instance types.String `tfsdk:"instance"`
 }
 
-// newURLs returns the arguments that have got another URL.
-func (m *model) newURLs(prior model) (names []string) {
+// changedURLArguments returns the names of the URL arguments that are set and differ from prior.
+func (m *model) changedURLArguments(prior model) (names []string) {
 	if !m.PingURL.IsNull() && !m.PingURL.Equal(prior.PingURL) {
 		names = append(names, "ping_url")
 	}
@@ -76,18 +77,20 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 	}
 }
 
-// readArguments leaves out unknown values.
+// readArguments validates the arguments and converts them to an install.Monitor. Unknown values are left out.
 func readArguments(m *model) (install.Monitor, diag.Diagnostics) {
 	var r argument.Reader
-	read := install.Monitor{
-		Name: m.ReadName(&r), PingURL: agent.ReadURL(&r, invalid, "ping_url", m.PingURL), NotifyURL: agent.ReadURL(&r, invalid, "notify_url", m.NotifyURL),
+	monitor := install.Monitor{
+		Name:      m.ReadName(&r),
+		PingURL:   agent.ReadURL(&r, invalidTitle, "ping_url", m.PingURL),
+		NotifyURL: agent.ReadURL(&r, invalidTitle, "notify_url", m.NotifyURL),
 	}
-	if ping, err := url.Parse(read.PingURL); err == nil && strings.HasPrefix(ping.Host, "ntfy.") {
-		r.Refuse(path.Root("ping_url"), invalid, "ping_url is a topic of ntfy, which can't take a heartbeat. Put it into notify_url.")
+	if ping, err := url.Parse(monitor.PingURL); err == nil && strings.HasPrefix(ping.Host, "ntfy.") {
+		r.Refuse(path.Root("ping_url"), invalidTitle, "ping_url is a topic of ntfy, which can't take a heartbeat. Put it into notify_url.")
 	}
 
-	read.App = m.ReadApp(&r)
-	return read, r.Diagnostics()
+	monitor.App = m.ReadApp(&r)
+	return monitor, r.Diagnostics()
 }
 
-const invalid = "Invalid monitor"
+const invalidTitle = "Invalid monitor"
