@@ -17,7 +17,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/traefik"
 )
 
-// TraefikConfig implements provider::homelabops::traefik_config.
+// TraefikConfig implements provider::homelabops::traefik_config, which converts the Traefik labels of Compose services into YAML for Traefik's file
+// provider. This file decodes the Terraform arguments; package traefik does the conversion.
 type TraefikConfig struct{}
 
 // NewTraefikConfig returns the traefik_config function.
@@ -57,6 +58,7 @@ func (TraefikConfig) Run(ctx context.Context, req function.RunRequest, resp *fun
 	if resp.Error != nil {
 		return
 	}
+
 	text, err := traefikConfig(ctx, stacks, exposed)
 	switch {
 	case errors.Is(err, traefik.ErrUnknown):
@@ -68,6 +70,8 @@ func (TraefikConfig) Run(ctx context.Context, req function.RunRequest, resp *fun
 	}
 }
 
+// traefikConfig returns the YAML for argument, which maps the name of each stack to its attribute "services". The error is traefik.ErrUnknown if the
+// result depends on a value that is not known yet.
 func traefikConfig(ctx context.Context, argument types.Dynamic, exposed bool) (string, error) {
 	value, err := argument.ToTerraformValue(ctx)
 	if err != nil {
@@ -77,6 +81,7 @@ func traefikConfig(ctx context.Context, argument types.Dynamic, exposed bool) (s
 	if err != nil {
 		return "", err
 	}
+
 	var all []traefik.Service
 	for _, stack := range slices.Sorted(maps.Keys(stacks)) {
 		services, err := fieldsOf(stacks[stack])
@@ -105,7 +110,7 @@ func fieldsOf(value tftypes.Value) (fields map[string]tftypes.Value, err error) 
 	return fields, nil
 }
 
-// textOf returns a string, a number or a bool as text; nil for null.
+// textOf converts a string, number or bool to text. It returns nil for null.
 func textOf(value tftypes.Value) (*string, error) {
 	var (
 		text   string
@@ -127,11 +132,13 @@ func textOf(value tftypes.Value) (*string, error) {
 	return nil, errors.New("expected text")
 }
 
+// readService sets the labels, host and port of s from one element of a stack's attribute "services".
 func readService(value tftypes.Value, s *traefik.Service) error {
 	fields, err := fieldsOf(value)
 	if err != nil {
 		return err
 	}
+
 	if fields["labels"].IsNull() {
 		return errors.New("it has no attribute labels. A stack from an earlier provider or an import gets it with its next change. " +
 			`To make one without downtime, set follow_tags_retry = "labels" on the stack`)
@@ -147,15 +154,19 @@ func readService(value tftypes.Value, s *traefik.Service) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	source := "host"
-	if fields[source].IsNull() {
-		source = "instance"
+
+	// Traefik reaches the service by its attribute "host", or else by "instance", or else as "<stack>-<service>".
+	hostAttribute := "host"
+	if fields[hostAttribute].IsNull() {
+		hostAttribute = "instance"
 	}
-	host, err := textOf(fields[source])
+	host, err := textOf(fields[hostAttribute])
 	if err != nil {
-		return fmt.Errorf("%s: %w", source, err)
+		return fmt.Errorf("%s: %w", hostAttribute, err)
 	}
 	s.Host = *cmp.Or(host, new(s.Stack+"-"+s.Name))
+
+	// An unknown port is not an error here, because the labels may specify the port themselves.
 	port, err := textOf(fields["port"])
 	switch {
 	case errors.Is(err, traefik.ErrUnknown):
