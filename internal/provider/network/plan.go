@@ -24,11 +24,13 @@ func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConf
 	}
 }
 
-// ModifyPlan implements resource.ResourceWithModifyPlan. It plans the repair of a network that has drifted.
+// ModifyPlan implements resource.ResourceWithModifyPlan. It always plans the status "ready", so a network that has drifted gets an update that
+// repairs it.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	if r.PlanName(ctx, req, resp); resp.Diagnostics.HasError() || req.Plan.Raw.IsNull() {
 		return
 	}
+
 	var config, prior, next model
 	resp.Diagnostics.Append(req.Config.Get(ctx, &config)...)
 	resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...)
@@ -39,9 +41,9 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		return
 	}
 
-	isKept := next.Name.Equal(prior.Name)
-	if isKept && config.Subnet.IsNull() {
-		next.Subnet = prior.Subnet
+	sameName := next.Name.Equal(prior.Name)
+	if sameName && config.Subnet.IsNull() {
+		next.Subnet = prior.Subnet // keep the subnet that was chosen automatically
 	}
 	next.Status = types.StringValue(ready)
 	isKnown := r.Connection.Known() && !next.Name.IsUnknown()
@@ -53,17 +55,20 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	if !isKnown || resp.Plan.Raw.Equal(req.State.Raw) {
 		return
 	}
-	if !isKept && !req.State.Raw.IsNull() { // Terraform plans the successor on its own
-		resp.Diagnostics.Append(r.warnOfUsers(ctx, &prior)...)
+	// A new name forces a new resource. Terraform plans its creation in a separate call, so only the destroy is checked here.
+	if !sameName && !req.State.Raw.IsNull() {
+		resp.Diagnostics.Append(r.warnIfInUse(ctx, &prior)...)
 		return
 	}
-	resp.Diagnostics.Append(r.check(ctx, &next, req.State.Raw.IsNull(), workload.SuccessionIn(ctx, resp.Private).Former)...)
+	resp.Diagnostics.Append(r.checkOnServer(ctx, &next, req.State.Raw.IsNull(), workload.SuccessionIn(ctx, resp.Private).Former)...)
 }
 
-func (r *Resource) check(ctx context.Context, next *model, isNew bool, former string) (diags diag.Diagnostics) {
+// checkOnServer queries the server for problems that would make the apply fail. previousName is the name of the network that this one replaces, if
+// the name changes.
+func (r *Resource) checkOnServer(ctx context.Context, next *model, isNew bool, previousName string) (diags diag.Diagnostics) {
 	name := next.Name.ValueString()
-	network := r.on(r.Connection.Reader, next)
-	network.Want.Former = former
+	network := r.newNetwork(r.Connection.Reader, next)
+	network.Want.Former = previousName
 	network.IsNew = isNew
 
 	warnings, err := network.Check(ctx)
@@ -76,9 +81,10 @@ func (r *Resource) check(ctx context.Context, next *model, isNew bool, former st
 	return append(diags, outcome.Warnings(r.Noun, name, warnings)...)
 }
 
-// warnOfUsers is for a new name. Only create_before_destroy, which no plan shows, lets the Apps leave before the destroy.
-func (r *Resource) warnOfUsers(ctx context.Context, prior *model) diag.Diagnostics {
-	users, err := r.on(r.Connection.Reader, prior).Users(ctx)
+// warnIfInUse warns that a network that is replaced under a new name cannot be destroyed while it is in use. Its Apps can only move to the new
+// network first if create_before_destroy is set. The provider cannot see that setting in a plan, so this is not an error.
+func (r *Resource) warnIfInUse(ctx context.Context, prior *model) diag.Diagnostics {
+	users, err := r.newNetwork(r.Connection.Reader, prior).Users(ctx)
 	if err != nil || len(users) == 0 { // the destroy checks again
 		return nil
 	}

@@ -1,4 +1,5 @@
-// Package network implements the resource homelabops_network.
+// Package network implements the resource homelabops_network, a network on which Apps and instances reach each other across the nodes of a cluster.
+// It consists of a bridge on each node, and of helper instances, called links, that connect the bridges.
 package network
 
 import (
@@ -21,7 +22,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Resource implements homelabops_network. A creation continues with the network of its name, such as that of a killed apply.
+// Resource implements homelabops_network. Creating it adopts an existing homelabops_network with the same name, such as one left by a killed apply.
 type Resource struct{ workload.Base }
 
 var (
@@ -39,7 +40,8 @@ func (r *Resource) Metadata(_ context.Context, req resource.MetadataRequest, res
 	resp.TypeName = req.ProviderTypeName + "_network"
 }
 
-func (r *Resource) on(e *rollout.Engine, m *model) appnetwork.Network {
+// newNetwork returns the appnetwork.Network that manages the network described by m.
+func (r *Resource) newNetwork(e *rollout.Engine, m *model) appnetwork.Network {
 	want, _ := readArguments(m) // ValidateConfig reports the problems
 	want.Project = r.Connection.Project
 	return appnetwork.Network{Engine: e, Want: want}
@@ -51,23 +53,24 @@ func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp 
 	r.RecordCreated(resp.State)
 }
 
-// Update implements resource.Resource. If it fails, state keeps the old arguments.
+// Update implements resource.Resource. If it fails, the state keeps the old arguments.
 func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
 	resp.Diagnostics.Append(r.apply(ctx, "update", req.Plan, &resp.State, resp.Identity)...)
 }
 
+// apply implements Create and Update, and writes state and id only if it succeeds. verb is "create" or "update".
 func (r *Resource) apply(ctx context.Context, verb string, planned tfsdk.Plan, state *tfsdk.State, id *tfsdk.ResourceIdentity) diag.Diagnostics {
 	var next model
-	unread := planned.Get(ctx, &next)
-	bounded, stop, diags := r.Begin(incus.Remember(ctx), verb, types.StringNull(), next.limits())
+	decodeDiags := planned.Get(ctx, &next)
+	timeoutCtx, stop, diags := r.Begin(incus.Remember(ctx), verb, types.StringNull(), next.timeouts())
 	defer stop()
-	if diags.Append(unread...); diags.HasError() {
+	if diags.Append(decodeDiags...); diags.HasError() {
 		return diags
 	}
 
-	network := r.on(r.Connection.Engine, &next)
+	network := r.newNetwork(r.Connection.Engine, &next)
 	network.IsNew = verb == "create"
-	subnet, err := network.Apply(bounded)
+	subnet, err := network.Apply(timeoutCtx)
 	if err != nil {
 		return append(diags, r.Report(ctx, next.Name.ValueString(), nil, err)...)
 	}
@@ -84,14 +87,14 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || !r.Refreshes(ctx, m.ID, m.Name, resp) {
 		return
 	}
-	ctx, stop, diags := r.Begin(ctx, "read", m.ID, m.limits())
+	ctx, stop, diags := r.Begin(ctx, "read", m.ID, m.timeouts())
 	defer stop()
 	if resp.Diagnostics.Append(diags...); diags.HasError() {
 		return
 	}
 
-	found, err := r.on(r.Connection.Reader, &m).Read(ctx)
-	if err != nil && !errors.Is(err, inventory.ErrExists) { // another network has taken its name
+	found, err := r.newNetwork(r.Connection.Reader, &m).Read(ctx)
+	if err != nil && !errors.Is(err, inventory.ErrExists) { // ErrExists means that our network is gone and another one has its name
 		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("refresh network %s", m.Name), err))
 		return
 	}
@@ -117,7 +120,7 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 		return
 	}
 
-	found, err := r.on(r.Connection.Reader, &model{Name: types.StringValue(name)}).Read(ctx)
+	found, err := r.newNetwork(r.Connection.Reader, &model{Name: types.StringValue(name)}).Read(ctx)
 	switch {
 	case errors.Is(err, inventory.ErrExists), err == nil && found == nil:
 		resp.Diagnostics.AddError("Network not found", fmt.Sprintf("Project %q has no homelabops_network %q. "+
@@ -129,23 +132,24 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 	}
 }
 
-// Delete implements resource.Resource.
+// Delete implements resource.Resource. If Terraform is replacing the resource with one of the same name, the bridge stays for the new resource, and
+// only the links are deleted.
 func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
 	var m model
 	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
-	bounded, stop, diags := r.Begin(incus.Remember(ctx), "delete", m.ID, m.limits())
+	timeoutCtx, stop, diags := r.Begin(incus.Remember(ctx), "delete", m.ID, m.timeouts())
 	defer stop()
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
 
-	network := r.on(r.Connection.Engine, &m)
+	network := r.newNetwork(r.Connection.Engine, &m)
 	var err error
 	switch {
 	case !workload.SuccessionIn(ctx, req.Private).TakesOver(req.State.Raw):
-		err = network.Destroy(bounded)
-	case !r.WasCreated(network.Want.Name): // with create_before_destroy, the successor already has the links
-		err = network.DeleteLinks(bounded)
+		err = network.Destroy(timeoutCtx)
+	case !r.WasCreated(network.Want.Name): // with create_before_destroy, the links already belong to the new resource
+		err = network.DeleteLinks(timeoutCtx)
 	}
 	resp.Diagnostics.Append(r.Report(ctx, network.Want.Name, nil, err)...)
 }

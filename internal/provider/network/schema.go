@@ -21,6 +21,7 @@ import (
 	bridges "github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 )
 
+// model holds the arguments and the computed attributes of a homelabops_network. Schema describes each of them.
 type model struct {
 	Name      types.String   `tfsdk:"name"`
 	Subnet    types.String   `tfsdk:"subnet"`
@@ -31,7 +32,7 @@ type model struct {
 	Status types.String `tfsdk:"status"`
 }
 
-func (m *model) limits() workload.TimeLimits { return workload.TimeLimits{Timeouts: m.Timeouts} }
+func (m *model) timeouts() workload.TimeLimits { return workload.TimeLimits{Timeouts: m.Timeouts} }
 
 // The values of the attribute "status".
 const (
@@ -77,7 +78,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 	}
 }
 
-// readArguments leaves out unknown values.
+// readArguments validates the arguments and returns the desired network. Unknown values are left out.
 func readArguments(m *model) (bridges.ForApps, diag.Diagnostics) {
 	var r argument.Reader
 	want := bridges.ForApps{Name: r.Name(m.Name), Plain: m.Encrypted.Equal(types.BoolValue(false))}
