@@ -1,4 +1,5 @@
-// Command plain lists the packed statements in the lines that a patch adds:
+// Command plain is a linter for "packed" statements, which do several things at once and are hard to read (see rules.go). It only reports lines
+// that a patch adds. The patch must already be applied to the working tree:
 //
 //	go run ./tools/plain PATCH
 package main
@@ -18,10 +19,12 @@ func main() {
 	if len(os.Args) != 2 {
 		log.Fatal("usage: plain PATCH")
 	}
+
 	patch, err := os.ReadFile(os.Args[1])
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	added := addedLines(string(patch))
 	files := token.NewFileSet()
 	found := 0

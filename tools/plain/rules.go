@@ -6,18 +6,20 @@ import (
 	"slices"
 )
 
+// The messages of the three rules.
 const (
 	fieldInHeader  = "a field is assigned in the header of an if or a switch: assign it in a statement of its own"
 	manyAssigned   = "three or more assignments in one statement: write one for each"
 	mixedCondition = "&& within || without parentheses: give that part a name, or add them"
 )
 
+// finding is a piece of code that violates a rule.
 type finding struct {
 	node   ast.Node
 	advice string
 }
 
-// findPacked returns the statements that do several things at once.
+// findPacked returns the statements and conditions in file that do several things at once.
 func findPacked(file *ast.File) (all []finding) {
 	ast.Inspect(file, func(node ast.Node) bool {
 		switch n := node.(type) {
@@ -45,7 +47,7 @@ func findPacked(file *ast.File) (all []finding) {
 	return all
 }
 
-// assignsField reports whether a statement assigns to anything but plain variables.
+// assignsField reports whether a statement assigns to anything other than a plain variable, such as a field or a map element.
 func assignsField(statement ast.Stmt) bool {
 	assignment, is := statement.(*ast.AssignStmt)
 	return is && slices.ContainsFunc(assignment.Lhs, func(target ast.Expr) bool {
