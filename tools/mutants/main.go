@@ -1,8 +1,10 @@
-// Command mutants takes out one guard of a rule at a time, and fails unless the table beside that rule notices:
+// Command mutants runs mutation tests on the code that protects data and network isolation. A mutant is a variant of the code in which one
+// condition is forced to true or false. If the tests still pass, the mutant has survived, which means that no test covers that condition. The
+// command fails if a mutant survives without a recorded reason. tables.go lists the test files and the functions that each must cover.
 //
-//	go run ./tools/mutants [PATTERN]    only the tables whose path matches
+//	go run ./tools/mutants [PATTERN]    run only the test files whose path matches
 //
-// It changes no file. Each package is compiled once with all its mutants, and the variable MUTANT chooses one.
+// No source file is modified. The tests are compiled once with all their mutants, and the environment variable MUTANT activates one of them.
 package main
 
 import (
@@ -22,47 +24,50 @@ import (
 
 func main() {
 	log.SetFlags(0)
-	chosen, err := regexp.Compile(strings.Join(os.Args[1:], "|"))
+	pattern, err := regexp.Compile(strings.Join(os.Args[1:], "|"))
 	if err != nil {
 		log.Fatal(err)
 	}
 
 	var total tally
 	for _, t := range tables {
-		if !chosen.MatchString(t.path) {
+		if !pattern.MatchString(t.path) {
 			continue
 		}
-		one, err := t.try(os.Stdout)
+		result, err := t.runMutants(os.Stdout)
 		if err != nil {
 			log.Fatalf("%s: %s", t.path, err)
 		}
-		fmt.Printf("%4d mutants  %s\n", one.mutants, t.path)
-		total.mutants += one.mutants
-		total.excused += one.excused
-		total.problems += one.problems
+		fmt.Printf("%4d mutants  %s\n", result.mutants, t.path)
+		total.mutants += result.mutants
+		total.excused += result.excused
+		total.problems += result.problems
 	}
 
 	fmt.Printf("\n%d mutants, %d survive with a reason, %d problems\n", total.mutants, total.excused, total.problems)
 	if total.mutants == 0 {
-		log.Fatalf("no table matches %s", chosen)
+		log.Fatalf("no table matches %s", pattern)
 	}
 	if total.problems > 0 {
 		log.Fatal("Add a row for each survivor, or delete its guard. If no input can tell, give the reason in tools/mutants/tables.go.")
 	}
 }
 
-// A table is a file of quick tests, with the rules that it proves.
+// A table names a file of fast, table-driven tests and the code whose conditions those tests must cover.
 type table struct {
-	path  string
-	rules []string // each a file of the same package, followed by functions. Without any, all its functions count.
-	// excuses has the reason why a mutant survives, by the name of the mutant.
+	path string // of the test file
+	// rules lists the code to mutate. Each element is a file in the test's package, followed by function names, separated by spaces. A file without
+	// function names stands for all its functions.
+	rules []string
+	// excuses lists the mutants that are allowed to survive. It maps the name of a mutant to the reason.
 	excuses map[string]string
 }
 
+// tally counts results. A problem is a surviving mutant without an excuse, or an excuse that matches no surviving mutant.
 type tally struct{ mutants, excused, problems int }
 
-// try runs the table once for each mutant, and prints the survivors.
-func (t table) try(out io.Writer) (result tally, err error) {
+// runMutants runs the tests once for each mutant, and prints the surviving mutants and the unused excuses to out.
+func (t table) runMutants(out io.Writer) (result tally, err error) {
 	folder, err := os.MkdirTemp("", "mutants")
 	if err != nil {
 		return result, err
@@ -78,16 +83,16 @@ func (t table) try(out io.Writer) (result tally, err error) {
 	if err != nil {
 		return result, err
 	}
-	if output, err := t.run(program, tests, 0); err != nil {
+	if output, err := t.runTests(program, tests, 0); err != nil {
 		return result, fmt.Errorf("it fails without any mutant: %w\n%s", err, output)
 	}
 
 	result.mutants = len(mutants)
 	unused := maps.Clone(t.excuses)
 	for _, m := range mutants {
-		_, err := t.run(program, tests, m.number)
+		_, err := t.runTests(program, tests, m.number)
 		if errors.As(err, new(*exec.ExitError)) {
-			continue
+			continue // the tests have detected the mutant
 		}
 		if err != nil {
 			return result, err
@@ -110,7 +115,8 @@ func (t table) try(out io.Writer) (result tally, err error) {
 	return result, nil
 }
 
-// compile builds the tests of the table's package, with all mutants.
+// compile builds the test binary of the table's package at the path program, and returns the mutants that it contains. The mutated sources are passed
+// to the compiler as an overlay.
 func (t table) compile(program string) (mutants []mutant, err error) {
 	dir, err := filepath.Abs(filepath.Dir(t.path))
 	if err != nil {
@@ -120,13 +126,13 @@ func (t table) compile(program string) (mutants []mutant, err error) {
 	texts := map[string]string{}
 	for _, rule := range t.rules {
 		words := strings.Fields(rule)
-		file, err := readGuards(filepath.Join(filepath.Dir(t.path), words[0]), words[1:], len(mutants)+1)
+		file, err := findMutants(filepath.Join(filepath.Dir(t.path), words[0]), words[1:], len(mutants)+1)
 		if err != nil {
 			return nil, err
 		}
 		mutants = append(mutants, file.mutants...)
-		texts[words[0]] = file.mutated()
-		texts["taken_out.go"] = file.selector()
+		texts[words[0]] = file.mutatedSource()
+		texts["taken_out.go"] = file.selectorSource()
 	}
 
 	overlay := struct{ Replace map[string]string }{map[string]string{}}
@@ -150,8 +156,8 @@ func (t table) compile(program string) (mutants []mutant, err error) {
 	return mutants, nil
 }
 
-// run runs some tests with one mutant, or with none for 0. A mutant that makes them panic or hang is noticed too.
-func (t table) run(program string, tests []string, mutant int) ([]byte, error) {
+// runTests runs the given tests with one mutant active, or with none if mutant is 0. A panic or a hang also counts as a failure.
+func (t table) runTests(program string, tests []string, mutant int) ([]byte, error) {
 	command := exec.Command(program, "-test.failfast", "-test.timeout=1m", "-test.run=^("+strings.Join(tests, "|")+")$")
 	command.Dir = filepath.Dir(t.path)
 	command.Env = append(os.Environ(), fmt.Sprint("MUTANT=", mutant))
@@ -160,6 +166,7 @@ func (t table) run(program string, tests []string, mutant int) ([]byte, error) {
 
 var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(t `)
 
+// testsIn returns the names of the test functions in a file.
 func testsIn(path string) (names []string, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -47,7 +47,7 @@ func TestGuardWithoutARowSurvives(t *testing.T) {
 	} {
 		var out strings.Builder
 		one := table{filepath.Join(dir, "rule_test.go"), []string{"rule.go deletes"}, map[string]string{c.excused: "a reason"}}
-		got, err := one.try(&out)
+		got, err := one.runMutants(&out)
 		if err != nil || got != c.want || !strings.Contains(out.String(), c.prints) {
 			t.Errorf("with an excuse for %q: got %+v, %v:\n%s", c.excused, got, err, &out)
 		}
@@ -62,7 +62,7 @@ func TestEachListedRuleExists(t *testing.T) {
 		}
 		for _, rule := range one.rules {
 			words := strings.Fields(rule)
-			if _, err := readGuards(filepath.Join(filepath.Dir(one.path), words[0]), words[1:], 1); err != nil {
+			if _, err := findMutants(filepath.Join(filepath.Dir(one.path), words[0]), words[1:], 1); err != nil {
 				t.Error(err)
 			}
 		}
