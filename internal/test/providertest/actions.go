@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 )
 
-// Invoke runs an action, and returns its messages of progress and its diagnostics.
+// Invoke runs the Terraform action "homelabops_" + action. It returns the progress messages, one per line, and the diagnostics.
 func (w *World) Invoke(ctx context.Context, action string, config Values) (progress string, diagnostics []*tfprotov6.Diagnostic) {
 	w.T.Helper()
 	action = "homelabops_" + action

@@ -34,13 +34,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Firewall keeps the instances that start while it is closed from getting an IPv4 address. They still get one of IPv6, by themselves.
+// This file contains general-purpose configurations, assertions and simulated faults, mostly for tests of homelabops_app and homelabops_instance.
+
+// Firewall simulates a firewall that blocks DHCP. Instances that start while it is closed get their IPv4 address late. They still assign themselves an
+// IPv6 address.
 type Firewall struct {
 	Closed atomic.Bool
-	Until  sync.Map // the time at which an instance gets its address, by name
+	Until  sync.Map // maps an instance's name to the time at which it gets its IPv4 address
 }
 
-// Firewall adds a firewall that can delay the addresses of new instances.
+// Firewall installs a Firewall that delays IPv4 addresses by delay. It is initially open.
 func (w *World) Firewall(delay time.Duration) *Firewall {
 	f := &Firewall{}
 	w.Incus.OnStart = func(i incus.Instance) error {
@@ -59,7 +62,7 @@ func (w *World) Firewall(delay time.Duration) *Firewall {
 	return f
 }
 
-// Counted returns an App with a fixed number of replicas and no endpoint, with additional or changed arguments.
+// Counted returns the configuration of Web with the given number of replicas and no endpoint. changes add or override arguments.
 func Counted(replicas int, changes ...Values) Values {
 	return Web(append([]Values{{"replicas": replicas, "endpoint": nil}}, changes...)...)
 }
@@ -68,7 +71,8 @@ func Counted(replicas int, changes ...Values) Values {
 func Warns(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...string) {
 	t.Helper()
 	for _, d := range diagnostics {
-		if d.Severity == tfprotov6.DiagnosticSeverityWarning && !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(d.Summary+d.Detail, part) }) {
+		isMissing := func(part string) bool { return !strings.Contains(d.Summary+d.Detail, part) }
+		if d.Severity == tfprotov6.DiagnosticSeverityWarning && !slices.ContainsFunc(parts, isMissing) {
 			return
 		}
 	}
@@ -130,7 +134,7 @@ func (w *World) Works(config Values) {
 	w.MustNot("list the nodes", diagnostics)
 }
 
-// ConfigOf returns the settings of an instance.
+// ConfigOf returns the Incus config of an instance, which must exist.
 func (w *World) ConfigOf(name string) map[string]string {
 	w.T.Helper()
 	i, ok := w.Incus.Instance(name)
@@ -140,14 +144,14 @@ func (w *World) ConfigOf(name string) map[string]string {
 	return i.Config
 }
 
-// LaunchOf returns the settings of an instance's launcher.
+// LaunchOf returns the settings of the launcher, the provider's program that starts the application inside an instance.
 func (w *World) LaunchOf(name string) launcher.Settings {
 	w.T.Helper()
 	settings, _ := launcher.Parse(w.ConfigOf(name)[launcher.Key])
 	return settings
 }
 
-// Tagged sets tags of an instance.
+// Tagged sets keys in an instance's config, outside of Terraform.
 func (w *World) Tagged(instance string, tags map[string]string) {
 	w.T.Helper()
 	w.Must(w.Incus.Edit(instance, func(i *incus.Instance) {
@@ -163,7 +167,7 @@ func (w *World) Edit(name string, change func(*incus.Instance)) {
 	w.Must(w.Incus.Edit(name, change))
 }
 
-// With returns a configuration with one changed argument.
+// With returns a copy of config in which one argument is set to value.
 func With(config Values, argument string, value any) Values {
 	changed := maps.Clone(config)
 	changed[argument] = value
@@ -181,10 +185,10 @@ func (w *World) CreateConcurrently(name, started string) {
 		}
 		return nil
 	}
-	makes := func(r incustest.Request) bool {
+	createsInstance := func(r incustest.Request) bool {
 		return incustest.To(http.MethodPost, "/1.0/instances")(r) && strings.Contains(string(r.Body), name)
 	}
-	w.Incus.Meanwhile(1, makes, func(ctx context.Context) bool {
+	w.Incus.Meanwhile(1, createsInstance, func(ctx context.Context) bool {
 		select {
 		case <-up:
 		case <-ctx.Done():
@@ -195,9 +199,11 @@ func (w *World) CreateConcurrently(name, started string) {
 			w.T.Error(err)
 			return true
 		}
-		made, err := other.CreateInstance(ctx, incus.InstancesPost{Name: name, Type: "container", Source: incus.InstanceSource{Type: "image", Fingerprint: images[0].Fingerprint}})
+		op, err := other.CreateInstance(ctx, incus.InstancesPost{
+			Name: name, Type: "container", Source: incus.InstanceSource{Type: "image", Fingerprint: images[0].Fingerprint},
+		})
 		if err == nil {
-			err = made.Wait(ctx)
+			err = op.Wait(ctx)
 		}
 		if err != nil {
 			w.T.Error(err)
@@ -206,7 +212,7 @@ func (w *World) CreateConcurrently(name, started string) {
 	})
 }
 
-// RestartWithWork configures the provider again. Like a new process, it then has read no image.
+// RestartWithWork reconfigures the provider with WorkRegistry as the image remote "work". Like a new process, the provider then has no cached images.
 func (w *World) RestartWithWork() {
 	w.T.Helper()
 	w.Configure(Values{"image_remotes": Values{"work": Values{"server": WorkRegistry, "protocol": "oci"}}})
@@ -227,7 +233,7 @@ func (w *World) ExpectImage(fingerprint, digest string) {
 	}
 }
 
-// PushPostgres adds an image of PostgreSQL to the registry.
+// PushPostgres pushes an image to work:db:<tag> that declares itself as the given version of PostgreSQL.
 func (w *World) PushPostgres(tag, version string) {
 	major, _, _ := strings.Cut(version, ".")
 	w.Incus.AddContainerImage(WorkRegistry, "db:"+tag, app.ImageConfig{Env: map[string]string{"PG_MAJOR": major, "PG_VERSION": version + "-1.pgdg13+1"}})
@@ -297,7 +303,7 @@ func (w *World) Images() []incus.Image {
 	return images
 }
 
-// Nas returns a homelabops_instance, with additional or changed arguments.
+// Nas returns the configuration of a homelabops_instance named nas. changes add or override arguments.
 func Nas(changes ...Values) Values {
 	config := Values{"name": "nas", "image": "web/1.0.0"}
 	for _, change := range changes {
@@ -306,10 +312,10 @@ func Nas(changes ...Values) Values {
 	return config
 }
 
-// Probed has a health check by a command.
+// Probed adds a health check that runs a command.
 var Probed = Values{"health": Values{"exec": Values{"command": []any{"healthy"}}}}
 
-// Web returns a small App with two replicas and an endpoint, with additional or changed arguments.
+// Web returns the configuration of a small App with two replicas and an endpoint. changes add or override arguments.
 func Web(changes ...Values) Values {
 	config := Values{
 		"name": "web", "type": "generic-stateless", "image": "web/1.0.0", "replicas": 2,
@@ -332,7 +338,8 @@ func (w *World) Leases(holder string) *lease.Leases {
 	}
 }
 
-// Declares starts the provider again, in a folder whose configuration has this resource with one more argument.
+// Declares writes a main.tf that declares this resource with its name and the given line of HCL, and restarts the provider with that directory as its
+// Terraform configuration.
 func (r *TestResource) Declares(config Values, argument string) {
 	r.T.Helper()
 	folder := r.T.TempDir()
@@ -342,10 +349,10 @@ func (r *TestResource) Declares(config Values, argument string) {
 	r.Configure(Values{})
 }
 
-// WorkRegistry is the registry of the tests.
+// WorkRegistry is the address of the simulated image registry.
 const WorkRegistry = "https://registry.example.net"
 
-// MountsTmpfs gives the instances of one image a tmpfs.
+// MountsTmpfs mounts a tmpfs in all instances whose image has the given version.
 func (w *World) MountsTmpfs(version string, mount incustest.Tmpfs) {
 	w.Incus.OnMount = func(i incus.Instance) []incustest.Tmpfs {
 		if i.Config["image.version"] != version {
@@ -398,7 +405,8 @@ func (w *World) Call(name string, arguments ...string) (string, string) {
 	return Text(w.Decode(w.Schema.Functions[name].Return.Type, resp.Result)), ""
 }
 
-// KilledAtFirst applies, and kills the provider after its first write to a path. The state stays as it was.
+// KilledAtFirst applies config, and kills the provider after its first non-GET request whose path matches the regular expression pattern. Terraform's
+// state is left as it was before the apply.
 func (r *TestResource) KilledAtFirst(pattern string, config Values) {
 	state, private := r.State, r.Private
 	matches := regexp.MustCompile(pattern).MatchString
@@ -406,10 +414,11 @@ func (r *TestResource) KilledAtFirst(pattern string, config Values) {
 	r.Apply(config)
 	r.State, r.Private = state, private
 	r.Incus.Revive()
-	time.Sleep(2 * time.Minute) // its locks expire
+	time.Sleep(2 * time.Minute) // let the locks of the killed provider expire
 }
 
-// Serves fails unless instances run. With an agent, it first lets the deadline of a pause pass.
+// Serves fails unless the named instances are running. If o is not nil, it first waits out the deadline for frozen instances, and lets the backup agent
+// unfreeze any that a killed apply has left frozen.
 func (w *World) Serves(o *Offsite, names ...string) {
 	w.T.Helper()
 	if o != nil {
@@ -428,7 +437,7 @@ func (w *World) HasFrozen() bool {
 	return slices.ContainsFunc(w.Incus.Instances(), func(i incus.Instance) bool { return i.Status == incus.StatusFrozen })
 }
 
-// EnvironmentOf returns the variables of an instance.
+// EnvironmentOf returns an instance's environment as sorted NAME=value pairs separated by spaces, without the provider's own variables.
 func (w *World) EnvironmentOf(instance string) string {
 	w.T.Helper()
 	i, there := w.Incus.Instance(instance)
@@ -445,7 +454,7 @@ func (w *World) EnvironmentOf(instance string) string {
 	return strings.Join(all, " ")
 }
 
-// Omits fails if the diagnostics have one of the parts.
+// Omits fails if the diagnostics contain any of the parts.
 func Omits(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
@@ -455,7 +464,7 @@ func Omits(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...string) {
 	}
 }
 
-// AppliesExactly applies, and fails unless the next refresh finds the restore points that the state has.
+// AppliesExactly applies config and returns the plan. It fails if the next refresh changes restore_points in the state.
 func (s *Shop) AppliesExactly(config Values) Change {
 	s.T.Helper()
 	c := s.Plan(config)
@@ -467,7 +476,8 @@ func (s *Shop) AppliesExactly(config Values) Change {
 	return c
 }
 
-// BlamesNobody kills an apply after a write, and fails if the next plan speaks of manual changes.
+// BlamesNobody kills the apply of the configuration after at the given write. It fails if a plan for either configuration then mistakes the unfinished
+// work for manual changes. It returns true if the apply had fewer writes, as AfterEachWrite expects.
 func (r *TestResource) BlamesNobody(write int, before, after Values) (over bool) {
 	r.T.Helper()
 	if !r.KilledAt(write, after) {
@@ -486,7 +496,7 @@ func (r *TestResource) BlamesNobody(write int, before, after Values) (over bool)
 	return false
 }
 
-// PortLeadsTo checks which instance a port of the server routes to.
+// PortLeadsTo checks which instance a published TCP port of the server routes to.
 func (w *World) PortLeadsTo(port int, want string) {
 	w.T.Helper()
 	if got := w.Incus.PortLeadsTo("", "tcp", incustest.HostAddress, port); got != want {
@@ -494,7 +504,7 @@ func (w *World) PortLeadsTo(port int, want string) {
 	}
 }
 
-// CarriesOutQuietly fails unless an apply has no diagnostic, and a line in its log.
+// CarriesOutQuietly applies a plan. It fails if the apply has any diagnostics, or if the provider's log does not contain line.
 func (r *TestResource) CarriesOutQuietly(c Change, line string) {
 	r.T.Helper()
 	var log bytes.Buffer
@@ -504,7 +514,7 @@ func (r *TestResource) CarriesOutQuietly(c Change, line string) {
 	}
 }
 
-// HasTitles fails unless there is one diagnostic for each part of a title, and no other.
+// HasTitles fails unless there are as many diagnostics as parts, and each part occurs in them.
 func HasTitles(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...string) {
 	t.Helper()
 	if len(diagnostics) != len(parts) {
@@ -513,7 +523,7 @@ func HasTitles(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...strin
 	Mentions(t, diagnostics, parts...)
 }
 
-// Crashes lets an instance look as if it had printed a text and exited three times, just now.
+// Crashes makes an instance look as if it had just printed text and exited, three times in a row.
 func (w *World) Crashes(name, text string) {
 	w.T.Helper()
 	now := w.Clock.Now()
@@ -530,13 +540,13 @@ func (w *World) Crashes(name, text string) {
 	}
 }
 
-// WriteDB sets the data of the App db.
+// WriteDB sets the content of the data volume of the App named db.
 func (w *World) WriteDB(content string) {
 	w.T.Helper()
 	w.Must(w.Incus.SetVolumeContent(incustest.DefaultPool, "db-0-data", content))
 }
 
-// ExpectDB checks the data of the App db.
+// ExpectDB checks the content of the data volume of the App named db.
 func (w *World) ExpectDB(want string) {
 	w.T.Helper()
 	if got, _ := w.Incus.VolumeContent(incustest.DefaultPool, "db-0-data"); got != want {
@@ -544,10 +554,10 @@ func (w *World) ExpectDB(want string) {
 	}
 }
 
-// Halted adds running = false.
+// Halted returns a copy of config with running = false.
 func Halted(config Values) Values { return With(config, "running", false) }
 
-// Rests fails unless the instances are stopped, and stay so at a reboot.
+// Rests fails unless the instances are stopped and would stay stopped after a reboot.
 func (w *World) Rests(names ...string) {
 	w.T.Helper()
 	for _, name := range names {
@@ -557,7 +567,7 @@ func (w *World) Rests(names ...string) {
 	}
 }
 
-// Boots fails unless the instances run, and do so after a reboot.
+// Boots fails unless the instances are running and would start again after a reboot.
 func (w *World) Boots(names ...string) {
 	w.T.Helper()
 	for _, name := range names {
@@ -570,7 +580,7 @@ func (w *World) Boots(names ...string) {
 // ShopServices are the instances of a Shop.
 var ShopServices = []string{"shop-cron", "shop-db", "shop-web"}
 
-// HasLogs checks the volumes for logs. None may have a snapshot.
+// HasLogs fails unless exactly these log volumes exist, and none of them has a snapshot.
 func (w *World) HasLogs(want ...string) {
 	w.T.Helper()
 	var got []string
@@ -585,7 +595,7 @@ func (w *World) HasLogs(want ...string) {
 	}
 }
 
-// StableName asks for stable names.
+// StableName sets the argument stable_name.
 var StableName = Values{"stable_name": true}
 
 // MacOf returns the MAC address of an instance.
@@ -598,15 +608,15 @@ func (w *World) MacOf(name string) string {
 	return i.Config["volatile.eth0.hwaddr"]
 }
 
-// Expiring answers like Incus does if a request has an expired token.
+// Expiring is a transport that simulates an expiring OIDC token. From the time expiresAt, it rejects every request the way Incus does.
 type Expiring struct {
 	http.RoundTripper
-	at time.Time
+	expiresAt time.Time
 }
 
 // RoundTrip implements http.RoundTripper.
 func (e Expiring) RoundTrip(r *http.Request) (*http.Response, error) {
-	if time.Now().Before(e.at) {
+	if time.Now().Before(e.expiresAt) {
 		r = r.Clone(r.Context())
 		r.URL.Scheme = "http" // the in-memory server has no TLS
 		return e.RoundTripper.RoundTrip(r)
@@ -624,7 +634,8 @@ func (w *World) LogIn(lifetime time.Duration) {
 	w.Configure(Values{"address": "https://incus.example.net", "oidc_token": "e30." + claims + ".c2ln"})
 }
 
-// Foresees returns the plan of a configuration with unknown values. It fails unless each final plan keeps the values that this one knows.
+// Foresees plans a configuration with unknown values, and returns that plan. Each of finals is the same configuration with the values resolved. The test
+// fails if the plan for one of them changes a value that was already known in the first plan.
 func (r *TestResource) Foresees(config Values, finals ...Values) Change {
 	r.T.Helper()
 	first := r.Plan(config)
@@ -637,13 +648,13 @@ func (r *TestResource) Foresees(config Values, finals ...Values) Change {
 	return first
 }
 
-// Vars returns the configuration with other variables.
+// Vars returns the configuration with the given Compose variables.
 func (s *Shop) Vars(variables Values) Values { return With(s.Config, "variables", variables) }
 
-// FollowerFile is a file that the tests give to an App with an upstream.
+// FollowerFile is the file in which the test App type "follower" lists its upstream replicas.
 const FollowerFile = "/etc/follower"
 
-// RoutesTo returns the file of an instance of type follower: its mode and the upstream replicas.
+// RoutesTo returns the content of FollowerFile in an instance: the follower's mode and its upstream replicas.
 func (w *World) RoutesTo(instance string) string {
 	w.T.Helper()
 	content, _, _ := w.Incus.File(instance, FollowerFile)
@@ -676,7 +687,7 @@ func (w *World) ValidateAppData(name any) []*tfprotov6.Diagnostic {
 	return resp.Diagnostics
 }
 
-// Keeper returns an App with one replica and a volume, with additional or changed arguments.
+// Keeper returns the configuration of an App with one replica and a volume. changes add or override arguments.
 func Keeper(changes ...Values) Values {
 	config := Values{
 		"name": "web", "type": "generic-stateless", "image": "web/1.0.0", "replicas": 1,
@@ -691,10 +702,10 @@ func Keeper(changes ...Values) Values {
 	return config
 }
 
-// Allowed allows downtime.
+// Allowed sets rollout.allow_downtime.
 var Allowed = Values{"rollout": Values{"allow_downtime": true}}
 
-// Volume returns a volume; nil for none.
+// Volume returns a volume of the default pool, or nil if it does not exist.
 func (w *World) Volume(name string) *incus.StorageVolume {
 	w.T.Helper()
 	v, _, err := w.Incus.Client(w.T).GetStoragePoolVolume(w.T.Context(), incustest.DefaultPool, name)

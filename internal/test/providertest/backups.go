@@ -12,7 +12,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
 )
 
-// BackedUpShop returns a running stack and its backup, on a new server. more is for backedUp.
+// This file contains the fixtures and assertions for tests of homelabops_backup. The main fixture is Offsite.
+
+// BackedUpShop returns a running Shop on a new server, and the homelabops_backup that backs it up to repository. more is passed to BackedUp.
 func BackedUpShop(t *testing.T, repository *backuptest.Repository, more ...any) (*Shop, *Offsite) {
 	t.Helper()
 	s := NewShop(t)
@@ -22,7 +24,7 @@ func BackedUpShop(t *testing.T, repository *backuptest.Repository, more ...any) 
 	return s, o
 }
 
-// Upload adds to a file in the shop's volume media, and returns its content.
+// Upload appends text to a file in the shop's volume media, and returns the file's content.
 func (s *Shop) Upload(name, text string) string {
 	s.T.Helper()
 	content, ok := s.Incus.Append("shop-web", "/media/"+name, text)
@@ -32,7 +34,7 @@ func (s *Shop) Upload(name, text string) string {
 	return content
 }
 
-// HasUpload checks the content of an upload.
+// HasUpload checks the content of a file in the shop's volume media.
 func (s *Shop) HasUpload(name, want string) {
 	s.T.Helper()
 	if got := s.Upload(name, ""); got != want {
@@ -40,7 +42,7 @@ func (s *Shop) HasUpload(name, want string) {
 	}
 }
 
-// Photos returns what each backup has of the file photo, newest first.
+// Photos returns the content of the uploaded file "photo" in each backup, newest first.
 func (o *Offsite) Photos() (all []string) {
 	for _, s := range o.Repository.Snapshots() {
 		all = append(all, s.Files()["shop-media/photo"])
@@ -48,7 +50,7 @@ func (o *Offsite) Photos() (all []string) {
 	return all
 }
 
-// HasPhotos checks the photos in the backups.
+// HasPhotos checks the result of Photos.
 func (o *Offsite) HasPhotos(want ...string) {
 	o.T.Helper()
 	if got := o.Photos(); !slices.Equal(got, want) {
@@ -56,7 +58,7 @@ func (o *Offsite) HasPhotos(want ...string) {
 	}
 }
 
-// Keep applies a policy of retention.
+// Keep applies a retention policy.
 func (o *Offsite) Keep(policy Values) {
 	o.T.Helper()
 	o.Config = With(o.Config, "keep", policy)
@@ -73,7 +75,7 @@ func (w *World) Partials() (names []string) {
 	return names
 }
 
-// PhotoFolder is a folder of the server that gets backups.
+// PhotoFolder is the folder on the server that the tests back up.
 const PhotoFolder = "/srv/photos"
 
 // HasInFolder checks the files in PhotoFolder.
@@ -84,7 +86,8 @@ func (o *Offsite) HasInFolder(want map[string]string) {
 	}
 }
 
-// AddUSB applies a second homelabops_backup. The function that it returns runs its backup, and reports whether that has saved anything.
+// AddUSB applies a second homelabops_backup, named usb, with its own repository. The returned function runs its next nightly job, and reports whether
+// that called `restic backup`.
 func (o *Offsite) AddUSB() (saves func() bool) {
 	o.T.Helper()
 	const address = "s3:https://s3.example.net/usb"
@@ -99,20 +102,20 @@ func (o *Offsite) AddUSB() (saves func() bool) {
 	}
 }
 
-// Saves runs the backup of the next night, and reports whether that has saved anything.
+// Saves runs the next nightly job, and reports whether that called `restic backup`.
 func (o *Offsite) Saves() bool {
 	before := len(o.Repository.Calls("backup"))
 	o.Must(o.Night())
 	return len(o.Repository.Calls("backup")) > before
 }
 
-// The backup of the tests.
+// The resource type of a backup, and the name of the instance that runs the agent of an Offsite.
 const (
 	backupType = "homelabops_backup"
 	TheAgent   = "backup-offsite"
 )
 
-// Backup returns a homelabops_backup.
+// Backup returns a new homelabops_backup.
 func (w *World) Backup() *TestResource {
 	return &TestResource{World: w, Kind: backupType, State: tftypes.NewValue(w.Schema.ResourceSchemas[backupType].ValueType(), nil)}
 }
@@ -120,7 +123,7 @@ func (w *World) Backup() *TestResource {
 // Pass advances the clock of the provider and the agents.
 func (w *World) Pass(d time.Duration) { w.Must(w.Clock.Sleep(w.T.Context(), d)) }
 
-// PassUntil advances the clock to the next such time of day, in UTC.
+// PassUntil advances the clock to the next occurrence of the given time of day, in UTC.
 func (w *World) PassUntil(hour, minute int) {
 	const day = 24 * time.Hour
 	now := w.Clock.Now()
@@ -131,7 +134,8 @@ func (w *World) PassUntil(hour, minute int) {
 	w.Pass(next.Sub(now))
 }
 
-// Offsite is the homelabops_backup of the guide, whose agent runs in memory.
+// Offsite is a homelabops_backup named offsite, configured like the example in the guide. Its agent, the program that runs restic on the server, runs
+// inside the test.
 type Offsite struct {
 	*TestResource
 	Config     Values
@@ -139,7 +143,8 @@ type Offsite struct {
 	Agents     *backuptest.Agents
 }
 
-// NewOffsite prepares the world's server for a backup. Call it after the test has set OnExec.
+// NewOffsite prepares the server for backups, and returns an Offsite that has not been applied yet. It wraps the server's OnExec hook, so call it after
+// the test has set that hook.
 func (w *World) NewOffsite(repository *backuptest.Repository) *Offsite {
 	agents := repository.Attach(w.Incus, w.Clock)
 	w.Incus.OnExec = agents.Chain(w.Incus.OnExec)
@@ -151,7 +156,7 @@ func (w *World) NewOffsite(repository *backuptest.Repository) *Offsite {
 	}}
 }
 
-// RunningOffsite is newOffsite, and applies it. If the repository has backups, the clock first advances beyond them.
+// RunningOffsite is like NewOffsite, but also applies the resource. If the repository already has backups, it first advances the clock past the newest.
 func (w *World) RunningOffsite(repository *backuptest.Repository) *Offsite {
 	w.T.Helper()
 	if all := repository.Snapshots(); len(all) > 0 {
@@ -162,7 +167,7 @@ func (w *World) RunningOffsite(repository *backuptest.Repository) *Offsite {
 	return o
 }
 
-// Night advances the clock to the next time of the schedule, and runs that backup.
+// Night advances the clock to the next scheduled time, and runs the scheduled backup.
 func (o *Offsite) Night() error {
 	o.PassUntil(3, 30)
 	return o.Agents.RunScheduled(o.T.Context(), TheAgent)
@@ -173,7 +178,7 @@ func (o *Offsite) BackUpNow(names ...string) error {
 	return o.Agents.RunNow(o.T.Context(), TheAgent, names...)
 }
 
-// BackedUp returns a configuration with the argument backup. more has further keys and values of that argument.
+// BackedUp returns a copy of config with a backup argument that refers to the Offsite. more holds further keys and values of that argument, alternating.
 func BackedUp(config Values, more ...any) Values {
 	argument := Values{"to": "default/offsite"}
 	for n := 0; n < len(more); n += 2 {
@@ -182,7 +187,7 @@ func BackedUp(config Values, more ...any) Values {
 	return With(config, "backup", argument)
 }
 
-// ServeFor runs the agent's schedule for a while, as from a new start.
+// ServeFor runs the agent's scheduler for the duration d, as if the agent had just started.
 func (o *Offsite) ServeFor(d time.Duration) {
 	o.T.Helper()
 	o.Must(o.Agents.Serve(o.T.Context(), TheAgent, d))
@@ -196,7 +201,7 @@ func (o *Offsite) HasBackups(want int) {
 	}
 }
 
-// Change applies a new value of one argument.
+// Change sets one argument of the homelabops_backup and applies it.
 func (o *Offsite) Change(argument string, value any) {
 	o.T.Helper()
 	o.Config = With(o.Config, argument, value)

@@ -9,24 +9,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// ProviderClock returns the world's clock as a provider has it.
+// ProviderClock returns the clock to pass to a provider. It shares its time with w.Clock, speeds up polling (see DrowsyClock), and makes every Sleep
+// fail once the test has killed the provider.
 func (w *World) ProviderClock() retry.Clock {
 	return rollouttest.MortalClock{Clock: &DrowsyClock{FastClock: w.Clock, polls: map[context.Context]Poll{}}, Server: w.Incus}
 }
 
-// DrowsyClock oversleeps if its caller polls, which means that it asks for the same pause again and again. A wait of five minutes then looks
-// 60 times instead of 700. Other pauses are exact.
+// DrowsyClock speeds up tests by stretching the intervals of polling loops, which it recognizes by repeated Sleep calls with the same duration. A wait
+// of five minutes then takes 60 polls instead of 700. Other sleeps are exact.
 type DrowsyClock struct {
 	*FastClock
 
 	mu    sync.Mutex
-	polls map[context.Context]Poll // each replica has its own context
+	polls map[context.Context]Poll // keyed by context, because each replica has its own
 }
 
-// Poll counts equal pauses in a row.
+// Poll counts consecutive Sleep calls with the same duration.
 type Poll struct {
-	pause time.Duration
-	times int
+	interval time.Duration
+	times    int
 }
 
 // Sleep implements retry.Clock.
@@ -38,15 +39,15 @@ func (c *DrowsyClock) Sleep(ctx context.Context, d time.Duration) error {
 		d = max(d, time.Second)
 	}
 
-	// Replicas wait side by side. Without this pause, one could use up the deadline of another that has not had the CPU.
-	// In a synctest bubble, it lasts until all others wait too.
+	// Replicas wait concurrently on one shared clock. Without a short real sleep, one goroutine could advance the clock past the deadline of
+	// another that has not been scheduled yet. In a synctest bubble, this sleep lasts until all other goroutines are blocked too.
 	end := c.Now().Add(d)
 	time.Sleep(d / 1000)
 	c.Reach(end)
 	return context.Cause(ctx)
 }
 
-// Reach advances the time to a moment, unless that has passed.
+// Reach advances the clock to moment, unless it is already later.
 func (c *FastClock) Reach(moment time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,13 +56,13 @@ func (c *FastClock) Reach(moment time.Time) {
 	}
 }
 
-// count returns how many times in a row a caller has asked for a pause.
+// count records a Sleep call, and returns how many times in a row the caller has slept for the duration d.
 func (c *DrowsyClock) count(ctx context.Context, d time.Duration) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.polls[ctx]
-	if p.pause != d {
-		p = Poll{pause: d}
+	if p.interval != d {
+		p = Poll{interval: d}
 	}
 	p.times++
 	c.polls[ctx] = p

@@ -20,7 +20,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// HasNodes checks the nodes of the instances.
+// This file contains the fixtures and assertions for tests on a cluster: placement on nodes, draining, failover, and networks that span nodes.
+
+// HasNodes checks which nodes the instances are on. want has one node name per instance, sorted and separated by spaces.
 func (w *World) HasNodes(want string) {
 	w.T.Helper()
 	var nodes []string
@@ -39,7 +41,8 @@ func (w *World) Network() *TestResource {
 	return &TestResource{World: w, Kind: networkType, State: tftypes.NewValue(w.Schema.ResourceSchemas[networkType].ValueType(), nil)}
 }
 
-// HasDistinctAddresses fails unless each running instance of an App has the address that its device asks for, and has it alone. It returns them.
+// HasDistinctAddresses fails unless each running instance has the static address that its device specifies, and no other instance has the same one. It
+// returns the addresses by instance name. Links, the helper containers that connect a bridge across nodes, are skipped.
 func (w *World) HasDistinctAddresses() map[string]netip.Addr {
 	w.T.Helper()
 	all, holders := map[string]netip.Addr{}, map[netip.Addr]string{}
@@ -56,7 +59,7 @@ func (w *World) HasDistinctAddresses() map[string]netip.Addr {
 	return all
 }
 
-// Repairs fails unless a refresh finds drift, and an apply ends it.
+// Repairs fails unless a refresh detects drift and an apply removes it.
 func (r *TestResource) Repairs(config Values) {
 	r.T.Helper()
 	r.MustNot("refresh", r.Refresh())
@@ -65,7 +68,7 @@ func (r *TestResource) Repairs(config Values) {
 	r.MustBeSettled(config)
 }
 
-// RestartTurn lets the ledger begin with its first address again.
+// RestartTurn makes the homelabops_network "site" allocate addresses from the start of its range again.
 func (w *World) RestartTurn() {
 	w.T.Helper()
 	client := w.Incus.Client(w.T)
@@ -75,7 +78,7 @@ func (w *World) RestartTurn() {
 	w.Must(ledger.Write(w.T.Context(), client))
 }
 
-// Resolves fails unless a name leads an instance to exactly these.
+// Resolves fails unless name, looked up in the instance from, resolves to exactly the instances in want.
 func (w *World) Resolves(from, name string, want ...string) {
 	w.T.Helper()
 	if got := w.Incus.Resolve(from, name); !slices.Equal(got, want) {
@@ -83,7 +86,7 @@ func (w *World) Resolves(from, name string, want ...string) {
 	}
 }
 
-// Runs fails unless these services run on nodes that are online, each written as INSTANCE@NODE.
+// Runs checks which stack instances are running on online nodes. want lists them as INSTANCE@NODE, separated by spaces.
 func (w *World) Runs(want string) {
 	w.T.Helper()
 	var got []string
@@ -97,7 +100,8 @@ func (w *World) Runs(want string) {
 	}
 }
 
-// Stores fails unless the volumes with some text in their names are these, each written as NAME@NODE. A name ends before its time.
+// Stores checks the volumes whose names contain part, except log volumes. want lists them as NAME@NODE, sorted and separated by spaces, without any
+// timestamp at the end of NAME.
 func (w *World) Stores(part, want string) {
 	w.T.Helper()
 	var got []string
@@ -111,7 +115,7 @@ func (w *World) Stores(part, want string) {
 	}
 }
 
-// Drain sets drain_nodes, and refreshes.
+// Drain sets the provider's drain_nodes argument, and refreshes the resource if it exists.
 func (r *TestResource) Drain(nodes ...any) {
 	r.T.Helper()
 	r.Configure(Values{"lock_timeout": "2m", "drain_nodes": nodes})
@@ -120,7 +124,8 @@ func (r *TestResource) Drain(nodes ...any) {
 	}
 }
 
-// IsSpread fails unless the services run on some nodes. It ignores the instances that are given up.
+// IsSpread checks which nodes each service runs on. want has the form "db: m2; web: m1 m3". Instances that were abandoned on an offline node are
+// ignored.
 func (s *Shop) IsSpread(want string) {
 	s.T.Helper()
 	nodes := map[string][]string{}
@@ -139,7 +144,8 @@ func (s *Shop) IsSpread(want string) {
 	}
 }
 
-// KeepsServing fails the test if any instance starts or stops while fewer than some replicas of a service run. Revive ends that.
+// KeepsServing makes the test fail if any instance is started or stopped while fewer than count replicas of service are running. Incus.Revive removes
+// this check.
 func (s *Shop) KeepsServing(service string, count int) {
 	s.Incus.Meanwhile(0, incustest.To(http.MethodPut, "/1.0/instances/*/state"), func(context.Context) bool {
 		running := slices.DeleteFunc(s.Incus.Instances(), func(i incus.Instance) bool { return i.Config[app.KeyService] != service || !i.Running() })
@@ -150,16 +156,16 @@ func (s *Shop) KeepsServing(service string, count int) {
 	})
 }
 
-// RecoversOn returns the configuration that restores the latest backup on a node.
+// RecoversOn returns a configuration that places the stack on node and restores the latest backup there.
 func (s *Shop) RecoversOn(node string) Values { return BackedUp(s.On(node), "restore", "latest") }
 
-// HubOf returns the ACL of the hub of an instance's bridge.
+// HubOf returns the name of the hub ACL on an instance's bridge, or "". A hub connects the bridges of stacks that share a Compose network.
 func (w *World) HubOf(instance string) string {
 	_, hub, _ := strings.Cut(w.BridgeOf(instance).Config["security.acls"], ",")
 	return hub
 }
 
-// Roster returns the name of the profile that lists the bridges.
+// Roster returns the name of the profile that lists the project's bridges, or "" if there is none.
 func (w *World) Roster() string {
 	profiles, err := w.Incus.Client(w.T).GetProfiles(w.T.Context())
 	w.Must(err)
@@ -171,7 +177,8 @@ func (w *World) Roster() string {
 	return ""
 }
 
-// RewriteAsEarlierRelease does to the bridge of an instance what such a release does to the peers of a stack.
+// RewriteAsEarlierRelease rewrites an instance's bridge the way a release without hubs would when it updates a neighboring stack: it removes the hub's
+// ACL, the hub flag and the DNS settings.
 func (w *World) RewriteAsEarlierRelease(instance string) {
 	bridge := w.BridgeOf(instance)
 	tag := strings.Replace(bridge.Config[app.TagPrefix+"members"], `,"hubs":true`, "", 1)
@@ -179,13 +186,13 @@ func (w *World) RewriteAsEarlierRelease(instance string) {
 	w.Must(w.Incus.Client(w.T).PatchNetwork(w.T.Context(), bridge.Name, config))
 }
 
-// Rows is the file with the data of a service.
+// Rows is the path of the file in which the tests store a service's data.
 const Rows = "/data/rows"
 
-// LongStory samples the tables on a cluster, whose cases take seconds: about one case in make test.
+// LongStory is the stride for AfterEachWrite in cluster tests, where each case takes seconds. With it, `make test` runs about one case per test.
 const LongStory = 131
 
-// WrittenShop is shopOnM2 with a restore point, and a row after it.
+// WrittenShop returns a ShopOnM2 whose database has written "a" before a restore point and "b" after it.
 func WrittenShop(t *testing.T) *Shop {
 	t.Helper()
 	s := ShopOnM2(t)
@@ -197,10 +204,10 @@ func WrittenShop(t *testing.T) *Shop {
 	return s
 }
 
-// On returns the configuration with a node.
+// On returns the configuration that places the stack on node.
 func (s *Shop) On(node string) Values { return With(s.Config, "node", node) }
 
-// HasOnly fails unless one node has a volume of this name.
+// HasOnly fails if a volume with this name exists on any other node than the given one, or is still marked as being moved.
 func (w *World) HasOnly(name, node string) {
 	w.T.Helper()
 	for _, v := range w.Incus.Volumes() {
@@ -210,7 +217,7 @@ func (w *World) HasOnly(name, node string) {
 	}
 }
 
-// InstanceOf returns the first instance of a service that runs on a node that is online.
+// InstanceOf returns the name of the first instance of a service that is running on an online node.
 func (w *World) InstanceOf(service string) string {
 	w.T.Helper()
 	for _, i := range w.Incus.Instances() {
@@ -274,7 +281,7 @@ networks: {front: {name: edge, driver: overlay}, back: {driver: overlay, interna
 volumes: {db: }
 `
 
-// HomeCluster has three nodes with local pools.
+// HomeCluster configures a cluster of three nodes with local storage pools, in which m1 is in the group manager.
 var HomeCluster = []incustest.Option{
 	incustest.WithMembers("m1", "m2", "m3"), incustest.WithGroup("manager", "m1"), incustest.WithPool(incustest.DefaultPool, "btrfs"),
 }
@@ -285,12 +292,12 @@ func NewSwarm(t *testing.T, options ...incustest.Option) *Shop {
 	s := NewShop(t, options...)
 	s.Configure(Values{"lock_timeout": "2m"})
 	s.Write("compose.yaml", SwarmFile)
-	// The clock of the tests adds up the pauses of all replicas.
+	// The deadline is longer than in NewShop, because the sleeps of all replicas add up on the shared fake clock.
 	s.Config["rollout"] = Values{"min_healthy_time": "1s", "healthy_deadline": "30s", "settle_time": "1s"}
 	return s
 }
 
-// Answers fails unless the proxy finds this number of web replicas, all of one version.
+// Answers fails unless the name "web" resolves to count replicas for the proxy, all of which run the given version.
 func (s *Shop) Answers(count int, version string) {
 	s.T.Helper()
 	found := s.Incus.Resolve("shop-proxy", "web")

@@ -1,5 +1,8 @@
-// Package providertest plays Terraform's part against the provider and a simulated server. It also has the fixtures that several packages
-// of scenarios share.
+// Package providertest tests the provider without the Terraform CLI or a real server. A World holds a provider and an in-memory Incus, and a
+// TestResource sends the provider the requests that Terraform would send to plan, apply and refresh one resource.
+//
+// The package also contains the fixtures and assertions that several test packages share. The main fixture is Shop, a Compose stack with the services
+// web, cron and db.
 package providertest
 
 import (
@@ -11,9 +14,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/binary"
 )
 
-// Main runs the tests of a package. folder is the path of package provider, because the recorded states name files in its testdata.
+// Main is the TestMain of the packages that use this one. It changes the working directory to folder, which must be the directory of package provider,
+// because the recorded states refer to files in its testdata by relative paths.
 func Main(m *testing.M, folder string) {
-	debug.SetGCPercent(-1) // with the limit, this saves a third of the CPU time
+	debug.SetGCPercent(-1) // collecting garbage only at the memory limit saves a third of the CPU time
 	debug.SetMemoryLimit(1 << 30)
 	binary.UsePlaceholders()
 

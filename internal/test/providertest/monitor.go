@@ -15,23 +15,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// The monitor of the tests.
+// This file contains the fixtures for homelabops_monitor, which watches the workloads on a server and sends alerts and heartbeats over HTTP.
+
+// The resource type of a monitor, and the name of the instance that HomeMonitor creates.
 const (
 	monitorType = "homelabops_monitor"
 	TheMonitor  = "monitor-home"
 )
 
-// Listener runs the monitor of a world, and is its receiver.
+// Listener runs the World's monitor inside the test, and acts as the HTTP endpoint that receives its notifications.
 type Listener struct {
 	*World
-	IsDown     bool
-	Refusal    string // its answer with the status 200
-	Heartbeats int
-	Greetings  int
-	reports    []string
+	IsDown     bool     // refuse all connections
+	Refusal    string   // if set, discard each request and respond with status 200 and this body
+	Heartbeats int      // number of requests without a body
+	Greetings  int      // number of test messages, which the monitor sends to each new receiver
+	reports    []string // the lines of all other requests since the last call of Listen
 
 	Process *monitor.Monitor
-	started time.Time // the instance of that process
+	started time.Time // the start time of the instance when Process was created
 }
 
 // Monitor returns a new homelabops_monitor.
@@ -51,7 +53,7 @@ func (l *Listener) RoundTrip(r *http.Request) (*http.Response, error) {
 
 	var text []byte
 	if r.Body != nil {
-		text, _ = io.ReadAll(r.Body) // it is in memory
+		text, _ = io.ReadAll(r.Body) // reading from memory cannot fail
 	}
 	switch {
 	case len(text) == 0:
@@ -64,7 +66,7 @@ func (l *Listener) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }
 
-// Look runs one round of the monitor, if its instance runs.
+// Look lets the monitor poll the server once, if its instance is running. After a restart of the instance, it creates a new monitor process.
 func (l *Listener) Look() {
 	i, _ := l.Incus.Instance(TheMonitor)
 	if !i.Running() {
@@ -73,7 +75,7 @@ func (l *Listener) Look() {
 
 	if l.Process == nil || !i.LastUsedAt.Equal(l.started) {
 		process, err := l.Agents.Monitor(TheMonitor, l)
-		if err != nil { // a killed apply has not given it its files
+		if err != nil { // the apply was killed before it wrote the monitor's files
 			return
 		}
 		l.Process = process
@@ -82,11 +84,11 @@ func (l *Listener) Look() {
 	l.Process.Round(l.T.Context())
 }
 
-// Listen lets the monitor work for a time, and returns the reports since the last call. The test must be in a bubble.
+// Listen runs the monitor for the duration d, and returns the reports received since the last call. The test must run in a synctest bubble.
 func (l *Listener) Listen(d time.Duration) []string {
 	for range d / monitor.Pause {
 		l.Pass(monitor.Pause)
-		time.Sleep(time.Until(l.Clock.Now())) // the server has the time of the bubble
+		time.Sleep(time.Until(l.Clock.Now())) // the server uses the bubble's time, so let that catch up with the fake clock
 		l.Look()
 	}
 
@@ -98,17 +100,17 @@ func (l *Listener) Listen(d time.Duration) []string {
 // HomeMonitor is the configuration of a monitor.
 var HomeMonitor = Values{"name": "home", "ping_url": "https://ping.example.net/canary"}
 
-// WatchedShop is a stack with a backup and a monitor.
+// WatchedShop is a Shop with a backup and a monitor.
 type WatchedShop struct {
 	*Shop
 	Backup  *Offsite
-	Watcher *TestResource
-	Ear     *Listener
+	Watcher *TestResource // the homelabops_monitor
+	Ear     *Listener     // receives the monitor's reports
 
-	PageIsBroken *atomic.Bool
+	PageIsBroken *atomic.Bool // set by a test to make the shop's web page fail
 }
 
-// Hears fails unless exactly such reports arrive within two minutes.
+// Hears runs the monitor for two minutes. It fails unless there is exactly one report for each string in want, in order, that contains that string.
 func (w *WatchedShop) Hears(want ...string) {
 	w.T.Helper()
 	if got := w.Ear.Listen(2 * time.Minute); !slices.EqualFunc(got, want, strings.Contains) {

@@ -34,7 +34,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
-// SetTag sets a tag of an instance. The empty value removes it.
+// This file supports tests of provider upgrades. Replay loads a recording, which holds the Terraform state and the Incus objects that an earlier release
+// created (see package recording), into an in-memory server. The assertions then check that the current provider leaves them alone.
+
+// SetTag sets a key in an instance's config. An empty value removes the key.
 func (w *World) SetTag(instance, key, value string) {
 	w.T.Helper()
 	w.Must(w.Incus.Edit(instance, func(i *incus.Instance) {
@@ -45,7 +48,7 @@ func (w *World) SetTag(instance, key, value string) {
 	}))
 }
 
-// WarnsOf fails unless a warning has this title and contains all parts.
+// WarnsOf fails if there is an error, or unless a warning has the title summary and contains all parts.
 func WarnsOf(t *testing.T, diagnostics []*tfprotov6.Diagnostic, summary string, parts ...string) {
 	t.Helper()
 	var warnings []*tfprotov6.Diagnostic
@@ -53,65 +56,71 @@ func WarnsOf(t *testing.T, diagnostics []*tfprotov6.Diagnostic, summary string, 
 		if d.Severity == tfprotov6.DiagnosticSeverityError {
 			t.Errorf("unexpected error %s: %s", d.Summary, d.Detail)
 		}
-		title, _, _ := strings.Cut(d.Summary, " (") // without the resource
+		title, _, _ := strings.Cut(d.Summary, " (") // drop the resource name, which follows in parentheses
+		// Says only matches errors, so present each warning as one.
 		warnings = append(warnings, &tfprotov6.Diagnostic{Severity: tfprotov6.DiagnosticSeverityError, Summary: title, Detail: d.Detail})
 	}
 	Says(t, warnings, summary, parts...)
 }
 
-// StoredAdvice is the advice for a changed hash.
+// StoredAdvice tells the developer what to do if a code change has altered a hash that earlier releases stored on their instances.
 const StoredAdvice = `Upgrading the provider must neither replace nor update an instance, and these hashes decide that.
 Undo the change to what the App type generates, or make it depend on a new argument. If old instances must differ from new ones,
 follow "Change what is stored" in RELEASING.md. Never edit the files in testdata/releases to make this test pass.`
 
-// Contents of the volumes of a replayed recording.
+// Volume contents for replayed recordings. Replay fills each volume with OwnData. A test writes ChangedData to simulate a candidate's changes.
 const (
 	OwnData     = "rows"
 	ChangedData = "what the candidate has left"
 )
 
-// Replay returns a world with the instances, volumes and forwards of a recording, and its resources by name, with upgraded states.
+// Replay recreates the objects of a recording on a new server. It returns the World, and the recorded resources by name, with their states upgraded to
+// the current schema.
 func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	var r recording.Stored
-	if err != nil || json.Unmarshal(text, &r) != nil {
+	var stored recording.Stored
+	if err != nil || json.Unmarshal(text, &stored) != nil {
 		t.Fatalf("could not read %s: %v", file, err)
 	}
-	w := NewWorld(t, serverOf(r)...)
-	for _, m := range r.Members {
+
+	w := NewWorld(t, serverOptionsFor(stored)...)
+	for _, m := range stored.Members {
 		w.Incus.EditMember(m.ServerName, func(is *incus.ClusterMember) { *is = m })
 	}
-	if len(r.Images) > 0 {
+	if len(stored.Images) > 0 {
 		w.Incus.OnRead = ListensAsRecorded
 	}
+
 	client := w.Incus.Client(t)
 	withFirewall := func() []recording.Network {
-		return slices.DeleteFunc(slices.Clone(r.Networks), func(n recording.Network) bool { return n.ACL.Name == "" })
+		return slices.DeleteFunc(slices.Clone(stored.Networks), func(n recording.Network) bool { return n.ACL.Name == "" })
 	}
 	for _, n := range withFirewall() {
 		w.Must(client.CreateNetworkACL(t.Context(), n.ACL))
 	}
-	for _, n := range r.Networks { // a bridge also has the ACL of its hub
+	for _, n := range stored.Networks { // after all ACLs exist, because a bridge may also refer to the ACL of another bridge (its hub)
 		w.Must(client.CreateNetwork(t.Context(), n.Name, "bridge", n.Config))
 	}
-	w.replayProfiles(client, r)
-	containers := w.replayImages(client, r.Images)
-	for _, v := range r.Volumes {
+	w.replayProfiles(client, stored)
+	containers := w.replayImages(client, stored.Images)
+	for _, v := range stored.Volumes {
 		w.replayVolume(client.UseTarget(v.Node), v)
 	}
-	// The in-memory Incus chooses other fingerprints and addresses.
+
+	// The in-memory Incus has a different name, and assigns different fingerprints and addresses. Collect the old and new values while creating
+	// the instances.
 	server, err := client.GetServer(t.Context())
 	w.Must(err)
-	others := []string{`"server"`, `"` + server.Environment.ServerName + `"`}
-	if agent := w.recordedAgent(r); agent.Server != "" {
-		others = append(others, agent.Server, server.Environment.CertificateFingerprint)
+	replacements := []string{`"server"`, `"` + server.Environment.ServerName + `"`}
+	if agent := w.recordedAgent(stored); agent.Server != "" {
+		replacements = append(replacements, agent.Server, server.Environment.CertificateFingerprint)
 	}
 	images, addresses := map[string]string{}, map[string]string{}
 	for _, version := range []string{"1.0.0", "1.1.0", "2.0.0-corrupt"} {
 		images[version] = w.Incus.AddImage("notes/"+version, version)
 	}
-	for _, i := range r.Instances {
+	for _, i := range stored.Instances {
 		image := images[i.Config[app.KeyVersion]]
 		switch {
 		case slices.Contains(containers, i.Config[app.KeyImage]):
@@ -119,7 +128,7 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 		case image == "" || !strings.HasPrefix(i.Name, "n"):
 			image = images["1.0.0"]
 		default:
-			others = append(others, i.Config[app.KeyImage], image)
+			replacements = append(replacements, i.Config[app.KeyImage], image)
 		}
 		post := incus.InstancesPost{Name: i.Name, Source: incus.InstanceSource{Type: "image", Fingerprint: image}}
 		if i.Config[app.KeyLink] != "" {
@@ -132,35 +141,38 @@ func Replay(t *testing.T, file string) (*World, map[string]*TestResource) {
 			addresses[i.Address] = w.Incus.Address(i.Name)
 		}
 	}
+
+	// Parse the recording again with the new values substituted, and restore everything that may refer to them.
 	moved := ipv4.ReplaceAllStringFunc(string(text), func(was string) string { return cmp.Or(addresses[was], was) })
-	r = recording.Stored{}
-	w.Must(json.Unmarshal([]byte(strings.NewReplacer(others...).Replace(moved)), &r))
+	stored = recording.Stored{}
+	w.Must(json.Unmarshal([]byte(strings.NewReplacer(replacements...).Replace(moved)), &stored))
 	for _, n := range withFirewall() {
 		w.Must(client.UpdateNetworkACL(t.Context(), n.ACL, ""))
 	}
-	for _, i := range r.Instances {
+	for _, i := range stored.Instances {
 		w.Must(w.Incus.Edit(i.Name, func(is *incus.Instance) {
 			maps.Copy(is.Config, i.Config)
 			is.Description, is.LastUsedAt = i.Description, i.LastUsed
 			maps.Copy(is.Devices, i.Devices)
 		}))
 	}
-	for _, f := range r.Forwards {
+	for _, f := range stored.Forwards {
 		w.Must(client.CreateNetworkForward(t.Context(), incustest.DefaultNetwork, f))
 	}
-	if len(r.Certificates) > 0 {
-		w.replayAgents(client, r)
+	if len(stored.Certificates) > 0 {
+		w.replayAgents(client, stored)
 	}
+
 	resources := map[string]*TestResource{}
-	for _, one := range r.Resources {
+	for _, one := range stored.Resources {
 		resources[one.Name] = w.Upgraded(one)
 	}
 	w.Incus.ResetRequests()
 	return w, resources
 }
 
-// serverOf returns the networks, the extensions and the nodes that a recording needs.
-func serverOf(r recording.Stored) (options []incustest.Option) {
+// serverOptionsFor returns the options for a server with the networks, API extensions and nodes that a recording needs.
+func serverOptionsFor(r recording.Stored) (options []incustest.Option) {
 	for _, i := range r.Instances {
 		if network := i.Devices["eth0"]["network"]; network != "" && len(r.Networks) == 0 {
 			options = append(options, incustest.WithNetwork(network, "bridge", i.Address[:strings.LastIndex(i.Address, ".")]+".1/24"))
@@ -186,6 +198,7 @@ func (w *World) Await(op incus.Operation, err error) {
 	w.Must(op.Wait(w.T.Context()))
 }
 
+// replayProfiles creates the profiles in which the provider stores its own records.
 func (w *World) replayProfiles(client *incus.Client, r recording.Stored) {
 	w.T.Helper()
 	for _, profile := range slices.Concat(r.Fences, r.Rosters, r.Ledgers) {
@@ -201,7 +214,7 @@ func (w *World) replayProfiles(client *incus.Client, r recording.Stored) {
 	}
 }
 
-// replayVolume creates a volume. If it has a snapshot, only the snapshot has ownData.
+// replayVolume creates a recorded volume that contains OwnData, with its log files and snapshots.
 func (w *World) replayVolume(client *incus.Client, v recording.Volume) {
 	w.T.Helper()
 	w.Must(client.CreateStoragePoolVolume(w.T.Context(), incustest.DefaultPool, incus.StorageVolume{Name: v.Name, Config: v.Config}))
@@ -237,7 +250,7 @@ func (w *World) replayImages(client *incus.Client, images []recording.Image) (fi
 
 var ipv4 = regexp.MustCompile(`\d+\.\d+\.\d+\.\d+`)
 
-// Upgraded reads a recorded state as Terraform does.
+// Upgraded passes a recorded state through UpgradeResourceState, as Terraform does when it loads a state, and returns the resource.
 func (w *World) Upgraded(one recording.Resource) *TestResource {
 	w.T.Helper()
 	r := &TestResource{World: w, Kind: one.Type}
@@ -256,7 +269,8 @@ func (w *World) Upgraded(one recording.Resource) *TestResource {
 	return r
 }
 
-// Arguments returns the configuration that a resource's state was created from.
+// Arguments reconstructs the configuration that a recorded state was created from. Write-only secrets are not in the state, so it adds their known
+// values.
 func (r *TestResource) Arguments() Values {
 	config, state := Values{}, Fields(r.State)
 	for _, a := range r.Schema.ResourceSchemas[r.Kind].Block.Attributes {
@@ -282,7 +296,7 @@ func (r *TestResource) Arguments() Values {
 	return config
 }
 
-// ListensAsRecorded gives each instance the ports of the recorded services, 80 and 8080.
+// ListensAsRecorded is an OnRead hook that makes each instance appear to listen on ports 80 and 8080, like the recorded services.
 func ListensAsRecorded(_, path string) []byte {
 	if path != "/proc/1/net/tcp" {
 		return nil
@@ -290,13 +304,13 @@ func ListensAsRecorded(_, path string) []byte {
 	return []byte("sl local_address rem_address st\n0: 00000000:0050 00000000:0000 0A\n1: 00000000:1F90 00000000:0000 0A\n")
 }
 
-// What the recorded backups have.
+// The repository password of the recorded backups, and the data that Replay puts into them.
 const (
 	recordedPassword = "not-a-real-secret"
 	BackedUpData     = "rows of the backup"
 )
 
-// recordedAgent returns the settings of an agent or a monitor in a recording; empty for none.
+// recordedAgent returns the settings of the last backup agent, monitor or Docker socket in a recording, or the zero value if there is none.
 func (w *World) recordedAgent(r recording.Stored) (settings backup.Settings) {
 	w.T.Helper()
 	for _, i := range r.Instances {
@@ -307,7 +321,7 @@ func (w *World) recordedAgent(r recording.Stored) (settings backup.Settings) {
 	return settings
 }
 
-// replayAgents gives the agents of a recording their certificates, their secrets and their repository.
+// replayAgents restores the certificates, the secrets and the repository of the recorded backup agents.
 func (w *World) replayAgents(client *incus.Client, r recording.Stored) {
 	w.T.Helper()
 	repository := backuptest.NewRepository()
@@ -332,17 +346,18 @@ func (w *World) replayAgents(client *incus.Client, r recording.Stored) {
 	}
 }
 
-// HasReplacedOnlyAgentsAndLinks fails unless the agents, the monitors and the links are new, and all other instances are as before.
+// HasReplacedOnlyAgentsAndLinks fails unless the provider's own helper instances have been replaced since before, and no other instance has been
+// replaced or restarted. The helpers are the agents, the monitors, and the links that connect a bridge across nodes.
 func (w *World) HasReplacedOnlyAgentsAndLinks(before []incus.Instance) {
 	w.T.Helper()
-	for _, was := range before {
-		is, there := w.Incus.Instance(was.Name)
-		replaced := is.Config["volatile.uuid"] != was.Config["volatile.uuid"]
-		restarted := !is.LastUsedAt.Equal(was.LastUsedAt)
-		isOurs := app.IsAgent(was.Config) || was.Config[app.KeyLink] != ""
-		asPromised := replaced == isOurs && restarted == isOurs
-		if !there || is.Status != was.Status || !asPromised {
-			w.T.Errorf("%s was %s, and is %q. Replaced: %t. Restarted: %t", was.Name, was.Status, is.Status, replaced, restarted)
+	for _, old := range before {
+		current, exists := w.Incus.Instance(old.Name)
+		replaced := current.Config["volatile.uuid"] != old.Config["volatile.uuid"]
+		restarted := !current.LastUsedAt.Equal(old.LastUsedAt)
+		isAgentOrLink := app.IsAgent(old.Config) || old.Config[app.KeyLink] != ""
+		asExpected := replaced == isAgentOrLink && restarted == isAgentOrLink
+		if !exists || current.Status != old.Status || !asExpected {
+			w.T.Errorf("%s was %s, and is %q. Replaced: %t. Restarted: %t", old.Name, old.Status, current.Status, replaced, restarted)
 		}
 	}
 }
@@ -371,23 +386,24 @@ func (w *World) PrintedLog(instance string) string {
 	return out.String()
 }
 
-// Remembers fails unless a service has this version in the history of its stack's volume db, and in that of the data outside the volumes.
+// Remembers checks the version history, in which the provider records which builds have run on a stack's data. It fails unless version is recorded for
+// service both on the volume db and in the profile that covers data outside volumes.
 func (w *World) Remembers(stack, service, version string) {
 	w.T.Helper()
 	client := w.Incus.Client(w.T)
 	volume, _, err := client.GetStoragePoolVolume(w.T.Context(), incustest.DefaultPool, stack+"-db")
 	w.Must(err)
-	note, _, err := client.UseProject(lease.DefaultProject).GetProfile(w.T.Context(), lease.NameOf("history", "default", "stack", stack))
+	profile, _, err := client.UseProject(lease.DefaultProject).GetProfile(w.T.Context(), lease.NameOf("history", "default", "stack", stack))
 	w.Must(err)
 
-	for _, tags := range []map[string]string{volume.Config, note.Config} {
+	for _, tags := range []map[string]string{volume.Config, profile.Config} {
 		if build, _ := plan.ParseHistory(tags).OwnBuild(service); build.Version != version {
 			w.T.Errorf("the history is %s, want version %s of %s", tags[app.KeyHistory], version, service)
 		}
 	}
 }
 
-// WithStacks is the first recording with stacks.
+// WithStacks is the path of the oldest recording that contains stacks.
 const WithStacks = "testdata/releases/4a513180/containers.json"
 
 // MustStayAsItIs fails if a refresh changes the state, or if a plan before or after it has a change.
@@ -403,7 +419,7 @@ func (r *TestResource) MustStayAsItIs(name string) {
 	r.MustPlanNothing(name, config)
 }
 
-// fillsNewAttribute matches the first value of a computed attribute that an earlier release didn't store.
+// fillsNewAttribute returns a function that reports whether a difference merely fills in a computed attribute that an earlier release didn't store.
 func fillsNewAttribute(before tftypes.Value) func(tftypes.ValueDiff) bool {
 	return func(d tftypes.ValueDiff) bool {
 		name, _ := d.Path.NextStep().(tftypes.AttributeName)
@@ -412,7 +428,7 @@ func fillsNewAttribute(before tftypes.Value) func(tftypes.ValueDiff) bool {
 	}
 }
 
-// EndsAtOnce makes an instance end with status 0 after each start.
+// EndsAtOnce makes an instance exit with status 0 right after each start.
 func (w *World) EndsAtOnce(name string) {
 	w.Incus.OnLog = func(string) string { return LxcStarted + LxcStopped }
 	w.Incus.OnStart = func(i incus.Instance) error {
@@ -433,7 +449,7 @@ func (r *TestResource) MustPlanNothing(name string, config Values) {
 	}
 }
 
-// TagVolume sets a tag of a volume.
+// TagVolume sets a key in a volume's config.
 func (w *World) TagVolume(name, key, value string) {
 	w.T.Helper()
 	client := w.Incus.Client(w.T)

@@ -11,7 +11,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
 )
 
-// Short returns what `homelabops plan` prints about a planned change of the resource. actions are those of Terraform, such as "update".
+// Short returns the short plan, the summary that `homelabops plan` prints, for a planned change of the resource. actions are Terraform's names for the
+// change, such as "update".
 func (r *TestResource) Short(planned tftypes.Value, diagnostics []*tfprotov6.Diagnostic, actions ...string) string {
 	address := r.Kind + ".this"
 	change := terraform.ResourceChange{Resource: terraform.Resource{Address: address, Mode: "managed", Type: r.Kind}}
@@ -34,7 +35,7 @@ func (r *TestResource) Short(planned tftypes.Value, diagnostics []*tfprotov6.Dia
 	return strings.Join(lines, "\n")
 }
 
-// ShortUpdate is Short for a refresh and the plan of an update.
+// ShortUpdate refreshes the resource, plans an update to config, and returns the short plan.
 func (r *TestResource) ShortUpdate(config Values) string {
 	r.T.Helper()
 	refreshed := r.Refresh()
@@ -43,7 +44,7 @@ func (r *TestResource) ShortUpdate(config Values) string {
 	return r.Short(c.Planned, append(refreshed, c.Diagnostics...), "update")
 }
 
-// asJSON returns a value as `terraform show -json` has it, with the marks of its unknown parts.
+// asJSON converts a value to the form that `terraform show -json` uses. The second result has the same structure, with true for each unknown part.
 func asJSON(v tftypes.Value) (value, unknown any) {
 	if !v.IsKnown() || v.IsNull() {
 		return nil, !v.IsKnown()
@@ -72,7 +73,7 @@ func asJSON(v tftypes.Value) (value, unknown any) {
 		return values, marks
 	}
 
-	_ = v.As(&fields) // only a map and an object are left
+	_ = v.As(&fields) // the value can only be a map or an object here
 	values, marks := map[string]any{}, map[string]any{}
 	for name, field := range fields {
 		values[name], marks[name] = asJSON(field)

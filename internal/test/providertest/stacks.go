@@ -22,17 +22,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/major"
 )
 
-// Overriding returns a configuration with the overrides of one service.
+// This file contains the fixtures and assertions for tests of homelabops_stack. The basic fixture is Shop, and the others build on it: Notes has several
+// kinds of mounts, Diary mounts a folder on the server, and Upgrading simulates major upgrades of PostgreSQL.
+
+// Overriding returns a copy of config whose overrides argument has a single entry, for service.
 func Overriding(config Values, service string, override Values) Values {
 	return With(config, "overrides", Values{service: override})
 }
 
-// WatchOf returns the settings of an instance's watcher.
+// WatchOf returns the settings of the continuous health checks that run inside an instance.
 func (w *World) WatchOf(instance string) launcher.Watch {
 	return launcher.ParseWatch(w.ConfigOf(instance)[launcher.WatchKey])
 }
 
-// HasAdopted fails unless the service has a volume in place of the folder, with all that was written to the folder.
+// HasAdopted fails unless the service web has adopted /srv/x: it mounts the volume shop-srv-x, which holds everything written to that folder.
 func (d *Diary) HasAdopted() {
 	d.T.Helper()
 	web, _ := d.Incus.Instance("shop-web")
@@ -41,7 +44,8 @@ func (d *Diary) HasAdopted() {
 	}
 }
 
-// LeavesOthersAlone fails the test if the provider stops another service than door, or closes its port.
+// LeavesOthersAlone makes the test fail if the provider later stops any service other than door, or if shop-web has gained or lost a device, such as its
+// published port, when a service stops.
 func (s *Shop) LeavesOthersAlone() {
 	before, _ := s.Incus.Instance("shop-web")
 	s.Incus.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
@@ -52,7 +56,7 @@ func (s *Shop) LeavesOthersAlone() {
 	}
 }
 
-// NotesStops returns a function that tells which instances were stopped.
+// NotesStops resets the server's request log, and returns a function that reports whether an instance has been stopped since then.
 func (s *Shop) NotesStops() func(instance string) bool {
 	s.Incus.ResetRequests()
 	return func(instance string) bool {
@@ -60,6 +64,7 @@ func (s *Shop) NotesStops() func(instance string) bool {
 	}
 }
 
+// notesFile is the Compose file of Notes.
 const notesFile = `services:
   web:
     image: registry.example.net/web:${TAG:-1.0.0}
@@ -77,10 +82,11 @@ const notesFile = `services:
 volumes: {data: , db: }
 `
 
-// Notes is a stack with each kind of data. Version 1.2.0-late fails its checks once its port is open.
+// Notes is a stack with every kind of data: named volumes, a folder next to the Compose file, and a single file that two services share. Version
+// 1.2.0-late fails its health checks as soon as its published port is open.
 type Notes struct {
 	*Shop
-	OnCheck func(instance string) (healthy bool) // optional
+	OnCheck func(instance string) (healthy bool) // if set, called for each health check, which fails if it returns false
 }
 
 // NewNotes returns Notes before their first apply.
@@ -116,7 +122,7 @@ func (n *Notes) Open() bool {
 	return n.Incus.PortLeadsTo("", "tcp", incustest.HostAddress, 8000) == "shop-web"
 }
 
-// Set returns the configuration with variables, as pairs of a name and a value.
+// Set returns the configuration with the given Compose variables, passed as alternating names and values.
 func (n *Notes) Set(pairs ...string) Values {
 	variables := Values{}
 	for pair := range slices.Chunk(pairs, 2) {
@@ -125,7 +131,7 @@ func (n *Notes) Set(pairs ...string) Values {
 	return With(n.Config, "variables", variables)
 }
 
-// Edit writes the Compose file with some texts replaced.
+// Edit writes the original Compose file with replacements, passed as alternating old and new strings. Earlier edits are discarded.
 func (n *Notes) Edit(pairs ...string) {
 	n.Write("compose.yaml", strings.NewReplacer(pairs...).Replace(notesFile))
 }
@@ -146,7 +152,7 @@ func (w *World) Sees(instance, file, want string) {
 	}
 }
 
-// AppliesWith applies a configuration whose plan must have a warning.
+// AppliesWith applies a configuration. Its plan must have a warning that contains all the given strings.
 func (r *TestResource) AppliesWith(config Values, warning ...string) {
 	r.T.Helper()
 	c := r.Plan(config)
@@ -165,21 +171,21 @@ func (r *TestResource) AppliesWithout(config Values, text string) {
 	r.MustNot("apply", r.CarryOut(c))
 }
 
-// WriteDatabase writes a Compose file with only a PostgreSQL.
+// WriteDatabase writes a Compose file whose only service is PostgreSQL, with the given major version, mount path and environment.
 func (s *Shop) WriteDatabase(major, mount, variables string) {
 	s.Write("compose.yaml", fmt.Sprintf(`{volumes: {db: }, services: {db: {image: "registry.example.net/postgres:%s", restart: always,
   healthcheck: {test: [CMD, healthy]}, volumes: ["db:%s"], environment: {%s}}}}`, major, mount, variables))
 }
 
-// WithKeys gives more keys to a service of the shop.
+// WithKeys returns the Compose file with additional keys, one per line, in a service. The service must be written in block style, as in ShopFile.
 func WithKeys(file, service, keys string) string {
 	return strings.Replace(file, "  "+service+":\n", "  "+service+":\n    "+strings.ReplaceAll(keys, "\n", "\n    ")+"\n", 1)
 }
 
-// Routes calls traefik_config with the services in a state or a plan.
-func (s *Shop) Routes(of tftypes.Value) (tftypes.Value, string) {
+// Routes calls the provider function traefik_config with the services attribute of a state or plan. It returns the result, or the text of the error.
+func (s *Shop) Routes(stack tftypes.Value) (tftypes.Value, string) {
 	var attributes map[string]tftypes.Value
-	s.Must(of.As(&attributes))
+	s.Must(stack.As(&attributes))
 	services := attributes["services"]
 	stacks := tftypes.NewValue(tftypes.Object{AttributeTypes: map[string]tftypes.Type{"shop": services.Type()}}, map[string]tftypes.Value{"shop": services})
 	resp, err := s.Server.CallFunction(s.T.Context(), &tfprotov6.CallFunctionRequest{Name: "traefik_config", Arguments: []*tfprotov6.DynamicValue{
@@ -192,18 +198,19 @@ func (s *Shop) Routes(of tftypes.Value) (tftypes.Value, string) {
 	return s.Decode(tftypes.String, resp.Result), ""
 }
 
-// WithShare makes the volume data of the service web a share.
+// WithShare turns the volume data into a network share with the given driver_opts, and returns a configuration with the secret PASSWORD. more holds
+// further replacements for Edit.
 func (n *Notes) WithShare(options string, more ...string) Values {
 	n.Edit(append(more, "{data: ,", "{data: {driver_opts: "+options+"},")...)
 	return With(With(n.Config, "secrets_wo", Values{"PASSWORD": "pass word$(reboot)'"}), "secrets_wo_version", 1)
 }
 
-// Compose writes the file of a stack, in which SERVICE stands for the keys that each service needs.
+// Compose writes the Compose file. The placeholder SERVICE in text expands to an image and a health check.
 func (s *Shop) Compose(text string) {
 	s.Write("compose.yaml", strings.ReplaceAll(text, "SERVICE", `image: "registry.example.net/web:${TAG:-1.0.0}", healthcheck: {test: [CMD, healthy]}`))
 }
 
-// Beside returns another stack on the same server.
+// Beside returns a second stack on the same server, not yet applied. text is its Compose file, as for Compose.
 func (s *Shop) Beside(name, text string) *Shop {
 	other := &Shop{TestResource: s.Stack(), Folder: s.T.TempDir()}
 	other.Config = With(With(s.Config, "name", name), "files", []any{filepath.Join(other.Folder, "compose.yaml")})
@@ -218,7 +225,7 @@ func (w *World) BridgeOf(instance string) incus.Network {
 	return n
 }
 
-// FirewallAdmits reports whether any ACL of one instance's bridge lets the bridge of another one in.
+// FirewallAdmits reports whether an ACL on the bridge of the instance to allows traffic from the bridge of the instance from.
 func (w *World) FirewallAdmits(from, to string) bool {
 	_, subnet, _ := net.ParseCIDR(w.BridgeOf(from).Config["ipv4.address"])
 	allows := func(rule incus.NetworkACLRule) bool {
@@ -233,7 +240,8 @@ func (w *World) FirewallAdmits(from, to string) bool {
 	return false
 }
 
-// Reaches checks that the name server of one instance passes a name on to that of another, whose firewall admits it; or neither.
+// Reaches checks the connection between two instances. If want is true, the DNS server of from must forward name to the bridge of to, and the firewall
+// must admit the traffic. If want is false, neither may be the case.
 func (w *World) Reaches(from, to, name string, want bool) {
 	w.T.Helper()
 	a, b := w.BridgeOf(from), w.BridgeOf(to)
@@ -244,7 +252,7 @@ func (w *World) Reaches(from, to, name string, want bool) {
 	}
 }
 
-// HasBridges counts the bridges of stacks and the hubs, and their ACLs.
+// HasBridges fails unless there are want bridges and as many ACLs. Hubs, the bridges that connect stacks, are counted too.
 func (w *World) HasBridges(want int) {
 	w.T.Helper()
 	client := w.Incus.Client(w.T)
@@ -259,18 +267,18 @@ func (w *World) HasBridges(want int) {
 	}
 }
 
-// The Compose files of a proxy, and of a stack in its network.
+// Templates for Shop.Compose: a proxy that creates the network edge, and a stack that joins that network.
 const (
 	DoorFile   = "services: {proxy: {SERVICE}}\nnetworks: {default: {name: edge}}"
 	BehindDoor = "services: {web: {SERVICE, networks: [default, edge]}, db: {SERVICE}}\nnetworks: {edge: {external: true}}"
 )
 
-// ChangesNetwork matches the writes to bridges, to ACLs and to the roster.
+// ChangesNetwork reports whether a request modifies a bridge, an ACL, or the profile that lists the project's bridges.
 func ChangesNetwork(r incustest.Request) bool {
 	return r.Mutating() && (strings.HasPrefix(r.Path, "/1.0/network") || strings.Contains(r.Path+string(r.Body), "homelabops-bridges-"))
 }
 
-// WillPrune is the title of a warning.
+// WillPrune is the title of the warning that announces the deletion of restore points.
 const WillPrune = "Restore points will be deleted"
 
 // Points returns the attribute restore_points.
@@ -306,10 +314,10 @@ func (w *World) HasSnapshots(volume string, want ...string) {
 	}
 }
 
-// KeptAs matches the restore point that a rollback names.
+// KeptAs extracts from a rollback's error the name of the restore point that holds the failed version's data.
 var KeptAs = regexp.MustCompile(`kept as restore point (\S+-failed-[0-9-]+)\.`)
 
-// KeptPoint returns the restore point that an error names for the data of a failed version.
+// KeptPoint returns the restore point that KeptAs finds in the diagnostics, and ends the test if there is none.
 func KeptPoint(t *testing.T, diagnostics []*tfprotov6.Diagnostic) string {
 	t.Helper()
 	match := KeptAs.FindStringSubmatch(Texts(diagnostics))
@@ -319,15 +327,16 @@ func KeptPoint(t *testing.T, diagnostics []*tfprotov6.Diagnostic) string {
 	return match[1]
 }
 
-// Diary is a stack whose service web has the server's /srv/x at /data, and writes to it at each stop.
+// Diary is a stack for testing the copying of a server folder into a volume. While its service web mounts the server's folder /srv/x, it appends " stop"
+// to the folder whenever it stops, so a copy that is taken too early is incomplete.
 type Diary struct {
 	*Notes
 	mu     sync.Mutex
-	Folder string // what /srv/x has
-	Copy   func() (exitCode int)
+	Folder string                // the content of /srv/x
+	Copy   func() (exitCode int) // if set, called after each copy to provide its exit code
 }
 
-// RunningDiary returns a Diary with a mount and a row of data.
+// RunningDiary returns an applied Diary with the given mount in Compose syntax, and one row of data.
 func RunningDiary(t *testing.T, mount string) *Diary {
 	t.Helper()
 	d := NewDiary(t)
@@ -346,7 +355,7 @@ func NewDiary(t *testing.T) *Diary {
 		if c.Command[0] != launcher.Toolbox {
 			return exec(ctx, c)
 		}
-		return d.useTool(c), nil
+		return d.runToolbox(c), nil
 	}
 	d.Incus.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
 		d.mu.Lock()
@@ -359,7 +368,7 @@ func NewDiary(t *testing.T) *Diary {
 	return d
 }
 
-// Mounts reports whether an instance mounts the whole of a source.
+// Mounts reports whether an instance has a configured mount of source. Devices that the provider has added as part of another device don't count.
 func Mounts(i incus.Instance, source string) bool {
 	for _, device := range i.Devices {
 		if device["source"] == source && device[app.KeyPartOf] == "" {
@@ -369,10 +378,11 @@ func Mounts(i incus.Instance, source string) bool {
 	return false
 }
 
-// Mount replaces the mount of the data.
+// Mount rewrites the Compose file with text in place of the mount "data:/data".
 func (d *Diary) Mount(text string) { d.Edit("data:/data", text) }
 
-func (d *Diary) useTool(c incustest.Command) (result incus.ExecResult) {
+// runToolbox simulates the commands of the toolbox, the temporary helper container in which the provider inspects, clears and fills volumes.
+func (d *Diary) runToolbox(c incustest.Command) (result incus.ExecResult) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	tools, _ := d.Incus.Instance(c.Instance)
@@ -395,7 +405,8 @@ func (d *Diary) useTool(c incustest.Command) (result incus.ExecResult) {
 	return result
 }
 
-// HasAllRows fails unless the service has a volume in place of the folder, with all that was written to the folder.
+// HasAllRows fails unless the service web mounts the volume shop-data, which holds everything written to the folder, including the write at the last
+// stop.
 func (d *Diary) HasAllRows() {
 	d.T.Helper()
 	web, _ := d.Incus.Instance("shop-web")
@@ -409,7 +420,8 @@ func Importing(config Values) Values {
 	return With(config, "volumes", Values{"data": Values{"import_from": "/srv/x"}})
 }
 
-// ImportingDiary returns the set-up of a diary whose file has a volume in place of a mount.
+// ImportingDiary returns a set-up function for a Diary that runs with the given mount, and whose Compose file has since been changed to use the volume
+// data instead.
 func ImportingDiary(mount string) func(*testing.T) *Diary {
 	return func(t *testing.T) *Diary {
 		d := RunningDiary(t, mount)
@@ -427,10 +439,10 @@ func (d *Diary) checkpoint() (rewind func()) {
 	}
 }
 
-// StackType is the type of a stack's resource.
+// StackType is the Terraform resource type of a stack.
 const StackType = "homelabops_stack"
 
-// StackIncus has the extensions that a stack needs.
+// StackIncus enables the Incus API extensions that a stack needs.
 var StackIncus = incustest.WithExtensions("instance_oci", "oci_network_config", "custom_volume_sftp", incus.DiskRestoreExtension, incus.RecommendedExtension)
 
 // ShopFile is the Compose file of a Shop.
@@ -456,10 +468,11 @@ const ShopFile = `services:
 volumes: {db: , media: }
 `
 
-// Shop is a stack. Each version of its service web writes its number into both volumes when it starts. Versions with "bad" never become healthy.
+// Shop is the basic stack fixture, with the services web, cron and db. Whenever a candidate of web starts, it appends its version to both volumes, so a
+// test can see which versions have touched the data. Versions with "bad" in their name never become healthy.
 type Shop struct {
 	*TestResource
-	Folder string
+	Folder string // the directory of the Compose file
 	Config Values
 }
 
@@ -518,7 +531,7 @@ func RunningShop(t *testing.T) *Shop {
 	return s
 }
 
-// ShopThatStopsWhole has a database that shares a volume, and so doesn't keep running.
+// ShopThatStopsWhole returns a running Shop whose database shares a volume with the other services, and therefore has to stop with them for an update.
 func ShopThatStopsWhole(t *testing.T) *Shop {
 	t.Helper()
 	s := NewShop(t)
@@ -534,10 +547,10 @@ func (s *Shop) Write(name, content string) {
 	s.Must(os.WriteFile(filepath.Join(s.Folder, name), []byte(content), 0o644))
 }
 
-// Tag returns the configuration with another tag of the image.
+// Tag returns the configuration with the given image tag for the services web and cron.
 func (s *Shop) Tag(tag string) Values { return With(s.Config, "variables", Values{"TAG": tag}) }
 
-// Holds fails unless all services run, and both volumes have this data.
+// Holds fails unless both volumes contain want and all services are running, except those that are allowed to exit.
 func (s *Shop) Holds(want string) {
 	s.T.Helper()
 	for _, volume := range []string{"shop-db", "shop-media"} {
@@ -552,7 +565,7 @@ func (s *Shop) Holds(want string) {
 	}
 }
 
-// Mentions checks that the diagnostics have each of some texts.
+// Mentions fails unless each of the parts occurs somewhere in the diagnostics.
 func Mentions(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
@@ -567,16 +580,17 @@ func StopsAnInstance(r incustest.Request) bool {
 	return strings.Contains(string(r.Body), `"action":"stop"`)
 }
 
-// Lines of lxc.log.
+// The lines that LXC writes to lxc.log when a container starts and stops.
 const (
 	LxcStarted = `lxc a 1 NOTICE   start - ../src/lxc/start.c:post_start:2216 - Started "/job" with pid "7"` + "\n"
 	LxcStopped = `lxc a 1 INFO     utils - Executing script "incusd callhook stop" for container "a"`
 )
 
-// Upgrading is a shop whose database notes its dump and its load in its data. The step in fails does that, and then fails.
+// Upgrading is a Shop for testing major upgrades of the database. The dump and load steps append their names to the volume they run on, so a test can
+// see which steps have run.
 type Upgrading struct {
 	*Shop
-	Fails  string
+	Fails  string // the step (major.Dump or major.Load) that fails after appending its name
 	Spares string // a volume on which no step fails
 }
 
@@ -615,7 +629,7 @@ func (u *Upgrading) To(major string) Values {
 	return With(With(u.Config, "variables", Values{"PG": major}), "overrides", Values{"db": Values{"upgrade_to": major}})
 }
 
-// Serves fails unless only the services exist, and the database runs a version on some data.
+// Serves fails unless the database runs the given version on the given data, and no instances exist besides the three services.
 func (u *Upgrading) Serves(version, data string) {
 	u.T.Helper()
 	db, _ := u.Incus.Instance("shop-db")
@@ -626,7 +640,7 @@ func (u *Upgrading) Serves(version, data string) {
 	u.Has("shop-cron", "shop-db", "shop-web")
 }
 
-// ShopWithSidecar returns a file whose service "aside" has the image of the database.
+// ShopWithSidecar returns ShopFile with an additional service "aside", which uses the database's image and has the given extra keys.
 func ShopWithSidecar(keys string) string {
 	sidecar := `  aside: {image: "registry.example.net/postgres:${PG:-17}", restart: always, depends_on: [db], ` + keys + "}\n"
 	return strings.Replace(ShopFile, "  cron:\n", sidecar+"  cron:\n", 1)

@@ -20,7 +20,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// NewKeeping returns a stack whose image keeps its data in VOLUME /data. Later versions change that.
+// This file contains the fixtures and assertions for tests of image updates: images whose VOLUME changes (NewKeeping), workloads that follow a moving
+// tag (Tracker), HTTP checks of a new version (ServePages), and trial runs in a sandbox (RehearsingShop).
+
+// NewKeeping returns a stack for the image keeper, whose tag 1 declares VOLUME /data. The tag 2-moved declares another path, and 2-dropped none.
 func NewKeeping(t *testing.T) *Shop {
 	t.Helper()
 	s := NewShop(t)
@@ -31,17 +34,18 @@ func NewKeeping(t *testing.T) *Shop {
 	return s
 }
 
-// Keeps writes the file. A service is its name, the tag of its image and further keys, separated by spaces.
+// Keeps writes a Compose file with one service of the image keeper. The argument has the form "NAME TAG [KEYS]", like TwoReplicas.
 func (s *Shop) Keeps(service string) {
 	parts := strings.SplitN(service+" ", " ", 3)
 	s.Write("compose.yaml", fmt.Sprintf("services:\n  %s: {image: 'registry.example.net/keeper:%s', restart: always, %s}\n"+
 		"volumes: {named: , other: , former: {name: shop_web-data}}\n", parts[0], parts[1], parts[2]))
 }
 
-// TwoReplicas describes a service with two replicas.
+// TwoReplicas is an argument for Keeps that describes a service with two replicas.
 const TwoReplicas = "web 1 deploy: {replicas: 2}"
 
-// LinkInImages makes each new instance have links, as if its image had them. They are there when the provider first opens its files.
+// LinkInImages simulates images that contain symbolic links, given as a map from path to target. The links are created in all instances just before each
+// of the provider's first 20 SFTP connections.
 func (w *World) LinkInImages(links map[string]string) {
 	client := w.Incus.Client(w.T)
 	opens := func(r incustest.Request) bool {
@@ -50,7 +54,7 @@ func (w *World) LinkInImages(links map[string]string) {
 	for n := range 20 {
 		w.Incus.Meanwhile(n+1, opens, func(ctx context.Context) bool {
 			for _, name := range w.Incus.Names() {
-				_ = client.CreateInstanceDirectory(ctx, name, "/var", 0o755, 0, 0) // either may exist
+				_ = client.CreateInstanceDirectory(ctx, name, "/var", 0o755, 0, 0) // ignore errors, because the directory and the links may already exist
 				for link, target := range links {
 					_ = client.CreateInstanceSymlink(ctx, name, link, target)
 				}
@@ -60,7 +64,7 @@ func (w *World) LinkInImages(links map[string]string) {
 	}
 }
 
-// HasDisksAt checks the paths of an instance's disks.
+// HasDisksAt fails unless an instance has a disk mounted at each of the paths.
 func (w *World) HasDisksAt(instance string, paths ...string) {
 	w.T.Helper()
 	i, _ := w.Incus.Instance(instance)
@@ -75,17 +79,17 @@ func (w *World) HasDisksAt(instance string, paths ...string) {
 	}
 }
 
-// DeleteKeptVolume deletes the volume in which the rollback of a move has kept the data of the failed version.
+// DeleteKeptVolume follows the advice in the error of a rolled-back move: it deletes the volume that preserves the failed version's data.
 func (w *World) DeleteKeptVolume(failed []*tfprotov6.Diagnostic) {
 	w.T.Helper()
-	spare := regexp.MustCompile(`of volume (\S+) in pool (\S+)\. Delete that volume`).FindStringSubmatch(Texts(failed))
-	if spare == nil {
+	match := regexp.MustCompile(`of volume (\S+) in pool (\S+)\. Delete that volume`).FindStringSubmatch(Texts(failed))
+	if match == nil {
 		w.T.Fatalf("no volume has the data of the failed version:\n%s", Texts(failed))
 	}
-	w.Incus.RemoveVolume(spare[2], spare[1])
+	w.Incus.RemoveVolume(match[2], match[1])
 }
 
-// FollowedServer is the registry whose tags move.
+// FollowedServer is the address of the simulated registry in which the tests move tags.
 const FollowedServer = "https://registry.example.net"
 
 // Tracker is a workload that follows the tag of registry.example.net/web:latest.
@@ -94,10 +98,11 @@ type Tracker struct {
 	Config Values
 }
 
-// WithData gives an App a volume.
+// WithData adds a volume to an App, and allows downtime.
 var WithData = Values{"volumes": Values{"data": Values{"path": "/data"}}, "rollout": Values{"allow_downtime": true}}
 
-// NewTracker creates a workload from the build 1.0.0. Builds with "bad" in their version never become healthy.
+// NewTracker creates and applies an App or, if kind is MachineType, an instance that runs version 1.0.0. Versions with "bad" in their name never become
+// healthy.
 func NewTracker(t *testing.T, kind string, changes ...Values) *Tracker {
 	t.Helper()
 	w := NewWorld(t, incustest.WithExtensions("instance_oci"))
@@ -118,7 +123,7 @@ func (f *Tracker) Push(version string) string {
 	return digest
 }
 
-// Nightly refreshes and plans with a new provider process. The result has the warnings of both.
+// Nightly refreshes and plans with a new provider process, like a nightly job. The result includes the warnings of both steps.
 func (f *Tracker) Nightly() Change {
 	f.T.Helper()
 	f.Configure(Values{})
@@ -129,7 +134,7 @@ func (f *Tracker) Nightly() Change {
 	return c
 }
 
-// Update applies what a nightly plan finds.
+// Update runs Nightly and applies its plan.
 func (f *Tracker) Update() {
 	f.T.Helper()
 	f.MustNot("apply", f.CarryOut(f.Nightly()))
@@ -158,7 +163,7 @@ func (f *Tracker) Runs(digests ...string) {
 	}
 }
 
-// StartOver destroys the workload. Neither the state nor the provider's process knows of it afterwards.
+// StartOver destroys the workload, and clears both Terraform's and the provider's memory of it.
 func (f *Tracker) StartOver() {
 	f.T.Helper()
 	f.MustNot("destroy", f.Destroy())
@@ -166,7 +171,7 @@ func (f *Tracker) StartOver() {
 	f.Configure(Values{})
 }
 
-// LoseAllButData deletes the instances by hand, and forgets the state.
+// LoseAllButData deletes the instances outside of Terraform and discards the state, so that only the volumes remain.
 func (f *Tracker) LoseAllButData() {
 	f.T.Helper()
 	for _, name := range f.Incus.Names() {
@@ -176,20 +181,20 @@ func (f *Tracker) LoseAllButData() {
 	f.Configure(Values{})
 }
 
-// follower returns the instance with the followed tag.
-func (f *Tracker) follower() string {
+// lastInstance returns the name of the last instance in alphabetical order, which is the one that follows the tag.
+func (f *Tracker) lastInstance() string {
 	return f.Incus.Names()[len(f.Incus.Names())-1]
 }
 
 // RunsVersion checks the version of the instance.
 func (f *Tracker) RunsVersion(want string) {
 	f.T.Helper()
-	if i, _ := f.Incus.Instance(f.follower()); i.Config[app.KeyVersion] != want {
+	if i, _ := f.Incus.Instance(f.lastInstance()); i.Config[app.KeyVersion] != want {
 		f.T.Errorf("%s runs version %q, want %q", i.Name, i.Config[app.KeyVersion], want)
 	}
 }
 
-// Accept sets `version`.
+// Accept sets the version argument, by which the user accepts a version of the followed tag. It does not apply the change.
 func (f *Tracker) Accept(version string) {
 	if f.Kind == StackType {
 		f.Config["overrides"] = Values{"web": Values{"version": version}}
@@ -198,7 +203,7 @@ func (f *Tracker) Accept(version string) {
 	}
 }
 
-// PointOf returns the restore point that has the data of a version; empty for none.
+// PointOf returns the name of the restore point that holds the data of the given version, or "" if there is none.
 func (f *Tracker) PointOf(version string) string {
 	f.T.Helper()
 	client := f.Incus.Client(f.T)
@@ -213,7 +218,7 @@ func (f *Tracker) PointOf(version string) string {
 	return ""
 }
 
-// Advised returns the first group of a pattern in some messages.
+// Advised returns the first submatch of a regular expression in the diagnostics, and ends the test if it doesn't match.
 func Advised(t *testing.T, diagnostics []*tfprotov6.Diagnostic, pattern string) string {
 	t.Helper()
 	found := regexp.MustCompile(pattern).FindStringSubmatch(Texts(diagnostics))
@@ -223,7 +228,7 @@ func Advised(t *testing.T, diagnostics []*tfprotov6.Diagnostic, pattern string) 
 	return found[1]
 }
 
-// CloseRegistry makes the registry refuse the provider and the server.
+// CloseRegistry makes the registry reject all requests with a rate limit error, both the provider's lookups and the server's pulls.
 func (w *World) CloseRegistry() {
 	w.Incus.Registry().Fail(http.StatusTooManyRequests)
 	isPull := func(r incustest.Request) bool { return r.Method == http.MethodPost && r.Path == "/1.0/images" }
@@ -231,7 +236,7 @@ func (w *World) CloseRegistry() {
 	w.Configure(w.settings)
 }
 
-// KeepsImages checks how many images the provider keeps.
+// KeepsImages checks how many images the provider has retained on the server, by counting its image aliases.
 func (w *World) KeepsImages(want int) {
 	w.T.Helper()
 	aliases, err := w.Incus.Client(w.T).GetImageAliases(w.T.Context())
@@ -250,7 +255,7 @@ func (w *World) HasData(name, want string) {
 	}
 }
 
-// ShowCounters gives each instance one process, which has written some bytes.
+// ShowCounters makes each instance's /proc show a single process, whose number of written bytes is the result of written.
 func (w *World) ShowCounters(written func(instance string) int64) {
 	w.Incus.OnRead = func(instance, path string) []byte {
 		switch path {
@@ -263,17 +268,18 @@ func (w *World) ShowCounters(written func(instance string) int64) {
 	}
 }
 
-// WithForward lets the server forward connections to instances.
+// WithForward enables the API extension through which the provider connects to ports of instances.
 var WithForward = incustest.WithExtensions("instance_port_forward")
 
-// Visit is a request for a page.
+// Visit describes an HTTP request that the provider sends to an instance to check a page.
 type Visit struct {
 	Instance, Service, Version, Host, Path string
 	Port                                   int
-	Web                                    string // the version of the newest running instance of the service web
+	Web                                    string // the highest version among the running instances of the service web
 }
 
-// ServePages gives all instances pages, and a port for mail. The status 0 closes the port.
+// ServePages makes all instances serve HTTP, and appear to listen on the mail port 25 as well. status chooses the status code for each request, or
+// returns 0 to close the port.
 func (w *World) ServePages(status func(Visit) int) {
 	visitOf := func(instance string, port int) Visit {
 		i, _ := w.Incus.Instance(instance)
@@ -314,7 +320,7 @@ func (w *World) ServePages(status func(Visit) int) {
 	}
 }
 
-// When answers some requests with a status, and all others with 200.
+// When returns a function for ServePages that responds with status to the requests for which applies returns true, and with 200 to all others.
 func When(status int, applies func(Visit) bool) func(Visit) int {
 	return func(v Visit) int {
 		if applies(v) {
@@ -324,7 +330,8 @@ func When(status int, applies func(Visit) bool) func(Visit) int {
 	}
 }
 
-// RehearsingShop is a shop whose service web writes to the volumes that it really has.
+// RehearsingShop returns a Shop with rollout.rehearse, which tries each update in a sandbox on copies of the volumes first. Unlike in NewShop, the
+// service web writes its version to the volumes that it actually mounts, so a sandbox only changes the copies.
 func RehearsingShop(t *testing.T, driver string) *Shop {
 	t.Helper()
 	s := NewShop(t, incustest.WithPool(incustest.DefaultPool, driver))
@@ -346,7 +353,7 @@ func RehearsingShop(t *testing.T, driver string) *Shop {
 	return s
 }
 
-// HasNoSandbox checks that nothing is left of a sandbox.
+// HasNoSandbox fails if any instance, volume, ACL or snapshot of the shop's sandbox is left.
 func (s *Shop) HasNoSandbox() {
 	s.T.Helper()
 	client, names := s.Incus.Client(s.T), s.Incus.Names()

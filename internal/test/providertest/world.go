@@ -23,21 +23,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 )
 
-// World is a provider with an in-memory Incus server. The tests call the provider like the Terraform CLI does.
+// World is a provider connected to an in-memory Incus server. Tests call the provider the way the Terraform CLI does.
 type World struct {
 	T     *testing.T
 	Incus *incustest.Server
 	Clock *FastClock
-	// PlansOnce leaves out the second plan of `make check`, so that requests count the same in each suite.
+	// PlansOnce disables the second plan that Plan runs under `make check`, so that the number of requests is the same in every test suite.
 	PlansOnce bool
-	// OneCommand makes all refreshes and plans part of the same CLI command.
+	// OneCommand treats all refreshes and plans as part of a single CLI command, so that they share the provider's caches.
 	OneCommand bool
 	Server     tfprotov6.ProviderServer
 	Options    provider.Options
-	settings   Values // of the provider
+	settings   Values // the provider's configuration
 	Schema     *tfprotov6.GetProviderSchemaResponse
-	Agents     *backuptest.Agents // see newOffsite
-	Replayed   *Offsite           // has the agents and the repository of a recording
+	Agents     *backuptest.Agents // set by NewOffsite
+	Replayed   *Offsite           // set by Replay if the recording includes backup agents or monitors
 }
 
 // ChangesObjects reports whether a request changes anything except locks.
@@ -45,10 +45,10 @@ func ChangesObjects(r incustest.Request) bool {
 	return r.Mutating() && r.Query.Get("project") != lease.DefaultProject && (r.Path != "/1.0/projects" || r.Method != http.MethodPost)
 }
 
-// Values has the attributes of a configuration or a state.
+// Values holds the attributes of a configuration or a state.
 type Values = map[string]any
 
-// Later is an unknown value.
+// Later is a placeholder in Values for a value that is unknown at plan time.
 type Later struct{}
 
 // FastClock is a clock whose Sleep returns immediately and advances the time.
@@ -72,7 +72,7 @@ func (c *FastClock) Sleep(ctx context.Context, d time.Duration) error {
 	return context.Cause(ctx)
 }
 
-// NextCommand advances the clock, so that the next refresh or plan doesn't reuse cached lists.
+// NextCommand simulates the start of a new CLI command. It advances the clock, so that the next refresh or plan doesn't reuse cached lists.
 func (w *World) NextCommand() {
 	if !w.OneCommand {
 		_ = w.Clock.Sleep(w.T.Context(), 2*time.Second)
@@ -118,7 +118,7 @@ func NewWorldOf(t *testing.T, types *renderer.Registry, options ...incustest.Opt
 	return w
 }
 
-// Serve starts a new provider.
+// Serve replaces the provider with a new, unconfigured one.
 func (w *World) Serve(options provider.Options) {
 	w.T.Helper()
 	server, err := provider.NewServer(options)
@@ -128,7 +128,7 @@ func (w *World) Serve(options provider.Options) {
 	w.Server = server
 	w.Options = options
 	if options.Types == nil {
-		w.Schema, err = usualSchema()
+		w.Schema, err = defaultSchema()
 	} else {
 		w.Schema, err = server.GetProviderSchema(w.T.Context(), &tfprotov6.GetProviderSchemaRequest{})
 	}
@@ -136,8 +136,9 @@ func (w *World) Serve(options provider.Options) {
 	w.MustNot("get the schema", w.Schema.Diagnostics)
 }
 
-// usualSchema is read once. The CLI also keeps it for further processes of a provider.
-var usualSchema = sync.OnceValues(func() (*tfprotov6.GetProviderSchemaResponse, error) {
+// defaultSchema returns the schema of a provider with the default App types. It is read only once, just as the CLI reuses a schema across provider
+// processes.
+var defaultSchema = sync.OnceValues(func() (*tfprotov6.GetProviderSchemaResponse, error) {
 	server, err := provider.NewServer(provider.Options{Version: "test"})
 	if err != nil {
 		return nil, err
@@ -175,7 +176,7 @@ func (w *World) TryConfigure(config Values) []*tfprotov6.Diagnostic {
 	return resp.Diagnostics
 }
 
-// Must ends the test at an error.
+// Must ends the test if err is not nil.
 func (w *World) Must(err error) {
 	w.T.Helper()
 	if err != nil {
@@ -183,7 +184,7 @@ func (w *World) Must(err error) {
 	}
 }
 
-// MustNot ends the test if the diagnostics have an error.
+// MustNot ends the test if the diagnostics contain an error. doing names the operation in the failure message.
 func (w *World) MustNot(doing string, diagnostics []*tfprotov6.Diagnostic) {
 	w.T.Helper()
 	if HasError(diagnostics) {
@@ -196,7 +197,7 @@ func HasError(diagnostics []*tfprotov6.Diagnostic) bool {
 	return slices.ContainsFunc(diagnostics, func(d *tfprotov6.Diagnostic) bool { return d.Severity == tfprotov6.DiagnosticSeverityError })
 }
 
-// Texts returns the severity, title, attribute and text of all diagnostics.
+// Texts formats diagnostics as text, each with its severity, title, attribute and detail.
 func Texts(diagnostics []*tfprotov6.Diagnostic) string {
 	var all []string
 	for _, d := range diagnostics {
@@ -205,16 +206,16 @@ func Texts(diagnostics []*tfprotov6.Diagnostic) string {
 	return strings.Join(all, "\n")
 }
 
-// TestResource is a homelabops_app or homelabops_instance with its state.
+// TestResource is one resource of any of the provider's types, with the data that Terraform would store about it.
 type TestResource struct {
 	*World
-	Kind     string
+	Kind     string // the resource type
 	State    tftypes.Value
 	Private  []byte
 	Identity *tfprotov6.ResourceIdentityData
 }
 
-// The types of the resources.
+// The Terraform resource types.
 const (
 	AppType     = "homelabops_app"
 	MachineType = "homelabops_instance"
@@ -225,7 +226,7 @@ func (w *World) App() *TestResource {
 	return &TestResource{World: w, Kind: AppType, State: tftypes.NewValue(w.AppSchema(), nil)}
 }
 
-// Machine returns a homelabops_instance.
+// Machine returns a new homelabops_instance.
 func (w *World) Machine() *TestResource {
 	return &TestResource{World: w, Kind: MachineType, State: tftypes.NewValue(w.Schema.ResourceSchemas[MachineType].ValueType(), nil)}
 }
@@ -257,7 +258,8 @@ func (r *TestResource) Validate(config Values) []*tfprotov6.Diagnostic {
 	return resp.Diagnostics
 }
 
-// Plan plans a change twice, like the Terraform CLI, and fails if the results differ. Only `make check` takes the time for the second plan.
+// Plan validates and plans a configuration. The Terraform CLI plans each change a second time during the apply, so in thorough test runs such as `make
+// check`, Plan does so too, and fails if the results differ.
 func (r *TestResource) Plan(config Values) Change {
 	r.T.Helper()
 	first := r.PlanOnce(config)
@@ -281,6 +283,7 @@ func (r *TestResource) PlanOnce(config Values) Change {
 	return r.planValid(config)
 }
 
+// planValid plans a configuration that has already been validated.
 func (r *TestResource) planValid(config Values) Change {
 	r.T.Helper()
 	r.NextCommand()
@@ -301,7 +304,8 @@ func (r *TestResource) planValid(config Values) Change {
 	return c
 }
 
-// proposed merges configuration and prior state like a CLI: computed attributes keep their values.
+// proposed merges the configuration and the prior state like the Terraform CLI: unset computed attributes keep their prior values, and write-only
+// attributes are null.
 func (r *TestResource) proposed(config tftypes.Value) tftypes.Value {
 	prior := Fields(r.State)
 	merged := maps.Clone(Fields(config))
@@ -329,13 +333,13 @@ func (r *TestResource) Apply(config Values) []*tfprotov6.Diagnostic {
 	return r.CarryOut(c)
 }
 
-// CarryOut applies a plan.
+// CarryOut applies a planned change and stores the new state.
 func (r *TestResource) CarryOut(c Change) []*tfprotov6.Diagnostic {
 	r.T.Helper()
 	return r.CarryOutIn(r.T.Context(), c)
 }
 
-// CarryOutIn applies a plan in a context.
+// CarryOutIn is like CarryOut, but with the given context.
 func (r *TestResource) CarryOutIn(ctx context.Context, c Change) []*tfprotov6.Diagnostic {
 	r.T.Helper()
 	ty := r.Ty()
@@ -414,17 +418,18 @@ func (r *TestResource) Destroy() []*tfprotov6.Diagnostic {
 	return r.CarryOut(c)
 }
 
-// PlanDestroy has a provider of its own, as each command of the CLI has. That of the world has planned to keep the resource.
+// PlanDestroy plans `terraform destroy`. Like a new CLI command, it uses a new provider, because the World's provider remembers that it has planned to
+// keep the resource.
 func (r *TestResource) PlanDestroy() Change {
 	r.T.Helper()
-	alone := *r
-	alone.World = new(*r.World)
-	alone.Serve(r.Options)
-	alone.Configure(r.settings)
-	return alone.PlanRemoval()
+	isolated := *r
+	isolated.World = new(*r.World)
+	isolated.Serve(r.Options)
+	isolated.Configure(r.settings)
+	return isolated.PlanRemoval()
 }
 
-// PlanRemoval plans the destroy of a resource that the configuration no longer has.
+// PlanRemoval plans the destruction of a resource that has been removed from the configuration, using the World's provider.
 func (r *TestResource) PlanRemoval() Change {
 	r.T.Helper()
 	null := tftypes.NewValue(r.Ty(), nil)
@@ -436,14 +441,15 @@ func (r *TestResource) PlanRemoval() Change {
 	return Change{Config: null, Planned: null, Private: resp.PlannedPrivate, Diagnostics: resp.Diagnostics}
 }
 
-// PlanSuccessor is the second plan of a replacement. private is that of the first one; nil for a tainted resource.
+// PlanSuccessor runs the second of the two plans that Terraform makes for a replacement, which creates the new resource. private is the private data
+// from the first plan, or nil for a tainted resource.
 func (r *TestResource) PlanSuccessor(config Values, private []byte) Change {
 	r.T.Helper()
 	successor := TestResource{World: r.World, Kind: r.Kind, State: tftypes.NewValue(r.Ty(), nil), Private: private}
 	return successor.PlanOnce(config)
 }
 
-// DestroyFor is the destroy of a replacement.
+// DestroyFor runs the destroy step of a replacement. successor is the result of PlanSuccessor.
 func (r *TestResource) DestroyFor(successor Change) []*tfprotov6.Diagnostic {
 	r.T.Helper()
 	null := tftypes.NewValue(r.Ty(), nil)
@@ -455,7 +461,7 @@ func (r *TestResource) DestroyFor(successor Change) []*tfprotov6.Diagnostic {
 	return diagnostics
 }
 
-// Replace does what `terraform apply -replace` does. It calls each of between after the destroy.
+// Replace simulates `terraform apply -replace`. The functions in between are called after the destroy and before the creation.
 func (r *TestResource) Replace(config Values, between ...func()) []*tfprotov6.Diagnostic {
 	r.T.Helper()
 	r.Configure(r.settings)
@@ -469,7 +475,7 @@ func (r *TestResource) Replace(config Values, between ...func()) []*tfprotov6.Di
 		return creation.Diagnostics
 	}
 
-	r.Configure(r.settings) // the apply is another run of the provider
+	r.Configure(r.settings) // the CLI starts a new provider process for the apply
 	all := append(update.Diagnostics, r.DestroyFor(creation)...)
 	if HasError(all) {
 		return all
@@ -496,7 +502,7 @@ func (r *TestResource) ImportBy(id string, identity *tfprotov6.ResourceIdentityD
 	return r.Refresh()
 }
 
-// Expect checks a value in the state.
+// Expect checks the value at a path in the state. See At for the format of path and want.
 func (r *TestResource) Expect(path, want string) {
 	r.T.Helper()
 	if got := At(r.State, path); got != want {
@@ -504,7 +510,7 @@ func (r *TestResource) Expect(path, want string) {
 	}
 }
 
-// Expect checks a value in the plan.
+// Expect checks the value at a path in the planned state. See At for the format of path and want.
 func (c Change) Expect(t *testing.T, path, want string) {
 	t.Helper()
 	if got := At(c.Planned, path); got != want {
@@ -512,18 +518,19 @@ func (c Change) Expect(t *testing.T, path, want string) {
 	}
 }
 
-// BadVersion is why a version with "bad" in its name fails.
+// BadVersion is the error text of the failing health check of a version with "bad" in its name.
 const BadVersion = "exit code 1"
 
-// Says fails unless an error has this title and contains all parts.
+// Says fails unless there is an error with the title summary whose detail contains all parts. For a rollback, parts must not be empty, so that the test
+// cannot pass on a rollback with an unexpected cause.
 func Says(t *testing.T, diagnostics []*tfprotov6.Diagnostic, summary string, parts ...string) {
 	t.Helper()
 	if summary == "Rolled back" && len(parts) == 0 {
 		t.Errorf("the test has to name the cause of this rollback:\n%s", Texts(diagnostics))
 	}
 	for _, d := range diagnostics {
-		text := d.Detail
-		if d.Severity == tfprotov6.DiagnosticSeverityError && d.Summary == summary && !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) }) {
+		isMissing := func(part string) bool { return !strings.Contains(d.Detail, part) }
+		if d.Severity == tfprotov6.DiagnosticSeverityError && d.Summary == summary && !slices.ContainsFunc(parts, isMissing) {
 			return
 		}
 	}
