@@ -24,41 +24,48 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Agents runs the agents in the default project of one server. They have the same Repository, except after Add. No schedule runs by itself.
+// This file runs backup agents inside the test process. In production, an agent is a program in its own container, which the provider calls through the
+// Incus exec API. Here, a hook intercepts these calls and runs the agent's code on a simulated machine.
+
+// Agents runs the backup agents and monitors in the default project of one server. All agents use the same Repository, unless Add registers another.
+// Scheduled backups only run when the test calls RunScheduled or Serve.
 type Agents struct {
-	ClonesAreCopies bool              // the files of a clone are new, as in a dir pool
-	Receivers       http.RoundTripper // gets the greetings of monitors; nil takes all
+	ClonesAreCopies bool              // make the files of a cloned volume look newly created, as in a dir pool
+	Receivers       http.RoundTripper // receives a monitor's initial test messages; nil accepts all of them
 
 	repository *Repository
 	server     *incustest.Server
 	clock      retry.Clock
 
-	mu    sync.Mutex
-	disks map[string]*disk // by the agent's certificate, which is new for each instance
-	pings []string
-	more  map[string]*Repository // see Add
-	files map[string]string      // of the server, by their paths
+	mu                sync.Mutex
+	disks             map[string]*disk // keyed by the agent's certificate, which is new for each instance
+	pings             []string
+	extraRepositories map[string]*Repository // keyed by address; see Add
+	files             map[string]string      // the contents of the files in the server's own folders, by path
 }
 
-// Attach gives a server what a homelabops_backup needs: the image of restic and core.https_address. The server must run container images.
-// The clock dates the backups. The caller must also install Agents.Chain.
+// Attach prepares a server for a homelabops_backup by adding the restic image and setting core.https_address. The server must support OCI images. The
+// clock provides the timestamps of backups. The caller must also install Agents.Chain as the server's OnExec hook.
 func (r *Repository) Attach(server *incustest.Server, clock retry.Clock) *Agents {
 	server.SetHTTPSAddress("127.0.0.1:8443")
 	server.AddContainerImage("https://docker.io", "restic/restic:0.18.1", app.ImageConfig{Entrypoint: []string{"/usr/bin/restic"}})
-	return &Agents{repository: r, server: server, clock: clock, disks: map[string]*disk{}, more: map[string]*Repository{}, files: map[string]string{}}
+	return &Agents{
+		repository: r, server: server, clock: clock,
+		disks: map[string]*disk{}, extraRepositories: map[string]*Repository{}, files: map[string]string{},
+	}
 }
 
-// Add gives the agents with one value of the argument repository another Repository. For a folder, that is like a disk that is mounted there.
+// Add makes the agents whose repository argument equals address use r. If address is a folder, this simulates mounting a disk there.
 func (a *Agents) Add(address string, r *Repository) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.more[address] = r
+	a.extraRepositories[address] = r
 }
 
 // Exec is the type of incustest.Server.OnExec.
 type Exec = func(context.Context, incustest.Command) (incus.ExecResult, error)
 
-// Chain returns a hook that answers the commands of agents, and passes all others to next, which may be nil.
+// Chain returns an OnExec hook that runs the commands of backup agents and monitors, and passes all other commands to next, which may be nil.
 func (a *Agents) Chain(next Exec) Exec {
 	return func(ctx context.Context, c incustest.Command) (incus.ExecResult, error) {
 		switch {
@@ -85,7 +92,7 @@ func (a *Agents) exec(ctx context.Context, c incustest.Command) incus.ExecResult
 	return incus.ExecResult{Stdout: output.Bytes()}
 }
 
-// RunScheduled does at the clock's present time what the agent in an instance does at a time of its schedule.
+// RunScheduled runs the scheduled job of the agent in instance once, at the clock's current time.
 func (a *Agents) RunScheduled(ctx context.Context, instance string) error {
 	p, err := a.process(ctx, instance)
 	if err != nil {
@@ -94,7 +101,7 @@ func (a *Agents) RunScheduled(ctx context.Context, instance string) error {
 	return p.RunScheduled(ctx)
 }
 
-// ThawOverdue does at the clock's present time what the agent in an instance does every few seconds.
+// ThawOverdue runs the agent's periodic check once, which unfreezes instances that a killed process has left frozen past their deadline.
 func (a *Agents) ThawOverdue(ctx context.Context, instance string) error {
 	p, err := a.process(ctx, instance)
 	if err != nil {
@@ -103,7 +110,7 @@ func (a *Agents) ThawOverdue(ctx context.Context, instance string) error {
 	return p.ThawOverdue(ctx)
 }
 
-// RunNow runs `backup now` in an instance, at the clock's present time.
+// RunNow runs `backup now` in an instance, at the clock's current time.
 func (a *Agents) RunNow(ctx context.Context, instance string, arguments ...string) error {
 	p, err := a.process(ctx, instance)
 	if err != nil {
@@ -112,7 +119,7 @@ func (a *Agents) RunNow(ctx context.Context, instance string, arguments ...strin
 	return p.Command(ctx, append([]string{"now"}, arguments...), io.Discard)
 }
 
-// Serve runs the schedule of an instance from a new start, while the clock advances by a duration.
+// Serve runs the agent's scheduler as if it had just started, until the clock has advanced by d.
 func (a *Agents) Serve(ctx context.Context, instance string, d time.Duration) error {
 	p, err := a.process(ctx, instance)
 	if err != nil {
@@ -124,7 +131,7 @@ func (a *Agents) Serve(ctx context.Context, instance string, d time.Duration) er
 	return p.Serve(ctx)
 }
 
-// endingClock calls stop at a time.
+// endingClock is a clock that calls stop when Sleep is called after the time end.
 type endingClock struct {
 	retry.Clock
 	end  time.Time
@@ -133,7 +140,7 @@ type endingClock struct {
 
 // Sleep implements retry.Clock.
 func (c endingClock) Sleep(ctx context.Context, d time.Duration) error {
-	if d == backups.ThawInterval { // that goroutine would advance the clock too
+	if d == backups.ThawInterval { // block the agent's thaw loop, which would otherwise advance the shared clock too
 		<-ctx.Done()
 	}
 	if c.Now().After(c.end) {
@@ -142,7 +149,8 @@ func (c endingClock) Sleep(ctx context.Context, d time.Duration) error {
 	return cmp.Or(ctx.Err(), c.Clock.Sleep(ctx, d))
 }
 
-// process returns a new process in an instance. The first one after a start does what the container's own process would have done.
+// process returns a new agent process for an instance. The first call after each start of the instance also runs the initialization that the container's
+// main process would have run.
 func (a *Agents) process(ctx context.Context, instance string) (*backups.Process, error) {
 	raw, _ := a.server.Instance(instance)
 	if !raw.Running() {
@@ -158,7 +166,7 @@ func (a *Agents) process(ctx context.Context, instance string) (*backups.Process
 	if err != nil {
 		return nil, err
 	}
-	p := backups.New(m.secrets, backups.Env{Machine: m, Incus: client, Clock: a.clock, Pings: pings{a}, Log: log.New(io.Discard, "", 0)})
+	p := backups.New(m.secrets, backups.Env{Machine: m, Incus: client, Clock: a.clock, Pings: pingRecorder{a}, Log: log.New(io.Discard, "", 0)})
 	return p, m.startOnce(ctx, raw.LastUsedAt, p.Start)
 }
 
@@ -178,18 +186,19 @@ func (a *Agents) Pings() []string {
 	return slices.Clone(a.pings)
 }
 
-// pings answers at each ping_url.
-type pings struct{ *Agents }
+// pingRecorder records the requests to ping_url, and responds with 200 OK.
+type pingRecorder struct{ *Agents }
 
 // RoundTrip implements http.RoundTripper.
-func (m pings) RoundTrip(r *http.Request) (*http.Response, error) {
+func (m pingRecorder) RoundTrip(r *http.Request) (*http.Response, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.pings = append(m.pings, r.Method+" "+r.URL.String())
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }
 
-// Checkpoint is incustest.Server.Checkpoint for the agents, their repository and the folders of the server.
+// Checkpoint saves the state of the agents, their default repository and the server's folders, like incustest.Server.Checkpoint. Each call of rewind
+// restores that state.
 func (a *Agents) Checkpoint() (rewind func()) {
 	return incustest.Keep(&a.disks, &a.pings, &a.files, a.repository)
 }

@@ -11,9 +11,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// The folders of the server have only regular files, and one file system each.
+// This file simulates the folders on the server that workloads bind-mount, and the methods of backups.Machine that access mounted folders and
+// volumes. Files are stored as a map from path to content, so there are only regular files, no empty folders and no nested file systems.
 
-// Append adds to a file of the server, and returns its content.
+// Append appends text to a file on the server, and returns the file's content. With an empty text, it only reads the file.
 func (a *Agents) Append(file, text string) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -23,21 +24,22 @@ func (a *Agents) Append(file, text string) string {
 	return a.files[file]
 }
 
-// Folder returns the files in a folder of the server, by paths such as "/2024/a.jpg".
+// Folder returns the contents of the files in a folder on the server, keyed by paths within that folder, such as "/2024/a.jpg".
 func (a *Agents) Folder(folder string) map[string]string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return below(a.files, folder)
+	return filesBelow(a.files, folder)
 }
 
-// Erase deletes the files in a folder of the server.
+// Erase deletes all files in a folder on the server.
 func (a *Agents) Erase(folder string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.files, func(file, _ string) bool { return app.Within(file, folder) })
 }
 
-func below(files map[string]string, folder string) map[string]string {
+// filesBelow returns the files that are inside folder, with folder removed from their paths.
+func filesBelow(files map[string]string, folder string) map[string]string {
 	found := map[string]string{}
 	for file, content := range files {
 		if rest, is := strings.CutPrefix(file, strings.TrimSuffix(folder, "/")+"/"); is {
@@ -47,10 +49,10 @@ func below(files map[string]string, folder string) map[string]string {
 	return found
 }
 
-// deviceOf returns the disk that has a path of the agent; nil for its own.
+// deviceOf returns the disk device that contains a path in the agent's instance, or nil if the path is on the root disk.
 func (m *machine) deviceOf(file string) map[string]string {
-	own, _ := m.server.Instance(m.instance)
-	for _, device := range own.Devices {
+	agent, _ := m.server.Instance(m.instance)
+	for _, device := range agent.Devices {
 		if device["type"] == "disk" && device["path"] != "/" && app.Within(file, device["path"]) {
 			return device
 		}
@@ -58,8 +60,9 @@ func (m *machine) deviceOf(file string) map[string]string {
 	return nil
 }
 
-// edit calls change with the files of the mount that has a folder of the agent, and with the path of that folder among them.
-func (m *machine) edit(folder string, change func(files map[string]string, at string)) {
+// editFiles lets change read or modify the files behind a folder in the agent's instance. change receives all files of the underlying volume or of the
+// server, and the path at which folder appears among them. It is not called if nothing is mounted there.
+func (m *machine) editFiles(folder string, change func(files map[string]string, at string)) {
 	device := m.deviceOf(folder)
 	inside := path.Join("/", strings.TrimPrefix(folder, device["path"]))
 	if app.IsHostPath(device) {
@@ -77,21 +80,26 @@ func (m *machine) edit(folder string, change func(files map[string]string, at st
 	}
 }
 
+// filesIn returns the files below a folder in the agent's instance, or nil if the folder is not in a mount.
 func (m *machine) filesIn(folder string) (found map[string]string) {
-	m.edit(folder, func(files map[string]string, at string) { found = below(files, at) })
+	m.editFiles(folder, func(files map[string]string, at string) { found = filesBelow(files, at) })
 	return found
 }
 
+// Mounts implements backups.Machine. Every folder is on a single file system.
 func (m *machine) Mounts(string) (backup.Mounts, error) { return backup.Mounts{"/": "memory"}, nil }
 
+// MakeFolder implements backups.Machine. It does nothing, because folders exist only through their files.
 func (m *machine) MakeFolder(string) error { return nil }
 
+// HasFiles implements backups.Machine. It ignores the temporary folders of downloads.
 func (m *machine) HasFiles(_ context.Context, folder string) (bool, error) {
 	files := m.filesIn(folder)
 	maps.DeleteFunc(files, func(file, _ string) bool { return strings.Contains(file, "/"+backups.DownloadPrefix) })
 	return len(files) > 0, nil
 }
 
+// Look implements backups.Machine. It describes a file or folder, and reports whether it exists.
 func (m *machine) Look(file string) (backups.Entry, bool) {
 	if content, exists := m.filesIn(path.Dir(file))["/"+path.Base(file)]; exists {
 		return backups.Entry{Size: int64(len(content))}, true
@@ -99,9 +107,10 @@ func (m *machine) Look(file string) (backups.Entry, bool) {
 	return backups.Entry{Folder: true}, len(m.filesIn(file)) > 0
 }
 
+// Merge implements backups.Machine. It moves the files of one folder into another, without overwriting existing files.
 func (m *machine) Merge(from, to string) error {
 	moved := m.filesIn(from)
-	m.edit(to, func(files map[string]string, at string) {
+	m.editFiles(to, func(files map[string]string, at string) {
 		for file, content := range moved {
 			if _, taken := files[path.Join(at, file)]; !taken {
 				files[path.Join(at, file)] = content
@@ -111,8 +120,9 @@ func (m *machine) Merge(from, to string) error {
 	return m.RemoveAll(from)
 }
 
+// RemoveAll implements backups.Machine.
 func (m *machine) RemoveAll(folder string) error {
-	m.edit(folder, func(files map[string]string, at string) {
+	m.editFiles(folder, func(files map[string]string, at string) {
 		maps.DeleteFunc(files, func(file, _ string) bool { return app.Within(file, at) })
 	})
 	return nil

@@ -15,7 +15,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// machine implements backups.Machine for one process.
+// machine implements backups.Machine, the agent's interface to its container's file system and to restic, for one agent process. The methods for mounted
+// folders are in folders.go, and restic is simulated in restic.go.
 type machine struct {
 	*Agents
 	*disk
@@ -23,14 +24,15 @@ type machine struct {
 	secrets  backup.Secrets
 }
 
-// disk holds the files that the processes of one instance share.
+// disk is the root file system of an agent's instance, with the files and file locks that its processes share.
 type disk struct {
 	mu      sync.Mutex
 	files   map[string][]byte
 	locks   map[string]*semaphore.Weighted
-	started time.Time // the start of the instance for which backups.Process.Start has succeeded
+	started time.Time // the start time of the instance when backups.Process.Start last succeeded
 }
 
+// CheckMounted implements backups.Machine.
 func (m *machine) CheckMounted(folder string) error {
 	if m.deviceOf(folder)["path"] != folder {
 		return fmt.Errorf("nothing is mounted at %s", folder)
@@ -38,16 +40,17 @@ func (m *machine) CheckMounted(folder string) error {
 	return nil
 }
 
-// repo returns what restic finds now.
+// repo returns the repository that restic would find now. A repository in a server folder appears empty unless that folder is mounted.
 func (m *machine) repo() *Repository {
 	if m.secrets.Settings.Folder() != "" && m.CheckMounted(backup.LocalFolder) != nil {
 		return NewRepository()
 	}
 	m.Agents.mu.Lock()
 	defer m.Agents.mu.Unlock()
-	return cmp.Or(m.more[m.secrets.Settings.Repository], m.repository)
+	return cmp.Or(m.extraRepositories[m.secrets.Settings.Repository], m.repository)
 }
 
+// Measure implements backups.Machine. It counts the files and bytes in a mounted volume.
 func (m *machine) Measure(_ context.Context, folder string) (u backups.Usage, err error) {
 	data, _ := m.server.ReadMounted(m.instance, folder)
 	for _, content := range data.Files() {
@@ -60,8 +63,10 @@ func (m *machine) Measure(_ context.Context, folder string) (u backups.Usage, er
 	return u, nil
 }
 
+// Sync implements backups.Machine.
 func (m *machine) Sync(string) error { return nil }
 
+// List implements backups.Machine.
 func (d *disk) List(folder string) (names []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -73,6 +78,7 @@ func (d *disk) List(folder string) (names []string) {
 	return names
 }
 
+// Exists implements backups.Machine. The config file of a local repository exists once the repository has been initialized.
 func (m *machine) Exists(file string) bool {
 	if file == path.Join(backup.LocalFolder, "config") {
 		return m.repo().exists()
@@ -86,6 +92,7 @@ func (d *disk) read(file string) []byte {
 	return d.files[file]
 }
 
+// Write implements backups.Machine.
 func (d *disk) Write(file string, content []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -93,6 +100,7 @@ func (d *disk) Write(file string, content []byte) error {
 	return nil
 }
 
+// Remove implements backups.Machine.
 func (d *disk) Remove(file string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -103,21 +111,23 @@ func (d *disk) Remove(file string) error {
 	return nil
 }
 
-// maxSharers is the weight of an exclusive lock.
-const maxSharers = 1000
+// exclusiveLockWeight is the capacity of the semaphore behind each file lock. An exclusive lock acquires all of it, and a shared lock acquires 1.
+const exclusiveLockWeight = 1000
 
-func (d *disk) Lock(ctx context.Context, file string, how backups.LockMode) (unlock func(), err error) {
+// Lock implements backups.Machine.
+func (d *disk) Lock(ctx context.Context, file string, mode backups.LockMode) (unlock func(), err error) {
 	d.mu.Lock()
 	if d.locks[file] == nil {
-		d.locks[file] = semaphore.NewWeighted(maxSharers)
+		d.locks[file] = semaphore.NewWeighted(exclusiveLockWeight)
 	}
 	lock := d.locks[file]
 	d.mu.Unlock()
-	weight := int64(maxSharers)
-	if how == backups.Shared {
+
+	weight := int64(exclusiveLockWeight)
+	if mode == backups.Shared {
 		weight = 1
 	}
-	if how == backups.IfFree {
+	if mode == backups.IfFree {
 		if !lock.TryAcquire(weight) {
 			return nil, backups.ErrInUse
 		}
@@ -127,7 +137,7 @@ func (d *disk) Lock(ctx context.Context, file string, how backups.LockMode) (unl
 	return func() { lock.Release(weight) }, nil
 }
 
-// startOnce calls start unless it has succeeded since the instance was started.
+// startOnce calls start unless it has already succeeded since the instance was started. since is the instance's start time.
 func (d *disk) startOnce(ctx context.Context, since time.Time, start func(context.Context) error) error {
 	unlock, err := d.Lock(ctx, "start", backups.Exclusive)
 	if err != nil {

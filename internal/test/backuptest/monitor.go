@@ -17,7 +17,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// Monitor returns a new process of the monitor in an instance. web answers for its receivers. No round runs by itself.
+// Monitor returns a new process of the homelabops_monitor in an instance. web receives the notifications that the monitor sends. The monitor only polls
+// when the test calls its Round method.
 func (a *Agents) Monitor(instance string, web http.RoundTripper) (*monitor.Monitor, error) {
 	var secrets backup.Secrets
 	text, _, _ := a.server.File(instance, backup.SecretsFile)
@@ -33,10 +34,12 @@ func (a *Agents) Monitor(instance string, web http.RoundTripper) (*monitor.Monit
 	return monitor.New(secrets, monitor.Env{Incus: client, Clock: a.clock, Web: web, Lookup: lookup, Log: log.New(io.Discard, "", 0)}), nil
 }
 
+// execMonitor runs a command of the monitor program, as the Incus exec API would.
 func (a *Agents) execMonitor(ctx context.Context, c incustest.Command) incus.ExecResult {
 	var output bytes.Buffer
-	m, err := a.Monitor(c.Instance, cmp.Or[http.RoundTripper](a.Receivers, anyReceiver{}))
-	if err == nil && slices.Contains(c.Command, monitor.Greeted) { // as the main process has at its start
+	m, err := a.Monitor(c.Instance, cmp.Or[http.RoundTripper](a.Receivers, acceptAllReceiver{}))
+	// This command waits for the test messages that the real monitor sends at startup. No main process runs here, so send them now.
+	if err == nil && slices.Contains(c.Command, monitor.Greeted) {
 		m.Greet(ctx)
 	}
 	if err == nil {
@@ -48,10 +51,10 @@ func (a *Agents) execMonitor(ctx context.Context, c incustest.Command) incus.Exe
 	return incus.ExecResult{Stdout: output.Bytes()}
 }
 
-// anyReceiver takes each request.
-type anyReceiver struct{}
+// acceptAllReceiver responds to every request with 200 OK.
+type acceptAllReceiver struct{}
 
 // RoundTrip implements http.RoundTripper.
-func (anyReceiver) RoundTrip(*http.Request) (*http.Response, error) {
+func (acceptAllReceiver) RoundTrip(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }

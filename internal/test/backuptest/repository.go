@@ -1,5 +1,6 @@
-// Package backuptest runs the agents of a homelabops_backup in memory: their real logic, on an incustest.Server, with a simulated restic.
-// It uses no files, processes or sockets, so it works in testing/synctest.
+// Package backuptest runs the agent of a homelabops_backup, the program that performs backups and restores on the server, inside a test. The
+// agent's real code runs against an in-memory Incus (incustest.Server) and a simulated restic.
+// The package uses no files, processes or sockets, so it works in testing/synctest.
 //
 //	repo := backuptest.NewRepository()
 //	agents := repo.Attach(server, clock)
@@ -21,36 +22,36 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
 
-// Repository is a repository of restic. It outlives the servers that use it, and is safe for concurrent use.
+// Repository is a simulated restic repository. It can outlive the servers that use it, and is safe for concurrent use.
 type Repository struct {
-	mu         sync.Mutex
-	passwords  []string   // none until it is created
-	snapshots  []Snapshot // in the order of their creation
-	saved      int        // number of IDs that were given out
-	unreadable string     // see FailToRead
-	damaged    string     // see Damage
-	withNTACL  string     // see AddNTACL
-	cutAfter   int        // see CutRestoreAfter
-	room       int        // see Limit
-	downloads  int
-	commands   []string
+	mu           sync.Mutex
+	passwords    []string   // empty until the repository is initialized
+	snapshots    []Snapshot // in the order of their creation
+	idCount      int        // number of snapshot IDs generated so far
+	unreadable   string     // see FailToRead
+	damaged      string     // see Damage
+	withNTACL    string     // see AddNTACL
+	cutAfter     int        // see CutRestoreAfter
+	maxSnapshots int        // see Limit
+	downloads    int        // see Downloads
+	commands     []string   // see Calls
 }
 
-// NewRepository returns a repository that the first agent will create.
+// NewRepository returns an uninitialized repository. The first agent that uses it runs `restic init`.
 func NewRepository() *Repository { return &Repository{} }
 
-// Snapshot is a snapshot of restic.
+// Snapshot is a restic snapshot, that is, one backup of one stack or App.
 type Snapshot struct {
 	ID    string
-	Owner string // restic's host
+	Owner string // the stack or App, which is stored as restic's host name
 	Time  time.Time
 	Tags  []string
-	// Volumes has the data by the name of the volume, or by the backup.FolderName of a folder.
+	// Volumes holds the saved data, keyed by volume name or, for a server folder, by its backup.FolderName.
 	Volumes map[string]incustest.VolumeData
 
-	folder   string
-	manifest []byte
-	read     int // number of files that the backup has read
+	folder    string // the path that was passed to `restic backup`
+	manifest  []byte // the content of backup.ManifestFile
+	filesRead int    // number of files that the backup has read
 }
 
 // Files returns the contents of the files of all volumes, by paths such as "shop-db/rows".
@@ -74,28 +75,28 @@ func (r *Repository) Snapshots() []Snapshot {
 	return all
 }
 
-// FailToRead makes later backups fail to read the files with this name, and save a snapshot without them. The empty name ends that.
+// FailToRead makes later backups fail to read the files with this base name, and save a snapshot without them. An empty name clears the fault.
 func (r *Repository) FailToRead(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.unreadable = name
 }
 
-// Damage makes the stored data of the files with this name unreadable. The empty name ends that.
+// Damage corrupts the stored files with this base name, so that restoring them and `restic check` fail. An empty name clears the fault.
 func (r *Repository) Damage(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.damaged = name
 }
 
-// AddNTACL gives the stored files with this name the attribute security.NTACL, which no agent can set.
+// AddNTACL gives the stored files with this base name the extended attribute security.NTACL, which an agent is not permitted to set on restore.
 func (r *Repository) AddNTACL(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.withNTACL = name
 }
 
-// CutRestoreAfter makes the connection fail once, when restores have downloaded so many more files.
+// CutRestoreAfter makes the connection fail once, after restores have downloaded the given number of additional files.
 func (r *Repository) CutRestoreAfter(files int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,14 +110,14 @@ func (r *Repository) Downloads() int {
 	return r.downloads
 }
 
-// Limit makes the repository full with so many snapshots.
+// Limit makes backups fail for lack of space once the repository holds the given number of snapshots. 0 means no limit.
 func (r *Repository) Limit(snapshots int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.room = snapshots
+	r.maxSnapshots = snapshots
 }
 
-// Calls returns the command lines so far that begin with a command of restic.
+// Calls returns the command lines of all calls so far to the given restic subcommand, such as "backup".
 func (r *Repository) Calls(command string) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -129,32 +130,32 @@ func (r *Repository) exists() bool {
 	return len(r.passwords) > 0
 }
 
-// AddKey is `restic key add`.
+// AddKey simulates `restic key add`.
 func (r *Repository) AddKey(password string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.passwords = append(r.passwords, password)
 }
 
-// Rewrite is `restic rewrite --forget --exclude NAME`.
+// Rewrite simulates `restic rewrite --forget --exclude NAME`.
 func (r *Repository) Rewrite(name string) {
-	r.edit(func(s *Snapshot) bool {
+	r.rewriteSnapshots(func(s *Snapshot) bool {
 		before := len(s.Files())
-		s.Volumes = without(s.Volumes, name)
+		s.Volumes = withoutFile(s.Volumes, name)
 		return len(s.Files()) < before
 	})
 }
 
-// SetTags is `restic tag --set` for one snapshot.
+// SetTags simulates `restic tag --set` for one snapshot.
 func (r *Repository) SetTags(id string, tags ...string) {
-	r.edit(func(s *Snapshot) bool {
+	r.rewriteSnapshots(func(s *Snapshot) bool {
 		s.Tags = tags
 		return s.ID == id
 	})
 }
 
-// edit replaces each snapshot for which change reports true with a new one.
-func (r *Repository) edit(change func(*Snapshot) bool) {
+// rewriteSnapshots calls change with a copy of each snapshot. If change returns true, the copy replaces the snapshot, under a new ID as in restic.
+func (r *Repository) rewriteSnapshots(change func(*Snapshot) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for n, s := range r.snapshots {
@@ -165,7 +166,8 @@ func (r *Repository) edit(change func(*Snapshot) bool) {
 	}
 }
 
-func without(volumes map[string]incustest.VolumeData, name string) map[string]incustest.VolumeData {
+// withoutFile returns a copy of volumes without the files that have the given base name.
+func withoutFile(volumes map[string]incustest.VolumeData, name string) map[string]incustest.VolumeData {
 	rest := maps.Clone(volumes)
 	for volume, data := range rest {
 		rest[volume] = data.Without(func(file string) bool { return path.Base(file) == name })
@@ -173,10 +175,10 @@ func without(volumes map[string]incustest.VolumeData, name string) map[string]in
 	return rest
 }
 
-// newID returns the same IDs in each run of a test. The caller holds the lock.
+// newID returns a new snapshot ID. The sequence of IDs is the same in every test run. The caller holds the lock.
 func (r *Repository) newID() string {
-	r.saved++
-	return fmt.Sprintf("%.4x", sha256.Sum256(fmt.Append(nil, r.saved)))
+	r.idCount++
+	return fmt.Sprintf("%.4x", sha256.Sum256(fmt.Append(nil, r.idCount)))
 }
 
 // find returns the index of a snapshot. The caller holds the lock.

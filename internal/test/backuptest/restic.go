@@ -13,27 +13,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// exit is the exit code of a restic that has failed.
-type exit int
+// This file simulates the restic command line on top of a Repository. The commands backup and restore are in data.go.
 
-func (e exit) Error() string { return fmt.Sprint("exit status ", int(e)) }
+// exitError is the error of a restic process that exits with this code.
+type exitError int
 
-// ExitCode is like that of exec.ExitError.
-func (e exit) ExitCode() int { return int(e) }
+// Error implements error.
+func (e exitError) Error() string { return fmt.Sprint("exit status ", int(e)) }
 
-// call is the arguments of a command of restic.
+// ExitCode returns the exit code, like the method of exec.ExitError.
+func (e exitError) ExitCode() int { return int(e) }
+
+// call holds the parsed arguments of a restic subcommand.
 type call struct {
-	words []string
-	flags map[string][]string
-	hear  func(string)
+	positional []string
+	flags      map[string][]string
+	stderr     func(string) // receives each line of restic's standard error
 }
 
-// parseCall refuses the flags that are not simulated.
+// parseCall parses the arguments that follow the subcommand. It returns an error for a flag that the simulation doesn't know.
 func parseCall(arguments []string) (call, error) {
 	c := call{flags: map[string][]string{}}
 	for n := 0; n < len(arguments); n++ {
 		switch word := arguments[n]; word {
-		case "--quiet", "--no-lock", "--no-scan", "--json", "--sparse", "--read-data", "--ignore-inode", "--force":
+		case "--quiet", "--no-lock", "--no-scan", "--json", "--sparse", "--read-data", "--ignore-inode", "--force": // accepted and ignored
 		case "--exclude-caches":
 			c.flags[word] = []string{}
 		case "--host", "--tag", "--target", "--include", "--exclude", "--add", "--read-data-subset", "--max-repack-size", "--limit-upload", "--option",
@@ -44,7 +47,7 @@ func parseCall(arguments []string) (call, error) {
 			if strings.HasPrefix(word, "-") {
 				return c, fmt.Errorf("the flag %s is not simulated", word)
 			}
-			c.words = append(c.words, word)
+			c.positional = append(c.positional, word)
 		}
 	}
 	return c, nil
@@ -59,7 +62,7 @@ func (m *machine) Restic(ctx context.Context, given backups.Call) ([]byte, error
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	c.hear = given.Hear
+	c.stderr = given.Hear
 	output, err := m.lockAndRun(given.Arguments, c)
 	if err == nil && given.Output != nil {
 		_, err = given.Output.Write(output)
@@ -76,6 +79,7 @@ func (m *machine) lockAndRun(arguments []string, c call) ([]byte, error) {
 	return m.restic(r, arguments[0], c)
 }
 
+// restic runs one subcommand and returns its standard output. The caller holds r.mu, which also covers the methods below.
 func (m *machine) restic(r *Repository, command string, c call) ([]byte, error) {
 	password := m.secrets.Variables["RESTIC_PASSWORD"]
 	switch {
@@ -85,19 +89,20 @@ func (m *machine) restic(r *Repository, command string, c call) ([]byte, error) 
 		r.passwords = []string{password}
 		return nil, nil
 	case len(r.passwords) == 0:
-		return nil, exit(backups.NoRepository)
+		return nil, exitError(backups.NoRepository)
 	case !slices.Contains(r.passwords, password):
-		return nil, exit(backups.WrongPassword)
+		return nil, exitError(backups.WrongPassword)
 	}
+
 	switch command {
 	case "cat", "unlock", "prune":
 		return nil, nil
 	case "snapshots":
-		return r.list(c.words)
+		return r.list(c.positional)
 	case "ls":
-		return r.listFiles(c.words[0])
+		return r.listFiles(c.positional[0])
 	case "forget":
-		return nil, r.forget(c.words)
+		return nil, r.forget(c.positional)
 	case "backup":
 		return m.backUp(r, c)
 	case "restore":
@@ -105,13 +110,14 @@ func (m *machine) restic(r *Repository, command string, c call) ([]byte, error) 
 	case "check":
 		return nil, r.check(c)
 	case "tag":
-		return nil, r.addTags(c.words[0], c.flags["--add"])
+		return nil, r.addTags(c.positional[0], c.flags["--add"])
 	case "dump":
-		return r.dump(c.words[0], c.words[1])
+		return r.dump(c.positional[0], c.positional[1])
 	}
 	return nil, fmt.Errorf("the command %s is not simulated", command)
 }
 
+// list simulates `restic snapshots --json`, for the given IDs or for all snapshots.
 func (r *Repository) list(ids []string) ([]byte, error) {
 	for _, id := range ids {
 		if _, err := r.find(id); err != nil {
@@ -129,13 +135,13 @@ func (r *Repository) list(ids []string) ([]byte, error) {
 		}
 		all = append(all, map[string]any{
 			"short_id": s.ID, "time": s.Time, "hostname": s.Owner, "paths": []string{s.folder}, "tags": s.Tags,
-			"summary": map[string]int{"files_new": s.read, "total_files_processed": len(files) + 1, "total_bytes_processed": size},
+			"summary": map[string]int{"files_new": s.filesRead, "total_files_processed": len(files) + 1, "total_bytes_processed": size},
 		})
 	}
 	return json.Marshal(all)
 }
 
-// listFiles lists one volume or folder of a snapshot, each folder before its content.
+// listFiles simulates `restic ls --json ID:FOLDER` for one volume or server folder. Each folder is listed before its content.
 func (r *Repository) listFiles(argument string) ([]byte, error) {
 	id, folder, _ := strings.Cut(argument, ":")
 	at, err := r.find(id)
@@ -168,6 +174,7 @@ func (r *Repository) forget(ids []string) error {
 	return nil
 }
 
+// dump simulates `restic dump`, but only for the manifest.
 func (r *Repository) dump(id, file string) ([]byte, error) {
 	at, err := r.find(id)
 	if err != nil {
@@ -183,10 +190,11 @@ func (r *Repository) check(c call) error {
 	if r.damaged == "" {
 		return nil
 	}
-	c.hear("Fatal: repository contains errors")
-	return exit(1)
+	c.stderr("Fatal: repository contains errors")
+	return exitError(1)
 }
 
+// addTags simulates `restic tag --add`, which gives the snapshot a new ID.
 func (r *Repository) addTags(id string, tags []string) error {
 	at, err := r.find(id)
 	if err != nil {
