@@ -1,4 +1,6 @@
-// Package recording defines the files that acceptance tests record with earlier releases, and that the unit tests of the provider replay.
+// Package recording defines the file format for testing provider upgrades. An acceptance test deploys workloads with an earlier release on a real Incus,
+// and records the resulting Terraform state and Incus objects as JSON. The provider's unit tests load these recordings into an in-memory server, to
+// check that the current code still works with them.
 package recording
 
 import (
@@ -8,27 +10,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Releases are the commits that users may have deployed with, oldest first. Each has a folder in provider/testdata/releases.
+// Releases lists the commits that users may have deployed with, oldest first. The recordings of each are in a folder in provider/testdata/releases.
 var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de", "27526c9d", "5d182c05", "bb7b1b59"}
 
+// Subsets of Releases, by the features that they support. A test uses them to skip the releases that lack a feature.
 var (
-	// WithStacks are the releases with stacks, restore points, ports and followed tags.
+	// WithStacks lists the releases that support stacks, restore points, ports and followed tags.
 	WithStacks = Releases[2:]
-	// WithBackups lists the releases that also have backups, imports, and networks that stacks share.
+	// WithBackups lists the releases that also support backups, imports, and networks shared between stacks.
 	WithBackups = Releases[3:]
-	// WithLogs lists the releases that also have logs, host_network, stopped stacks, and folders in backups.
+	// WithLogs lists the releases that also support logs, host_network, stopped stacks, and backups of server folders.
 	WithLogs = Releases[4:]
-	// WithClusters lists the releases whose stacks also have links, and can leave a dead node.
+	// WithClusters lists the releases in which a stack's network can span several nodes, and a stack can fail over from a dead node.
 	WithClusters = Releases[4:]
-	// WithMonitors lists the releases that also have monitors, hubs, adopted folders, histories, shares and stopped services.
+	// WithMonitors lists the releases that also support monitors, hubs (which connect the bridges of stacks), adopted folders, version histories,
+	// network shares and stopped services.
 	WithMonitors = Releases[5:]
-	// WithPages lists the releases that also have pages, min_age, renamed stacks and shared storage.
+	// WithPages lists the releases that also support page checks, min_age, renamed stacks and shared storage.
 	WithPages = Releases[6:]
-	// WithNetworks lists the releases that also have homelabops_network, Docker's socket, fixed addresses, and marks in shared storage.
+	// WithNetworks lists the releases that also support homelabops_network, the Docker socket, fixed addresses, and the markers that identify the data
+	// in a folder in shared storage.
 	WithNetworks = Releases[7:]
 )
 
-// Stored holds the data that an earlier release has left in Terraform's state and on a real Incus.
+// Stored is one recording: everything that an earlier release has left in Terraform's state and on a real Incus.
 type Stored struct {
 	Resources []Resource
 	Instances []Instance
@@ -37,15 +42,15 @@ type Stored struct {
 	Networks  []Network `json:",omitempty"`
 	Images    []Image   `json:",omitempty"`
 
-	Certificates []incus.Certificate `json:",omitempty"` // of agents and monitors
+	Certificates []incus.Certificate `json:",omitempty"` // the client certificates of backup agents and monitors
 	Backups      []Backup            `json:",omitempty"`
 
 	Members []incus.ClusterMember `json:",omitempty"`
-	Fences  []incus.Profile       `json:",omitempty"`
+	Fences  []incus.Profile       `json:",omitempty"` // profiles that can mark a stack's instances on an offline node as abandoned
 
-	Rosters   []incus.Profile `json:",omitempty"`
-	Ledgers   []incus.Profile `json:",omitempty"` // the addresses of each homelabops_network
-	Histories []incus.Profile `json:",omitempty"` // in the project of the locks
+	Rosters   []incus.Profile `json:",omitempty"` // profiles that list the bridges of a project
+	Ledgers   []incus.Profile `json:",omitempty"` // the IP allocation table of each homelabops_network
+	Histories []incus.Profile `json:",omitempty"` // which versions have run on data outside volumes; stored in the lock project
 }
 
 // Resource is a resource in Terraform's state.
@@ -72,28 +77,28 @@ type Volume struct {
 	Name      string
 	Config    map[string]string
 	Snapshots []string
-	// Descriptions has the description of each snapshot, such as the record of a restore point.
+	// Descriptions maps a snapshot's name to its description, in which the provider stores the metadata of a restore point.
 	Descriptions map[string]string `json:",omitempty"`
 	Node         string            `json:",omitempty"`
-	// Log has the contents of the files by their paths, if the volume is a log.
+	// Log maps file paths to contents. It is only set for a volume that holds a replica's log.
 	Log map[string]string `json:",omitempty"`
 }
 
-// Network is a homelabops_network, the bridge of a stack, or a hub.
+// Network is a homelabops_network, the bridge of a stack, or a hub (a bridge that connects the bridges of several stacks).
 type Network struct {
 	Name   string
 	Config map[string]string
 	ACL    incus.NetworkACL
 }
 
-// Backup is a backup in a repository in the release's folder.
+// Backup describes one backup in the restic repository that is stored in the release's folder.
 type Backup struct {
-	Snapshot json.RawMessage // as restic lists it
-	Manifest json.RawMessage
+	Snapshot json.RawMessage // the entry in `restic snapshots --json`
+	Manifest json.RawMessage // a backup.Manifest
 }
 
 // Image is a container image in a registry.
 type Image struct {
 	Server, Name   string
-	Manifest, File json.RawMessage // byte for byte, so that they keep their digests
+	Manifest, File json.RawMessage // byte for byte, so that their digests stay valid
 }
