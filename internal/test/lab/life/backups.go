@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// saved is a backup that the user has seen succeed.
-type saved struct {
+// knownBackup is a successful backup, together with what the test needs to verify a restore from it.
+type knownBackup struct {
 	Backup
 	repository string
-	of         *workload // the configuration of its time
-	writes     writes
-	live       writes // on the server at that time
+	config     *workload // the workload's configuration at the time of the backup
+	writes     writes    // the writes in the backup
+	live       writes    // the writes that the applications could see at the time of the backup
 }
 
-// backUp runs each agent, and checks the rules for backups: each workload that asks for one has a new one, with all its live data. None of
-// the last two days is forgotten.
+// backUp runs a backup to each destination, as the scheduled job if night is true. It checks that each workload that is configured for backups gets a
+// new one with all its data, and that retention has deleted no backup from the last two days.
 func (l *life) backUp(night bool) {
-	l.server.Wait(lockTime)
-	before := l.look()
-	l.missed = maps.Clone(l.interrupted)
+	l.server.Wait(lockTTL)
+	before := l.observe()
+	l.missedBackup = maps.Clone(l.interrupted)
 	for _, name := range l.home.destinations {
 		if l.interrupted[keyOf(name)] {
 			continue
@@ -39,17 +39,17 @@ func (l *life) backUp(night bool) {
 				l.t.Fatalf("%s has no new backup in %s", w.name, name)
 			}
 		}
-		l.noRecentBackupIsForgotten(to, all)
+		l.checkRecentBackupsKept(to, all)
 	}
 }
 
-// expectsBackup reports whether a workload has data, and its last apply has asked for a backup.
-func (l *life) expectsBackup(w *workload, destination string, now sight) bool {
+// expectsBackup reports whether w must get a new backup at destination: it has data, and its backup settings have been applied.
+func (l *life) expectsBackup(w *workload, destination string, now observation) bool {
 	applied := l.applied[w.key()]
-	if applied == nil || applied.name != w.name || l.excused[w.key()] || !slices.Equal(applied.backupTo, w.backupTo) {
+	if applied == nil || applied.name != w.name || l.backupMayFail[w.key()] || !slices.Equal(applied.backupTo, w.backupTo) {
 		return false
 	}
-	for text, owner := range now.owed {
+	for text, owner := range now.acknowledged {
 		if owner == w.name && now.live[text] {
 			return slices.Contains(w.backupTo, destination)
 		}
@@ -57,14 +57,18 @@ func (l *life) expectsBackup(w *workload, destination string, now sight) bool {
 	return false
 }
 
-// recordBackups returns the owners of the new backups.
-func (l *life) recordBackups(in Destination, all []Backup, before sight) (owners []string) {
+// recordBackups adds the backups in all that are new to l.backups, and returns the names of their workloads. It ends the test if a new backup lacks an
+// acknowledged write that its application could see before the backup.
+func (l *life) recordBackups(in Destination, all []Backup, before observation) (owners []string) {
 	for _, b := range slices.Backward(all) {
-		if slices.ContainsFunc(l.backups, func(known *saved) bool { return known.ID == b.ID && known.repository == in.Repository }) {
+		if slices.ContainsFunc(l.backups, func(known *knownBackup) bool { return known.ID == b.ID && known.repository == in.Repository }) {
 			continue
 		}
-		s := &saved{Backup: b, repository: in.Repository, of: l.fallback[keyOf(b.Owner)], writes: writesIn(l.server.Saved(in, b.ID)), live: before.live}
-		for text, owner := range before.owed {
+
+		s := &knownBackup{
+			Backup: b, repository: in.Repository, config: l.fallback[keyOf(b.Owner)], writes: writesIn(l.server.Saved(in, b.ID)), live: before.live,
+		}
+		for text, owner := range before.acknowledged {
 			if owner == b.Owner && before.live[text] && !s.writes[text] {
 				l.t.Fatalf("backup %s of %s lacks %s", b.ID, b.Owner, text)
 			}
@@ -75,7 +79,8 @@ func (l *life) recordBackups(in Destination, all []Backup, before sight) (owners
 	return owners
 }
 
-func (l *life) noRecentBackupIsForgotten(in Destination, all []Backup) {
+// checkRecentBackupsKept checks that all, the current content of a repository, includes every known backup from the last 48 hours.
+func (l *life) checkRecentBackupsKept(in Destination, all []Backup) {
 	now := l.server.Wait(0)
 	for _, b := range l.backups {
 		age := now.Sub(b.Time)
@@ -86,8 +91,8 @@ func (l *life) noRecentBackupIsForgotten(in Destination, all []Backup) {
 	}
 }
 
-// newestBackup returns the one that a workload would restore; nil for none.
-func (l *life) newestBackup(w *workload) *saved {
+// newestBackup returns the newest backup at the workload's first destination, which is the one that a restore would use, or nil.
+func (l *life) newestBackup(w *workload) *knownBackup {
 	for _, b := range l.backups {
 		if len(w.backupTo) > 0 && b.Owner == w.name && b.repository == l.destination(w.backupTo[0]).Repository {
 			return b
@@ -96,9 +101,9 @@ func (l *life) newestBackup(w *workload) *saved {
 	return nil
 }
 
-// mustBeLive checks that the writes of a backup are back in their application.
-func (l *life) mustBeLive(b *saved) {
-	live := l.look().live
+// checkBackupRestored checks that the application can see the writes of a backup again.
+func (l *life) checkBackupRestored(b *knownBackup) {
+	live := l.observe().live
 	for text := range b.writes {
 		if b.live[text] && !live[text] {
 			l.t.Fatalf("%s is in backup %s, but has not come back", text, b.ID)

@@ -8,19 +8,20 @@ import (
 	"sync"
 )
 
-// route is a way to a file of a workload.
+// route is a file in an instance that clients write to, and the network path to it. Its Write.Text is left empty.
 type route struct {
-	owner string
+	owner string // the name of the workload
 	Write
 }
 
-// writes is a set of the texts of writes.
+// writes is a set of writes. Each write is a unique string in angle brackets, so it can be recognized in any file, snapshot or backup.
 type writes map[string]bool
 
-var oneWrite = regexp.MustCompile(`<[^<>]*>`)
+var writePattern = regexp.MustCompile(`<[^<>]*>`)
 
+// addFrom adds all writes that occur in content.
 func (w writes) addFrom(content string) {
-	for _, text := range oneWrite.FindAllString(content, -1) {
+	for _, text := range writePattern.FindAllString(content, -1) {
 		w[text] = true
 	}
 }
@@ -31,40 +32,40 @@ func writesIn(content string) writes {
 	return found
 }
 
-// clients write by each route, and keep a record of what was acknowledged.
+// clients simulates the users of the services. It sends writes and records those that were acknowledged, which the server must then keep.
 type clients struct {
 	server Server
 
-	mu     sync.Mutex // also keeps writes apart
-	routes []route
-	sent   int
-	owed   map[string]string // the owners of the writes that must be somewhere, by their texts
+	mu           sync.Mutex // guards the fields below, and serializes the writes
+	routes       []route
+	sent         int               // number of writes sent, which makes each text unique
+	acknowledged map[string]string // maps each write that must not be lost to the name of its workload
 }
 
 func newClients(server Server) *clients {
-	return &clients{server: server, owed: map[string]string{}}
+	return &clients{server: server, acknowledged: map[string]string{}}
 }
 
-func (c *clients) use(routes []route) {
+func (c *clients) setRoutes(routes []route) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.routes = routes
 }
 
-func (c *clients) ways() []route {
+func (c *clients) currentRoutes() []route {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.routes)
 }
 
-// round sends one write by each route.
-func (c *clients) round() {
-	for _, r := range c.ways() {
+// writeRound sends one write over each route.
+func (c *clients) writeRound() {
+	for _, r := range c.currentRoutes() {
 		c.send(r)
 	}
 }
 
-// send reports whether a write was acknowledged.
+// send sends a new write over r, and reports whether it was acknowledged.
 func (c *clients) send(r route) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,28 +73,28 @@ func (c *clients) send(r route) bool {
 	r.Text = fmt.Sprintf("<%d,%s,%s%s>", c.sent, r.Way, r.Instance, r.File)
 	acknowledged := c.server.Send(r.Write)
 	if acknowledged {
-		c.owed[r.Text] = r.owner
+		c.acknowledged[r.Text] = r.owner
 	}
 	return acknowledged
 }
 
-// record returns the writes that must be somewhere.
-func (c *clients) record() map[string]string {
+// acknowledgedWrites returns the writes that must not be lost, each with the name of its workload.
+func (c *clients) acknowledgedWrites() map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return maps.Clone(c.owed)
+	return maps.Clone(c.acknowledged)
 }
 
-// claim adds a write that has come from a backup or an import.
-func (c *clients) claim(text, owner string) {
+// expectWrite treats a write as acknowledged because it was restored from a backup or imported.
+func (c *clients) expectWrite(text, owner string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.owed[text] = owner
+	c.acknowledged[text] = owner
 }
 
-// forgive takes writes out of the record, because the user has agreed to their loss or has caused it.
-func (c *clients) forgive(lost func(text string) bool) {
+// allowLoss forgets the writes for which lost returns true, because the user has agreed to their loss or has caused it.
+func (c *clients) allowLoss(lost func(text string) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.owed, func(text, _ string) bool { return lost(text) })
+	maps.DeleteFunc(c.acknowledged, func(text, _ string) bool { return lost(text) })
 }

@@ -10,26 +10,27 @@ import (
 	"strings"
 )
 
-// This file turns a home into resources and files.
+// This file renders the test's model of the configuration (type home) as Terraform resources and Compose files.
 
 // arguments holds the arguments of a resource, or of a nested object.
 type arguments = map[string]any
 
-// secretWord is a part of each secret.
-const secretWord = "canary-"
+// secretMarker is part of every secret, so that a leak can be found by searching the output.
+const secretMarker = "canary-"
 
-// The App and the instance of a home are on a network of this type and name.
+// The resource type and the name of the network that the App and the instance are attached to.
 const (
 	networkType = "homelabops_network"
 	appNetwork  = "hl-life"
 )
 
+// resources returns all resources of the configuration, dependencies first.
 func (l *life) resources() (all []Resource) {
 	for _, name := range l.home.destinations {
 		all = append(all, Resource{Type: backupType, Name: keyOf(name), Arguments: arguments{
 			"name": name, "repository": l.destination(name).Repository, "schedule": "@every 9000h", "upload_limit": "1GiB",
 			"keep": arguments{"daily": 7, "weekly": 4, "monthly": 12}, "check": arguments{"every": "2d"},
-			"secrets_wo": arguments{"RESTIC_PASSWORD": secretWord + "of-restic"}, "secrets_wo_version": 1,
+			"secrets_wo": arguments{"RESTIC_PASSWORD": secretMarker + "of-restic"}, "secrets_wo_version": 1,
 		}})
 	}
 	all = append(all, Resource{Type: networkType, Name: appNetwork, Arguments: arguments{"name": appNetwork}})
@@ -75,6 +76,7 @@ func (l *life) resource(w *workload) Resource {
 	return r
 }
 
+// backupArgument returns the value of a workload's backup argument. w.backupTo must not be empty.
 func (l *life) backupArgument(w *workload) arguments {
 	backup := arguments{"to": w.backupTo[0], "exclude_caches": w.kind == appType}
 	if len(w.backupTo) > 1 {
@@ -84,7 +86,7 @@ func (l *life) backupArgument(w *workload) arguments {
 		backup["folders"] = []any{l.ServerFolder}
 	}
 	if w.hasMountOf(albumFolder) && !l.hasAdopted(w) {
-		backup["folders"] = []any{l.album()}
+		backup["folders"] = []any{l.albumPath()}
 	}
 	if w.hasMountOf("cache") && w.hasMountOf("pages") {
 		backup["exclude"] = []any{"cache", "pages/*.tmp"}
@@ -98,30 +100,33 @@ func (l *life) backupArgument(w *workload) arguments {
 	return backup
 }
 
+// stackArguments returns the arguments that are specific to a homelabops_stack.
 func (l *life) stackArguments(w *workload) arguments {
 	overrides := map[string]arguments{}
 	for _, s := range w.services {
 		overrides[s.name] = arguments{}
 	}
-	if w.accepted > 0 {
-		overrides["web"]["version"] = fmt.Sprint(w.accepted)
+	if w.acceptedMajor > 0 {
+		overrides["web"]["version"] = fmt.Sprint(w.acceptedMajor)
 	}
 	if w.upgradeTo != "" {
 		overrides[database]["upgrade_to"] = w.upgradeTo
 	}
-	if of := overrides[w.resting]; of != nil {
-		of["running"] = false
+	if override := overrides[w.stoppedService]; override != nil {
+		override["running"] = false
 	}
-	for _, one := range w.startEmpty {
-		if of := overrides[one[0]]; of != nil {
-			paths, _ := of["start_empty"].([]any)
-			of["start_empty"] = append(paths, one[1])
+	for _, entry := range w.startEmpty {
+		serviceName, mountPath := entry[0], entry[1]
+		if override := overrides[serviceName]; override != nil {
+			paths, _ := override["start_empty"].([]any)
+			override["start_empty"] = append(paths, mountPath)
 		}
 	}
-	written := arguments{}
-	for name, one := range overrides {
-		if len(one) > 0 {
-			written[name] = one
+
+	nonEmptyOverrides := arguments{}
+	for name, override := range overrides {
+		if len(override) > 0 {
+			nonEmptyOverrides[name] = override
 		}
 	}
 
@@ -134,18 +139,18 @@ func (l *life) stackArguments(w *workload) arguments {
 
 	adopted := []any{}
 	if w.adopts {
-		adopted = append(adopted, l.album())
+		adopted = append(adopted, l.albumPath())
 	}
 
 	return arguments{
 		"adopt_folders": adopted,
-		"files":         []any{l.pathOf(w, "compose.yaml")}, "variables": arguments{"MODE": fmt.Sprint(w.mode)}, "follow_tags": w.follows,
-		"secrets_wo": arguments{"PASSWORD": fmt.Sprint(secretWord, w.secret, "-of-", w.key())}, "secrets_wo_version": w.secretVersion + 1,
-		"overrides": written, "volumes": volumes,
+		"files":         []any{l.pathOf(w, "compose.yaml")}, "variables": arguments{"MODE": fmt.Sprint(w.mode)}, "follow_tags": w.followsTags,
+		"secrets_wo": arguments{"PASSWORD": fmt.Sprint(secretMarker, w.secret, "-of-", w.key())}, "secrets_wo_version": w.secretVersion + 1,
+		"overrides": nonEmptyOverrides, "volumes": volumes,
 	}
 }
 
-// singleArguments returns those of an App or an instance.
+// singleArguments returns the arguments that are specific to a homelabops_app or homelabops_instance.
 func (l *life) singleArguments(w *workload) arguments {
 	s := w.services[0]
 	volumes := arguments{}
@@ -174,7 +179,7 @@ func (l *life) imageOf(s service) string { return l.Registry + "/" + s.repositor
 
 func (l *life) pathOf(w *workload, file string) string { return filepath.Join(l.Folder, w.key(), file) }
 
-// writeFiles replaces the folder of each stack.
+// writeFiles recreates the directory of each stack, with its Compose file, its other files and the archives to import.
 func (l *life) writeFiles() {
 	for _, w := range l.home.workloads {
 		if w.kind != stackType {
@@ -198,6 +203,7 @@ func (l *life) writeFile(file, content string) {
 	l.must(os.WriteFile(file, []byte(content), 0o644))
 }
 
+// archiveOf returns a tar archive that contains rowsFile with the given content.
 func (l *life) archiveOf(rows string) string {
 	var archive bytes.Buffer
 	writer := tar.NewWriter(&archive)
@@ -208,10 +214,11 @@ func (l *life) archiveOf(rows string) string {
 	return archive.String()
 }
 
+// composeFile returns the text of a stack's Compose file, with the placeholders for paths and ports expanded.
 func (l *life) composeFile(w *workload) string {
 	text := "services:\n"
 	for _, s := range w.services {
-		text += fmt.Sprintf("  %s: {%s}\n", s.name, strings.Join(l.keysOf(w, s), ", "))
+		text += fmt.Sprintf("  %s: {%s}\n", s.name, strings.Join(l.composeKeys(w, s), ", "))
 	}
 
 	var volumes []string
@@ -234,12 +241,13 @@ func (l *life) composeFile(w *workload) string {
 		"PROXY_PORT", fmt.Sprint(ProxyPort), "SHOP_PORT", fmt.Sprint(ShopPort)).Replace(text)
 }
 
-func (l *life) keysOf(w *workload, s service) []string {
+// composeKeys returns the "key: value" entries of a service in the Compose file.
+func (l *life) composeKeys(w *workload, s service) []string {
 	keys := []string{fmt.Sprintf("image: %q", l.imageOf(s)), "restart: always"}
-	if s.keys != "" {
-		keys = append(keys, s.keys)
+	if s.extraKeys != "" {
+		keys = append(keys, s.extraKeys)
 	}
-	if s.keys == sidecar {
+	if s.extraKeys == sidecarKeys {
 		return keys
 	}
 	keys = append(keys, "healthcheck: {test: [CMD, sh, "+HealthCheck+"]}", `environment: {MODE: "${MODE}", LOGIN: "${PASSWORD}"}`)

@@ -11,21 +11,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// This file has the edit and the rules for a PostgreSQL. Its builds are the same software as all others, with the variables of that image.
+// This file covers major upgrades of PostgreSQL. The database image contains the same test application as all other images, but sets the environment
+// variables of the official PostgreSQL image, so that the provider treats it as a database.
 
 // DatabasePath is the value of PGDATA.
 const DatabasePath = "/tables"
 
 const (
 	postgres   = "life/postgres"
-	database   = "store" // the name of the service
+	database   = "store" // the name of the database service
 	firstMajor = "15"
 )
 
-// majors are the tags of postgres.
-var majors = map[string]Flaw{firstMajor: Sound, "16": Sound, "17": Broken, "18": Sound}
+// flawByMajor lists the tags of the database image, and when each of them fails its health checks.
+var flawByMajor = map[string]Flaw{firstMajor: Sound, "16": Sound, "17": Broken, "18": Sound}
 
-// Variables returns those that tell the provider what the software is.
+// Variables returns the image's environment variables, by which the provider recognizes PostgreSQL. It returns nil for other images.
 func (b Build) Variables() map[string]string {
 	if b.Repository != postgres {
 		return nil
@@ -34,13 +35,13 @@ func (b Build) Variables() map[string]string {
 }
 
 func (l *life) releaseDatabases() {
-	for _, major := range slices.Sorted(maps.Keys(majors)) {
-		l.server.Release(Build{Repository: postgres, Tag: major, Version: major, Flaw: majors[major]})
+	for _, major := range slices.Sorted(maps.Keys(flawByMajor)) {
+		l.server.Release(Build{Repository: postgres, Tag: major, Version: major, Flaw: flawByMajor[major]})
 	}
-	l.accepted[postgres], _ = strconv.Atoi(firstMajor)
+	l.acceptedMajor[postgres], _ = strconv.Atoi(firstMajor)
 }
 
-// database returns nil if the workload has none.
+// database returns the workload's PostgreSQL service, or nil.
 func (w *workload) database() *service {
 	if at := slices.IndexFunc(w.services, func(s service) bool { return s.repository == postgres }); at >= 0 {
 		return &w.services[at]
@@ -48,10 +49,11 @@ func (w *workload) database() *service {
 	return nil
 }
 
-// changeMajor may also ask for a downgrade, or forget the consent. The plan must refuse both.
+// changeMajor is an edit that switches the database to another major version. It may also attempt a downgrade or omit upgrade_to, both of which the plan
+// must reject.
 func changeMajor(l *life, w *workload) string {
 	s := w.database()
-	major := pick(l, slices.Sorted(maps.Keys(majors))...)
+	major := pick(l, slices.Sorted(maps.Keys(flawByMajor))...)
 	if s == nil || s.tag == major || !l.Upgrades {
 		return ""
 	}
@@ -62,16 +64,16 @@ func changeMajor(l *life, w *workload) string {
 	}
 	w.upgradeTo = major
 	number, _ := strconv.Atoi(major)
-	l.accepted[postgres] = max(l.accepted[postgres], number)
-	return fmt.Sprintf("its database is upgraded to version %s (%s)", major, majors[major])
+	l.acceptedMajor[postgres] = max(l.acceptedMajor[postgres], number)
+	return fmt.Sprintf("its database is upgraded to version %s (%s)", major, flawByMajor[major])
 }
 
-// adviceOnMajor names the version of the data, which may be that of a backup or of a killed upgrade.
+// adviceOnMajor extracts from an error the major version that wrote the data. The data may come from a backup or from a killed upgrade.
 var adviceOnMajor = regexp.MustCompile(`the data is from (?:PostgreSQL )?(\d+)\b`)
 
-// databaseKeepsRunning: an update that leaves a database running by its plan, and succeeds, doesn't start it again.
-// A plan can't tell that -replace takes the place of its update.
-func (l *life) databaseKeepsRunning(c Command, run Run, before, after sight) {
+// checkDatabaseNotRestarted checks that a successful update does not restart the database if the plan promised to leave it running. Runs with -replace
+// are skipped, because the provider cannot tell at plan time that Terraform will replace the resource instead of updating it.
+func (l *life) checkDatabaseNotRestarted(c Command, run Run, before, after observation) {
 	promise := regexp.MustCompile(`It leaves [^.]*\b` + database + `\b[^.]* running`)
 	promised := slices.ContainsFunc(run.Planned, func(m Message) bool { return promise.MatchString(m.Text) })
 	if !promised || c.Replace != "" || run.Killed || run.failed() || l.interrupted["books"] {

@@ -6,23 +6,26 @@ import (
 	"slices"
 )
 
-// An edit changes a workload of the home, with drawn arguments. It returns what it has done; empty if it doesn't fit the workload.
+// edit makes a random change to a workload's configuration, without applying it. It returns a description for the test log, or "" if the edit is not
+// applicable to the workload.
 type edit func(l *life, w *workload) string
 
-// structure has the edits that also vary the first home.
-var structure = []edit{
-	addService, renameService, removeService, changeReplicas, addVolume, mountLibrary, mountShare, adopt, renameVolume, removeVolume, changeBackup, rehearse,
+// structuralEdits are the edits that are also used to vary the initial configuration.
+var structuralEdits = []edit{
+	addService, renameService, removeService, changeReplicas, addVolume, mountLibrary, mountShare, toggleAdoption,
+	renameVolume, removeVolume, changeBackup, toggleRehearse,
 }
 
-// edits has some twice, because they are more common.
+// edits lists all edits. Some are repeated so that they are chosen more often.
 var edits = append([]edit{
-	changeTag, changeTag, changeTag, changeVariable, changeSecret, editFile, changeClone, moveData,
-	moveTag, moveTag, acceptMajor, returnToPoint, stopOrStart, stopOrStart, restOrStart, changeReplicas, changeBackup, adopt, adopt, adopt,
+	changeTag, changeTag, changeTag, changeVariable, changeSecret, editFile, toggleMissingFile, moveData,
+	moveTag, moveTag, acceptMajor, setRestorePoint, stopOrStart, stopOrStart, stopOrStartService, changeReplicas, changeBackup,
+	toggleAdoption, toggleAdoption, toggleAdoption,
 	changeMajor, changeMajor, changeMajor, changeMajor, changeMajor,
-}, structure...)
+}, structuralEdits...)
 
-// drawEdit makes one edit of a list.
-func (l *life) drawEdit(w *workload, from []edit) {
+// applyRandomEdit tries random edits from the list until one is applicable to w.
+func (l *life) applyRandomEdit(w *workload, from []edit) {
 	for {
 		if done := pick(l, from...)(l, w); done != "" {
 			l.t.Logf("%s: %s", w.name, done)
@@ -31,32 +34,33 @@ func (l *life) drawEdit(w *workload, from []edit) {
 	}
 }
 
-// drawService returns nil if no service fits.
-func (l *life) drawService(w *workload, fits func(service) bool) *service {
-	for _, n := range l.dice.Perm(len(w.services)) {
-		if s := &w.services[n]; s.keys != sidecar && fits(*s) {
+// randomService returns a random service for which fits returns true, or nil if there is none. It never returns a sidecar.
+func (l *life) randomService(w *workload, fits func(service) bool) *service {
+	for _, n := range l.rng.Perm(len(w.services)) {
+		if s := &w.services[n]; s.extraKeys != sidecarKeys && fits(*s) {
 			return s
 		}
 	}
 	return nil
 }
 
-func isPlain(s service) bool { return s.keys == "" }
+func hasNoExtraKeys(s service) bool { return s.extraKeys == "" }
 
-// newName returns one that the life has not had.
+// newName returns a name that is unique within the test run.
 func (l *life) newName(prefix string) string {
-	l.names++
-	return fmt.Sprint(prefix, l.names)
+	l.nameCount++
+	return fmt.Sprint(prefix, l.nameCount)
 }
 
+// changeTag switches a service to another fixed tag, which may be a faulty version.
 func changeTag(l *life, w *workload) string {
-	s := l.drawService(w, func(s service) bool { return s.tag != "latest" && s.repository != postgres })
-	tag := pick(l, slices.Sorted(maps.Keys(tags))...)
-	if s == nil || s.tag == tag || (tags[tag] == Late && s.way != ByPort) {
+	s := l.randomService(w, func(s service) bool { return s.tag != "latest" && s.repository != postgres })
+	tag := pick(l, slices.Sorted(maps.Keys(flawByTag))...)
+	if s == nil || s.tag == tag || (flawByTag[tag] == Late && s.way != ByPort) {
 		return ""
 	}
 	s.tag = tag
-	return fmt.Sprintf("%s gets version %s (%s)", s.name, tag, tags[tag])
+	return fmt.Sprintf("%s gets version %s (%s)", s.name, tag, flawByTag[tag])
 }
 
 func changeVariable(_ *life, w *workload) string {
@@ -64,6 +68,7 @@ func changeVariable(_ *life, w *workload) string {
 	return "a variable changes"
 }
 
+// changeSecret changes the value of a stack's secret. In half of the cases, the user forgets to increment secrets_wo_version.
 func changeSecret(l *life, w *workload) string {
 	if w.kind != stackType {
 		return ""
@@ -76,7 +81,7 @@ func changeSecret(l *life, w *workload) string {
 	return "the secret changes"
 }
 
-// editFile edits a file that the software changes too.
+// editFile edits a file next to the Compose file. The application writes to these files too.
 func editFile(l *life, w *workload) string {
 	if w.files == nil {
 		return ""
@@ -86,8 +91,8 @@ func editFile(l *life, w *workload) string {
 	return file + " is edited"
 }
 
-// changeClone goes to a clone of the configuration that lacks a file, or back.
-func changeClone(_ *life, w *workload) string {
+// toggleMissingFile simulates switching to another clone of the configuration in which a file is missing, or switching back.
+func toggleMissingFile(_ *life, w *workload) string {
 	const file = "config/app.db"
 	if w.files == nil {
 		return ""
@@ -100,6 +105,7 @@ func changeClone(_ *life, w *workload) string {
 	return file + " is back"
 }
 
+// moveData pins a workload's data to another node.
 func moveData(l *life, w *workload) string {
 	node := pick(l, Nodes...)
 	if !l.Clustered || w.node == "" || w.node == node {
@@ -109,9 +115,9 @@ func moveData(l *life, w *workload) string {
 	return "the data moves to " + node
 }
 
-// moveTag is an edit of the software's makers.
+// moveTag pushes a new minor or major version under the tag that the workload follows. It leaves the configuration unchanged.
 func moveTag(l *life, w *workload) string {
-	if !w.follows {
+	if !w.followsTags {
 		return ""
 	}
 	repository := w.services[0].repository
@@ -124,20 +130,21 @@ func moveTag(l *life, w *workload) string {
 	return fmt.Sprintf("its tag moves to %s (%s)", next, next.flaw)
 }
 
+// acceptMajor allows the workload to update to the major version that its tag now refers to.
 func acceptMajor(l *life, w *workload) string {
 	repository := w.services[0].repository
 	major := l.latest[repository].major
-	if !w.follows || major == max(w.accepted, 1) {
+	if !w.followsTags || major == max(w.acceptedMajor, 1) {
 		return ""
 	}
-	w.accepted = major
-	l.accepted[repository] = major
+	w.acceptedMajor = major
+	l.acceptedMajor[repository] = major
 	return fmt.Sprint("the user accepts version ", major)
 }
 
-// returnToPoint tries a restore point. The plan refuses it unless the images fit.
-func returnToPoint(l *life, w *workload) string {
-	points := l.look().pointsOf(w.name)
+// setRestorePoint sets restore_point to a random restore point. The plan rejects it unless its images match the configuration.
+func setRestorePoint(l *life, w *workload) string {
+	points := l.observe().pointsOf(w.name)
 	if len(points) == 0 {
 		return ""
 	}
@@ -150,30 +157,31 @@ func stopOrStart(_ *life, w *workload) string {
 	return fmt.Sprint("running = ", !w.stopped)
 }
 
-func restOrStart(l *life, w *workload) string {
-	s := l.drawService(w, isPlain)
+func stopOrStartService(l *life, w *workload) string {
+	s := l.randomService(w, hasNoExtraKeys)
 	if s == nil || w.kind != stackType {
 		return ""
 	}
-	if w.resting == s.name {
-		w.resting = ""
+	if w.stoppedService == s.name {
+		w.stoppedService = ""
 		return "service " + s.name + " runs again"
 	}
-	w.resting = s.name
+	w.stoppedService = s.name
 	return "only service " + s.name + " has running = false"
 }
 
-func rehearse(_ *life, w *workload) string {
+func toggleRehearse(_ *life, w *workload) string {
 	w.rehearses = !w.rehearses
 	return fmt.Sprint("rehearse = ", w.rehearses)
 }
 
+// changeBackup chooses up to two backup destinations, and whether to run restore drills.
 func changeBackup(l *life, w *workload) string {
 	if !slices.ContainsFunc(w.services, keepsData) {
 		return ""
 	}
 	w.backupTo = nil
-	for _, n := range l.dice.Perm(len(l.home.destinations))[:min(pick(l, 0, 1, 1, 1, 2), len(l.home.destinations))] {
+	for _, n := range l.rng.Perm(len(l.home.destinations))[:min(pick(l, 0, 1, 1, 1, 2), len(l.home.destinations))] {
 		w.backupTo = append(w.backupTo, l.home.destinations[n])
 	}
 	w.drills = l.oneIn(3)
@@ -192,7 +200,7 @@ func addService(l *life, w *workload) string {
 }
 
 func renameService(l *life, w *workload) string {
-	s := l.drawService(w, isPlain)
+	s := l.randomService(w, hasNoExtraKeys)
 	if s == nil || w.kind != stackType {
 		return ""
 	}
@@ -202,7 +210,7 @@ func renameService(l *life, w *workload) string {
 }
 
 func removeService(l *life, w *workload) string {
-	s := l.drawService(w, isPlain)
+	s := l.randomService(w, hasNoExtraKeys)
 	if s == nil || len(w.services) == 1 {
 		return ""
 	}
@@ -212,13 +220,13 @@ func removeService(l *life, w *workload) string {
 }
 
 func changeReplicas(l *life, w *workload) string {
-	s := l.drawService(w, isPlain)
+	s := l.randomService(w, hasNoExtraKeys)
 	replicas := pick(l, 1, 2, 3)
 	if s == nil || s.replicas == replicas || w.kind == instanceType {
 		return ""
 	}
 
-	// Replicas that share data are refused, but while they are stopped only by their next start.
+	// Avoid replicas that would share data. The provider rejects them, but for a stopped workload only when it is next started.
 	wouldShare := w.kind == stackType && slices.ContainsFunc(s.mounts, func(m mount) bool { return m.source != "" })
 	if wouldShare || (w.stopped && len(s.mounts) > 0) {
 		return ""
@@ -227,17 +235,19 @@ func changeReplicas(l *life, w *workload) string {
 	return fmt.Sprintf("%s gets %d replicas", s.name, replicas)
 }
 
-// drawPlace returns a service that can get a mount at a path; nil for none. The replicas of a stack would share it.
-func (l *life) drawPlace(w *workload, path string) *service {
-	return l.drawService(w, func(s service) bool {
+// randomServiceForMount returns a random service that has no mount at path yet, or nil. In a stack, it skips services with several replicas, because
+// they would share the mount.
+func (l *life) randomServiceForMount(w *workload, path string) *service {
+	return l.randomService(w, func(s service) bool {
 		taken := slices.ContainsFunc(s.mounts, func(m mount) bool { return m.path == path })
 		return !taken && (s.replicas == 1 || w.kind != stackType)
 	})
 }
 
+// addVolume mounts a new volume. In a stack, the volume may be anonymous or be filled from an archive.
 func addVolume(l *life, w *workload) string {
 	m := mount{source: l.newName("v"), path: pick(l, l.newName("/p"), "/data", keeperPath)}
-	s := l.drawPlace(w, m.path)
+	s := l.randomServiceForMount(w, m.path)
 	if s == nil {
 		return ""
 	}
@@ -253,7 +263,7 @@ func addVolume(l *life, w *workload) string {
 }
 
 func mountLibrary(l *life, w *workload) string {
-	s := l.drawPlace(w, Library)
+	s := l.randomServiceForMount(w, Library)
 	if s == nil || w.kind != stackType || ownsLibrary(w.name) {
 		return ""
 	}
@@ -261,21 +271,22 @@ func mountLibrary(l *life, w *workload) string {
 	return s.name + " mounts the folder of the server"
 }
 
-// drawVolume returns the place of a named volume; nil if the workload has none.
-func (l *life) drawVolume(w *workload) (s *service, at int) {
-	s = l.drawService(w, func(s service) bool { return slices.ContainsFunc(s.mounts, mount.isNamed) })
+// randomNamedVolume returns a service and the index of a random named volume in its mounts. The service is nil if there is no named volume.
+func (l *life) randomNamedVolume(w *workload) (s *service, at int) {
+	s = l.randomService(w, func(s service) bool { return slices.ContainsFunc(s.mounts, mount.isNamed) })
 	if s == nil {
 		return nil, 0
 	}
 	for {
-		if at := l.dice.IntN(len(s.mounts)); s.mounts[at].isNamed() {
+		if at := l.rng.IntN(len(s.mounts)); s.mounts[at].isNamed() {
 			return s, at
 		}
 	}
 }
 
+// renameVolume changes the key of a named volume. In a stack, it may keep the data by setting the volume's previous name explicitly.
 func renameVolume(l *life, w *workload) string {
-	s, at := l.drawVolume(w)
+	s, at := l.randomNamedVolume(w)
 	if s == nil {
 		return ""
 	}
@@ -289,7 +300,7 @@ func renameVolume(l *life, w *workload) string {
 }
 
 func removeVolume(l *life, w *workload) string {
-	s, at := l.drawVolume(w)
+	s, at := l.randomNamedVolume(w)
 	if s == nil || (w.kind != stackType && len(s.mounts) == 1) {
 		return ""
 	}

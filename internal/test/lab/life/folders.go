@@ -8,27 +8,32 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// This file has the edits and the rules for adopted folders and for shares.
+// This file contains the edits and invariants for adopted folders and network shares. A stack adopts a folder on the server by listing it in
+// adopt_folders: the provider copies the folder into a volume and mounts the volume instead. The "album" is the folder that the test adopts.
 
+// sharePath is the path at which a service mounts the network share.
 const sharePath = "/nas"
 
-func (l *life) album() string { return l.ServerFolder + AlbumSuffix }
+// albumPath returns the path of the album folder on the server.
+func (l *life) albumPath() string { return l.ServerFolder + AlbumSuffix }
 
+// albumRows returns the content of the album's data file.
 func (l *life) albumRows() string {
-	return l.server.Folder(path.Join("..", path.Base(l.album()), rowsFile))
+	return l.server.Folder(path.Join("..", path.Base(l.albumPath()), rowsFile))
 }
 
+// mountsAlbum reports whether an instance has a writable mount of the album folder itself.
 func (l *life) mountsAlbum(i incus.Instance) bool {
 	for _, device := range i.Devices {
-		if device["source"] == l.album() && device["readonly"] != "true" {
+		if device["source"] == l.albumPath() && device["readonly"] != "true" {
 			return true
 		}
 	}
 	return false
 }
 
-// adopt also removes the argument again, which the plan must refuse once the volume has served.
-func adopt(_ *life, w *workload) string {
+// toggleAdoption is an edit that adds the album to adopt_folders or removes it. The plan must reject the removal once the volume has been in use.
+func toggleAdoption(_ *life, w *workload) string {
 	if !w.hasMountOf(albumFolder) {
 		return ""
 	}
@@ -39,7 +44,8 @@ func adopt(_ *life, w *workload) string {
 	return "it no longer adopts its folder"
 }
 
-// hasAdopted reports whether a workload has the volume after its next apply. While it is stopped, the adoption waits.
+// hasAdopted reports whether the workload will have a volume in place of the folder after its next apply. For a stopped workload, the adoption is
+// postponed until it starts again.
 func (l *life) hasAdopted(w *workload) bool {
 	if started := l.fallback[w.key()]; w.stopped && started != nil && l.applied[w.key()] != nil {
 		return started.adopts
@@ -47,8 +53,9 @@ func (l *life) hasAdopted(w *workload) bool {
 	return w.adopts
 }
 
+// mountShare is an edit that mounts the network share in a service.
 func mountShare(l *life, w *workload) string {
-	s := l.drawPlace(w, sharePath)
+	s := l.randomServiceForMount(w, sharePath)
 	if s == nil || w.kind != stackType || !l.HasNAS {
 		return ""
 	}
@@ -56,17 +63,17 @@ func mountShare(l *life, w *workload) string {
 	return s.name + " mounts a share"
 }
 
-// adoptedFolderStays: while no instance mounts the folder, nothing changes it.
-func (l *life) adoptedFolderStays(c Command, before, after sight) {
+// checkAdoptedFolderUnchanged checks that an apply leaves the original folder unchanged while no instance mounts it.
+func (l *life) checkAdoptedFolderUnchanged(c Command, before, after observation) {
 	mounted := slices.ContainsFunc(slices.Concat(before.instances, after.instances), l.mountsAlbum)
 	wanted := slices.ContainsFunc(l.home.workloads, func(w *workload) bool { return w.hasMountOf(albumFolder) && !w.adopts })
-	if !mounted && !wanted && before.album != after.album {
-		l.t.Errorf("the apply of %q has changed the adopted folder from %q to %q", c.Target, before.album, after.album)
+	if !mounted && !wanted && before.albumContent != after.albumContent {
+		l.t.Errorf("the apply of %q has changed the adopted folder from %q to %q", c.Target, before.albumContent, after.albumContent)
 	}
 }
 
-// sharesAreNamed: a plan that takes a restore point says that it lacks the share.
-func (l *life) sharesAreNamed(run Run) {
+// checkSharesAnnounced checks that a plan that takes a restore point warns that the restore point does not include the share.
+func (l *life) checkSharesAnnounced(run Run) {
 	for _, w := range l.home.workloads {
 		isNamed := slices.ContainsFunc(run.Planned, func(m Message) bool {
 			return m.Resource == w.key() && strings.Contains(m.Text, "the share //nas/media")
@@ -74,7 +81,7 @@ func (l *life) sharesAreNamed(run Run) {
 		takesPoint := slices.ContainsFunc(run.Planned, func(m Message) bool {
 			return m.Resource == w.key() && strings.Contains(m.Text, "for a restore point")
 		})
-		if takesPoint && !isNamed && !run.refused() && w.resting == "" && w.hasMountOf(share) {
+		if takesPoint && !isNamed && !run.planFailed() && w.stoppedService == "" && w.hasMountOf(share) {
 			l.t.Errorf("the plan of %s doesn't say that no rollback restores its share", w.name)
 		}
 	}

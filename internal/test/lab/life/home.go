@@ -6,7 +6,10 @@ import (
 	"strings"
 )
 
-// The types of the resources.
+// This file defines the model of the user's Terraform configuration, and the catalog of workloads that the test chooses from. The edits and events
+// change this model, and configuration.go renders it.
+
+// The Terraform resource types.
 const (
 	stackType    = "homelabops_stack"
 	appType      = "homelabops_app"
@@ -14,37 +17,37 @@ const (
 	backupType   = "homelabops_backup"
 )
 
-// home holds the user's configuration.
+// home is the user's current configuration.
 type home struct {
 	workloads    []*workload // in the order of catalog
-	destinations []string    // the names of the homelabops_backup
+	destinations []string    // the names of the homelabops_backup resources
 }
 
 // workload is a stack, an App or an instance.
 type workload struct {
-	kind     string
+	kind     string // the resource type
 	name     string
-	services []service         // an App or an instance has one
-	networks string            // of the Compose file
-	files    map[string]string // beside the Compose file
+	services []service         // an App or an instance has exactly one
+	networks string            // the top-level networks section of the Compose file
+	files    map[string]string // the contents of the files next to the Compose file, by relative path
 
-	mode          int // a variable of each service
-	secret        int
-	secretVersion int
-	node          string // of the data. It has no effect on a single server.
-	follows       bool
-	accepted      int    // the major version that the user has written; 0 for none
-	upgradeTo     string // of its database
-	rehearses     bool
-	adopts        bool // its albumFolder
-	stopped       bool
-	resting       string   // the service with running = false
-	backupTo      []string // names of destinations
-	drills        bool
+	mode           int      // the value of the environment variable MODE in each service
+	secret         int      // a counter that is part of the secret's value
+	secretVersion  int      // determines secrets_wo_version
+	node           string   // the node that holds the data; no effect on a standalone server
+	followsTags    bool     // follow_tags
+	acceptedMajor  int      // the major version that the user has set for the service web; 0 for none
+	upgradeTo      string   // upgrade_to of the database service
+	rehearses      bool     // rollout.rehearse
+	adopts         bool     // adopt_folders lists albumFolder
+	stopped        bool     // running = false for the whole workload
+	stoppedService string   // the service with running = false
+	backupTo       []string // names of destinations
+	drills         bool     // backup.drill_every is set
 
-	// The user removes these when they have had their effect.
+	// These arguments are meant for a single apply. The user removes them once they have taken effect.
 	restorePoint string
-	restore      string
+	restore      string      // backup.restore
 	startEmpty   [][2]string // service and path
 }
 
@@ -52,71 +55,81 @@ type service struct {
 	name, repository, tag string
 	replicas              int
 	mounts                []mount
-	way                   Way    // that clients prefer
-	keys                  string // further keys of the Compose file. A service with such keys keeps its name, and its number of replicas.
+	way                   Way    // how clients prefer to reach the service
+	extraKeys             string // additional Compose keys; edits never rename, scale or remove a service that has them
 }
 
 type mount struct {
-	source   string // the key of a volume, a path, serverFolder, or empty for an anonymous volume
-	path     string
-	name     string // of the volume in the Compose file
-	imported string // the write in the tar file of import_from
+	source   string // the key of a named volume, a relative path, a placeholder below, or empty for an anonymous volume
+	path     string // the mount point in the instance
+	name     string // the volume's explicit name in the Compose file, if any
+	imported string // the write that the volume's import_from archive contains, if any
 }
 
-// The sources that are no volumes.
+// Placeholders in mount.source for two folders on the server and for a network share. composeFile expands them.
 const (
 	serverFolder = "/SERVER_FOLDER"
 	albumFolder  = serverFolder + AlbumSuffix
 	share        = "/SHARE"
 )
 
+// isNamed reports whether the source is a named volume.
 func (m mount) isNamed() bool { return m.source != "" && !strings.Contains(m.source, "/") }
 
-// The repositories whose tag latest moves.
-var followed = []string{"life/media", "life/wiki"}
+// followedRepositories are the image repositories whose tag "latest" moves during the test.
+var followedRepositories = []string{"life/media", "life/wiki"}
 
-// tags lists the tags of the other repositories. life/keeper has a VOLUME at keeperPath.
-var tags = map[string]Flaw{"1.0.0": Sound, "1.1.0": Sound, "1.2.0": Late, "1.3.0": Broken}
+// flawByTag lists the fixed tags of the images life/plain and life/keeper, and when each of them fails its health checks.
+var flawByTag = map[string]Flaw{"1.0.0": Sound, "1.1.0": Sound, "1.2.0": Late, "1.3.0": Broken}
 
+// keeperPath is the VOLUME that the image life/keeper declares.
 const keeperPath = "/state"
 
-const joinsEdge = "{edge: {external: true}}"
+const externalEdgeNetwork = "{edge: {external: true}}"
 
-// catalog has the workloads as the user first writes them. door is a proxy for the others, with two replicas that roll. shop has each kind of
-// volume, and a published port. wiki lends its network. media has its data in a folder of the server, and blog in the VOLUME of its image.
-// photos has a folder that it may adopt, and books a PostgreSQL. notes uses the database of shop.
+// catalog lists the workloads in their initial form:
+//   - door is the proxy for the others, with two replicas and rolling updates.
+//   - shop has every kind of volume, and a published port.
+//   - wiki has a sidecar that shares the network namespace of its web service.
+//   - blog keeps its data in the VOLUME of its image.
+//   - media keeps its data in a folder on the server.
+//   - photos mounts a folder on the server that it may adopt, that is, copy into a volume.
+//   - books has a PostgreSQL database.
+//   - notes is an App that has shop's database as its upstream.
+//   - nas is a plain instance.
 var catalog = []workload{
 	{kind: stackType, name: "door", networks: "{default: {name: edge}}", services: []service{
-		{name: "proxy", repository: "life/plain", tag: "1.0.0", replicas: 2, keys: `ports: ["PROXY_PORT:8080"]`},
+		{name: "proxy", repository: "life/plain", tag: "1.0.0", replicas: 2, extraKeys: `ports: ["PROXY_PORT:8080"]`},
 	}},
-	{kind: stackType, name: "shop", networks: joinsEdge, backupTo: []string{"offsite"}, node: Nodes[1],
+	{kind: stackType, name: "shop", networks: externalEdgeNetwork, backupTo: []string{"offsite"}, node: Nodes[1],
 		files: map[string]string{"config/settings.yaml": "color: red\n", "config/app.db": "", "accounts.db": ""},
 		services: []service{
 			{name: "web", repository: "life/plain", tag: "1.0.0", replicas: 1, way: ByPort,
-				keys:   `container_name: shop-web, ports: ["SHOP_PORT:8080"], networks: [default, edge], depends_on: [db]`,
-				mounts: []mount{{source: "data", path: "/data"}, {source: "./config", path: "/config"}, {source: "./accounts.db", path: "/accounts.db"}}},
-			{name: "db", repository: "life/plain", tag: "1.0.0", replicas: 1, way: ByDependent, keys: `mac_address: "02:00:00:00:73:01"`,
+				extraKeys: `container_name: shop-web, ports: ["SHOP_PORT:8080"], networks: [default, edge], depends_on: [db]`,
+				mounts:    []mount{{source: "data", path: "/data"}, {source: "./config", path: "/config"}, {source: "./accounts.db", path: "/accounts.db"}}},
+			{name: "db", repository: "life/plain", tag: "1.0.0", replicas: 1, way: ByDependent, extraKeys: `mac_address: "02:00:00:00:73:01"`,
 				mounts: []mount{{source: "db", path: "/db"}, {source: "./accounts.db", path: "/accounts.db:ro"}}},
 		}},
-	{kind: stackType, name: "wiki", networks: joinsEdge, backupTo: []string{"offsite", "second"}, follows: true, services: []service{
-		{name: "web", repository: "life/wiki", tag: "latest", replicas: 1, way: ByProxy, keys: "container_name: wiki-web, networks: [edge]",
+	{kind: stackType, name: "wiki", networks: externalEdgeNetwork, backupTo: []string{"offsite", "second"}, followsTags: true, services: []service{
+		{name: "web", repository: "life/wiki", tag: "latest", replicas: 1, way: ByProxy, extraKeys: "container_name: wiki-web, networks: [edge]",
 			mounts: []mount{{source: "pages", path: "/pages"}, {source: "cache", path: "/tmp/cache"}}},
-		{name: "side", repository: "life/plain", tag: "1.0.0", replicas: 1, keys: sidecar},
+		{name: "side", repository: "life/plain", tag: "1.0.0", replicas: 1, extraKeys: sidecarKeys},
 	}},
 	{kind: stackType, name: "blog", backupTo: []string{"offsite"}, services: []service{
 		{name: "web", repository: "life/keeper", tag: "1.0.0", replicas: 2},
 	}},
-	{kind: stackType, name: "media", networks: joinsEdge, backupTo: []string{"offsite"}, follows: true, services: []service{
-		{name: "web", repository: "life/media", tag: "latest", replicas: 1, way: ByProxy, keys: "container_name: media-web, networks: [edge]",
+	{kind: stackType, name: "media", networks: externalEdgeNetwork, backupTo: []string{"offsite"}, followsTags: true, services: []service{
+		{name: "web", repository: "life/media", tag: "latest", replicas: 1, way: ByProxy, extraKeys: "container_name: media-web, networks: [edge]",
 			mounts: []mount{{source: serverFolder, path: Library}}},
 	}},
 	{kind: stackType, name: "photos", backupTo: []string{"offsite"}, services: []service{
-		{name: "web", repository: "life/plain", tag: "1.0.0", replicas: 1, keys: "stop_grace_period: 20s",
+		{name: "web", repository: "life/plain", tag: "1.0.0", replicas: 1, extraKeys: "stop_grace_period: 20s",
 			mounts: []mount{{source: albumFolder, path: Album}, {source: "thumbs", path: "/thumbs"}}},
 	}},
 	{kind: stackType, name: "books", backupTo: []string{"offsite"}, services: []service{
 		{name: "web", repository: "life/plain", tag: "1.0.0", replicas: 1, mounts: []mount{{source: "covers", path: "/covers"}}},
-		{name: database, repository: postgres, tag: firstMajor, replicas: 1, keys: "shm_size: 128m", mounts: []mount{{source: "tables", path: DatabasePath}}},
+		{name: database, repository: postgres, tag: firstMajor, replicas: 1, extraKeys: "shm_size: 128m",
+			mounts: []mount{{source: "tables", path: DatabasePath}}},
 	}},
 	{kind: appType, name: "notes", backupTo: []string{"offsite"}, services: []service{
 		{repository: "life/plain", tag: "1.0.0", replicas: 1, mounts: []mount{{source: "data", path: "/data"}}},
@@ -126,30 +139,31 @@ var catalog = []workload{
 	}},
 }
 
-// sidecar has the keys of a service that has neither a port nor a health check.
-const sidecar = `init: true, entrypoint: [sleep, 365d], network_mode: "service:web"`
+// sidecarKeys are the Compose keys of a sidecar, which has neither a port nor a health check.
+const sidecarKeys = `init: true, entrypoint: [sleep, 365d], network_mode: "service:web"`
 
-// otherName follows the name of a renamed workload or destination.
-const otherName = "2"
+// renameSuffix is appended to the name of a workload or backup destination to rename it. A second rename removes the suffix again.
+const renameSuffix = "2"
 
-// keyOf returns the name of the resource, which stays when the argument name changes.
-func keyOf(name string) string { return strings.TrimSuffix(name, otherName) }
+// keyOf returns the Terraform resource name for a workload or destination name. The resource name stays the same across a rename.
+func keyOf(name string) string { return strings.TrimSuffix(name, renameSuffix) }
 
-func renamed(name string) string {
+// alternateName returns the name after a rename: it adds or removes renameSuffix.
+func alternateName(name string) string {
 	if name == keyOf(name) {
-		return name + otherName
+		return name + renameSuffix
 	}
 	return keyOf(name)
 }
 
 func (w *workload) key() string { return keyOf(w.name) }
 
-// placeOf returns the index of a workload in catalog; -1 for any other name.
-func placeOf(name string) int {
+// catalogIndex returns the index of a workload in catalog, or -1 if name is not the name of a workload.
+func catalogIndex(name string) int {
 	return slices.IndexFunc(catalog, func(w workload) bool { return w.name == keyOf(name) })
 }
 
-// find returns nil if the home has no such resource.
+// find returns the workload with the given resource name, or nil.
 func (h *home) find(key string) *workload {
 	for _, w := range h.workloads {
 		if w.key() == key {
@@ -159,11 +173,11 @@ func (h *home) find(key string) *workload {
 	return nil
 }
 
-// put adds a copy of a workload, or replaces the one of the same resource. The copy uses only destinations that the home has.
+// put stores a copy of w, replacing any workload with the same resource name. Backup destinations that are not configured are dropped from the copy.
 func (h *home) put(w *workload) {
 	h.remove(w.key())
 	h.workloads = append(h.workloads, w.clone())
-	slices.SortFunc(h.workloads, func(a, b *workload) int { return placeOf(a.name) - placeOf(b.name) })
+	slices.SortFunc(h.workloads, func(a, b *workload) int { return catalogIndex(a.name) - catalogIndex(b.name) })
 	h.setDestinations(h.destinations)
 }
 
@@ -171,7 +185,7 @@ func (h *home) remove(key string) {
 	h.workloads = slices.DeleteFunc(h.workloads, func(w *workload) bool { return w.key() == key })
 }
 
-// setDestinations also adapts the workloads.
+// setDestinations sets the backup destinations. In each workload, it updates the references to renamed destinations and drops those to removed ones.
 func (h *home) setDestinations(names []string) {
 	h.destinations = names
 	for _, w := range h.workloads {
@@ -185,7 +199,7 @@ func (h *home) setDestinations(names []string) {
 	}
 }
 
-// upstreamOf returns nil if a workload has none.
+// upstreamOf returns the workload that w connects to, or nil.
 func (h *home) upstreamOf(w *workload) *workload {
 	if w.key() != "notes" {
 		return nil
@@ -224,10 +238,12 @@ func (w *workload) hasMountOf(source string) bool {
 	return slices.ContainsFunc(w.mounts(), func(m mount) bool { return m.source == source })
 }
 
+// hasVolumes reports whether the workload stores data in Incus volumes, as opposed to only in server folders or shares.
 func (w *workload) hasVolumes() bool {
 	isVolume := func(m mount) bool { return !strings.HasPrefix(m.source, "/") || (m.source == albumFolder && w.adopts) }
 	return slices.ContainsFunc(w.mounts(), isVolume) || slices.ContainsFunc(w.services, func(s service) bool { return s.repository == "life/keeper" })
 }
 
-// ownsLibrary reports whether the folder of the server has the workload's data. The others only note their starts there.
+// ownsLibrary reports whether the workload keeps its data in the server folder that is mounted at Library. Other workloads that mount this folder only
+// log their starts there.
 func ownsLibrary(name string) bool { return keyOf(name) == "media" }

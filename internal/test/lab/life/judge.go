@@ -13,37 +13,41 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// judge checks the rules that hold for each apply.
-func (l *life) judge(c Command, run Run, before sight) {
+// This file contains the invariants that are checked after every apply. A write is called live if it is in a mount of a workload's instance, where the
+// application can see it, and not just in a restore point or an unmounted volume.
+
+// checkInvariants checks the result of one apply, and ends the test if an invariant is violated. It also updates the user's knowledge and the clients'
+// routes. before is the server's state before the apply.
+func (l *life) checkInvariants(c Command, run Run, before observation) {
 	succeeded := c.succeeded(run)
 	for _, m := range run.messages() {
-		l.heard[m.Resource] = append(l.heard[m.Resource], m)
+		l.messagesSeen[m.Resource] = append(l.messagesSeen[m.Resource], m)
 	}
 	for _, key := range succeeded {
-		l.claimWhatArrives(key)
+		l.expectRestoredAndImportedWrites(key)
 	}
-	after := l.look()
+	after := l.observe()
 
-	l.noSecretIsShown(run)
-	l.noWarningIsFolded(run.Planned)
-	l.noWarningIsFolded(run.Applied)
-	l.failsOnlyForAReason(run)
-	l.noVersionIsForced(after)
-	l.judgePoints(run, before, after)
-	l.planSaysWhatHappens(c, run, before, after)
-	l.adoptedFolderStays(c, before, after)
-	l.sharesAreNamed(run)
-	l.databaseKeepsRunning(c, run, before, after)
-	l.noWriteIsLost(after)
-	if !run.Killed && !run.refused() {
-		l.noWriteLeavesWithoutAWord(c, run, after)
+	l.checkNoSecretShown(run)
+	l.checkNoWarningHidden(run.Planned)
+	l.checkNoWarningHidden(run.Applied)
+	l.checkFailuresExplained(run)
+	l.checkNoUnacceptedMajor(after)
+	l.checkRestorePoints(run, before, after)
+	l.checkPlanMatchesApply(c, run, before, after)
+	l.checkAdoptedFolderUnchanged(c, before, after)
+	l.checkSharesAnnounced(run)
+	l.checkDatabaseNotRestarted(c, run, before, after)
+	l.checkNoWriteLost(after)
+	if !run.Killed && !run.planFailed() {
+		l.checkRemovedWritesAnnounced(c, run, after)
 	}
 
-	l.remember(c, run, after)
-	l.clients.use(l.routes(after))
+	l.recordOutcome(c, run, after)
+	l.clients.setRoutes(l.routes(after))
 	for _, key := range succeeded {
 		if w := l.home.find(key); w != nil {
-			l.runsAsWritten(w, after)
+			l.checkRunsAsConfigured(w, after)
 		}
 	}
 	if l.t.Failed() {
@@ -51,8 +55,9 @@ func (l *life) judge(c Command, run Run, before sight) {
 	}
 }
 
-// claimWhatArrives adds the writes of an import and of a recovery to the clients' record.
-func (l *life) claimWhatArrives(key string) {
+// expectRestoredAndImportedWrites adds the writes that a successful apply has restored from a backup or imported from an archive to those that must not
+// be lost.
+func (l *life) expectRestoredAndImportedWrites(key string) {
 	w := l.home.find(key)
 	if w == nil {
 		return
@@ -60,114 +65,116 @@ func (l *life) claimWhatArrives(key string) {
 	if b := l.recovering[key]; b != nil {
 		for text := range b.writes {
 			if !w.hasVolumes() && !strings.Contains(text, Album) && !strings.Contains(text, Library) {
-				continue // it restores only its folders
+				continue // a workload without volumes only gets its server folders restored
 			}
-			l.clients.claim(text, w.name)
-			l.away[text] = l.away[text] || !b.live[text]
+			l.clients.expectWrite(text, w.name)
+			l.announcedRemovals[text] = l.announcedRemovals[text] || !b.live[text]
 		}
 	}
 	for _, m := range w.mounts() {
 		if m.imported != "" && !l.imported[m.imported] && !w.stopped {
 			l.imported[m.imported] = true
-			l.clients.claim(m.imported, w.name)
+			l.clients.expectWrite(m.imported, w.name)
 		}
 	}
 }
 
-// some returns the first of many writes.
-func some(texts []string) []string {
+// firstFew sorts texts and returns at most eight of them, to keep a failure message short.
+func firstFew(texts []string) []string {
 	slices.Sort(texts)
 	return texts[:min(len(texts), 8)]
 }
 
-// noWriteIsLost: each acknowledged write is in a volume or in a restore point.
-func (l *life) noWriteIsLost(now sight) {
-	owed := l.clients.record()
+// checkNoWriteLost checks that each acknowledged write is still in a volume, a server folder or a restore point.
+func (l *life) checkNoWriteLost(now observation) {
+	owed := l.clients.acknowledgedWrites()
 	var lost []string
-	for text := range now.owed {
-		if owed[text] != "" && !now.has(text) {
+	for text := range now.acknowledged {
+		if owed[text] != "" && !now.contains(text) {
 			lost = append(lost, text)
 		}
 	}
 	if len(lost) > 0 {
-		l.t.Errorf("%d acknowledged writes are lost, such as %s", len(lost), some(lost))
+		l.t.Errorf("%d acknowledged writes are lost, such as %s", len(lost), firstFew(lost))
 	}
 }
 
-// noWriteLeavesWithoutAWord: if data has left the running application, a plan or an error has said so.
-func (l *life) noWriteLeavesWithoutAWord(c Command, run Run, now sight) {
+// checkRemovedWritesAnnounced checks that if a write is no longer live, a plan or an error has told the user so.
+func (l *life) checkRemovedWritesAnnounced(c Command, run Run, now observation) {
 	succeeded := c.succeeded(run)
 	var silent []string
-	for text, owner := range now.owed {
+	for text, owner := range now.acknowledged {
 		key := keyOf(owner)
 		w := l.home.find(key)
 		unfinished := (l.interrupted[key] || l.poolIsFull) && !slices.Contains(succeeded, key)
+
 		switch {
 		case now.live[text]:
-			delete(l.away, text)
-		case l.away[text], !now.has(text):
-		case w == nil: // the plan shows a destroy
-			l.away[text] = true
-		case unfinished, len(now.instancesOf(w.name)) == 0 && w.name == owner:
-		case l.wasTold(key, text, now):
-			l.away[text] = true
+			delete(l.announcedRemovals, text)
+		case l.announcedRemovals[text], !now.contains(text): // already announced, or left to checkNoWriteLost
+		case w == nil: // the plan showed that the resource is destroyed
+			l.announcedRemovals[text] = true
+		case unfinished, len(now.instancesOf(w.name)) == 0 && w.name == owner: // checked after a later apply
+		case l.wasAnnounced(key, text, now):
+			l.announcedRemovals[text] = true
 		default:
 			silent = append(silent, text)
 		}
 	}
 	if len(silent) > 0 {
 		l.t.Errorf("%d writes have left their application without a word, such as %s, which is in %s",
-			len(silent), some(silent), now.holders(some(silent)[0]))
+			len(silent), firstFew(silent), now.locationsOf(firstFew(silent)[0]))
 	}
 }
 
-// announcements are the titles that tell of a change of all data.
-var announcements = regexp.MustCompile(`^(Data will be restored|The renamed \w+ starts without data)`)
+// wholeDataChangeTitle matches the titles of warnings that announce a change to all data of a workload.
+var wholeDataChangeTitle = regexp.MustCompile(`^(Data will be restored|The renamed \w+ starts without data)`)
 
-// wasTold reports whether a message of a resource was an announcement, or has named one of the places of a write.
-// The plan after an interrupted apply announces a restore point whose name it doesn't know.
-func (l *life) wasTold(key, text string, now sight) bool {
-	places := now.holders(text)
+// wasAnnounced reports whether a diagnostic of the resource since its last successful apply has announced a change to all data, or has named a volume or
+// restore point that contains the write. The plan after an interrupted apply announces a restore point without naming it, because the name is not known
+// yet. That counts too.
+func (l *life) wasAnnounced(key, text string, now observation) bool {
+	places := now.locationsOf(text)
 	inPoint := slices.ContainsFunc(places, func(name string) bool { return now.points[name] != nil })
-	for _, m := range l.heard[key] {
+	for _, m := range l.messagesSeen[key] {
 		if inPoint && strings.Contains(m.Text, "What was written since then is kept as a restore point") {
 			return true
 		}
 		words := strings.FieldsFunc(m.Text, func(r rune) bool { return strings.ContainsRune(" \n\"`,:;()/", r) })
-		names := func(word string) bool { return slices.Contains(places, strings.TrimSuffix(word, ".")) }
-		if announcements.MatchString(m.Title) || slices.ContainsFunc(words, names) {
+		isLocation := func(word string) bool { return slices.Contains(places, strings.TrimSuffix(word, ".")) }
+		if wholeDataChangeTitle.MatchString(m.Title) || slices.ContainsFunc(words, isLocation) {
 			return true
 		}
 	}
 	return false
 }
 
-// runsAsWritten: after a successful apply, all that should run serves, and nothing else runs.
-func (l *life) runsAsWritten(w *workload, now sight) {
+// checkRunsAsConfigured checks, after a successful apply, that exactly the configured replicas run, have their mounts and accept writes.
+func (l *life) checkRunsAsConfigured(w *workload, now observation) {
 	want, running := map[string]int{}, map[string]int{}
 	for _, s := range w.services {
-		if !w.stopped && (w.resting == "" || s.name != w.resting) {
+		if !w.stopped && (w.stoppedService == "" || s.name != w.stoppedService) {
 			want[s.name] = s.replicas
 		}
 	}
 	for _, i := range now.instancesOf(w.name) {
 		if i.Running() {
 			running[i.Config[app.KeyService]]++
-			l.hasItsMounts(w, i)
+			l.checkMounts(w, i)
 		}
 	}
-	if former := now.instancesOf(renamed(w.name)); len(former) > 0 {
+	if former := now.instancesOf(alternateName(w.name)); len(former) > 0 {
 		l.t.Errorf("%s is left of the former name of %s", former[0].Name, w.name)
 	}
 	if !maps.Equal(running, want) {
 		l.t.Errorf("%s runs the services %v, want %v", w.name, running, want)
 	}
 	if !w.stopped {
-		l.answers(w.name)
+		l.checkRoutesRespond(w.name)
 	}
 }
 
-func (l *life) hasItsMounts(w *workload, i incus.Instance) {
+func (l *life) checkMounts(w *workload, i incus.Instance) {
 	var paths []string
 	for _, device := range i.Devices {
 		paths = append(paths, device["path"])
@@ -181,10 +188,10 @@ func (l *life) hasItsMounts(w *workload, i incus.Instance) {
 	}
 }
 
-// answers checks each route of a workload.
-func (l *life) answers(owner string) {
-	const tries = 20 // a name may take a moment, and a program after a boot
-	for _, r := range l.clients.ways() {
+// checkRoutesRespond checks that a workload acknowledges a write on each of its routes. It checks nothing while the pool is full.
+func (l *life) checkRoutesRespond(owner string) {
+	const tries = 20 // a name may take a moment to resolve, and an application to start after a boot
+	for _, r := range l.clients.currentRoutes() {
 		answered := r.owner != owner || l.poolIsFull
 		for n := 0; n < tries && !answered; n++ {
 			answered = l.clients.send(r)
@@ -195,28 +202,28 @@ func (l *life) answers(owner string) {
 	}
 }
 
-// runsAsBefore: a reboot starts what has run, and nothing else.
-func (l *life) runsAsBefore(before, after sight) {
-	l.clients.use(l.routes(after))
+// checkRunsAsBefore checks that after a reboot or a node outage, the same instances run as before, and that no write is lost.
+func (l *life) checkRunsAsBefore(before, after observation) {
+	l.clients.setRoutes(l.routes(after))
 	for key, w := range l.applied {
 		if l.interrupted[key] {
 			continue
 		}
-		was, is := runningOf(before.instancesOf(w.name)), runningOf(after.instancesOf(w.name))
-		if !slices.Equal(was, is) {
-			l.t.Errorf("%s runs %q, but has run %q", w.name, is, was)
+		runningBefore, runningAfter := runningNames(before.instancesOf(w.name)), runningNames(after.instancesOf(w.name))
+		if !slices.Equal(runningBefore, runningAfter) {
+			l.t.Errorf("%s runs %q, but has run %q", w.name, runningAfter, runningBefore)
 		}
-		if len(is) > 0 {
-			l.answers(w.name)
+		if len(runningAfter) > 0 {
+			l.checkRoutesRespond(w.name)
 		}
 	}
-	l.noWriteIsLost(after)
+	l.checkNoWriteLost(after)
 	if l.t.Failed() {
 		l.t.FailNow()
 	}
 }
 
-func runningOf(instances []incus.Instance) (names []string) {
+func runningNames(instances []incus.Instance) (names []string) {
 	for _, i := range instances {
 		if i.Running() {
 			names = append(names, i.Name)
@@ -225,54 +232,57 @@ func runningOf(instances []incus.Instance) (names []string) {
 	return names
 }
 
-// noSecretIsShown looks for secretWord, also within the Base64 that HealthCheck prints.
-func (l *life) noSecretIsShown(run Run) {
-	encoded := base64.StdEncoding.EncodeToString([]byte("user:" + secretWord))[8:]
+// checkNoSecretShown searches all output for secretMarker, as plain text and in the Base64 form that HealthCheck prints.
+func (l *life) checkNoSecretShown(run Run) {
+	encoded := base64.StdEncoding.EncodeToString([]byte("user:" + secretMarker))[8:]
 	for line := range strings.Lines(run.String() + "\n" + run.Log) {
-		if strings.Contains(line, secretWord) || strings.Contains(line, encoded) {
+		if strings.Contains(line, secretMarker) || strings.Contains(line, encoded) {
 			l.t.Errorf("the output has a secret: %s", line)
 		}
 	}
 }
 
-// failsOnlyForAReason: what the plan has passed, the apply does, unless the life is in its way or the user has a choice to make.
-func (l *life) failsOnlyForAReason(run Run) {
+// checkFailuresExplained checks that an apply whose plan succeeded does not fail without a reason. Acceptable reasons are a fault that the test has
+// injected, a failure that the plan predicted, and an error that asks the user to make a choice.
+func (l *life) checkFailuresExplained(run Run) {
 	if run.Killed || l.poolIsFull {
 		return
 	}
 	for _, m := range run.Applied {
 		w := l.home.find(m.Resource)
-		foretold := run.warns(m.Resource, "Update will fail")
-		if m.Error && !hasAdvice(m) && !foretold && (w == nil || !l.hasTrouble(w)) {
+		predicted := run.hasMessage(m.Resource, "Update will fail")
+		if m.Error && !hasAdvice(m) && !predicted && (w == nil || !l.mayFail(w)) {
 			l.t.Errorf("%s has failed without a reason: %s", m.Resource, m.Title)
 		}
 	}
 }
 
-func (l *life) hasTrouble(w *workload) bool {
+// mayFail reports whether the test has given the workload's apply a reason to fail, such as a faulty image or a stopped upstream.
+func (l *life) mayFail(w *workload) bool {
 	flawed := slices.ContainsFunc(w.services, func(s service) bool {
 		if s.tag == "latest" {
 			return l.latest[s.repository].flaw != Sound
 		}
-		return cmp.Or(tags[s.tag], majors[s.tag]) != Sound
+		return cmp.Or(flawByTag[s.tag], flawByMajor[s.tag]) != Sound
 	})
 	upstream := l.home.upstreamOf(w)
 	lacksUpstream := upstream != nil && (upstream.stopped || l.interrupted[upstream.key()])
-	// The plan has no agent yet, so only the apply can compare the backup with the configuration.
-	unseen := l.recovering[w.key()] != nil
-	mayGetFlawedBuild := w.follows && strings.Contains(w.restorePoint, "interrupted-") // the build that has written that data
-	return flawed || mayGetFlawedBuild || lacksUpstream || unseen || l.interrupted[w.key()]
+	// On a new server, no backup agent exists at plan time, so only the apply can compare the backup with the configuration.
+	isRecovering := l.recovering[w.key()] != nil
+	// A restore point of an interrupted update brings back the build that wrote its data, which may be faulty.
+	mayGetFlawedBuild := w.followsTags && strings.Contains(w.restorePoint, "interrupted-")
+	return flawed || mayGetFlawedBuild || lacksUpstream || isRecovering || l.interrupted[w.key()]
 }
 
-// noVersionIsForced: a major version converts the data, so only the user starts it.
-func (l *life) noVersionIsForced(now sight) {
+// checkNoUnacceptedMajor checks that no major version has started unless the user accepted it, because a new major version converts the data.
+func (l *life) checkNoUnacceptedMajor(now observation) {
 	started := buildsIn(l.server.Folder(StartsFile))
 	for _, i := range now.instances {
 		started = append(started, BuildOf(i))
 	}
 	for _, b := range started {
 		number, _, _ := strings.Cut(b.Version, ".")
-		accepted := max(l.accepted[b.Repository], 1)
+		accepted := max(l.acceptedMajor[b.Repository], 1)
 		if major, _ := strconv.Atoi(number); major > accepted {
 			l.t.Errorf("%s %s has started on the data, but the user has accepted only version %d", b.Repository, b.Version, accepted)
 			return
@@ -280,13 +290,14 @@ func (l *life) noVersionIsForced(now sight) {
 	}
 }
 
-var anyDuration = regexp.MustCompile(`[0-9.]+ ?m?s\b`)
+var durationPattern = regexp.MustCompile(`[0-9.]+ ?m?s\b`)
 
-// noWarningIsFolded: the CLI shows only the first warning of each title.
-func (l *life) noWarningIsFolded(messages []Message) {
+// checkNoWarningHidden checks that warnings with the same title have the same text, apart from durations. The Terraform CLI shows only the first warning
+// with each title.
+func (l *life) checkNoWarningHidden(messages []Message) {
 	shown := map[string]string{}
 	for _, m := range messages {
-		text := anyDuration.ReplaceAllString(m.Text, "")
+		text := durationPattern.ReplaceAllString(m.Text, "")
 		if first, has := shown[m.Title]; has && first != text && !m.Error {
 			l.t.Errorf("two warnings have the title %q", m.Title)
 		}

@@ -9,73 +9,80 @@ import (
 	"time"
 )
 
-// life is the story of one home server.
+// life holds the state of one test run.
 type life struct {
 	Settings
-	memory
+	userKnowledge
 	t       *testing.T
 	server  Server
 	clients *clients
-	dice    *rand.Rand
+	rng     *rand.Rand
 
-	home       *home
-	names      int                // how many were made up
-	latest     map[string]release // what the followed tags refer to, by repository
-	accepted   map[string]int     // the highest major version that the user has asked for, by repository
-	imported   writes             // those of the tar files that an apply has imported
-	backups    []*saved           // all that the user has seen succeed, newest first
-	poolIsFull bool
-	drained    []string
+	home          *home
+	nameCount     int                // number of names that newName has generated
+	latest        map[string]release // the version behind the tag "latest", by image repository
+	acceptedMajor map[string]int     // the highest major version that the user has accepted, by image repository
+	imported      writes             // the writes in the import_from archives that have been imported
+	backups       []*knownBackup     // all successful backups, newest first
+	poolIsFull    bool
+	drained       []string // the provider's drain_nodes argument
 }
 
-// memory holds the user's knowledge of the present server. Its keys are the names of the resources.
-type memory struct {
-	joined      bool                 // the cluster has a fourth node
-	applied     map[string]*workload // as of the last apply that has succeeded
-	fallback    map[string]*workload // what the user returns to if a change is refused for good
-	interrupted map[string]bool      // the next apply may roll back
-	unused      map[string]bool      // no client has reached its volumes
-	excused     map[string]bool      // the user knows that its backups fail
-	heard       map[string][]Message // since the last apply that has succeeded
-	gone        map[string][]string  // the volumes that were lost with the former server, until a plan has named them
-	recovering  map[string]*saved
-	reported    map[string]bool // the headlines of the monitor that have not ended
-	sicknesses  int
-	missed      map[string]bool // the resources that were interrupted at the last backup
-	shrunk      map[string]bool // those of them that only the user can end
+// userKnowledge is what the simulated user knows about the current server. It is reset when the server is lost. Unless noted otherwise, its maps are
+// keyed by resource name.
+type userKnowledge struct {
+	nodeJoined     bool                    // a fourth node has joined the cluster
+	applied        map[string]*workload    // the configuration at the last successful apply
+	fallback       map[string]*workload    // the configuration to revert to if a change keeps being rejected
+	interrupted    map[string]bool         // an apply was killed or ran out of space, so the next one may roll back
+	volumesUnused  map[string]bool         // no client has reached the workload's volumes yet
+	backupMayFail  map[string]bool         // the user has reason to expect the workload's backups to fail
+	messagesSeen   map[string][]Message    // the diagnostics since the last successful apply
+	lostVolumes    map[string][]string     // the volumes that were lost with the previous server, until the next plan is checked
+	recovering     map[string]*knownBackup // the backup that the workload is being restored from after the loss of the server
+	openAlerts     map[string]bool         // the monitor's unresolved alerts, by headline
+	unhealthyCount int                     // how many Sick faults have been injected
+	missedBackup   map[string]bool         // the resources that were in an interrupted state at the last backup
+	dataLossAlerts map[string]bool         // the headlines of alerts about a shrunken backup, which only the user can resolve
 
-	away      writes            // those that have left their application, with a word
-	leftAfter map[string]string // the restore point from before shop-web last left a version, by that version
-	undone    map[string]bool   // the restore points of updates that were rolled back. ZFS leaves them on a spare volume for a while.
+	// announcedRemovals holds the writes that their application can no longer see, and of whose removal the user has been told.
+	announcedRemovals writes
+	// lastPointOfVersion maps a version of shop-web to the restore point that was taken before the last update away from that version.
+	lastPointOfVersion map[string]string
+	// rolledBackPoints holds the names of the restore points of updates that were rolled back. On ZFS, they remain on a separate volume for a while.
+	rolledBackPoints map[string]bool
 }
 
-func newMemory() memory {
-	return memory{
-		applied: map[string]*workload{}, fallback: map[string]*workload{}, interrupted: map[string]bool{}, heard: map[string][]Message{},
-		excused: map[string]bool{}, recovering: map[string]*saved{}, away: writes{}, leftAfter: map[string]string{}, undone: map[string]bool{},
-		unused: map[string]bool{}, reported: map[string]bool{}, shrunk: map[string]bool{},
+func newUserKnowledge() userKnowledge {
+	return userKnowledge{
+		applied: map[string]*workload{}, fallback: map[string]*workload{}, interrupted: map[string]bool{}, messagesSeen: map[string][]Message{},
+		backupMayFail: map[string]bool{}, recovering: map[string]*knownBackup{}, announcedRemovals: writes{},
+		lastPointOfVersion: map[string]string{}, rolledBackPoints: map[string]bool{},
+		volumesUnused: map[string]bool{}, openAlerts: map[string]bool{}, dataLossAlerts: map[string]bool{},
 	}
 }
 
-// Live draws a home and its events, and fails the test if the server breaks a rule of judge.go, effects.go, backups.go, troubles.go or nodes.go.
-func Live(t *testing.T, server Server, settings Settings, dice *rand.Rand) {
+// Live runs the test: it generates a random configuration, applies it, and runs settings.Events random events. It fails the test if an invariant is
+// violated. Most invariants are in judge.go, effects.go, backups.go, monitor.go and nodes.go.
+func Live(t *testing.T, server Server, settings Settings, rng *rand.Rand) {
 	t.Helper()
 	l := &life{
-		Settings: settings, memory: newMemory(), t: t, server: server, clients: newClients(server), dice: dice,
-		latest: map[string]release{}, accepted: map[string]int{}, imported: writes{},
+		Settings: settings, userKnowledge: newUserKnowledge(), t: t, server: server, clients: newClients(server), rng: rng,
+		latest: map[string]release{}, acceptedMajor: map[string]int{}, imported: writes{},
 	}
-	l.begin()
+	l.setUp()
 	for played := 0; played < l.Events; {
-		if l.drawEvent(played)(l) {
+		if l.randomEvent(played)(l) {
 			played++
-			l.clients.round()
-			l.listen("")
+			l.clients.writeRound()
+			l.checkReports("")
 		}
 	}
-	l.end()
+	l.finish()
 }
 
-func (l *life) drawEvent(played int) event {
+// randomEvent chooses the next event. played is the number of events that have run so far.
+func (l *life) randomEvent(played int) event {
 	switch {
 	case l.OfNodes && played%2 == 0:
 		return nodeEvents[played/2%len(nodeEvents)]
@@ -87,22 +94,23 @@ func (l *life) drawEvent(played int) event {
 	return pick(l, events...)
 }
 
-func (l *life) begin() {
-	for _, tag := range slices.Sorted(maps.Keys(tags)) {
-		l.server.Release(Build{Repository: "life/plain", Tag: tag, Version: tag, Flaw: tags[tag]})
-		l.server.Release(Build{Repository: "life/keeper", Tag: tag, Version: tag, Flaw: tags[tag], Volume: keeperPath})
+// setUp pushes the images, generates the initial configuration, applies it and takes the first backup.
+func (l *life) setUp() {
+	for _, tag := range slices.Sorted(maps.Keys(flawByTag)) {
+		l.server.Release(Build{Repository: "life/plain", Tag: tag, Version: tag, Flaw: flawByTag[tag]})
+		l.server.Release(Build{Repository: "life/keeper", Tag: tag, Version: tag, Flaw: flawByTag[tag], Volume: keeperPath})
 	}
-	for _, repository := range followed {
+	for _, repository := range followedRepositories {
 		l.push(repository, release{major: 1, flaw: Sound})
 	}
 	l.releaseDatabases()
 
 	l.home = &home{destinations: []string{"offsite", "second"}[:pick(l, 1, 1, 2)]}
-	first := l.dice.Perm(len(catalog))[:min(l.Workloads, len(catalog))]
+	first := l.rng.Perm(len(catalog))[:min(l.Workloads, len(catalog))]
 	if l.First != nil {
 		first = nil
 		for _, name := range l.First {
-			first = append(first, placeOf(name))
+			first = append(first, catalogIndex(name))
 		}
 	}
 	for _, n := range first {
@@ -111,30 +119,30 @@ func (l *life) begin() {
 	for _, w := range l.home.workloads {
 		l.t.Logf("the home has %s", w.name)
 		l.fallback[w.key()] = w.clone()
-		l.drawEdit(w, structure)
+		l.applyRandomEdit(w, structuralEdits)
 	}
 
-	l.server.Serve(l.clients.round)
-	l.settle(Command{})
-	l.clients.round()
+	l.server.Serve(l.clients.writeRound)
+	l.applyUntilSuccess(Command{})
+	l.clients.writeRound()
 	l.backUp(false)
 }
 
-// end checks that the whole home comes back into service and into its backups, whatever has happened.
-func (l *life) end() {
+// finish checks that all workloads can be started and backed up again, whatever has happened to them.
+func (l *life) finish() {
 	l.backUp(false)
 	l.t.Log("the last apply")
 	for _, w := range l.home.workloads {
 		w.stopped = false
-		w.resting = ""
+		w.stoppedService = ""
 	}
-	l.settle(Command{})
+	l.applyUntilSuccess(Command{})
 	l.backUp(false)
-	l.nothingIsOpen()
-	l.t.Logf("%d events; the clients have sent %d writes, and still have a claim to %d", l.Events, l.clients.sent, len(l.clients.record()))
+	l.checkNoOpenAlerts()
+	l.t.Logf("%d events; the clients have sent %d writes, and still have a claim to %d", l.Events, l.clients.sent, len(l.clients.acknowledgedWrites()))
 }
 
-// release is a version of a followed tag.
+// release is an image version that is pushed under the tag "latest".
 type release struct {
 	major, minor int
 	flaw         Flaw
@@ -144,13 +152,14 @@ func (r release) String() string { return fmt.Sprintf("%d.%d.0", r.major, r.mino
 
 func (r release) nextMinor() release { return release{r.major, r.minor + 1, Sound} }
 
+// push moves the tag "latest" of an image repository to r.
 func (l *life) push(repository string, r release) {
 	l.latest[repository] = r
 	l.server.Release(Build{Repository: repository, Tag: "latest", Version: r.String(), Flaw: r.flaw})
 }
 
-// lockTime is how long the locks of a killed apply last.
-const lockTime = 2 * time.Minute
+// lockTTL is how long it takes for the locks of a killed apply to expire.
+const lockTTL = 2 * time.Minute
 
 func (l *life) must(err error) {
 	if err != nil {
@@ -158,6 +167,6 @@ func (l *life) must(err error) {
 	}
 }
 
-func (l *life) oneIn(n int) bool { return l.dice.IntN(n) == 0 }
+func (l *life) oneIn(n int) bool { return l.rng.IntN(n) == 0 }
 
-func pick[T any](l *life, all ...T) T { return all[l.dice.IntN(len(all))] }
+func pick[T any](l *life, all ...T) T { return all[l.rng.IntN(len(all))] }

@@ -6,20 +6,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// This file has what happens to the nodes of a cluster, and the rules for that.
+// This file contains the events and invariants for the nodes of a cluster: draining, outages, moving data and adding a node.
 
-// Cluster is a Server with the Nodes.
+// Cluster is implemented by a Server that consists of the Nodes.
 type Cluster interface {
-	// TakeAway returns when the cluster has noticed that a node is absent, and back when the node serves again.
+	// TakeAway makes a node unavailable, and returns once the cluster has noticed. Calling back restores the node and waits until it serves again.
 	TakeAway(node string, how Absence) (back func())
 	// Join adds a node.
 	Join(node string)
 }
 
-// Absence is how a node is absent.
+// Absence is the way in which a node becomes unavailable.
 type Absence string
 
-// The absences.
+// The kinds of node outage.
 const (
 	Dies       Absence = "dies"
 	IsCutOff   Absence = "is cut off"
@@ -27,54 +27,56 @@ const (
 	Maintained Absence = "is evacuated and reboots"
 )
 
-var nodeEvents = []event{(*life).drainNode, (*life).moveAround, (*life).missNode, (*life).giveUpNode, (*life).joinNode}
+var nodeEvents = []event{(*life).drainNode, (*life).moveDataTwice, (*life).applyDuringOutage, (*life).drainDeadNode, (*life).joinNode}
 
-// drainNode follows the recipe for maintenance. What stays on the node must have been named.
+// drainNode follows the procedure for node maintenance: drain the node, evacuate and reboot it, and remove it from drain_nodes again. The plan must
+// mention every instance that keeps running on the drained node.
 func (l *life) drainNode() bool {
 	node := pick(l, Nodes...)
 	l.t.Logf("%s is drained", node)
-	l.settle(Command{})
+	l.applyUntilSuccess(Command{})
 	l.drained = []string{node}
 	if l.oneIn(4) {
-		l.applyOnce(Command{KillAt: 1 + l.dice.IntN(45)})
+		l.applyOnce(Command{KillAt: 1 + l.rng.IntN(45)})
 	}
-	l.settle(Command{})
+	l.applyUntilSuccess(Command{})
 
-	said := l.applyOnce(Command{}).String()
-	for _, i := range l.look().instances {
-		isNamed := strings.Contains(said, i.Name+" stays on node "+node) || strings.Contains(said, i.Config[app.KeyService]+" stays on node "+node)
+	output := l.applyOnce(Command{}).String()
+	for _, i := range l.observe().instances {
+		isNamed := strings.Contains(output, i.Name+" stays on node "+node) || strings.Contains(output, i.Config[app.KeyService]+" stays on node "+node)
 		if i.Location == node && i.Running() && !isNamed {
-			l.t.Fatalf("%s still runs on %s, and the plan doesn't say so:\n%s", i.Name, node, said)
+			l.t.Fatalf("%s still runs on %s, and the plan doesn't say so:\n%s", i.Name, node, output)
 		}
 	}
 
-	l.whileAway(node, Maintained)
+	l.checkOutage(node, Maintained)
 	l.drained = nil
-	l.settle(Command{})
+	l.applyUntilSuccess(Command{})
 	return true
 }
 
-// missNode has a nightly apply while a node is absent.
-func (l *life) missNode() bool {
-	l.settle(Command{})
-	l.whileAway(pick(l, Nodes...), pick(l, Dies, IsCutOff, Evacuated, Maintained))
+// applyDuringOutage runs an apply without changes while a random node is unavailable.
+func (l *life) applyDuringOutage() bool {
+	l.applyUntilSuccess(Command{})
+	l.checkOutage(pick(l, Nodes...), pick(l, Dies, IsCutOff, Evacuated, Maintained))
 	return true
 }
 
-// whileAway: an apply without a change succeeds, and a node that returns serves again without another one.
-func (l *life) whileAway(node string, how Absence) {
+// checkOutage takes a node out of service and brings it back. It checks that an apply without changes succeeds in between, and that the node's instances
+// then serve again without another apply.
+func (l *life) checkOutage(node string, how Absence) {
 	l.t.Logf("%s %s", node, how)
-	before := l.look()
+	before := l.observe()
 	back := l.server.(Cluster).TakeAway(node, how)
 	l.applyWithoutNode()
 	back()
-	l.runsAsBefore(before, l.look())
+	l.checkRunsAsBefore(before, l.observe())
 }
 
-// giveUpNode drains a dead node, which then returns. The user restores no backup, so no write may be lost.
-func (l *life) giveUpNode() bool {
+// drainDeadNode drains a node that is offline, and then brings the node back. The user restores no backup, so no write may be lost.
+func (l *life) drainDeadNode() bool {
 	node, how := pick(l, Nodes...), pick(l, Dies, IsCutOff)
-	l.settle(Command{})
+	l.applyUntilSuccess(Command{})
 	l.t.Logf("%s %s, and is drained", node, how)
 	back := l.server.(Cluster).TakeAway(node, how)
 	l.drained = []string{node}
@@ -82,45 +84,47 @@ func (l *life) giveUpNode() bool {
 
 	back()
 	l.drained = nil
-	l.settle(Command{})
+	l.applyUntilSuccess(Command{})
 	return true
 }
 
-// applyWithoutNode is applyOnce while the judge can't see all volumes.
+// applyWithoutNode runs an apply that must succeed while a node is unavailable. Unlike applyOnce, it skips most invariants, because the volumes on that
+// node cannot be read.
 func (l *life) applyWithoutNode() {
-	l.server.Wait(lockTime)
+	l.server.Wait(lockTTL)
 	run := l.server.Apply(Command{Resources: l.resources(), Drained: l.drained})
 	l.t.Logf("  apply without the node: %s", run.outcome())
-	l.noSecretIsShown(run)
+	l.checkNoSecretShown(run)
 	if run.failed() {
 		l.t.Fatalf("a node that is absent has made the apply fail:\n%s", run)
 	}
 }
 
-// moveAround moves the data of a stack twice.
-func (l *life) moveAround() bool {
+// moveDataTwice moves the data of the stack shop to another node, twice. It adds the stack first if necessary.
+func (l *life) moveDataTwice() bool {
 	if l.home.find("shop") == nil {
 		l.t.Log("shop is added")
-		l.home.put(&catalog[placeOf("shop")])
+		l.home.put(&catalog[catalogIndex("shop")])
 		l.fallback["shop"] = l.home.find("shop").clone()
-		l.settle(Command{})
+		l.applyUntilSuccess(Command{})
 	}
 	for range 2 {
 		before, w := l.home.clone(), l.home.find("shop")
-		l.drawEdit(w, []edit{moveData})
-		l.try(before, Command{Target: w.key()})
+		l.applyRandomEdit(w, []edit{moveData})
+		l.tryChange(before, Command{Target: w.key()})
 	}
 	return true
 }
 
+// joinNode adds a fourth node to the cluster, at most once.
 func (l *life) joinNode() bool {
-	if l.joined {
+	if l.nodeJoined {
 		return false
 	}
 	l.t.Log("a node joins")
-	l.settle(Command{})
-	l.joined = true
+	l.applyUntilSuccess(Command{})
+	l.nodeJoined = true
 	l.server.(Cluster).Join("m4")
-	l.settle(Command{})
+	l.applyUntilSuccess(Command{})
 	return true
 }

@@ -5,7 +5,9 @@ import (
 	"strings"
 )
 
-// Covered returns the resources that a command applies: its target with those that it depends on, or all.
+// This file interprets the result of an apply: which resources it covered, which of them succeeded, and which diagnostics it produced.
+
+// Covered returns the resources that the command applies: the target and its dependencies, or all resources if there is no target.
 func (c Command) Covered() []Resource {
 	needed := []string{c.Target}
 	for _, r := range slices.Backward(c.Resources) {
@@ -17,14 +19,14 @@ func (c Command) Covered() []Resource {
 	return slices.DeleteFunc(slices.Clone(c.Resources), func(r Resource) bool { return !slices.Contains(needed, r.Name) })
 }
 
-// succeeded returns the names of the resources that a run of the command has applied to the end.
+// succeeded returns the names of the resources that run applied successfully. A resource is skipped if one of its dependencies failed.
 func (c Command) succeeded(run Run) (names []string) {
-	if run.Killed || run.refused() {
+	if run.Killed || run.planFailed() {
 		return nil
 	}
 	for _, r := range c.Covered() {
-		waited := slices.ContainsFunc(r.After, func(name string) bool { return !slices.Contains(names, name) })
-		if !waited && !run.failedFor(r.Name) {
+		skipped := slices.ContainsFunc(r.After, func(name string) bool { return !slices.Contains(names, name) })
+		if !skipped && !run.failedFor(r.Name) {
 			names = append(names, r.Name)
 		}
 	}
@@ -43,15 +45,17 @@ func (r Run) failedFor(resource string) bool {
 	return slices.ContainsFunc(r.errors(), func(m Message) bool { return m.Resource == resource })
 }
 
-func (r Run) warns(resource, title string) bool {
+// hasMessage reports whether the resource has a warning or an error whose title begins with title.
+func (r Run) hasMessage(resource, title string) bool {
 	return slices.ContainsFunc(r.messages(), func(m Message) bool { return m.Resource == resource && strings.HasPrefix(m.Title, title) })
 }
 
-// refused reports whether the plan has failed.
-func (r Run) refused() bool {
+// planFailed reports whether the plan has an error, in which case nothing was applied.
+func (r Run) planFailed() bool {
 	return slices.ContainsFunc(r.Planned, func(m Message) bool { return m.Error })
 }
 
+// outcome summarizes the run in one line, for the test log.
 func (r Run) outcome() string {
 	if r.Killed {
 		return "killed"

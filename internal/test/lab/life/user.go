@@ -10,62 +10,64 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// This file is the user, who applies, and does what the errors say.
+// This file simulates the user, who runs `terraform apply`, follows the advice in the error messages, and reverts changes that are rejected.
 
-// mostApplies is how often the user applies for one change.
-const mostApplies = 8
+// maxApplies is the maximum number of applies that the user attempts for one change.
+const maxApplies = 8
 
-// try applies a change of the home. One in five is killed. The user undoes a change that the plan refuses, and a version that fails.
-func (l *life) try(before *home, c Command) {
+// tryChange applies a change to the configuration, and usually follows the advice in any errors. The apply need not succeed, and one in five is set up
+// to be killed. Afterwards, the user reverts to the configuration before if every plan failed, and moves away from faulty images.
+func (l *life) tryChange(before *home, c Command) {
 	if l.oneIn(5) {
-		c.KillAt = 1 + l.dice.IntN(45)
+		c.KillAt = 1 + l.rng.IntN(45)
 	}
 	run := l.applyOnce(c)
-	untouched := run.refused()
-	for applies := 1; applies < mostApplies && !run.Killed && !l.oneIn(4) && l.followAdvice(run, &c); applies++ {
-		if !run.refused() {
+	onlyPlansFailed := run.planFailed()
+	for applies := 1; applies < maxApplies && !run.Killed && !l.oneIn(4) && l.followAdvice(run, &c); applies++ {
+		if !run.planFailed() {
 			c.Replace = ""
 		}
 		run = l.applyOnce(c)
-		untouched = untouched && run.refused()
+		onlyPlansFailed = onlyPlansFailed && run.planFailed()
 	}
 
-	if untouched {
+	if onlyPlansFailed {
 		l.home = before
 	}
 	for _, w := range l.home.workloads {
 		w.restorePoint = ""
 		for n, s := range w.services {
-			if flaw, known := tags[s.tag]; known && flaw != Sound {
+			if flaw, known := flawByTag[s.tag]; known && flaw != Sound {
 				w.services[n].tag = "1.1.0"
 			}
-			if majors[s.tag] == Broken {
+			if flawByMajor[s.tag] == Broken {
 				w.services[n].tag = before.find(w.key()).database().tag
 			}
 		}
 	}
 }
 
-// settle applies the whole home until that succeeds. Each error before must say what to do, or refuse a change that the user can give up.
-func (l *life) settle(c Command) {
-	for _, repository := range followed {
+// applyUntilSuccess applies the whole configuration until that succeeds, after replacing faulty builds of followed tags. It ends the test unless each
+// failure comes with advice, or rejects a change that the user can revert.
+func (l *life) applyUntilSuccess(c Command) {
+	for _, repository := range followedRepositories {
 		if r := l.latest[repository]; r.flaw != Sound {
 			l.push(repository, r.nextMinor())
 		}
 	}
 
 	var run Run
-	for range mostApplies {
+	for range maxApplies {
 		interrupted := l.isInterrupted()
 		run = l.applyOnce(c)
 		if !run.failed() {
 			return
 		}
-		if !run.refused() {
+		if !run.planFailed() {
 			c.Imports = nil
 		}
-		repeats := interrupted && asksToApplyAgain(run)
-		if !l.followAdvice(run, &c) && !l.giveUp(run) && !repeats {
+		mayRetry := interrupted && asksToApplyAgain(run)
+		if !l.followAdvice(run, &c) && !l.revertRejectedChanges(run) && !mayRetry {
 			break
 		}
 	}
@@ -76,11 +78,11 @@ func asksToApplyAgain(run Run) bool {
 	return strings.Contains(strings.ToLower(textOf(run.errors())), "apply again")
 }
 
-// giveUp returns each refused workload to its fallback. It reports whether there was one.
-func (l *life) giveUp(run Run) (done bool) {
+// revertRejectedChanges resets each workload whose change was rejected to its last working configuration. It reports whether it reset any.
+func (l *life) revertRejectedChanges(run Run) (done bool) {
 	for _, m := range run.errors() {
 		w := l.home.find(m.Resource)
-		former := cmp.Or(l.fallback[m.Resource], l.applied[m.Resource]) // one that was created stopped has no fallback
+		former := cmp.Or(l.fallback[m.Resource], l.applied[m.Resource]) // a workload that was created stopped has no fallback
 		if !isRefusal(m) || w == nil || former == nil {
 			continue
 		}
@@ -98,6 +100,7 @@ func (l *life) giveUp(run Run) (done bool) {
 
 func isRefusal(m Message) bool { return strings.HasPrefix(m.Title, "Change refused") }
 
+// Patterns for the advice in the provider's error messages.
 var (
 	adviceToStartEmpty  = regexp.MustCompile(`overrides = \{ "([^"]+)" = \{ start_empty = \["([^"]+)"\]`)
 	adviceWithoutBackup = regexp.MustCompile(`has none of its volumes|If the folder still has its files`)
@@ -109,22 +112,24 @@ const (
 	adviceToChoose = "Set backup.restore to the ID that you want"
 )
 
+// hasAdvice reports whether an error asks the user to set start_empty, to choose a backup, or to import the resource.
 func hasAdvice(m Message) bool {
 	has := func(advice string) bool { return strings.Contains(m.Text, advice) }
 	return adviceToStartEmpty.MatchString(m.Text) || adviceToRestore.MatchString(m.Text) || has(adviceToImport) || has(adviceToChoose)
 }
 
-// followAdvice reports whether an error has told the user what to change.
+// followAdvice changes the configuration or the command c as the errors of run advise. It reports whether there was any advice to follow.
 func (l *life) followAdvice(run Run, c *Command) (done bool) {
 	for _, m := range run.errors() {
-		if w := l.home.find(m.Resource); w != nil && l.follow(m, w, c) {
+		if w := l.home.find(m.Resource); w != nil && l.followAdviceOf(m, w, c) {
 			done = true
 		}
 	}
 	return done
 }
 
-func (l *life) follow(m Message, w *workload, c *Command) bool {
+// followAdviceOf follows the advice in one error about w, and reports whether it recognized any.
+func (l *life) followAdviceOf(m Message, w *workload, c *Command) bool {
 	upstream := l.home.upstreamOf(w)
 	switch {
 	case adviceToStartEmpty.MatchString(m.Text):
@@ -139,7 +144,7 @@ func (l *life) follow(m Message, w *workload, c *Command) bool {
 		w.restore = l.chooseBackup(m, w)
 	case adviceToRestore.MatchString(m.Text):
 		w.restore = adviceToRestore.FindStringSubmatch(m.Text)[1]
-	case adviceWithoutBackup.MatchString(m.Text) && l.recovering[w.key()] == nil: // this error or an earlier one has offered that
+	case adviceWithoutBackup.MatchString(m.Text) && l.recovering[w.key()] == nil: // this error or an earlier one has suggested "none"
 		w.restore = "none"
 	case upstream != nil && upstream.stopped && strings.Contains(m.Text, upstream.name+"-db"):
 		upstream.stopped = false
@@ -149,7 +154,7 @@ func (l *life) follow(m Message, w *workload, c *Command) bool {
 	return true
 }
 
-// chooseBackup returns the newest of the backups that an error lists.
+// chooseBackup returns the ID of the newest backup that the error lists.
 func (l *life) chooseBackup(m Message, w *workload) string {
 	for _, b := range l.server.Backups(l.destination(w.backupTo[0])) {
 		if b.Owner == w.name && strings.Contains(m.Text, b.ID) {
@@ -160,64 +165,65 @@ func (l *life) chooseBackup(m Message, w *workload) string {
 	return ""
 }
 
-// applyOnce applies the home, and judges the outcome.
+// applyOnce runs one apply of the current configuration and checks the invariants.
 func (l *life) applyOnce(c Command) Run {
-	l.server.Wait(lockTime)
+	l.server.Wait(lockTTL)
 	l.writeFiles()
 	c.Resources = l.resources()
 	c.Drained = l.drained
-	before := l.look()
+	before := l.observe()
 	l.acceptNewInstallations(c, before)
-	l.clients.use(l.routes(before))
+	l.clients.setRoutes(l.routes(before))
 
 	run := l.server.Apply(c)
 	l.t.Logf("  apply %q (imports %q, kill at %d): %s", c.Target, c.Imports, c.KillAt, run.outcome())
 
-	l.judge(c, run, before)
+	l.checkInvariants(c, run, before)
 	return run
 }
 
-// acceptNewInstallations: whoever installs a tag without data or a backup asks for its present version. A killed installation can leave
-// volumes that no client has reached.
-func (l *life) acceptNewInstallations(c Command, now sight) {
+// acceptNewInstallations marks the current major version of a followed tag as accepted if the command installs the workload from scratch, without data
+// or a backup. Volumes that a killed installation left behind don't count as data, as long as no client has reached them.
+func (l *life) acceptNewInstallations(c Command, now observation) {
 	for _, r := range c.Covered() {
 		w := l.home.find(r.Name)
 		if w == nil || slices.ContainsFunc(now.instancesOf(w.name), isActive) || l.recovering[r.Name] != nil {
 			continue
 		}
 		if !now.hasVolumeOf(w.name) {
-			l.unused[r.Name] = true
+			l.volumesUnused[r.Name] = true
 		}
-		if !w.follows || !l.unused[r.Name] {
+		if !w.followsTags || !l.volumesUnused[r.Name] {
 			continue
 		}
 		repository := w.services[0].repository
-		l.accepted[repository] = l.latest[repository].major
+		l.acceptedMajor[repository] = l.latest[repository].major
 	}
 }
 
-// mayHaveClients: the volumes of an App's first candidate are deleted with it.
+// mayHaveClients reports whether clients may have written data through an instance. The first candidate of an App doesn't count until it is promoted,
+// because its volumes are deleted with it.
 func mayHaveClients(i incus.Instance) bool { return isActive(i) || i.Config[app.KeyStack] != "" }
 
-// remember records the outcome of a run.
-func (l *life) remember(c Command, run Run, now sight) {
+// recordOutcome updates the user's knowledge after an apply.
+func (l *life) recordOutcome(c Command, run Run, now observation) {
 	succeeded := c.succeeded(run)
 	for _, r := range c.Covered() {
 		w := l.home.find(r.Name)
 		if w == nil || slices.ContainsFunc(now.instancesOf(w.name), mayHaveClients) {
-			delete(l.unused, r.Name)
+			delete(l.volumesUnused, r.Name)
 		}
 
 		switch {
 		case run.Killed, l.poolIsFull && len(run.Applied) > 0 && !slices.Contains(succeeded, r.Name):
 			l.interrupted[r.Name] = true
-			l.excused[r.Name] = true
-		case slices.Contains(succeeded, r.Name) && (w == nil || !w.stopped): // a stop ends no interrupted update
+			l.backupMayFail[r.Name] = true
+		case slices.Contains(succeeded, r.Name) && (w == nil || !w.stopped): // stopping does not finish an interrupted update
 			l.interrupted[r.Name] = false
-			l.excused[r.Name] = false
+			l.backupMayFail[r.Name] = false
 		case slices.Contains(succeeded, r.Name) && l.applied[r.Name] != nil && !l.applied[r.Name].stopped:
-			hadNoBackup := len(w.backupTo) == 0 && l.interrupted[r.Name] // so there was nothing to warn of
-			l.excused[r.Name] = hadNoBackup || run.warns(r.Name, "No backup until the next start")
+			hadNoBackup := len(w.backupTo) == 0 && l.interrupted[r.Name] // so the provider had no reason to warn
+			l.backupMayFail[r.Name] = hadNoBackup || run.hasMessage(r.Name, "No backup until the next start")
 		}
 	}
 
@@ -226,7 +232,7 @@ func (l *life) remember(c Command, run Run, now sight) {
 		if w == nil {
 			continue
 		}
-		delete(l.heard, key)
+		delete(l.messagesSeen, key)
 		delete(l.recovering, key)
 		w.restorePoint = ""
 		w.restore = ""

@@ -11,34 +11,38 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// backupPoint begins the name of a backup in restore_point, and of the temporary snapshots of its download.
-const backupPoint = "backup."
+// This file reads the state of the server, to find out which volumes and restore points contain which writes, and derives the routes over which clients
+// can currently write.
 
-// keptVolume begins the name of a volume with what a service has written during a move that failed.
-const keptVolume = "old-"
+// backupPointPrefix is the prefix of a backup's ID in the restore_point argument, and of the temporary snapshots made while it is downloaded.
+const backupPointPrefix = "backup."
+
+// keptVolumePrefix is the name prefix of a volume that preserves the data that a service wrote during a failed move to another node.
+const keptVolumePrefix = "old-"
 
 // rowsFile is the file in each mount to which clients write.
 const rowsFile = "rows"
 
-// sight is the server at one moment.
-type sight struct {
-	owed      map[string]string // the clients' record, from just before
-	instances []incus.Instance  // of the workloads
-	live      writes            // in the mounts of these instances
-	volumes   map[string]writes // those of the workloads by their names, and the folder of the server
-	points    map[string]writes // the snapshots and the kept volumes, by their names
-	album     string            // what the rows in that folder are
-	version   string            // of shop-web
+// observation is the state of the server at one moment.
+type observation struct {
+	acknowledged map[string]string // the writes that were acknowledged before the server was read, each with its workload
+	instances    []incus.Instance  // the instances of the workloads
+	live         writes            // the writes in the mounts of these instances, where the applications can see them
+	volumes      map[string]writes // the writes in each workload volume (by name) and server folder (by path)
+	points       map[string]writes // the writes in each restore point, that is, snapshot or kept volume, by name
+	albumContent string            // the content of rowsFile in the server folder that may be adopted
+	shopVersion  string            // the version that the instance shop-web runs
 }
 
-func (l *life) look() sight {
-	s := sight{owed: l.clients.record(), live: writes{}, volumes: map[string]writes{}, points: map[string]writes{}}
+// observe reads the current state of the server.
+func (l *life) observe() observation {
+	s := observation{acknowledged: l.clients.acknowledgedWrites(), live: writes{}, volumes: map[string]writes{}, points: map[string]writes{}}
 	for _, i := range l.server.Instances() {
-		if placeOf(ownerOf(i.Config)) >= 0 {
+		if catalogIndex(ownerOf(i.Config)) >= 0 {
 			s.instances = append(s.instances, i)
 		}
 		if i.Name == "shop-web" {
-			s.version = BuildOf(i).Version
+			s.shopVersion = BuildOf(i).Version
 		}
 	}
 
@@ -47,21 +51,24 @@ func (l *life) look() sight {
 		maps.Copy(s.live, s.volumes[l.ServerFolder])
 	}
 
-	s.album = l.albumRows()
-	s.volumes[l.album()] = writesIn(s.album)
+	s.albumContent = l.albumRows()
+	s.volumes[l.albumPath()] = writesIn(s.albumContent)
 	if slices.ContainsFunc(s.instances, l.mountsAlbum) {
-		maps.Copy(s.live, s.volumes[l.album()])
+		maps.Copy(s.live, s.volumes[l.albumPath()])
 	}
 
 	for _, c := range l.server.Copies() {
 		owner, _, _ := strings.Cut(c.Volume.Name, "-")
-		tagged, _, _ := strings.Cut(ownerOf(c.Volume.Config), "-") // that of a replica has the App of its service
+		tagged, _, _ := strings.Cut(ownerOf(c.Volume.Config), "-") // a replica's volume is tagged with <stack>-<service>
+		// The name and the tag must agree, which excludes clones and volumes that only archive snapshots.
+		isWorkloadData := catalogIndex(owner) >= 0 && tagged == owner && c.Volume.Config[app.KeyLog] == ""
+
 		switch {
 		case c.Snapshot != "":
 			addTo(s.points, c.Snapshot, c.Content)
-		case strings.HasPrefix(c.Volume.Name, keptVolume):
+		case strings.HasPrefix(c.Volume.Name, keptVolumePrefix):
 			addTo(s.points, c.Volume.Name, c.Content)
-		case placeOf(owner) >= 0 && tagged == owner && c.Volume.Config[app.KeyLog] == "": // no spare, and no clone
+		case isWorkloadData:
 			addTo(s.volumes, c.Volume.Name, c.Content)
 			if s.mounts(c.Volume) {
 				s.live.addFrom(c.Content)
@@ -78,12 +85,13 @@ func addTo(places map[string]writes, name, content string) {
 	places[name].addFrom(content)
 }
 
-// ownerOf returns the name of the workload with an instance or a volume.
+// ownerOf returns the name of the stack or App that an instance or volume belongs to, given its config.
 func ownerOf(config map[string]string) string {
 	return cmp.Or(config[app.KeyStack], config[app.KeyApp])
 }
 
-func (s sight) mounts(v incus.StorageVolume) bool {
+// mounts reports whether an instance on the volume's node mounts the volume or a part of it.
+func (s observation) mounts(v incus.StorageVolume) bool {
 	for _, i := range s.instances {
 		for _, device := range i.Devices {
 			source, _, _ := strings.Cut(device["source"], "/")
@@ -95,22 +103,24 @@ func (s sight) mounts(v incus.StorageVolume) bool {
 	return false
 }
 
-func (s sight) instancesOf(owner string) []incus.Instance {
+func (s observation) instancesOf(owner string) []incus.Instance {
 	return slices.DeleteFunc(slices.Clone(s.instances), func(i incus.Instance) bool { return ownerOf(i.Config) != owner })
 }
 
+// isActive reports whether an instance has been promoted, as opposed to being a candidate, for example.
 func isActive(i incus.Instance) bool { return i.Config[app.KeyPhase] == string(app.Active) }
 
+// namesOf returns the sorted names of the volumes or restore points in places that belong to the workload owner.
 func namesOf(places map[string]writes, owner string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(places)), func(name string) bool { return !strings.HasPrefix(name, owner+"-") })
 }
 
-func (s sight) pointsOf(owner string) []string { return namesOf(s.points, owner) }
+func (s observation) pointsOf(owner string) []string { return namesOf(s.points, owner) }
 
-func (s sight) hasVolumeOf(owner string) bool { return len(namesOf(s.volumes, owner)) > 0 }
+func (s observation) hasVolumeOf(owner string) bool { return len(namesOf(s.volumes, owner)) > 0 }
 
-// holders returns the names of the volumes and the restore points that have a write.
-func (s sight) holders(text string) (names []string) {
+// locationsOf returns the names of the volumes and restore points that contain a write.
+func (s observation) locationsOf(text string) (names []string) {
 	for _, places := range []map[string]writes{s.volumes, s.points} {
 		for name, has := range places {
 			if has[text] {
@@ -121,16 +131,16 @@ func (s sight) holders(text string) (names []string) {
 	return names
 }
 
-func (s sight) has(text string) bool { return s.live[text] || len(s.holders(text)) > 0 }
+func (s observation) contains(text string) bool { return s.live[text] || len(s.locationsOf(text)) > 0 }
 
-// routes returns a way to each file with data. Clients know only of the workloads that have been created.
-func (l *life) routes(now sight) (all []route) {
+// routes returns a route to each data file of each instance. Clients only know a workload once it has been applied under its current name.
+func (l *life) routes(now observation) (all []route) {
 	for _, w := range l.home.workloads {
 		if known := l.applied[w.key()]; known == nil || known.name != w.name {
 			continue
 		}
 		for _, i := range now.instancesOf(w.name) {
-			if w.kind != stackType && !isActive(i) { // an App announces only what it has promoted
+			if w.kind != stackType && !isActive(i) { // clients only learn of an App's instance once it is promoted
 				continue
 			}
 			if i.Config[app.KeyHalted] != "" && !w.stopped {
@@ -146,8 +156,9 @@ func (l *life) routes(now sight) (all []route) {
 	return all
 }
 
-// wayTo returns the way that the clients of a service prefer, if the App between them runs.
-func (l *life) wayTo(w *workload, i incus.Instance, now sight) Write {
+// wayTo returns the preferred network path to an instance. If that path needs a proxy or a dependent App and none is running, it falls back to the
+// instance's own address.
+func (l *life) wayTo(w *workload, i incus.Instance, now observation) Write {
 	at := slices.IndexFunc(w.services, func(s service) bool { return s.name == i.Config[app.KeyService] })
 	if at < 0 {
 		return Write{Way: ByAddress, Instance: i.Name}
@@ -168,7 +179,7 @@ func (l *life) wayTo(w *workload, i incus.Instance, now sight) Write {
 	return Write{Way: ByAddress, Instance: i.Name}
 }
 
-// filesOf returns the files of an instance to which clients write.
+// filesOf returns the files of an instance to which clients write. In most writable top-level mounts, that is rowsFile.
 func filesOf(i incus.Instance) (files []string) {
 	for _, device := range i.Devices {
 		switch at := device["path"]; {
