@@ -10,8 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// announceAddress sends a gratuitous ARP request. OVN gives a new instance the address of a deleted one, and answers all other requests itself.
-// So a proxy would send to the old MAC address for several seconds. If this fails, neighbours find out after that time.
+// announceAddress broadcasts a gratuitous ARP request on the named interface, so that neighbours update their ARP caches.
+//
+// OVN may give a new instance the IP address of a deleted instance, and answers all other ARP requests itself. Without the announcement, a proxy would keep
+// sending to the old MAC address for several seconds. Errors are ignored, because that delay is their only consequence.
 func announceAddress(name string) {
 	device, err := net.InterfaceByName(name)
 	address := addressOf(name).Addr()
@@ -27,9 +29,9 @@ func announceAddress(name string) {
 
 	header := []byte{0, 1, 8, 0, 6, 4, 0, 1} // Ethernet, IPv4, the lengths of their addresses, and "request"
 	request := slices.Concat(header, []byte(device.HardwareAddr), address.AsSlice(), make([]byte, 6), address.AsSlice())
-	everyone := &unix.SockaddrLinklayer{
+	broadcast := &unix.SockaddrLinklayer{
 		Protocol: binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)),
 		Ifindex:  device.Index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
 	}
-	_ = unix.Sendto(fd, request, 0, everyone)
+	_ = unix.Sendto(fd, request, 0, broadcast)
 }

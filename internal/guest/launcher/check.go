@@ -18,52 +18,55 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// This file runs a health check once.
+// This file runs a single health check, which consists of HTTP, TCP and command probes. The watcher (watcher.go) calls it repeatedly.
 
 const (
-	// keptOutput is how many bytes of a check's output go into the log.
-	keptOutput = 1 << 10
-	// maxOutput is how much a check may print. After that, it is blocked until its timeout.
+	// maxLoggedOutput is how many bytes of a check's output go into the log.
+	maxLoggedOutput = 1 << 10
+	// maxOutput is how many bytes of a check's output are read. A command that prints more blocks until its timeout.
 	maxOutput = 16 << 20
 )
 
-type result struct {
+// checkResult is the outcome of a probe or of a whole health check.
+type checkResult struct {
 	passed bool
 	output string
-	status int // with which a command has failed; set only for the gate
+	status int // exit status of a failed command; only checkForGate sets it
 	took   time.Duration
 }
 
-// check runs the probes until one fails.
-func check(s launcher.Settings, w launcher.Watch) result {
-	r := result{passed: true}
+// runCheck runs the probes in order. It returns the result of the first probe that fails, or else of the last probe.
+func runCheck(s launcher.Settings, w launcher.Watch) checkResult {
+	r := checkResult{passed: true}
 	for n := 0; n < len(w.Probes) && r.passed; n++ {
-		r = probe(s, w, w.Probes[n])
+		r = runProbe(s, w, w.Probes[n])
 	}
 	return r
 }
 
-func probe(s launcher.Settings, w launcher.Watch, p launcher.Probe) result {
+// runProbe runs one probe. A command probe first waits until the check schedule allows it to run; see checkScheduler.
+func runProbe(s launcher.Settings, w launcher.Watch, p launcher.Probe) checkResult {
 	command := p.Command
 	switch {
 	case p.Get != nil:
-		return within(w.Timeout, func(ctx context.Context) result { return resultOf(get(ctx, ownAddresses(), *p.Get)) })
+		return runWithTimeout(w.Timeout, func(ctx context.Context) checkResult { return resultOf(probeHTTP(ctx, ownAddresses(), *p.Get)) })
 	case p.Listens != 0:
-		return within(w.Timeout, func(ctx context.Context) result { return resultOf(listens(ctx, ownAddresses(), p.Listens)) })
+		return runWithTimeout(w.Timeout, func(ctx context.Context) checkResult { return resultOf(probeTCP(ctx, ownAddresses(), p.Listens)) })
 	case p.Healthcheck:
 		command = s.Healthcheck
 	}
 
-	return ownTurns.take(w.Schedule(), command, func() result {
-		return within(w.Timeout, func(ctx context.Context) result { return runCommand(ctx, command) })
+	return scheduler.runScheduled(w.Schedule(), command, func() checkResult {
+		return runWithTimeout(w.Timeout, func(ctx context.Context) checkResult { return runCommand(ctx, command) })
 	})
 }
 
-// within ends a probe at its timeout. It counts the time in ticks, so a freeze of the container takes only one.
-func within(timeout time.Duration, run func(context.Context) result) result {
+// runWithTimeout calls run, and cancels it with a failed result after timeout. It counts ticks instead of reading the clock, so that freezing the
+// container, for however long, uses up only one tick.
+func runWithTimeout(timeout time.Duration, run func(context.Context) checkResult) checkResult {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	done := make(chan result, 1)
+	done := make(chan checkResult, 1)
 	go func() { done <- run(ctx) }()
 
 	tick := min(timeout/4, time.Second)
@@ -75,68 +78,72 @@ func within(timeout time.Duration, run func(context.Context) result) result {
 		case <-time.After(tick):
 		}
 	}
-	return result{output: fmt.Sprintf("the check did not finish within %s", timeout), took: timeout}
+	return checkResult{output: fmt.Sprintf("the check did not finish within %s", timeout), took: timeout}
 }
 
-func resultOf(err error) result {
+func resultOf(err error) checkResult {
 	if err != nil {
-		return result{output: err.Error()}
+		return checkResult{output: err.Error()}
 	}
-	return result{passed: true}
+	return checkResult{passed: true}
 }
 
-// runCommand keeps the start of the output, for the log.
-func runCommand(ctx context.Context, command []string) result {
-	ours, theirs, err := os.Pipe()
+// runCommand runs a command probe. The result contains the beginning of the command's output, as a single line for the log.
+func runCommand(ctx context.Context, command []string) checkResult {
+	reader, writer, err := os.Pipe()
 	if err != nil {
 		return resultOf(err)
 	}
-	defer ours.Close()
+	defer reader.Close()
 
 	printed := make(chan string, 1)
 	go func() {
-		head, _ := io.ReadAll(io.LimitReader(ours, keptOutput))
-		_, _ = io.CopyN(io.Discard, ours, maxOutput)
+		head, _ := io.ReadAll(io.LimitReader(reader, maxLoggedOutput))
+		_, _ = io.CopyN(io.Discard, reader, maxOutput)
 		printed <- strings.Join(strings.Fields(string(head)), " ")
 	}()
-	err = runToEnd(ctx, command, theirs, theirs)
-	_ = theirs.Close()
-	_ = ours.SetReadDeadline(time.Now().Add(pause)) // a daemon may keep the pipe open
+
+	err = runAndCleanUp(ctx, command, writer, writer)
+	_ = writer.Close()
+	_ = reader.SetReadDeadline(time.Now().Add(shortDelay)) // a daemon that the command has started may keep the pipe open
 	output := <-printed
 
 	if err != nil {
-		return result{output: strings.TrimSuffix(err.Error()+": "+output, ": ")}
+		return checkResult{output: strings.TrimSuffix(err.Error()+": "+output, ": ")}
 	}
-	return result{passed: true, output: output}
+	return checkResult{passed: true, output: output}
 }
 
-// runToEnd runs a command like the main process, and ends all that it leaves behind.
-func runToEnd(ctx context.Context, command []string, stdout, stderr *os.File) error {
+// runAndCleanUp runs a command with the same user and environment as the program, and then kills any processes that are left in the command's process
+// group.
+func runAndCleanUp(ctx context.Context, command []string, stdout, stderr *os.File) error {
 	process := exec.CommandContext(ctx, launcher.Path, append([]string{launcher.Exec}, command...)...)
 	process.Stdout = stdout
 	process.Stderr = stderr
 	process.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 
-	running.Lock()
-	defer running.Unlock()
+	commandMu.Lock()
+	defer commandMu.Unlock()
 	if err := process.Start(); err != nil {
 		return err
 	}
 	err := process.Wait()
 
-	if unix.Kill(-process.Process.Pid, unix.SIGKILL) == nil { // its group is usually empty
-		time.Sleep(turnPause)
+	if unix.Kill(-process.Process.Pid, unix.SIGKILL) == nil { // usually fails, because the group is empty
+		time.Sleep(checkPollInterval)
 	}
 	reapOrphans()
 	return err
 }
 
-// running keeps the end of a check that has timed out from reaping the process of the next one.
-var running sync.Mutex
+// commandMu is held while a check's command runs and is cleaned up. Otherwise, the cleanup of a check that has timed out could reap the process of the next
+// check.
+var commandMu sync.Mutex
 
+// reapOrphans collects all child processes that have exited, without blocking.
 func reapOrphans() {
 	for {
-		if pid, _ := unix.Wait4(all, nil, unix.WNOHANG, nil); pid <= 0 {
+		if pid, _ := unix.Wait4(allProcesses, nil, unix.WNOHANG, nil); pid <= 0 {
 			return
 		}
 	}

@@ -12,10 +12,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/nat"
 )
 
-// These are from linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_tcp.h.
+// This file lists and deletes entries of the kernel's connection tracking table through netlink. The NAT cleaner uses it on the server to remove the
+// entries that package nat finds stale.
+
+// These constants are from linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_tcp.h.
 const (
-	getFlows   = unix.NFNL_SUBSYS_CTNETLINK<<8 | 1
-	deleteFlow = unix.NFNL_SUBSYS_CTNETLINK<<8 | 2
+	msgGetFlows   = unix.NFNL_SUBSYS_CTNETLINK<<8 | 1
+	msgDeleteFlow = unix.NFNL_SUBSYS_CTNETLINK<<8 | 2
 
 	ctaTupleOrig  = 1
 	ctaTupleReply = 2
@@ -43,55 +46,58 @@ const (
 	tcpClose    = 8
 )
 
-// trackedFlow is a flow with the kernel's entry for it.
+// trackedFlow is a parsed flow together with the kernel's raw entry, which is needed to delete it.
 type trackedFlow struct {
 	nat.Flow
 	entry []byte
 }
 
-// eachFlow leaves out the connections that were closed in order, whose entries yield to a new one, and those in a zone, which belong to OVN.
+// eachFlow calls visit for each tracked flow. It skips TCP connections in TIME_WAIT, because a new connection replaces their entries anyway, and flows in a
+// conntrack zone, which belong to OVN.
 func eachFlow(visit func(trackedFlow)) error {
-	return dumpEach(unix.NETLINK_NETFILTER, getFlows, make([]byte, netfilterHeader), func(entry []byte) {
-		fields := entry[netfilterHeader:]
-		state := byteFrom(findField(findField(findField(fields, ctaProtoinfo), ctaProtoinfoTCP), ctaProtoinfoTCPState))
+	return dumpEach(unix.NETLINK_NETFILTER, msgGetFlows, make([]byte, netfilterHeaderSize), func(entry []byte) {
+		fields := entry[netfilterHeaderSize:]
+		state := firstByte(findField(findField(findField(fields, ctaProtoinfo), ctaProtoinfoTCP), ctaProtoinfoTCPState))
 		if state == tcpTimeWait || findField(fields, ctaZone) != nil {
 			return
 		}
 
 		original := findField(fields, ctaTupleOrig)
 		f := nat.Flow{Original: directionOf(original), Reply: directionOf(findField(fields, ctaTupleReply))}
-		f.Protocol = byteFrom(findField(findField(original, ctaTupleProto), ctaProtoNum))
+		f.Protocol = firstByte(findField(findField(original, ctaTupleProto), ctaProtoNum))
 		f.IsConnected = f.Protocol == unix.IPPROTO_TCP && state != tcpSynSent && state != tcpClose
 		visit(trackedFlow{f, entry})
 	})
 }
 
+// directionOf parses a conntrack tuple, which holds the addresses and ports of one direction of a flow.
 func directionOf(tuple []byte) nat.Direction {
 	addresses, ports := findField(tuple, ctaTupleIP), findField(tuple, ctaTupleProto)
 	end := func(four, six, port uint16) netip.AddrPort {
 		address, _ := netip.AddrFromSlice(slices.Concat(findField(addresses, four), findField(addresses, six)))
-		return netip.AddrPortFrom(address, portFrom(findField(ports, port)))
+		return netip.AddrPortFrom(address, parsePort(findField(ports, port)))
 	}
 	return nat.Direction{From: end(ctaIPv4Src, ctaIPv6Src, ctaProtoSrcPort), To: end(ctaIPv4Dst, ctaIPv6Dst, ctaProtoDstPort)}
 }
 
-func byteFrom(value []byte) byte {
+// firstByte returns the value of a one-byte field, or 0 if the field is missing.
+func firstByte(value []byte) byte {
 	if len(value) == 0 {
 		return 0
 	}
 	return value[0]
 }
 
-// forget deletes entries, but no newer ones that have the same addresses.
-func forget(flows []trackedFlow) error {
+// deleteFlows deletes the entries of the flows. Each request includes the entry's ID, so that a newer entry with the same addresses is not deleted.
+func deleteFlows(flows []trackedFlow) error {
 	for batch := range slices.Chunk(flows, 100) {
 		var messages [][]byte
 		for _, f := range batch {
-			header, fields := f.entry[:netfilterHeader], f.entry[netfilterHeader:]
-			tuple := nested(ctaTupleOrig, findField(fields, ctaTupleOrig))
-			messages = append(messages, message(deleteFlow, header, tuple, field(ctaID, findField(fields, ctaID))))
+			header, fields := f.entry[:netfilterHeaderSize], f.entry[netfilterHeaderSize:]
+			tuple := nestedField(ctaTupleOrig, findField(fields, ctaTupleOrig))
+			messages = append(messages, message(msgDeleteFlow, header, tuple, field(ctaID, findField(fields, ctaID))))
 		}
-		if err := send(unix.NETLINK_NETFILTER, messages...); err != nil && !errors.Is(err, unix.ENOENT) {
+		if err := sendNetlink(unix.NETLINK_NETFILTER, messages...); err != nil && !errors.Is(err, unix.ENOENT) {
 			return err
 		}
 	}

@@ -18,16 +18,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// Incus 7.0 looks for a device before the start, and watches for it after the start. It finds one that appears in between only at the next start.
+// This file delays the start of the program until the devices that it needs, such as a USB stick, are plugged in.
+//
+// Incus 7.0 looks for a device before it starts the container, and watches for the device afterwards. It misses a device that appears in between, until the
+// next start. While the launcher waits, it therefore restarts the container now and then, to make Incus look again.
+
 const (
-	firstLook = 10 * time.Second
-	// laterLooks is too rare to count as a crash loop.
-	laterLooks = 40 * time.Minute
-	// lookedFile exists after the first look. It is on the root disk, so that it outlasts the restart.
-	lookedFile = "/.launcher-looked"
+	// firstRescanDelay is how long the launcher waits before the first such restart.
+	firstRescanDelay = 10 * time.Second
+	// rescanInterval is the time between later restarts. It is long enough not to count as a crash loop.
+	rescanInterval = 40 * time.Minute
+	// rescannedFile records that the first restart has happened. It is on the root disk, so that it survives the restart.
+	rescannedFile = "/.launcher-looked"
 )
 
-// awaitDevices returns when Incus has plugged in all devices that the program needs. A new instance doesn't wait.
+// awaitDevices blocks until Incus has attached all devices that the program needs. A candidate (a new instance that is still in its health gate) doesn't
+// wait, and fails at once if a device is missing.
 func awaitDevices() error {
 	missing := missingDevice()
 	if missing != "" && isCandidate() {
@@ -40,39 +46,41 @@ func awaitDevices() error {
 	defer os.RemoveAll(launcher.Waiting)
 	for began := time.Now(); missing != ""; missing = missingDevice() {
 		_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForDevice+missing), 0o644)
-		if isTimeToLook(time.Since(began)) {
-			note("restart the container", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
+		if claimRescan(time.Since(began)) {
+			warnOnError("restart the container", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
 			began = time.Now()
 		}
 		sleepUnlessStopped(2 * time.Second)
 	}
 
-	if exists(lookedFile) {
-		note("record that the device is back", onWritableRoot(func() error { return os.Remove(lookedFile) }))
+	if exists(rescannedFile) {
+		warnOnError("record that the device is back", onWritableRoot(func() error { return os.Remove(rescannedFile) }))
 	}
 	return nil
 }
 
-// isTimeToLook also records the first look. With a full disk, it leaves that out.
-func isTimeToLook(waited time.Duration) bool {
-	if waited > laterLooks {
+// claimRescan reports whether to restart the container now. It records the first restart in rescannedFile, and skips that restart if the file can't be
+// written, as with a full disk.
+func claimRescan(waited time.Duration) bool {
+	if waited > rescanInterval {
 		return true
 	}
-	if waited < firstLook || exists(lookedFile) {
+	if waited < firstRescanDelay || exists(rescannedFile) {
 		return false
 	}
-	return onWritableRoot(func() error { return os.WriteFile(lookedFile, nil, 0o600) }) == nil
+	return onWritableRoot(func() error { return os.WriteFile(rescannedFile, nil, 0o600) }) == nil
 }
 
-// missingDevice returns the server's path of an awaited device that the container lacks. It asks Incus, because an apply may excuse a device.
+// missingDevice returns the path on the server of a required device that the container lacks, or "" if there is none. It reads the list of required devices
+// from Incus each time, because an apply may drop the requirement while the launcher waits.
 func missingDevice() string {
 	var devices map[string]map[string]string
-	answer, err := askIncus("GET", "/1.0/devices", "")
-	for try := 1; err != nil && exists(incusSocket) && try < 10; try++ { // it is slow while the server boots
+	response, err := callIncus("GET", "/1.0/devices", "")
+	for try := 1; err != nil && exists(incusSocket) && try < 10; try++ { // Incus is slow while the server boots
 		sleepUnlessStopped(time.Second)
-		answer, err = askIncus("GET", "/1.0/devices", "")
+		response, err = callIncus("GET", "/1.0/devices", "")
 	}
-	note("ask for the devices", cmp.Or(err, json.Unmarshal([]byte(answer), &devices)))
+	warnOnError("ask for the devices", cmp.Or(err, json.Unmarshal([]byte(response), &devices)))
 
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := devices[name]

@@ -15,10 +15,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// dockerLimit bounds the wait for the socket. A proxy can still serve the routes in its files without it.
-const dockerLimit = 15 * time.Second
+// This file connects a service that mounts Docker's socket to the agent of homelabops_docker_socket, which emulates the Docker API. An Incus proxy device
+// provides the agent's socket at launcher.DockerSocket.
 
-// connectDocker links the mounts of Docker's socket, and waits until that answers. Some programs try only once.
+// dockerTimeout is how long the launcher waits for the agent. The program then starts anyway, because a reverse proxy can still serve the routes in its
+// configuration files.
+const dockerTimeout = 15 * time.Second
+
+// connectDocker creates a symbolic link to the socket at each of the paths, and waits until the agent responds. The wait is for programs that try to
+// connect only once.
 func connectDocker(paths []string) error {
 	for _, file := range paths {
 		if err := onWritableRoot(func() error { return linkDocker(file) }); err != nil {
@@ -27,14 +32,14 @@ func connectDocker(paths []string) error {
 	}
 
 	err := pingDocker()
-	for end := time.Now().Add(dockerLimit); err != nil && time.Now().Before(end); err = pingDocker() {
+	for end := time.Now().Add(dockerTimeout); err != nil && time.Now().Before(end); err = pingDocker() {
 		sleepUnlessStopped(100 * time.Millisecond)
 	}
-	note("reach the agent of homelabops_docker_socket", err)
+	warnOnError("reach the agent of homelabops_docker_socket", err)
 	return nil
 }
 
-// linkDocker replaces no file, because that may be in a folder of the server.
+// linkDocker makes file a symbolic link to the socket. It never replaces an existing file, which may be in a folder mounted from the server.
 func linkDocker(file string) error {
 	if target, _ := os.Readlink(file); target == launcher.DockerSocket || file == launcher.DockerSocket {
 		return nil
@@ -45,7 +50,7 @@ func linkDocker(file string) error {
 	return os.Symlink(launcher.DockerSocket, file)
 }
 
-// pingDocker needs an answer, because Incus accepts a connection even if the agent is down.
+// pingDocker returns nil if the agent responds to a request. Connecting is not enough, because Incus accepts a connection even if the agent is down.
 func pingDocker() error {
 	conn, err := net.Dial("unix", launcher.DockerSocket)
 	if err != nil {
@@ -54,7 +59,7 @@ func pingDocker() error {
 	defer func() { _ = conn.Close() }()
 
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
-	_, _ = io.WriteString(conn, "GET /_ping HTTP/1.0\r\n\r\n") // the read fails too
+	_, _ = io.WriteString(conn, "GET /_ping HTTP/1.0\r\n\r\n") // if the write fails, so does the read
 	_, err = conn.Read(make([]byte, 1))
 	return err
 }

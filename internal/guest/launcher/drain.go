@@ -12,21 +12,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file ends the connections of a replica that should get no more requests.
+// This file drains a replica that should get no more requests: it waits for open requests to finish, and makes clients give up their keep-alive
+// connections.
 
-// idleAfter is how long a connection must be silent after an answer to count as only kept alive.
+// idleAfter is how long a connection must be silent after a response to count as an idle keep-alive connection.
 const idleAfter = 10 * time.Second
 
-// drain is the command launcher.Drain.
+// drain implements the subcommand launcher.Drain. It waits up to the given number of seconds for the open requests to finish, and prints how many are left.
 func drain(seconds string) error {
-	limit, err := strconv.Atoi(seconds)
+	timeout, err := strconv.Atoi(seconds)
 	if err != nil {
 		return fmt.Errorf("%q is not a number of seconds", seconds)
 	}
-	note("end the connections that are kept alive", draining.turn(os.Getpid())) // an earlier drain was another process
-	defer draining.open()
 
-	for end := time.Now().Add(time.Duration(limit) * time.Second); ; time.Sleep(pause) {
+	// Each drain is a new process, so the process ID serves as the round number.
+	warnOnError("end the connections that are kept alive", drainResetter.startRound(os.Getpid()))
+	defer drainResetter.disable()
+
+	for end := time.Now().Add(time.Duration(timeout) * time.Second); ; time.Sleep(shortDelay) {
 		sockets, err := readSockets(established | listening)
 		if err != nil {
 			return err
@@ -38,18 +41,19 @@ func drain(seconds string) error {
 	}
 }
 
-// openRequests counts the connections of clients that wait for an answer, or may still be getting one.
+// openRequests counts the connections whose clients are waiting for a response, or may still be receiving one. Outgoing and loopback connections don't
+// count.
 func openRequests(sockets []socket) (open int) {
-	serves := map[int]bool{}
+	isListening := map[int]bool{}
 	for _, s := range sockets {
-		serves[s.port] = serves[s.port] || s.state == listening
+		isListening[s.port] = isListening[s.port] || s.state == listening
 	}
 
 	for _, s := range sockets {
-		if s.state != established || !serves[s.port] || s.address.IsLoopback() {
+		if s.state != established || !isListening[s.port] || s.address.IsLoopback() {
 			continue
 		}
-		isAnswered := s.sinceSent <= s.sinceHeard && !s.hasUnsent
+		isAnswered := s.sinceSent <= s.sinceReceived && !s.hasUnsent
 		if !isAnswered || s.sinceSent < idleAfter {
 			open++
 		}
@@ -57,36 +61,44 @@ func openRequests(sockets []socket) (open int) {
 	return open
 }
 
-// A turnstile makes clients give up the connections that they have now. A proxy would use them for ever, and never look the name up again.
+// keepAliveResetter is a firewall chain that makes clients give up their existing connections. Otherwise, a proxy would reuse a keep-alive connection
+// forever, and never resolve the service's name again.
 //
-// It resets each connection at its next GET. The last answer is complete then, and the program never sees the request. HTTP lets a client
-// repeat a GET on a new connection, and proxies and browsers do. Other methods pass, and so does all on a new connection.
-type turnstile struct {
-	name  string
-	shift int // of the four bits in the mark of a connection, which have the round in which that began
+// The chain resets an existing connection at its next GET request. At that point the previous response is complete, and the program never sees the new
+// request. HTTP allows a client to repeat a GET on a new connection, and proxies and browsers do so. Other methods are let through.
+//
+// To tell existing connections from new ones, time is divided into rounds, and each connection is marked with the round in which it was opened.
+type keepAliveResetter struct {
+	name  string // of the chain
+	shift int    // position of the four bits in the connection mark that hold the round
 }
 
 var (
-	draining = turnstile{"drain", 16}
-	unready  = turnstile{"unready", 20}
+	drainResetter   = keepAliveResetter{"drain", 16}   // active during a drain
+	unreadyResetter = keepAliveResetter{"unready", 20} // active while the replica is not ready
 )
 
-// roundBits masks the bits of all turnstiles.
+// roundBits is the mask of the bits that both resetters use in the connection mark.
 const roundBits = 0xff << 16
 
-// turn begins a round. It spares the connections of the round before, whose first request may be on its way.
-func (t turnstile) turn(round int) error {
+// startRound begins a new round, and installs the rules that reset older connections. Connections from the previous round (round-1) are spared, because
+// their first request may still be on its way.
+func (t keepAliveResetter) startRound(round int) error {
 	const stateNew = 1 << 3
-	field := 0xf << t.shift
+	mask := 0xf << t.shift
 	markOf := func(round int) int { return (1 + round%15) << t.shift }
 
-	return chain{t.name, "filter", unix.NF_INET_LOCAL_IN}.set(
-		slices.Concat(connectionState, equals(native(stateNew)), connectionMark, bits(^field, markOf(round+1)), markConnection),
-		slices.Concat(protocol, equals([]byte{unix.IPPROTO_TCP}), inputDevice, differs(native(loopback)),
-			connectionMark, bits(field, 0), differs(native(markOf(round+1))), differs(native(markOf(round))),
-			firstBytes, equals([]byte("GET ")), reset))
+	return chain{t.name, "filter", unix.NF_INET_LOCAL_IN}.setRules(
+		// Mark each new connection.
+		slices.Concat(loadConnState, equals(nativeUint32(stateNew)), loadConnMark,
+			maskAndXor(^mask, markOf(round+1)), setConnMark),
+		// Reset a GET from outside on a connection that has neither this round's mark nor the previous round's.
+		slices.Concat(loadProtocol, equals([]byte{unix.IPPROTO_TCP}), loadInputDevice, differs(nativeUint32(loopbackIndex)),
+			loadConnMark, maskAndXor(mask, 0), differs(nativeUint32(markOf(round+1))), differs(nativeUint32(markOf(round))),
+			loadFirstBytes, equals([]byte("GET ")), rejectWithReset))
 }
 
-func (t turnstile) open() {
-	_ = chain{t.name, "filter", unix.NF_INET_LOCAL_IN}.set() // if turn has worked, so does this
+// disable removes the rules, so that no more connections are reset.
+func (t keepAliveResetter) disable() {
+	_ = chain{t.name, "filter", unix.NF_INET_LOCAL_IN}.setRules() // succeeds if startRound did
 }

@@ -14,10 +14,10 @@ func TestADrainWaitsOnlyForClientsThatExpectSomething(t *testing.T) {
 		socket
 		want int
 	}{
-		"a request without an answer":     {socket{port: 80, sinceSent: 2 * long, sinceHeard: long}, 1},
-		"an answer that may go on":        {socket{port: 80, sinceSent: time.Second, sinceHeard: long}, 1},
-		"an answer to a slow client":      {socket{port: 80, sinceSent: long, sinceHeard: long, hasUnsent: true}, 1},
-		"a connection that is kept alive": {socket{port: 80, sinceSent: long, sinceHeard: long}, 0},
+		"a request without an answer":     {socket{port: 80, sinceSent: 2 * long, sinceReceived: long}, 1},
+		"an answer that may go on":        {socket{port: 80, sinceSent: time.Second, sinceReceived: long}, 1},
+		"an answer to a slow client":      {socket{port: 80, sinceSent: long, sinceReceived: long, hasUnsent: true}, 1},
+		"a connection that is kept alive": {socket{port: 80, sinceSent: long, sinceReceived: long}, 0},
 		"the connection to its database":  {socket{port: 40000, sinceSent: long}, 0},
 		"its own health check":            {socket{port: 80, sinceSent: long, address: netip.IPv6Loopback()}, 0},
 	} {

@@ -13,34 +13,40 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
+// This file prepares files and mounts in the container before the program starts.
+
+// prepareFiles creates the working directory, and makes the files in s.ReadOnly read-only.
 func prepareFiles(s launcher.Settings) error {
 	if s.Dir != "" {
 		if err := onWritableRoot(func() error { return os.MkdirAll(s.Dir, 0o755) }); err != nil {
 			return fmt.Errorf("could not create the working directory: %w", err)
 		}
 	}
+
 	for _, file := range s.ReadOnly {
 		err := unix.Mount(file, file, "", unix.MS_BIND, "")
 		if err == nil {
 			err = remount(file, unix.MS_RDONLY)
 		}
-		note("make "+file+" read-only", err)
+		warnOnError("make "+file+" read-only", err)
 	}
 	return nil
 }
 
-// placeStaged puts files over the mounts that would have hidden them.
-func placeStaged(files []string) error {
+// placeStagedFiles puts files in place whose destination is inside a mount, such as a tmpfs. The mount would hide a file that the provider wrote there
+// directly, so the provider writes these files below launcher.Staging instead.
+func placeStagedFiles(files []string) error {
 	for _, file := range files {
-		if err := place(launcher.Staging+file, file); err != nil {
+		if err := placeFile(launcher.Staging+file, file); err != nil {
 			return fmt.Errorf("could not put %s into the mount above it: %w", file, err)
 		}
 	}
 	return nil
 }
 
-// place changes no file that is already there: it may belong to a folder of the server. Only root can mount, so any other user gets a link.
-func place(staged, file string) error {
+// placeFile makes the staged file appear at the path file: with a bind mount for root, and with a symbolic link for other users, who can't mount. It never
+// modifies an existing file, which may be in a folder mounted from the server.
+func placeFile(staged, file string) error {
 	if err := os.MkdirAll(path.Dir(file), 0o755); err != nil {
 		return err
 	}
@@ -57,13 +63,14 @@ func place(staged, file string) error {
 	return unix.Mount(staged, file, "", unix.MS_BIND, "")
 }
 
-// cover replaces one of the files that Incus mounts in /etc. Those belong to the server's root, so the container's root can't write to them.
-func cover(file, content string) error {
-	own := path.Join(launcher.Folder, path.Base(file))
-	if err := errors.Join(os.WriteFile(own, []byte(content), 0o644), os.Chmod(own, 0o644)); err != nil {
+// mountOver replaces the content of one of the files that Incus mounts in /etc, by bind-mounting a file from launcher.Folder over it. The original belongs
+// to the server's root user, so the container's root user can't write to it.
+func mountOver(file, content string) error {
+	replacement := path.Join(launcher.Folder, path.Base(file))
+	if err := errors.Join(os.WriteFile(replacement, []byte(content), 0o644), os.Chmod(replacement, 0o644)); err != nil {
 		return err
 	}
-	if err := unix.Mount(own, file, "", unix.MS_BIND, ""); err != nil || !rootIsReadOnly() {
+	if err := unix.Mount(replacement, file, "", unix.MS_BIND, ""); err != nil || !rootIsReadOnly() {
 		return err
 	}
 	return remount(file, unix.MS_RDONLY)
@@ -71,7 +78,7 @@ func cover(file, content string) error {
 
 func rootIsReadOnly() bool { return errors.Is(unix.Access("/", unix.W_OK), unix.EROFS) }
 
-// remount sets or clears MS_RDONLY. It repeats the flags that a user namespace may not clear.
+// remount makes a mount read-only (readOnly is MS_RDONLY) or writable (readOnly is 0). It preserves the flags that a user namespace may not clear.
 func remount(point string, readOnly uintptr) error {
 	var now unix.Statfs_t
 	if err := unix.Statfs(point, &now); err != nil {
@@ -81,9 +88,12 @@ func remount(point string, readOnly uintptr) error {
 	return unix.Mount("", point, "", unix.MS_REMOUNT|unix.MS_BIND|kept|readOnly, "")
 }
 
-// onWritableRoot makes a change, also if the service has read_only.
+// onWritableRoot calls change. If that fails because the service has a read-only root file system (read_only in Compose), it calls change again with the
+// root temporarily writable.
 func onWritableRoot(change func() error) error {
-	if err := change(); !errors.Is(err, unix.EROFS) || !rootIsReadOnly() || remount("/", 0) != nil {
+	err := change()
+	failedOnReadOnlyRoot := errors.Is(err, unix.EROFS) && rootIsReadOnly()
+	if !failedOnReadOnlyRoot || remount("/", 0) != nil {
 		return err
 	}
 	return errors.Join(change(), remount("/", unix.MS_RDONLY))

@@ -16,51 +16,56 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// All replicas on a node have the NAT of a published port, and the kernel uses that of the one that started last. If that replica is not ready,
-// it hands new connections over to a sibling. It changes only their destination, so the sibling sees the client's address. The sibling knows
-// such a connection by the MAC address of its packets, and sends its answers back the same way.
+// This file keeps a published port working while the replica that receives its connections is not ready.
+//
+// All replicas on a node have a NAT rule for the port, but the kernel uses only the rule of the replica that started last. While that replica is not ready,
+// it forwards new connections to a sibling (another replica on the node). It rewrites only the destination, so the sibling still sees the client's address.
+// The sibling recognizes such a connection by the source MAC address of its packets, and routes the replies back through the forwarding replica.
 
-// siblingMemory is how long the way back to a silent sibling lasts. It may only be frozen for a backup.
-const siblingMemory = time.Hour
+// siblingTTL is how long the return path through a sibling is kept after its last beacon. A silent sibling may only be frozen for a backup.
+const siblingTTL = time.Hour
 
 var (
-	handing   = chain{"handover", "nat", unix.NF_INET_PRE_ROUTING}
-	arrivals  = chain{"arrivals", "filter", unix.NF_INET_LOCAL_IN}
-	answering = chain{"answers", "route", unix.NF_INET_LOCAL_OUT}
+	handoverChain = chain{"handover", "nat", unix.NF_INET_PRE_ROUTING} // forwards new connections to a sibling
+	arrivalChain  = chain{"arrivals", "filter", unix.NF_INET_LOCAL_IN} // marks the connections that a sibling has forwarded
+	replyChain    = chain{"answers", "route", unix.NF_INET_LOCAL_OUT}  // copies that mark to the replies, which selects their route
 )
 
-// handover remembers the rules that the kernel has got.
+// handover records the firewall rules and routes that have been installed.
 type handover struct {
 	rules     map[chain][][]byte
-	routed    map[netip.Addr]bool
-	takesOver bool // it has the way back to all siblings
+	routed    map[netip.Addr]bool // the siblings that have a return route
+	takesOver bool                // this replica can accept forwarded connections, because it has a return path through every sibling
 	failed    bool
 }
 
-// update does nothing without ports. After an error, it never tries again, and the replica keeps its connections.
+// update adjusts the rules to the readiness of this replica and its siblings. It does nothing if there have never been published ports. After an error it
+// never tries again, and the replica keeps its connections.
 func (h *handover) update(l link, ports []launcher.Ports, ready bool, siblings []sibling) {
 	if h.failed || (len(ports) == 0 && h.rules == nil) {
 		return
 	}
 
-	var heir netip.Addr
+	var target netip.Addr
 	for _, s := range siblings {
-		if !ready && s.TakesOver && time.Since(s.heard) < launcher.BeaconLife {
-			heir = s.Address
+		isAvailable := s.TakesOver && time.Since(s.receivedAt) < launcher.BeaconLife
+		if !ready && isAvailable {
+			target = s.Address
 		}
 	}
 
-	err := h.prepare()
+	err := h.enableForwarding()
 	if err == nil {
-		err = errors.Join(h.answerThrough(l, siblings), h.set(handing, rulesTo(heir, l, ports)))
+		err = errors.Join(h.routeReplies(l, siblings), h.setRules(handoverChain, forwardingRules(target, l, ports)))
 	}
-	note("share the published ports with the other replicas", err)
+	warnOnError("share the published ports with the other replicas", err)
 	h.failed = err != nil
 	h.takesOver = err == nil && len(ports) > 0
 }
 
-// prepare lets the container's own network forward packets. A redirect would tell the sibling to answer past this replica.
-func (h *handover) prepare() error {
+// enableForwarding turns on packet forwarding in the container's network namespace, on the first call. It turns off ICMP redirects, which would tell the
+// sibling to send its replies past this replica.
+func (h *handover) enableForwarding() error {
 	if h.rules != nil {
 		return nil
 	}
@@ -74,42 +79,45 @@ func (h *handover) prepare() error {
 	return errors.Join(errs...)
 }
 
-func (h *handover) set(c chain, rules [][]byte) error {
+// setRules replaces the rules of a chain if they have changed.
+func (h *handover) setRules(c chain, rules [][]byte) error {
 	if slices.EqualFunc(h.rules[c], rules, bytes.Equal) {
 		return nil
 	}
 	h.rules[c] = rules
-	return c.set(rules...)
+	return c.setRules(rules...)
 }
 
-// rulesTo returns no rules without an heir. They leave out the server's address on the bridge, from which a health gate connects.
-func rulesTo(heir netip.Addr, l link, ports []launcher.Ports) (rules [][]byte) {
-	if !heir.IsValid() || !l.router.IsValid() {
+// forwardingRules returns the rules that forward new connections on the ports to target, or nil if there is no target. Connections from the server's own
+// address on the bridge are not forwarded, because the provider's health checks come from there and must reach this replica.
+func forwardingRules(target netip.Addr, l link, ports []launcher.Ports) (rules [][]byte) {
+	if !target.IsValid() || !l.router.IsValid() {
 		return nil
 	}
 
 	numbers := map[string]byte{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP}
 	for _, p := range ports {
 		rules = append(rules, slices.Concat(
-			destination, equals(l.address.Addr().AsSlice()), source, differs(l.router.AsSlice()), differs(heir.AsSlice()),
-			protocol, equals([]byte{numbers[p.Protocol]}),
-			destinationPort, compare(unix.NFT_CMP_GTE, portBytes(p.First)), compare(unix.NFT_CMP_LTE, portBytes(p.First+p.Count-1)),
-			translateTo(heir)))
+			loadDestination, equals(l.address.Addr().AsSlice()), loadSource, differs(l.router.AsSlice()), differs(target.AsSlice()),
+			loadProtocol, equals([]byte{numbers[p.Protocol]}),
+			loadDestinationPort, compare(unix.NFT_CMP_GTE, portBytes(p.First)), compare(unix.NFT_CMP_LTE, portBytes(p.First+p.Count-1)),
+			dnatTo(target)))
 	}
 	return rules
 }
 
-// markOf returns the mark of the connections that come through a sibling. It is also the number of their routing table.
-func markOf(s sibling) int {
+// siblingMark returns the mark for the connections that a sibling has forwarded. It is also the number of the routing table for their replies.
+func siblingMark(s sibling) int {
 	return 0x48<<24 | int(binary.BigEndian.Uint16(s.Address.AsSlice()[2:]))
 }
 
-func (h *handover) answerThrough(l link, siblings []sibling) error {
+// routeReplies installs the rules and routes that send replies back through the sibling that forwarded the connection.
+func (h *handover) routeReplies(l link, siblings []sibling) error {
 	var marking, routing [][]byte
 	for _, s := range siblings {
-		mark := markOf(s)
-		marking = append(marking, slices.Concat(sourceMAC, equals(s.mac[:]), connectionMark, bits(roundBits, mark), markConnection))
-		routing = append(routing, slices.Concat(connectionMark, bits(^roundBits, 0), equals(native(mark)), markPacket))
+		mark := siblingMark(s)
+		marking = append(marking, slices.Concat(loadSourceMAC, equals(s.mac[:]), loadConnMark, maskAndXor(roundBits, mark), setConnMark))
+		routing = append(routing, slices.Concat(loadConnMark, maskAndXor(^roundBits, 0), equals(nativeUint32(mark)), setPacketMark))
 
 		if h.routed[s.Address] {
 			continue
@@ -119,14 +127,15 @@ func (h *handover) answerThrough(l link, siblings []sibling) error {
 			return err
 		}
 	}
-	return errors.Join(h.set(arrivals, marking), h.set(answering, routing))
+	return errors.Join(h.setRules(arrivalChain, marking), h.setRules(replyChain, routing))
 }
 
-// routeMarked sends all packets with a mark through a neighbour.
+// routeMarked routes all packets that have the mark through the neighbour via.
 func (l link) routeMarked(mark int, via netip.Addr) error {
 	route := []byte{unix.AF_INET, 0, 0, 0, unix.RT_TABLE_UNSPEC, unix.RTPROT_BOOT, unix.RT_SCOPE_UNIVERSE, unix.RTN_UNICAST, 0, 0, 0, 0}
 	rule := []byte{unix.AF_INET, 0, 0, 0, unix.RT_TABLE_UNSPEC, 0, 0, unix.FR_ACT_TO_TBL, 0, 0, 0, 0}
-	return send(unix.NETLINK_ROUTE,
-		message(unix.RTM_NEWROUTE, route, field(unix.RTA_TABLE, native(mark)), field(unix.RTA_OIF, native(l.index)), field(unix.RTA_GATEWAY, via.AsSlice())),
-		message(unix.RTM_NEWRULE, rule, field(unix.FRA_TABLE, native(mark)), field(unix.FRA_FWMARK, native(mark))))
+	return sendNetlink(unix.NETLINK_ROUTE,
+		message(unix.RTM_NEWROUTE, route, field(unix.RTA_TABLE, nativeUint32(mark)), field(unix.RTA_OIF, nativeUint32(l.index)),
+			field(unix.RTA_GATEWAY, via.AsSlice())),
+		message(unix.RTM_NEWRULE, rule, field(unix.FRA_TABLE, nativeUint32(mark)), field(unix.FRA_FWMARK, nativeUint32(mark))))
 }

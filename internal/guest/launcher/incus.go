@@ -12,17 +12,18 @@ import (
 	"time"
 )
 
-// This file talks to Incus, through the socket that each container has for itself.
+// This file is a minimal client for Incus's guest API, the Unix socket through which a container reads its own configuration and reports its state. A "tag"
+// is a user.* key in that configuration.
 
 const (
-	incusSocket = "/dev/incus/sock"
-	incusLimit  = 2 * time.Second
-	tagPrefix   = "user.homelab-ops."
+	incusSocket  = "/dev/incus/sock"
+	incusTimeout = 2 * time.Second
+	tagPrefix    = "user.homelab-ops."
 )
 
-// beginRequest sends a request, and returns its connection.
+// beginRequest sends a request, and returns the connection from which to read the response.
 func beginRequest(method, target, body string) (net.Conn, error) {
-	conn, err := net.DialTimeout("unix", incusSocket, incusLimit)
+	conn, err := net.DialTimeout("unix", incusSocket, incusTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -32,21 +33,22 @@ func beginRequest(method, target, body string) (net.Conn, error) {
 	return conn, nil
 }
 
-// askIncus returns the body of an answer. It is empty if there is no such thing.
-func askIncus(method, target, body string) (string, error) {
+// callIncus sends a request and returns the body of the response. It returns "" and no error for the status 404.
+func callIncus(method, target, body string) (string, error) {
 	conn, err := beginRequest(method, target, body)
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Now().Add(incusLimit)) // it fails only if the connection is closed
-	answer, err := io.ReadAll(conn)
+
+	_ = conn.SetDeadline(time.Now().Add(incusTimeout)) // it fails only if the connection is closed
+	response, err := io.ReadAll(conn)
 	if err != nil {
 		return "", err
 	}
 
-	head, content, _ := strings.Cut(string(answer), "\r\n\r\n")
-	switch status := statusOf(head); status {
+	head, content, _ := strings.Cut(string(response), "\r\n\r\n")
+	switch status := parseHTTPStatus(head); status {
 	case 200:
 		return strings.TrimSpace(content), nil
 	case 404:
@@ -56,56 +58,57 @@ func askIncus(method, target, body string) (string, error) {
 	}
 }
 
-// statusOf returns the status of an HTTP response; 0 for any other text.
-func statusOf(response string) (status int) {
+// parseHTTPStatus returns the status code of an HTTP response, or 0 if the text is not an HTTP response.
+func parseHTTPStatus(response string) (status int) {
 	var version string
 	_, _ = fmt.Sscanf(response, "HTTP/%s %d", &version, &status)
 	return status
 }
 
-// readTag returns a key of the instance's configuration.
-func readTag(key string) (string, error) { return askIncus("GET", "/1.0/config/"+key, "") }
+// readTag returns the value of a key in the instance's configuration, or "" if the key is not set.
+func readTag(key string) (string, error) { return callIncus("GET", "/1.0/config/"+key, "") }
 
-// isCandidate reports whether the instance is still behind its health gate. The provider then decides about restarts, and must see each exit.
+// isCandidate reports whether the instance is new and has not passed the health gate of its rollout yet. The launcher must not restart a candidate, because
+// the provider has to see each exit and decides about restarts itself.
 func isCandidate() bool {
 	phase, _ := readTag(tagPrefix + "phase")
 	return phase == "candidate"
 }
 
-// showReady makes Incus show the instance as ready, or as only running.
-func showReady(ready bool) error {
+// reportReady sets the instance's state in Incus to Ready or to Started, unless it already has that state.
+func reportReady(ready bool) error {
 	state := "Started"
 	if ready {
 		state = "Ready"
 	}
-	shown, err := askIncus("GET", "/1.0", "")
-	if err != nil || strings.Contains(shown, `"state":"`+state+`"`) {
+	current, err := callIncus("GET", "/1.0", "")
+	if err != nil || strings.Contains(current, `"state":"`+state+`"`) {
 		return err
 	}
-	_, err = askIncus("PATCH", "/1.0", `{"state":"`+state+`"}`)
+	_, err = callIncus("PATCH", "/1.0", `{"state":"`+state+`"}`)
 	return err
 }
 
-// followTags calls changed when a tag or a device may have changed, and after each restart of Incus. It never returns.
-func followTags(changed func()) {
+// watchConfig calls changed whenever a tag or a device may have changed, and after each restart of Incus. It never returns.
+func watchConfig(changed func()) {
 	for ; ; time.Sleep(5 * time.Second) {
 		conn, err := beginRequest("GET", "/1.0/events?type=config,device", "")
 		if err != nil {
 			continue
 		}
-		followEvents(conn, changed)
+		readEvents(conn, changed)
 		_ = conn.Close()
 	}
 }
 
-// followEvents calls changed for each event until the connection ends, and also after ever longer pauses. While Incus 7.0 starts, it first answers
-// its containers, and later forgets which of them are ready. No event tells that.
-func followEvents(conn net.Conn, changed func()) {
+// readEvents calls changed for each event until the connection ends. It also calls changed without an event, at growing intervals: a starting Incus 7.0
+// first serves its containers and only later forgets which of them are ready, and no event reports that.
+func readEvents(conn net.Conn, changed func()) {
 	connected := time.Now()
 	events := make([]byte, 4096)
 	for {
 		_ = conn.SetReadDeadline(time.Now().Add(5*time.Second + time.Since(connected))) // it fails only if the connection is closed
-		_, err := conn.Read(events)                                                     // the first read has the header of the response
+		_, err := conn.Read(events)                                                     // the first read returns the response header
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return
 		}

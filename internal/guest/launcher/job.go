@@ -12,14 +12,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// This file is the container's side of rollout/container/job.go.
+// This file is the container's side of Compose's `restart: on-failure`; rollout/container/job.go is the server's side.
+//
+// Incus restarts such a container after every exit, unless it was stopped through the API. So an LXC hook on the server waits for a lock that the launcher
+// holds. When the program exits with status 0, the launcher renames its process and releases the lock, and the hook stops the container.
 
-// jobLock is the descriptor with the lock for which the server's hook waits.
+// jobLock is the file descriptor that holds the lock for which the hook waits.
 var jobLock = -1
 
-// isRestartable is false in a restricted project, which has no hooks, and in which LXC's init is process 1.
+// isRestartable reports whether this mechanism is available. It is not in a restricted Incus project, which allows no hooks, and in which LXC's init is
+// process 1.
 func isRestartable() bool { return os.Getpid() == 1 }
 
+// askForRestarts takes the lock, and creates launcher.Restartable to signal that Incus should restart the container when it exits.
 func askForRestarts() (err error) {
 	jobLock, err = unix.Open("/proc/self/ns/pid", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err == nil {
@@ -28,22 +33,23 @@ func askForRestarts() (err error) {
 	return errors.Join(err, os.WriteFile(launcher.Restartable, []byte("true\n"), 0o644))
 }
 
-// complete returns when the container can end without a restart: when Incus stops it, or doesn't restart it anyway.
-func (s *supervisor) complete() {
-	_ = unix.Kill(all, unix.SIGKILL) // there may be no other process
-	note("ask for a stop", errors.Join(os.WriteFile("/proc/self/comm", []byte(launcher.Completed), 0), unix.Close(jobLock)))
+// completeJob kills the remaining processes and asks the hook to stop the container. It returns when the launcher can exit without causing a restart: when
+// the stop signal arrives, or if the instance's tag shows that Incus won't restart it anyway.
+func (s *supervisor) completeJob() {
+	_ = unix.Kill(allProcesses, unix.SIGKILL) // fails if there is no other process
+	warnOnError("ask for a stop", errors.Join(os.WriteFile("/proc/self/comm", []byte(launcher.Completed), 0), unix.Close(jobLock)))
 
 	for overdue := time.After(5 * time.Second); ; {
 		select {
-		case one := <-s.signals:
-			if one != unix.SIGCHLD && one != unix.SIGURG {
+		case received := <-s.signals:
+			if received != unix.SIGCHLD && received != unix.SIGURG {
 				return
 			}
 		case <-overdue:
 			if restarts, err := readTag(tagPrefix + "own-init"); err == nil && restarts == "" {
 				return
 			}
-			note("stop the container", errors.New("its program has ended with status 0, but the server's incus command has not stopped it"))
+			warnOnError("stop the container", errors.New("its program has ended with status 0, but the server's incus command has not stopped it"))
 		}
 	}
 }

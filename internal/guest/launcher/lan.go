@@ -19,87 +19,95 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// leaseLimit is how long the DHCP client of Incus 7.0 goes on asking after it has let the container start.
-const leaseLimit = 26 * time.Second
+// This file sets up a service that has two network interfaces: eth0 on the stack's bridge, and launcher.LANDevice on the LAN, the physical network of the
+// server. Error messages call the LAN the "home network".
 
-// The routing tables for the answers of each interface.
+// dhcpTimeout is how long the DHCP client of Incus 7.0 keeps trying after it has let the container start.
+const dhcpTimeout = 26 * time.Second
+
+// The routing tables for replies, one for each interface; see routeReplies.
 const (
 	stackTable = 100
 	lanTable   = 101
 )
 
-// joinLAN makes the home network the main one. Private addresses outside it go through the server, because other stacks have such addresses.
-// An answer leaves where its question came in.
+// joinLAN configures the LAN interface and makes it the default route, if the LAN has a router. Private addresses outside the LAN's subnet are still routed
+// through the server, because other stacks use such addresses. A reply leaves through the interface on which the request arrived.
 func joinLAN(s launcher.Settings) error {
-	router, err := takeAddress(*s.Network.LAN)
+	router, err := acquireLANAddress(*s.Network.LAN)
 	if err != nil {
 		return err
 	}
+
 	server, _ := netip.ParseAddr(s.Bridge)
 	stack := linkOf("eth0", server)
 	lan := linkOf(launcher.LANDevice, router)
 	if !stack.address.IsValid() {
 		return errors.New("the bridge of the stack has given no address. Check that the server's firewall allows DHCP from it")
 	}
-	multicast := netip.MustParsePrefix("224.0.0.0/3") // with the broadcast address
-	errs := []error{stack.routeAnswers(stackTable), lan.route(unix.RT_TABLE_MAIN, multicast, netip.Addr{})}
+
+	multicast := netip.MustParsePrefix("224.0.0.0/3") // also covers the broadcast address
+	errs := []error{stack.routeReplies(stackTable), lan.addRoute(unix.RT_TABLE_MAIN, multicast, netip.Addr{})}
 	for _, private := range []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"} {
-		errs = append(errs, stack.route(unix.RT_TABLE_MAIN, netip.MustParsePrefix(private), server))
+		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, netip.MustParsePrefix(private), server))
 	}
-	for _, text := range s.Server { // macvlan doesn't reach its own parent
+	for _, text := range s.Server { // a macvlan interface can't reach its parent, which is the server
 		own, _ := netip.ParseAddr(text)
-		errs = append(errs, stack.route(unix.RT_TABLE_MAIN, netip.PrefixFrom(own, own.BitLen()), server))
+		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, netip.PrefixFrom(own, own.BitLen()), server))
 	}
 	if router.IsValid() {
-		errs = append(errs, lan.routeAnswers(lanTable), lan.route(unix.RT_TABLE_MAIN, everywhere, router))
+		errs = append(errs, lan.routeReplies(lanTable), lan.addRoute(unix.RT_TABLE_MAIN, defaultRoute, router))
 	} else {
-		errs = append(errs, stack.route(unix.RT_TABLE_MAIN, everywhere, server))
+		errs = append(errs, stack.addRoute(unix.RT_TABLE_MAIN, defaultRoute, server))
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("could not set the routes for the home network: %w", err)
 	}
 	return nil
 }
 
-// takeAddress returns the router, if there is one, when the interface has its address.
-func takeAddress(h launcher.LAN) (router netip.Addr, err error) {
-	if h.Address == "" {
-		for end := time.Now().Add(leaseLimit); !addressOf(launcher.LANDevice).IsValid(); {
+// acquireLANAddress waits until the LAN interface has an address from DHCP, or assigns the configured static address. It returns the LAN's router, or the
+// zero value if there is none.
+func acquireLANAddress(config launcher.LAN) (router netip.Addr, err error) {
+	if config.Address == "" {
+		for end := time.Now().Add(dhcpTimeout); !addressOf(launcher.LANDevice).IsValid(); {
 			if time.Now().After(end) {
 				return router, errors.New("no DHCP server on the home network has answered. Check its parent, or set a fixed address in host_network")
 			}
-			time.Sleep(time.Second) // the route follows the address
+			time.Sleep(time.Second) // a long interval, because the default route arrives after the address
 		}
-		return routerOf(launcher.LANDevice), nil
+		return defaultGateway(launcher.LANDevice), nil
 	}
+
 	lan := linkOf(launcher.LANDevice, router)
-	for _, leased := range addressesOf(launcher.LANDevice) { // Incus 7.0 asks for a lease on each macvlan device
+	for _, leased := range addressesOf(launcher.LANDevice) { // Incus 7.0 requests a DHCP lease on every macvlan device
 		err = errors.Join(err, lan.changeAddress(unix.RTM_DELADDR, leased))
 	}
-	fixed, _ := netip.ParsePrefix(h.Address)
+	fixed, _ := netip.ParsePrefix(config.Address)
 	if err := errors.Join(err, lan.changeAddress(unix.RTM_NEWADDR, fixed)); err != nil {
-		return router, fmt.Errorf("could not set the address %s: %w", h.Address, err)
+		return router, fmt.Errorf("could not set the address %s: %w", config.Address, err)
 	}
-	router, _ = netip.ParseAddr(h.Gateway)
+	router, _ = netip.ParseAddr(config.Gateway)
 	return router, nil
 }
 
-// routerOf returns the gateway of the default route on an interface.
-func routerOf(name string) netip.Addr {
+// defaultGateway returns the gateway of the default route on the named interface, or the zero value if there is none.
+func defaultGateway(name string) netip.Addr {
 	table, _ := os.ReadFile("/proc/net/route")
 	for line := range strings.Lines(string(table)) {
 		columns := strings.Fields(line)
 		if len(columns) > 2 && columns[0] == name && columns[1] == "00000000" {
 			number, _ := strconv.ParseUint(columns[2], 16, 32)
-			return netip.AddrFrom4([4]byte(native(int(number))))
+			return netip.AddrFrom4([4]byte(nativeUint32(int(number))))
 		}
 	}
 	return netip.Addr{}
 }
 
-var everywhere = netip.MustParsePrefix("0.0.0.0/0")
+var defaultRoute = netip.MustParsePrefix("0.0.0.0/0")
 
-// link is a network interface.
+// link is a network interface, with its IPv4 address and its router.
 type link struct {
 	index   int
 	address netip.Prefix
@@ -114,32 +122,37 @@ func linkOf(name string, router netip.Addr) link {
 	return l
 }
 
-func native(value int) []byte { return binary.NativeEndian.AppendUint32(nil, uint32(value)) }
+// nativeUint32 encodes a 32-bit number in the machine's byte order.
+func nativeUint32(value int) []byte { return binary.NativeEndian.AppendUint32(nil, uint32(value)) }
 
+// changeAddress adds (kind is RTM_NEWADDR) or removes (kind is RTM_DELADDR) an address of the interface.
 func (l link) changeAddress(kind uint16, address netip.Prefix) error {
-	header := slices.Concat([]byte{unix.AF_INET, byte(address.Bits()), 0, unix.RT_SCOPE_UNIVERSE}, native(l.index))
+	header := slices.Concat([]byte{unix.AF_INET, byte(address.Bits()), 0, unix.RT_SCOPE_UNIVERSE}, nativeUint32(l.index))
 	own := address.Addr().AsSlice()
 	broadcast := binary.BigEndian.AppendUint32(nil, binary.BigEndian.Uint32(own)|^uint32(0)>>address.Bits())
-	return send(unix.NETLINK_ROUTE, message(kind, header, field(unix.IFA_LOCAL, own), field(unix.IFA_ADDRESS, own), field(unix.IFA_BROADCAST, broadcast)))
+	return sendNetlink(unix.NETLINK_ROUTE,
+		message(kind, header, field(unix.IFA_LOCAL, own), field(unix.IFA_ADDRESS, own), field(unix.IFA_BROADCAST, broadcast)))
 }
 
-// route adds a route, which yields to those of the kernel and of DHCP. via is invalid for a destination on the link.
-func (l link) route(table byte, to netip.Prefix, via netip.Addr) error {
+// addRoute adds a route through the interface. Its metric gives the routes of the kernel and of DHCP precedence. via is the gateway, or the zero value for
+// a directly connected destination.
+func (l link) addRoute(table byte, to netip.Prefix, via netip.Addr) error {
 	const metric = 100
 	scope := byte(unix.RT_SCOPE_LINK)
-	fields := slices.Concat(field(unix.RTA_DST, to.Masked().Addr().AsSlice()), field(unix.RTA_OIF, native(l.index)), field(unix.RTA_PRIORITY, native(metric)))
+	fields := slices.Concat(field(unix.RTA_DST, to.Masked().Addr().AsSlice()), field(unix.RTA_OIF, nativeUint32(l.index)),
+		field(unix.RTA_PRIORITY, nativeUint32(metric)))
 	if via.IsValid() {
 		scope = unix.RT_SCOPE_UNIVERSE
 		fields = append(fields, field(unix.RTA_GATEWAY, via.AsSlice())...)
 	}
 	header := []byte{unix.AF_INET, byte(to.Bits()), 0, 0, table, unix.RTPROT_BOOT, scope, unix.RTN_UNICAST, 0, 0, 0, 0}
-	return send(unix.NETLINK_ROUTE, message(unix.RTM_NEWROUTE, header, fields))
+	return sendNetlink(unix.NETLINK_ROUTE, message(unix.RTM_NEWROUTE, header, fields))
 }
 
-// routeAnswers sends all packets from the address of a link through that link.
-func (l link) routeAnswers(table byte) error {
+// routeReplies uses the given routing table to send all packets whose source is the interface's address out through that interface.
+func (l link) routeReplies(table byte) error {
 	rule := []byte{unix.AF_INET, 0, 32, 0, table, 0, 0, unix.FR_ACT_TO_TBL, 0, 0, 0, 0}
 	return errors.Join(
-		l.route(table, l.address, netip.Addr{}), l.route(table, everywhere, l.router),
-		send(unix.NETLINK_ROUTE, message(unix.RTM_NEWRULE, rule, field(unix.FRA_SRC, l.address.Addr().AsSlice()))))
+		l.addRoute(table, l.address, netip.Addr{}), l.addRoute(table, defaultRoute, l.router),
+		sendNetlink(unix.NETLINK_ROUTE, message(unix.RTM_NEWRULE, rule, field(unix.FRA_SRC, l.address.Addr().AsSlice()))))
 }

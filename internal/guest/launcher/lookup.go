@@ -12,9 +12,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-const maxScript = 256 << 10
+// maxScriptSize is how many bytes of a file are read to inspect it.
+const maxScriptSize = 256 << 10
 
-// lookupIn returns the launcher.Lookup for a working directory.
+// lookupIn returns a launcher.Lookup, which resolves a word of a command line to a file, and returns the file's path and the beginning of its content.
+// Relative paths start at dir. The launcher uses it to inspect the program's start scripts before it decides which process becomes process 1.
 func lookupIn(dir string) launcher.Lookup {
 	return func(word string, first bool) (string, string) {
 		name := word
@@ -23,6 +25,7 @@ func lookupIn(dir string) launcher.Lookup {
 		} else if !path.IsAbs(word) {
 			name = path.Join("/", dir, word)
 		}
+
 		if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
 			return "", ""
 		}
@@ -31,7 +34,8 @@ func lookupIn(dir string) launcher.Lookup {
 			return "", ""
 		}
 		defer func() { _ = file.Close() }()
-		head, _ := io.ReadAll(io.LimitReader(file, maxScript)) // the start of the program reports any error
+
+		head, _ := io.ReadAll(io.LimitReader(file, maxScriptSize)) // a read error shows up when the program is started
 		return path.Clean(name), string(head)
 	}
 }

@@ -1,6 +1,15 @@
 //go:build linux
 
-// Command launcher starts the program of a container. It uses no file of the image besides /etc/passwd and /etc/group, so the image needs no shell.
+// Command launcher is the entry point of every instance of a container image. It sets up the environment that Docker would provide, and then executes the
+// image's main process ("the program"). It uses no file of the image besides /etc/passwd and /etc/group, so the image needs no shell.
+//
+// The same executable has further roles, which its name or its arguments select:
+//   - the watcher, a background process that runs the health checks (watcher.go)
+//   - the network helper, a background process for Compose's network_mode (network_helper.go)
+//   - the toolbox, a temporary container in which the provider works on files (toolbox.go)
+//   - the NAT cleaner, which runs on the Incus server itself and looks after published ports (natcleaner.go, serverrules.go)
+//
+// The imported package launcher (internal/app/launcher) defines the settings and subcommands that this command shares with the provider.
 package main
 
 import (
@@ -28,22 +37,25 @@ import (
 func init() { runtime.LockOSThread() }
 
 const (
-	// asInit is the command with which the launcher runs its arguments as a child, after it has become the user.
-	asInit = "init"
-	// asDaemonInit is asInit for launcher.Settings.Daemon.
-	asDaemonInit = "daemon-init"
-	// prepared exists from just before the main process starts.
-	prepared = launcher.Folder + "/prepared"
+	// initCommand is the subcommand that runs its arguments as a child of process 1. The launcher executes itself with this subcommand after it has
+	// switched to the program's user.
+	initCommand = "init"
+	// daemonInitCommand is like initCommand, but for a program that may move itself to the background; see launcher.Settings.Daemon.
+	daemonInitCommand = "daemon-init"
+	// preparedFile is created just before the program starts. Hooks and health checks wait for it.
+	preparedFile = launcher.Folder + "/prepared"
 )
 
 func main() {
 	if os.Args[0] == launcher.Toolbox {
-		toolbox(os.Args[1:])
+		runToolbox(os.Args[1:])
 	}
+
 	err := run(os.Args[1:])
 	if err == nil {
 		return
 	}
+
 	fmt.Fprintln(os.Stderr, "launcher:", err)
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		os.Exit(127)
@@ -51,65 +63,69 @@ func main() {
 	os.Exit(126)
 }
 
-// run returns only if the program could not be started, or a command has printed its result.
+// run dispatches to a subcommand. Most subcommands replace or exit the process, so run returns only after an error, or after a subcommand that just prints
+// a result.
 func run(arguments []string) error {
-	s, known := launcher.Parse(os.Getenv(launcher.Variable))
+	settings, hasSettings := launcher.Parse(os.Getenv(launcher.Variable))
 	switch {
 	case len(arguments) == 3 && strings.HasPrefix(path.Base(os.Args[0]), launcher.NATCleaner):
 		return runOnServer(arguments[0], arguments[1], arguments[2])
-	case len(arguments) > 1 && os.Getpid() == 1 && (arguments[0] == asInit || arguments[0] == asDaemonInit):
-		return runAsInit(arguments[1:], arguments[0] == asDaemonInit)
+	case len(arguments) > 1 && os.Getpid() == 1 && (arguments[0] == initCommand || arguments[0] == daemonInitCommand):
+		return runAsInit(arguments[1:], arguments[0] == daemonInitCommand)
 	case len(arguments) > 0 && arguments[0] == launcher.Logs:
 		return logs.Print(os.Stdout, launcher.LogFolder, arguments[1:], pauseForOutput)
-	case !known:
+	case !hasSettings:
 		return fmt.Errorf("%s is not set. Start the launcher with `incus exec`", launcher.Variable)
 	case len(arguments) == 0 && (os.Getpid() == 1 || os.Getppid() == 1):
-		return start(s)
+		return start(settings)
 	case len(arguments) > 1 && arguments[0] == launcher.Exec:
-		return become(s, arguments[1:])
+		return execCommand(settings, arguments[1:])
 	case len(arguments) > 2 && arguments[0] == launcher.Check:
 		return checkForGate(arguments[1], arguments[2:])
-	case len(arguments) == 1 && arguments[0] == asCompanion:
-		return accompany(s)
-	case len(arguments) == 1 && arguments[0] == asWatcher:
-		runWatcher(s)
+	case len(arguments) == 1 && arguments[0] == networkHelperCommand:
+		return runNetworkHelper(settings)
+	case len(arguments) == 1 && arguments[0] == watcherCommand:
+		runWatcher(settings)
 	case len(arguments) == 2 && arguments[0] == launcher.Drain:
 		return drain(arguments[1])
 	case len(arguments) == 2 && arguments[0] == launcher.Connect:
 		return connect(arguments[1])
 	case len(arguments) == 2 && (arguments[0] == launcher.PostStart || arguments[0] == launcher.PreStop):
-		if n, err := strconv.Atoi(arguments[1]); err == nil && n >= 0 && n < len(s.Hooks(arguments[0])) {
-			return runHook(s, s.Hooks(arguments[0])[n])
+		if n, err := strconv.Atoi(arguments[1]); err == nil && n >= 0 && n < len(settings.Hooks(arguments[0])) {
+			return runHook(settings, settings.Hooks(arguments[0])[n])
 		}
 	}
 	return fmt.Errorf("usage: %[1]s %[2]s COMMAND [ARGUMENT...], or %[1]s %[3]s [-f] [--tail LINES]", launcher.Path, launcher.Exec, launcher.Logs)
 }
 
+// pauseForOutput waits between two reads of `logs -f`. It always returns true, so the command runs until it is interrupted.
 func pauseForOutput() bool {
 	time.Sleep(200 * time.Millisecond)
 	return true
 }
 
-// start prepares the container, and starts its main process.
+// start prepares the container and starts the program.
 func start(s launcher.Settings) error {
 	if os.Getenv(launcher.FenceVariable) != "" {
 		awaitStop()
 	}
 
-	_ = os.Mkdir(launcher.Folder, 0o755) // only root can
+	_ = os.Mkdir(launcher.Folder, 0o755) // fails unless the launcher runs as root
 	if s.OnFailure && isRestartable() {
-		note("ask Incus for restarts", askForRestarts())
+		warnOnError("ask Incus for restarts", askForRestarts())
 	}
-	misplaced := placeNested() // before any health check runs
+	mountErr := mountNestedDisks() // must come before the first health check
 	if s.Watched {
-		note("start the health checks", startWatcher())
+		warnOnError("start the health checks", startWatcher())
 	}
-	pace()
-	if os.Getuid() == 0 { // a restricted project starts the launcher as the user
-		if err := errors.Join(misplaced, prepareNetwork(s), prepareFiles(s)); err != nil {
+
+	delayCrashLoop()
+	if os.Getuid() == 0 { // in a restricted Incus project, the launcher starts as the program's user instead
+		if err := errors.Join(mountErr, prepareNetwork(s), prepareFiles(s)); err != nil {
 			return err
 		}
 	}
+
 	if s.AwaitsDevices {
 		if err := awaitDevices(); err != nil {
 			return err
@@ -118,10 +134,11 @@ func start(s launcher.Settings) error {
 	if err := awaitShares(s.Shares); err != nil {
 		return err
 	}
-	if err := seedShared(s.Shared); err != nil {
+
+	if err := seedSharedVolumes(s.Shared); err != nil {
 		return err
 	}
-	if err := placeStaged(s.Staged); err != nil {
+	if err := placeStagedFiles(s.Staged); err != nil {
 		return err
 	}
 	if len(s.Docker.Paths) > 0 {
@@ -130,57 +147,61 @@ func start(s launcher.Settings) error {
 		}
 	}
 	for _, folder := range s.Locked {
-		note("make "+folder+" read-only", remount(folder, unix.MS_RDONLY))
+		warnOnError("make "+folder+" read-only", remount(folder, unix.MS_RDONLY))
 	}
 	if !s.Stdin {
 		if err := closeInput(); err != nil {
 			return fmt.Errorf("could not close the input: %w", err)
 		}
 	}
-	_ = os.WriteFile(prepared, nil, 0o644)
+
+	_ = os.WriteFile(preparedFile, nil, 0o644)
 	s.Init = s.Init || (os.Getpid() == 1 && launcher.DropsCapabilities(s.Command, lookupIn(s.Dir)))
 	switch staysParent := s.OnFailure || s.Init; {
-	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)): // the image's init becomes process 1
+	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)): // the image's init system must be process 1
 	case s.OnFailure:
 		return restartOnFailure(append([]string{launcher.Path, launcher.Exec}, s.Command...), s.StopSignal)
 	case s.Daemon:
-		return become(s, append([]string{launcher.Path, asDaemonInit}, s.Command...))
+		return execCommand(s, append([]string{launcher.Path, daemonInitCommand}, s.Command...))
 	case s.Init:
-		return become(s, append([]string{launcher.Path, asInit}, s.Command...))
+		return execCommand(s, append([]string{launcher.Path, initCommand}, s.Command...))
 	}
-	return become(s, s.Command)
+	return execCommand(s, s.Command)
 }
 
-// awaitStop takes the place of the program. If the launcher ended, `incus cluster restore` might fail, and Incus would restart the instance.
+// awaitStop idles instead of starting the program, in an instance that its stack has abandoned (see launcher.FenceVariable). The launcher must not simply
+// exit: `incus cluster restore` might fail, and Incus would restart the instance.
 func awaitStop() {
 	fmt.Fprintln(os.Stderr, "launcher: the stack has given this instance up, so its program doesn't start. The next apply deletes it.")
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals)
 	for received := range signals {
-		if received != unix.SIGURG { // Go sends that to itself
+		if received != unix.SIGURG { // the Go runtime sends SIGURG to its own process
 			os.Exit(0)
 		}
 	}
 }
 
-func runHook(s launcher.Settings, h launcher.Hook) error {
+// runHook executes a post_start or pre_stop hook. It first waits up to 15 seconds for the container to be prepared.
+func runHook(s launcher.Settings, hook launcher.Hook) error {
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if _, err := os.Stat(prepared); err == nil || os.Getuid() != 0 { // only root prepares anything
+		if _, err := os.Stat(preparedFile); err == nil || os.Getuid() != 0 { // only root prepares anything
 			break
 		}
 	}
+
 	variables := map[string]string{}
 	maps.Copy(variables, s.Variables)
-	maps.Copy(variables, h.Variables)
-	s.User = cmp.Or(h.User, s.User)
-	s.Dir = cmp.Or(h.Dir, s.Dir)
+	maps.Copy(variables, hook.Variables)
+	s.User = cmp.Or(hook.User, s.User)
+	s.Dir = cmp.Or(hook.Dir, s.Dir)
 	s.Variables = variables
-	return become(s, h.Command)
+	return execCommand(s, hook.Command)
 }
 
-// note reports a problem with which the program can still run.
-func note(doing string, err error) {
+// warnOnError prints a warning if err is not nil. It is for failures that don't prevent the program from running.
+func warnOnError(action string, err error) {
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "launcher: could not %s: %s\n", doing, err)
+		fmt.Fprintf(os.Stderr, "launcher: could not %s: %s\n", action, err)
 	}
 }

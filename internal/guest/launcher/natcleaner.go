@@ -21,32 +21,39 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/nat"
 )
 
-// This file is launcher.NATCleaner. It runs as root of the server, and reads nothing of the container but its addresses.
+// The NAT cleaner (see launcher.NATCleaner) is a copy of the launcher that runs on the Incus server, next to each container that publishes ports. When the
+// NAT rules for those ports change, it deletes the connection tracking entries that would keep sending clients to the old destination. Package nat decides
+// which entries are stale.
+//
+// The cleaner runs as the server's root user, and reads nothing from the container except its IP addresses.
 
 const (
-	// settlePause lets the packets pass that have still met the former rules.
-	settlePause = 50 * time.Millisecond
-	// drainPause is shorter than the second after which a client repeats the first packet of a connection.
-	drainPause = 500 * time.Millisecond
-	// restLimit is the longest wait without a change.
-	restLimit = time.Hour
+	// settleDelay is the wait after a rule change, so that packets that were handled by the old rules have passed before the cleanup.
+	settleDelay = 50 * time.Millisecond
+	// busyInterval is the time between cleanups while more work is expected, as when connections are draining. It is shorter than the one second after
+	// which a client retransmits its SYN.
+	busyInterval = 500 * time.Millisecond
+	// idleInterval is the longest wait if nothing changes.
+	idleInterval = time.Hour
 )
 
+// natCleaner is the state of the NAT cleaner for one container.
 type natCleaner struct {
-	container int // the descriptor of its first process
-	changes   int // a socket that gets each change of nftables
+	container int // pidfd of the container's process 1
+	changes   int // netlink socket that is notified of every change to nftables
 
 	view       nat.View
-	cleanedFor []nat.Rule
-	isDraining bool
+	cleanedFor []nat.Rule // the rules at the time of the last cleanup
+	isDraining bool       // the last cleanup left connections open that still use an old rule
 
 	chains chainReport
 }
 
-// cleanNAT returns when a process has ended. It must not linger, or LXC can't delete its cgroup.
+// cleanNAT runs the NAT cleaner until the container exits. process is the ID of the container's process 1. The cleaner must exit promptly after the
+// container, or LXC can't delete the container's cgroup.
 func cleanNAT(process, logFolder string) error {
 	runtime.GOMAXPROCS(1)
-	_ = os.Remove(os.Args[0]) // a power cut would leave it
+	_ = os.Remove(os.Args[0]) // delete this temporary copy now, so that a power cut doesn't leave it behind
 
 	c, err := newNATCleaner(process)
 	if errors.Is(err, unix.ESRCH) {
@@ -66,13 +73,14 @@ func cleanNAT(process, logFolder string) error {
 		}
 		debug.FreeOSMemory()
 
-		limit := restLimit
-		mayLackAddress := len(c.cleanedFor) == 0 && time.Since(began) < time.Minute // the rule of an endpoint outlasts a restart
+		timeout := idleInterval
+		// A rule can survive a restart of the container, so no rule change may follow when the container gets its address. Poll during the first minute.
+		mayLackAddress := len(c.cleanedFor) == 0 && time.Since(began) < time.Minute
 		if isInterrupted || c.isDraining || mayLackAddress {
-			limit = drainPause
+			timeout = busyInterval
 		}
-		if hasEnded := c.wait(limit); hasEnded {
-			return c.forgetStale()
+		if hasEnded := c.wait(timeout); hasEnded {
+			return c.deleteStaleFlows()
 		}
 	}
 }
@@ -95,38 +103,39 @@ func newNATCleaner(process string) (*natCleaner, error) {
 	return &natCleaner{container: container, changes: changes}, err
 }
 
-// wait returns when the container has ended, when a rule for a port or a bridge has changed, or after a limit.
-func (c *natCleaner) wait(limit time.Duration) (hasEnded bool) {
-	for end := time.Now().Add(limit); ; {
+// wait blocks until the container exits, a rule for a port or a bridge changes, or the timeout expires. It reports whether the container has exited.
+func (c *natCleaner) wait(timeout time.Duration) (hasEnded bool) {
+	for end := time.Now().Add(timeout); ; {
 		events := []unix.PollFd{{Fd: int32(c.container), Events: unix.POLLIN}, {Fd: int32(c.changes), Events: unix.POLLIN}}
-		_, _ = unix.Poll(events, int(limit.Milliseconds())) // a signal only costs another round
+		_, _ = unix.Poll(events, int(timeout.Milliseconds())) // an interruption by a signal only causes another iteration
 		if events[0].Revents != 0 {
 			return true
 		}
 
-		time.Sleep(settlePause)
-		if c.readChanges() || limit != restLimit || time.Now().After(end) {
+		time.Sleep(settleDelay)
+		if c.readChanges() || timeout != idleInterval || time.Now().After(end) {
 			return false
 		}
 	}
 }
 
-// readChanges empties the socket, and reports whether any change may be about a port or a bridge.
-func (c *natCleaner) readChanges() (matter bool) {
+// readChanges consumes all pending notifications, and reports whether any of them may concern a port or a bridge.
+func (c *natCleaner) readChanges() (isRelevant bool) {
 	buffer := make([]byte, 8<<10)
 	for {
 		size, err := unix.Read(c.changes, buffer)
 		switch {
-		case errors.Is(err, unix.ENOBUFS): // some were lost
-			matter = true
+		case errors.Is(err, unix.ENOBUFS): // notifications were lost
+			isRelevant = true
 		case err != nil:
-			return matter
+			return isRelevant
 		case bytes.Contains(buffer[:size], []byte(launcher.PortChain)), bytes.Contains(buffer[:size], []byte(launcher.BridgeChain)):
-			matter = true
+			isRelevant = true
 		}
 	}
 }
 
+// clean reads the current rules, and deletes stale flows if the rules for the container's ports have changed or connections are still draining.
 func (c *natCleaner) clean() error {
 	rules, err := readPortRules()
 	if err != nil {
@@ -140,10 +149,11 @@ func (c *natCleaner) clean() error {
 	if slices.Equal(c.view.Rules(), c.cleanedFor) && !c.isDraining {
 		return nil
 	}
-	return c.forgetStale()
+	return c.deleteStaleFlows()
 }
 
-func (c *natCleaner) forgetStale() error {
+// deleteStaleFlows deletes the connection tracking entries that contradict the current rules.
+func (c *natCleaner) deleteStaleFlows() error {
 	c.view.Server = globalAddresses()
 	var stale []trackedFlow
 	isDraining := false
@@ -162,22 +172,23 @@ func (c *natCleaner) forgetStale() error {
 
 	c.cleanedFor = c.view.Rules()
 	c.isDraining = isDraining
-	return forget(stale)
+	return deleteFlows(stale)
 }
 
-// addressesIn returns the addresses in the network of a process; none if that has ended.
-func addressesIn(process int) []netip.Addr {
+// addressesIn returns the global addresses in the network namespace of the process with the given pidfd, or nil if that process has exited.
+func addressesIn(pidfd int) []netip.Addr {
 	found := make(chan []netip.Addr, 1)
 	go func() {
 		defer close(found)
-		runtime.LockOSThread() // the thread ends with the goroutine
-		if unix.Setns(process, unix.CLONE_NEWNET) == nil {
+		runtime.LockOSThread() // never unlocked, so the thread is discarded after it has changed its namespace
+		if unix.Setns(pidfd, unix.CLONE_NEWNET) == nil {
 			found <- globalAddresses()
 		}
 	}()
 	return <-found
 }
 
+// globalAddresses returns the global unicast addresses in the calling thread's network namespace.
 func globalAddresses() (all []netip.Addr) {
 	addresses, _ := net.InterfaceAddrs()
 	for _, address := range addresses {

@@ -14,17 +14,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/nat"
 )
 
-// This file reads the rules that Incus 6.0 and 7.0 make for proxy devices and for forwards, such as:
+// This file is part of the NAT cleaner, which runs on the server. It reads and parses the nftables rules that Incus 6.0 and 7.0 create for proxy
+// devices and network forwards, such as:
 //
 //	ip daddr 192.168.1.10 udp dport 53 dnat ip to 172.16.0.2:53
 
-// netfilterHeader is the size of what comes before the fields of a message.
-const netfilterHeader = 4
+// netfilterHeaderSize is the size of the header (struct nfgenmsg) that precedes the fields of a netfilter message.
+const netfilterHeaderSize = 4
 
+// readPortRules returns the DNAT rules of all published ports on the server.
 func readPortRules() (all []nat.Rule, err error) {
-	request := slices.Concat([]byte{unix.NFPROTO_INET, 0, 0, 0}, text(unix.NFTA_RULE_TABLE, "incus"))
+	request := slices.Concat([]byte{unix.NFPROTO_INET, 0, 0, 0}, stringField(unix.NFTA_RULE_TABLE, "incus"))
 	err = dumpEach(unix.NETLINK_NETFILTER, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETRULE, request, func(entry []byte) {
-		fields := entry[netfilterHeader:]
+		fields := entry[netfilterHeaderSize:]
 		if !bytes.Contains(findField(fields, unix.NFTA_RULE_CHAIN), []byte(launcher.PortChain)) {
 			return
 		}
@@ -35,14 +37,15 @@ func readPortRules() (all []nat.Rule, err error) {
 	return all, err
 }
 
-// parsePortRule tells ports from addresses by their sizes.
+// parsePortRule converts the expressions of an nftables rule into a nat.Rule. It doesn't decode packet offsets or registers, and distinguishes ports from
+// addresses by the size of each value.
 func parsePortRule(expressions []byte) (r nat.Rule) {
-	loaded := "" // the expression whose result is compared
-	for _, one := range eachField(expressions) {
-		fields := findField(one, unix.NFTA_EXPR_DATA)
+	loaded := "" // name of the expression that loaded the value for the next comparison
+	for _, expr := range eachField(expressions) {
+		fields := findField(expr, unix.NFTA_EXPR_DATA)
 		value := func(kind uint16) []byte { return findField(findField(fields, kind), unix.NFTA_DATA_VALUE) }
 
-		switch name := unix.ByteSliceToString(findField(one, unix.NFTA_EXPR_NAME)); name {
+		switch name := unix.ByteSliceToString(findField(expr, unix.NFTA_EXPR_NAME)); name {
 		case "cmp":
 			r = withMatch(r, loaded, value(unix.NFTA_CMP_DATA))
 		case "range":
@@ -57,33 +60,36 @@ func parsePortRule(expressions []byte) (r nat.Rule) {
 	return r
 }
 
+// withMatch records a value that the rule compares the packet with, as the rule's protocol, address, first port or last port.
 func withMatch(r nat.Rule, loaded string, value []byte) nat.Rule {
 	address, isAddress := netip.AddrFromSlice(value)
 	switch {
-	case loaded == "meta" && len(value) == 1 && r.First == 0: // the protocol comes just before its port
+	case loaded == "meta" && len(value) == 1 && r.First == 0: // the protocol is the last one-byte "meta" match before the port
 		r.Protocol = value[0]
 	case loaded != "payload":
 	case isAddress:
 		r.Address = address
 	case r.First == 0:
-		r.First = portFrom(value)
+		r.First = parsePort(value)
 		r.Last = r.First
 	default:
-		r.Last = portFrom(value)
+		r.Last = parsePort(value)
 	}
 	return r
 }
 
+// withTarget records a value as the address or the port that the rule translates to.
 func withTarget(r nat.Rule, value []byte) nat.Rule {
 	if address, isAddress := netip.AddrFromSlice(value); isAddress {
 		r.Target = address
 	} else {
-		r.TargetPort = portFrom(value)
+		r.TargetPort = parsePort(value)
 	}
 	return r
 }
 
-func portFrom(value []byte) uint16 {
+// parsePort decodes a port in network byte order. It returns 0 if value has the wrong size.
+func parsePort(value []byte) uint16 {
 	if len(value) != 2 {
 		return 0
 	}

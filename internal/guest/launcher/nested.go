@@ -12,10 +12,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// placeNested mounts each disk in launcher.Nested where it belongs.
-func placeNested() error {
-	entries, _ := os.ReadDir(launcher.Nested) // most instances lack it
-	for _, entry := range entries {           // a folder precedes what is inside it
+// LXC 6.0 can't mount a disk below an ID-mapped mount. The provider therefore mounts such a disk in the folder launcher.Nested, under a name that encodes
+// the intended path, and this file mounts it from there.
+
+// mountNestedDisks bind-mounts each disk in launcher.Nested at its intended path.
+func mountNestedDisks() error {
+	entries, _ := os.ReadDir(launcher.Nested) // most instances don't have this folder
+	for _, entry := range entries {           // sorted by name, so a mount comes before the mounts below it
 		source := path.Join(launcher.Nested, entry.Name())
 		if !isMountPoint(source) { // an optional disk is missing
 			continue
@@ -35,10 +38,10 @@ func placeNested() error {
 func isMountPoint(at string) bool {
 	var found unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, at, 0, 0, &found)
-	return err != nil || found.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 // only a mount can fail to answer
+	return err != nil || found.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 // an error can only come from a mounted file system
 }
 
-// createMountPoint changes nothing that is already there.
+// createMountPoint creates an empty folder or file, unless the path already exists.
 func createMountPoint(at string, isFolder bool) error {
 	if _, err := os.Stat(at); err == nil {
 		return nil

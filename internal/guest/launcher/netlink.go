@@ -11,28 +11,37 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file writes messages for the kernel. A library for that would double the size of the launcher, of which each instance has a copy.
+// This file encodes, sends and decodes netlink messages, with which the launcher configures the kernel's networking. A netlink library would double the
+// size of the launcher, and every instance has its own copy.
+//
+// A message consists of a header and a list of fields, which netlink calls attributes. Each field has a type (kind) and a value, and can be nested.
 
-// loopback is the index of that interface.
-const loopback = 1
+// loopbackIndex is the index of the loopback interface.
+const loopbackIndex = 1
 
-func data(kind uint16, value []byte) []byte { return nested(kind, field(unix.NFTA_DATA_VALUE, value)) }
+// dataField encodes a constant for an nftables expression.
+func dataField(kind uint16, value []byte) []byte {
+	return nestedField(kind, field(unix.NFTA_DATA_VALUE, value))
+}
 
-func text(kind uint16, value string) []byte { return field(kind, []byte(value+"\x00")) }
+func stringField(kind uint16, value string) []byte { return field(kind, []byte(value+"\x00")) }
 
-func number(kind uint16, value int) []byte {
+// numberField encodes a 32-bit number in network byte order, as nftables expects.
+func numberField(kind uint16, value int) []byte {
 	return field(kind, binary.BigEndian.AppendUint32(nil, uint32(value)))
 }
 
-func nested(kind uint16, fields ...[]byte) []byte {
+func nestedField(kind uint16, fields ...[]byte) []byte {
 	return field(kind|unix.NLA_F_NESTED, slices.Concat(fields...))
 }
 
+// field encodes a field, padded to a multiple of four bytes.
 func field(kind uint16, value []byte) []byte {
 	header, _ := binary.Append(nil, binary.NativeEndian, unix.NlAttr{Len: uint16(unix.SizeofNlAttr + len(value)), Type: kind})
 	return slices.Concat(header, value, make([]byte, -len(value)&3))
 }
 
+// message encodes a request of the given type.
 func message(kind uint16, parts ...[]byte) []byte {
 	body := slices.Concat(parts...)
 	header, _ := binary.Append(nil, binary.NativeEndian,
@@ -40,36 +49,38 @@ func message(kind uint16, parts ...[]byte) []byte {
 	return append(header, body...)
 }
 
-// send passes messages to the kernel. That handles them during the call, and answers only if one fails.
-func send(protocol int, messages ...[]byte) error {
+// sendNetlink sends messages to the kernel, and returns the first error that the kernel reports. The kernel handles the messages during the write and
+// replies only to those that fail, so a non-blocking read is enough.
+func sendNetlink(protocol int, messages ...[]byte) error {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, protocol)
 	if err != nil {
 		return err
 	}
-	defer unix.Close(fd) //nolint:errcheck // the answer has the result
+	defer unix.Close(fd) //nolint:errcheck // the reply reports the result
+
 	if _, err := unix.Write(fd, slices.Concat(messages...)); err != nil {
 		return err
 	}
-	answer := make([]byte, unix.SizeofNlMsghdr+4)
-	if n, _ := unix.Read(fd, answer); n == len(answer) {
-		return syscall.Errno(-int32(binary.NativeEndian.Uint32(answer[unix.SizeofNlMsghdr:])))
+	reply := make([]byte, unix.SizeofNlMsghdr+4)
+	if n, _ := unix.Read(fd, reply); n == len(reply) {
+		return syscall.Errno(-int32(binary.NativeEndian.Uint32(reply[unix.SizeofNlMsghdr:])))
 	}
 	return nil
 }
 
-// dump asks the kernel for a list, and returns the body of each entry.
+// dump requests a list from the kernel, and returns the body of each entry.
 func dump(protocol int, kind uint16, request []byte) (entries [][]byte, err error) {
 	err = dumpEach(protocol, kind, request, func(entry []byte) { entries = append(entries, entry) })
 	return entries, err
 }
 
-// dumpEach is dump for a long list. The error is unix.EINTR if the list has changed meanwhile.
+// dumpEach is like dump, but calls visit for each entry instead of collecting them. It returns unix.EINTR if the list changed while it was read.
 func dumpEach(protocol int, kind uint16, request []byte, visit func(entry []byte)) error {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, protocol)
 	if err != nil {
 		return err
 	}
-	defer unix.Close(fd) //nolint:errcheck // the answer has the result
+	defer unix.Close(fd) //nolint:errcheck // the reply reports the result
 
 	header, _ := binary.Append(nil, binary.NativeEndian,
 		unix.NlMsghdr{Len: uint32(unix.SizeofNlMsghdr + len(request)), Type: kind, Flags: unix.NLM_F_REQUEST | unix.NLM_F_DUMP})
@@ -103,7 +114,7 @@ func dumpEach(protocol int, kind uint16, request []byte, visit func(entry []byte
 	}
 }
 
-// eachField yields the kind and the value of each field.
+// eachField iterates over encoded fields, and yields the type and the value of each.
 func eachField(fields []byte) iter.Seq2[uint16, []byte] {
 	return func(yield func(uint16, []byte) bool) {
 		for len(fields) >= unix.SizeofNlAttr {
@@ -119,7 +130,7 @@ func eachField(fields []byte) iter.Seq2[uint16, []byte] {
 	}
 }
 
-// findField returns the value of a field; nil if it is missing.
+// findField returns the value of the first field of the given type, or nil if there is none.
 func findField(fields []byte, kind uint16) []byte {
 	for found, value := range eachField(fields) {
 		if found == kind {

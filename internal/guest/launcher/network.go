@@ -15,18 +15,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// prepareNetwork returns when the program has its network.
+// This file prepares the container's network before the program starts, and writes /etc/hosts and /etc/hostname as Docker would.
+
+// prepareNetwork sets up the network, and blocks until the program can use it.
 func prepareNetwork(s launcher.Settings) error {
 	if s.AwaitsAddress {
 		awaitAddress()
 	}
 	if !s.Network.Special() {
 		announceAddress("eth0")
-		return writeNames(s)
+		return writeNameFiles(s)
 	}
+
 	_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForNetwork), 0o644)
 	defer os.RemoveAll(launcher.Waiting)
-	if _, err := net.InterfaceByName(launcher.LANDevice); err != nil { // as in a sandbox
+
+	if _, err := net.InterfaceByName(launcher.LANDevice); err != nil { // a sandbox copy of the service, for example, has no LAN interface
 		s.Network.LAN = nil
 	}
 	if s.Network.LAN != nil {
@@ -34,49 +38,51 @@ func prepareNetwork(s launcher.Settings) error {
 			return err
 		}
 	}
-	if s.Network.Joins == "" { // otherwise it gets the files of the lender
-		if err := writeNames(s); err != nil {
+	if s.Network.Joins == "" { // a service that joins another service's network gets that service's files instead
+		if err := writeNameFiles(s); err != nil {
 			return err
 		}
 	}
-	return startCompanion(s.Network)
+	return startNetworkHelper(s.Network)
 }
 
-// awaitAddress waits for DHCP as long as Incus does since 7.0.2 and 7.3.
+// awaitAddress waits up to five seconds for DHCP to provide an address, a router and a name server. Incus waits just as long itself, since 7.0.2 and 7.3.
 func awaitAddress() {
 	if _, err := net.InterfaceByName("eth0"); err != nil {
 		return
 	}
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		resolver, _ := os.ReadFile("/etc/resolv.conf")
-		if addressOf("eth0").IsValid() && routerOf("eth0").IsValid() && nameServer(string(resolver)).IsValid() {
+		if addressOf("eth0").IsValid() && defaultGateway("eth0").IsValid() && firstNameServer(string(resolver)).IsValid() {
 			return
 		}
 	}
 }
 
-// writeNames writes the files with names. Incus has waited for DHCP, but starts the container after five seconds without an answer.
-func writeNames(s launcher.Settings) error {
+// writeNameFiles writes /etc/hosts, /etc/hostname and /etc/resolv.conf. The container may have no address yet, because Incus starts it after five seconds
+// even if DHCP has not responded.
+func writeNameFiles(s launcher.Settings) error {
 	name, _ := os.Hostname()
-	own := cmp.Or(addressOf("eth0").Addr(), withoutNetwork)
-	known := own
+	own := cmp.Or(addressOf("eth0").Addr(), fallbackAddress)
+	hostnameAddress := own
 	if s.Network.LAN != nil {
-		known = addressOf(launcher.LANDevice).Addr()
+		hostnameAddress = addressOf(launcher.LANDevice).Addr()
 	}
-	err := cover("/etc/hosts", hosts(name, known, s.Hosts))
+
+	err := mountOver("/etc/hosts", hostsFile(name, hostnameAddress, s.Hosts))
 	if err != nil && len(s.Hosts) > 0 {
 		return fmt.Errorf("could not write extra_hosts to /etc/hosts: %w", err)
 	}
-	note("write /etc/hosts", err)
-	note("write /etc/hostname", cover("/etc/hostname", name+"\n"))
-	writeResolver(s, own)
+	warnOnError("write /etc/hosts", err)
+	warnOnError("write /etc/hostname", mountOver("/etc/hostname", name+"\n"))
+	writeResolvConf(s, own)
 	return nil
 }
 
-// withoutNetwork is where the own name leads if the container has no address.
-var withoutNetwork = netip.AddrFrom4([4]byte{127, 0, 1, 1})
+// fallbackAddress is the address that the container's hostname resolves to if the container has no address.
+var fallbackAddress = netip.AddrFrom4([4]byte{127, 0, 1, 1})
 
-// addressOf returns the first IPv4 address of an interface; an invalid one if it has none.
+// addressOf returns the first IPv4 address of the named interface, or the zero value if it has none.
 func addressOf(name string) netip.Prefix {
 	if all := addressesOf(name); len(all) > 0 {
 		return all[0]
@@ -84,6 +90,7 @@ func addressOf(name string) netip.Prefix {
 	return netip.Prefix{}
 }
 
+// addressesOf returns the IPv4 addresses of the named interface.
 func addressesOf(name string) (all []netip.Prefix) {
 	link, err := net.InterfaceByName(name)
 	if err != nil {
@@ -98,33 +105,36 @@ func addressesOf(name string) (all []netip.Prefix) {
 	return all
 }
 
-// withOnly removes the other name servers from a resolv.conf that has a server. The router knows no services, and musl would ask both.
-func withOnly(server, resolver string) string {
+// withOnlyNameServer removes all name servers except server from the content of a resolv.conf. It changes nothing if server is not listed. The LAN's router
+// can't resolve service names, and musl would query both name servers.
+func withOnlyNameServer(server, resolvConf string) string {
 	own := "nameserver " + server
-	lines := strings.Split(resolver, "\n")
+	lines := strings.Split(resolvConf, "\n")
 	if !slices.Contains(lines, own) {
-		return resolver
+		return resolvConf
 	}
 	return strings.Join(slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "nameserver") && line != own }), "\n")
 }
 
-func hosts(name string, own netip.Addr, further []string) string {
+// hostsFile returns the content of /etc/hosts: the standard entries, the extra lines, and an entry for the container's own name.
+func hostsFile(name string, own netip.Addr, extraLines []string) string {
 	short, _, _ := strings.Cut(name, ".")
 	lines := []string{
 		"127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback",
 		"fe00::0\tip6-localnet", "ff00::0\tip6-mcastprefix", "ff02::1\tip6-allnodes", "ff02::2\tip6-allrouters",
 	}
-	for _, line := range further {
-		if line != withoutNetwork.String()+"\t"+name { // the hash of a service with a domain has this line
+	for _, line := range extraLines {
+		// The settings of a service with a domain name contain this line, because it is part of their hash. The entry below replaces it.
+		if line != fallbackAddress.String()+"\t"+name {
 			lines = append(lines, line)
 		}
 	}
 	return strings.Join(lines, "\n") + fmt.Sprintf("\n%s\t%s\n", own, strings.Join(slices.Compact([]string{name, short}), " "))
 }
 
-// nameServer returns the first IPv4 server of a resolv.conf.
-func nameServer(resolver string) netip.Addr {
-	for line := range strings.Lines(resolver) {
+// firstNameServer returns the first IPv4 name server in the content of a resolv.conf, or the zero value if there is none.
+func firstNameServer(resolvConf string) netip.Addr {
+	for line := range strings.Lines(resolvConf) {
 		if text, is := strings.CutPrefix(line, "nameserver"); is {
 			if server, _ := netip.ParseAddr(strings.TrimSpace(text)); server.Is4() {
 				return server

@@ -10,87 +10,95 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file has the parts of nftables that the launcher uses, in the container's own network. A rule is a row of expressions. Each of them
-// loads, changes or tests one register.
+// This file builds the nftables rules that the launcher installs in the container's own network namespace.
+//
+// A rule is a concatenation of encoded expressions, each of which loads, changes or tests register 1. For example, loadDestination followed by
+// equals(address) matches the packets that are sent to address.
 
-// chain is a chain in the table of the launcher.
+// chain is a base chain in the launcher's nftables table. kind is the chain type, such as "filter" or "nat".
 type chain struct {
 	name, kind string
 	hook       int
 }
 
-// set replaces the rules of a chain at once. The chain stays, because connections keep their NAT only as long as there is one for that.
-func (c chain) set(rules ...[]byte) error {
+// setRules creates the chain if necessary, and atomically replaces its rules. An empty chain is not deleted, because existing connections keep their
+// address translation only while a NAT chain exists.
+func (c chain) setRules(rules ...[]byte) error {
 	const table, nft = "launcher", unix.NFNL_SUBSYS_NFTABLES << 8
 	batch := []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES}
 	ip := []byte{unix.NFPROTO_IPV4, 0, 0, 0}
-	place := slices.Concat(ip, text(unix.NFTA_RULE_TABLE, table), text(unix.NFTA_RULE_CHAIN, c.name))
+	place := slices.Concat(ip, stringField(unix.NFTA_RULE_TABLE, table), stringField(unix.NFTA_RULE_CHAIN, c.name))
 
 	all := [][]byte{
 		message(unix.NFNL_MSG_BATCH_BEGIN, batch),
-		message(nft|unix.NFT_MSG_NEWTABLE, ip, text(unix.NFTA_TABLE_NAME, table)),
-		message(nft|unix.NFT_MSG_NEWCHAIN, ip, text(unix.NFTA_CHAIN_TABLE, table), text(unix.NFTA_CHAIN_NAME, c.name), text(unix.NFTA_CHAIN_TYPE, c.kind),
-			nested(unix.NFTA_CHAIN_HOOK, number(unix.NFTA_HOOK_HOOKNUM, c.hook), number(unix.NFTA_HOOK_PRIORITY, 0))),
+		message(nft|unix.NFT_MSG_NEWTABLE, ip, stringField(unix.NFTA_TABLE_NAME, table)),
+		message(nft|unix.NFT_MSG_NEWCHAIN, ip, stringField(unix.NFTA_CHAIN_TABLE, table), stringField(unix.NFTA_CHAIN_NAME, c.name),
+			stringField(unix.NFTA_CHAIN_TYPE, c.kind),
+			nestedField(unix.NFTA_CHAIN_HOOK, numberField(unix.NFTA_HOOK_HOOKNUM, c.hook), numberField(unix.NFTA_HOOK_PRIORITY, 0))),
 		message(nft|unix.NFT_MSG_DELRULE, place),
 	}
-	for _, rule := range slices.Backward(rules) { // each goes to the front
-		all = append(all, message(nft|unix.NFT_MSG_NEWRULE, place, nested(unix.NFTA_RULE_EXPRESSIONS, rule)))
+	for _, rule := range slices.Backward(rules) { // each rule is inserted at the front
+		all = append(all, message(nft|unix.NFT_MSG_NEWRULE, place, nestedField(unix.NFTA_RULE_EXPRESSIONS, rule)))
 	}
-	return send(unix.NETLINK_NETFILTER, append(all, message(unix.NFNL_MSG_BATCH_END, batch))...)
+	return sendNetlink(unix.NETLINK_NETFILTER, append(all, message(unix.NFNL_MSG_BATCH_END, batch))...)
 }
 
+// expression encodes one expression of a rule.
 func expression(name string, fields ...[]byte) []byte {
-	return nested(unix.NFTA_LIST_ELEM, text(unix.NFTA_EXPR_NAME, name), nested(unix.NFTA_EXPR_DATA, fields...))
+	return nestedField(unix.NFTA_LIST_ELEM, stringField(unix.NFTA_EXPR_NAME, name), nestedField(unix.NFTA_EXPR_DATA, fields...))
 }
 
-// innerHeader selects the data after the header of TCP. Linux has it since 5.16.
+// innerHeader is the payload base for the data after the TCP header. It requires Linux 5.16.
 const innerHeader = 3
 
-// These load a part of a packet, or a fact about it.
+// These expressions load a part of a packet, or its metadata, into the register.
 var (
-	sourceMAC       = payload(unix.NFT_PAYLOAD_LL_HEADER, 6, 6)
-	protocol        = payload(unix.NFT_PAYLOAD_NETWORK_HEADER, 9, 1)
-	source          = payload(unix.NFT_PAYLOAD_NETWORK_HEADER, 12, 4)
-	destination     = payload(unix.NFT_PAYLOAD_NETWORK_HEADER, 16, 4)
-	destinationPort = payload(unix.NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2)
-	firstBytes      = payload(innerHeader, 0, 4)
-	inputDevice     = expression("meta", number(unix.NFTA_META_DREG, unix.NFT_REG_1), number(unix.NFTA_META_KEY, unix.NFT_META_IIF))
-	connectionState = expression("ct", number(unix.NFTA_CT_DREG, unix.NFT_REG_1), number(unix.NFTA_CT_KEY, unix.NFT_CT_STATE))
-	connectionMark  = expression("ct", number(unix.NFTA_CT_DREG, unix.NFT_REG_1), number(unix.NFTA_CT_KEY, unix.NFT_CT_MARK))
+	loadSourceMAC       = loadPayload(unix.NFT_PAYLOAD_LL_HEADER, 6, 6)
+	loadProtocol        = loadPayload(unix.NFT_PAYLOAD_NETWORK_HEADER, 9, 1)
+	loadSource          = loadPayload(unix.NFT_PAYLOAD_NETWORK_HEADER, 12, 4)
+	loadDestination     = loadPayload(unix.NFT_PAYLOAD_NETWORK_HEADER, 16, 4)
+	loadDestinationPort = loadPayload(unix.NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2)
+	loadFirstBytes      = loadPayload(innerHeader, 0, 4)
+	loadInputDevice     = expression("meta", numberField(unix.NFTA_META_DREG, unix.NFT_REG_1), numberField(unix.NFTA_META_KEY, unix.NFT_META_IIF))
+	loadConnState       = expression("ct", numberField(unix.NFTA_CT_DREG, unix.NFT_REG_1), numberField(unix.NFTA_CT_KEY, unix.NFT_CT_STATE))
+	loadConnMark        = expression("ct", numberField(unix.NFTA_CT_DREG, unix.NFT_REG_1), numberField(unix.NFTA_CT_KEY, unix.NFT_CT_MARK))
 )
 
-// These act.
+// These expressions are actions. The first two store the register as a mark.
 var (
-	markConnection = expression("ct", number(unix.NFTA_CT_SREG, unix.NFT_REG_1), number(unix.NFTA_CT_KEY, unix.NFT_CT_MARK))
-	markPacket     = expression("meta", number(unix.NFTA_META_SREG, unix.NFT_REG_1), number(unix.NFTA_META_KEY, unix.NFT_META_MARK))
-	reset          = expression("reject", number(unix.NFTA_REJECT_TYPE, unix.NFT_REJECT_TCP_RST))
+	setConnMark     = expression("ct", numberField(unix.NFTA_CT_SREG, unix.NFT_REG_1), numberField(unix.NFTA_CT_KEY, unix.NFT_CT_MARK))
+	setPacketMark   = expression("meta", numberField(unix.NFTA_META_SREG, unix.NFT_REG_1), numberField(unix.NFTA_META_KEY, unix.NFT_META_MARK))
+	rejectWithReset = expression("reject", numberField(unix.NFTA_REJECT_TYPE, unix.NFT_REJECT_TCP_RST))
 )
 
-func payload(header, offset, length int) []byte {
-	return expression("payload", number(unix.NFTA_PAYLOAD_DREG, unix.NFT_REG_1), number(unix.NFTA_PAYLOAD_BASE, header),
-		number(unix.NFTA_PAYLOAD_OFFSET, offset), number(unix.NFTA_PAYLOAD_LEN, length))
+// loadPayload loads length bytes of a packet, starting at offset in the given header.
+func loadPayload(header, offset, length int) []byte {
+	return expression("payload", numberField(unix.NFTA_PAYLOAD_DREG, unix.NFT_REG_1), numberField(unix.NFTA_PAYLOAD_BASE, header),
+		numberField(unix.NFTA_PAYLOAD_OFFSET, offset), numberField(unix.NFTA_PAYLOAD_LEN, length))
 }
 
+// compare lets the rule continue only if the comparison of the register with value is true.
 func compare(operator int, value []byte) []byte {
-	return expression("cmp", number(unix.NFTA_CMP_SREG, unix.NFT_REG_1), number(unix.NFTA_CMP_OP, operator), data(unix.NFTA_CMP_DATA, value))
+	return expression("cmp", numberField(unix.NFTA_CMP_SREG, unix.NFT_REG_1), numberField(unix.NFTA_CMP_OP, operator), dataField(unix.NFTA_CMP_DATA, value))
 }
 
 func equals(value []byte) []byte { return compare(unix.NFT_CMP_EQ, value) }
 
 func differs(value []byte) []byte { return compare(unix.NFT_CMP_NEQ, value) }
 
-// bits keeps some bits of the register, and then flips others.
-func bits(keep, flip int) []byte {
-	return expression("bitwise", number(unix.NFTA_BITWISE_SREG, unix.NFT_REG_1), number(unix.NFTA_BITWISE_DREG, unix.NFT_REG_1),
-		number(unix.NFTA_BITWISE_LEN, 4), data(unix.NFTA_BITWISE_MASK, native(keep)), data(unix.NFTA_BITWISE_XOR, native(flip)))
+// maskAndXor sets the register to (register & keep) ^ flip.
+func maskAndXor(keep, flip int) []byte {
+	return expression("bitwise", numberField(unix.NFTA_BITWISE_SREG, unix.NFT_REG_1), numberField(unix.NFTA_BITWISE_DREG, unix.NFT_REG_1),
+		numberField(unix.NFTA_BITWISE_LEN, 4), dataField(unix.NFTA_BITWISE_MASK, nativeUint32(keep)), dataField(unix.NFTA_BITWISE_XOR, nativeUint32(flip)))
 }
 
-// translateTo gives a connection another destination.
-func translateTo(address netip.Addr) []byte {
+// dnatTo changes the destination address of a connection.
+func dnatTo(address netip.Addr) []byte {
 	return slices.Concat(
-		expression("immediate", number(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_1), data(unix.NFTA_IMMEDIATE_DATA, address.AsSlice())),
-		expression("nat", number(unix.NFTA_NAT_TYPE, unix.NFT_NAT_DNAT), number(unix.NFTA_NAT_FAMILY, unix.NFPROTO_IPV4),
-			number(unix.NFTA_NAT_REG_ADDR_MIN, unix.NFT_REG_1)))
+		expression("immediate", numberField(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_1), dataField(unix.NFTA_IMMEDIATE_DATA, address.AsSlice())),
+		expression("nat", numberField(unix.NFTA_NAT_TYPE, unix.NFT_NAT_DNAT), numberField(unix.NFTA_NAT_FAMILY, unix.NFPROTO_IPV4),
+			numberField(unix.NFTA_NAT_REG_ADDR_MIN, unix.NFT_REG_1)))
 }
 
+// portBytes encodes a 16-bit number in network byte order.
 func portBytes(port int) []byte { return binary.BigEndian.AppendUint16(nil, uint16(port)) }

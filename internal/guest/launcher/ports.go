@@ -19,9 +19,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// This file has the probes of ports. They must agree with those of the health gate, in renderer/probe.
+// This file implements the watcher's TCP and HTTP probes. They must give the same results as the probes in package renderer/probe, which the provider runs
+// during a rollout.
 
-// ownAddresses returns the addresses at which clients reach the instance, that of eth0 first.
+// ownAddresses returns the addresses at which clients can reach the instance, starting with the address of eth0.
 func ownAddresses() (all []netip.Addr) {
 	if first := addressOf("eth0").Addr(); first.IsValid() {
 		all = append(all, first)
@@ -35,8 +36,9 @@ func ownAddresses() (all []netip.Addr) {
 	return all
 }
 
-// listens looks at the sockets, because databases log each connection that doesn't log in. It connects only if the kernel doesn't list them.
-func listens(ctx context.Context, own []netip.Addr, port int) error {
+// probeTCP returns nil if the port is open on one of the instance's own addresses. It inspects the kernel's socket list instead of connecting, because
+// databases log every connection that doesn't log in. It connects only if that list is unavailable.
+func probeTCP(ctx context.Context, own []netip.Addr, port int) error {
 	listeners, err := readSockets(listening)
 	if err != nil {
 		conn, err := dial(ctx, own, port)
@@ -47,15 +49,17 @@ func listens(ctx context.Context, own []netip.Addr, port int) error {
 	}
 
 	listeners = slices.DeleteFunc(listeners, func(s socket) bool { return s.port != port })
+	isReachable := func(s socket) bool { return s.address.IsUnspecified() || slices.Contains(own, s.address) }
 	switch {
 	case len(listeners) == 0:
 		return fmt.Errorf("nothing listens on port %d", port)
-	case !slices.ContainsFunc(listeners, func(s socket) bool { return s.address.IsUnspecified() || slices.Contains(own, s.address) }):
+	case !slices.ContainsFunc(listeners, isReachable):
 		return fmt.Errorf("port %d is open only on %s, which clients don't reach", port, listeners[0].address)
 	}
 	return nil
 }
 
+// dial connects to the port on the first address that accepts. If none does, it returns the first error.
 func dial(ctx context.Context, addresses []netip.Addr, port int) (net.Conn, error) {
 	var first error
 	for _, address := range addresses {
@@ -68,54 +72,55 @@ func dial(ctx context.Context, addresses []netip.Addr, port int) (net.Conn, erro
 	return nil, cmp.Or(first, errors.New("the instance has no address"))
 }
 
-// get sends a request without net/http, which is larger than the launcher.
-func get(ctx context.Context, own []netip.Addr, r launcher.HTTPGet) error {
-	if r.Loopback {
+// probeHTTP sends a GET request, and returns nil if the response is complete and has an accepted status. It doesn't use net/http, which is larger than the
+// whole launcher.
+func probeHTTP(ctx context.Context, own []netip.Addr, request launcher.HTTPGet) error {
+	if request.Loopback {
 		own = []netip.Addr{netip.MustParseAddr("127.0.0.1")}
 	}
-	conn, err := dial(ctx, own, r.Port)
+	conn, err := dial(ctx, own, request.Port)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 
-	host := cmp.Or(r.Host, conn.RemoteAddr().String())
-	fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: homelabops-health\r\nConnection: close\r\n\r\n", r.Target, host)
+	host := cmp.Or(request.Host, conn.RemoteAddr().String())
+	fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: homelabops-health\r\nConnection: close\r\n\r\n", request.Target, host)
 
 	input := bufio.NewReader(io.LimitReader(conn, maxOutput))
-	h := readHead(input)
-	for h.status >= 100 && h.status < 200 { // an interim response
-		h = readHead(input)
+	header := readResponseHeader(input)
+	for header.status >= 100 && header.status < 200 { // an interim response
+		header = readResponseHeader(input)
 	}
-	if h.status == 0 {
-		return fmt.Errorf("GET %s got no answer", r.Target)
+	if header.status == 0 {
+		return fmt.Errorf("GET %s got no answer", request.Target)
 	}
 
 	_ = conn.SetReadDeadline(time.Now().Add(launcher.BodyLimit))
-	err = h.readBody(input)
-	_ = conn.SetReadDeadline(time.Now().Add(pause))
-	_, _ = io.Copy(io.Discard, input) // servers log a client that leaves early
+	err = header.discardBody(input)
+	_ = conn.SetReadDeadline(time.Now().Add(shortDelay))
+	_, _ = io.Copy(io.Discard, input) // read the rest, because servers log a client that disconnects early
 
 	switch {
 	case errors.Is(err, io.EOF):
-		return fmt.Errorf("GET %s got the status %d, but the connection broke before the end of the response", r.Target, h.status)
-	case !r.Accepts(h.status):
-		return fmt.Errorf("GET %s got the status %d", r.Target, h.status)
+		return fmt.Errorf("GET %s got the status %d, but the connection broke before the end of the response", request.Target, header.status)
+	case !request.Accepts(header.status):
+		return fmt.Errorf("GET %s got the status %d", request.Target, header.status)
 	}
 	return nil
 }
 
-// head is the part of a response before its body.
-type head struct {
-	status    int   // 0 unless the head is complete
-	length    int64 // of the body; 0 if it isn't given
+// responseHeader holds what the probe needs from the status line and the headers of a response.
+type responseHeader struct {
+	status    int   // 0 if the header is incomplete or invalid
+	length    int64 // Content-Length, or 0 if there is none
 	isChunked bool
 }
 
-func readHead(input *bufio.Reader) head {
+func readResponseHeader(input *bufio.Reader) responseHeader {
 	line, _ := input.ReadString('\n')
-	h := head{status: statusOf(line)}
+	h := responseHeader{status: parseHTTPStatus(line)}
 	for h.status != 0 {
 		line, err := input.ReadString('\n')
 		if err != nil {
@@ -132,12 +137,12 @@ func readHead(input *bufio.Reader) head {
 			h.isChunked = strings.Contains(value, "chunked")
 		}
 	}
-	return head{}
+	return responseHeader{}
 }
 
-// readBody reads up to launcher.MaxBody. It returns io.EOF if the body is cut off before that.
-func (h head) readBody(input *bufio.Reader) error {
-	if hasNone := h.status == 204 || h.status == 304; hasNone {
+// discardBody reads up to launcher.MaxBody bytes of the body. It returns io.EOF if the body is cut off before that.
+func (h responseHeader) discardBody(input *bufio.Reader) error {
+	if hasNoBody := h.status == 204 || h.status == 304; hasNoBody {
 		return nil
 	}
 	if !h.isChunked {

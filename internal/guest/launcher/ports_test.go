@@ -49,10 +49,10 @@ func answerWith(t *testing.T, address, response string) int {
 	return listener.Addr().(*net.TCPAddr).Port
 }
 
-// A command has no rows, because both run it with runToEnd.
+// Command probes are not tested here, because the gate and the watcher both run them with runAndCleanUp.
 func TestGateAndWatcherAgree(t *testing.T) {
 	const (
-		own     = "127.0.0.212" // stands for the address of the instance
+		own     = "127.0.0.212" // plays the role of the instance's address
 		ok      = "HTTP/1.1 200 OK\r\n"
 		chunked = ok + "Transfer-Encoding: chunked\r\n\r\n"
 	)
@@ -92,9 +92,9 @@ func TestGateAndWatcherAgree(t *testing.T) {
 					t.Errorf("%s should pass: %t. The gate says %v, and the watcher %v", probe, passes, ofGate, ofWatcher)
 				}
 			}
-			agree("tcp", c.tcp, prober.TCP(ctx, target, renderer.TCPProbe{Port: port}), listens(ctx, addresses, port))
+			agree("tcp", c.tcp, prober.TCP(ctx, target, renderer.TCPProbe{Port: port}), probeTCP(ctx, addresses, port))
 			agree("http", c.http, prober.HTTP(ctx, target, renderer.HTTPProbe{Port: port, Status: c.status}),
-				get(ctx, addresses, launcher.HTTPGet{Port: port, Target: "/", Status: c.status}))
+				probeHTTP(ctx, addresses, launcher.HTTPGet{Port: port, Target: "/", Status: c.status}))
 		})
 	}
 }

@@ -17,42 +17,51 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// toSwitchUser are the capabilities that a later `exec` needs. LXC 6.0 gives it only those that process 1 could get.
-const toSwitchUser = 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID | 1<<unix.CAP_SETPCAP
+// This file executes a command with the user, environment and restrictions that Docker would give it.
 
-// become replaces the launcher with a command, which gets the user, the folder, the variables and the limits of the settings.
-func become(s launcher.Settings, command []string) error {
-	passwd, _ := os.ReadFile("/etc/passwd") // an image may have neither
+// switchUserCapabilities are the capabilities that a later `incus exec` needs to switch to the program's user. Process 1 must keep them in its bounding
+// set, because LXC 6.0 gives `incus exec` only the capabilities that process 1 could get.
+const switchUserCapabilities = 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID | 1<<unix.CAP_SETPCAP
+
+// execCommand replaces the launcher process with a command. It first applies the user, working directory, environment variables and restrictions from the
+// settings. It returns only after an error.
+func execCommand(s launcher.Settings, command []string) error {
+	passwd, _ := os.ReadFile("/etc/passwd") // an image may lack both files
 	group, _ := os.ReadFile("/etc/group")
-	a, err := launcher.FindAccount(cmp.Or(s.User, strconv.Itoa(os.Getuid())), s.Groups, string(passwd), string(group))
+	account, err := launcher.FindAccount(cmp.Or(s.User, strconv.Itoa(os.Getuid())), s.Groups, string(passwd), string(group))
 	if err != nil {
 		return err
 	}
-	if os.Getpid() == 1 && a.UID != 0 {
-		s.Dropped &^= toSwitchUser
+
+	if os.Getpid() == 1 && account.UID != 0 {
+		s.Dropped &^= switchUserCapabilities
 	}
 	if s.Dir != "" {
 		err = os.Chdir(s.Dir)
 	}
-	if err = errors.Join(err, setVariables(s, a), restrict(s.Options)); err != nil {
+	if err = errors.Join(err, setVariables(s, account), applyRestrictions(s.Options)); err != nil {
 		return err
 	}
+
 	if s.User != "" && os.Getuid() == 0 {
-		if err := switchUser(a); err != nil && (a.UID != 0 || !errors.Is(err, unix.EPERM)) { // root may have dropped them
+		err := switchUser(account)
+		staysRoot := account.UID == 0 && errors.Is(err, unix.EPERM) // root may have dropped the capabilities to switch, which is harmless
+		if err != nil && !staysRoot {
 			return fmt.Errorf("could not become user %s: %w", s.User, err)
 		}
 	}
-	return execute(command, func(path string, command []string) error { return syscall.Exec(path, command, os.Environ()) })
+	return resolveAndRun(command, func(path string, command []string) error { return syscall.Exec(path, command, os.Environ()) })
 }
 
-// execute finds the program of a command as execvp does, and calls run with it.
-func execute(command []string, run func(path string, command []string) error) error {
+// resolveAndRun finds the executable of a command and calls run with it. Like execvp, it searches PATH, and runs a script without a #! line with /bin/sh.
+func resolveAndRun(command []string, run func(path string, command []string) error) error {
 	path, err := exec.LookPath(command[0])
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		return err
 	}
+
 	err = run(path, command)
-	if errors.Is(err, unix.ENOEXEC) && run("/bin/sh", append([]string{"/bin/sh", path}, command[1:]...)) == nil { // a script without #!
+	if errors.Is(err, unix.ENOEXEC) && run("/bin/sh", append([]string{"/bin/sh", path}, command[1:]...)) == nil {
 		return nil
 	}
 	if err != nil {
@@ -61,6 +70,7 @@ func execute(command []string, run func(path string, command []string) error) er
 	return nil
 }
 
+// setVariables sets the environment variables for the command, and hides the launcher's own settings from it.
 func setVariables(s launcher.Settings, a *launcher.Account) error {
 	errs := []error{os.Unsetenv(launcher.Variable)}
 	if slices.Contains(s.Derived, "HOME") {
@@ -72,6 +82,7 @@ func setVariables(s launcher.Settings, a *launcher.Account) error {
 	if _, err := unix.IoctlGetTermios(0, unix.TCGETS); err != nil && slices.Contains(s.Derived, "TERM") {
 		errs = append(errs, os.Unsetenv("TERM"))
 	}
+
 	for _, name := range s.Unset {
 		errs = append(errs, os.Unsetenv(name))
 	}
@@ -81,7 +92,8 @@ func setVariables(s launcher.Settings, a *launcher.Account) error {
 	return errors.Join(errs...)
 }
 
-func restrict(o launcher.Options) error {
+// applyRestrictions sets the umask, drops capabilities from the bounding set, and applies no-new-privileges.
+func applyRestrictions(o launcher.Options) error {
 	syscall.Umask(*cmp.Or(o.Umask, new(0o022)))
 	for n := range uintptr(64) {
 		if has, _ := unix.PrctlRetInt(unix.PR_CAPBSET_READ, n, 0, 0, 0); has != 1 || o.Dropped&(1<<n) == 0 {
@@ -97,20 +109,21 @@ func restrict(o launcher.Options) error {
 	return nil
 }
 
-// unmapped is how a group of the server looks inside a container.
-const unmapped = 65534
+// unmappedGID is the ID that a group of the server has inside a container that doesn't map it.
+const unmappedGID = 65534
 
+// switchUser sets the user and the groups of the process.
 func switchUser(a *launcher.Account) error {
 	for _, output := range []int{1, 2} {
 		_ = unix.Fchown(output, a.UID, -1) // for software that opens /dev/stdout
 	}
-	groups, _ := os.Getgroups() // those of lxc.init.groups
-	groups = slices.Concat(slices.DeleteFunc(groups, func(id int) bool { return id == 0 || id == unmapped }), a.Groups, []int{a.GID})
+	groups, _ := os.Getgroups() // the groups that LXC has set from lxc.init.groups
+	groups = slices.Concat(slices.DeleteFunc(groups, func(id int) bool { return id == 0 || id == unmappedGID }), a.Groups, []int{a.GID})
 	slices.Sort(groups)
 	return errors.Join(syscall.Setgroups(slices.Compact(groups)), syscall.Setgid(a.GID), syscall.Setuid(a.UID))
 }
 
-// closeInput replaces the console, on which a program such as psql would wait for a person.
+// closeInput connects standard input to /dev/null instead of the console, where a program such as psql would wait for input forever.
 func closeInput() error {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {

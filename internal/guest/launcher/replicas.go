@@ -15,71 +15,74 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// This file sends and hears the beacons of a replica, and acts on them.
+// This file is the part of the watcher that coordinates the replicas of an App on one node. Each replica broadcasts a beacon, an Ethernet frame that
+// reports whether it is ready (see launcher.Beacon). A replica that is not ready forwards new connections to a sibling (handover.go), and resets its
+// keep-alive connections (drain.go).
 
-// turnAfter is how long a replica must be unready before it turns its clients away. By then, it has left its name.
-// It does so again and again, because clients return to it while no replica is ready.
-const turnAfter = 3 * time.Second
+// resetInterval is how long a replica must be unready before it resets its keep-alive connections. By then, the service's name no longer resolves to this
+// replica. The reset is repeated at this interval, because clients come back while no replica is ready.
+const resetInterval = 3 * time.Second
 
-// sibling is another replica of the App on this node.
+// sibling is another replica of the App on this node, as of its last beacon.
 type sibling struct {
 	launcher.Beacon
-	mac   [6]byte
-	heard time.Time
+	mac        [6]byte
+	receivedAt time.Time
 }
 
-// replica is an instance among its siblings.
+// replica is this instance's state in the exchange of beacons.
 type replica struct {
-	beacons  *os.File
+	beacons  *os.File // packet socket for sending and receiving
 	link     link
 	siblings map[netip.Addr]sibling
 	handover handover
 
-	lastTurn  time.Time // or when it was last ready
-	round     int
-	turnsAway bool
+	lastReset   time.Time // start of the last round of resets, or the last time that the replica was ready
+	round       int       // see keepAliveResetter
+	isResetting bool
 }
 
-// joinReplicas never returns, unless the instance can't send beacons.
-func (w *watcher) joinReplicas() {
+// exchangeBeacons waits until the App has several replicas, and then sends beacons and reacts to those of the siblings. It returns only if the socket for
+// the beacons can't be opened.
+func (w *watcher) exchangeBeacons() {
 	for watch, _ := w.current(); watch.Group == ""; watch, _ = w.current() {
-		<-w.turned
+		<-w.beaconChanged
 	}
 	for !addressOf("eth0").IsValid() {
 		time.Sleep(launcher.BeaconPause)
 	}
 
-	r := &replica{link: linkOf("eth0", routerOf("eth0")), siblings: map[netip.Addr]sibling{}, lastTurn: time.Now()}
-	if err := r.open(); err != nil {
-		note("tell the other replicas whether this one is ready", err)
+	r := &replica{link: linkOf("eth0", defaultGateway("eth0")), siblings: map[netip.Addr]sibling{}, lastReset: time.Now()}
+	if err := r.openSocket(); err != nil {
+		warnOnError("tell the other replicas whether this one is ready", err)
 		return
 	}
-	heard := make(chan sibling)
-	go r.hear(heard)
+	received := make(chan sibling)
+	go r.receiveBeacons(received)
 
-	pulse := time.Tick(launcher.BeaconPause)
-	for tells := true; ; {
+	ticks := time.Tick(launcher.BeaconPause)
+	for shouldSend := true; ; {
 		watch, status := w.current()
-		r.act(watch, status.IsReady())
-		if tells && watch.Group != "" {
-			r.tell(watch, status.IsReady())
+		r.updateRules(watch, status.IsReady())
+		if shouldSend && watch.Group != "" {
+			r.sendBeacon(watch, status.IsReady())
 		}
 
 		select {
-		case <-pulse:
-			tells = true
-		case <-w.turned:
-			tells = true
-		case s := <-heard:
-			tells = s.Group == launcher.GroupOf(watch.Group) && r.note(s)
+		case <-ticks:
+			shouldSend = true
+		case <-w.beaconChanged:
+			shouldSend = true
+		case s := <-received:
+			shouldSend = s.Group == launcher.GroupOf(watch.Group) && r.recordSibling(s)
 		}
 	}
 }
 
-// beaconProtocol is launcher.BeaconType in the byte order of the network.
+// beaconProtocol is launcher.BeaconType in network byte order.
 var beaconProtocol = binary.NativeEndian.Uint16(portBytes(launcher.BeaconType))
 
-func (r *replica) open() error {
+func (r *replica) openSocket() error {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, int(beaconProtocol))
 	if err != nil {
 		return err
@@ -88,56 +91,61 @@ func (r *replica) open() error {
 	return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: beaconProtocol, Ifindex: r.link.index})
 }
 
-func (r *replica) tell(w launcher.Watch, ready bool) {
+func (r *replica) sendBeacon(w launcher.Watch, ready bool) {
 	b := launcher.Beacon{Address: r.link.address.Addr(), Group: launcher.GroupOf(w.Group), Ready: ready, TakesOver: ready && r.handover.takesOver}
-	everyone := &unix.SockaddrLinklayer{Protocol: beaconProtocol, Ifindex: r.link.index, Halen: 6, Addr: [8]byte{255, 255, 255, 255, 255, 255}}
-	_ = unix.Sendto(int(r.beacons.Fd()), b.Bytes(), 0, everyone) // the next one follows soon
+	broadcast := &unix.SockaddrLinklayer{Protocol: beaconProtocol, Ifindex: r.link.index, Halen: 6, Addr: [8]byte{255, 255, 255, 255, 255, 255}}
+	_ = unix.Sendto(int(r.beacons.Fd()), b.Bytes(), 0, broadcast) // if this fails, the next beacon follows soon
 }
 
-func (r *replica) hear(heard chan<- sibling) {
+// receiveBeacons passes on the beacons of other instances in the subnet. It never returns.
+func (r *replica) receiveBeacons(received chan<- sibling) {
 	frame := make([]byte, 128)
 	for {
 		size, from, err := unix.Recvfrom(int(r.beacons.Fd()), frame, 0)
 		if err != nil {
-			time.Sleep(pause)
+			time.Sleep(shortDelay)
 			continue
 		}
 
 		b, isBeacon := launcher.ParseBeacon(frame[:size])
 		sender, _ := from.(*unix.SockaddrLinklayer)
-		isOther := b.Address != r.link.address.Addr() && r.link.address.Contains(b.Address) // with hairpin, a bridge returns a broadcast
+		// A bridge in hairpin mode also returns this replica's own broadcasts.
+		isOther := b.Address != r.link.address.Addr() && r.link.address.Contains(b.Address)
 		if isBeacon && isOther && sender != nil {
-			heard <- sibling{b, [6]byte(sender.Addr[:6]), time.Now()}
+			received <- sibling{b, [6]byte(sender.Addr[:6]), time.Now()}
 		}
 	}
 }
 
-// note reports whether a sibling is waiting for an answer: it has just started, and knows of no replica that is ready.
-func (r *replica) note(s sibling) bool {
+// recordSibling stores a sibling's beacon, and reports whether to reply with a beacon at once. A reply is needed if the sibling has just started or become
+// unready, because it may not know of a ready replica to forward its connections to.
+func (r *replica) recordSibling(s sibling) bool {
 	before := r.siblings[s.Address]
 	r.siblings[s.Address] = s
-	isBack := s.heard.Sub(before.heard) > launcher.BeaconLife
+	isBack := s.receivedAt.Sub(before.receivedAt) > launcher.BeaconLife
 	return !s.Ready && (isBack || before.Ready)
 }
 
-func (r *replica) act(w launcher.Watch, ready bool) {
-	maps.DeleteFunc(r.siblings, func(_ netip.Addr, s sibling) bool { return time.Since(s.heard) > siblingMemory })
-	r.handover.update(r.link, w.Ports, ready, slices.SortedFunc(maps.Values(r.siblings), func(a, b sibling) int { return a.Address.Compare(b.Address) }))
+// updateRules drops expired siblings, and adjusts the handover and the keep-alive resets to the replica's readiness.
+func (r *replica) updateRules(w launcher.Watch, ready bool) {
+	maps.DeleteFunc(r.siblings, func(_ netip.Addr, s sibling) bool { return time.Since(s.receivedAt) > siblingTTL })
+	siblings := slices.SortedFunc(maps.Values(r.siblings), func(a, b sibling) int { return a.Address.Compare(b.Address) })
+	r.handover.update(r.link, w.Ports, ready, siblings)
 
 	switch {
 	case ready || w.Group == "":
-		r.lastTurn = time.Now()
-		if r.turnsAway {
-			unready.open()
-			r.round++ // the next round spares nothing
+		r.lastReset = time.Now()
+		if r.isResetting {
+			unreadyResetter.disable()
+			r.round++ // skip a round, so that the next round spares no existing connection
 		}
-		r.turnsAway = false
-	case time.Since(r.lastTurn) > turnAfter:
-		r.lastTurn = time.Now()
+		r.isResetting = false
+	case time.Since(r.lastReset) > resetInterval:
+		r.lastReset = time.Now()
 		r.round++
-		if err := unready.turn(r.round); !r.turnsAway {
-			note("end the connections that are kept alive", err)
+		if err := unreadyResetter.startRound(r.round); !r.isResetting {
+			warnOnError("end the connections that are kept alive", err)
 		}
-		r.turnsAway = true
+		r.isResetting = true
 	}
 }

@@ -15,25 +15,27 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// pace delays the start of a program that keeps exiting; see launcher.StartDelay. The launcher's own time of modification carries the due time from
-// one start to the next.
-func pace() {
+// delayCrashLoop delays the start of a program that keeps exiting; see launcher.StartDelay. The rate limiter's timestamp has to survive restarts, so it is
+// stored as the modification time of the launcher's executable.
+func delayCrashLoop() {
 	self, err := os.Stat(launcher.Path)
 	if err != nil || isCandidate() {
 		return
 	}
+
 	wait, next := launcher.StartDelay(self.ModTime(), time.Now())
-	note("record this start", onWritableRoot(func() error { return os.Chtimes(launcher.Path, next, next) }))
+	warnOnError("record this start", onWritableRoot(func() error { return os.Chtimes(launcher.Path, next, next) }))
 	if wait == 0 {
 		return
 	}
+
 	fmt.Fprintln(os.Stderr, launcher.PauseNotice+wait.Round(time.Second).String())
 	_ = os.WriteFile(launcher.Waiting, []byte("waiting\n"), 0o644)
 	defer os.RemoveAll(launcher.Waiting)
 	sleepUnlessStopped(wait)
 }
 
-// sleepUnlessStopped ends the launcher at any signal with which Incus may stop the instance.
+// sleepUnlessStopped sleeps for the given time, but exits the launcher on any signal that Incus may use to stop the instance.
 func sleepUnlessStopped(wait time.Duration) {
 	stop := make(chan os.Signal, 8)
 	signal.Notify(stop)
@@ -50,15 +52,16 @@ func sleepUnlessStopped(wait time.Duration) {
 	}
 }
 
-// stopAndReboot gives process 1 the time to end, after which Incus restarts the container. Without a signal, it reboots at once.
-func stopAndReboot(stopSignal string, limit time.Duration) error {
+// stopAndReboot restarts the container. It sends stopSignal to process 1, after whose exit Incus restarts the container, and forces a reboot if that hasn't
+// happened within timeout. Without a valid signal, it reboots at once.
+func stopAndReboot(stopSignal string, timeout time.Duration) error {
 	if number := signalNumber(stopSignal); number != 0 && unix.Kill(1, number) == nil {
-		time.Sleep(limit)
+		time.Sleep(timeout)
 	}
 	return unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)
 }
 
-// signalNumber reads a signal as LXC does. It returns 0 for an unknown one.
+// signalNumber parses a signal as LXC does, such as "15", "SIGTERM" or "SIGRTMIN+3". It returns 0 for an unknown signal.
 func signalNumber(name string) unix.Signal {
 	for prefix, base := range map[string]int{"": 0, "SIGRTMIN": 34, "SIGRTMAX": 64} {
 		rest, has := strings.CutPrefix(name, prefix)

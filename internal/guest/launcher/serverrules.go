@@ -20,50 +20,58 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/nat"
 )
 
-// This file is the second job of launcher.NATCleaner: it keeps our own rules for the ports of its instance in the server's firewall.
+// This file is the second job of the NAT cleaner, the copy of the launcher that runs on the server. It installs the firewall rules that the provider
+// requests through the instance's tags while an update has the instance's published ports out of service:
+//   - A wait (launcher.Wait) makes clients retry instead of getting "connection refused".
+//   - A hold does the same for a port that a relay serves, that is, an Incus proxy device without NAT.
+//   - The rules for closed ports (launcher.ClosedPorts) admit only instances that are in their health gate.
+//
+// Package nat generates the nft scripts.
 
-// renewalInterval is also how long a flush of the firewall keeps gated instances from a closed port.
+// renewalInterval is how often the rules for closed ports are rewritten. It is also the longest time for which they are missing after the firewall was
+// flushed.
 const renewalInterval = nat.ClosedLifetime / 6
 
-// relayLag is how long a relay may outlast its container. Incus 7.0 ends it after the hooks of LXC, of which one sleeps for half a second.
+// relayLag is how long a relay may outlive its container. Incus 7.0 stops the relay after LXC's hooks have run, one of which sleeps for half a second.
 const relayLag = 2 * time.Second
 
-// The events of F_NOTIFY. Unlike inotify, it has no quota that a hundred instances would use up.
+// Flags of F_NOTIFY (dnotify). It is used instead of inotify, whose quota a hundred instances would exhaust.
 const (
 	notifyModify    = 0x2
 	notifyCreate    = 0x4
 	notifyRepeating = 0x80000000
 )
 
-// runOnServer is launcher.NATCleaner. It returns when the container has ended.
+// runOnServer is the main function of the NAT cleaner. It returns when the container has exited.
 func runOnServer(process, instanceFolder, logFolder string) error {
 	ended := make(chan struct{})
 	var following sync.WaitGroup
-	following.Go(func() { noteRuleError(followInstance(instanceFolder, ended)) })
+	following.Go(func() { logRuleError(followInstance(instanceFolder, ended)) })
 	defer following.Wait()
 	defer close(ended)
 
 	return cleanNAT(process, logFolder)
 }
 
-// followInstance updates the rules whenever Incus rewrites its copy of the instance's configuration.
+// followInstance updates the rules whenever Incus rewrites backup.yaml, its copy of the instance's configuration on disk. When ended is closed, it removes
+// the rules and returns.
 func followInstance(folder string, ended <-chan struct{}) error {
 	changes, err := watchFolder(folder)
 	if err != nil {
 		return err
 	}
 	read := func() (nat.Instance, bool) {
-		file, _ := os.ReadFile(filepath.Join(folder, "backup.yaml")) // Incus may be writing it, and a signal follows that
+		file, _ := os.ReadFile(filepath.Join(folder, "backup.yaml")) // if Incus is still writing the file, another notification follows
 		return nat.ParseInstance(file)
 	}
 
-	i, isComplete := read()
-	rules := serverRules{id: strconv.Itoa(os.Getpid()), wait: i.Wait} // that wait was for an earlier start
-	defer rules.end()
+	instance, isComplete := read()
+	rules := serverRules{id: strconv.Itoa(os.Getpid()), wait: instance.Wait} // ignore a wait that is left from an earlier start
+	defer rules.removeAll()
 
 	for {
 		if isComplete {
-			rules.update(i)
+			rules.update(instance)
 		}
 
 		var renewal <-chan time.Time
@@ -74,13 +82,14 @@ func followInstance(folder string, ended <-chan struct{}) error {
 		case <-ended:
 			return nil
 		case <-renewal:
-			rules.writeClosed()
+			rules.writeClosedRules()
 		case <-changes:
-			i, isComplete = read()
+			instance, isComplete = read()
 		}
 	}
 }
 
+// watchFolder returns a channel that receives a signal whenever a file in the folder is created or modified.
 func watchFolder(folder string) (<-chan os.Signal, error) {
 	changes := make(chan os.Signal, 1)
 	signal.Notify(changes, unix.SIGIO)
@@ -89,7 +98,7 @@ func watchFolder(folder string) (<-chan os.Signal, error) {
 		return nil, err
 	}
 
-	// Without an owner, Linux signals only a process whose first thread has made the request.
+	// Without an explicit owner, Linux sends the signal only if the process's main thread made the F_NOTIFY request.
 	if _, err := unix.FcntlInt(uintptr(watched), unix.F_SETOWN, os.Getpid()); err != nil {
 		return nil, err
 	}
@@ -99,96 +108,103 @@ func watchFolder(folder string) (<-chan os.Signal, error) {
 	return changes, nil
 }
 
-// serverRules records which rules the server has for one instance.
+// serverRules records which rules are installed on the server for one instance.
 type serverRules struct {
-	id             string
-	wait           string         // the latest one that was begun
-	hold           *launcher.Wait // see nat.HoldScript; nil for none
-	closed         string         // the ClosedPorts in force; empty for none
+	id             string         // distinguishes this instance's chains from those of other instances
+	wait           string         // value of launcher.WaitKey for the last wait that was started
+	hold           *launcher.Wait // the active hold, or nil; see nat.HoldScript
+	closed         string         // value of launcher.ClosedKey that is in effect, or ""
 	hasNAT         bool
-	hasClosedRules bool // also after a deletion that has failed
-	renewed        time.Time
+	hasClosedRules bool      // stays true if deleting the rules fails, so that the deletion is retried
+	renewed        time.Time // when the rules for closed ports were last written
 }
 
-func (r *serverRules) update(i nat.Instance) {
-	if i.ClosedPorts != r.closed {
-		r.closed = i.ClosedPorts
-		r.writeClosed()
+// update brings the rules in line with the instance's configuration.
+func (r *serverRules) update(instance nat.Instance) {
+	if instance.ClosedPorts != r.closed {
+		r.closed = instance.ClosedPorts
+		r.writeClosedRules()
 		if r.closed != "" && filtersBridges() {
-			noteRuleError(enableHairpin(i.Interface))
+			logRuleError(enableHairpin(instance.Interface))
 		}
 	}
 
-	if i.HasNAT && !r.hasNAT && !filtersBridges() { // also after a flush, whose repair removes and adds the devices
-		noteRuleError(runNft(nat.NeighboursScript))
+	// This also restores the rule after a firewall flush, because the repair removes the proxy devices and adds them again.
+	if instance.HasNAT && !r.hasNAT && !filtersBridges() {
+		logRuleError(runNft(nat.NeighboursScript))
 	}
-	r.hasNAT = i.HasNAT
+	r.hasNAT = instance.HasNAT
 
-	if wait, isValid := launcher.ParseWait(i.Wait); isValid && i.Wait != r.wait {
-		r.wait = i.Wait
-		r.beginWait(wait, i.HasRelay)
+	if wait, isValid := launcher.ParseWait(instance.Wait); isValid && instance.Wait != r.wait {
+		r.wait = instance.Wait
+		r.beginWait(wait, instance.HasRelay)
 	}
-	if !i.HasRelay {
+	if !instance.HasRelay {
 		r.endHold(10 * time.Millisecond)
 	}
 }
 
-// end removes the rules after the container has ended.
-func (r *serverRules) end() {
+// removeAll removes the rules after the container has exited.
+func (r *serverRules) removeAll() {
 	r.endHold(relayLag)
 	r.update(nat.Instance{})
 }
 
-// endHold lets the hold expire soon, so that clients reach the next relay.
+// endHold makes the active hold expire after the given time, so that clients can reach the next instance's relay.
 func (r *serverRules) endHold(after time.Duration) {
 	if r.hold != nil {
 		r.hold.For = after
-		noteRuleError(runNft(nat.HoldScript(*r.hold, globalAddresses())))
+		logRuleError(runNft(nat.HoldScript(*r.hold, globalAddresses())))
 		r.hold = nil
 	}
 }
 
+// beginWait installs the rules of a wait, and also a hold if the instance has a relay.
 func (r *serverRules) beginWait(wait launcher.Wait, hasRelay bool) {
 	server := globalAddresses()
 	scripts := nat.WaitScripts(wait, server)
 	if hasRelay {
 		r.hold = &wait
-		scripts[0] += nat.HoldScript(wait, server) // in the same call, because the provider waits only a moment
+		scripts[0] += nat.HoldScript(wait, server) // in the same nft call, because the provider allows only a moment for these rules
 	}
 
 	for _, script := range scripts {
-		noteRuleError(runNft(script))
+		logRuleError(runNft(script))
 	}
 }
 
-func (r *serverRules) writeClosed() {
+// writeClosedRules installs or renews the rules for closed ports, and deletes the flows that began before those rules. If no ports are closed, it removes
+// the rules.
+func (r *serverRules) writeClosedRules() {
 	r.renewed = time.Now()
 	closed, isValid := launcher.ParseClosedPorts(r.closed)
 	if !isValid {
 		err := runNft(nat.EndClosedScript(r.id))
 		r.hasClosedRules = err != nil
-		noteRuleError(err)
+		logRuleError(err)
 		return
 	}
+
 	r.hasClosedRules = true
-	noteRuleError(runNft(nat.ClosedScript(r.id, closed, r.renewed)))
+	logRuleError(runNft(nat.ClosedScript(r.id, closed, r.renewed)))
 
 	var stale []trackedFlow
-	noteRuleError(eachFlow(func(f trackedFlow) {
+	logRuleError(eachFlow(func(f trackedFlow) {
 		if nat.MissesClosedPort(closed, f.Flow) {
 			stale = append(stale, f)
 		}
 	}))
-	noteRuleError(forget(stale))
+	logRuleError(deleteFlows(stale))
 }
 
-// filtersBridges reports whether the server's firewall sees the traffic within its bridges.
+// filtersBridges reports whether traffic within the server's bridges passes through its firewall (br_netfilter).
 func filtersBridges() bool {
 	setting, _ := os.ReadFile("/proc/sys/net/bridge/bridge-nf-call-iptables")
 	return strings.TrimSpace(string(setting)) == "1"
 }
 
-// enableHairpin lets such a bridge return a packet to the instance that has sent it to its own port. Incus does that only when the port opens.
+// enableHairpin lets the bridge send a packet back out through the device that it came from. If bridges are filtered, an instance needs this to reach its
+// own published port. Incus enables it only when the port is opened.
 func enableHairpin(device string) error {
 	return os.WriteFile(filepath.Join("/sys/class/net", filepath.Base(device), "brport/hairpin_mode"), []byte("1"), 0)
 }
@@ -205,8 +221,8 @@ func runNft(script string) error {
 	return nil
 }
 
-// noteRuleError writes to the output, which the hook appends to the log of the instance.
-func noteRuleError(err error) {
+// logRuleError prints err, if any. The LXC hook that started this process appends the output to the instance's log.
+func logRuleError(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}

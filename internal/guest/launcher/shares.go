@@ -17,27 +17,31 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/transfer"
 )
 
-// candidatePatience is how long a new instance waits for a share. Any other waits until the share is there.
-const candidatePatience = 45 * time.Second
+// This file handles network storage: NFS and SMB shares, which the server mounts into the container, and volumes in a stack's shared storage, which are
+// folders that all nodes can reach.
 
-// awaitShares returns when the server has mounted each share over the tmpfs that holds its place.
+// shareTimeout is how long a candidate (a new instance that is still in its health gate) or a toolbox waits for a share. Other instances wait indefinitely.
+const shareTimeout = 45 * time.Second
+
+// awaitShares blocks until the server has mounted each share. Until then, a share's path holds a placeholder tmpfs.
 func awaitShares(shares []launcher.Share) error {
 	defer os.RemoveAll(launcher.Waiting)
 	began := time.Now()
 	for _, share := range shares {
 		_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForShare+share.String()), 0o644)
-		_ = createMountPoint(share.Path, true) // a folder of the server may hide the tmpfs
-		for pause := 10 * time.Millisecond; !isShare(share.Path); pause = min(2*pause, time.Second) {
-			if time.Since(began) > candidatePatience && isCandidate() {
+		_ = createMountPoint(share.Path, true) // a folder mounted from the server may hide the tmpfs
+		for delay := 10 * time.Millisecond; !isShare(share.Path); delay = min(2*delay, time.Second) {
+			if time.Since(began) > shareTimeout && isCandidate() {
 				return fmt.Errorf("the server could not mount the share %s. "+
 					"Check that the NAS is up and admits the server, and the volume's driver_opts or shared_storage", share)
 			}
-			sleepUnlessStopped(pause)
+			sleepUnlessStopped(delay)
 		}
 	}
 	return nil
 }
 
+// isShare reports whether a folder is on an NFS or SMB file system.
 func isShare(folder string) bool {
 	var found unix.Statfs_t
 	if unix.Statfs(folder, &found) != nil {
@@ -47,17 +51,18 @@ func isShare(folder string) bool {
 	return kind == unix.NFS_SUPER_MAGIC || kind == unix.CIFS_SUPER_MAGIC || kind == unix.SMB2_SUPER_MAGIC
 }
 
-// awaitExport is awaitShares for a toolbox.
+// awaitExport implements the toolbox subcommand launcher.Await: it waits until the server has mounted a share at folder.
 func awaitExport(folder string) error {
 	for began := time.Now(); !isShare(folder); time.Sleep(100 * time.Millisecond) {
-		if time.Since(began) > candidatePatience {
+		if time.Since(began) > shareTimeout {
 			return errors.New("the node could not mount it")
 		}
 	}
 	return nil
 }
 
-// createMark copies the owner and the mode of the volume, so that a service can still run chown -R or chmod -R on it.
+// createMark creates the empty folder that identifies the data in a shared volume; see launcher.MarkPrefix. The folder gets the volume's owner and mode, so
+// that a service can still run chown -R or chmod -R on the volume.
 func createMark(mark string) error {
 	var parent unix.Stat_t
 	if err := unix.Stat(filepath.Dir(mark), &parent); err != nil {
@@ -71,6 +76,7 @@ func createMark(mark string) error {
 	return nil
 }
 
+// printMarks prints the names of the marks in a folder, or launcher.Unreadable if the folder can't be read.
 func printMarks(folder string) error {
 	entries, err := os.ReadDir(folder)
 	if errors.Is(err, fs.ErrPermission) {
@@ -89,31 +95,34 @@ func printMarks(folder string) error {
 	return nil
 }
 
-// maySeed reports whether the launcher may copy the image's files, and can give them their owners.
+// maySeed reports whether the launcher may copy the image's files into the volume. It must run as root, in order to preserve their owners.
 func maySeed(v launcher.SharedVolume, isWritable bool, user int) bool {
 	return !v.NoCopy && isWritable && user == 0
 }
 
-// seedShared gives each empty volume in shared storage the files that the image has at its path, as Docker does.
-func seedShared(volumes []launcher.SharedVolume) error {
+// seedSharedVolumes initializes each empty volume in shared storage with the files that the image has at the volume's path, as Docker does.
+func seedSharedVolumes(volumes []launcher.SharedVolume) error {
 	for _, v := range volumes {
 		isWritable := unix.Access(v.Path, unix.W_OK) == nil
 		if !maySeed(v, isWritable, os.Getuid()) || !transfer.NeedsSeed(v.Path) {
 			continue
 		}
-		if err := seed(v.Path); err != nil {
+		if err := seedVolume(v.Path); err != nil {
 			return fmt.Errorf("could not copy the image's files at %s to %s: %w", v.Path, v.Folder, err)
 		}
 	}
 	return nil
 }
 
-func seed(folder string) error {
+// seedVolume copies the image's files at folder into the volume that is mounted over them.
+func seedVolume(folder string) error {
 	folder, err := filepath.EvalSymlinks(folder)
 	if err != nil {
 		return err
 	}
-	root, err := unix.OpenTree(unix.AT_FDCWD, "/", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC) // without the mounts that hide the image
+
+	// A clone of the root mount lacks the mounts below it, so it shows the image's own files.
+	root, err := unix.OpenTree(unix.AT_FDCWD, "/", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
 		return err
 	}

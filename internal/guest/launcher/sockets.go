@@ -13,7 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// States of TCP, as bits.
+// This file lists the container's TCP sockets through the kernel's sock_diag interface, as ss does. The TCP probe and the drain use the list.
+
+// TCP states, as bits that can be combined for readSockets.
 const (
 	established = 1 << unix.BPF_TCP_ESTABLISHED
 	listening   = 1 << unix.BPF_TCP_LISTEN
@@ -21,16 +23,16 @@ const (
 
 // socket is a TCP socket of the container.
 type socket struct {
-	state      int
-	port       int
-	address    netip.Addr
-	hasUnsent  bool
-	sinceSent  time.Duration
-	sinceHeard time.Duration
+	state         int
+	port          int           // local port
+	address       netip.Addr    // local address
+	hasUnsent     bool          // the send queue is not empty
+	sinceSent     time.Duration // time since data was last sent
+	sinceReceived time.Duration // time since data was last received
 }
 
-// diagnosis is struct inet_diag_msg.
-type diagnosis struct {
+// inetDiagMsg mirrors the kernel's struct inet_diag_msg.
+type inetDiagMsg struct {
 	Family, State uint8
 	_             [2]byte
 	Port          [2]byte
@@ -41,39 +43,39 @@ type diagnosis struct {
 	_             [8]byte
 }
 
-// tcpInfo is the attribute INET_DIAG_INFO.
-const tcpInfo = 2
+// inetDiagInfo is the attribute INET_DIAG_INFO, which holds a struct tcp_info.
+const inetDiagInfo = 2
 
-// readSockets returns the sockets with some states, as ss does.
+// readSockets returns the IPv4 and IPv6 TCP sockets that are in one of the given states.
 func readSockets(states int) (sockets []socket, err error) {
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		request := slices.Concat([]byte{family, unix.IPPROTO_TCP, 1 << (tcpInfo - 1), 0}, native(states), make([]byte, 48))
-		answers, err := dump(unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request)
+		request := slices.Concat([]byte{family, unix.IPPROTO_TCP, 1 << (inetDiagInfo - 1), 0}, nativeUint32(states), make([]byte, 48))
+		entries, err := dump(unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request)
 		if err != nil {
 			return nil, fmt.Errorf("could not list the sockets: %w", err)
 		}
-		for _, answer := range answers {
-			sockets = append(sockets, parseSocket(answer))
+		for _, entry := range entries {
+			sockets = append(sockets, parseSocket(entry))
 		}
 	}
 	return sockets, nil
 }
 
-func parseSocket(answer []byte) socket {
-	var d diagnosis
-	size, _ := binary.Decode(answer, binary.NativeEndian, &d)
+func parseSocket(entry []byte) socket {
+	var d inetDiagMsg
+	size, _ := binary.Decode(entry, binary.NativeEndian, &d)
 	address := netip.AddrFrom16(d.Address).Unmap()
 	if d.Family == unix.AF_INET {
 		address = netip.AddrFrom4([4]byte(d.Address[:4]))
 	}
 
 	var info unix.TCPInfo
-	padded := append(findField(answer[size:], tcpInfo), make([]byte, unix.SizeofTCPInfo)...) // an earlier kernel has fewer fields
+	padded := append(findField(entry[size:], inetDiagInfo), make([]byte, unix.SizeofTCPInfo)...) // older kernels send fewer fields
 	info.Last_data_sent = binary.NativeEndian.Uint32(padded[unsafe.Offsetof(info.Last_data_sent):])
 	info.Last_data_recv = binary.NativeEndian.Uint32(padded[unsafe.Offsetof(info.Last_data_recv):])
 
 	return socket{
 		state: 1 << d.State, port: int(binary.BigEndian.Uint16(d.Port[:])), address: address, hasUnsent: d.Unsent > 0,
-		sinceSent: time.Duration(info.Last_data_sent) * time.Millisecond, sinceHeard: time.Duration(info.Last_data_recv) * time.Millisecond,
+		sinceSent: time.Duration(info.Last_data_sent) * time.Millisecond, sinceReceived: time.Duration(info.Last_data_recv) * time.Millisecond,
 	}
 }

@@ -17,21 +17,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// all stands for all other processes of the container, in kill and wait.
-const all = -1
+// Normally, the launcher replaces itself with the program. This file covers the cases in which the launcher stays and runs the program as its child, such
+// as Compose's `init: true` and `restart: on-failure`.
 
-// supervisor is process 1. It passes signals on, and reaps orphans.
+// allProcesses is the process ID that means every other process for kill(2), and any child for wait(2).
+const allProcesses = -1
+
+// supervisor acts as the container's init process: it forwards signals and reaps orphans.
 type supervisor struct {
-	signals chan os.Signal
-	status  int                     // of the process that has ended last, as a shell shows it
-	passed  map[syscall.Signal]bool // the signals that it has passed on
+	signals   chan os.Signal
+	status    int                     // exit status of the process that was reaped last, or 128 plus the signal that killed it
+	forwarded map[syscall.Signal]bool // the signals that have been forwarded
 }
 
-// supervise runs a command as a child, until that ends.
+// supervise runs a command as a child process, and returns when the child has exited.
 func supervise(command []string) (*supervisor, error) {
-	s := &supervisor{signals: make(chan os.Signal, 256), passed: map[syscall.Signal]bool{}}
+	s := &supervisor{signals: make(chan os.Signal, 256), forwarded: map[syscall.Signal]bool{}}
 	signal.Notify(s.signals)
-	return s, execute(command, func(path string, command []string) error {
+	return s, resolveAndRun(command, func(path string, command []string) error {
 		child, err := syscall.ForkExec(path, command, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}})
 		if err == nil {
 			s.await(child)
@@ -40,22 +43,22 @@ func supervise(command []string) (*supervisor, error) {
 	})
 }
 
-// await passes signals on to a process, or to all, until it has ended.
+// await forwards signals to a process until it has exited. process may be allProcesses.
 func (s *supervisor) await(process int) {
 	for !s.reap(process) {
-		if one := (<-s.signals).(syscall.Signal); one != unix.SIGCHLD && one != unix.SIGURG { // Go sends itself SIGURG
-			s.passed[one] = unix.Kill(process, one) == nil
+		if received := (<-s.signals).(syscall.Signal); received != unix.SIGCHLD && received != unix.SIGURG { // the Go runtime sends SIGURG to its own process
+			s.forwarded[received] = unix.Kill(process, received) == nil
 		}
 	}
 }
 
-// reap collects the processes that have ended. It reports whether the awaited one is among them, or none is left.
+// reap collects the child processes that have exited. It reports whether the awaited process was among them, or no child is left to wait for.
 func (s *supervisor) reap(awaited int) bool {
 	for {
 		var result unix.WaitStatus
-		pid, err := unix.Wait4(all, &result, unix.WNOHANG, nil)
+		pid, err := unix.Wait4(allProcesses, &result, unix.WNOHANG, nil)
 		if pid <= 0 {
-			return errors.Is(err, unix.ECHILD) || (awaited == all && !hasOtherChildren())
+			return errors.Is(err, unix.ECHILD) || (awaited == allProcesses && !hasOtherChildren())
 		}
 		s.status = result.ExitStatus()
 		if result.Signaled() {
@@ -67,7 +70,7 @@ func (s *supervisor) reap(awaited int) bool {
 	}
 }
 
-// hasOtherChildren reports whether process 1 has a child that is no part of the launcher.
+// hasOtherChildren reports whether process 1 has a child other than the launcher's own background processes.
 func hasOtherChildren() bool {
 	files, _ := filepath.Glob("/proc/[0-9]*/status")
 	return slices.ContainsFunc(files, func(file string) bool {
@@ -77,33 +80,37 @@ func hasOtherChildren() bool {
 	})
 }
 
+// runAsInit supervises a command, and exits with its status. If daemon is set and the command exits successfully without having been signaled, the program
+// has moved to the background, so runAsInit also waits for the remaining processes.
 func runAsInit(command []string, daemon bool) error {
 	s, err := supervise(command)
 	if err != nil {
 		return err
 	}
-	if daemon && s.status == 0 && len(s.passed) == 0 {
-		s.await(all)
+	if daemon && s.status == 0 && len(s.forwarded) == 0 {
+		s.await(allProcesses)
 	}
 	os.Exit(s.status)
 	return nil
 }
 
-// restartOnFailure reboots the container if its program fails, unless it was asked to stop. Incus restarts a launcher that is killed.
+// restartOnFailure implements `restart: on-failure`. It supervises the program, and reboots the container if the program fails without having been asked to
+// stop. If the launcher itself is killed, Incus restarts the container.
 func restartOnFailure(command []string, stopSignal string) error {
 	s, err := supervise(command)
 	if err != nil {
 		return err
 	}
+
 	stop := unix.SignalNum(stopSignal) // 0 for a real-time signal
-	asked := s.passed[stop] || (stop == 0 && len(s.passed) > 0)
+	stopRequested := s.forwarded[stop] || (stop == 0 && len(s.forwarded) > 0)
 
 	switch {
-	case asked:
+	case stopRequested:
 	case s.status == 0 && isRestartable():
-		s.complete()
+		s.completeJob()
 	case s.status != 0 && !isCandidate():
-		note("restart the container", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
+		warnOnError("restart the container", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
 	}
 	os.Exit(s.status)
 	return nil

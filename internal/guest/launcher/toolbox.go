@@ -17,20 +17,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/transfer"
 )
 
-// toolbox runs a command of launcher.Toolbox, and exits.
-func toolbox(arguments []string) {
+// The toolbox is a temporary container that contains only the launcher. The provider mounts volumes or folders of the server into it, and runs the
+// subcommands in this file to inspect and copy their files. Package launcher documents each subcommand; see launcher.Toolbox.
+
+// runToolbox runs a subcommand with its path, and exits. Without these two arguments, it is the container's process 1 and idles until it is stopped.
+func runToolbox(arguments []string) {
 	if len(arguments) != 2 {
 		stop := make(chan os.Signal, 1)
 		signal.Notify(stop, unix.SIGPWR, unix.SIGTERM)
 		<-stop
-	} else if err := useTool(arguments[0], arguments[1]); err != nil {
+	} else if err := runToolboxCommand(arguments[0], arguments[1]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	os.Exit(0)
 }
 
-// mayHaveFiles is also true for a folder that the toolbox can't read.
+// mayHaveFiles reports whether there is anything but folders at or below path, apart from lost+found. It also returns true if a folder can't be read.
 func mayHaveFiles(path string) bool {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		return false
@@ -46,9 +49,10 @@ func mayHaveFiles(path string) bool {
 	}) != nil
 }
 
-func useTool(tool, path string) error {
+// runToolboxCommand runs one subcommand on a path.
+func runToolboxCommand(tool, path string) error {
 	unix.Umask(0)
-	report := func(p launcher.Progress) { _ = json.NewEncoder(os.Stdout).Encode(p) } // the exit status tells the outcome
+	report := func(p launcher.Progress) { _ = json.NewEncoder(os.Stdout).Encode(p) } // progress is optional; the exit status reports the outcome
 	switch tool {
 	case launcher.Access:
 		if unix.Access(path, unix.R_OK) != nil {
@@ -84,7 +88,7 @@ func useTool(tool, path string) error {
 		}
 		return nil
 	case launcher.Readlink:
-		target, _ := os.Readlink(path) // it may be missing, or no link
+		target, _ := os.Readlink(path) // empty if the path is missing or is not a link
 		fmt.Print(target)
 		return nil
 	case launcher.Clear:

@@ -21,69 +21,76 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// The watcher is a second process of the launcher. It runs the health check while the program, which stays process 1, runs. It has no certificate
-// and listens on no port.
+// The watcher is a background process of the launcher, which runs next to the program (process 1). It runs the health checks, publishes their status, and
+// restarts an unhealthy container. Its configuration is a launcher.Watch in one of the instance's tags, which the provider can change at any time. The
+// watcher has no certificate and listens on no port.
 
-// asWatcher is the command of the watcher.
-const asWatcher = "watch"
+// watcherCommand is the subcommand that runs the watcher.
+const watcherCommand = "watch"
 
 func startWatcher() error {
-	process := exec.Command(launcher.Path, asWatcher)
+	process := exec.Command(launcher.Path, watcherCommand)
 	process.Stderr = os.Stderr
 	process.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return process.Start()
 }
 
+// watcher holds the state that the watcher's goroutines share.
 type watcher struct {
 	launcher.Settings
-	news    signalling // Incus may have other tags than it knows, or another state
-	changed signalling // its Watch has changed
-	turned  signalling // the next beacon differs from the last one
+	syncNeeded    notifier // wakes syncWithIncus: the tags or the ready state may be out of date
+	watchChanged  notifier // wakes checkForever: the Watch has changed
+	beaconChanged notifier // wakes exchangeBeacons: the next beacon differs from the last one
 
 	mu     sync.Mutex
 	watch  launcher.Watch
 	status launcher.Status
 }
 
-// signalling wakes one goroutine. Calls while that is busy count as one.
-type signalling chan struct{}
+// notifier wakes one goroutine. Several calls to wake while that goroutine is busy count as one.
+type notifier chan struct{}
 
-func (s signalling) wake() {
+func (s notifier) wake() {
 	select {
 	case s <- struct{}{}:
 	default:
 	}
 }
 
-// runWatcher never returns.
+// runWatcher is the main function of the watcher. It never returns.
 func runWatcher(s launcher.Settings) {
 	runtime.GOMAXPROCS(1)
-	debug.SetGCPercent(10)                                                         // by default, the heap would grow to 4 MB
-	signal.Notify(make(chan os.Signal, 1), unix.SIGHUP, unix.SIGINT, unix.SIGQUIT) // these are meant for the program. A check would inherit Ignore.
-	note("adopt the orphans of checks", unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
+	debug.SetGCPercent(10) // by default, the heap would grow to 4 MB
+	// These signals are meant for the program. Catch them instead of using signal.Ignore, which the check commands would inherit.
+	signal.Notify(make(chan os.Signal, 1), unix.SIGHUP, unix.SIGINT, unix.SIGQUIT)
+	warnOnError("adopt the orphans of checks", unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
 
-	w := &watcher{Settings: s, news: make(signalling, 1), changed: make(signalling, 1), turned: make(signalling, 1), status: launcher.Starting}
-	go rotateLog()
-	go resign()
-	go followTags(w.news.wake)
-	go w.keepInStep()
+	w := &watcher{
+		Settings: s, status: launcher.Starting,
+		syncNeeded: make(notifier, 1), watchChanged: make(notifier, 1), beaconChanged: make(notifier, 1),
+	}
+	go startLogTrimming()
+	go exitOnSIGTERM()
+	go watchConfig(w.syncNeeded.wake)
+	go w.syncWithIncus()
 
-	<-w.changed
-	go w.joinReplicas()
-	for !exists(prepared) {
-		time.Sleep(pause)
+	<-w.watchChanged // the Watch has been read for the first time
+	go w.exchangeBeacons()
+	for !exists(preparedFile) {
+		time.Sleep(shortDelay)
 	}
 	w.checkForever()
 }
 
-// resign ends the watcher at SIGTERM, which an init may send to all processes. Its last status would otherwise stay for good.
-func resign() {
-	asked := make(chan os.Signal, 1)
-	signal.Notify(asked, unix.SIGTERM)
-	<-asked
+// exitOnSIGTERM withdraws the health status and exits on SIGTERM, which an init system may send to all processes. Otherwise, the last status would stay in
+// place although no more checks run.
+func exitOnSIGTERM() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, unix.SIGTERM)
+	<-signals
 
-	_ = os.Remove(launcher.HealthFile) // it may have written none
-	_ = showReady(false)               // Incus may be stopping the container
+	_ = os.Remove(launcher.HealthFile) // the file may not exist yet
+	_ = reportReady(false)             // Incus may be stopping the container
 	os.Exit(0)
 }
 
@@ -98,28 +105,30 @@ func (w *watcher) current() (launcher.Watch, launcher.Status) {
 	return w.watch, w.status
 }
 
-// keepInStep reads the Watch, and tells Incus the status. Incus forgets that when it restarts, and an apply's write may undo it.
-func (w *watcher) keepInStep() {
+// syncWithIncus reads the Watch from Incus and reports the ready state, each time that syncNeeded fires. The state is reported repeatedly, because Incus
+// forgets it when it restarts, and a write by an apply may undo it.
+func (w *watcher) syncWithIncus() {
 	known := "no Watch has this text"
-	for range w.news {
+	for range w.syncNeeded {
 		text, err := readTag(launcher.WatchKey)
 		if err == nil && text != known {
 			known = text
 			w.mu.Lock()
 			w.watch = launcher.ParseWatch(text)
 			w.mu.Unlock()
-			w.changed.wake()
-			w.turned.wake()
+			w.watchChanged.wake()
+			w.beaconChanged.wake()
 		}
 
 		_, status := w.current()
-		if errors.Join(err, showReady(status == launcher.Healthy && !w.HidesReady)) != nil {
-			time.AfterFunc(5*time.Second, w.news.wake)
+		if errors.Join(err, reportReady(status == launcher.Healthy && !w.HidesReady)) != nil {
+			time.AfterFunc(5*time.Second, w.syncNeeded.wake)
 		}
-		time.Sleep(pause) // an apply writes several tags in a row
+		time.Sleep(shortDelay) // an apply writes several tags in a row
 	}
 }
 
+// checkForever runs the health checks in a loop. A launcher.Tracker decides on the status, the interval and restarts.
 func (w *watcher) checkForever() {
 	tracker := launcher.Tracker{WasSick: readBackoff().IsSick}
 	output := ""
@@ -128,7 +137,7 @@ func (w *watcher) checkForever() {
 		if len(watch.Probes) == 0 {
 			tracker = launcher.Tracker{}
 			w.publish(launcher.Unchecked, "")
-			<-w.changed
+			<-w.watchChanged
 			continue
 		}
 
@@ -139,20 +148,20 @@ func (w *watcher) checkForever() {
 
 		wait := tracker.Pause(watch)
 		select {
-		case <-w.changed:
+		case <-w.watchChanged:
 			continue
 		case <-time.After(wait):
 		}
-		result := check(w.Settings, watch)
+		result := runCheck(w.Settings, watch)
 		output = result.output
 		if result.passed && tracker.WasSick {
-			noteRecovery()
+			recordRecovery()
 		}
 		tracker.Record(watch, result.passed, wait+result.took)
 	}
 }
 
-// publish tells a status to all that ask for it.
+// publish announces a changed status: in launcher.HealthFile, to the other replicas, in the log, and to Incus.
 func (w *watcher) publish(status launcher.Status, output string) {
 	w.mu.Lock()
 	before := w.status
@@ -166,18 +175,18 @@ func (w *watcher) publish(status launcher.Status, output string) {
 	if status == launcher.Unhealthy {
 		health.Output = output
 	}
-	note("record the status", writeJSON(launcher.HealthFile, health))
-	w.turned.wake()
+	warnOnError("record the status", writeJSON(launcher.HealthFile, health))
+	w.beaconChanged.wake()
 
 	if status == launcher.Healthy || status == launcher.Unhealthy {
 		fmt.Fprintln(os.Stderr, strings.TrimSuffix(fmt.Sprintf("launcher: %s: %s", status, output), ": "))
 	}
 	if status == launcher.Healthy || before == launcher.Healthy {
-		w.news.wake()
+		w.syncNeeded.wake()
 	}
 }
 
-// writeJSON replaces a file at once.
+// writeJSON atomically replaces a file with the JSON encoding of value.
 func writeJSON(file string, value any) error {
 	content, err := json.Marshal(value)
 	if err != nil {
@@ -189,23 +198,25 @@ func writeJSON(file string, value any) error {
 	return os.Rename(file+".new", file)
 }
 
-// backoffFile has a launcher.Backoff. It is on the root disk, so that it outlasts the restart.
+// backoffFile stores a launcher.Backoff. It is on the root disk, so that it survives a restart.
 const backoffFile = "/.launcher-restarted"
 
 func readBackoff() (last launcher.Backoff) {
 	content, _ := os.ReadFile(backoffFile)
-	_ = json.Unmarshal(content, &last) // there may be none
+	_ = json.Unmarshal(content, &last) // the file is missing before the first restart
 	return last
 }
 
-func noteRecovery() {
+// recordRecovery records in backoffFile that a check has passed since the last restart.
+func recordRecovery() {
 	last := readBackoff()
 	last.IsSick = false
-	note("record the recovery", onWritableRoot(func() error { return writeJSON(backoffFile, last) }))
+	warnOnError("record the recovery", onWritableRoot(func() error { return writeJSON(backoffFile, last) }))
 }
 
-// restart restarts the container, unless that is too soon, or an apply is about to stop it.
-func (w *watcher) restart(stopLimit time.Duration) {
+// restart restarts the unhealthy container. It does nothing if the last restart was too recent, if an apply is about to stop the container, or if the
+// container is still in its health gate.
+func (w *watcher) restart(stopTimeout time.Duration) {
 	last := readBackoff()
 	if !last.Allows(time.Now()) {
 		return
@@ -215,10 +226,10 @@ func (w *watcher) restart(stopLimit time.Duration) {
 	}
 
 	err := onWritableRoot(func() error { return writeJSON(backoffFile, last.After(time.Now())) })
-	if err != nil { // with a full disk, it would never back off
-		note("record the restart", err)
+	if err != nil { // without the record, as with a full disk, restarts would never back off
+		warnOnError("record the restart", err)
 		return
 	}
 	fmt.Fprintln(os.Stderr, "launcher: the program is unhealthy, and is restarted")
-	note("restart the container", stopAndReboot(w.HaltSignal, stopLimit))
+	warnOnError("restart the container", stopAndReboot(w.HaltSignal, stopTimeout))
 }

@@ -1,4 +1,4 @@
-// Package binary carries the builds of the launcher, which tools/launcher makes before the provider is compiled.
+// Package binary embeds the launcher's executables in the provider. The script tools/launcher builds them before the provider is compiled.
 package binary
 
 import (
@@ -9,14 +9,15 @@ import (
 //go:embed built
 var built embed.FS
 
-// Builds has Go's name for each architecture of Incus.
+// Builds maps Incus's architecture names to GOARCH values.
 var Builds = map[string]string{
 	"x86_64": "amd64", "i686": "386", "aarch64": "arm64", "armv6l": "arm", "armv7l": "arm", "armv8l": "arm", "riscv64": "riscv64",
 }
 
-var loaded sync.Map // all instances share one copy
+// loaded caches the executables by architecture, so that all instances share one copy in memory.
+var loaded sync.Map
 
-// For returns the launcher for an architecture of Incus; empty if the provider has none.
+// For returns the launcher's executable for an Incus architecture, or "" if the provider was built without it.
 func For(architecture string) string {
 	if placeholders {
 		return placeholder("launcher", architecture)

@@ -10,24 +10,25 @@ import (
 	"sync"
 )
 
-// Packed is the builds of one of the provider's larger programs. Their files are built/<Name>-<architecture>.gz.
+// Packed holds the compressed executables of one of the larger programs that the provider embeds, such as the agent. There is one file for each
+// architecture, named built/<Name>-<GOARCH>.gz.
 type Packed struct {
 	Files embed.FS
 	Name  string
-	What  string // for a message
+	What  string // describes the program in error messages
 
-	loaded sync.Map // each build is unpacked once
+	loaded sync.Map // cache by architecture, so that each executable is decompressed only once
 }
 
-// Program is a build.
+// Program is a decompressed executable.
 type Program struct {
 	Content string
-	// Digest depends only on the source and on the release of Go, because tools/launcher leaves out paths and the state of Git.
-	// It is not that of the packed file, which depends on the machine's gzip.
+	// Digest is the SHA-256 of Content. It depends only on the source code and the Go version, because tools/launcher leaves out paths and Git information.
+	// A digest of the compressed file would also depend on the build machine's gzip.
 	Digest string
 }
 
-// For returns the build for an architecture of Incus.
+// For returns the executable for an Incus architecture, or an error if the provider was built without it.
 func (p *Packed) For(architecture string) (Program, error) {
 	load, _ := p.loaded.LoadOrStore(architecture, sync.OnceValues(func() (Program, error) { return p.load(architecture) }))
 	return load.(func() (Program, error))()
@@ -44,7 +45,7 @@ func (p *Packed) load(architecture string) (Program, error) {
 	return Program{Content: string(content), Digest: fmt.Sprintf("%x", sha256.Sum256(content))}, nil
 }
 
-// unpack returns nothing if there is no such build.
+// unpack decompresses the executable for an architecture. It returns no content and no error if there is none.
 func (p *Packed) unpack(architecture string) ([]byte, error) {
 	if placeholders {
 		return []byte(placeholder(p.Name, architecture)), nil

@@ -2,11 +2,14 @@ package binary
 
 var placeholders bool
 
-// UsePlaceholders replaces the launcher, the agent and the link for 64-bit servers with a line of text, and leaves none for others. It is for the
-// TestMain of tests on the simulated server, which runs no program. They then behave alike whether or not tools/launcher has run.
+// UsePlaceholders replaces the embedded executables (launcher, agent and link) with a line of text. Only x86_64 and aarch64 get a placeholder; other
+// architectures then have no executable.
+//
+// It is meant for the TestMain of tests that use the simulated Incus server, which never runs these programs. Such tests then behave the same whether or
+// not tools/launcher has built the executables.
 func UsePlaceholders() { placeholders = true }
 
-// placeholder returns the content of a program; empty if there is none for the architecture.
+// placeholder returns the text that replaces an executable, or "" if the architecture has no placeholder.
 func placeholder(name, architecture string) string {
 	if architecture != "x86_64" && architecture != "aarch64" {
 		return ""

@@ -1,4 +1,7 @@
-// Package logs prints the log of a replica, for the launcher and for the command homelabops.
+// Package logs prints the log of a replica, for the launcher's subcommand `logs` and for the homelabops command.
+//
+// A log is a folder with one file for each run, the time from one start of an instance until it stops. A file can shrink while it is followed: the launcher
+// punches a hole at the beginning of a long file, and the server cuts the file down when the run has ended.
 package logs
 
 import (
@@ -15,10 +18,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// ErrNoLog means that the instance has no folder with a log.
+// ErrNoLog means that the instance has no log folder.
 var ErrNoLog = errors.New("this instance keeps no log. `incus console --show-log` prints the output of its present start, once")
 
-// Print runs the command on a folder. With -f, it calls pause before each further look, and ends if that returns false.
+// Print implements the subcommand `logs` with the given arguments, for the log in folder. With -f, it calls pause before each further read, and stops when
+// pause returns false.
 func Print(out io.Writer, folder string, arguments []string, pause func() bool) error {
 	flags := flag.NewFlagSet(launcher.Logs, flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
@@ -28,6 +32,7 @@ func Print(out io.Writer, folder string, arguments []string, pause func() bool) 
 	if flags.Parse(arguments) != nil || flags.NArg() > 0 {
 		return fmt.Errorf("usage: %s %s [-f] [--tail LINES]", launcher.Path, launcher.Logs)
 	}
+
 	p := NewPrinter(out, os.DirFS(folder))
 	if err := p.SkipAllBut(*tail); err != nil {
 		return err
@@ -39,13 +44,13 @@ func Print(out io.Writer, folder string, arguments []string, pause func() bool) 
 	}
 }
 
-// Printer prints each byte of a log once.
+// Printer prints a log incrementally, so that no output is printed twice.
 type Printer struct {
-	out    io.Writer
-	folder fs.FS
-	read   map[string]position // by the name of the file
-	marked string              // the file whose mark was printed last
-	open   bool                // the last line has not ended
+	out         io.Writer
+	folder      fs.FS
+	read        map[string]position // keyed by file name
+	headingFile string              // the file whose heading was printed last
+	midLine     bool                // the output so far doesn't end with a newline
 }
 
 // NewPrinter returns a Printer that has printed nothing yet. The files of the folder must implement io.ReaderAt.
@@ -55,22 +60,25 @@ func NewPrinter(out io.Writer, folder fs.FS) *Printer {
 
 // position is how far a file has been read.
 type position struct {
-	offset int64
-	last   []byte // what comes right before it
+	offset  int64
+	context []byte // the bytes just before offset, used to find the position again after the file was cut
 }
 
 const (
-	// endedSize is the size to which a longer file is cut when its run has ended; see package server/logs.
+	// endedSize is the size to which the server cuts a longer file when its run has ended, keeping the end; see package server/logs.
 	endedSize = 1 << 20
-	lastSize  = 1 << 10
+	// contextSize is the maximum length of position.context.
+	contextSize = 1 << 10
 )
 
+// run is one file of the log.
 type run struct {
 	launcher.Run
 	file fs.FileInfo
 }
 
-// lastWrite orders the runs. In a blue-green rollout, two instances write at the same time, and either may outlive the other.
+// lastWrite returns the time by which runs are sorted. The start time would not do: in a blue-green rollout, two instances write at the same time, and
+// either may outlive the other.
 func (r run) lastWrite() time.Time {
 	if r.file.ModTime().Before(r.Start) {
 		return r.Start
@@ -78,7 +86,8 @@ func (r run) lastWrite() time.Time {
 	return r.file.ModTime()
 }
 
-func (p *Printer) list() ([]run, error) {
+// listRuns returns the runs in the folder, with the most recently written one last.
+func (p *Printer) listRuns() ([]run, error) {
 	entries, err := fs.ReadDir(p.folder, ".")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, ErrNoLog
@@ -86,7 +95,7 @@ func (p *Printer) list() ([]run, error) {
 	var all []run
 	for _, entry := range entries {
 		parsed, isRun := launcher.ParseRun(entry.Name())
-		if file, gone := entry.Info(); isRun && gone == nil {
+		if file, infoErr := entry.Info(); isRun && infoErr == nil {
 			all = append(all, run{parsed, file})
 		}
 	}
@@ -94,8 +103,8 @@ func (p *Printer) list() ([]run, error) {
 	return all, err
 }
 
-// content returns a file from an offset on, without what was rotated out. It is empty if a later start has deleted the file.
-func (p *Printer) content(r run, offset int64) ([]byte, error) {
+// readFrom returns the content of a run's file from offset on, without the hole at its beginning. It returns nothing if a later start has deleted the file.
+func (p *Printer) readFrom(r run, offset int64) ([]byte, error) {
 	file, err := p.folder.Open(r.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -114,19 +123,19 @@ func (p *Printer) content(r run, offset int64) ([]byte, error) {
 	return bytes.TrimLeft(text[:n], "\x00"), nil
 }
 
-// SkipAllBut counts all but the last lines as read. A negative number skips nothing.
+// SkipAllBut marks everything except the given number of final lines as read. A negative number skips nothing.
 func (p *Printer) SkipAllBut(lines int) error {
 	if lines < 0 {
 		return nil
 	}
 
-	all, err := p.list()
+	all, err := p.listRuns()
 	for _, r := range slices.Backward(all) {
 		if lines == 0 {
 			p.read[r.File] = position{offset: r.file.Size()}
 			continue
 		}
-		text, err := p.content(r, 0)
+		text, err := p.readFrom(r, 0)
 		if err != nil {
 			return err
 		}
@@ -141,36 +150,36 @@ func (p *Printer) SkipAllBut(lines int) error {
 	return err
 }
 
-// after returns what a file has got since it was read.
-func (p *Printer) after(r run, at position) ([]byte, error) {
+// readNew returns the output that was added to a run's file after the given position.
+func (p *Printer) readNew(r run, at position) ([]byte, error) {
 	switch size := r.file.Size(); {
 	case size == at.offset:
 		return nil, nil
-	case size == endedSize && len(at.last) > 0:
-		text, err := p.content(r, 0)
-		if found := bytes.LastIndex(text, at.last); found >= 0 {
-			text = text[found+len(at.last):]
+	case size == endedSize && len(at.context) > 0: // the file was probably cut, which shifts all offsets
+		text, err := p.readFrom(r, 0)
+		if found := bytes.LastIndex(text, at.context); found >= 0 {
+			text = text[found+len(at.context):]
 		}
 		return text, err
 	case size == endedSize:
-		return p.content(r, min(at.offset, size))
+		return p.readFrom(r, min(at.offset, size))
 	case size < at.offset: // the file was emptied
-		return p.content(r, 0)
+		return p.readFrom(r, 0)
 	}
-	return p.content(r, at.offset)
+	return p.readFrom(r, at.offset)
 }
 
-// PrintNew prints what the log has got since the last call.
+// PrintNew prints the output that was added since the last call.
 func (p *Printer) PrintNew() error {
-	all, err := p.list()
+	all, err := p.listRuns()
 	for _, r := range all {
 		at, seen := p.read[r.File]
-		text, err := p.after(r, at)
+		text, err := p.readNew(r, at)
 		if err != nil {
 			return err
 		}
-		last := slices.Concat(at.last, text[max(len(text)-lastSize, 0):])
-		p.read[r.File] = position{r.file.Size(), last[max(len(last)-lastSize, 0):]}
+		last := slices.Concat(at.context, text[max(len(text)-contextSize, 0):])
+		p.read[r.File] = position{r.file.Size(), last[max(len(last)-contextSize, 0):]}
 		if seen && len(text) == 0 {
 			continue
 		}
@@ -181,17 +190,18 @@ func (p *Printer) PrintNew() error {
 	return err
 }
 
+// print writes text, preceded by the run's heading if the previous output came from another run.
 func (p *Printer) print(r run, text []byte) error {
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) // the console is a terminal
-	if p.marked != r.File {
-		mark := r.Mark() + "\n"
-		if p.open {
-			mark = "\n" + mark
+	if p.headingFile != r.File {
+		heading := r.Mark() + "\n"
+		if p.midLine {
+			heading = "\n" + heading
 		}
-		text = append([]byte(mark), text...)
+		text = append([]byte(heading), text...)
 	}
-	p.marked = r.File
-	p.open = !bytes.HasSuffix(text, []byte("\n"))
+	p.headingFile = r.File
+	p.midLine = !bytes.HasSuffix(text, []byte("\n"))
 	_, err := p.out.Write(text)
 	return err
 }

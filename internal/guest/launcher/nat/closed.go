@@ -10,15 +10,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// ClosedLifetime is how long the rules of ClosedScript work. They must be renewed, so that those of a killed process do no lasting harm.
+// During an update, an instance's published ports stay closed to clients until the instance has passed its health gate. Software often has to reach such a
+// port in order to start, though. This file generates the server's firewall rules that forward the closed ports only for "gated" senders: new instances
+// that are still in their health gate. See launcher.ClosedPorts.
+
+// ClosedLifetime is how long the rules of ClosedScript stay in effect unless they are renewed. They expire so that a killed process leaves no working rules
+// behind.
 const ClosedLifetime = 30 * time.Second
 
-// These rules only open ports, so losing them to a flush or a reboot lets no client in. Each instance has its own chains, and all share one set:
+// These templates use the placeholders ID, OWN (the instance's address), MARK and EXPIRY. The rules only open ports, so losing them to a flush or
+// a reboot lets no client in. All instances share the set "gated", and each instance has its own four chains:
 //
-//   - gate puts the sender of a packet into the set for a moment, so an address is gated as long as any instance names it.
-//   - ports forwards the connections of gated senders. It comes after the NAT of Incus, so that an open port takes precedence.
+//   - gate puts the sender of a packet into the set for a moment, so an address is gated as long as any instance lists it.
+//   - ports forwards the connections of gated senders. It runs after Incus's own NAT, so that an open port takes precedence.
 //   - end cuts such a connection once its sender is no longer gated. A proxy would otherwise pass its clients on through it.
-//   - back makes the answers return through the server, also if both instances are on one bridge.
+//   - back masquerades the connection, so that replies return through the server even if both instances are on one bridge.
 const (
 	closedChains = `
 table ip homelabops_closed {
@@ -39,21 +45,22 @@ add rule ip homelabops_closed back.ID ip daddr OWN ct mark & MARK != 0 masquerad
 	closedMark = "0x8000000"
 )
 
-// ClosedScript returns the input of nft that replaces the rules for the closed ports of one instance. id tells the instances of a server apart.
+// ClosedScript returns an nft script that replaces the rules for the closed ports of one instance. id must be unique among the instances on the server.
 func ClosedScript(id string, c launcher.ClosedPorts, now time.Time) string {
 	script := closedChains + forEachChain("flush") + endRules
 	for _, address := range c.Gated {
 		script += fmt.Sprintf(gateRule, address)
 	}
 	for _, p := range c.Ports {
-		script += fmt.Sprintf(portRule, destinationOf(p.Listen), p.Protocol, p.Listen.Port(), p.Target)
+		script += fmt.Sprintf(portRule, destinationMatch(p.Listen), p.Protocol, p.Listen.Port(), p.Target)
 	}
 
 	expiry := fmt.Sprint(now.Add(ClosedLifetime).Unix())
 	return strings.NewReplacer("ID", id, "OWN", c.Address.String(), "MARK", closedMark, "EXPIRY", expiry).Replace(script)
 }
 
-// EndClosedScript returns the input of nft that deletes the rules of ClosedScript, even if a flush has done so already.
+// EndClosedScript returns an nft script that deletes the rules of ClosedScript. It declares the chains first, so that it also succeeds if a flush has
+// deleted them already.
 func EndClosedScript(id string) string {
 	return strings.ReplaceAll(closedChains+forEachChain("flush")+forEachChain("delete"), "ID", id)
 }
@@ -65,18 +72,20 @@ func forEachChain(command string) (script string) {
 	return script
 }
 
-func destinationOf(listen netip.AddrPort) string {
+// destinationMatch returns the nft expression that matches packets to the address on which a port is published.
+func destinationMatch(listen netip.AddrPort) string {
 	const dns, dhcp = 53, 67
 	switch {
 	case !listen.Addr().IsUnspecified():
 		return "ip daddr " + listen.Addr().String()
-	case listen.Port() == dns, listen.Port() == dhcp: // the sender still needs those of its own bridge
+	case listen.Port() == dns, listen.Port() == dhcp: // the sender must still reach the DNS and DHCP servers of its own bridge
 		return "fib daddr type local fib daddr . iif type != local"
 	}
 	return "fib daddr type local"
 }
 
-// MissesClosedPort reports whether a flow began before the rules of ClosedScript. Its retries would go on reaching the server itself.
+// MissesClosedPort reports whether f is an unconnected flow to a closed port that was not translated, because it began before the rules of ClosedScript
+// existed. The flow's entry must be deleted, or the sender's retries would keep going to the server itself.
 func MissesClosedPort(c launcher.ClosedPorts, f Flow) bool {
 	isPort := func(p launcher.ClosedPort) bool { return p.Listen.Port() == f.Original.To.Port() }
 	return !f.IsConnected && f.Original.To == f.Reply.From && slices.ContainsFunc(c.Ports, isPort)

@@ -7,13 +7,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// Instance has the parts of an instance's configuration from which its rules follow.
+// Instance holds the parts of an instance's configuration that determine its firewall rules on the server.
 type Instance struct {
 	Wait        string // the value of launcher.WaitKey
 	ClosedPorts string // the value of launcher.ClosedKey
-	HasRelay    bool   // it has a proxy device for TCP without NAT
-	HasNAT      bool   // it has one with NAT
-	Interface   string // the server's end of its eth0
+	HasRelay    bool   // the instance has a TCP proxy device without NAT, for which an Incus process relays the connections
+	HasNAT      bool   // the instance has a proxy device with NAT
+	Interface   string // name of the server-side interface of the instance's eth0
 }
 
 var (
@@ -21,18 +21,20 @@ var (
 	closedLine    = tagLine(launcher.ClosedKey)
 	interfaceLine = tagLine("volatile.eth0.host_name")
 	natLines      = regexp.MustCompile(`(?m)^ +nat: "true"\n +type: proxy\n`)
-	// relayLines relies on the sorted keys of a device, where "nat" would come between these two.
+	// relayLines relies on a device's keys being sorted: with NAT, the key "nat" would come between "listen" and "type".
 	relayLines = regexp.MustCompile(`(?m)^ +listen: ['"]?tcp:.*\n +type: proxy\n`)
 )
 
+// tagLine returns a pattern that captures the value of a configuration key. The value must not contain spaces.
 func tagLine(key string) *regexp.Regexp {
 	return regexp.MustCompile(`(?m)^ +` + regexp.QuoteMeta(key) + `: ['"]?([^\s'"]+)['"]?\n`)
 }
 
-// ParseInstance reads the file backup.yaml of an instance. It reports false if Incus is still writing the file.
+// ParseInstance extracts an Instance from backup.yaml, the file in which Incus keeps a copy of the instance's configuration. isComplete is false if the
+// file lacks the section "pool", which means that Incus is still writing it.
 func ParseInstance(file []byte) (i Instance, isComplete bool) {
 	own, _, isComplete := strings.Cut(string(file), "\npool:")
-	own, _, _ = strings.Cut(own, "\nsnapshots:")
+	own, _, _ = strings.Cut(own, "\nsnapshots:") // snapshots have configurations of their own
 	own += "\n"
 
 	value := func(line *regexp.Regexp) string {

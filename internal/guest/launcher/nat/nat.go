@@ -1,7 +1,9 @@
-// Package nat decides which entries of the server's connection tracking keep a client from its port.
+// Package nat contains the logic of the NAT cleaner, the process on the Incus server that looks after an instance's published ports. It decides which
+// connection tracking entries are stale, and generates the nft scripts for the provider's own firewall rules.
 //
-// Linux asks the rules of NAT only for the first packet of a flow, and each further packet keeps that decision alive. So a client that keeps
-// trying from one source port never notices that a port has opened or moved. Incus 7.0 changes only the rules.
+// Linux evaluates NAT rules only for the first packet of a flow, and every further packet keeps the resulting entry alive. A client that keeps sending from
+// the same source port therefore never notices that a port was opened or moved to another instance. Incus 7.0 changes only the rules, and leaves the
+// entries in place.
 package nat
 
 import (
@@ -10,7 +12,7 @@ import (
 	"syscall"
 )
 
-// Rule routes a range of ports to an instance.
+// Rule is a DNAT rule that forwards the server's ports First to Last to an instance.
 type Rule struct {
 	Protocol    byte
 	Address     netip.Addr // zero for all addresses of the server
@@ -19,14 +21,15 @@ type Rule struct {
 	TargetPort  uint16 // 0 if the port stays the same
 }
 
-func (r Rule) leadsTo(back netip.AddrPort) bool {
-	return r.Target == back.Addr() && (r.TargetPort == 0 || r.TargetPort == back.Port())
+// forwardsTo reports whether backend is a destination of the rule.
+func (r Rule) forwardsTo(backend netip.AddrPort) bool {
+	return r.Target == backend.Addr() && (r.TargetPort == 0 || r.TargetPort == backend.Port())
 }
 
-// Direction has the addresses in the packets that go one way.
+// Direction holds the source and the destination of a flow's packets in one direction.
 type Direction struct{ From, To netip.AddrPort }
 
-// Flow is an entry of connection tracking.
+// Flow is an entry of the connection tracking table. Reply.From is the actual destination, after NAT.
 type Flow struct {
 	Protocol        byte
 	Original, Reply Direction
@@ -34,14 +37,14 @@ type Flow struct {
 	IsConnected bool
 }
 
-// View describes the ports of one instance.
+// View holds what is needed to classify flows for one instance: the addresses of the instance and of the server, and the NAT rules.
 type View struct {
 	Instance, Server []netip.Addr
-	rules            []Rule // of all instances
-	ports            []Rule // that route to the instance, or once have
+	rules            []Rule // the current rules of all instances
+	ports            []Rule // the rules that forward to this instance, or did so earlier
 }
 
-// With returns the view after the server's rules have changed.
+// With returns a copy of the view with the server's current rules. The copy remembers the ports that the instance had before.
 func (v View) With(rules []Rule) View {
 	v.ports = slices.Clone(v.ports)
 	for _, r := range rules {
@@ -53,33 +56,36 @@ func (v View) With(rules []Rule) View {
 	return v
 }
 
-// Rules returns the present rules for the numbers of the instance's ports. No other rule changes a FlowAction.
+// Rules returns the current rules whose port numbers overlap with the instance's ports. No other rule affects Classify.
 func (v View) Rules() []Rule {
 	return slices.DeleteFunc(slices.Clone(v.rules), func(r Rule) bool {
 		return !slices.ContainsFunc(v.ports, func(port Rule) bool { return port.First <= r.Last && r.First <= port.Last })
 	})
 }
 
-// FlowAction says what to do with a Flow.
+// FlowAction is the decision about a Flow.
 type FlowAction int
 
-// The verdicts.
+// The values of FlowAction.
 const (
+	// Keep leaves the entry alone.
 	Keep FlowAction = iota
-	// Forget makes the client's next packet follow the rules.
+	// Forget deletes the entry, so that the client's next packet follows the current rules.
 	Forget
-	// Draining is a connection that may finish. If it is reset, its entry catches the next connection from that port for ten seconds.
+	// Draining is an established connection on an outdated route. It may finish, but must be checked again: after a reset, its entry would capture new
+	// connections from the same source port for ten seconds.
 	Draining
 )
 
-// Classify leaves all flows alone that don't pass a port of the instance.
+// Classify decides what to do with a flow. Flows that don't involve one of the instance's published ports are always kept.
 func (v View) Classify(f Flow) FlowAction {
-	// If an instance sends first, masquerading gives it the server's port, and its client's packets count as replies.
+	// If the instance sends the first UDP packet, masquerading gives that packet the server's port. The client's packets then count as replies, so the
+	// directions are swapped.
 	hasSentFirst := f.Protocol == syscall.IPPROTO_UDP && slices.Contains(v.Instance, f.Original.From.Addr())
 	switch {
-	case hasSentFirst && v.isAstray(f.Protocol, f.Reply.To, f.Original.From):
+	case hasSentFirst && v.isOutdated(f.Protocol, f.Reply.To, f.Original.From):
 		return Forget
-	case !v.isAstray(f.Protocol, f.Original.To, f.Reply.From):
+	case !v.isOutdated(f.Protocol, f.Original.To, f.Reply.From):
 		return Keep
 	case !f.IsConnected:
 		return Forget
@@ -89,31 +95,33 @@ func (v View) Classify(f Flow) FlowAction {
 	return Keep
 }
 
-// isAstray reports whether front is a port of the instance, and no longer routes to back.
-func (v View) isAstray(protocol byte, front, back netip.AddrPort) bool {
-	if !slices.ContainsFunc(v.ports, func(r Rule) bool { return v.covers(r, protocol, front) }) {
+// isOutdated reports whether frontend is one of the instance's published ports, and a flow from there to backend contradicts the current rules. That is the
+// case if the port is now forwarded elsewhere, or if the port is closed and backend is the instance.
+func (v View) isOutdated(protocol byte, frontend, backend netip.AddrPort) bool {
+	if !slices.ContainsFunc(v.ports, func(r Rule) bool { return v.matches(r, protocol, frontend) }) {
 		return false
 	}
 
 	isOpen := false
 	for _, r := range v.rules {
-		if !v.covers(r, protocol, front) {
+		if !v.matches(r, protocol, frontend) {
 			continue
 		}
-		if r.leadsTo(back) {
+		if r.forwardsTo(backend) {
 			return false
 		}
 		isOpen = true
 	}
-	return isOpen || slices.Contains(v.Instance, back.Addr())
+	return isOpen || slices.Contains(v.Instance, backend.Addr())
 }
 
-func (v View) covers(r Rule, protocol byte, front netip.AddrPort) bool {
-	if r.Protocol != protocol || front.Port() < r.First || front.Port() > r.Last {
+// matches reports whether the rule applies to packets that are sent to frontend.
+func (v View) matches(r Rule, protocol byte, frontend netip.AddrPort) bool {
+	if r.Protocol != protocol || frontend.Port() < r.First || frontend.Port() > r.Last {
 		return false
 	}
 	if r.Address.IsValid() {
-		return r.Address == front.Addr()
+		return r.Address == frontend.Addr()
 	}
-	return r.Target.Is4() == front.Addr().Is4() && slices.Contains(v.Server, front.Addr())
+	return r.Target.Is4() == frontend.Addr().Is4() && slices.Contains(v.Server, frontend.Addr())
 }

@@ -1,7 +1,8 @@
 package nat
 
-// NeighboursScript is the input of nft that lets a service reach the published port of another service on its bridge. Without the rule, the answer
-// would take the direct way, bypass the NAT and be dropped. A server whose firewall sees the traffic within bridges needs no such rule.
+// NeighboursScript is an nft script that lets a service reach the published port of another service on the same bridge (hairpin NAT). It masquerades such
+// connections. Otherwise, replies would go directly across the bridge, bypass the NAT and be dropped. The script is not needed on a server whose firewall
+// also filters the traffic within bridges.
 const NeighboursScript = `
 add table ip homelabops_neighbours
 add chain ip homelabops_neighbours notice { type filter hook forward priority -5; }

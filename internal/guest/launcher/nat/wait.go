@@ -9,11 +9,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// A client whose attempt to connect gets no answer sends it again. These rules drop only refusals, and only those of the ports in their sets,
-// whose elements expire. So they do nothing while a port works, and no step has to take them away.
+// This file generates the firewall rules that make clients wait, instead of failing with "connection refused", while an update has a service stopped (see
+// launcher.Wait). A client that gets no response to its SYN retransmits it, so the rules drop the rejections.
+
+// The wait rules drop only rejections, and only for the ports in the sets v4 and v6, whose elements expire. So the rules have no effect while a port
+// works, and never have to be removed.
 //
-// The reset that answers an attempt has the sequence number 0. ICMP refuses if no host has the address, and for a firewall that rejects.
-// The server's own attempts at the address of an instance are left alone, because health checks make them.
+// A rejection is either a TCP reset with the sequence number 0, or an ICMP error if no host has the address or a firewall rejects the packet.
+// Connections from the server directly to an instance's address are still rejected, because health checks make such connections.
 const (
 	sets = `
 add table TABLE
@@ -42,12 +45,13 @@ table inet homelabops_wait {
 	chain input { tcp flags & rst == rst tcp sequence 0 ct status dnat jump resets; }
 }
 `
-	// bridgedRules are for a proxy on the same bridge.
+	// bridgedRules cover a reverse proxy on the same bridge, whose packets are not routed.
 	bridgedRules = `
 add chain bridge homelabops_wait forward { type filter hook forward priority -10; }
 flush table bridge homelabops_wait
 add rule bridge homelabops_wait forward tcp flags & rst == rst tcp sequence 0 ip saddr . tcp sport @v4 drop
 `
+	// holdRules drop the SYN itself; see HoldScript.
 	holdRules = `
 add chain inet homelabops_hold input { type filter hook input priority -10; }
 flush table inet homelabops_hold
@@ -56,34 +60,38 @@ add rule inet homelabops_hold input tcp flags & (syn | ack) == syn ip6 daddr . t
 `
 )
 
-// WaitScripts returns the inputs of nft that carry out a wait. Each works without the other. server has the addresses of the server.
+// WaitScripts returns two independent nft scripts that carry out a wait: one for routed traffic, and one for bridged traffic. server lists the server's
+// addresses.
 func WaitScripts(w launcher.Wait, server []netip.Addr) []string {
-	return []string{script("inet homelabops_wait", routedRules, w, server), script("bridge homelabops_wait", bridgedRules, w, server)}
+	return []string{buildScript("inet homelabops_wait", routedRules, w, server), buildScript("bridge homelabops_wait", bridgedRules, w, server)}
 }
 
-// HoldScript returns the input of nft that leaves new connections to the relay of an instance unanswered, for the time of a wait. The relay
-// stays while its program stops, so that open connections can finish. It would accept new clients only to drop them.
+// HoldScript returns an nft script that drops new connections to an instance's relay (an Incus proxy device without NAT) for the duration of a wait. The
+// relay keeps running while the instance's program stops, so that open connections can finish. Without these rules, it would accept new clients only to
+// disconnect them.
 func HoldScript(w launcher.Wait, server []netip.Addr) string {
-	return script("inet homelabops_hold", holdRules, w, server)
+	return buildScript("inet homelabops_hold", holdRules, w, server)
 }
 
-// script puts the ports of a wait into the sets of a table.
-func script(table, rules string, w launcher.Wait, server []netip.Addr) string {
+// buildScript returns a script that installs rules in a table, and adds the ports of a wait to the table's sets.
+func buildScript(table, rules string, w launcher.Wait, server []netip.Addr) string {
 	text := strings.ReplaceAll(sets, "TABLE", table) + rules
-	for _, port := range withAddresses(w.Ports, server) {
+	for _, port := range expandWildcards(w.Ports, server) {
 		set := "v4"
 		if port.Addr().Is6() {
 			set = "v6"
 		}
 
-		// To add an element that exists doesn't renew it before Linux 6.12.
+		// Before Linux 6.12, adding an existing element doesn't renew its timeout. So ensure that the element exists, delete it, and add it again.
 		element := fmt.Sprintf("element %s %s { %s . %d", table, set, port.Addr(), port.Port())
 		text += fmt.Sprintf("add %[1]s }\ndelete %[1]s }\nadd %[1]s timeout %[2]dms }\n", element, w.For.Milliseconds())
 	}
 	return text
 }
 
-func withAddresses(ports []netip.AddrPort, server []netip.Addr) (all []netip.AddrPort) {
+// expandWildcards replaces each port on 0.0.0.0 or :: with that port on every server address of the same IP version, including loopback. The result is
+// sorted and has no duplicates.
+func expandWildcards(ports []netip.AddrPort, server []netip.Addr) (all []netip.AddrPort) {
 	server = append(slices.Clone(server), netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback())
 	for _, port := range ports {
 		if !port.Addr().IsUnspecified() {

@@ -13,10 +13,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// Unpack fills a folder from a tar file, which may be compressed with gzip.
+// Unpack extracts a tar file, which may be compressed with gzip, into the folder target. It calls report regularly with its progress.
 func Unpack(archive io.Reader, target string, report func(launcher.Progress)) error {
 	w := newWriter(target, report)
-	switch err := w.unpack(bufio.NewReaderSize(archive, chunk)); {
+	switch err := w.unpack(bufio.NewReaderSize(archive, chunkSize)); {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("the tar file is cut off: %w", err)
 	case errors.Is(err, tar.ErrHeader), errors.Is(err, gzip.ErrChecksum):
@@ -34,10 +34,11 @@ func (w *writer) unpack(buffered *bufio.Reader) (err error) {
 			return err
 		}
 	}
-	for entries := tar.NewReader(endless{plain}); ; {
+
+	for entries := tar.NewReader(noEOFReader{plain}); ; {
 		h, err := entries.Next()
 		if errors.Is(err, io.EOF) {
-			_, err = io.Copy(padding{}, plain) // gzip's checksum is at the end
+			_, err = io.Copy(paddingChecker{}, plain) // read to the end, where gzip verifies its checksum
 			return err
 		}
 		if err == nil && h.Typeflag != tar.TypeXGlobalHeader {
@@ -49,10 +50,11 @@ func (w *writer) unpack(buffered *bufio.Reader) (err error) {
 	}
 }
 
-// endless is a reader whose end is an error. Package tar would accept a file that is cut off between two entries.
-type endless struct{ io.Reader }
+// noEOFReader turns io.EOF into io.ErrUnexpectedEOF. Package tar would otherwise accept a file that is cut off between two entries, and lacks the
+// end-of-archive marker.
+type noEOFReader struct{ io.Reader }
 
-func (e endless) Read(p []byte) (int, error) {
+func (e noEOFReader) Read(p []byte) (int, error) {
 	n, err := e.Reader.Read(p)
 	switch {
 	case !errors.Is(err, io.EOF):
@@ -63,10 +65,10 @@ func (e endless) Read(p []byte) (int, error) {
 	return 0, io.ErrUnexpectedEOF
 }
 
-// padding accepts only zeros. Anything else after the end of an archive is data that would be lost.
-type padding struct{}
+// paddingChecker is a writer that accepts only zeros. Anything else after the end of an archive is data that would be lost.
+type paddingChecker struct{}
 
-func (padding) Write(p []byte) (int, error) {
+func (paddingChecker) Write(p []byte) (int, error) {
 	for _, b := range p {
 		if b != 0 {
 			return 0, fmt.Errorf("%w: there is data after the end of the archive", tar.ErrHeader)

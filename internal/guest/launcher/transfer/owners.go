@@ -13,52 +13,56 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A container has a range of user and group IDs. It can't give a file any other ID, and sees each of them as overflowID.
+// This file handles owners that the container can't represent. An unprivileged container maps only a range of user and group IDs. It can't give a file an
+// ID outside that range, and it sees every such ID as overflowID.
 
 const overflowID = 65534
 
-// beyondRange stands for an ID that the container can't see.
-const beyondRange = -1
+// unmappedID is a placeholder for an unknown ID outside the container's range.
+const unmappedID = -1
 
-// ownerOf returns the user and the group of a file of the source. Linux shows overflowID for an ID beyond the range, but also denies root all
-// rights to that file. So asking for the right to write tells the two apart, which a read-only mount refuses only afterwards.
-func ownerOf(at string, stat *syscall.Stat_t) (user, group int) {
+// ownerOf returns the user and the group of a source file, or unmappedID for an ID outside the range.
+//
+// A file that shows overflowID may really have that ID. To tell the cases apart, ownerOf tests for write access: Linux denies root its privileges on a file
+// with an unmapped ID. This also works on a read-only mount, because Linux checks permissions first.
+func ownerOf(path string, stat *syscall.Stat_t) (user, group int) {
 	user, group = int(stat.Uid), int(stat.Gid)
 	if user != overflowID && group != overflowID {
 		return user, group
 	}
-	if err := unix.Faccessat2(unix.AT_FDCWD, at, unix.W_OK, unix.AT_SYMLINK_NOFOLLOW); !errors.Is(err, unix.EACCES) {
+	if err := unix.Faccessat2(unix.AT_FDCWD, path, unix.W_OK, unix.AT_SYMLINK_NOFOLLOW); !errors.Is(err, unix.EACCES) {
 		return user, group
 	}
 
 	if user == overflowID {
-		user = beyondRange
+		user = unmappedID
 	}
 	if group == overflowID {
-		group = beyondRange
+		group = unmappedID
 	}
 	return user, group
 }
 
-// setOwner returns the mode for the file. An ID beyond the range becomes overflowID, and no program is made to run with that ID.
-func (w *writer) setOwner(at string, h *tar.Header) (mode uint32, err error) {
+// setOwner sets the user and the group of a file, and returns the mode to give it. An ID outside the range is replaced with overflowID. The matching setuid
+// or setgid bit is then cleared, so that no program runs as that substitute.
+func (w *writer) setOwner(path string, h *tar.Header) (mode uint32, err error) {
 	mode = uint32(h.Mode & 0o7777)
-	for _, one := range []struct {
+	for _, owner := range []struct {
 		id    int
 		bit   uint32
 		chown func(id int) error
 	}{
-		{h.Uid, unix.S_ISUID, func(id int) error { return unix.Lchown(at, id, -1) }},
-		{h.Gid, unix.S_ISGID, func(id int) error { return unix.Lchown(at, -1, id) }},
+		{h.Uid, unix.S_ISUID, func(id int) error { return unix.Lchown(path, id, -1) }},
+		{h.Gid, unix.S_ISGID, func(id int) error { return unix.Lchown(path, -1, id) }},
 	} {
 		err := error(unix.EINVAL)
-		if one.id >= 0 && int64(one.id) < math.MaxUint32 { // Linux would cut off a larger number
-			err = one.chown(one.id)
+		if owner.id >= 0 && int64(owner.id) < math.MaxUint32 { // Linux would truncate a larger number
+			err = owner.chown(owner.id)
 		}
-		if isBeyondRange(err) {
-			w.noteRange(h.Name)
-			mode &^= one.bit
-			err = one.chown(overflowID)
+		if isUnmappedIDError(err) {
+			w.recordUnmapped(h.Name)
+			mode &^= owner.bit
+			err = owner.chown(overflowID)
 		}
 		if err != nil {
 			return 0, fmt.Errorf("could not set the owner %d:%d: %w", h.Uid, h.Gid, err)
@@ -67,21 +71,22 @@ func (w *writer) setOwner(at string, h *tar.Header) (mode uint32, err error) {
 	return mode, nil
 }
 
-// isBeyondRange reports whether Linux has refused an owner, an ACL or a capability because of an ID in it.
-func isBeyondRange(err error) bool {
+// isUnmappedIDError reports whether Linux has rejected an owner, an ACL or a capability because it contains an ID outside the range.
+func isUnmappedIDError(err error) bool {
 	return errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOVERFLOW)
 }
 
-const shownNames = 3
+// maxReportedNames is how many of the affected entries the progress report lists by name.
+const maxReportedNames = 3
 
-// noteRange counts an entry once, however many of its IDs are beyond the range.
-func (w *writer) noteRange(name string) {
-	if name == w.lastBeyond {
+// recordUnmapped adds an entry that has lost an ID to the progress report. Consecutive calls for the same entry count once.
+func (w *writer) recordUnmapped(name string) {
+	if name == w.lastUnmapped {
 		return
 	}
-	w.lastBeyond = name
+	w.lastUnmapped = name
 	w.Beyond++
-	if len(w.BeyondNames) < shownNames && !slices.Contains(w.BeyondNames, name) {
+	if len(w.BeyondNames) < maxReportedNames && !slices.Contains(w.BeyondNames, name) {
 		w.BeyondNames = append(w.BeyondNames, name)
 	}
 }

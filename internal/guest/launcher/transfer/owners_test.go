@@ -16,7 +16,7 @@ func TestOwnerThatLinuxLacksIsNamed(t *testing.T) {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
 	must(t, w.WriteHeader(&tar.Header{Name: "own", Mode: 0o644, Uid: os.Getuid(), Gid: os.Getgid()}))
-	must(t, w.WriteHeader(&tar.Header{Name: "far", Mode: 0o6755, Uid: 1 << 32, Gid: 1<<32 - 1})) // root, and "leave it"
+	must(t, w.WriteHeader(&tar.Header{Name: "far", Mode: 0o6755, Uid: 1 << 32, Gid: 1<<32 - 1})) // truncated to 32 bits, these mean root and "don't change"
 	must(t, w.Close())
 
 	var last launcher.Progress

@@ -14,16 +14,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file seeds a volume in shared storage: like Docker, it initializes an empty volume with the files that the image has at the mount point. Replicas on
+// several nodes may try this at the same time, and an interrupted attempt is resumed at the next start.
+
 const (
-	// seeding is in a folder until Seed has ended. Replicas on all nodes lock it.
-	seeding = ".homelab-ops-seeding"
-	// nextFile has the content of a file until that is complete.
-	nextFile = seeding + ".next"
+	// seedLockFile exists in the volume until Seed has finished. Replicas on all nodes lock it.
+	seedLockFile = ".homelab-ops-seeding"
+	// seedTempFile holds a file while it is copied, so that no partial file appears under its final name.
+	seedTempFile = seedLockFile + ".next"
 )
 
-// NeedsSeed reports whether a folder has no file of its own, or Seed has not ended. Other mounts may have given it folders.
+// NeedsSeed reports whether a folder contains no files, or an earlier Seed has not finished. Subfolders and mount points don't count as files, because
+// other mounts may have created them.
 func NeedsSeed(folder string) bool {
-	top := folder + "/" // it may be a link
+	top := folder + "/" // the slash makes WalkDir follow a symbolic link
 	found := filepath.WalkDir(top, func(at string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil, at == top:
@@ -35,23 +39,23 @@ func NeedsSeed(folder string) bool {
 		}
 		return fs.ErrExist
 	})
-	return found == nil || exists(filepath.Join(folder, seeding))
+	return found == nil || exists(filepath.Join(folder, seedLockFile))
 }
 
-// Seed gives a folder in shared storage the entries that it lacks of another one, which may be missing. It overwrites nothing.
+// Seed copies the entries of source that are missing in target. It overwrites no file, and does nothing if source doesn't exist.
 func Seed(source, target string) error {
 	if !exists(source) {
 		return nil
 	}
 
-	mark := filepath.Join(target, seeding)
+	mark := filepath.Join(target, seedLockFile)
 	lock, err := os.OpenFile(mark, os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
 	err = unix.Flock(int(lock.Fd()), unix.LOCK_EX)
-	if !hasName(lock, mark) { // another replica has done it
+	if !hasName(lock, mark) { // another replica has finished and removed the lock file
 		return nil
 	}
 	if err != nil {
@@ -70,7 +74,7 @@ func Seed(source, target string) error {
 	return os.Remove(mark)
 }
 
-// hasName opens the file again, because NFS answers a stat from its cache.
+// hasName reports whether the path name still refers to the open file. It opens the path again, because NFS would answer a stat from its cache.
 func hasName(file *os.File, name string) bool {
 	named, err := os.Open(name)
 	if err != nil {
@@ -83,10 +87,12 @@ func hasName(file *os.File, name string) bool {
 	return os.SameFile(one, other)
 }
 
+// seedEntry copies the entry at the path from into target. name is the entry's path below the source, and is "" for the source folder itself.
 func seedEntry(from, target, name string, info fs.FileInfo) error {
 	to := filepath.Join(target, name)
 	switch {
-	case name == "" && info.Sys().(*syscall.Stat_t).Uid == 0: // it may be only a mount point, and the service may have another user
+	// Don't copy root's ownership to the volume itself. The image's folder may be a mere mount point, and the service may run as another user.
+	case name == "" && info.Sys().(*syscall.Stat_t).Uid == 0:
 		return nil
 	case name != "" && info.IsDir() && isMountPoint(to):
 		return fs.SkipDir
@@ -94,14 +100,14 @@ func seedEntry(from, target, name string, info fs.FileInfo) error {
 		if err := os.MkdirAll(to, 0o755); err != nil {
 			return err
 		}
-		imitate(to, info)
+		copyMetadata(to, info)
 	case exists(to):
 	case info.Mode().IsRegular():
-		next := filepath.Join(target, nextFile)
+		next := filepath.Join(target, seedTempFile)
 		if err := copyContent(from, next); err != nil {
 			return err
 		}
-		imitate(next, info)
+		copyMetadata(next, info)
 		return os.Rename(next, to)
 	case info.Mode()&fs.ModeSymlink != 0:
 		link, err := os.Readlink(from)
@@ -128,17 +134,18 @@ func copyContent(from, to string) error {
 	return errors.Join(err, target.Close())
 }
 
-// imitate sets what the storage allows. NFS lets only the server's root change an owner, so all users then get the rights of that owner.
-func imitate(at string, info fs.FileInfo) {
+// copyMetadata copies the owner, the mode and the modification time, as far as the storage allows. NFS may refuse to change the owner. If the owner should
+// have been a user other than root, all users then get the owner's permissions.
+func copyMetadata(path string, info fs.FileInfo) {
 	stat := info.Sys().(*syscall.Stat_t)
 	mode := info.Mode()
-	if err := os.Lchown(at, int(stat.Uid), int(stat.Gid)); err != nil && stat.Uid != 0 {
+	if err := os.Lchown(path, int(stat.Uid), int(stat.Gid)); err != nil && stat.Uid != 0 {
 		own := mode.Perm() & 0o700
 		mode = own | own>>3 | own>>6
 	}
 
-	_ = os.Chmod(at, mode)
-	_ = os.Chtimes(at, info.ModTime(), info.ModTime())
+	_ = os.Chmod(path, mode)
+	_ = os.Chtimes(path, info.ModTime(), info.ModTime())
 }
 
 func exists(at string) bool {
@@ -146,7 +153,7 @@ func exists(at string) bool {
 	return err == nil
 }
 
-// isMountPoint is a variable, because a test may lack the right to mount.
+// isMountPoint is a variable so that tests, which may lack the right to mount, can replace it.
 var isMountPoint = func(at string) bool {
 	var found unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, at, unix.AT_SYMLINK_NOFOLLOW, 0, &found)

@@ -26,7 +26,7 @@ func TestWhichSharedFolderGetsTheFilesOfTheImage(t *testing.T) {
 		"mkdir -p a/b":                    true,
 		"mkdir mount; touch mount/theirs": true,
 		"touch mount":                     true,
-		"touch half " + seeding:           true,
+		"touch half " + seedLockFile:      true,
 		"touch data":                      false,
 		"mkdir a; touch a/data":           false,
 		"touch mount other":               false,
@@ -58,7 +58,7 @@ func TestSeedOverwritesNothing(t *testing.T) {
 		{"a file where another is mounted", "echo image >mount; echo image >z", "echo own >mount", "./mount:own ./z:image"},
 		{"a folder where another is mounted", "mkdir mount; echo image >mount/a", "mkdir mount; echo own >mount/b", "./mount/b:own"},
 		{"a pipe", "mkfifo pipe; echo image >z", "", "./z:image"},
-		{"what a killed seed has left", "echo image >a", "touch " + seeding + "; echo half >" + nextFile, "./a:image"},
+		{"what a killed seed has left", "echo image >a", "touch " + seedLockFile + "; echo half >" + seedTempFile, "./a:image"},
 		{"an image without that path", "rmdir $PWD", "echo own >a", "./a:own"},
 	} {
 		image, target := t.TempDir(), filepath.Join(t.TempDir(), "mount")

@@ -154,7 +154,7 @@ func TestSeedContinuesAfterABreakAndOverwritesNothing(t *testing.T) {
 		t.Error("an empty folder needs no files")
 	}
 
-	shell(t, target, "echo own >hard; touch "+seeding+"; echo half >"+nextFile)
+	shell(t, target, "echo own >hard; touch "+seedLockFile+"; echo half >"+seedTempFile)
 	if !NeedsSeed(target) {
 		t.Error("an interrupted copy counts as complete")
 	}

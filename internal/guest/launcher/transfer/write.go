@@ -21,46 +21,52 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
+// This file creates the files for both Copy and Unpack, which describe each entry with a tar header. An archive is untrusted input, so no entry may be
+// written outside the target folder.
+
 const (
-	attributePrefix = "SCHILY.xattr."
-	reportEvery     = 5 * time.Second
-	chunk           = 256 << 10
+	attributePrefix = "SCHILY.xattr." // prefix of the PAX records that hold extended attributes
+	reportInterval  = 5 * time.Second
+	chunkSize       = 256 << 10
 )
 
-var zeros = make([]byte, chunk)
+var zeros = make([]byte, chunkSize)
 
-// writer creates the entries of a tar file in a folder.
+// writer creates tar entries in the folder target, and tracks the progress.
 type writer struct {
 	launcher.Progress
-	target   string
-	folders  map[string]*tar.Header // nil for one without an entry. Nothing is written below any other path, so no link is followed.
+	target string
+	// folders holds the folders that the writer has created, with their headers; the header is nil for a folder without an entry of its own. Entries are
+	// written only into these folders, so a symbolic link is never followed.
+	folders  map[string]*tar.Header
 	buffer   []byte
 	report   func(launcher.Progress)
 	reported time.Time
 
-	lastBeyond string // see noteRange
+	lastUnmapped string // see recordUnmapped
 }
 
 func newWriter(target string, report func(launcher.Progress)) *writer {
-	_ = unix.Rmdir(filepath.Join(target, "lost+found")) // of a new ext4
-	return &writer{target: target, folders: map[string]*tar.Header{".": nil}, buffer: make([]byte, chunk), report: report, reported: time.Now()}
+	_ = unix.Rmdir(filepath.Join(target, "lost+found")) // a new ext4 file system has this empty folder
+	return &writer{target: target, folders: map[string]*tar.Header{".": nil}, buffer: make([]byte, chunkSize), report: report, reported: time.Now()}
 }
 
-// place returns where an entry belongs, and creates the folders above it.
-func (w *writer) place(name string) (string, error) {
+// preparePath returns the full path for an entry, and creates its parent folders. It rejects a name that leads outside the target.
+func (w *writer) preparePath(name string) (string, error) {
 	if !filepath.IsLocal(name) {
 		return "", errors.New("the path leaves the archive")
 	}
 	return filepath.Join(w.target, name), w.makeFolder(filepath.Dir(filepath.Clean(name)))
 }
 
+// makeFolder creates a folder and its parents, unless the writer has already done so. It fails if anything else exists at that path.
 func (w *writer) makeFolder(name string) error {
 	if _, made := w.folders[name]; made {
 		return nil
 	}
-	at, err := w.place(name)
+	path, err := w.preparePath(name)
 	if err == nil {
-		err = os.Mkdir(at, 0o755)
+		err = os.Mkdir(path, 0o755)
 	}
 	w.folders[name] = nil
 	if errors.Is(err, fs.ErrExist) {
@@ -71,62 +77,64 @@ func (w *writer) makeFolder(name string) error {
 
 // add creates an entry. After an error, the writer must not be used.
 func (w *writer) add(h *tar.Header, content io.Reader) error {
-	at, err := w.place(h.Name)
+	path, err := w.preparePath(h.Name)
 	if err == nil {
-		err = w.create(at, h, content)
+		err = w.create(path, h, content)
 	}
-	if errors.Is(err, fs.ErrExist) && unix.Unlink(at) == nil { // a later entry replaces an earlier one
-		err = w.create(at, h, content)
+	if errors.Is(err, fs.ErrExist) && unix.Unlink(path) == nil { // a later entry replaces an earlier one
+		err = w.create(path, h, content)
 	}
 	if err != nil {
 		return fmt.Errorf("%q: %w", h.Name, err)
 	}
-	if at != w.target {
+
+	if path != w.target {
 		w.Entries++
 	}
 	w.Newest = max(w.Newest, h.ModTime.Unix())
-	w.tick()
+	w.reportIfDue()
 	return nil
 }
 
-func (w *writer) create(at string, h *tar.Header, content io.Reader) (err error) {
+func (w *writer) create(path string, h *tar.Header, content io.Reader) (err error) {
 	switch h.Typeflag {
 	case tar.TypeDir:
 		err = w.makeFolder(filepath.Clean(h.Name))
 		w.folders[filepath.Clean(h.Name)] = h
 		return err
 	case tar.TypeLink:
-		first, err := w.place(h.Linkname)
-		if err != nil || first == at {
+		first, err := w.preparePath(h.Linkname)
+		if err != nil || first == path {
 			return err
 		}
-		return os.Link(first, at)
+		return os.Link(first, path)
 	case tar.TypeChar, tar.TypeBlock:
-		w.Devices++
+		w.Devices++ // only counted, because an unprivileged container can't create device files
 		return nil
 	case tar.TypeSymlink:
-		err = os.Symlink(h.Linkname, at)
+		err = os.Symlink(h.Linkname, path)
 	case tar.TypeFifo:
-		err = unix.Mkfifo(at, 0o600)
+		err = unix.Mkfifo(path, 0o600)
 	case tar.TypeReg, tar.TypeGNUSparse:
-		err = w.writeFile(at, h.Size, content)
+		err = w.writeFile(path, h.Size, content)
 	default:
 		err = fmt.Errorf("the entry has the unknown type %q", h.Typeflag)
 	}
 	if err != nil {
 		return err
 	}
-	return w.describe(at, h)
+	return w.setMetadata(path, h)
 }
 
-// writeFile leaves holes for zeros, so that a sparse file stays small.
-func (w *writer) writeFile(at string, size int64, content io.Reader) error {
-	file, err := os.OpenFile(at, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+// writeFile creates a regular file. It skips chunks that contain only zeros, so that a sparse file stays small. The last chunk is always written, which
+// gives the file its size.
+func (w *writer) writeFile(path string, size int64, content io.Reader) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	for done := int64(0); done < size && err == nil; w.tick() {
-		part := w.buffer[:min(chunk, size-done)]
+	for done := int64(0); done < size && err == nil; w.reportIfDue() {
+		part := w.buffer[:min(chunkSize, size-done)]
 		last := done+int64(len(part)) == size
 		if _, err = io.ReadFull(content, part); err == nil && (last || !bytes.Equal(part, zeros)) {
 			_, err = file.WriteAt(part, done)
@@ -136,58 +144,66 @@ func (w *writer) writeFile(at string, size int64, content io.Reader) error {
 	return errors.Join(err, file.Close())
 }
 
-// describe sets the owner first, because that clears the setuid bit and the capabilities.
-func (w *writer) describe(at string, h *tar.Header) error {
-	mode, err := w.setOwner(at, h)
+// setMetadata sets the owner, the extended attributes, the mode and the times of an entry. The owner comes first, because changing it clears the setuid bit
+// and the file capabilities.
+func (w *writer) setMetadata(path string, h *tar.Header) error {
+	mode, err := w.setOwner(path, h)
 	if err != nil {
 		return err
 	}
+
 	for key, value := range h.PAXRecords {
 		name, is := strings.CutPrefix(key, attributePrefix)
-		if !is || !travels(name) {
+		if !is || !isPortableXattr(name) {
 			continue
 		}
-		err := unix.Lsetxattr(at, name, []byte(value), 0)
-		if isBeyondRange(err) {
-			w.noteRange(h.Name)
+		err := unix.Lsetxattr(path, name, []byte(value), 0)
+		if isUnmappedIDError(err) {
+			w.recordUnmapped(h.Name)
 		} else if err != nil {
 			return fmt.Errorf("could not set the attribute %q: %w", name, err)
 		}
 	}
+
 	if h.Typeflag != tar.TypeSymlink {
-		if err := unix.Chmod(at, mode); err != nil {
+		if err := unix.Chmod(path, mode); err != nil {
 			return err
 		}
 	}
+
 	times := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, unix.NsecToTimespec(h.ModTime.UnixNano())}
 	if !h.AccessTime.IsZero() {
 		times[0] = unix.NsecToTimespec(h.AccessTime.UnixNano())
 	}
-	return unix.UtimesNanoAt(unix.AT_FDCWD, at, times, unix.AT_SYMLINK_NOFOLLOW)
+	return unix.UtimesNanoAt(unix.AT_FDCWD, path, times, unix.AT_SYMLINK_NOFOLLOW)
 }
 
-// travels reports whether an extended attribute belongs to the data. The others belong to a server, such as the labels of SELinux.
-func travels(name string) bool {
+// isPortableXattr reports whether an extended attribute belongs to the data and should be copied. Other attributes, such as SELinux labels, are specific to
+// a server.
+func isPortableXattr(name string) bool {
 	return strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "system.posix_acl_") || name == "security.capability"
 }
 
-func (w *writer) tick() {
-	if time.Since(w.reported) >= reportEvery {
+// reportIfDue reports the progress, at most once per reportInterval.
+func (w *writer) reportIfDue() {
+	if time.Since(w.reported) >= reportInterval {
 		w.reported = time.Now()
 		w.report(w.Progress)
 	}
 }
 
-// finish describes the folders, whose times and default ACLs would not have survived their files, and waits until all is on the disk.
+// finish sets the metadata of the folders, and flushes everything to disk. Folders come last, because creating their files would change their times and
+// apply their default ACLs.
 func (w *writer) finish() error {
 	top, err := os.Open(w.target)
 	if err != nil {
 		return err
 	}
 	defer top.Close()
+
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(w.folders))) {
 		if h := w.folders[name]; h != nil {
-			if err := w.describe(filepath.Join(w.target, name), h); err != nil {
+			if err := w.setMetadata(filepath.Join(w.target, name), h); err != nil {
 				return fmt.Errorf("%q: %w", name, err)
 			}
 		}
