@@ -14,36 +14,40 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 )
 
-// This file has the commands, and the files in which a link keeps what it was told.
+// This file implements the subcommands with which the provider controls a link. The provider executes the link program inside the link's container, and
+// that client process sends a JSON request to the running link over a Unix socket. The link stores the configuration that it receives, for its next start.
 
 const (
-	socketFile = "/dev/link.sock" // in memory. An abstract socket would belong to the network.
+	// socketFile is in /dev, which is in memory. It is not an abstract socket, which would be visible to the whole network namespace.
+	socketFile = "/dev/link.sock"
 	configFile = "/config.json"
-	// awaitLimit allows for three lost handshakes.
-	awaitLimit = 20 * time.Second
+	// commandTimeout is how long link.AwaitPeers waits, and how long one request may take. It allows for three lost WireGuard handshakes.
+	commandTimeout = 20 * time.Second
 )
 
+// request is the client's message. Without a Config, it only asks for the status.
 type request struct{ Config *link.Config }
 
-type answer struct {
+type response struct {
 	Status link.Status
 	Error  string
 }
 
-// ask runs a command.
-func ask(command string) error {
-	var q request
+// runClient runs a subcommand and prints the link's status. For link.AwaitPeers, it polls until no peer is silent or the timeout expires.
+func runClient(command string) error {
+	var req request
 	switch command {
 	case link.Configure:
-		if err := json.NewDecoder(os.Stdin).Decode(&q.Config); err != nil {
+		if err := json.NewDecoder(os.Stdin).Decode(&req.Config); err != nil {
 			return fmt.Errorf("could not read the configuration: %w", err)
 		}
 	case link.ReadStatus, link.AwaitPeers:
 	default:
 		return fmt.Errorf("unknown command %q", command)
 	}
-	for end := time.Now().Add(awaitLimit); ; time.Sleep(link.Pulse / 5) {
-		status, err := send(q)
+
+	for end := time.Now().Add(commandTimeout); ; time.Sleep(link.Pulse / 5) {
+		status, err := sendRequest(req)
 		if err != nil {
 			return err
 		}
@@ -53,24 +57,25 @@ func ask(command string) error {
 	}
 }
 
-func send(q request) (link.Status, error) {
-	var a answer
+// sendRequest sends one request to the running link, and returns its status.
+func sendRequest(req request) (link.Status, error) {
+	var resp response
 	connection, err := net.Dial("unix", socketFile)
 	if err != nil {
-		return a.Status, err
+		return resp.Status, err
 	}
-	defer connection.Close() //nolint:errcheck // the answer has the result
-	if err := errors.Join(json.NewEncoder(connection).Encode(q), json.NewDecoder(connection).Decode(&a)); err != nil {
-		return a.Status, err
+	defer connection.Close() //nolint:errcheck // the response reports the result
+	if err := errors.Join(json.NewEncoder(connection).Encode(req), json.NewDecoder(connection).Decode(&resp)); err != nil {
+		return resp.Status, err
 	}
-	if a.Error != "" {
-		return a.Status, errors.New(a.Error)
+	if resp.Error != "" {
+		return resp.Status, errors.New(resp.Error)
 	}
-	return a.Status, nil
+	return resp.Status, nil
 }
 
-// answerCommands takes one command at a time.
-func (n *node) answerCommands() error {
+// serveCommands handles the requests of clients, one at a time.
+func (n *node) serveCommands() error {
 	listener, err := net.Listen("unix", socketFile)
 	if err != nil {
 		return err
@@ -80,24 +85,25 @@ func (n *node) answerCommands() error {
 		if err != nil {
 			return err
 		}
-		var q request
-		var a answer
-		err = errors.Join(connection.SetDeadline(time.Now().Add(awaitLimit)), json.NewDecoder(connection).Decode(&q))
-		if err == nil && q.Config != nil {
-			next := q.Config.After(n.current())
-			err = errors.Join(n.configure(next), save(configFile, next))
+
+		var req request
+		var resp response
+		err = errors.Join(connection.SetDeadline(time.Now().Add(commandTimeout)), json.NewDecoder(connection).Decode(&req))
+		if err == nil && req.Config != nil {
+			next := req.Config.After(n.currentConfig())
+			err = errors.Join(n.configure(next), saveJSON(configFile, next))
 		}
 		if err != nil {
-			a.Error = err.Error()
+			resp.Error = err.Error()
 		}
-		a.Status = n.status()
-		_ = json.NewEncoder(connection).Encode(a) // the client reports it
+		resp.Status = n.status()
+		_ = json.NewEncoder(connection).Encode(resp) // the client reports a missing response
 		_ = connection.Close()
 	}
 }
 
-// save writes a file so that it is whole after a power cut.
-func save(name string, value any) error {
+// saveJSON replaces a file atomically, so that a power cut can't leave it incomplete.
+func saveJSON(name string, value any) error {
 	file, err := os.OpenFile(name+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -108,8 +114,8 @@ func save(name string, value any) error {
 	return os.Rename(file.Name(), name)
 }
 
-// load leaves the value as it is if the file is missing.
-func load(name string, value any) error {
+// loadJSON decodes a file into value. It leaves value unchanged if the file doesn't exist.
+func loadJSON(name string, value any) error {
 	text, err := os.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

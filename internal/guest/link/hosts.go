@@ -13,11 +13,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 )
 
-// This file learns the names of instances; see link.Hosts.
+// This file learns the names of the instances on a homelabops_network; see link.Hosts. Each link looks up the names of the addresses on its own node in
+// that node's dnsmasq, and sends them to its peers. Every link can then resolve every instance.
 
-// hostsPort is the port from and to which the links send the names.
+// hostsPort is the UDP source and destination port for the names, inside the tunnel.
 const hostsPort = 9
 
+// exchangeHosts sends this node's names to the peers and records theirs. It returns only after an error.
 func (n *node) exchangeHosts() error {
 	socket, err := n.listenInTunnel(hostsPort)
 	if err != nil {
@@ -32,7 +34,7 @@ func (n *node) exchangeHosts() error {
 			return err
 		}
 		if from.Port() == hostsPort {
-			n.noteHosts(from.Addr().Unmap(), buffer[:size])
+			n.recordHosts(from.Addr().Unmap(), buffer[:size])
 		}
 	}
 }
@@ -40,14 +42,14 @@ func (n *node) exchangeHosts() error {
 func (n *node) sendHosts(socket *net.UDPConn) {
 	for range time.Tick(link.Pulse) {
 		for _, datagram := range n.learnHosts() {
-			for _, peer := range n.current().Peers {
-				_, _ = socket.WriteToUDPAddrPort(datagram, netip.AddrPortFrom(peer.Own, hostsPort)) // the next pulse sends it again
+			for _, peer := range n.currentConfig().Peers {
+				_, _ = socket.WriteToUDPAddrPort(datagram, netip.AddrPortFrom(peer.Own, hostsPort)) // if this fails, the next pulse sends it again
 			}
 		}
 	}
 }
 
-// learnHosts asks for the names of the addresses on this node, and returns them for the peers.
+// learnHosts looks up and records the names of the addresses on this node. It returns them as datagrams for the peers.
 func (n *node) learnHosts() [][]byte {
 	present := n.report().Present
 	found := map[string]netip.Addr{}
@@ -65,9 +67,9 @@ func (n *node) learnHosts() [][]byte {
 	return n.hosts.Datagrams(present)
 }
 
-// leasedName returns the name that the dnsmasq of this node has for an address; empty for none.
+// leasedName makes a reverse lookup of an address in this node's dnsmasq. It returns "" if there is no name.
 func (n *node) leasedName(address netip.Addr) string {
-	reverse, _ := dns.ReverseAddr(address.String()) // can't fail for an address
+	reverse, _ := dns.ReverseAddr(address.String()) // can't fail for a valid address
 	question := new(dns.Msg).SetQuestion(reverse, dns.TypePTR)
 	client := dns.Client{Timeout: link.Pulse / 5}
 

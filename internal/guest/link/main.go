@@ -1,6 +1,11 @@
 //go:build linux
 
-// Command link is the only process of a link; see package link. With an argument, it is a client of that process.
+// Command link is the only process in a link: a small container that runs on each node, attached to the bridge of a stack or of a homelabops_network. A
+// link answers DNS queries for the names of replicas, and forwards packets for instances on other nodes through a tunnel to the links on those nodes, its
+// peers. It finds the addresses on its own node with ARP, and reports them to its peers at every "pulse" (link.Pulse).
+//
+// With an argument, the command is a client that controls the running process. The imported package link (internal/app/link) contains the definitions that
+// this command shares with the provider.
 package main
 
 import (
@@ -27,7 +32,7 @@ func main() {
 	case os.Getpid() == 1:
 		err = serve()
 	case len(os.Args) == 2:
-		err = ask(os.Args[1])
+		err = runClient(os.Args[1])
 	default:
 		err = errors.New("usage: " + link.Program + " " + link.ReadStatus)
 	}
@@ -36,10 +41,11 @@ func main() {
 	}
 }
 
-// serve returns when Incus stops the container, or when a part of the link fails. Incus then starts it again.
+// serve runs the link. It returns when Incus stops the container, or when a part of the link fails. After a failure, Incus restarts the container.
 func serve() error {
 	stop := make(chan os.Signal, 1)
-	signal.Notify(stop, unix.SIGPWR, unix.SIGTERM, unix.Signal(37)) // LXC sends SIGRTMIN+3 to an init that catches it
+	signal.Notify(stop, unix.SIGPWR, unix.SIGTERM, unix.Signal(37)) // 37 is SIGRTMIN+3, which LXC sends to an init process that catches it
+
 	var settings link.Settings
 	if err := json.Unmarshal([]byte(os.Getenv(link.Variable)), &settings); err != nil {
 		return fmt.Errorf("could not read %s: %w", link.Variable, err)
@@ -48,6 +54,7 @@ func serve() error {
 	if err != nil {
 		return err
 	}
+
 	for {
 		select {
 		case <-stop:
@@ -55,7 +62,7 @@ func serve() error {
 		case err := <-n.failed:
 			return err
 		case <-time.After(time.Minute):
-			runtime.GC() // a burst leaves hundreds of megabytes in pools, which survive one collection
+			runtime.GC() // a traffic burst leaves hundreds of megabytes in pools, which take two collections to free
 			debug.FreeOSMemory()
 		}
 	}

@@ -16,21 +16,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 )
 
-// This file gives the tunnel the MTU of the wire; see link.MTUDiscovery. The kernel then tells each service whose packet is too large.
+// This file lowers the tunnel's MTU to fit the network between the nodes; see link.MTUDiscovery. The kernel then notifies any service that sends a packet
+// that is too large.
 
 const (
+	// probePort is the UDP source and destination port for probes, inside the tunnel.
 	probePort = 8
-	// probeHeaders counts the bytes of the headers of IPv4 and UDP.
-	probeHeaders = 28
+	// probeHeaderSize is the combined size of the IPv4 and UDP headers.
+	probeHeaderSize = 28
 )
 
-// fitWire sends a probe of the full size to each peer, and answers theirs with a single byte.
-func (n *node) fitWire() error {
+// discoverMTU sends full-size probes to the peers, and acknowledges each of their probes with a single byte. It returns only after an error.
+func (n *node) discoverMTU() error {
 	socket, err := n.listenInTunnel(probePort)
 	if err != nil {
 		return err
 	}
-	var answered sync.Map // the addresses of peers
+	var answered sync.Map // the addresses of the peers that have acknowledged the last probe
 	go n.sendProbes(socket, &answered)
 
 	buffer := make([]byte, 2)
@@ -43,48 +45,51 @@ func (n *node) fitWire() error {
 		case size == 1:
 			answered.Store(from.Addr().Unmap(), true)
 		default:
-			_, _ = socket.WriteToUDPAddrPort(buffer[:1], from) // the next probe asks again
+			_, _ = socket.WriteToUDPAddrPort(buffer[:1], from) // if this fails, the peer probes again
 		}
 	}
 }
 
+// sendProbes runs once per pulse: it evaluates the last probes, lowers the MTU if necessary, and sends the next probes.
 func (n *node) sendProbes(socket *net.UDPConn, answered *sync.Map) {
-	fit := link.NewMTUDiscovery()
+	discovery := link.NewMTUDiscovery()
 	for range time.Tick(link.Pulse) {
-		before := fit.MTU
-		peers := n.current().Peers
+		before := discovery.MTU
+		peers := n.currentConfig().Peers
 		for _, peer := range peers {
 			_, passed := answered.LoadAndDelete(peer.Own)
-			fit.RecordProbe(peer.Node, n.hears(peer), passed)
-			if mtu, err := wireMTU(peer.Endpoint); err == nil {
-				fit.RecordWire(mtu)
+			discovery.RecordProbe(peer.Node, n.isPeerAlive(peer), passed)
+			if mtu, err := pathMTU(peer.Endpoint); err == nil {
+				discovery.RecordWire(mtu)
 			}
 		}
 
-		if fit.MTU != before {
-			log.Printf("the wire takes less than %d bytes, so the tunnel gets the MTU %d", before+link.Overhead, fit.MTU)
-			logFailure(netlink.LinkSetMTU(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: n.tunnel.index}}, fit.MTU))
+		if discovery.MTU != before {
+			log.Printf("the wire takes less than %d bytes, so the tunnel gets the MTU %d", before+link.Overhead, discovery.MTU)
+			logFailure(netlink.LinkSetMTU(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: n.tunnel.index}}, discovery.MTU))
 		}
 		for _, peer := range peers {
-			_, _ = socket.WriteToUDPAddrPort(make([]byte, fit.MTU-probeHeaders), netip.AddrPortFrom(peer.Own, probePort)) // it then counts as lost
+			// A probe that can't be sent counts as lost.
+			_, _ = socket.WriteToUDPAddrPort(make([]byte, discovery.MTU-probeHeaderSize), netip.AddrPortFrom(peer.Own, probePort))
 		}
 	}
 }
 
-func (n *node) hears(peer link.Peer) bool {
+// isPeerAlive reports whether a report from the peer has arrived recently.
+func (n *node) isPeerAlive(peer link.Peer) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.seen.Present(peer.Own, time.Now())
+	return n.locations.Present(peer.Own, time.Now())
 }
 
-// wireMTU returns what the kernel has learnt about the way to an address. It sends nothing.
-func wireMTU(to netip.Addr) (int, error) {
+// pathMTU returns the path MTU that the kernel has recorded for an address. It sends no packet.
+func pathMTU(to netip.Addr) (int, error) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return 0, err
 	}
 
-	refused := unix.Connect(fd, &unix.SockaddrInet4{Addr: to.As4(), Port: probePort})
+	connectErr := unix.Connect(fd, &unix.SockaddrInet4{Addr: to.As4(), Port: probePort})
 	mtu, err := unix.GetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MTU)
-	return mtu, errors.Join(refused, err, unix.Close(fd))
+	return mtu, errors.Join(connectErr, err, unix.Close(fd))
 }

@@ -11,23 +11,27 @@ import (
 	"github.com/miekg/dns"
 )
 
-// answerNames returns the name server. The dnsmasq of the bridge passes the names of replicas on to it.
-func (n *node) answerNames(protocol string) func() error {
+// This file is the link's DNS server. The bridge's dnsmasq forwards queries for the names of replicas to it.
+
+// dnsServer returns a function that serves DNS over the given protocol, "udp" or "tcp".
+func (n *node) dnsServer(protocol string) func() error {
 	server := &dns.Server{Net: protocol, Addr: netip.AddrPortFrom(n.Address.Addr(), 53).String(), Handler: n}
 	return server.ListenAndServe
 }
 
-// ServeDNS answers with a TTL of 0, so that no cache keeps a replica that has left.
+// ServeDNS answers a query with the addresses of a name, preferring those of replicas that are running and ready. The TTL is 0, so that no cache keeps the
+// address of a replica that is gone.
 func (n *node) ServeDNS(w dns.ResponseWriter, request *dns.Msg) {
-	question := request.Question[0] // the server has refused any other number
+	question := request.Question[0] // the server rejects requests that don't have exactly one question
 	name := strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(question.Name), "."), ".incus")
+
 	n.mu.Lock()
 	all, known := n.config.Names[name]
 	if address, isHost := n.hosts[name]; isHost {
 		all, known = []netip.Addr{address}, true
 	}
 	now := time.Now()
-	addresses := n.ready.Prefer(n.seen.Resolve(all, now), now)
+	addresses := n.ready.Prefer(n.locations.Resolve(all, now), now)
 	n.mu.Unlock()
 
 	reply := new(dns.Msg).SetReply(request)
@@ -38,10 +42,10 @@ func (n *node) ServeDNS(w dns.ResponseWriter, request *dns.Msg) {
 		reply.Rcode = dns.RcodeNameError
 	}
 	if question.Qtype == dns.TypeA {
-		for _, at := range rand.Perm(len(addresses)) { // most clients take the first
+		for _, i := range rand.Perm(len(addresses)) { // shuffled, because most clients use the first address
 			header := dns.RR_Header{Name: question.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}
-			reply.Answer = append(reply.Answer, &dns.A{Hdr: header, A: addresses[at].AsSlice()})
+			reply.Answer = append(reply.Answer, &dns.A{Hdr: header, A: addresses[i].AsSlice()})
 		}
 	}
-	_ = w.WriteMsg(reply) // the client asks again
+	_ = w.WriteMsg(reply) // if this fails, the client retries
 }

@@ -14,82 +14,92 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 )
 
-// node is the state of a link.
+// This file holds the state that the link's goroutines share: on which node each address is, and whether it is ready. It keeps the routes into the tunnel
+// in sync with that state.
+
+// node is the state of the link on this node.
 type node struct {
 	link.Settings
-	tunnel *tunnel // nil on one node
-	failed chan error
-	news   chan struct{} // has a value if the peers should get a report before the next pulse
+	tunnel       *tunnel       // nil if the bridge exists on only one node
+	failed       chan error    // receives the error of any part that stops
+	reportNeeded chan struct{} // signals that the peers should get a report before the next pulse
 
-	mu     sync.Mutex
-	config link.Config
-	seen   link.AddressTable
-	ready  link.Readiness
-	hosts  link.Hosts
+	mu        sync.Mutex
+	config    link.Config
+	locations link.AddressTable
+	ready     link.Readiness
+	hosts     link.Hosts
 }
 
-// newNode sets the network up, and starts all parts of the link.
+// newNode sets up the network, loads the stored configuration, and starts each part of the link in a goroutine.
 func newNode(settings link.Settings) (n *node, err error) {
 	n = &node{
-		Settings: settings, failed: make(chan error), news: make(chan struct{}, 1),
-		seen: link.AddressTable{}, ready: link.Readiness{}, hosts: link.Hosts{},
+		Settings: settings, failed: make(chan error), reportNeeded: make(chan struct{}, 1),
+		locations: link.AddressTable{}, ready: link.Readiness{}, hosts: link.Hosts{},
 	}
 	if err := joinBridge(settings); err != nil {
 		return nil, fmt.Errorf("could not join the bridge: %w", err)
 	}
-	parts := []func() error{n.watchBridge, n.hearBeacons, n.answerNames("udp"), n.answerNames("tcp"), n.answerCommands}
+
+	parts := []func() error{n.watchBridge, n.receiveBeacons, n.dnsServer("udp"), n.dnsServer("tcp"), n.serveCommands}
 	if settings.Tunnel != nil {
 		n.tunnel, err = openTunnel(*settings.Tunnel)
 		if err != nil {
 			return nil, fmt.Errorf("could not open the tunnel: %w", err)
 		}
-		parts = append(parts, n.exchangeReports, n.fitWire)
+		parts = append(parts, n.exchangeReports, n.discoverMTU)
 	}
 	if settings.Learns {
 		parts = append(parts, n.exchangeHosts)
 	}
+
 	var stored link.Config
-	if err := load(configFile, &stored); err != nil {
+	if err := loadJSON(configFile, &stored); err != nil {
 		return nil, err
 	}
 	if err := n.configure(stored); err != nil {
 		return nil, err
 	}
+
 	for _, part := range parts {
 		go func() { n.failed <- part() }()
 	}
 	return n, nil
 }
 
+// configure applies a new configuration, and updates the tunnel's peers and routes.
 func (n *node) configure(c link.Config) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	former := n.config
 	n.config = c
-	dropped := n.seen.Forget(c)
+	dropped := n.locations.Forget(c)
 	if n.tunnel == nil {
 		return nil
 	}
-	errs := []error{n.tunnel.setPeers(former.Peers, c.Peers), hideOutsiders(c.Addresses)}
+
+	errs := []error{n.tunnel.setPeers(former.Peers, c.Peers), masqueradeOutsiders(c.Addresses)}
 	for _, address := range dropped {
 		errs = append(errs, n.tunnel.unroute(address))
 	}
 	for _, peer := range c.Peers {
 		errs = append(errs, n.tunnel.route(peer.Own, peer))
 	}
-	for address, peer := range n.seen.Remote(c.Peers) { // a replaced link has a new key
+	for address, peer := range n.locations.Remote(c.Peers) { // route these again, because a link that was replaced has a new key
 		errs = append(errs, n.tunnel.route(address, peer))
 	}
-	n.tellPeers()
+	n.requestReport()
 	return errors.Join(errs...)
 }
 
-func (n *node) current() link.Config {
+func (n *node) currentConfig() link.Config {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.config
 }
 
+// status returns the link's public key, and the peers from which no report has arrived recently.
 func (n *node) status() (s link.Status) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -97,77 +107,80 @@ func (n *node) status() (s link.Status) {
 		s.Key = n.tunnel.publicKey()
 	}
 	for _, peer := range n.config.Peers {
-		if !peer.Away && !n.seen.Present(peer.Own, time.Now()) {
+		if !peer.Away && !n.locations.Present(peer.Own, time.Now()) {
 			s.Silent = append(s.Silent, peer.Node)
 		}
 	}
 	return s
 }
 
-// noteLocal records that an address is on the bridge of this node.
-func (n *node) noteLocal(address netip.Addr) error {
+// recordLocal records that an address was seen on this node's bridge. If the address has moved here, its route into the tunnel is removed.
+func (n *node) recordLocal(address netip.Addr) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !slices.Contains(n.config.Addresses, address) {
 		return nil
 	}
 	now := time.Now()
-	if !n.seen.Present(address, now) {
+	if !n.locations.Present(address, now) {
 		n.ready.RecordArrival(address, now)
-		n.tellPeers()
+		n.requestReport()
 	}
-	if !n.seen.Record(address, link.Here, now) || n.tunnel == nil {
+	if !n.locations.Record(address, link.Here, now) || n.tunnel == nil {
 		return nil
 	}
-	n.tellPeers()
+	n.requestReport()
 	return n.tunnel.unroute(address)
 }
 
-// noteBeacon records what a replica on this node has said.
-func (n *node) noteBeacon(b launcher.Beacon) {
+// recordBeacon records the readiness that a replica on this node has announced.
+func (n *node) recordBeacon(b launcher.Beacon) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if slices.Contains(n.config.Addresses, b.Address) && n.ready.Record(b.Address, b.Ready, time.Now()) {
-		n.tellPeers()
+		n.requestReport()
 	}
 }
 
-// report returns what the link knows about its own node.
+// report returns the addresses on this node and their readiness, for the peers.
 func (n *node) report() link.Report {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := time.Now()
-	present := n.seen.Local(now)
+	present := n.locations.Local(now)
 	unready := slices.DeleteFunc(slices.Clone(present), func(address netip.Addr) bool { return n.ready.Ready(address, now) })
 	return link.Report{Present: present, Unready: unready}
 }
 
-// noteReport records what the link at from has reported.
-func (n *node) noteReport(from netip.Addr, report link.Report) error {
+// recordReport records the report of the peer whose address is from, and routes any address that has moved to that peer. Unknown senders and addresses are
+// ignored.
+func (n *node) recordReport(from netip.Addr, report link.Report) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	at := slices.IndexFunc(n.config.Peers, func(p link.Peer) bool { return p.Own == from })
-	if at < 0 {
+	index := slices.IndexFunc(n.config.Peers, func(p link.Peer) bool { return p.Own == from })
+	if index < 0 {
 		return nil
 	}
-	peer := n.config.Peers[at]
+
+	peer := n.config.Peers[index]
 	now := time.Now()
-	n.seen.Record(from, peer.Node, now)
+	n.locations.Record(from, peer.Node, now)
+
 	var errs []error
 	for _, address := range report.Present {
 		if !slices.Contains(n.config.Addresses, address) {
 			continue
 		}
 		n.ready.Record(address, !slices.Contains(report.Unready, address), now)
-		if n.seen.Record(address, peer.Node, now) {
+		if n.locations.Record(address, peer.Node, now) {
 			errs = append(errs, n.tunnel.route(address, peer))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// noteHosts records the names that the link at from has sent.
-func (n *node) noteHosts(from netip.Addr, datagram []byte) {
+// recordHosts records the instance names in a datagram, if from is the address of a peer.
+func (n *node) recordHosts(from netip.Addr, datagram []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if slices.ContainsFunc(n.config.Peers, func(p link.Peer) bool { return p.Own == from }) {
@@ -175,9 +188,10 @@ func (n *node) noteHosts(from netip.Addr, datagram []byte) {
 	}
 }
 
-func (n *node) tellPeers() {
+// requestReport makes sendReports send a report at once. It never blocks.
+func (n *node) requestReport() {
 	select {
-	case n.news <- struct{}{}:
+	case n.reportNeeded <- struct{}{}:
 	default:
 	}
 }

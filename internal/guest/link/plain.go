@@ -18,45 +18,46 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 )
 
-// plain is the carrier that sends each packet as it is, in one datagram.
-type plain struct {
-	packets tun.Device
-	socket  *net.UDPConn
-	port    uint16
-	peers   atomic.Pointer[[]link.Peer]
-	nodes   sync.Map // the endpoint for each address
-	ports   sync.Map // the port from which each endpoint has last sent. After a reboot, the NAT of its node may have chosen another one.
+// plainTransport is the tunnel's unencrypted transport. It sends each IP packet unchanged, as one UDP datagram to the peer's node.
+type plainTransport struct {
+	packets   tun.Device // the tunnel's TUN device
+	socket    *net.UDPConn
+	port      uint16
+	peers     atomic.Pointer[[]link.Peer]
+	endpoints sync.Map // maps a destination address to the endpoint (node address) of its peer
+	// ports maps an endpoint to the source port of its last datagram. After a reboot, that node's NAT may have chosen a different port.
+	ports sync.Map
 }
 
-// headroom is the space that the device needs before each packet.
+// headroom is the space that the TUN device needs in a buffer before each packet.
 const headroom = device.MessageTransportHeaderSize
 
-func openPlain(packets tun.Device, port uint16) (*plain, error) {
+func openPlain(packets tun.Device, port uint16) (*plainTransport, error) {
 	socket, err := net.ListenUDP("udp4", &net.UDPAddr{Port: int(port)})
 	if err != nil {
 		return nil, err
 	}
-	p := &plain{packets: packets, socket: socket, port: port}
+	p := &plainTransport{packets: packets, socket: socket, port: port}
 	p.peers.Store(new([]link.Peer))
 	go p.send()
 	go p.receive()
 	return p, nil
 }
 
-func (*plain) publicKey() string { return "" }
+func (*plainTransport) publicKey() string { return "" }
 
-func (p *plain) setPeers(_, peers []link.Peer) error {
+func (p *plainTransport) setPeers(_, peers []link.Peer) error {
 	p.peers.Store(&peers)
 	return nil
 }
 
-func (p *plain) assign(address netip.Addr, to link.Peer) error {
-	p.nodes.Store(address, to.Endpoint)
+func (p *plainTransport) assign(address netip.Addr, to link.Peer) error {
+	p.endpoints.Store(address, to.Endpoint)
 	return nil
 }
 
-// send drops a packet that it can't deliver, like any router.
-func (p *plain) send() {
+// send forwards packets from the TUN device to the peers, until the device is closed. Like any router, it drops packets that it can't deliver.
+func (p *plainTransport) send() {
 	const destinationOffset = 16
 	buffers := make([][]byte, p.packets.BatchSize())
 	sizes := make([]int, len(buffers))
@@ -73,7 +74,7 @@ func (p *plain) send() {
 			if len(packet) < ipv4.HeaderLen || packet[0]>>4 != ipv4.Version {
 				continue
 			}
-			if to, known := p.nodes.Load(netip.AddrFrom4([4]byte(packet[destinationOffset:]))); known {
+			if to, known := p.endpoints.Load(netip.AddrFrom4([4]byte(packet[destinationOffset:]))); known {
 				port, _ := p.ports.LoadOrStore(to, p.port)
 				_, _ = p.socket.WriteToUDPAddrPort(packet, netip.AddrPortFrom(to.(netip.Addr), port.(uint16)))
 			}
@@ -81,7 +82,8 @@ func (p *plain) send() {
 	}
 }
 
-func (p *plain) receive() {
+// receive passes the datagrams of known peers to the TUN device, and ignores all others.
+func (p *plainTransport) receive() {
 	buffer := make([]byte, headroom+device.DefaultMTU)
 	for {
 		size, from, err := p.socket.ReadFromUDPAddrPort(buffer[headroom:])

@@ -19,29 +19,32 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 )
 
+// keyFile stores the link's private key.
 const keyFile = "/key.json"
 
-// wireGuard is the carrier that encrypts.
+// wireGuard is the tunnel's encrypted transport. It runs WireGuard in user space.
 type wireGuard struct {
 	device *device.Device
-	public string
+	public string // the public key, in hexadecimal
 	port   uint16
 }
 
 func openWireGuard(packets tun.Device, port uint16) (*wireGuard, error) {
-	key, err := ownKey()
+	key, err := loadOrCreateKey()
 	if err != nil {
 		return nil, fmt.Errorf("could not get its key: %w", err)
 	}
 	w := &wireGuard{public: hex.EncodeToString(key.PublicKey().Bytes()), port: port}
-	w.device = device.NewDevice(packets, conn.NewDefaultBind(), device.NewLogger(device.LogLevelSilent, "")) // its messages name keys
+	// Logging is off, because WireGuard's messages mention keys.
+	w.device = device.NewDevice(packets, conn.NewDefaultBind(), device.NewLogger(device.LogLevelSilent, ""))
 	return w, errors.Join(w.device.IpcSet(fmt.Sprintf("private_key=%x\nlisten_port=%d\n", key.Bytes(), port)), w.device.Up())
 }
 
-// ownKey makes the key at the first start. After a restart, the peers then still know the link.
-func ownKey() (*ecdh.PrivateKey, error) {
+// loadOrCreateKey returns the link's private key. It is generated at the first start and stored, so that the peers still recognize the link after a
+// restart.
+func loadOrCreateKey() (*ecdh.PrivateKey, error) {
 	var stored []byte
-	if err := load(keyFile, &stored); err != nil {
+	if err := loadJSON(keyFile, &stored); err != nil {
 		return nil, err
 	}
 	if stored != nil {
@@ -51,12 +54,12 @@ func ownKey() (*ecdh.PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	return key, save(keyFile, key.Bytes())
+	return key, saveJSON(keyFile, key.Bytes())
 }
 
 func (w *wireGuard) publicKey() string { return w.public }
 
-// setPeers keeps the sessions of the peers that stay, and the ports that the NAT of their nodes has given them.
+// setPeers applies only the differences between the two lists. Unchanged peers thus keep their sessions, and the ports that their nodes' NAT has chosen.
 func (w *wireGuard) setPeers(former, peers []link.Peer) error {
 	var text strings.Builder
 	for _, old := range former {

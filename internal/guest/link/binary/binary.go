@@ -1,4 +1,5 @@
-// Package binary carries the builds of the link, which tools/launcher makes before the provider is compiled.
+// Package binary embeds the executables of the link program (internal/guest/link) in the provider. The script tools/launcher builds them before the
+// provider is compiled.
 package binary
 
 import (
@@ -12,5 +13,5 @@ var built embed.FS
 
 var builds = launcher.Packed{Files: built, Name: "link", What: "link"}
 
-// For returns the link for an architecture of Incus.
+// For returns the link's executable for an Incus architecture, or an error if the provider was built without it.
 func For(architecture string) (launcher.Program, error) { return builds.For(architecture) }
