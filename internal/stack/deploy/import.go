@@ -31,17 +31,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Import fills a volume that doesn't exist yet.
+// This file fills new volumes with existing data (import_from and adopt_folders). The copy runs in a toolbox, a temporary container that mounts the volume
+// and the source. import_stopped.go handles the imports that must wait until the services have stopped.
+
+// Import describes data to copy into a new volume.
 type Import struct {
 	Volume renderer.Volume
-	From   string // a local tar file, or a folder of the server
-	// Inside is the folder of the volume that it fills; empty for all. It follows any import of the whole volume.
+	From   string // the source: a local tar file, or a folder on the server
+	// Inside is the target folder within the volume; empty means the whole volume. An import with Inside runs after any import of the whole volume.
 	Inside string
-	// Needs has the folders of the volume that must get files.
+	// Needs lists the folders of the volume that must contain files after the import.
 	Needs []Folder
-	// Top is the entry of adopt_folders. If that has any file, From may be empty or missing, as the folder of a new service is.
+	// Top is the entry of adopt_folders that From belongs to, if any. As long as Top contains a file, From may be empty or missing, which is normal for
+	// the folder of a new service.
 	Top string
-	// Stopped is set if the copy must wait until the services have stopped. Exists is then set if a failed update has left the volume.
+	// Stopped is set if the copy must wait until the services have stopped. Exists is set in addition if a failed update already created the volume.
 	Stopped, Exists bool
 }
 
@@ -50,38 +54,41 @@ var archiveName = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
 // IsArchive reports whether the source of an Import is a tar file.
 func IsArchive(from string) bool { return archiveName.MatchString(from) }
 
-// ImportAll carries out all imports or none. Data from different moments would not fit together.
+// ImportAll creates and fills the volumes of the imports. If one import fails, it keeps none of the volumes, because data that was copied at different
+// times would be inconsistent. For a Stopped import, it only checks the source and creates an empty volume.
 func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	if len(s.Imports) == 0 {
 		return nil, nil
 	}
-	at, err := e.HostLike(ctx, s.Services)
+	host, err := e.HostLike(ctx, s.Services)
 	if err != nil {
 		return nil, err
 	}
-	partials := map[string]volume.Partial{}
-	for _, i := range s.Imports {
-		if i.Exists {
+
+	partials := map[string]volume.Partial{} // the volumes under their temporary names, keyed by final name
+	for _, imp := range s.Imports {
+		if imp.Exists {
 			continue
 		}
-		p := e.Volumes(nil).PartialOf(i.Volume, inventory.Location{Pool: cmp.Or(i.Volume.Common.Pool, at.Root()["pool"]), Node: at.Node})
+		p := e.Volumes(nil).PartialOf(imp.Volume, inventory.Location{Pool: cmp.Or(imp.Volume.Common.Pool, host.Root()["pool"]), Node: host.Node})
 		p.Config[app.KeyImported] = s.originOf(e, p.Final)
-		if i.Stopped {
+		if imp.Stopped {
 			p.Config[app.KeyImporting] = "true"
 		}
 		partials[p.Final] = p
 	}
+
 	volumes := slices.SortedFunc(maps.Values(partials), func(a, b volume.Partial) int { return cmp.Compare(a.Final, b.Final) })
 	err = e.Volumes(nil).FillAll(ctx, volumes, func() error {
-		for _, i := range s.Imports {
-			if i.Stopped {
-				if err := i.checkSource(ctx, e, at); err != nil {
+		for _, imp := range s.Imports {
+			if imp.Stopped {
+				if err := imp.checkSource(ctx, e, host); err != nil {
 					return err
 				}
 				continue
 			}
-			p := partials[i.Volume.Common.Name()]
-			copied, err := i.copyTo(ctx, e, at, p.Pool, p.Name())
+			p := partials[imp.Volume.Common.Name()]
+			copied, err := imp.copyTo(ctx, e, host, p.Pool, p.Name())
 			if err != nil {
 				return err
 			}
@@ -93,7 +100,7 @@ func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.W
 	return warnings, err
 }
 
-// originOf returns the value of app.KeyImported for a volume.
+// originOf returns the value of the tag app.KeyImported, which records from where and when the named volume was imported.
 func (s Stack) originOf(e *rollout.Engine, name string) string {
 	var all []string
 	for _, i := range s.Imports {
@@ -104,30 +111,30 @@ func (s Stack) originOf(e *rollout.Engine, name string) string {
 	return strings.Join(all, ", and ")
 }
 
-// copyTo fills the volume that has a name now.
-func (i Import) copyTo(ctx context.Context, e *rollout.Engine, at toolbox.Host, pool, name string) (*copying, error) {
-	c := &copying{Import: i, log: e.Instances().Log}
-	err := toolbox.Use(ctx, e.Instances(), at.WithVolume(pool, name), func(tools *toolbox.Toolbox) error { return c.run(ctx, tools) })
+// copyTo copies the source into a volume. name is the volume's current name, which may be a temporary one.
+func (i Import) copyTo(ctx context.Context, e *rollout.Engine, host toolbox.Host, pool, name string) (*importJob, error) {
+	c := &importJob{Import: i, log: e.Instances().Log}
+	err := toolbox.Use(ctx, e.Instances(), host.WithVolume(pool, name), func(tools *toolbox.Toolbox) error { return c.run(ctx, tools) })
 	if err != nil && c.progress.Unreadable != "" {
 		err = fmt.Errorf("could not read %q: %w. Change its owner. Or run `tar -C %s --xattrs -cf data.tar .` as root, and import that file",
 			c.progress.Unreadable, ErrOwner, shellquote.Join(i.From))
 	}
-	return c, i.explain(err)
+	return c, i.wrapError(err)
 }
 
-// tags returns those of a volume that takes the place of a folder.
-func (c *copying) tags() map[string]string {
+// tags returns the tags for a volume that replaces an adopted folder: the folder's path and the time of its newest file. It returns nil for other imports.
+func (c *importJob) tags() map[string]string {
 	if c.Volume.Common.Folder == "" || c.Inside != "" {
 		return nil
 	}
 	return map[string]string{app.KeyAdopted: c.Volume.Common.Folder, app.KeyLastWrite: strconv.FormatInt(c.progress.Newest, 10)}
 }
 
-// ErrOwner means that no container can read a file of a folder.
+// ErrOwner means that a file can't be imported because no container can read it.
 var ErrOwner = errors.New("its user or group is beyond the IDs that a container has")
 
-// warnings names what the volume lacks.
-func (c *copying) warnings() (all app.Warnings) {
+// warnings returns a warning for each kind of data that could not be copied exactly, and for an empty source.
+func (c *importJob) warnings() (all app.Warnings) {
 	if c.progress.Entries == 0 {
 		all = append(all, app.Warningf("Check the import", "%s is empty or missing, so volume %s starts empty.",
 			c.From, c.Volume.Common.Name()))
@@ -147,21 +154,23 @@ func (c *copying) warnings() (all app.Warnings) {
 	return all
 }
 
-func (i Import) explain(err error) error {
+// wrapError adds the source and the volume to an error. It returns nil if err is nil.
+func (i Import) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("%s, for volume %s: %w", i.From, i.Volume.Common.Name(), retry.ExplainCancel(err))
 }
 
-// copying is an Import under way.
-type copying struct {
+// importJob is a running Import.
+type importJob struct {
 	Import
 	log      func(ctx context.Context, message string, fields map[string]any)
 	progress launcher.Progress
 }
 
-func (c *copying) run(ctx context.Context, tools *toolbox.Toolbox) error {
+// run copies or unpacks the source into the toolbox's volume, logs the progress, and checks that the expected files have arrived.
+func (c *importJob) run(ctx context.Context, tools *toolbox.Toolbox) error {
 	tool, streams := launcher.Copy, incus.ExecPost{}
 	if IsArchive(c.From) {
 		file, err := os.Open(c.From)
@@ -179,6 +188,7 @@ func (c *copying) run(ctx context.Context, tools *toolbox.Toolbox) error {
 		return err
 	}
 
+	// The tool reports its progress as one JSON object per line.
 	c.log(ctx, fmt.Sprintf("import %s into volume %s", c.From, c.Volume.Common.Name()), app.IsStep())
 	reports, output := io.Pipe()
 	streams.Output = output
@@ -197,12 +207,13 @@ func (c *copying) run(ctx context.Context, tools *toolbox.Toolbox) error {
 	}
 
 	if c.progress.Entries == 0 {
-		return c.checkEmpty(ctx, tools)
+		return c.checkEmptyAllowed(ctx, tools)
 	}
 	return c.checkNeeds(ctx, tools)
 }
 
-// clearTarget deletes the files of the image, of an earlier attempt, or those that Docker has hidden below another volume.
+// clearTarget empties the target folder, unless the volume is known to be new. The folder may contain files from the image or from an earlier attempt, or
+// files that were hidden under another volume in Docker.
 func (i Import) clearTarget(ctx context.Context, tools *toolbox.Toolbox) error {
 	if !i.Stopped && i.Inside == "" {
 		return nil
@@ -216,7 +227,7 @@ func (i Import) clearTarget(ctx context.Context, tools *toolbox.Toolbox) error {
 	return nil
 }
 
-// checkNeeds returns the Refusal of the first of Needs that has got no files.
+// checkNeeds returns the Refusal of the first folder in Needs that is empty after the import.
 func (i Import) checkNeeds(ctx context.Context, tools *toolbox.Toolbox) error {
 	for _, folder := range i.Needs {
 		answer, err := tools.Run(ctx, launcher.Empty, path.Join(toolbox.VolumePath, folder.Path), incus.ExecPost{})
@@ -230,9 +241,10 @@ func (i Import) checkNeeds(ctx context.Context, tools *toolbox.Toolbox) error {
 	return nil
 }
 
-// startEmpty takes the place of the copy of a missing folder. On a block device, even a new volume has lost+found, which initdb refuses.
+// startEmpty handles a missing source folder by leaving the volume empty. It clears the volume, because on a block device even a new volume contains
+// lost+found, which PostgreSQL's initdb rejects.
 func (i Import) startEmpty(ctx context.Context, tools *toolbox.Toolbox) error {
-	if err := i.checkEmpty(ctx, tools); err != nil {
+	if err := i.checkEmptyAllowed(ctx, tools); err != nil {
 		return err
 	}
 
@@ -240,8 +252,8 @@ func (i Import) startEmpty(ctx context.Context, tools *toolbox.Toolbox) error {
 	return err
 }
 
-// checkEmpty returns an error unless a source may be without files.
-func (i Import) checkEmpty(ctx context.Context, tools *toolbox.Toolbox) error {
+// checkEmptyAllowed returns an error unless the source is allowed to be empty or missing; see Import.Top.
+func (i Import) checkEmptyAllowed(ctx context.Context, tools *toolbox.Toolbox) error {
 	if i.Top == "" {
 		return errors.New("it is empty. If it is a dataset or a share, mount it. To start without data, remove import_from")
 	}
@@ -253,7 +265,7 @@ func (i Import) checkEmpty(ctx context.Context, tools *toolbox.Toolbox) error {
 	return err
 }
 
-// mountSource mounts the folder read-only, with the file systems below it.
+// mountSource mounts the source folder, and the file systems below it, read-only in the toolbox.
 func (i Import) mountSource(ctx context.Context, tools *toolbox.Toolbox) error {
 	found, err := tools.Inspect(ctx, i.From)
 	if err != nil {
@@ -265,6 +277,7 @@ func (i Import) mountSource(ctx context.Context, tools *toolbox.Toolbox) error {
 	if !found.Folder {
 		return errors.New("it is not a folder. The name of a tar file must end with .tar, .tar.gz or .tgz")
 	}
+
 	for _, f := range found.FileSystems {
 		source := path.Join(i.From, f.Path)
 		if !f.Maps {
@@ -279,7 +292,8 @@ func (i Import) mountSource(ctx context.Context, tools *toolbox.Toolbox) error {
 	return nil
 }
 
-func (c *copying) String() string {
+// String describes the progress for the log.
+func (c *importJob) String() string {
 	size := humanize.IBytes(uint64(c.progress.Bytes))
 	if c.progress.Total > 0 {
 		size += " of " + humanize.IBytes(uint64(c.progress.Total))

@@ -14,35 +14,37 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// The services may write to the source of an import until they stop. Its volume is then created empty, because the new instances need it, and
-// is filled in the downtime. It has app.KeyImporting until the update succeeds, so that the next attempt fills it again.
+// This file handles imports whose source the services may write to until they stop. ImportAll creates the volume of such an import empty, because the new
+// instances need it to exist, and ImportStopped fills it during the downtime. The volume keeps the tag app.KeyImporting until the update succeeds, so that
+// the next attempt fills it again after a failure.
 
-// ImportStopped fills those volumes. All services must be stopped, and the restore point must not be taken yet.
+// ImportStopped fills the volumes of the Stopped imports. It must be called after all services have stopped and before the restore point is taken.
 func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
-	if !slices.ContainsFunc(s.Imports, func(i Import) bool { return i.Stopped }) {
+	if !slices.ContainsFunc(s.Imports, func(imp Import) bool { return imp.Stopped }) {
 		return nil, nil
 	}
-	at, err := e.HostLike(ctx, s.Services)
+	host, err := e.HostLike(ctx, s.Services)
 	if err != nil {
 		return nil, err
 	}
+
 	store := e.Volumes(s.Pools)
-	for _, i := range s.Imports {
-		if !i.Stopped {
+	for _, imp := range s.Imports {
+		if !imp.Stopped {
 			continue
 		}
-		tags := map[string]string{app.KeyImported: s.originOf(e, i.Volume.Common.Name())}
-		if s.mixesIDs(ctx, e) { // otherwise Incus would refuse to give the volume to the toolbox
+		tags := map[string]string{app.KeyImported: s.originOf(e, imp.Volume.Common.Name())}
+		if s.mayMapIDsDifferently(ctx, e) { // without this key, Incus would refuse to attach the volume to the toolbox
 			tags[incus.ShiftedKey] = "true"
 		}
-		v, err := i.tagUnfinished(ctx, store, tags)
+		v, err := imp.tagUnfinished(ctx, store, tags)
 		if err != nil {
 			return warnings, err
 		}
 
-		copied, err := i.copyTo(ctx, e, at, v.Pool, v.Name)
+		copied, err := imp.copyTo(ctx, e, host, v.Pool, v.Name)
 		if err == nil {
-			_, err = i.tagUnfinished(ctx, store, copied.tags())
+			_, err = imp.tagUnfinished(ctx, store, copied.tags())
 		}
 		if err != nil {
 			return warnings, err
@@ -52,7 +54,7 @@ func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings a
 	return warnings, nil
 }
 
-// tagUnfinished sets tags of the volume, and returns it.
+// tagUnfinished sets tags on the import's volume, and returns the volume. It returns an error unless the volume still has app.KeyImporting.
 func (i Import) tagUnfinished(ctx context.Context, store *volume.Store, tags map[string]string) (volume.Stored, error) {
 	name := i.Volume.Common.Name()
 	found, err := store.Where(ctx, nil, incus.Named(name), func(v volume.Stored) bool { return v.Config[app.KeyImporting] != "" })
@@ -65,8 +67,8 @@ func (i Import) tagUnfinished(ctx context.Context, store *volume.Store, tags map
 	return found[0], store.Tag(ctx, found[0], tags)
 }
 
-// FinishImports removes app.KeyImporting from the volumes that services use. The apply that should have done so may have been killed, and after a
-// destroy, nothing else would show that the volume has more than an import.
+// FinishImports removes the tag app.KeyImporting from the volumes that active instances mount. The tag can be left over if an apply was killed. Once the
+// instances are destroyed, nothing else would show that the volume holds newer data than the import.
 func FinishImports(ctx context.Context, e *rollout.Engine, stack string, services []inventory.App) error {
 	var pools []string
 	used := map[string]bool{}
@@ -81,6 +83,7 @@ func FinishImports(ctx context.Context, e *rollout.Engine, stack string, service
 			}
 		}
 	}
+
 	volumes, err := Volumes(ctx, e, stack, pools)
 	for name, v := range volumes {
 		if used[name] {
@@ -90,8 +93,8 @@ func FinishImports(ctx context.Context, e *rollout.Engine, stack string, service
 	return err
 }
 
-// mixesIDs reports whether a service may have other user IDs on the server than a toolbox.
-func (s Stack) mixesIDs(ctx context.Context, e *rollout.Engine) bool {
+// mayMapIDsDifferently reports whether a service may map its user IDs to other host IDs than the toolbox, the temporary container that does the copy.
+func (s Stack) mayMapIDsDifferently(ctx context.Context, e *rollout.Engine) bool {
 	for n := range s.Services {
 		if at, err := e.HostLike(ctx, s.Services[n:n+1]); err != nil || volume.HasOwnIDs(at.Config) {
 			return true
@@ -100,15 +103,15 @@ func (s Stack) mixesIDs(ctx context.Context, e *rollout.Engine) bool {
 	return false
 }
 
-// checkSource finds a folder that can't be read before any service stops for it.
-func (i Import) checkSource(ctx context.Context, e *rollout.Engine, at toolbox.Host) error {
+// checkSource returns an error if the source folder can't be read, so that no service is stopped for an import that would fail.
+func (i Import) checkSource(ctx context.Context, e *rollout.Engine, host toolbox.Host) error {
 	if IsArchive(i.From) {
 		return nil
 	}
-	return i.explain(toolbox.Use(ctx, e.Instances(), at, func(tools *toolbox.Toolbox) error {
+	return i.wrapError(toolbox.Use(ctx, e.Instances(), host, func(tools *toolbox.Toolbox) error {
 		err := i.mountSource(ctx, tools)
 		if errors.Is(err, toolbox.ErrMissing) && i.Top != "" {
-			return i.checkEmpty(ctx, tools)
+			return i.checkEmptyAllowed(ctx, tools)
 		}
 		return err
 	}))

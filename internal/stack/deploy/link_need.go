@@ -16,45 +16,49 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file decides which nodes need a link.
+// This file decides which nodes need a link: the helper container on a stack's bridge that resolves the names of replicas and tunnels packets to other
+// nodes.
 
-// linkSite is a place at which a stack may need a link.
-type linkSite struct {
+// linkCandidate is a combination of bridge and node that may need a link.
+type linkCandidate struct {
 	*links.Placement
 	isUsed bool // the stack has a replica on the node
-	isKept bool // the link exists, and stays whether it is needed or not
+	isKept bool // the link exists, and must be kept even if it isn't needed
 }
 
-// neededAmong returns the sites of one bridge that need a link. isOpen is set if clients on any node may use the bridge.
-func neededAmong(sites []*linkSite, isOpen bool) []*linkSite {
-	shared := sites[0].Bridge.Link
-	if shared == nil {
+// selectNeededLinks returns the candidates that need a link. All candidates belong to the same bridge. isOpen means that clients on any node may use the
+// bridge, so that nodes without a replica need a link too.
+func selectNeededLinks(candidates []*linkCandidate, isOpen bool) []*linkCandidate {
+	settings := candidates[0].Bridge.Link
+	if settings == nil {
 		return nil
 	}
-	if !sites[0].Clustered {
-		return sites
+	if !candidates[0].Clustered {
+		return candidates
 	}
 
-	needed := slices.DeleteFunc(slices.Clone(sites), func(s *linkSite) bool {
-		_, inTunnel := shared.Nodes[s.Node.Name]
-		if len(shared.Nodes) == 0 {
+	needed := slices.DeleteFunc(slices.Clone(candidates), func(s *linkCandidate) bool {
+		_, inTunnel := settings.Nodes[s.Node.Name]
+		if len(settings.Nodes) == 0 {
 			return !s.isUsed
 		}
 		return !inTunnel || (!isOpen && !s.isUsed && !s.isKept)
 	})
-	hasNames := len(sites[0].Bridge.LinkedNames()) > 0
+
+	// A single link has no peer to tunnel to, so it is only useful for resolving names.
+	hasNames := len(candidates[0].Bridge.LinkedNames()) > 0
 	if len(needed) == 1 && !hasNames && !needed[0].isKept {
 		return nil
 	}
 	return needed
 }
 
-// exists also finds a link on an offline node, which shows only its name.
-func (s *linkSite) exists(project inventory.Project) bool {
+// exists reports whether the link's instance exists. It compares names, because the name is all that is known about a link on an offline node.
+func (s *linkCandidate) exists(project inventory.Project) bool {
 	return slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool { return raw.Name == s.Name() })
 }
 
-// usedNodes returns the nodes that have an instance of a service, or get one.
+// usedNodes returns the nodes of the existing instances and of the planned replicas. The result may contain duplicates.
 func usedNodes(services []incus.Instance, planned []plan.Request) (nodes []string) {
 	for _, raw := range services {
 		nodes = append(nodes, raw.Location)
@@ -67,7 +71,7 @@ func usedNodes(services []incus.Instance, planned []plan.Request) (nodes []strin
 	return nodes
 }
 
-// hasClients reports whether an App has a service of a stack as its upstream.
+// hasClients reports whether an App outside the stack uses one of the stack's services as an upstream.
 func hasClients(project inventory.Project, stack string) bool {
 	services := project.OfOwner(stack)
 	return slices.ContainsFunc(project.Instances, func(client incus.Instance) bool {
@@ -77,7 +81,7 @@ func hasClients(project inventory.Project, stack string) bool {
 	})
 }
 
-// Reach gives the stacks whose services an App uses their links on all nodes.
+// Reach lets the App client reach the stack services that it uses from any node of a cluster, by creating the missing links of those stacks.
 func Reach(ctx context.Context, e *rollout.Engine, client plan.Request) error {
 	server, err := e.Incus.GetServer(ctx)
 	if err != nil || !server.Environment.ServerClustered {
@@ -95,16 +99,16 @@ func Reach(ctx context.Context, e *rollout.Engine, client plan.Request) error {
 		}
 	}
 	for _, stack := range slices.Sorted(maps.Keys(stacks)) {
-		reached := &Links{Engine: e, Network: network.Network{Project: cmp.Or(e.Incus.Project(), "default"), Owner: stack}, everywhere: true}
-		if err := reached.complete(ctx, client); err != nil {
+		reached := &Links{Engine: e, Network: network.Network{Project: cmp.Or(e.Incus.Project(), "default"), Owner: stack}, onAllNodes: true}
+		if err := reached.createMissing(ctx, client); err != nil {
 			return fmt.Errorf("stack %s: %w", stack, err)
 		}
 	}
 	return nil
 }
 
-// complete creates the links that are missing, with the lock of their stack. They get the root disk of the client.
-func (l *Links) complete(ctx context.Context, client plan.Request) error {
+// createMissing takes the stack's lock and creates the missing links, if there are any. New links use the same storage pool as the client's root disk.
+func (l *Links) createMissing(ctx context.Context, client plan.Request) error {
 	if err := l.read(ctx, nil, false); err != nil {
 		return err
 	}

@@ -30,16 +30,16 @@ func TestWhichNodesNeedALink(t *testing.T) {
 		if strings.Contains(c.has, "names") {
 			bridge.Pools = map[string]string{"web": "shop-web"}
 		}
-		var sites []*linkSite
+		var sites []*linkCandidate
 		for _, name := range []string{"m1", "m2", "m3", "joined"} {
-			s := &linkSite{Placement: &links.Placement{Bridge: bridge, Node: fleet.Node{Name: name}, Clustered: true}}
+			s := &linkCandidate{Placement: &links.Placement{Bridge: bridge, Node: fleet.Node{Name: name}, Clustered: true}}
 			s.isUsed = strings.Contains(c.used, name)
 			s.isKept = strings.Contains(c.kept, name)
 			sites = append(sites, s)
 		}
 
 		var got []string
-		for _, s := range neededAmong(sites, strings.Contains(c.has, "clients")) {
+		for _, s := range selectNeededLinks(sites, strings.Contains(c.has, "clients")) {
 			got = append(got, s.Node.Name)
 		}
 		if strings.Join(got, " ") != c.want {

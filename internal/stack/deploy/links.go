@@ -19,20 +19,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Links are the links of a stack.
+// Links manages the links of a stack. A link is a helper container on one bridge and node, which resolves the names of replicas and tunnels packets to
+// other nodes.
 type Links struct {
 	Engine  *rollout.Engine
 	Network network.Network
 
-	everywhere bool // an App is about to use the stack
+	onAllNodes bool // an outside App is about to use the stack, so every node needs a link
 	set        links.Set
 
 	mu      sync.Mutex
-	serving map[netip.Addr]bool // the addresses that are in the names
+	serving map[netip.Addr]bool // the addresses that names currently resolve to
 }
 
-// read finds the links that the stack needs, also for the replicas in planned. Unless it tidies, a link that exists stays.
-func (l *Links) read(ctx context.Context, planned []plan.Request, tidies bool) error {
+// read determines which links the existing instances and the planned replicas need, and stores them in l.set. Existing links that are no longer needed
+// stay in the set, unless removeUnneeded is set and their node is online.
+func (l *Links) read(ctx context.Context, planned []plan.Request, removeUnneeded bool) error {
 	bridges, err := l.Network.ReadAddressed(ctx, l.Engine.Incus)
 	if err != nil {
 		return err
@@ -48,27 +50,28 @@ func (l *Links) read(ctx context.Context, planned []plan.Request, tidies bool) e
 
 	services := project.OfOwner(l.Network.Owner)
 	used := usedNodes(services, planned)
-	isOpen := l.everywhere || hasClients(project, l.Network.Owner)
+	isOpen := l.onAllNodes || hasClients(project, l.Network.Owner)
 	var needed []*links.Placement
 	for _, name := range slices.Sorted(maps.Keys(bridges)) {
-		var sites []*linkSite
+		var candidates []*linkCandidate
 		for _, site := range links.PlacementsOf(bridges[name], nodes, project) {
-			s := &linkSite{Placement: site, isUsed: slices.Contains(used, site.Node.Name)}
-			s.isKept = s.exists(project) && (!tidies || !s.Node.Online())
-			sites = append(sites, s)
+			s := &linkCandidate{Placement: site, isUsed: slices.Contains(used, site.Node.Name)}
+			s.isKept = s.exists(project) && (!removeUnneeded || !s.Node.Online())
+			candidates = append(candidates, s)
 		}
-		for _, s := range neededAmong(sites, isOpen || bridges[name].IsShared) {
+		for _, s := range selectNeededLinks(candidates, isOpen || bridges[name].IsShared) {
 			needed = append(needed, s.Placement)
 		}
 	}
 
 	l.serving = servingAddresses(services)
 	owner := links.Owner{Tag: l.Network.Owner, Text: "stack " + l.Network.Owner}
-	l.set = links.NewSet(l.Engine, owner, project, needed, l.contentOf)
+	l.set = links.NewSet(l.Engine, owner, project, needed, l.configFor)
 	return l.dropAbandoned(ctx)
 }
 
-// dropAbandoned leaves out the nodes that the stack has given up. So an abandoned copy that was only cut off doesn't join again.
+// dropAbandoned removes the links on nodes that the stack has abandoned from the set. Such a node may only have been disconnected, and its copy of the
+// stack must not rejoin the network.
 func (l *Links) dropAbandoned(ctx context.Context) error {
 	if len(l.set.Away) == 0 {
 		return nil
@@ -84,7 +87,8 @@ func (l *Links) dropAbandoned(ctx context.Context) error {
 	return nil
 }
 
-func (l *Links) contentOf(bridge network.Addressed) link.Config {
+// configFor returns the addresses and names for the links of a bridge. Each name resolves only to those of its addresses that are serving.
+func (l *Links) configFor(bridge network.Addressed) link.Config {
 	c := link.Config{Addresses: bridge.AddressesOf(""), Names: map[string][]netip.Addr{}}
 	for name, all := range bridge.LinkedNames() {
 		c.Names[strings.ToLower(name)] = slices.DeleteFunc(slices.Clone(all), func(address netip.Addr) bool { return !l.serving[address] })
@@ -99,10 +103,13 @@ func servingAddresses(services []incus.Instance) map[netip.Addr]bool {
 	for _, raw := range services {
 		tags, _, _ := app.ParseTags(raw.Config)
 		replica := [2]string{tags.App, tags.Replica}
-		if other, known := newest[replica]; tags.Phase == app.Active && (!known || other.Generation < tags.Generation) {
+		other, known := newest[replica]
+		isNewest := !known || other.Generation < tags.Generation
+		if tags.Phase == app.Active && isNewest {
 			newest[replica], addresses[replica] = tags, inventory.FixedAddress(raw.Devices)
 		}
 	}
+
 	serving := map[netip.Addr]bool{}
 	for _, address := range addresses {
 		serving[address] = true
@@ -110,10 +117,10 @@ func servingAddresses(services []incus.Instance) map[netip.Addr]bool {
 	return serving
 }
 
-// Load reads the links as they are, for a caller that only needs Switch.
+// Load reads the current state without changing any link. It prepares l for Switch.
 func (l *Links) Load(ctx context.Context) error { return l.read(ctx, nil, false) }
 
-// Match reports whether all links run, are of this provider, and know the present instances. It only reads.
+// Match reports whether all links are running this provider's version, with a configuration that matches the existing instances. It changes nothing.
 func (l *Links) Match(ctx context.Context) (bool, error) {
 	if err := l.Load(ctx); err != nil {
 		return false, err
@@ -121,17 +128,20 @@ func (l *Links) Match(ctx context.Context) (bool, error) {
 	return l.set.Match(), nil
 }
 
-// Provide gives the stack the links that its instances need, and those of planned. Unless it rolls, a planned replica has its name at once: a
-// link leaves out the addresses that no instance has.
+// Provide creates and configures the links that the stack's instances need. If planned is set, it is preparing a rollout, and also covers the planned
+// replicas of services. Otherwise it deletes the links that are no longer needed, unless an outside App is about to use the stack.
 func (l *Links) Provide(ctx context.Context, services []plan.Request, planned bool) error {
-	var coming []plan.Request
+	var plannedServices []plan.Request
 	if planned {
-		coming = services
+		plannedServices = services
 	}
-	if err := l.read(ctx, coming, !planned && !l.everywhere); err != nil {
+	if err := l.read(ctx, plannedServices, !planned && !l.onAllNodes); err != nil {
 		return err
 	}
-	for _, want := range coming {
+
+	// Publish the address of a planned replica right away, which is safe because a link omits addresses that no instance has. In a rolling update, the old
+	// instance still serves, so the new address has to wait for Switch.
+	for _, want := range plannedServices {
 		for _, spot := range want.Spots {
 			l.serving[spot.Address] = l.serving[spot.Address] || !want.StartsFirst()
 		}
@@ -139,10 +149,10 @@ func (l *Links) Provide(ctx context.Context, services []plan.Request, planned bo
 	return l.set.Provide(ctx, services)
 }
 
-// Await returns an error unless each link hears all others.
+// Await waits until every link receives packets from all its peers, and returns an error if that doesn't happen.
 func (l *Links) Await(ctx context.Context) error { return l.set.Await(ctx) }
 
-// Switch implements traffic.Names.
+// Switch implements traffic.Names. It makes a replica's names resolve to the instance to instead of from. Either instance may be nil.
 func (l *Links) Switch(ctx context.Context, from, to *inventory.Instance) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

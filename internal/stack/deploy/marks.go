@@ -15,37 +15,40 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file compares and writes the marks of the folders in shared storage. Package dataloss judges them.
+// This file checks and writes the marks of folders in shared storage. A mark (dataloss.Mark) identifies the data in a folder, so that an apply notices if
+// the folder is empty, outdated, or belongs to another volume. Package dataloss decides what to do in each case.
 
 // SharedVolume is a volume in shared storage that a service mounts.
 type SharedVolume struct {
 	Folder string
-	Named  string   // in Docker
-	ByName string   // another folder that its name stands for; empty for none
-	Left   []string // see plan.SharedFolder
-	Start  dataloss.Start
+	Named  string         // the volume's name in Docker
+	ByName string         // a different folder that Named would map to by default; empty if there is none
+	Left   []string       // the volume's earlier folders
+	Start  dataloss.Start // what the stack expects to find in Folder
 
-	// These are for the lines that a refusal proposes.
-	Written     string // its key in the argument volumes
-	Service, At string // one of its mounts
+	// Error messages use these fields to suggest a change to the configuration.
+	Written     string // the volume's key in the `volumes` argument
+	Service, At string // a service that mounts the volume, and the mount path
 
-	found dataloss.Mark
+	found dataloss.Mark // the mark that compareMarks found in Folder
 }
 
-// folderReader is the part of toolbox.Storage that only reads.
+// folderReader is the read-only part of toolbox.Storage.
 type folderReader interface {
 	Inspect(ctx context.Context, folder string, wanted dataloss.Mark) (dataloss.Found, error)
 	Is(ctx context.Context, tool, folder string) (bool, error)
 }
 
-func compareMarks(ctx context.Context, in folderReader, volumes []SharedVolume) (checked []SharedVolume, warnings app.Warnings, err error) {
+// compareMarks compares each volume's folder with what the stack expects, and returns an error for the first folder that is unsafe to start on. Otherwise
+// it returns the volumes with the marks that it found.
+func compareMarks(ctx context.Context, storage folderReader, volumes []SharedVolume) (checked []SharedVolume, warnings app.Warnings, err error) {
 	for _, v := range volumes {
-		found, err := in.Inspect(ctx, v.Folder, v.Start.Mark)
+		found, err := storage.Inspect(ctx, v.Folder, v.Start.Mark)
 		if err != nil {
 			return nil, nil, err
 		}
 		v.found = found.Mark
-		if err := v.checkName(ctx, in, found); err != nil {
+		if err := v.checkName(ctx, storage, found); err != nil {
 			return nil, nil, err
 		}
 
@@ -58,25 +61,27 @@ func compareMarks(ctx context.Context, in folderReader, volumes []SharedVolume) 
 			warnings.Addf(ExistingData, "volume %s starts on the files that were in %s. If they are not its data, stop the stack, and check that folder.",
 				v.Written, v.Folder)
 		default:
-			return nil, nil, fmt.Errorf("%w: volume %s: %s", inventory.ErrRefused, v.Written, v.problem(verdict))
+			return nil, nil, fmt.Errorf("%w: volume %s: %s", inventory.ErrRefused, v.Written, v.refusalMessage(verdict))
 		}
 		checked = append(checked, v)
 	}
 	return checked, warnings, nil
 }
 
-// checkName refuses a new, empty folder if the volume has had another key. A new cluster on the old storage has no other way to know.
-func (v SharedVolume) checkName(ctx context.Context, in folderReader, found dataloss.Found) error {
+// checkName rejects a new, empty folder if the folder ByName contains files, which suggests that the volume used to have another key. On a new cluster
+// that uses the old storage, this is the only evidence of the earlier data.
+func (v SharedVolume) checkName(ctx context.Context, storage folderReader, found dataloss.Found) error {
 	if v.ByName == "" || v.Start.WasUsed || v.Start.MayBeEmpty || found.Content != dataloss.Empty {
 		return nil
 	}
-	if empty, err := in.Is(ctx, launcher.Empty, v.ByName); empty || err != nil {
+	if empty, err := storage.Is(ctx, launcher.Empty, v.ByName); empty || err != nil {
 		return err
 	}
 	return fmt.Errorf("%w: volume %s would start empty, but its name stands for %s, which has files. Rename that folder to %s. "+
 		"To start without them, set %s", inventory.ErrRefused, v.Written, v.ByName, v.Folder, v.startEmptyLine())
 }
 
+// startEmptyLine returns the line of configuration that allows the volume to start empty.
 func (v SharedVolume) startEmptyLine() string {
 	return fmt.Sprintf("overrides = { %q = { start_empty = [%q] } }", v.Service, v.At)
 }
@@ -84,7 +89,8 @@ func (v SharedVolume) startEmptyLine() string {
 // ExistingData is the title of the warning for dataloss.WarnExisting.
 const ExistingData = "Existing data is used"
 
-func (v SharedVolume) problem(refusal dataloss.Verdict) string {
+// refusalMessage explains why the stack can't start on the folder, and what the user can do about it.
+func (v SharedVolume) refusalMessage(refusal dataloss.Verdict) string {
 	accept := fmt.Sprintf("To use the folder as it is, set volumes = { %q = { accept_data = %q } }", v.Written, v.found)
 	switch refusal {
 	case dataloss.RefuseForeign:
@@ -103,39 +109,41 @@ func (v SharedVolume) problem(refusal dataloss.Verdict) string {
 
 func (v SharedVolume) needsMark() bool { return !v.Start.WasMarked || v.found != v.Start.Mark }
 
-// MarkShared marks the folders on which the services now run, and returns them for the history. It follows the rollout, because some programs
-// set up only a folder that has no entry at all. checked is from ProvideShared.
+// MarkShared writes the marks of the folders that the services now run on, and returns the folders for the stack's history. checked is the result of
+// ProvideShared. It must be called after the rollout, because some programs only initialize a folder that is completely empty.
 func (s Stack) MarkShared(ctx context.Context, e *rollout.Engine, checked []SharedVolume) (folders []plan.SharedFolder, err error) {
 	for _, v := range checked {
 		if !v.needsMark() {
-			folders = append(folders, v.record(v.Start.Mark))
+			folders = append(folders, v.historyEntry(v.Start.Mark))
 		}
 	}
-	due := slices.DeleteFunc(slices.Clone(checked), func(v SharedVolume) bool { return !v.needsMark() })
-	if len(due) == 0 {
+
+	toMark := slices.DeleteFunc(slices.Clone(checked), func(v SharedVolume) bool { return !v.needsMark() })
+	if len(toMark) == 0 {
 		return folders, nil
 	}
 
-	err = s.inShared(ctx, e, s.Shared.Nodes[0], func(in toolbox.Storage) (failed error) {
-		for _, v := range due {
-			found, err := in.Inspect(ctx, v.Folder, v.Start.Mark) // a restore may have brought marks
+	err = s.withSharedStorage(ctx, e, s.Shared.Nodes[0], func(storage toolbox.Storage) (failed error) {
+		for _, v := range toMark {
+			found, err := storage.Inspect(ctx, v.Folder, v.Start.Mark) // read again, because a restore may have changed the marks
 			if err != nil || found.Content == dataloss.Unreadable {
 				failed = errors.Join(failed, err)
 				continue
 			}
 
 			mark := v.Start.Mark.Next(found.Mark)
-			if err := in.Mark(ctx, v.Folder, mark); err != nil {
+			if err := storage.Mark(ctx, v.Folder, mark); err != nil {
 				failed = errors.Join(failed, err)
 				continue
 			}
-			folders = append(folders, v.record(mark))
+			folders = append(folders, v.historyEntry(mark))
 		}
 		return failed
 	})
 	return folders, err
 }
 
-func (v SharedVolume) record(mark dataloss.Mark) plan.SharedFolder {
+// historyEntry returns the record of the folder for the stack's history.
+func (v SharedVolume) historyEntry(mark dataloss.Mark) plan.SharedFolder {
 	return plan.SharedFolder{Path: v.Folder, Mark: mark.String(), Named: v.Named, Left: v.Left}
 }

@@ -17,18 +17,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
+// This file prepares the folders of a stack in shared_storage, a file system that the user has mounted at the same path on every node.
+
 // Shared describes the folders in shared_storage that an apply needs.
 type Shared struct {
-	Export  string
-	Nodes   []string // all must have the same files there
+	Export  string   // the path of the shared storage
+	Nodes   []string // the nodes that must all see the same files in Export
 	Volumes []SharedVolume
-	New     []string // the folders that are created if they are missing, each after its parent
-	Arrives bool     // a replica starts on a node that has not had one
-	Starts  bool     // any instance starts. Otherwise the apply can't make anything worse, and only warns.
+	New     []string // the folders to create if they are missing, parents first
+	Arrives bool     // a replica that uses the storage is created or changes its node
+	Starts  bool     // the apply starts an instance; otherwise it can't do harm, and problems are only warnings
 }
 
-// ProvideShared compares the marks in shared storage, and then creates the new folders, but only in a storage that all nodes have. So a node
-// without the mount lacks them, and Incus starts no instance there. It returns the volumes that it has found in order.
+// ProvideShared checks that the folders in shared storage hold the expected data (see compareMarks), and creates the new folders. It returns the volumes
+// that passed the check.
+//
+// Before it creates folders, it verifies that all nodes see the same storage, by creating a probe folder on one node and looking for it on the others. The
+// folders thus never exist on a node that lacks the mount, and Incus can't start an instance there.
 func (s Stack) ProvideShared(ctx context.Context, e *rollout.Engine) (checked []SharedVolume, warnings app.Warnings, err error) {
 	if len(s.Shared.Volumes) == 0 {
 		return nil, nil, nil
@@ -36,15 +41,15 @@ func (s Stack) ProvideShared(ctx context.Context, e *rollout.Engine) (checked []
 
 	first := s.Shared.Nodes[0]
 	probe := path.Join(s.Shared.Export, ".homelab-ops-probe-"+rand.Text())
-	probes := s.Shared.Arrives || len(s.Shared.New) > 0
-	err = s.inShared(ctx, e, first, func(in toolbox.Storage) error {
-		checked, warnings, err = compareMarks(ctx, in, s.Shared.Volumes)
-		if err != nil || !probes {
+	needsProbe := s.Shared.Arrives || len(s.Shared.New) > 0
+	err = s.withSharedStorage(ctx, e, first, func(storage toolbox.Storage) error {
+		checked, warnings, err = compareMarks(ctx, storage, s.Shared.Volumes)
+		if err != nil || !needsProbe {
 			return err
 		}
-		return in.Do(ctx, launcher.Mkdir, probe)
+		return storage.Do(ctx, launcher.Mkdir, probe)
 	})
-	if err == nil && probes {
+	if err == nil && needsProbe {
 		err = s.createFolders(ctx, e, probe)
 	}
 
@@ -55,16 +60,16 @@ func (s Stack) ProvideShared(ctx context.Context, e *rollout.Engine) (checked []
 	return checked, warnings, err
 }
 
-// createFolders removes the probe in any case.
+// createFolders creates the new folders if all nodes see the probe folder. It removes the probe folder in any case.
 func (s Stack) createFolders(ctx context.Context, e *rollout.Engine, probe string) error {
-	unseen := s.findProbe(ctx, e, probe)
+	probeErr := s.findProbe(ctx, e, probe)
 
-	return s.inShared(ctx, e, s.Shared.Nodes[0], func(in toolbox.Storage) error {
-		if err := cmp.Or(unseen, in.Do(ctx, launcher.Rmdir, probe)); err != nil {
+	return s.withSharedStorage(ctx, e, s.Shared.Nodes[0], func(storage toolbox.Storage) error {
+		if err := cmp.Or(probeErr, storage.Do(ctx, launcher.Rmdir, probe)); err != nil {
 			return err
 		}
 		for _, folder := range s.Shared.New {
-			if err := in.Do(ctx, launcher.Provide, folder); err != nil {
+			if err := storage.Do(ctx, launcher.Provide, folder); err != nil {
 				return err
 			}
 		}
@@ -72,11 +77,11 @@ func (s Stack) createFolders(ctx context.Context, e *rollout.Engine, probe strin
 	})
 }
 
-// findProbe returns an error unless the other nodes see a folder that the first one has created.
+// findProbe returns an error unless the other nodes see the probe folder that the first node has created.
 func (s Stack) findProbe(ctx context.Context, e *rollout.Engine, probe string) error {
 	for _, node := range s.Shared.Nodes[1:] {
-		err := s.inShared(ctx, e, node, func(in toolbox.Storage) error {
-			missing, err := in.Is(ctx, launcher.Missing, probe)
+		err := s.withSharedStorage(ctx, e, node, func(storage toolbox.Storage) error {
+			missing, err := storage.Is(ctx, launcher.Missing, probe)
 			if missing {
 				return fmt.Errorf("%w: node %s doesn't see what node %s writes to %s. Mount the same storage there on each node, "+
 					"or put a node without it into drain_nodes", inventory.ErrRefused, node, s.Shared.Nodes[0], s.Shared.Export)
@@ -90,15 +95,15 @@ func (s Stack) findProbe(ctx context.Context, e *rollout.Engine, probe string) e
 	return nil
 }
 
-// CheckShared is CheckFolders for folders in shared storage.
+// CheckShared returns the Refusal of the first of the given folders in shared storage that is empty.
 func (s Stack) CheckShared(ctx context.Context, e *rollout.Engine, folders []Folder) error {
 	if len(folders) == 0 {
 		return nil
 	}
 
-	return s.inShared(ctx, e, s.Shared.Nodes[0], func(in toolbox.Storage) error {
+	return s.withSharedStorage(ctx, e, s.Shared.Nodes[0], func(storage toolbox.Storage) error {
 		for _, folder := range folders {
-			empty, err := in.Is(ctx, launcher.Empty, folder.Path)
+			empty, err := storage.Is(ctx, launcher.Empty, folder.Path)
 			if err != nil {
 				return err
 			}
@@ -110,14 +115,16 @@ func (s Stack) CheckShared(ctx context.Context, e *rollout.Engine, folders []Fol
 	})
 }
 
-func (s Stack) inShared(ctx context.Context, e *rollout.Engine, node string, use func(toolbox.Storage) error) error {
-	at, err := e.HostLike(ctx, s.Services)
+// withSharedStorage calls use with access to the shared storage as the given node sees it. It reports a permanent error as inventory.ErrRefused, with
+// advice.
+func (s Stack) withSharedStorage(ctx context.Context, e *rollout.Engine, node string, use func(toolbox.Storage) error) error {
+	host, err := e.HostLike(ctx, s.Services)
 	if err != nil {
 		return err
 	}
-	at.Node = node
+	host.Node = node
 
-	err = toolbox.UseStorage(ctx, e.Instances(), at, s.Shared.Export, use)
+	err = toolbox.UseStorage(ctx, e.Instances(), host, s.Shared.Export, use)
 	if err == nil || ctx.Err() != nil || retry.Temporary(err) || errors.Is(err, inventory.ErrRefused) {
 		return err
 	}

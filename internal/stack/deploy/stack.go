@@ -1,4 +1,8 @@
-// Package deploy gives the services of a stack their network and their volumes. Package operation calls it, with the locks.
+// Package deploy provides the network and the volumes that a stack's services need, before and after their rollout. Its caller, package operation, holds
+// the locks.
+//
+// On a cluster, the network includes links and fences. A link is a helper container that resolves the names of replicas and tunnels packets between nodes
+// (see package links). A fence is a profile that can keep the stack's instances on one node from starting (see app.FenceName).
 package deploy
 
 import (
@@ -19,28 +23,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
-// Stack is a group of Apps with networks and volumes of its own.
+// Stack describes the deployment of a stack: a group of Apps (its services) with their own networks and volumes.
 type Stack struct {
 	Network  network.Network
-	Services []plan.Request // in the order in which they start. One without replicas is removed.
-	Layout   network.Layout
-	Former   network.Layout               // before this apply
-	Tags     map[string]map[string]string // what each volume gets after a success
+	Services []plan.Request               // in start order; a service without replicas is being removed
+	Layout   network.Layout               // the desired bridges and DNS names of the services
+	Former   network.Layout               // the layout before this apply
+	Tags     map[string]map[string]string // the tags to set after a successful apply, keyed by volume name
 	Imports  []Import
 	Shared   Shared
-	Pools    []string // to search if the client can't list all pools
-	Stopped  []string // the Apps of the services with running = false
+	Pools    []string // the storage pools to search if the client can't list all pools
+	Stopped  []string // the App names of the services with running = false
 
 	OnCluster bool
-	Fenced    []string // the nodes on which its instances have a fence
-	Partial   bool     // Former lacks the services of an abandoned copy
+	Fenced    []string // the nodes on which the stack's instances get a fence
+	Partial   bool     // Former is incomplete, because it lacks the services on an abandoned or lost node
 }
 
-// Volumes returns the volumes of a stack by name. pools are searched if the client can't list all pools.
+// Volumes returns the volumes of a stack, keyed by name. pools are the storage pools to search if the client can't list all pools.
 func Volumes(ctx context.Context, e *rollout.Engine, stack string, pools []string) (map[string]volume.Stored, error) {
 	return e.Volumes(pools).OfOwner(ctx, stack)
 }
 
+// connect calls network.Network.Connect, and retries after temporary errors. If final is set, bridges that are not in the layout are deleted.
 func connect(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout, final bool) error {
 	return retry.WhileTemporary(ctx, e.Clock, func() error { return n.Connect(ctx, e.Incus, e.LockNetworks, l, final) })
 }
@@ -50,8 +55,9 @@ func (s Stack) hasAddresses() bool {
 	return slices.ContainsFunc(slices.Concat(s.Layout, s.Former), func(m network.Member) bool { return m.Addressed })
 }
 
-// Connect gives the network what the present and the new instances need. It returns the stack with the addresses of the new ones.
-func (s Stack) Connect(ctx context.Context, e *rollout.Engine, own *Links) (Stack, error) {
+// Connect prepares the network for the rollout, during which both the old and the new instances must be able to run. It returns a copy of the stack whose
+// services have the fixed addresses of their new instances.
+func (s Stack) Connect(ctx context.Context, e *rollout.Engine, stackLinks *Links) (Stack, error) {
 	err := connect(ctx, e, s.Network, slices.Concat(s.Layout, s.Former), false)
 	if err != nil || !s.hasAddresses() {
 		return s, err
@@ -60,19 +66,20 @@ func (s Stack) Connect(ctx context.Context, e *rollout.Engine, own *Links) (Stac
 	if err := move.ProvideFences(ctx, e, s.Network, s.Fenced); err != nil {
 		return s, err
 	}
-	addressed, err := s.takeSpots(ctx, e)
+	addressed, err := s.assignAddresses(ctx, e)
 	if err != nil {
 		return s, err
 	}
 	s.Services = addressed
 
-	if err := own.Provide(ctx, s.Services, true); err != nil {
+	if err := stackLinks.Provide(ctx, s.Services, true); err != nil {
 		return s, err
 	}
-	return s, own.Await(ctx)
+	return s, stackLinks.Await(ctx)
 }
 
-// AfterMove returns the stack for its rollout with another strategy, after the services that start first have got their new instances.
+// AfterMove returns the stack for the main rollout, after a separate rolling update has moved the services that only change nodes. In the result, those
+// services use the given strategy, and Former already contains their new layout.
 func (s Stack) AfterMove(strategy plan.StackStrategy) Stack {
 	s.Services = slices.Clone(s.Services)
 	for n, want := range s.Services {
@@ -87,18 +94,21 @@ func (s Stack) AfterMove(strategy plan.StackStrategy) Stack {
 	return s
 }
 
-// leave gives the network its final layout. It begins with the links of the bridges that go, because Incus deletes no bridge that is in use.
-func leave(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout) error {
+// applyFinalLayout changes the network to layout l, and deletes the bridges that are not in it. It deletes the links of those bridges first, because Incus
+// can't delete a bridge that is in use.
+func applyFinalLayout(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout) error {
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
 		return err
 	}
+
 	stays := func(raw incus.Instance) bool {
 		return slices.ContainsFunc(l.Bridges(), func(b network.Bridge) bool { return n.On(b).Name() == raw.Config[app.KeyLink] })
 	}
 	if err := links.Delete(ctx, e, slices.DeleteFunc(links.Of(project, n.Owner), stays)); err != nil {
 		return err
 	}
+
 	return connect(ctx, e, n, l, true)
 }
 
@@ -107,27 +117,33 @@ func (s Stack) finishNetwork(ctx context.Context, e *rollout.Engine, l network.L
 	if !s.hasAddresses() {
 		return connect(ctx, e, s.Network, l, true)
 	}
-	errs := []error{leave(ctx, e, s.Network, l), (&Links{Engine: e, Network: s.Network}).Provide(ctx, s.Services, false)}
+
+	errs := []error{applyFinalLayout(ctx, e, s.Network, l), (&Links{Engine: e, Network: s.Network}).Provide(ctx, s.Services, false)}
 	if s.OnCluster {
 		errs = append(errs, move.DeleteUnusedFences(ctx, e, s.Network))
 	}
 	return errors.Join(errs...)
 }
 
-// Finish adjusts the network and the volumes to the instances that an apply has left. results is empty if the rollout has not begun.
+// Finish cleans up after a rollout, even if ctx is cancelled. It adjusts the network to the remaining instances. It then tags the volumes if the rollout
+// succeeded, and deletes the unused ones if it failed. outcome is the error of the apply. results has one element per service, or is empty if the rollout
+// has not begun.
 func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.Result, outcome error) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
+
 	var errs []error
 	pools := slices.Clone(s.Pools)
 	for n, result := range results {
 		pools = append(pools, result.App.MountedPools()...)
 		if want := s.Services[n]; outcome == nil && len(want.ReplicaList()) == 0 {
-			_, err := e.Destroy(ctx, want.App.Name, result.App) // for its image
+			_, err := e.Destroy(ctx, want.App.Name, result.App) // deletes the image of the removed service
 			errs = append(errs, err)
 		}
 	}
+
 	errs = append(errs, s.finishNetwork(ctx, e, s.layoutAfter(results, outcome)))
+
 	store := e.Volumes(pools)
 	volumes, err := store.OfOwner(ctx, s.Network.Owner)
 	for name, v := range volumes {
@@ -140,7 +156,7 @@ func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.
 	return errors.Join(append(errs, err)...)
 }
 
-// layoutAfter returns the network that the instances need after an apply; nil if the network is to be deleted.
+// layoutAfter returns the network layout that the remaining instances need after an apply, or nil if the network is to be deleted.
 func (s Stack) layoutAfter(results []rollout.Result, outcome error) network.Layout {
 	hasInstances := slices.ContainsFunc(results, func(r rollout.Result) bool { return !r.App.Empty() })
 	begun := slices.ContainsFunc(results, func(r rollout.Result) bool { return r.Begun })
@@ -156,21 +172,22 @@ func (s Stack) layoutAfter(results []rollout.Result, outcome error) network.Layo
 	case !begun, errors.Is(outcome, rollout.ErrRolledBack):
 		return s.Former
 	}
-	return slices.Concat(s.Layout, s.Former)
+	return slices.Concat(s.Layout, s.Former) // the rollout failed without a rollback, so instances of both versions may remain
 }
 
-// RecordNames tags the volumes of a stack with the names that they have in its files, by which a renamed stack finds them.
+// RecordNames tags the volumes of a stack with their Docker names, so that the stack can find them after it is renamed. named maps each Docker name to the
+// name of the Incus volume.
 func RecordNames(ctx context.Context, e *rollout.Engine, w rollout.Workload, named map[string]string) error {
 	past, err := e.ReadDataHistory(ctx, w)
-	for inDocker, name := range named {
+	for dockerName, name := range named {
 		if at := slices.IndexFunc(past.Volumes, func(v volume.Stored) bool { return v.Name == name }); at >= 0 {
-			err = errors.Join(err, e.Volumes(nil).Tag(ctx, past.Volumes[at], map[string]string{app.KeyNamed: inDocker}))
+			err = errors.Join(err, e.Volumes(nil).Tag(ctx, past.Volumes[at], map[string]string{app.KeyNamed: dockerName}))
 		}
 	}
 	return err
 }
 
-// Disconnect deletes the network of a stack without services. It returns a warning for each volume, which stays.
+// Disconnect deletes the network and the fences of a stack whose services have been deleted. The volumes are kept, and it returns a warning for each.
 func Disconnect(ctx context.Context, e *rollout.Engine, n network.Network, pools []string) (warnings app.Warnings, err error) {
 	volumes, err := Volumes(ctx, e, n.Owner, pools)
 	if err != nil {
@@ -180,7 +197,7 @@ func Disconnect(ctx context.Context, e *rollout.Engine, n network.Network, pools
 		warnings = append(warnings, app.Warningf(volume.Kept, "volume %s was kept with its data. A new stack of this name "+
 			"will use it again. To delete it, run `incus storage volume delete %s %[1]s`.", name, volumes[name].Pool))
 	}
-	if err := leave(ctx, e, n, nil); err != nil {
+	if err := applyFinalLayout(ctx, e, n, nil); err != nil {
 		return warnings, err
 	}
 	return warnings, move.DeleteUnusedFences(ctx, e, n)

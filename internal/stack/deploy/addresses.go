@@ -17,10 +17,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file gives the replicas their fixed addresses and their fences.
+// This file assigns fixed IP addresses to replicas, and adds missing fences to existing instances. A fence is a profile that can keep the stack's
+// instances on one node from starting; see app.FenceName.
 
-// takeSpots returns the services with the addresses of their new instances, and gives the present ones what they lack. That restarts none.
-func (s Stack) takeSpots(ctx context.Context, e *rollout.Engine) (services []plan.Request, err error) {
+// assignAddresses returns a copy of the services with an address for each new instance. It also adds a fixed address and a fence to existing instances
+// that lack them, which needs no restart.
+func (s Stack) assignAddresses(ctx context.Context, e *rollout.Engine) (services []plan.Request, err error) {
 	bridges, err := s.Network.ReadAddressed(ctx, e.Incus)
 	if err != nil {
 		return nil, err
@@ -31,7 +33,7 @@ func (s Stack) takeSpots(ctx context.Context, e *rollout.Engine) (services []pla
 	}
 
 	for _, want := range s.Services {
-		seen, err := e.ObserveIn(ctx, project, want.App.Name)
+		observed, err := e.ObserveIn(ctx, project, want.App.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -39,18 +41,18 @@ func (s Stack) takeSpots(ctx context.Context, e *rollout.Engine) (services []pla
 		want.Spots = maps.Clone(want.Spots)
 		for key, spot := range want.Spots {
 			name := app.StableName(want.App.Name, want.Replicas.Single(), key)
-			present := cmp.Or(seen.Replicas[key], &inventory.Replica{}).Active
+			current := cmp.Or(observed.Replicas[key], &inventory.Replica{}).Active
 			if !inventory.FixedAddress(want.App.Devices).IsValid() {
-				spot.Address = chooseAddress(bridges[want.App.Network].Slots[name], present, want.StartsFirst())
+				spot.Address = chooseAddress(bridges[want.App.Network].Slots[name], current, want.StartsFirst())
 			}
 			want.Spots[key] = spot
 
-			if present == nil || present.Suspended {
+			if current == nil || current.Suspended {
 				continue
 			}
-			slot := bridges[present.Devices["eth0"]["network"]].Slots[name]
-			if err := s.pin(ctx, e, project, present, chooseAddress(slot, present, false)); err != nil {
-				return nil, fmt.Errorf("could not give %s a fixed address: %w", present.Name, err)
+			slot := bridges[current.Devices["eth0"]["network"]].Slots[name]
+			if err := s.ensureAddressAndFence(ctx, e, project, current, chooseAddress(slot, current, false)); err != nil {
+				return nil, fmt.Errorf("could not give %s a fixed address: %w", current.Name, err)
 			}
 		}
 		services = append(services, want)
@@ -58,23 +60,24 @@ func (s Stack) takeSpots(ctx context.Context, e *rollout.Engine) (services []pla
 	return services, nil
 }
 
-// chooseAddress returns the address of a replica's instance, or the other one for an instance that starts beside it.
-func chooseAddress(slot network.Slot, present *inventory.Instance, beside bool) netip.Addr {
+// chooseAddress picks one of the addresses that are reserved for a replica (its slot). It returns the address of the current instance, or else the first
+// address. If startsAlongside is set, the new instance will run at the same time as the current one, so it gets the slot's other address.
+func chooseAddress(slot network.Slot, current *inventory.Instance, startsAlongside bool) netip.Addr {
 	if len(slot.Addresses) == 0 {
 		return netip.Addr{}
 	}
-	at := 0
-	if present != nil {
-		at = slices.Index(slot.Addresses, inventory.FixedAddress(present.Devices))
+	index := 0
+	if current != nil {
+		index = slices.Index(slot.Addresses, inventory.FixedAddress(current.Devices))
 	}
-	if present != nil && beside {
-		return slot.Addresses[(max(at, 0)+1)%len(slot.Addresses)]
+	if current != nil && startsAlongside {
+		return slot.Addresses[(max(index, 0)+1)%len(slot.Addresses)]
 	}
-	return slot.Addresses[max(at, 0)]
+	return slot.Addresses[max(index, 0)]
 }
 
-// pin gives an instance of an earlier apply an address, unless it has one, and the fence of its node.
-func (s Stack) pin(ctx context.Context, e *rollout.Engine, project inventory.Project, i *inventory.Instance, address netip.Addr) error {
+// ensureAddressAndFence gives an existing instance the fixed address if it has none, and the fence of its node if that is missing.
+func (s Stack) ensureAddressAndFence(ctx context.Context, e *rollout.Engine, project inventory.Project, i *inventory.Instance, address netip.Addr) error {
 	fence := app.FenceName(s.Network.Project, s.Network.Owner, i.Node)
 	needsAddress := address.IsValid() && !inventory.FixedAddress(i.Devices).IsValid()
 	needsFence := slices.Contains(s.Fenced, i.Node) && !slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool {
@@ -83,6 +86,7 @@ func (s Stack) pin(ctx context.Context, e *rollout.Engine, project inventory.Pro
 	if !needsAddress && !needsFence {
 		return nil
 	}
+
 	return retry.WhileTemporary(ctx, e.Clock, func() error {
 		return e.Instances().Change(ctx, i.Name, func(raw *incus.Instance) incus.InstancePut {
 			put := raw.Put()
