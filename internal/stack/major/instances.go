@@ -20,23 +20,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// This file has the two temporary instances of an upgrade. They have no network, and run only its scripts.
+// This file creates the two temporary instances of an upgrade: one of the old version for the dump, and one of the new version for the load. They have no
+// network, and run nothing but the upgrade's scripts.
 
-// volumePath is where both have the whole volume.
+// volumePath is where both instances mount the whole data volume.
 const volumePath = "/homelab-ops-volume"
 
-// conversion is an Upgrade under way.
+// conversion is the state of a running Upgrade.
 type conversion struct {
 	Upgrade
 	instances *instance.Client
-	holder    string
+	holder    string // the owner of the volumes to convert; see Upgrade.Run
 
-	old   *incus.Instance
-	image string // the fingerprint of the new one
-	node  string // empty on a standalone server
+	old   *incus.Instance // the service's current instance
+	image string          // the fingerprint of the new image
+	node  string          // empty on a standalone server
 }
 
-// prepare reports false if the repair of an interrupted apply has completed the upgrade.
+// prepare looks up the old instance, its node and the new image. It reports false if there is nothing to do, because the repair of an interrupted apply
+// has already completed the upgrade.
 func (c *conversion) prepare(ctx context.Context, e *rollout.Engine, wants []plan.Request) (needed bool, err error) {
 	seen, err := e.Observe(ctx, c.App, inventory.App{})
 	if err != nil {
@@ -61,8 +63,9 @@ func (c *conversion) prepare(ctx context.Context, e *rollout.Engine, wants []pla
 	return true, err
 }
 
-// post returns what both instances have: the users of the old one, the volume, and no other device but the root disk.
-func (c *conversion) post(role string) incus.InstancesPost {
+// baseRequest returns the part of the creation request that both instances share: the old instance's limits and ID mapping, its root disk, and the data
+// volume. All other devices are disabled.
+func (c *conversion) baseRequest(role string) incus.InstancesPost {
 	post := incus.InstancesPost{Name: temporary.SandboxName(c.Volume.Owner) + "-upgrade-" + role, Type: "container"}
 	post.Profiles = c.old.Profiles
 	post.Config = map[string]string{
@@ -84,49 +87,51 @@ func (c *conversion) post(role string) incus.InstancesPost {
 	}
 	for _, m := range inventory.MountsOf(c.old.Devices) {
 		if m.Volume == c.Volume.Name() {
-			post.Devices["homelab-ops.volume"] = map[string]string{"type": "disk", "pool": m.Pool, "source": c.copyOf(m.Volume), "path": volumePath}
+			post.Devices["homelab-ops.volume"] = map[string]string{"type": "disk", "pool": m.Pool, "source": c.holderSource(m.Volume), "path": volumePath}
 		}
 	}
 	return post
 }
 
-// copyOf returns the source of a disk that takes the place of one on a volume of the stack.
-func (c *conversion) copyOf(source string) string {
+// holderSource translates the source of a disk device from a volume of the stack to the corresponding volume of c.holder.
+func (c *conversion) holderSource(source string) string {
 	return c.holder + strings.TrimPrefix(source, c.Volume.Owner)
 }
 
-func (c *conversion) newPost() incus.InstancesPost {
-	post := c.post(Load)
+// loadInstanceRequest returns the request that creates an instance of the new image.
+func (c *conversion) loadInstanceRequest() incus.InstancesPost {
+	post := c.baseRequest(Load)
 	post.Source = incus.InstanceSource{Type: "image", Fingerprint: c.image}
 	return post
 }
 
-// oldPost returns a copy of the old instance, because its server may need files on the root disk and in the other mounts.
-func (c *conversion) oldPost() incus.InstancesPost {
-	post := c.post(Dump)
+// dumpInstanceRequest returns the request that copies the old instance. A fresh instance of the old image would not do, because PostgreSQL may need files
+// from the root disk and from the other mounts.
+func (c *conversion) dumpInstanceRequest() incus.InstancesPost {
+	post := c.baseRequest(Dump)
 	post.Source = incus.InstanceSource{Type: "copy", Source: c.old.Name, InstanceOnly: true, AllowInconsistent: true}
-	for key := range c.old.Config { // Incus copies the keys that a request lacks
+	for key := range c.old.Config { // Incus copies every key that the request omits, so clear the unwanted ones
 		if strings.HasPrefix(key, app.TagPrefix) || key == renderer.SignalKey || key == inventory.NoStartKey || strings.HasPrefix(key, "linux.sysctl.") {
 			post.Config[key] = ""
 		}
 	}
-	const ofImage = "volatile.container.oci"
-	post.Config[ofImage] = c.old.Config[ofImage]
+	const ociKey = "volatile.container.oci"
+	post.Config[ociKey] = c.old.Config[ociKey]
 
 	for name, device := range c.old.Devices {
 		switch {
 		case device["type"] != "disk", device["path"] == "/", name == app.LogDevice:
 		case device["pool"] != "" && strings.HasPrefix(device["source"], c.Volume.Owner+"-"):
-			post.Devices[name] = inventory.Patched(device, map[string]string{"source": c.copyOf(device["source"])})
-		case device["pool"] != "", app.IsHostPath(device): // no restore point has these
+			post.Devices[name] = inventory.Patched(device, map[string]string{"source": c.holderSource(device["source"])})
+		case device["pool"] != "", app.IsHostPath(device): // read-only, because the restore point doesn't cover these
 			post.Devices[name] = inventory.Patched(device, map[string]string{"readonly": "true", "recursive": ""})
 		}
 	}
 	return post
 }
 
-// in starts an instance, calls use, and deletes the instance. If the apply is killed, the next one sweeps it away.
-func (c *conversion) in(ctx context.Context, post incus.InstancesPost, use func(name string) error) error {
+// withInstance creates and starts an instance, calls use, and deletes the instance. If the apply is killed, the next apply deletes it.
+func (c *conversion) withInstance(ctx context.Context, post incus.InstancesPost, use func(name string) error) error {
 	creation, err := c.instances.Create(ctx, c.node, post, c.instances.Clock.Now().Add(retry.OperationTimeout))
 	if err == nil {
 		err = c.instances.Start(ctx, post.Name)
@@ -143,17 +148,17 @@ func (c *conversion) in(ctx context.Context, post incus.InstancesPost, use func(
 	return errors.Join(err, c.instances.Await(ctx, post.Name, creation), retry.WhileTemporary(ctx, c.instances.Clock, discard))
 }
 
-// run returns the output of a script.
-func (c *conversion) run(ctx context.Context, instance, name, script string) (string, error) {
+// runScript runs a script in an instance, and returns its standard output. If the script fails, the error includes the start of its standard error.
+func (c *conversion) runScript(ctx context.Context, instance, name, script string) (string, error) {
 	c.instances.Log(ctx, name+" the databases of "+c.App, app.IsStep())
 	result, err := c.instances.Exec(ctx, instance, incus.ExecPost{
 		Command: []string{"bash", "-c", common + script, name}, Cwd: "/",
 		Environment: map[string]string{"VOLUME": volumePath, "TARGET": path.Join(volumePath, c.Folder)},
 	})
 	if err == nil && result.ExitCode != 0 {
-		const longest = 2000
-		said := strings.TrimSpace(strings.ToValidUTF8(string(result.Stderr[:min(len(result.Stderr), longest)]), ""))
-		err = fmt.Errorf("the %s has failed: %s", name, cmp.Or(said, fmt.Sprint("status ", result.ExitCode)))
+		const maxStderr = 2000
+		stderr := strings.TrimSpace(strings.ToValidUTF8(string(result.Stderr[:min(len(result.Stderr), maxStderr)]), ""))
+		err = fmt.Errorf("the %s has failed: %s", name, cmp.Or(stderr, fmt.Sprint("status ", result.ExitCode)))
 	}
 	return string(result.Stdout), err
 }

@@ -1,5 +1,6 @@
-// Package major takes the PostgreSQL of a stack to a later major version. A copy of the old instance dumps the data, and the new image loads it
-// into the same volume. That happens after the restore point, which is the way back from each step.
+// Package major upgrades the data of a stack's PostgreSQL service to a later major version. A copy of the old instance dumps the databases, and an
+// instance of the new image loads the dump into the same volume. The upgrade runs after the restore point is taken, so a failure at any step can be rolled
+// back.
 package major
 
 import (
@@ -27,7 +28,7 @@ var (
 	load string
 )
 
-// The names under which the scripts run.
+// The names of the two steps. Each is passed to its script as $0.
 const (
 	Dump = "dump"
 	Load = "load"
@@ -38,15 +39,17 @@ type Upgrade struct {
 	App      string
 	From, To string // the major versions
 	Volume   renderer.CommonVolume
-	Folder   string // in the volume, for the data of the new version
-	Old      string // the fingerprint of the image that has written the data
+	Folder   string // the new version's data folder, within the volume
+	Old      string // the fingerprint of the image that wrote the data
 }
 
-// String names the upgrade in messages.
+// String describes the upgrade for messages.
 func (u Upgrade) String() string { return fmt.Sprintf("upgrade PostgreSQL %s to %s", u.From, u.To) }
 
-// Run converts the data, which nothing else may use. wants has the request of the service. If holder is not the owner of the volumes, it
-// converts their copies that belong to holder.
+// Run converts the data. Nothing else may use the volume meanwhile. wants must include the request of the service. holder is the owner of the volumes to
+// convert: normally the stack itself, or else the owner of copies of the stack's volumes.
+//
+// Each line that the scripts print is returned as a warning.
 func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Request, holder string) (warnings app.Warnings, err error) {
 	c := conversion{Upgrade: u, instances: e.Instances(), holder: holder}
 	if needed, err := c.prepare(ctx, e, wants); err != nil || !needed {
@@ -55,21 +58,23 @@ func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Reques
 
 	c.instances.Log(ctx, u.String(), app.IsStep())
 	var dumpNotes, loadNotes string
-	var dumping errgroup.Group // the second instance starts during the dump, and the first is deleted during the load
+
+	// To save time, the new instance starts during the dump, and the copy of the old instance is deleted during the load.
+	var dumping errgroup.Group
 	dumped := make(chan bool, 1)
 	dumping.Go(func() error {
 		defer close(dumped)
-		return c.in(ctx, c.oldPost(), func(name string) (err error) {
-			dumpNotes, err = c.run(ctx, name, Dump, dump)
+		return c.withInstance(ctx, c.dumpInstanceRequest(), func(name string) (err error) {
+			dumpNotes, err = c.runScript(ctx, name, Dump, dump)
 			dumped <- err == nil
 			return err
 		})
 	})
-	err = c.in(ctx, c.newPost(), func(name string) (err error) {
+	err = c.withInstance(ctx, c.loadInstanceRequest(), func(name string) (err error) {
 		if !<-dumped {
 			return nil
 		}
-		loadNotes, err = c.run(ctx, name, Load, load)
+		loadNotes, err = c.runScript(ctx, name, Load, load)
 		return err
 	})
 	if err := errors.Join(dumping.Wait(), err); err != nil {
