@@ -16,10 +16,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file has what a plan checks and says before volumes move.
+// This file checks at plan time whether the volumes can move, and produces the plan's warning about the move.
 
-// Check returns the warning about a move of the volumes to a node; nil if all are there. The error is inventory.ErrRefused if they can't move.
-// It changes nothing.
+// Check returns a warning that describes the move of the stack's volumes to node to, or nil if they are all there already. It returns inventory.ErrRefused
+// if they can't move. It changes nothing.
 func (m Move) Check(ctx context.Context, e *rollout.Engine, to string, offline []string) (*app.Warning, error) {
 	store := e.Volumes(m.Pools)
 	all, err := store.OfStack(ctx, m.Stack, m.Apps)
@@ -51,7 +51,7 @@ func (m Move) Check(ctx context.Context, e *rollout.Engine, to string, offline [
 		names = append(names, name)
 	}
 
-	if err := checkRoom(ctx, e, to, sizes); err != nil {
+	if err := checkFreeSpace(ctx, e, to, sizes); err != nil {
 		return nil, err
 	}
 	return new(app.Warningf("Data moves", "the volumes %s go from node %s to %s, with their restore points. They are copied "+
@@ -59,7 +59,7 @@ func (m Move) Check(ctx context.Context, e *rollout.Engine, to string, offline [
 		"Until then, a failure returns it to them.", strings.Join(names, ", "), leaving[0].Node, to)), nil
 }
 
-// obstacle says why a volume can't leave its node; empty if it can.
+// obstacle returns the reason why a volume can't leave its node, or "" if it can.
 func (m Move) obstacle(v volume.Stored, instances []incus.Instance, offline []string) string {
 	if slices.Contains(offline, v.Node) {
 		return fmt.Sprintf("volume %s is on node %s, which is offline. %s", v.Name, v.Node, RemovalAdvice(v.Node))
@@ -78,12 +78,14 @@ func (m Move) obstacle(v volume.Stored, instances []incus.Instance, offline []st
 		v.Name, v.Node, inventory.Joined(others))
 }
 
-// mayLoseVolumes reports whether an instance moves with the stack, or has its volumes only for a while.
+// mayLoseVolumes reports whether a volume may move even though this instance mounts it. That is the case if the instance moves with the stack, or mounts
+// the volume only temporarily, as helper instances and agents do.
 func (m Move) mayLoseVolumes(raw incus.Instance) bool {
 	return app.OwnerOf(raw.Config) == m.Stack || temporary.IsInstanceOf(m.Stack, raw.Name) || raw.Config[app.KeyAgent] != ""
 }
 
-func checkRoom(ctx context.Context, e *rollout.Engine, node string, sizes map[string]uint64) error {
+// checkFreeSpace returns an error if a pool on the node is known to be too small. sizes holds the required bytes, keyed by pool.
+func checkFreeSpace(ctx context.Context, e *rollout.Engine, node string, sizes map[string]uint64) error {
 	for pool, size := range sizes {
 		free, err := e.Incus.UseTarget(node).GetStoragePoolFreeSpace(ctx, pool)
 		if err == nil && free < size {
@@ -94,7 +96,7 @@ func checkRoom(ctx context.Context, e *rollout.Engine, node string, sizes map[st
 	return nil
 }
 
-// RemovalAdvice says what to do about an offline node that has volumes of a stack.
+// RemovalAdvice tells the user what to do about an offline node that holds volumes of a stack.
 func RemovalAdvice(node string) string {
 	return fmt.Sprintf("Bring it back. If it is lost for good, run `incus cluster remove --force %s`, which gives up its volumes. "+
 		"Then apply with another node, and with backup.restore = \"latest\"", node)

@@ -15,11 +15,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file has the fences of a stack, and the copies that it abandons with them; see app.FenceName and inventory.Abandoned.
+// This file manages fences and abandoned copies. A fence is a profile that all instances of a stack on one node share. It normally has no effect ("open").
+// When the stack is started elsewhere because the node is offline, the fence is closed: it keeps the old instances from running when the node returns, and
+// records them and their volumes as an abandoned copy. See app.FenceName and inventory.Abandoned.
 
-// Retire deletes the instances of abandoned copies whose nodes are back or gone, and keeps their volumes under other names.
+// Retire deletes the instances and the fence of each abandoned copy in m.Retires. It keeps the volumes under different names.
 func (m Move) Retire(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
-	store := reporting(e, m.Pools, &warnings)
+	store := storeWithWarnings(e, m.Pools, &warnings)
 	for _, a := range m.Retires {
 		if err := deleteAbandoned(ctx, e, a); err != nil {
 			return warnings, err
@@ -34,6 +36,7 @@ func (m Move) Retire(ctx context.Context, e *rollout.Engine) (warnings app.Warni
 	return warnings, nil
 }
 
+// deleteAbandoned stops and deletes the instances of an abandoned copy.
 func deleteAbandoned(ctx context.Context, e *rollout.Engine, a inventory.Abandoned) error {
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
@@ -49,7 +52,7 @@ func deleteAbandoned(ctx context.Context, e *rollout.Engine, a inventory.Abandon
 	return nil
 }
 
-// behindFence returns the instances of one copy, among those of all copies.
+// behindFence returns those of the abandoned instances that belong to the copy a, which it recognizes by their fence.
 func behindFence(a inventory.Abandoned, abandoned []incus.Instance) (own []incus.Instance) {
 	for _, raw := range abandoned {
 		if slices.Contains(raw.Profiles, a.Fence().Name) {
@@ -59,7 +62,7 @@ func behindFence(a inventory.Abandoned, abandoned []incus.Instance) (own []incus
 	return own
 }
 
-// stopAndDelete stops an instance cleanly, because its volumes are kept.
+// stopAndDelete deletes an instance. It shuts the instance down cleanly first, because its volumes are kept.
 func stopAndDelete(ctx context.Context, e *rollout.Engine, raw incus.Instance) error {
 	if err := e.Instances().Stop(ctx, raw.Name, false); err != nil {
 		return fmt.Errorf("could not stop %s on node %s: %w", raw.Name, raw.Location, err)
@@ -67,7 +70,7 @@ func stopAndDelete(ctx context.Context, e *rollout.Engine, raw incus.Instance) e
 	return e.Instances().Discard(ctx, raw.Name)
 }
 
-// Abandon keeps the instances on offline and evacuated nodes from ever serving again.
+// Abandon closes the fences of the copies in m.Abandons, so that their instances on offline or evacuated nodes never serve again.
 func (m Move) Abandon(ctx context.Context, e *rollout.Engine) error {
 	for _, a := range m.Abandons {
 		server, err := e.Incus.GetServer(ctx)
@@ -88,7 +91,8 @@ func (m Move) Abandon(ctx context.Context, e *rollout.Engine) error {
 	return nil
 }
 
-// Reclaim undoes Abandon. No instance may have taken the place of those.
+// Reclaim undoes Abandon by opening the fences again, except for copies that Retire deletes. The caller must ensure that no new instance has replaced the
+// abandoned ones.
 func (m Move) Reclaim(ctx context.Context, e *rollout.Engine) (err error) {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
@@ -102,7 +106,7 @@ func (m Move) Reclaim(ctx context.Context, e *rollout.Engine) (err error) {
 	return err
 }
 
-// ProvideFences creates the fences that the instances of a stack get on some nodes.
+// ProvideFences makes sure that the stack has an open fence for each of the nodes.
 func ProvideFences(ctx context.Context, e *rollout.Engine, n network.Network, nodes []string) error {
 	for _, node := range nodes {
 		if err := putFence(ctx, e, inventory.OpenFence(n.Project, n.Owner, node)); err != nil {
@@ -112,7 +116,7 @@ func ProvideFences(ctx context.Context, e *rollout.Engine, n network.Network, no
 	return nil
 }
 
-// DeleteUnusedFences deletes the fences of a stack that no instance has.
+// DeleteUnusedFences deletes the fences of a stack that no instance uses.
 func DeleteUnusedFences(ctx context.Context, e *rollout.Engine, n network.Network) error {
 	profiles, err := e.Incus.GetProfiles(ctx)
 	for _, p := range profiles {
@@ -124,12 +128,13 @@ func DeleteUnusedFences(ctx context.Context, e *rollout.Engine, n network.Networ
 	return err
 }
 
-// isUnusedFence is false for the record of an abandoned copy, which may have only volumes.
-func isUnusedFence(p incus.Profile, of network.Network) bool {
-	return p.Config[app.KeyFence] == of.Project+"/"+of.Owner && len(p.UsedBy) == 0 && p.Config[app.KeyAbandoned] == ""
+// isUnusedFence reports whether p is an open fence of the stack that no instance uses. A closed fence never counts as unused, because it records an
+// abandoned copy, which may consist of volumes only.
+func isUnusedFence(p incus.Profile, n network.Network) bool {
+	return p.Config[app.KeyFence] == n.Project+"/"+n.Owner && len(p.UsedBy) == 0 && p.Config[app.KeyAbandoned] == ""
 }
 
-// putFence creates a fence, or changes it.
+// putFence creates a fence profile, or updates it if its configuration differs.
 func putFence(ctx context.Context, e *rollout.Engine, fence incus.Profile) error {
 	return retry.WhileTemporary(ctx, e.Clock, func() error {
 		have, etag, err := e.Incus.GetProfile(ctx, fence.Name)

@@ -1,17 +1,20 @@
-// Package move takes a stack to another node: with its volumes, or without them if their node is lost. Package operation calls it, with the locks.
+// Package move moves a stack to another node of a cluster: with its volumes, or without them if their node is lost. Its caller, package operation, holds
+// the locks.
 //
-// An apply takes these steps, which move.go and fence.go have. Each does nothing if it isn't needed.
+// An apply takes the following steps, each of which does nothing if it isn't needed. An abandoned copy is the set of instances and volumes that a stack
+// left on an unavailable node when it was started elsewhere.
 //
-//	Abandon   gives up what the stack has on an offline or evacuated node
-//	Retire    deletes the abandoned copies whose nodes answer
-//	GiveUp    ends an interrupted move whose old node is lost
-//	End       ends any other interrupted move
+//	Abandon   gives up the stack's instances and volumes on an offline or evacuated node
+//	Retire    deletes the abandoned copies whose nodes are back
+//	GiveUp    cleans up after an interrupted move whose old node is lost
+//	End       cleans up after any other interrupted move
 //	Begin     copies the volumes while the stack runs
-//	Complete  copies the rest while it is stopped. The commit of the rollout then makes the copies count.
-//	End       deletes the sources, or sets the copies aside after a rollback
+//	Complete  copies the remaining changes while the stack is stopped; the copies become its data when the rollout commits
+//	End       deletes the source volumes, or sets the copies aside after a rollback
 //	Reclaim   undoes Abandon if the stack could not start elsewhere
 //
-// server/volume/move_states.go has the states of the volumes, and what may be deleted in each. All that reads volumes needs them.
+// The states of a moving volume, and what may be deleted in each state, are defined in server/volume/move_states.go, because all code that reads volumes
+// needs them.
 package move
 
 import (
@@ -32,15 +35,16 @@ import (
 // Move describes how an apply changes the nodes of a stack.
 type Move struct {
 	Stack string
-	Apps  []string // its services
-	Pools []string // to search if the client can't list all pools
+	Apps  []string // the App names of the stack's services
+	Pools []string // the storage pools to search if the client can't list all pools
 
-	To       string                // the node that gets its volumes; empty if they stay
-	Abandons []inventory.Abandoned // the copies that it leaves on offline nodes
-	Retires  []inventory.Abandoned // those that an earlier apply has left, and whose nodes are back or gone
+	To       string                // the node that the volumes move to; empty if they stay
+	Abandons []inventory.Abandoned // the copies that this apply abandons on offline nodes
+	Retires  []inventory.Abandoned // copies that an earlier apply abandoned, and whose nodes are back or removed from the cluster
 }
 
-// GiveUp ends an interrupted move whose old node is lost, so that a restore can have the names of the volumes.
+// GiveUp cleans up after an interrupted move whose old node is lost. It deletes the instances that mount the unfinished copies and then calls End, so that
+// a restore from a backup can use the names of the volumes.
 func (m Move) GiveUp(ctx context.Context, e *rollout.Engine) (app.Warnings, error) {
 	all, err := e.Volumes(m.Pools).OfStack(ctx, m.Stack, m.Apps)
 	if err != nil {
@@ -68,18 +72,20 @@ func (m Move) GiveUp(ctx context.Context, e *rollout.Engine) (app.Warnings, erro
 	return warnings, err
 }
 
+// mountsShadow reports whether an instance mounts a shadow: a volume that has the name of one of the stack's volumes but doesn't hold its current data,
+// such as an unfinished copy.
 func mountsShadow(raw incus.Instance, all []volume.Classified) bool {
 	return slices.ContainsFunc(all, func(v volume.Classified) bool { return !v.HasData() && v.IsMountedBy(raw) })
 }
 
-// End deletes or sets aside what a move has left on the node that the stack doesn't use.
+// End deletes or sets aside the volumes that a move has left on the node that the stack doesn't use.
 func (m Move) End(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	nodes, err := fleet.Read(ctx, e.Incus)
 	if err != nil {
 		return nil, err
 	}
 
-	store := reporting(e, m.Pools, &warnings)
+	store := storeWithWarnings(e, m.Pools, &warnings)
 	err = retry.WhileTemporary(ctx, e.Clock, func() error {
 		all, err := store.OfStack(ctx, m.Stack, m.Apps)
 		if err != nil {
@@ -90,30 +96,30 @@ func (m Move) End(ctx context.Context, e *rollout.Engine) (warnings app.Warnings
 	return warnings, err
 }
 
-// mustWait reports whether the end of a move leaves a volume to a later apply.
+// mustWait reports whether End has to leave a volume for a later apply to clean up.
 func mustWait(v volume.Classified, offline []string) bool {
 	if slices.Contains(offline, v.Node) {
 		return true
 	}
 
-	// Instances may run on it until a rollback has deleted them.
+	// Instances may keep running on an uncommitted copy until a rollback has deleted them.
 	return v.State == volume.Diverged && len(v.UsedBy) > 0
 }
 
-// Copies is the volumes on their way.
+// Copies represents the volumes that are being copied to the new node.
 type Copies struct {
 	transfer *volume.Transfer
 	Warnings app.Warnings
 }
 
-// Begin makes the first copies while the stack runs. Its result is nil if no volume moves.
+// Begin makes the initial copy of the volumes while the stack runs. It returns nil if m.To is empty.
 func (m Move) Begin(ctx context.Context, e *rollout.Engine) (*Copies, error) {
 	if m.To == "" {
 		return nil, nil
 	}
 
 	c := &Copies{}
-	store := reporting(e, m.Pools, &c.Warnings)
+	store := storeWithWarnings(e, m.Pools, &c.Warnings)
 	all, err := store.OfStack(ctx, m.Stack, m.Apps)
 	if err != nil {
 		return nil, err
@@ -126,7 +132,7 @@ func (m Move) Begin(ctx context.Context, e *rollout.Engine) (*Copies, error) {
 	return c, c.transfer.CopyAhead(ctx)
 }
 
-// leavingFor returns the volumes that a move to a node copies.
+// leavingFor returns the volumes that a move to the given node has to copy.
 func leavingFor(node string, all []volume.Classified) (leaving []volume.Stored) {
 	for _, v := range all {
 		if v.HasData() && !v.IsLog() && v.Node != node {
@@ -136,12 +142,13 @@ func leavingFor(node string, all []volume.Classified) (leaving []volume.Stored) 
 	return leaving
 }
 
-// Complete is volume.Transfer.Complete.
+// Complete copies the changes since Begin. All instances must be stopped. The copies become the stack's data when the rollout with the given ID commits.
 func (c *Copies) Complete(ctx context.Context, rollout string) error {
 	return c.transfer.Complete(ctx, rollout)
 }
 
-// EndForDestroy ends moves and abandoned copies while the instances still tell which volumes have the data.
+// EndForDestroy cleans up unfinished moves and abandoned copies before a stack is destroyed. It must run first, because the instances are needed to
+// determine which volumes hold the data.
 func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []inventory.App) (app.Warnings, error) {
 	onCluster := slices.ContainsFunc(seen, func(a inventory.App) bool { return len(a.Nodes) > 0 })
 	if !onCluster {
@@ -166,17 +173,18 @@ func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []
 	return append(retired, ended...), err
 }
 
-// WithVolumeHelper returns an engine that writes to volumes also while two nodes have them, as during a move, or beside an abandoned copy.
+// WithVolumeHelper returns an engine that can write to a volume even while two nodes have a volume of that name, as they do during a move or while an
+// abandoned copy exists. See incus.VolumeHelper.
 func WithVolumeHelper(e *rollout.Engine, services []plan.Request) *rollout.Engine {
-	like := func(ctx context.Context) (toolbox.Host, error) { return e.HostLike(ctx, services) }
+	host := func(ctx context.Context) (toolbox.Host, error) { return e.HostLike(ctx, services) }
 
-	with := *e
-	with.Incus = e.Incus.UseTarget("").WithVolumeHelper(toolbox.VolumeHelper(e.Instances(), like))
-	return &with
+	copied := *e
+	copied.Incus = e.Incus.UseTarget("").WithVolumeHelper(toolbox.VolumeHelper(e.Instances(), host))
+	return &copied
 }
 
-// reporting returns the volumes of the project, whose warnings it adds to a list.
-func reporting(e *rollout.Engine, pools []string, warnings *app.Warnings) *volume.Store {
+// storeWithWarnings returns a volume store that appends its warnings to the given list.
+func storeWithWarnings(e *rollout.Engine, pools []string, warnings *app.Warnings) *volume.Store {
 	store := e.Volumes(pools)
 	store.Warn = func(title, format string, args ...any) {
 		*warnings = append(*warnings, app.Warningf(title, format, args...))
