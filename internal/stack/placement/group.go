@@ -9,12 +9,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// group is the services that their ties keep on one node.
+// This file places services that must run on the same node because they share something there, such as local data. Each such reason is called a tie; see
+// Service.Ties.
+
+// group is a set of services that must all run on one node, because ties connect them directly or indirectly.
 type group struct {
 	ties     []string
 	services []Service
 }
 
+// groupsOf partitions the services that have ties into groups. A service merges all groups with which it shares a tie.
 func groupsOf(services []Service) (all []group) {
 	for _, s := range services {
 		if len(s.Ties) == 0 {
@@ -35,23 +39,28 @@ func groupsOf(services []Service) (all []group) {
 	return all
 }
 
-// nodeOf returns the node of a group: where its data or its instances are, if the constraints of all its services allow that.
-func (s Stack) nodeOf(g group) (string, error) {
+// chooseNode returns the best node that meets the constraints of all services in a group. The order of preference is:
+//   - the node with the group's data, and the nodes of its instances, unless the group can leave them (see canLeave)
+//   - the other online nodes that are not drained
+//   - the drained nodes that the group could have left
+//   - any other drained node that is online
+func (s Stack) chooseNode(g group) (string, error) {
 	var (
-		all     Rules
+		rules   Rules
 		members []string
 		choices []string
 	)
 	if slices.Contains(g.ties, Local) {
 		choices = []string{s.Data}
 	}
-	why := strings.Join(slices.Compact(slices.Sorted(slices.Values(g.ties))), " and ")
+
+	ties := strings.Join(slices.Compact(slices.Sorted(slices.Values(g.ties))), " and ")
 	for _, service := range g.services {
 		if service.Global || (service.MaxPerNode > 0 && service.Replicas > service.MaxPerNode) {
 			return "", fmt.Errorf("service %q needs several nodes, but %s keeps it on one. Use shared_storage, a pool that all nodes reach, "+
-				"or a folder of each node, or leave the mount out with ignore in overrides", service.Name, why)
+				"or a folder of each node, or leave the mount out with ignore in overrides", service.Name, ties)
 		}
-		all.Constraints = append(all.Constraints, service.Constraints...)
+		rules.Constraints = append(rules.Constraints, service.Constraints...)
 		members = append(members, service.Name)
 		choices = append(choices, slices.Sorted(maps.Values(service.Present))...)
 	}
@@ -60,26 +69,27 @@ func (s Stack) nodeOf(g group) (string, error) {
 	leaving := slices.DeleteFunc(slices.Clone(choices), func(name string) bool { return !leaves(name) })
 	choices = slices.DeleteFunc(choices, leaves)
 	var drained []string
-	for _, n := range s.preferred(s.Data) {
+	for _, n := range s.preferredNodes(s.Data) {
 		if s.avoids(n.Name) {
 			drained = append(drained, n.Name)
 		} else {
 			choices = append(choices, n.Name)
 		}
 	}
+
 	for _, name := range slices.Concat(choices, leaving, drained) {
-		if slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == name && all.Allows(n) }) {
+		if slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == name && rules.Allows(n) }) {
 			return name, nil
 		}
 	}
 
-	if why == Local {
-		why += " (volumes, also those that an image declares, and folders of the server)"
+	if ties == Local {
+		ties += " (volumes, also those that an image declares, and folders of the server)"
 	}
-	return "", fmt.Errorf("%s needs one node for %s, but %s", why, strings.Join(members, ", "), s.whyNone(all.Constraints))
+	return "", fmt.Errorf("%s needs one node for %s, but %s", ties, strings.Join(members, ", "), s.explainNoNode(rules.Constraints))
 }
 
-// canLeave reports whether a node is drained, and a group doesn't need what it has there.
+// canLeave reports whether the named node is drained and the group is able to run without it.
 func (s Stack) canLeave(g group, name string) bool {
 	at := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == name })
 	if at < 0 || !slices.Contains(s.Drained, name) {
@@ -91,7 +101,7 @@ func (s Stack) canLeave(g group, name string) bool {
 		return true
 	case node.Online():
 		return !slices.ContainsFunc(g.services, func(service Service) bool { return service.Bound })
-	case node.Evacuated: // it is only maintained, and has later data than any backup
+	case node.Evacuated: // the node is only under maintenance, and its data is newer than any backup
 		return false
 	default:
 		return node.Status == app.NodeOffline && s.Restores

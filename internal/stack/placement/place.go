@@ -9,23 +9,26 @@ import (
 	"strings"
 )
 
-// Local is the tie of all services whose data is on one node. That node has all of a restore point, and of a backup.
+// Local is the tie (see Service.Ties) of all services whose data is stored on a single node. They share that node, so that it holds everything that
+// belongs to a restore point or a backup.
 const Local = "local data"
 
-// Service holds the facts that decide the nodes of a service.
+// Service holds the facts that determine on which nodes a service runs.
 type Service struct {
 	Rules
 	Name     string
 	Replicas int
-	// Ties names what the service has in common with others on its node, such as Local. All its replicas then run there.
+	// Ties names the node-local things that the service uses, such as Local. A service with ties runs all its replicas on one node, together with all
+	// services that share one of its ties.
 	Ties []string
-	// Present has the node of each replica that has an instance, by its key.
+	// Present maps the key of each replica that has an instance to its current node.
 	Present map[string]string
-	// Rebalances is set if its instances are replaced anyway, or move without downtime. Otherwise, a replica stays where it is allowed to.
+	// Rebalances is set if replicas may move just to be spread evenly, because their instances are replaced anyway or can move without downtime. Otherwise
+	// a replica stays on its node as long as the rules allow.
 	Rebalances bool
-	// Bound is set if a replica can't leave a drained node, because it needs what only that node has.
+	// Bound is set if the replicas can't leave a drained node, for example because they use a folder or a device of that node.
 	Bound bool
-	// KeepsNodes is set if a global service can get no address for a further node.
+	// KeepsNodes is set if a global service can't expand to more nodes, because no address can be allocated for them.
 	KeepsNodes bool
 }
 
@@ -33,24 +36,25 @@ type Service struct {
 type Stack struct {
 	Nodes    []Node
 	Services []Service
-	Pinned   string // the argument node, which takes the place of all rules
-	Data     string // the node that has the local volumes; empty for none
+	Pinned   string // the stack's `node` argument, which overrides all rules
+	Data     string // the node that currently holds the local volumes; empty if there is none
 
-	Drained  []string // a replica runs there only if it can't run elsewhere
-	Lost     []string // like Drained, but these are offline, and a replica without local data waits for them instead
-	Restores bool     // local data can start elsewhere without its drained node, from a backup
+	Drained  []string // nodes that get a replica only if it can't run anywhere else
+	Lost     []string // offline nodes that are avoided like Drained; see Placement.Waiting
+	Restores bool     // local data on an offline, drained node can be restored elsewhere from a backup
 }
 
-// avoids reports whether replicas have to leave a node.
+// avoids reports whether a node is drained or lost, so that replicas should leave it.
 func (s Stack) avoids(node string) bool {
 	return slices.Contains(s.Drained, node) || slices.Contains(s.Lost, node)
 }
 
-// Placement is the nodes of a stack.
+// Placement is the result of Place: the assignment of a stack's replicas to nodes.
 type Placement struct {
-	Data     string                       // the node for the local volumes
-	Replicas map[string]map[string]string // the node of each replica, by service and key. The key of a global replica is its node.
-	// Waiting is like Replicas, for those that can run only on a lost node.
+	Data string // the node for the local volumes
+	// Replicas holds the node of each replica, keyed by service and replica key. The key is the ordinal, or the node for a global service.
+	Replicas map[string]map[string]string
+	// Waiting has the same form as Replicas. It holds the replicas without ties that can only run on a lost node, and so wait for it to return.
 	Waiting map[string]map[string]string
 }
 
@@ -69,25 +73,27 @@ func (p Placement) ServicesOn(node string) (names []string) {
 	return names
 }
 
-// NodesOf returns the nodes of a service, each one once.
+// NodesOf returns the nodes of a service, sorted and without duplicates.
 func (p Placement) NodesOf(service string) []string {
 	return slices.Compact(slices.Sorted(maps.Values(p.Replicas[service])))
 }
 
-// Place returns the nodes of all replicas. It takes none from a node only because that is offline.
+// Place assigns a node to every replica. It first places the groups of services with ties, and then spreads the other services. It never moves a replica
+// only because its node is offline.
 func (s Stack) Place() (Placement, error) {
 	p := Placement{Data: s.Pinned, Replicas: map[string]map[string]string{}, Waiting: map[string]map[string]string{}}
 	if s.Pinned != "" {
 		if !slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == s.Pinned }) {
-			return p, fmt.Errorf("the cluster has no node %q. Set node to one of %s, or remove it to use all", s.Pinned, names(s.Nodes))
+			return p, fmt.Errorf("the cluster has no node %q. Set node to one of %s, or remove it to use all", s.Pinned, joinNames(s.Nodes))
 		}
 		for _, service := range s.Services {
 			p.Replicas[service.Name] = service.allOn(s.Pinned)
 		}
 		return p, nil
 	}
+
 	for _, g := range groupsOf(s.Services) {
-		node, err := s.nodeOf(g)
+		node, err := s.chooseNode(g)
 		if err != nil {
 			return p, err
 		}
@@ -98,9 +104,11 @@ func (s Stack) Place() (Placement, error) {
 			p.Data = node
 		}
 	}
-	if preferred := s.preferred(s.Data); p.Data == "" && len(preferred) > 0 {
+
+	if preferred := s.preferredNodes(s.Data); p.Data == "" && len(preferred) > 0 {
 		p.Data = preferred[0].Name
 	}
+
 	for _, service := range s.Services {
 		if p.Replicas[service.Name] != nil {
 			continue
@@ -117,6 +125,7 @@ func (s Stack) Place() (Placement, error) {
 	return p, s.checkArchitectures(p)
 }
 
+// allOn returns a map from replica key to node that puts all replicas of the service on one node.
 func (s Service) allOn(node string) map[string]string {
 	if s.Global {
 		return map[string]string{node: node}
@@ -128,9 +137,9 @@ func (s Service) allOn(node string) map[string]string {
 	return all
 }
 
-// preferred returns the nodes that are online: first the one with the data, so that a small stack depends on one node, then the manager, and
-// last those that are drained.
-func (s Stack) preferred(data string) []Node {
+// preferredNodes returns the online nodes in order of preference. The node with the data comes first, so that a small stack depends on only one node.
+// Managers come next, and drained nodes last.
+func (s Stack) preferredNodes(data string) []Node {
 	rank := func(n Node) int {
 		switch {
 		case s.avoids(n.Name):
@@ -147,21 +156,23 @@ func (s Stack) preferred(data string) []Node {
 	return online
 }
 
-// whyNone explains that no node that is online meets some constraints.
-func (s Stack) whyNone(constraints []Constraint) string {
+// explainNoNode returns the message for constraints that no online node meets.
+func (s Stack) explainNoNode(constraints []Constraint) string {
 	var texts []string
 	for _, c := range constraints {
 		texts = append(texts, c.String())
 	}
 	rules := strings.Join(slices.Compact(texts), ", ")
-	if meeting := slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return !(Rules{Constraints: constraints}).Allows(n) }); len(meeting) > 0 {
+
+	meeting := slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return !(Rules{Constraints: constraints}).Allows(n) })
+	if len(meeting) > 0 {
 		return fmt.Sprintf("only %s meets the constraints (%s), and is %s. Bring it back, or change them", meeting[0].Name, rules, meeting[0].Status)
 	}
 	return fmt.Sprintf("none of %s meets the constraints (%s). The manager is the node in the provider's manager_group, "+
-		"and `incus cluster set NODE user.NAME=VALUE` sets a label", names(s.Nodes), rules)
+		"and `incus cluster set NODE user.NAME=VALUE` sets a label", joinNames(s.Nodes), rules)
 }
 
-// checkArchitectures refuses replicas that would need two builds of an image. An update gets only one.
+// checkArchitectures rejects a placement on nodes with different CPU architectures, because an update uses only one build of each image.
 func (s Stack) checkArchitectures(p Placement) error {
 	used := slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return len(p.ServicesOn(n.Name)) == 0 })
 	for _, n := range used {
@@ -173,7 +184,7 @@ func (s Stack) checkArchitectures(p Placement) error {
 	return nil
 }
 
-func names(nodes []Node) string {
+func joinNames(nodes []Node) string {
 	var all []string
 	for _, n := range nodes {
 		all = append(all, n.Name)

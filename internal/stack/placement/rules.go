@@ -1,4 +1,4 @@
-// Package placement chooses the nodes for the replicas of a stack, without I/O.
+// Package placement chooses the cluster nodes for the replicas of a stack, following the placement rules of its Compose file. It does no I/O.
 package placement
 
 import (
@@ -11,14 +11,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// Node is a member of a cluster. Private state has it, so its JSON names never change.
+// Node is a server of an Incus cluster. It is stored in Terraform's private state, so its JSON names must not change.
 type Node struct {
 	Name         string            `json:"name"`
 	Status       app.NodeStatus    `json:"status"`
-	Evacuated    bool              `json:"evacuated,omitempty"` // also while it is offline
+	Evacuated    bool              `json:"evacuated,omitempty"` // stays set if the node also goes offline
 	Architecture string            `json:"architecture"`
 	Manager      bool              `json:"manager,omitempty"`
-	Labels       map[string]string `json:"labels,omitempty"` // its user.* keys, without that prefix
+	Labels       map[string]string `json:"labels,omitempty"` // the node's user.* config keys, without that prefix
 }
 
 // Online reports whether a node can get new instances.
@@ -26,9 +26,9 @@ func (n Node) Online() bool { return n.Status == app.NodeOnline }
 
 // Rules hold a Compose file's constraints on the nodes of a service.
 type Rules struct {
-	Global      bool // one replica on each node
+	Global      bool // run one replica on each node
 	Constraints []Constraint
-	MaxPerNode  int // 0 for any number
+	MaxPerNode  int // the maximum number of replicas per node; 0 means no limit
 }
 
 // Constraint is an element of deploy.placement.constraints.
@@ -42,11 +42,11 @@ const labelPrefix = "node.labels."
 
 var (
 	constraintPattern = regexp.MustCompile(`^\s*([\w.-]+)\s*(==|!=)\s*(\S.*?)\s*$`)
-	// architectures has the names of Go, which Docker also accepts.
+	// architectures maps Go's architecture names, which Docker also accepts, to those that Incus reports.
 	architectures = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
 )
 
-// ParseConstraint reads a constraint as Docker Swarm does.
+// ParseConstraint parses a constraint in the syntax of Docker Swarm, such as "node.role == manager".
 func ParseConstraint(text string) (Constraint, error) {
 	parts := constraintPattern.FindStringSubmatch(text)
 	if parts == nil {
@@ -62,6 +62,7 @@ func ParseConstraint(text string) (Constraint, error) {
 	return c, nil
 }
 
+// valueOf returns the node's value for the constraint's key, and whether the key is supported.
 func (c Constraint) valueOf(n Node) (value string, known bool) {
 	switch c.Key {
 	case "node.hostname", "node.id":
@@ -90,7 +91,8 @@ func (c Constraint) Allows(n Node) bool {
 	return strings.EqualFold(have, want) == (c.Operator == "==")
 }
 
-// Pin returns the constraint that names the one node of a service. A label is none, because other nodes can get it.
+// Pin returns the constraint that pins a service to one node, by name or by the manager role, and reports whether there is one. A label doesn't pin a
+// service, because other nodes can be given the same label. A global service is never pinned.
 func (r Rules) Pin() (Constraint, bool) {
 	for _, c := range r.Constraints {
 		isManager := c.Key == "node.role" && c.Allows(Node{Manager: true})

@@ -8,27 +8,31 @@ import (
 	"strconv"
 )
 
-// spreading places the replicas of a service without ties.
-type spreading struct {
+// spreader distributes the replicas of one service that doesn't have to share a node with others (see Service.Ties).
+type spreader struct {
 	Stack
-	service Service
-	open    []Node            // they are online, allowed and not drained
-	placed  map[string]string // the node of each replica
-	counts  map[string]int    // by node
+	service  Service
+	eligible []Node            // the nodes that are online, meet the constraints, and are not drained
+	placed   map[string]string // the result so far: the node of each replica, keyed by replica key
+	counts   map[string]int    // the number of placed replicas, keyed by node
 }
 
+// spread returns the node of each replica of a service, keyed by replica key. data is the node with the stack's local data, which is preferred.
 func (s Stack) spread(service Service, data string) (map[string]string, error) {
-	r := spreading{Stack: s, service: service, placed: map[string]string{}, counts: map[string]int{}}
-	allowed := slices.DeleteFunc(s.preferred(data), func(n Node) bool { return !service.Allows(n) })
-	r.open = slices.DeleteFunc(slices.Clone(allowed), func(n Node) bool { return s.avoids(n.Name) })
+	r := spreader{Stack: s, service: service, placed: map[string]string{}, counts: map[string]int{}}
+	allowed := slices.DeleteFunc(s.preferredNodes(data), func(n Node) bool { return !service.Allows(n) })
+	r.eligible = slices.DeleteFunc(slices.Clone(allowed), func(n Node) bool { return s.avoids(n.Name) })
 	lost := slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return !slices.Contains(s.Lost, n.Name) || !service.Allows(n) })
 
+	// Replicas stay on an offline node unless it is drained or lost, and stay on a drained or lost node if they are bound to it.
 	r.keep(func(n Node) bool { return (!n.Online() && !s.avoids(n.Name)) || (service.Bound && s.avoids(n.Name)) })
-	r.keepOnOpen()
+	r.keepOnEligible()
 	if !service.KeepsNodes || len(r.placed) == 0 {
-		r.fill(r.open)
+		r.fill(r.eligible)
 	}
-	if !service.Global || len(r.placed) == 0 { // what fits nowhere else
+
+	// As a last resort, use drained and lost nodes for the replicas that fit nowhere else.
+	if !service.Global || len(r.placed) == 0 {
 		r.keep(func(n Node) bool { return s.avoids(n.Name) })
 		r.fill(allowed)
 		r.fill(lost)
@@ -36,34 +40,34 @@ func (s Stack) spread(service Service, data string) (map[string]string, error) {
 
 	switch {
 	case len(r.placed) == 0:
-		return nil, fmt.Errorf("has no node: %s", s.whyNone(service.Constraints))
+		return nil, fmt.Errorf("has no node: %s", s.explainNoNode(service.Constraints))
 	case !service.Global && len(r.placed) < service.Replicas:
 		return nil, fmt.Errorf("has %d replicas, but only %d fit on the nodes that are online and that it may use (%s). "+
-			"Lower replicas, or raise max_replicas_per_node", service.Replicas, len(r.placed), cmp.Or(names(allowed), "none"))
+			"Lower replicas, or raise max_replicas_per_node", service.Replicas, len(r.placed), cmp.Or(joinNames(allowed), "none"))
 	}
 	return r.placed, nil
 }
 
-// present returns the replicas on a node that have no place yet.
-func (r spreading) present(node string) []string {
+// unplacedOn returns the keys of the replicas that currently run on a node and have not been placed yet.
+func (r spreader) unplacedOn(node string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.service.allOn(node))), func(key string) bool {
 		return r.service.Present[key] != node || r.placed[key] != ""
 	})
 }
 
-func (r spreading) put(key, node string) {
+func (r spreader) put(key, node string) {
 	r.placed[key] = node
 	r.counts[node]++
 }
 
-func (r spreading) isFull(n Node) bool {
+func (r spreader) isFull(n Node) bool {
 	return r.service.MaxPerNode > 0 && r.counts[n.Name] >= r.service.MaxPerNode
 }
 
-// keep leaves the replicas on some nodes where they are.
-func (r spreading) keep(on func(Node) bool) {
+// keep places replicas on their current node, if the function on selects that node and the service's rules still allow it.
+func (r spreader) keep(on func(Node) bool) {
 	for _, n := range r.Nodes {
-		for _, key := range r.present(n.Name) {
+		for _, key := range r.unplacedOn(n.Name) {
 			if on(n) && r.service.Allows(n) && (!n.Online() || !r.isFull(n)) {
 				r.put(key, n.Name)
 			}
@@ -71,30 +75,30 @@ func (r spreading) keep(on func(Node) bool) {
 	}
 }
 
-// keepOnOpen is keep for the open nodes. If the service rebalances, each keeps only its share.
-func (r spreading) keepOnOpen() {
-	if len(r.open) == 0 {
+// keepOnEligible places replicas on their current node if that node is eligible. If the service rebalances, each node keeps only its even share.
+func (r spreader) keepOnEligible() {
+	if len(r.eligible) == 0 {
 		return
 	}
 	rest := r.service.Replicas - len(r.placed)
-	share, larger := rest/len(r.open), rest%len(r.open)
+	share, remainder := rest/len(r.eligible), rest%len(r.eligible) // remainder nodes may keep one replica more than their share
 
-	for _, n := range r.open {
-		for _, key := range r.present(n.Name) {
+	for _, n := range r.eligible {
+		for _, key := range r.unplacedOn(n.Name) {
 			switch limited := r.service.Rebalances && !r.service.Global; {
 			case r.isFull(n):
 			case !limited || r.counts[n.Name] < share:
 				r.put(key, n.Name)
-			case r.counts[n.Name] == share && larger > 0:
+			case r.counts[n.Name] == share && remainder > 0:
 				r.put(key, n.Name)
-				larger--
+				remainder--
 			}
 		}
 	}
 }
 
-// fill gives the replicas without a place the nodes that have the fewest.
-func (r spreading) fill(nodes []Node) {
+// fill places each remaining replica on the node that has the fewest replicas and isn't full. A global service gets a replica on each of the nodes.
+func (r spreader) fill(nodes []Node) {
 	if r.service.Global {
 		for _, n := range nodes {
 			r.placed[n.Name] = n.Name
