@@ -1,4 +1,5 @@
-// Package traefik turns the labels of services into the configuration of Traefik's file provider, as Docker's provider of Traefik 3.7 reads them.
+// Package traefik translates the Traefik labels of Compose services into a configuration for Traefik's file provider. It interprets the labels as the
+// Docker provider of Traefik 3.7 does.
 package traefik
 
 import (
@@ -11,10 +12,10 @@ import (
 	"strings"
 )
 
-// Config returns the content of a YAML file. It translates all labels or none, so that no route loses a middleware. With exposedByDefault,
-// services with labels of Traefik need no traefik.enable.
+// Config returns the content of the configuration file, as JSON, which is also valid YAML. It fails if any label can't be translated, because a route must
+// never lose a middleware. If exposedByDefault is set, a service that has Traefik labels doesn't need traefik.enable.
 func Config(services []Service, exposedByDefault bool) (string, error) {
-	all := merged{root: &node{option: options()}, owners: map[string]string{}}
+	all := mergedConfig{root: &node{option: options()}, owners: map[string]string{}}
 	var errs []error
 	unknown := false
 	for _, s := range services {
@@ -26,29 +27,32 @@ func Config(services []Service, exposedByDefault bool) (string, error) {
 			}
 		}
 	}
-	switch err := errors.Join(append(errs, all.checkShadows())...); {
+
+	switch err := errors.Join(append(errs, all.checkNameCollisions())...); {
 	case err != nil:
 		return "", err
 	case unknown:
 		return "", ErrUnknown
-	case len(all.root.below) == 0:
+	case len(all.root.children) == 0:
 		return "{}\n", nil
 	}
-	text, err := json.MarshalIndent(all.root.plain(), "", "  ")
-	return strings.ReplaceAll(string(text), "{{", `{\u007b`) + "\n", err // Traefik reads the file as a Go template
+
+	text, err := json.MarshalIndent(all.root.toJSON(), "", "  ")
+	return strings.ReplaceAll(string(text), "{{", `{\u007b`) + "\n", err // escape "{{", because Traefik reads the file as a Go template
 }
 
-// String returns how messages name the service.
+// String describes the service for messages.
 func (s Service) String() string { return fmt.Sprintf("service %q of stack %q", s.Name, s.Stack) }
 
-// merged is the configuration of several services.
-type merged struct {
+// mergedConfig combines the configurations of several services. A "part" of it is one of Traefik's routers, middlewares or services.
+type mergedConfig struct {
 	root     *node
-	owners   map[string]string // the service that defines a part such as "http.routers.web"
-	fromFile []string          // the parts that labels name with @file, which other files define
+	owners   map[string]string // the Compose service that defines each part, keyed by a path such as "http.routers.web"
+	fromFile []string          // the paths of the parts that labels refer to with @file, which other files must define
 }
 
-func (m *merged) add(s Service, exposedByDefault bool) []error {
+// add translates the labels of a service and merges the result into m. It ignores a service that is not enabled for Traefik.
+func (m *mergedConfig) add(s Service, exposedByDefault bool) []error {
 	enabled, err := s.enabled(exposedByDefault)
 	if err != nil {
 		return []error{err}
@@ -56,15 +60,17 @@ func (m *merged) add(s Service, exposedByDefault bool) []error {
 	if !enabled {
 		return nil
 	}
+
 	own, errs := parse(s.Labels)
 	if len(errs) > 0 {
 		return errs
 	}
-	m.fromFile = append(m.fromFile, namedInFiles(s.Labels)...)
-	if errs := s.complete(own); len(errs) > 0 {
+	m.fromFile = append(m.fromFile, fileReferences(s.Labels)...)
+	if errs := s.addDefaults(own); len(errs) > 0 {
 		return errs
 	}
-	for _, protocol := range slices.Sorted(maps.Keys(own.below)) {
+
+	for _, protocol := range slices.Sorted(maps.Keys(own.children)) {
 		for _, kind := range slices.Sorted(maps.Keys(own.get(protocol))) {
 			section := m.root.child(protocol).child(kind)
 			parts := own.get(protocol, kind)
@@ -80,29 +86,31 @@ func (m *merged) add(s Service, exposedByDefault bool) []error {
 	return errs
 }
 
-// merge adds a router, a middleware or a service. It reports false if another one has that name. Services may differ in their servers.
+// merge adds a part to the section n. It reports false if the section has a different part of the same name. As an exception, two Traefik services that
+// differ only in their servers are combined into one that balances over all of them.
 func (n *node) merge(name string, part *node) bool {
-	have := n.below[name]
+	have := n.children[name]
 	if have == nil {
-		if n.below == nil {
-			n.below = map[string]*node{}
+		if n.children == nil {
+			n.children = map[string]*node{}
 		}
-		n.below[name] = part
+		n.children[name] = part
 		return true
 	}
+
 	if servers := have.get("loadBalancer", "servers"); servers != nil {
 		servers[fmt.Sprintf("[%d]", len(servers))] = part.get("loadBalancer", "servers")["[0]"]
 		part.get("loadBalancer")["servers"] = have.get("loadBalancer")["servers"]
 	}
-	return reflect.DeepEqual(have.plain(), part.plain())
+	return reflect.DeepEqual(have.toJSON(), part.toJSON())
 }
 
-// namedInFiles returns the middlewares and services that labels name with @file, such as "http.middlewares.auth".
-func namedInFiles(labels map[string]*string) (paths []string) {
+// fileReferences returns the paths of the middlewares and services that labels refer to with @file, such as "http.middlewares.auth".
+func fileReferences(labels map[string]*string) (paths []string) {
 	for label, value := range labels {
 		parts := strings.Split(strings.ToLower(label), ".")
 		kind := map[string]string{"middlewares": "middlewares", "service": "services"}[parts[len(parts)-1]]
-		if kind == "" || value == nil || len(parts) < 3 || !mayBeOurs(label) {
+		if kind == "" || value == nil || len(parts) < 3 || !mayBeTraefikLabel(label) {
 			continue
 		}
 		for reference := range strings.SplitSeq(*value, ",") {
@@ -114,8 +122,9 @@ func namedInFiles(labels map[string]*string) (paths []string) {
 	return paths
 }
 
-// checkShadows refuses a part that would take the place of one in another file. With Docker, the two had different providers.
-func (m *merged) checkShadows() error {
+// checkNameCollisions rejects a part that has the same name as a part in another file. Under Docker the two were distinct (NAME@docker and NAME@file), but
+// now both belong to the file provider, and one would replace the other.
+func (m *mergedConfig) checkNameCollisions() error {
 	var errs []error
 	for _, path := range slices.Compact(slices.Sorted(slices.Values(m.fromFile))) {
 		if owner := m.owners[path]; owner != "" {

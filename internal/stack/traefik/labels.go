@@ -11,40 +11,43 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/listing"
 )
 
-// node is a part of the configuration. Labels and files share Traefik's parser, so all values can stay text.
+// This file parses labels such as traefik.http.routers.web.rule into a tree that has the structure of Traefik's configuration file.
+
+// node is an element of the configuration tree. All values stay strings, which works because Traefik uses the same parser for labels and files.
 type node struct {
-	option *option
-	value  string
-	below  map[string]*node
+	option   *option // the schema of this node
+	value    string
+	children map[string]*node
 }
 
-// child returns the node with a name, and creates it if necessary. As in Traefik, the first spelling of a name counts.
+// child returns the child with the given name, and creates it if necessary. As in Traefik, names are case-insensitive and the first spelling wins.
 func (n *node) child(name string) *node {
-	for other, found := range n.below {
+	for other, found := range n.children {
 		if strings.EqualFold(other, name) {
 			return found
 		}
 	}
-	if n.below == nil {
-		n.below = map[string]*node{}
+	if n.children == nil {
+		n.children = map[string]*node{}
 	}
 	o, _ := n.option.find(name)
-	n.below[name] = &node{option: o}
-	return n.below[name]
+	n.children[name] = &node{option: o}
+	return n.children[name]
 }
 
-// get returns the nodes below a path; nil if there are none.
+// get returns the children of the node at the given path below n, or nil if there is no such node.
 func (n *node) get(path ...string) map[string]*node {
 	for _, name := range path {
-		n = n.below[name]
+		n = n.children[name]
 		if n == nil {
 			return nil
 		}
 	}
-	return n.below
+	return n.children
 }
 
-// set adds a label, without "traefik." at its beginning.
+// set stores the value of a label in the tree. label must not include the prefix "traefik.". References to NAME@docker and NAME@swarm are changed to
+// NAME@file.
 func (n *node) set(label, value string) error {
 	for part := range strings.SplitSeq(strings.ReplaceAll(label, "[", ".["), ".") {
 		o, name := n.option.find(part)
@@ -55,21 +58,21 @@ func (n *node) set(label, value string) error {
 	}
 	n.value = value
 	if n.isReference() {
-		n.value = ofDocker.ReplaceAllString(value, "@file")
+		n.value = dockerReference.ReplaceAllString(value, "@file")
 	}
 	return n.option.check(value)
 }
 
-var ofDocker = regexp.MustCompile(`@(docker|swarm)\b`)
+var dockerReference = regexp.MustCompile(`@(docker|swarm)\b`)
 
-// isReference reports whether the value has the names of other parts of the configuration.
+// isReference reports whether the node's value refers to middlewares or a service by name.
 func (n *node) isReference() bool {
 	return slices.Contains([]string{"middlewares", "service"}, n.option.name)
 }
 
-// plain returns the node as JSON has it.
-func (n *node) plain() any {
-	names := slices.Sorted(maps.Keys(n.below))
+// toJSON converts the node to the strings, slices and maps that encode it in JSON.
+func (n *node) toJSON() any {
+	names := slices.Sorted(maps.Keys(n.children))
 	switch isSwitch := n.option.kind == "switch"; {
 	case isSwitch && n.value != "" && !strings.EqualFold(n.value, "true"):
 		return "false"
@@ -78,37 +81,40 @@ func (n *node) plain() any {
 	case len(names) > 0 && isIndex(names[0]):
 		var list []any
 		for _, name := range names {
-			list = append(list, n.below[name].plain())
+			list = append(list, n.children[name].toJSON())
 		}
 		return list
 	}
 	object := map[string]any{}
-	for name, child := range n.below {
-		object[name] = child.plain()
+	for name, child := range n.children {
+		object[name] = child.toJSON()
 	}
 	return object
 }
 
 const prefix = "traefik."
 
-// ofProvider matches the labels that tell Docker's provider how to find a container.
-var ofProvider = regexp.MustCompile(`(?i)^traefik\.(enable|(docker|swarm)\.(network|allownonrunning|lbswarm))$`)
+// dockerProviderLabel matches the labels that only tell Traefik's Docker provider whether and how to reach a container. They are not translated.
+var dockerProviderLabel = regexp.MustCompile(`(?i)^traefik\.(enable|(docker|swarm)\.(network|allownonrunning|lbswarm))$`)
 
-// mayBeOurs reports whether a label may be one of Traefik's. A variable may stand for any part of its name.
-func mayBeOurs(label string) bool {
-	known, _, hidden := strings.Cut(strings.ToLower(label), "$")
-	return strings.HasPrefix(known, prefix) || (hidden && strings.HasPrefix(prefix, known)) || label == listing.LabelFile
+// mayBeTraefikLabel reports whether a label may be meant for Traefik. The name may contain an unexpanded variable ("$"), which could expand to anything.
+// listing.LabelFile counts too, because the file may contain Traefik labels.
+func mayBeTraefikLabel(label string) bool {
+	known, _, hasVariable := strings.Cut(strings.ToLower(label), "$")
+	return strings.HasPrefix(known, prefix) || (hasVariable && strings.HasPrefix(prefix, known)) || label == listing.LabelFile
 }
 
 var (
-	// publicOption matches the labels whose whole value is names, ports, addresses or switches.
+	// publicOption matches the labels whose value consists only of names, ports, addresses or switches, and so is not secret.
 	publicOption = regexp.MustCompile(`(?i)\.(enable|network|entrypoints|middlewares|service|priority|tls|certresolver|options|main|sans|passthrough|` +
 		`port|scheme|serverstransport|passhostheader|permanent|sourcerange|sslhost|allowedhosts|stsseconds|average|burst)(\[\d+\])?$`)
 	// hostPart matches the hosts in a rule or a URL.
 	hostPart = regexp.MustCompile("(?i)\\b(Host(SNI)?(Regexp)?|ClientIP)\\((\\s*(`[^`]*`|\"[^\"]*\")\\s*,?)+\\)|://[^/?#@\\s]*([/?#\\s]|$)")
 )
 
-// OnlyRoutes reports whether a label is one of Traefik's, and has a text only where no secret can be: in its name, as a host, or as a plain option.
+// OnlyRoutes reports whether text, the value of a variable that may be private, is used in a Traefik label only for routing, so that the label is safe to
+// show. That is the case if text occurs only in the label's name, in a host name, or in an option that holds no secrets. It returns false for labels that
+// are not Traefik's.
 func OnlyRoutes(label, value, text string) bool {
 	if !strings.HasPrefix(strings.ToLower(label), prefix) {
 		return false
@@ -126,14 +132,14 @@ var errWithheld = errors.New("has a value from secrets_wo or an env file, which 
 	`If it is a domain or a port from an env file, the stack's next change shows it: set follow_tags_retry = "labels" there. ` +
 	"Otherwise set that variable in the stack's `variables`, which are in the state. Give passwords to Traefik in a usersfile")
 
-// parse returns what the labels of a service say, and an error for each label that can't be translated.
+// parse builds the configuration tree from the labels of one service. It returns an error for each label that can't be translated.
 func parse(labels map[string]*string) (*node, []error) {
 	root := &node{option: options()}
 	var errs []error
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
 		var err error
 		switch value := labels[label]; {
-		case !mayBeOurs(label), ofProvider.MatchString(label):
+		case !mayBeTraefikLabel(label), dockerProviderLabel.MatchString(label):
 		case label == listing.LabelFile:
 			err = errors.New("is not read, and may have a middleware. Move its lines to labels")
 		case value == nil:

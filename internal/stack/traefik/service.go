@@ -12,12 +12,14 @@ import (
 	"unicode"
 )
 
-// Service is a service of a stack.
+// This file adds the defaults that Traefik's Docker provider derives from a container, such as its address and port, which the file provider can't know.
+
+// Service is a Compose service of a stack, as opposed to a service in Traefik's configuration.
 type Service struct {
 	Stack, Name string
-	Host        string             // the name under which Traefik reaches it
-	Port        int                // its lowest port; 0 for none, or UnknownPort
-	Labels      map[string]*string // nil for a value that the stack withholds
+	Host        string             // the host name at which Traefik reaches the service
+	Port        int                // the lowest exposed port; 0 if there is none, or UnknownPort
+	Labels      map[string]*string // a value is nil if the stack withholds it because it may be secret
 }
 
 // UnknownPort is the Port of a service whose image has yet to be read.
@@ -41,7 +43,7 @@ func (s Service) enabled(byDefault bool) (bool, error) {
 		}
 		return on, nil
 	}
-	return byDefault && slices.ContainsFunc(slices.Collect(maps.Keys(s.Labels)), mayBeOurs), nil
+	return byDefault && slices.ContainsFunc(slices.Collect(maps.Keys(s.Labels)), mayBeTraefikLabel), nil
 }
 
 // defaultName returns the name that Docker's provider gives a router or a service if the labels have none.
@@ -50,8 +52,8 @@ func (s Service) defaultName() string {
 	return strings.Join(strings.FieldsFunc(s.Name+"_"+s.Stack, separates), "-")
 }
 
-// complete adds what Docker's provider would: servers, and default services, routers and rules.
-func (s Service) complete(root *node) (errs []error) {
+// addDefaults completes the parsed labels as the Docker provider would: it adds the servers, and a default service, router and rule if they are missing.
+func (s Service) addDefaults(root *node) (errs []error) {
 	var protocols []string
 	for _, protocol := range []string{"tcp", "udp"} {
 		if len(root.get(protocol, "routers"))+len(root.get(protocol, "services")) > 0 {
@@ -61,17 +63,19 @@ func (s Service) complete(root *node) (errs []error) {
 	if len(protocols) == 0 || len(root.get("http")) > 0 {
 		protocols = append(protocols, "http")
 	}
+
 	for _, protocol := range protocols {
 		services := root.child(protocol).child("services")
-		if len(services.below) == 0 {
+		if len(services.children) == 0 {
 			services.child(s.defaultName())
 		}
-		names := slices.Sorted(maps.Keys(services.below))
+		names := slices.Sorted(maps.Keys(services.children))
 		for _, name := range names {
-			if err := s.addServer(protocol, services.below[name].child("loadBalancer")); err != nil {
+			if err := s.addServer(protocol, services.children[name].child("loadBalancer")); err != nil {
 				errs = append(errs, fmt.Errorf("traefik.%s.services.%s.loadbalancer.server.port %w", protocol, name, err))
 			}
 		}
+
 		if protocol == "http" && len(root.get(protocol, "routers")) == 0 && len(names) == 1 {
 			root.child(protocol).child("routers").child(s.defaultName())
 		}
@@ -85,6 +89,7 @@ func (s Service) complete(root *node) (errs []error) {
 	return errs
 }
 
+// completeRouter gives a router its default rule and service. services holds the names of the Traefik services that the same labels define.
 func (s Service) completeRouter(protocol string, router *node, services []string) error {
 	if protocol == "tcp" && router.child("rule").value == "" {
 		return errors.New("rule is missing. Add it")
@@ -92,6 +97,7 @@ func (s Service) completeRouter(protocol string, router *node, services []string
 	if protocol == "http" && router.child("rule").value == "" {
 		router.child("rule").value = "Host(`" + s.defaultName() + "`)"
 	}
+
 	service := router.child("service")
 	if service.value == "" && len(services) > 1 {
 		return fmt.Errorf("service is missing. Set it to one of %s", strings.Join(services, ", "))
@@ -100,24 +106,27 @@ func (s Service) completeRouter(protocol string, router *node, services []string
 	return nil
 }
 
-// addServer turns the server of the labels into the list that a file has.
+// addServer replaces a load balancer's "server" (the form in labels, with a port and a scheme) with "servers" (the form in files, a list of URLs or
+// addresses). The caller prefixes an error with the name of the port label.
 func (s Service) addServer(protocol string, balancer *node) error {
 	server := balancer.child("server")
-	delete(balancer.below, "server")
-	balancer.below["servers"] = &node{option: &option{}, below: map[string]*node{"[0]": server}}
+	delete(balancer.children, "server")
+	balancer.children["servers"] = &node{option: &option{}, children: map[string]*node{"[0]": server}}
+
 	take := func(name string) string {
-		found := cmp.Or(server.below[name], &node{})
-		delete(server.below, name)
+		found := cmp.Or(server.children[name], &node{})
+		delete(server.children, name)
 		return found.value
 	}
 	port := take("port")
 	scheme := take("scheme")
-	if url := server.below["url"]; url != nil && url.value != "" {
+	if url := server.children["url"]; url != nil && url.value != "" {
 		if port+scheme != "" {
 			return errors.New("and scheme can't be set beside url. Remove them")
 		}
 		return nil
 	}
+
 	switch {
 	case port != "":
 	case s.Port == UnknownPort:
@@ -127,14 +136,15 @@ func (s Service) addServer(protocol string, balancer *node) error {
 	default:
 		port = strconv.Itoa(s.Port)
 	}
+
 	address := net.JoinHostPort(s.Host, port)
 	if protocol == "http" {
 		server.child("url").value = cmp.Or(scheme, "http") + "://" + address
 		return nil
 	}
-	if server.below == nil {
-		server.below = map[string]*node{}
+	if server.children == nil {
+		server.children = map[string]*node{}
 	}
-	server.below["address"] = &node{option: &option{}, value: address}
+	server.children["address"] = &node{option: &option{}, value: address}
 	return nil
 }
