@@ -10,13 +10,16 @@ import (
 	"time"
 )
 
-// headStart is how long an address is tried alone. A firewall that drops packets would otherwise cost dialTimeout for each address.
-const headStart = time.Second
+// This file connects to a server that has several addresses, by trying them in parallel with staggered starts.
 
-// addresses are the hosts and ports of one server.
+// dialStagger is how long one address is tried before the next attempt starts in parallel. Without it, a firewall that drops packets would cost a full
+// dialTimeout for each address.
+const dialStagger = time.Second
+
+// addresses holds the alternative addresses of one server, each as host:port.
 type addresses struct {
 	all     []string
-	working atomic.Int64 // index of the address that answered last
+	working atomic.Int64 // index of the address that connected most recently
 }
 
 func newAddresses(first endpoint, fallbacks []string) (*addresses, error) {
@@ -34,19 +37,20 @@ func newAddresses(first endpoint, fallbacks []string) (*addresses, error) {
 	return a, nil
 }
 
-// dialed is the outcome for one address.
-type dialed struct {
+// dialResult is the result of connecting to one address.
+type dialResult struct {
 	index int
 	conn  net.Conn
 	err   error
 }
 
-// dial returns the first connection that succeeds. It begins with the address that answered last, and adds the next one after each
-// failure or headStart.
+// dial returns the first connection that succeeds. It starts with the address that connected most recently, and adds the next address whenever an attempt
+// fails or dialStagger has passed.
 func (a *addresses) dial(ctx context.Context, connect func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	outcomes := make(chan dialed, len(a.all))
+
+	outcomes := make(chan dialResult, len(a.all))
 	first := int(a.working.Load())
 	var failures []error
 	for started := 0; len(failures) < len(a.all); {
@@ -55,9 +59,10 @@ func (a *addresses) dial(ctx context.Context, connect func(context.Context, stri
 			started++
 			go func() {
 				conn, err := connect(ctx, a.all[index])
-				outcomes <- dialed{index, conn, err}
+				outcomes <- dialResult{index, conn, err}
 			}()
 		}
+
 		select {
 		case got := <-outcomes:
 			if got.err == nil {
@@ -66,14 +71,14 @@ func (a *addresses) dial(ctx context.Context, connect func(context.Context, stri
 				return got.conn, nil
 			}
 			failures = append(failures, got.err)
-		case <-time.After(headStart):
+		case <-time.After(dialStagger):
 		}
 	}
 	return nil, errors.Join(failures...)
 }
 
-// closeLate closes the connections that succeed after another one.
-func closeLate(outcomes <-chan dialed, pending int) {
+// closeLate waits for the pending attempts, and closes the connections that they still establish.
+func closeLate(outcomes <-chan dialResult, pending int) {
 	for range pending {
 		if late := <-outcomes; late.err == nil {
 			_ = late.conn.Close()

@@ -15,15 +15,16 @@ import (
 // Window is the size of a terminal.
 type Window struct{ Width, Height int }
 
-// Console is the user's end of a command.
+// Console holds the user's input and output streams for an interactive command.
 type Console struct {
-	In       io.Reader // a read may outlast the command
+	In       io.Reader // a pending Read may continue after the command has ended
 	Out, Err io.Writer
-	// Window returns the present size. If it is set, the command gets a terminal, and all output goes to Out.
+	// Window returns the current terminal size. If it is set, the command gets a terminal, and all output goes to Out.
 	Window func() Window
 }
 
-// AttachInstance is ExecInstance for a command with which a user talks. It returns the exit code, also with ErrCommandNotFound.
+// AttachInstance runs an interactive command in an instance, connected to console, and returns its exit code. The exit code is also valid if the error is
+// ErrCommandNotFound.
 func (c *Client) AttachInstance(ctx context.Context, name string, post ExecPost, console Console) (int, error) {
 	outputs := map[string]io.Writer{"1": console.Out, "2": console.Err}
 	if console.Window != nil {
@@ -40,7 +41,7 @@ func (c *Client) AttachInstance(ctx context.Context, name string, post ExecPost,
 	go streams.feed(console.In)
 	go streams.drain("control")
 	if console.Window != nil {
-		go streams.followWindow(post.terminal, console.Window)
+		go streams.forwardResizes(post.terminal, console.Window)
 	}
 
 	var copies errgroup.Group
@@ -63,7 +64,7 @@ func (c *Client) AttachInstance(ctx context.Context, name string, post ExecPost,
 		return 0, <-failures
 	case err != nil:
 		return 0, cutOff(ctx, op, err)
-	case console.Window != nil: // Incus 7.0.2 ends the operation only after the terminal's input
+	case console.Window != nil: // Incus 7.0.2 only ends the operation once the terminal's input is closed
 		_ = streams.sockets["0"].CloseNow()
 	}
 
@@ -71,17 +72,17 @@ func (c *Client) AttachInstance(ctx context.Context, name string, post ExecPost,
 	if errors.Is(err, ErrCommandNotFound) {
 		var ended struct{ Return int }
 		state, _ := op.peek(ctx)
-		_ = json.Unmarshal(state.Metadata, &ended) // the error tells enough
+		_ = json.Unmarshal(state.Metadata, &ended) // on failure, err alone is informative enough
 		code = ended.Return
 	}
 	return code, err
 }
 
-// followWindow polls, because Windows has no signal for a new size.
-func (s *execStreams) followWindow(last Window, present func() Window) {
+// forwardResizes sends changes of the terminal size to the command. It polls the size, because Windows has no signal for a resize.
+func (s *execStreams) forwardResizes(last Window, currentSize func() Window) {
 	for s.reading.Err() == nil {
 		pauseUntil(s.reading, time.Now().Add(200*time.Millisecond))
-		now := present()
+		now := currentSize()
 		if now == last {
 			continue
 		}

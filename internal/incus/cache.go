@@ -26,7 +26,7 @@ type uncachedKey struct{}
 
 // cache is the memory of all plans of a process.
 type cache struct {
-	memory memory
+	memory responseCache
 
 	mu      sync.Mutex
 	readers int
@@ -38,7 +38,7 @@ func (c *cache) use(now func() time.Time) (done func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.readers == 0 && now().Sub(c.used) >= idleTime {
-		c.memory.forget(everything)
+		c.memory.invalidate(everything)
 	}
 	c.readers++
 

@@ -6,11 +6,11 @@ import (
 	"net/url"
 )
 
-// Certificate is a client that the server trusts.
+// Certificate is a client certificate in the server's trust store.
 type Certificate struct {
 	Name        string   `json:"name"`
 	Type        string   `json:"type"`
-	Certificate string   `json:"certificate"` // for a new one: DER in base64
+	Certificate string   `json:"certificate"` // base64-encoded DER when creating a certificate
 	Fingerprint string   `json:"fingerprint,omitempty"`
 	Restricted  bool     `json:"restricted"`
 	Projects    []string `json:"projects"`
@@ -22,12 +22,12 @@ func (c *Client) GetCertificates(ctx context.Context) (all []Certificate, err er
 	return all, err
 }
 
-// CreateCertificate makes the server trust a client. A restricted client can't do that.
+// CreateCertificate adds a certificate to the trust store. A restricted client is not allowed to do that.
 func (c *Client) CreateCertificate(ctx context.Context, certificate Certificate) error {
 	return c.write(ctx, call{method: http.MethodPost, path: apiPath("certificates"), body: certificate, global: true})
 }
 
-// DeleteCertificate ends the trust in a client.
+// DeleteCertificate removes a certificate from the trust store.
 func (c *Client) DeleteCertificate(ctx context.Context, fingerprint string) error {
 	return c.write(ctx, call{method: http.MethodDelete, path: apiPath("certificates", fingerprint), global: true})
 }

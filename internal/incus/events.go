@@ -9,11 +9,11 @@ import (
 	"github.com/coder/websocket"
 )
 
-// Connected is the action with which WatchLifecycle begins. Events from before it are lost.
+// Connected is a pseudo-action that WatchLifecycle reports first, as soon as it is connected. Earlier events are not delivered.
 const Connected = "connected"
 
-// WatchLifecycle passes on the action of each event in the project, such as "instance-started", until the connection ends.
-func (c *Client) WatchLifecycle(ctx context.Context, hear func(action string)) error {
+// WatchLifecycle calls onEvent with the action of each lifecycle event in the project, such as "instance-started". It blocks until the connection ends.
+func (c *Client) WatchLifecycle(ctx context.Context, onEvent func(action string)) error {
 	k := call{method: http.MethodGet, path: apiPath("events"), query: url.Values{"type": {"lifecycle"}}}
 	header := http.Header{}
 	c.authorize(header)
@@ -24,7 +24,7 @@ func (c *Client) WatchLifecycle(ctx context.Context, hear func(action string)) e
 	}
 	defer func() { _ = socket.CloseNow() }()
 
-	hear(Connected)
+	onEvent(Connected)
 	for {
 		_, text, err := socket.Read(ctx)
 		if err != nil {
@@ -36,7 +36,7 @@ func (c *Client) WatchLifecycle(ctx context.Context, hear func(action string)) e
 			} `json:"metadata"`
 		}
 		if json.Unmarshal(text, &event) == nil {
-			hear(event.Metadata.Action)
+			onEvent(event.Metadata.Action)
 		}
 	}
 }

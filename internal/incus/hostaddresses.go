@@ -10,34 +10,35 @@ import (
 	"strings"
 )
 
-// HostAddress is a global address of a server.
+// HostAddress is an IP address with global scope on one of a server's interfaces.
 type HostAddress struct {
 	Address   netip.Addr
-	Managed   bool // its interface is a managed bridge
+	Managed   bool // the interface is a bridge that Incus manages
 	Subnet    netip.Prefix
 	Interface string
 }
 
-// GetHostAddresses returns the global addresses of the server, or of the cluster member selected with UseTarget. Incus hides some
-// interfaces: all whose names begin with "veth", those of IncusOS, and most others if the client is restricted. Of their addresses, the result has
-// those on which the API listens, without the size of their subnets.
-// To save a slow request for each, it takes the interfaces whose names begin with bridgePrefix for managed bridges.
+// GetHostAddresses returns the global addresses of the server, or of the cluster member selected with UseTarget. It skips the interfaces named in except.
+// Interfaces whose names begin with bridgePrefix are assumed to be managed bridges, which saves a slow request for each.
+//
+// The result lacks the interfaces that Incus hides: all whose names begin with "veth", those of IncusOS, and most others if the client is restricted.
 func (c *Client) GetHostAddresses(ctx context.Context, bridgePrefix string, except ...string) ([]HostAddress, error) {
 	names, err := c.names(ctx, call{path: apiPath("networks"), target: true})
 	if err != nil {
 		return nil, err
 	}
+
 	var all []HostAddress
 	for _, name := range slices.DeleteFunc(names, func(name string) bool { return slices.Contains(except, name) }) {
 		managed := strings.HasPrefix(name, bridgePrefix)
 		if !managed {
-			network, err := c.GetNetwork(ctx, name) // it doesn't find a veth interface, such as that of a server that runs in a container
+			network, err := c.GetNetwork(ctx, name) // ErrNotFound for a veth interface, such as that of a server in a container
 			if err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrForbidden) {
 				return nil, err
 			}
 			managed = err == nil && network.Managed
 			if managed && network.Type != "bridge" {
-				continue // it is no interface, or its parent is listed too
+				continue // not a host interface, or one whose parent interface is listed too
 			}
 		}
 

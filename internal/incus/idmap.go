@@ -5,11 +5,14 @@ import (
 	"fmt"
 )
 
-// LastIDMapKey is the key of a custom volume with the map by which Incus has shifted its files. Incus sets it when an instance first uses the
-// volume.
+// This file converts file owners between the IDs inside an unprivileged container and the IDs on the host. Incus "shifts" a volume by changing the owners
+// of its files on disk to the host IDs.
+
+// LastIDMapKey is the config key of a custom volume that stores the ID map with which Incus has shifted its files. Incus sets it when an instance first
+// uses the volume.
 const LastIDMapKey = "volatile.idmap.last"
 
-// ShiftedKey is "true" if a custom volume has the IDs of its containers on the disk, and is mapped at each mount.
+// ShiftedKey is a config key of a custom volume. If it is "true", the files keep their container IDs on disk, and Incus maps the IDs for each mount.
 const ShiftedKey = "security.shifted"
 
 // idMap maps the user and group IDs of a container to those of the host. An empty map changes no ID.
@@ -28,8 +31,8 @@ func parseIDMap(text string) (m idMap, err error) {
 	return m, nil
 }
 
-// onHost returns the IDs that the host sees.
-func (m idMap) onHost(uid, gid int) (hostUID, hostGID int, err error) {
+// toHost converts container IDs to host IDs. It returns an error if the map doesn't cover them.
+func (m idMap) toHost(uid, gid int) (hostUID, hostGID int, err error) {
 	if len(m) == 0 {
 		return uid, gid, nil
 	}
@@ -48,7 +51,8 @@ func (m idMap) onHost(uid, gid int) (hostUID, hostGID int, err error) {
 	return hostUID, hostGID, nil
 }
 
-func (m idMap) inside(uid, gid int) (insideUID, insideGID int) {
+// toContainer converts host IDs to container IDs. An ID that the map doesn't cover is returned unchanged.
+func (m idMap) toContainer(uid, gid int) (insideUID, insideGID int) {
 	insideUID, insideGID = uid, gid
 	for _, r := range m {
 		if r.Isuid && uid >= r.Hostid && uid < r.Hostid+r.Maprange {
@@ -61,9 +65,9 @@ func (m idMap) inside(uid, gid int) (insideUID, insideGID int) {
 	return insideUID, insideGID
 }
 
-// InsideIDs converts the owner of a file in the volume to the IDs that a container sees. Incus 7.0.2 reports the IDs of the host, and later
-// releases those of the container, so IDs outside the host's range stay as they are.
+// InsideIDs converts the owner of a file in the volume to the IDs that a container sees. Incus 7.0.2 reports host IDs, while later releases report
+// container IDs. To work with both, IDs outside the map's host range are returned unchanged.
 func (v *StorageVolume) InsideIDs(uid, gid int) (insideUID, insideGID int) {
 	shift, _ := parseIDMap(v.Config[LastIDMapKey]) // without a map, the files are not shifted
-	return shift.inside(uid, gid)
+	return shift.toContainer(uid, gid)
 }

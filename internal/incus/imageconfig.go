@@ -18,7 +18,7 @@ import (
 	"github.com/kballard/go-shellquote"
 )
 
-// maxImageMetadata is how much of an image GetImageRuntime downloads. The metadata comes first, and has a few kilobytes.
+// maxImageMetadata is how many bytes of an image's export GetImageRuntime downloads. The metadata comes first, and is only a few kilobytes long.
 const maxImageMetadata = 256 << 10
 
 // ImageRuntime holds the part of an OCI image's configuration that Incus keeps.
@@ -31,12 +31,13 @@ type ImageRuntime struct {
 	Annotations map[string]string // labels, and keys such as org.opencontainers.image.stopSignal
 }
 
-// GetImageRuntime reads the configuration of an OCI image. The API has it only in the export of the image.
+// GetImageRuntime reads the configuration of an OCI image. The API only offers it as part of the image's export, so this downloads the start of that.
 func (c *Client) GetImageRuntime(ctx context.Context, fingerprint string) (*ImageRuntime, error) {
 	got, err := c.do(ctx, call{method: http.MethodGet, path: apiPath("images", fingerprint, "export"), head: true, limit: maxImageMetadata})
 	if err != nil {
 		return nil, err
 	}
+
 	var spec struct {
 		Process struct {
 			Args, Env []string
@@ -55,6 +56,7 @@ func (c *Client) GetImageRuntime(ctx context.Context, fingerprint string) (*Imag
 	if err != nil {
 		return nil, fmt.Errorf("could not read the configuration of image %.12s: %w", fingerprint, err)
 	}
+
 	p := spec.Process
 	runtime := &ImageRuntime{Args: p.Args, Env: map[string]string{}, Cwd: p.Cwd, UID: p.User.UID, GID: p.User.GID, Annotations: spec.Annotations}
 	runtime.Groups = p.User.AdditionalGids
@@ -76,7 +78,7 @@ func (c *Client) GetImageContainerConfig(ctx context.Context, fingerprint string
 	}, nil
 }
 
-// runtimeSpec finds config.json in the first part of an exported image.
+// runtimeSpec returns a reader for config.json. The export is a multipart body, whose first part is a tar.gz archive with the metadata.
 func runtimeSpec(export *answer) (io.Reader, error) {
 	_, parameters, err := mime.ParseMediaType(export.header.Get("Content-Type"))
 	if err != nil {

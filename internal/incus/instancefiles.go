@@ -12,13 +12,13 @@ import (
 // maxLinks is the number of symbolic links that Linux follows in one path.
 const maxLinks = 40
 
-// InstanceFiles reaches the files of an instance over one SFTP connection. For a running container, it sees the same mounts as the
-// container's processes. For a stopped container, it sees only the root disk. It is not safe for concurrent use.
+// InstanceFiles gives access to the files of an instance over one SFTP connection. For a running container, it sees the same mounts as the container's
+// processes. For a stopped container, it sees only the root disk. It is not safe for concurrent use.
 type InstanceFiles struct {
 	Close func() // closes the connection
 
 	client *sftp.Client
-	links  map[string]string // target of each path that was looked up; empty if the path is not a link
+	links  map[string]string // cache of link targets, keyed by path; "" if the path is not a link
 }
 
 // OpenInstanceFiles connects to the files of an instance. It runs no command, so the image needs no shell.
@@ -41,7 +41,7 @@ func (f *InstanceFiles) Read(name string) (string, error) {
 	return string(content), err
 }
 
-// ReadEnd returns the last bytes of a file.
+// ReadEnd returns the last size bytes of a file.
 func (f *InstanceFiles) ReadEnd(name string, size int64) (string, error) {
 	file, err := f.client.Open(name)
 	if err != nil {
@@ -60,15 +60,15 @@ func (f *InstanceFiles) ReadEnd(name string, size int64) (string, error) {
 // Glob returns the paths that match a pattern.
 func (f *InstanceFiles) Glob(pattern string) ([]string, error) { return f.client.Glob(pattern) }
 
-// StatFS describes the file system that has a path.
+// StatFS returns the statistics of the file system that contains a path.
 func (f *InstanceFiles) StatFS(name string) (*sftp.StatVFS, error) { return f.client.StatVFS(name) }
 
-// Resolve returns an absolute path with all symbolic links replaced by their targets. It keeps parts that don't exist or can't be read.
-func (f *InstanceFiles) Resolve(name string) string { return ResolveLinks(name, f.link) }
+// Resolve returns an absolute path with all symbolic links replaced by their targets. Components that don't exist or can't be read are kept.
+func (f *InstanceFiles) Resolve(name string) string { return ResolveLinks(name, f.linkTarget) }
 
-// ReplaceLink puts an empty file in the place of a symbolic link. It leaves anything else alone.
+// ReplaceLink replaces a symbolic link with an empty file. It does nothing if name is not a link.
 func (f *InstanceFiles) ReplaceLink(name string) error {
-	if f.link(name) == "" {
+	if f.linkTarget(name) == "" {
 		return nil
 	}
 	delete(f.links, name)
@@ -83,9 +83,9 @@ func (f *InstanceFiles) ReplaceLink(name string) error {
 	return file.Close()
 }
 
-// EnsureLink puts a symbolic link in the place of a file, unless that is a link already.
+// EnsureLink replaces the file name with a symbolic link to target. It does nothing if name is already a link, whatever its target.
 func (f *InstanceFiles) EnsureLink(name, target string) error {
-	if f.link(name) != "" {
+	if f.linkTarget(name) != "" {
 		return nil
 	}
 	delete(f.links, name)
@@ -94,7 +94,8 @@ func (f *InstanceFiles) EnsureLink(name, target string) error {
 	return f.client.Symlink(target, name)
 }
 
-// ResolveLinks is InstanceFiles.Resolve for any files. link returns the target of a path, or "" if that is no link.
+// ResolveLinks resolves the symbolic links in a path like InstanceFiles.Resolve, but for any file system. link must return the target of a path, or "" if
+// the path is not a link.
 func ResolveLinks(name string, link func(path string) string) string {
 	resolved, rest := "/", strings.Split(name, "/")
 	for followed := 0; len(rest) > 0; {
@@ -113,7 +114,8 @@ func ResolveLinks(name string, link func(path string) string) string {
 	return resolved
 }
 
-func (f *InstanceFiles) link(name string) string {
+// linkTarget returns the target of a symbolic link, or "" if name is not a link. The result is cached.
+func (f *InstanceFiles) linkTarget(name string) string {
 	target, known := f.links[name]
 	if !known && name != "/" {
 		target, _ = f.client.ReadLink(name) // fails unless name is a link

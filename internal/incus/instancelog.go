@@ -10,8 +10,8 @@ import (
 // lxcError matches an error in lxc.log, such as "lxc web 20260102030405.678 ERROR    utils - ../src/lxc/utils.c:safe_mount:1220 - MESSAGE".
 var lxcError = regexp.MustCompile(`(?m)^lxc \S+ \S+ ERROR .*?:\d+ - (.*)$`)
 
-// GetInstanceStartErrors returns the errors that LXC has logged since the latest attempt to start a container. The error of a
-// failed start doesn't include them.
+// GetInstanceStartErrors returns the errors that LXC has logged since the latest attempt to start a container. The error that Incus returns for a failed
+// start doesn't include them.
 func (c *Client) GetInstanceStartErrors(ctx context.Context, name string) ([]string, error) {
 	got, err := c.do(ctx, call{method: http.MethodGet, path: apiPath("instances", name, "logs", "lxc.log"), stream: true, limit: maxConsole})
 	if err != nil {

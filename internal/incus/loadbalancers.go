@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// NetworkLoadBalancer distributes the connections to ports of a listen address over instances. Only OVN networks have load balancers.
+// NetworkLoadBalancer distributes the connections to a listen address among instances. Only OVN networks support load balancers.
 type NetworkLoadBalancer struct {
 	ListenAddress string                       `json:"listen_address"`
 	Description   string                       `json:"description"`
@@ -18,7 +18,7 @@ type NetworkLoadBalancer struct {
 	Ports         []NetworkLoadBalancerPort    `json:"ports"`
 }
 
-// NetworkLoadBalancerBackend is a port of an instance. Without TargetPort, it is the same as the listen port.
+// NetworkLoadBalancerBackend is an address and port that receives connections. TargetPort defaults to the listen port.
 type NetworkLoadBalancerBackend struct {
 	Name          string `json:"name"`
 	Description   string `json:"description"`
@@ -34,13 +34,14 @@ type NetworkLoadBalancerPort struct {
 	TargetBackend []string `json:"target_backend"`
 }
 
-// GetNetworkLoadBalancers lists the load balancers of a network. The list is empty if the network's type has none. Concurrent callers
-// share the result, see sharedList.
+// GetNetworkLoadBalancers lists the load balancers of a network. The list is empty if the network's type doesn't support them. Concurrent callers share
+// the result; see sharedList.
 func (c *Client) GetNetworkLoadBalancers(ctx context.Context, network string) ([]NetworkLoadBalancer, error) {
 	k := call{path: apiPath("networks", network, "load-balancers"), query: url.Values{"recursion": {"1"}}}
 	all, err := sharedRead(ctx, c, k, func(ctx context.Context) ([]NetworkLoadBalancer, error) {
 		var all []NetworkLoadBalancer
-		if _, err := c.get(ctx, k, &all); !errors.Is(err, ErrInvalid) { // an error would not be cached
+		// ErrInvalid means an unsupported type. Convert it here, inside sharedRead, because errors are not cached.
+		if _, err := c.get(ctx, k, &all); !errors.Is(err, ErrInvalid) {
 			return all, err
 		}
 		return nil, nil
@@ -57,16 +58,16 @@ func (c *Client) GetNetworkLoadBalancer(ctx context.Context, network, listen str
 	return &balancer, nil
 }
 
-// CreateNetworkLoadBalancer creates a load balancer, or returns ErrAlreadyExists if the listen address has one.
+// CreateNetworkLoadBalancer creates a load balancer. It returns ErrAlreadyExists if there is already one for the listen address.
 func (c *Client) CreateNetworkLoadBalancer(ctx context.Context, network string, balancer NetworkLoadBalancer) error {
-	return c.write(ctx, call{method: http.MethodPost, path: apiPath("networks", network, "load-balancers"), body: balancer.filled()})
+	return c.write(ctx, call{method: http.MethodPost, path: apiPath("networks", network, "load-balancers"), body: balancer.withoutNils()})
 }
 
 // PatchNetworkLoadBalancer replaces the description, the backends and the ports of a load balancer, and sets the given config keys. Incus
 // 7.0 ignores ETags for load balancers. It returns before OVN has applied the change.
 func (c *Client) PatchNetworkLoadBalancer(ctx context.Context, network string, balancer NetworkLoadBalancer) error {
 	path := apiPath("networks", network, "load-balancers", balancer.ListenAddress)
-	return c.write(ctx, call{method: http.MethodPatch, path: path, body: balancer.filled()})
+	return c.write(ctx, call{method: http.MethodPatch, path: path, body: balancer.withoutNils()})
 }
 
 // DeleteNetworkLoadBalancer deletes a load balancer.
@@ -74,8 +75,8 @@ func (c *Client) DeleteNetworkLoadBalancer(ctx context.Context, network, listen 
 	return c.write(ctx, call{method: http.MethodDelete, path: apiPath("networks", network, "load-balancers", listen)})
 }
 
-// filled replaces nil fields with empty ones. In a patch, null would keep the stored lists.
-func (b NetworkLoadBalancer) filled() NetworkLoadBalancer {
+// withoutNils returns a copy whose nil fields are replaced with empty ones, because Incus keeps the stored lists if a patch contains null.
+func (b NetworkLoadBalancer) withoutNils() NetworkLoadBalancer {
 	if b.Config == nil {
 		b.Config = map[string]string{}
 	}
@@ -83,8 +84,8 @@ func (b NetworkLoadBalancer) filled() NetworkLoadBalancer {
 	return b
 }
 
-// MissingBackend returns the address of the backend because of which Incus has refused a load balancer, or "". With health checks, every
-// backend must be an existing instance, and on Incus 6.0.4 a running one.
+// MissingBackend returns the address of the backend if err says that Incus rejected a load balancer because of a missing backend, and "" otherwise. With
+// health checks enabled, every backend must be an existing instance, and on Incus 6.0.4 a running one.
 func MissingBackend(err error) string {
 	var refused *Error
 	if !errors.As(err, &refused) {

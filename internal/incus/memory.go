@@ -8,46 +8,51 @@ import (
 	"sync/atomic"
 )
 
-// Remember returns a context for the plan or the apply of one resource. With it, a shared read (see sharedRead) is sent only if its last answer
-// may be outdated:
-//   - Settings, which are networks, ACLs, pools, projects and single profiles, are outdated by a write to them.
-//   - All else, such as instances and volumes, is outdated by any write, and by RecordWait.
-//   - Forget outdates all but the list of pools, which no apply changes.
+// This file caches the responses to read requests for the duration of one plan or apply, so that its steps can each read what they need without repeating
+// requests. The cache (type responseCache) travels in the context.
+
+// Remember returns a context with a new response cache, for the plan or the apply of one resource. With this context, a shared read (see sharedRead) is
+// only sent again after its cached response has been invalidated:
+//   - Settings (networks, ACLs, pools, projects and single profiles) are invalidated by a write to them.
+//   - Everything else, such as instances and volumes, is invalidated by any write, and by RecordWait.
+//   - Forget invalidates everything except the list of pools, which no apply changes.
 func Remember(ctx context.Context) context.Context {
-	return context.WithValue(ctx, memoryKey{}, &memory{})
+	return context.WithValue(ctx, responseCacheKey{}, &responseCache{})
 }
 
-// RecordWait says that the caller has waited for something, so that instances may have changed by themselves.
-func RecordWait(ctx context.Context) { memoryOf(ctx).forget(isFleeting) }
+// RecordWait invalidates all cached responses except settings. Call it after waiting, because instances may have changed by themselves meanwhile.
+func RecordWait(ctx context.Context) { cacheOf(ctx).invalidate(isRuntimeState) }
 
-// Forget is for a caller that has got a lock, or that needs what other applies have written since.
+// Forget invalidates all cached responses except the list of pools. Call it after acquiring a lock, or to see what other applies have written.
 func Forget(ctx context.Context) {
-	memoryOf(ctx).forget(func(read string) bool { return read != apiPath("storage-pools") })
+	cacheOf(ctx).invalidate(func(read string) bool { return read != apiPath("storage-pools") })
 }
 
-// ForgetACL is Forget for one ACL.
+// ForgetACL invalidates the cached response for one network ACL.
 func ForgetACL(ctx context.Context, name string) {
-	memoryOf(ctx).forget(func(read string) bool { return read == apiPath("network-acls", name) })
+	cacheOf(ctx).invalidate(func(read string) bool { return read == apiPath("network-acls", name) })
 }
 
-// wrote forgets the answers that a write may have outdated. The profiles of locks are not among those of an apply.
-func (c *Client) wrote(ctx context.Context, k call) {
-	c.link.cache.memory.forget(everything)
+// invalidateAfterWrite invalidates the responses that the write k may have changed. The cache that all plans share (see Client.Cached) is cleared
+// completely. A client from Client.Aside leaves the context's cache alone, because it only writes the profiles of locks, which an apply doesn't cache.
+func (c *Client) invalidateAfterWrite(ctx context.Context, k call) {
+	c.link.cache.memory.invalidate(everything)
 	if !c.aside {
-		memoryOf(ctx).forget(func(read string) bool { return outdates(k.path, read) })
+		cacheOf(ctx).invalidate(func(read string) bool { return outdates(k.path, read) })
 	}
 }
 
-// outdates reports whether a write to a path may change the answer for another.
+// outdates reports whether a write to the API path written may change the response for the API path read.
 func outdates(written, read string) bool {
-	if isFleeting(read) || read == written {
+	if isRuntimeState(read) || read == written {
 		return true
 	}
-	return !isFleeting(written) && strings.HasPrefix(written, read+"/") // the list that has the setting
+	return !isRuntimeState(written) && strings.HasPrefix(written, read+"/") // read is the list that contains the written setting
 }
 
-// isFleeting reports whether the answer for a path is no setting. The list of profiles has the instances that use them.
-func isFleeting(path string) bool {
+// isRuntimeState reports whether an API path returns anything other than a setting, so that its response can change without a write to that path. The list
+// of profiles is runtime state, because it includes the instances that use each profile.
+func isRuntimeState(path string) bool {
 	kind, name, _ := strings.Cut(strings.TrimPrefix(path, "/1.0/"), "/")
 	switch kind {
 	case "networks", "network-acls", "projects", "storage-pools":
@@ -60,45 +65,46 @@ func isFleeting(path string) bool {
 
 func everything(string) bool { return true }
 
-type memoryKey struct{}
+type responseCacheKey struct{}
 
-// memoryOf returns an empty memory if the context has none.
-func memoryOf(ctx context.Context) *memory {
-	if m, found := ctx.Value(memoryKey{}).(*memory); found {
+// cacheOf returns the context's cache. If there is none, it returns a new, empty cache.
+func cacheOf(ctx context.Context) *responseCache {
+	if m, found := ctx.Value(responseCacheKey{}).(*responseCache); found {
 		return m
 	}
-	return &memory{}
+	return &responseCache{}
 }
 
-// memory has successful answers.
-type memory struct {
+// responseCache holds the results of successful reads.
+type responseCache struct {
 	mu      sync.Mutex
-	answers map[string]*remembered
+	entries map[string]*cacheEntry // keyed by the request key from sharedRead
 }
 
-type remembered struct {
-	path   string
-	asking shared[any]
-	value  atomic.Pointer[any]
+// cacheEntry is the cached result of one request.
+type cacheEntry struct {
+	path     string              // the API path, by which the entry is invalidated
+	inFlight shared[any]         // merges concurrent requests
+	value    atomic.Pointer[any] // nil until a request has succeeded
 }
 
-type question func(context.Context) (any, error)
+type readFunc func(context.Context) (any, error)
 
-// before returns a question that calls ask only if the memory has no answer. An answer that is forgotten on its way reaches only the
-// earlier callers.
-func (m *memory) before(path, key string, ask question) question {
+// wrap returns a function that returns the cached result for key, and calls read only if there is none. If the entry is invalidated while read is running,
+// that result only goes to the callers that were already waiting for it.
+func (m *responseCache) wrap(path, key string, read readFunc) readFunc {
 	return func(ctx context.Context) (any, error) {
 		r := m.entry(path, key)
 		if value := r.value.Load(); value != nil && ctx.Err() == nil {
 			return *value, nil
 		}
 
-		return r.asking.do(ctx, key, func(ctx context.Context) (any, error) {
+		return r.inFlight.do(ctx, key, func(ctx context.Context) (any, error) {
 			if value := r.value.Load(); value != nil {
-				return *value, nil // another caller's request has ended since the check above
+				return *value, nil // another caller's request has finished since the check above
 			}
 
-			value, err := ask(ctx)
+			value, err := read(ctx)
 			if err == nil {
 				r.value.Store(&value)
 			}
@@ -107,20 +113,21 @@ func (m *memory) before(path, key string, ask question) question {
 	}
 }
 
-func (m *memory) entry(path, key string) *remembered {
+// entry returns the entry for a key, and creates it if necessary.
+func (m *responseCache) entry(path, key string) *cacheEntry {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.answers == nil {
-		m.answers = map[string]*remembered{}
+	if m.entries == nil {
+		m.entries = map[string]*cacheEntry{}
 	}
-	if m.answers[key] == nil {
-		m.answers[key] = &remembered{path: path}
+	if m.entries[key] == nil {
+		m.entries[key] = &cacheEntry{path: path}
 	}
-	return m.answers[key]
+	return m.entries[key]
 }
 
-func (m *memory) forget(isOutdated func(path string) bool) {
+func (m *responseCache) invalidate(isOutdated func(path string) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	maps.DeleteFunc(m.answers, func(_ string, r *remembered) bool { return isOutdated(r.path) })
+	maps.DeleteFunc(m.entries, func(_ string, r *cacheEntry) bool { return isOutdated(r.path) })
 }

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// CreateNetwork creates a managed network. In a cluster, it first defines a bridge on each member. If that is interrupted, a network with the
-// status "Pending" and without configuration remains.
+// CreateNetwork creates a managed network. In a cluster, Incus requires a bridge to be defined on each member first. If CreateNetwork is interrupted
+// during that, it leaves a network with the status "Pending" and no configuration.
 func (c *Client) CreateNetwork(ctx context.Context, name, kind string, config map[string]string) error {
 	server, err := c.GetServer(ctx)
 	var members []ClusterMember
@@ -19,6 +19,7 @@ func (c *Client) CreateNetwork(ctx context.Context, name, kind string, config ma
 	if err != nil {
 		return err
 	}
+
 	define := call{method: http.MethodPost, path: apiPath("networks"), target: true, body: map[string]any{"name": name, "type": kind}}
 	for _, member := range members {
 		if err := c.UseTarget(member.ServerName).write(ctx, define); err != nil && !errors.Is(err, ErrAlreadyExists) {
@@ -57,7 +58,7 @@ type NetworkACLRule struct {
 	DestinationPort string `json:"destination_port,omitempty"`
 }
 
-// GetNetworkACLNames lists the names of the ACLs. A list with their rules would be as slow as GetNetworks.
+// GetNetworkACLNames lists the names of the ACLs. Listing them with their rules would be as slow as GetNetworks.
 func (c *Client) GetNetworkACLNames(ctx context.Context) ([]string, error) {
 	return c.names(ctx, call{path: apiPath("network-acls")})
 }
@@ -91,7 +92,7 @@ func (c *Client) UpdateNetworkACL(ctx context.Context, acl NetworkACL, etag stri
 	return c.write(ctx, call{method: http.MethodPut, path: apiPath("network-acls", acl.Name), body: acl, etag: etag})
 }
 
-// DeleteNetworkACL deletes an ACL, or returns ErrInUse if a network has it.
+// DeleteNetworkACL deletes an ACL, or returns ErrInUse if a network uses it.
 func (c *Client) DeleteNetworkACL(ctx context.Context, name string) error {
 	return c.write(ctx, call{method: http.MethodDelete, path: apiPath("network-acls", name)})
 }

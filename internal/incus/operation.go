@@ -105,7 +105,7 @@ func (o *operation) Wait(ctx context.Context) error {
 // result waits for the operation to end and returns its final state. The state is cached, since the server deletes finished
 // operations after a few seconds.
 func (o *operation) result(ctx context.Context) (operationState, error) {
-	defer o.client.wrote(ctx, o.started)
+	defer o.client.invalidateAfterWrite(ctx, o.started)
 	o.mu.Lock()
 	state := o.state
 	o.mu.Unlock()

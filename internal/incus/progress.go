@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-const progressPause = 2 * time.Second
+const progressInterval = 2 * time.Second
 
 type progressKey struct{}
 
-// WithProgress returns a context in which a slow pull of an image tells how far it is, in the words of the server.
-func WithProgress(ctx context.Context, tell func(text string)) context.Context {
-	return context.WithValue(ctx, progressKey{}, tell)
+// WithProgress returns a context with which a slow image pull calls report whenever its progress changes. The text comes from the server.
+func WithProgress(ctx context.Context, report func(text string)) context.Context {
+	return context.WithValue(ctx, progressKey{}, report)
 }
 
-// watchProgress carries out WithProgress until stop is called.
+// watchProgress polls the operation until stop is called, and passes its progress to the function from WithProgress, if the context has one.
 func (o *operation) watchProgress(ctx context.Context) (stop func()) {
-	tell, wanted := ctx.Value(progressKey{}).(func(string))
+	report, wanted := ctx.Value(progressKey{}).(func(string))
 	if !wanted {
 		return func() {}
 	}
@@ -26,14 +26,14 @@ func (o *operation) watchProgress(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		for told := ""; ; {
-			pauseUntil(ctx, time.Now().Add(progressPause))
+		for reported := ""; ; {
+			pauseUntil(ctx, time.Now().Add(progressInterval))
 			if ctx.Err() != nil {
 				return
 			}
-			if text := o.progress(ctx); text != "" && text != told {
-				told = text
-				tell(text)
+			if text := o.progress(ctx); text != "" && text != reported {
+				reported = text
+				report(text)
 			}
 		}
 	})
@@ -43,7 +43,7 @@ func (o *operation) watchProgress(ctx context.Context) (stop func()) {
 	}
 }
 
-// progress returns "" if it is unknown.
+// progress returns the server's description of the download's progress, or "" if it is unknown.
 func (o *operation) progress(ctx context.Context) string {
 	var metadata struct {
 		Text string `json:"download_progress"`

@@ -7,13 +7,14 @@ import (
 	"time"
 )
 
-// ForgetRecentFiles makes the next refresh of a copied volume read each file again that was modified after a time. It does that by changing the
-// time of those files in the copy. It returns ErrUnsupported with Incus 6.0.
+// ForgetRecentFiles makes the next refresh of a copied volume transfer all files again that were modified after since. It does so by resetting their
+// modification time in the copy. It returns ErrUnsupported with Incus 6.0.
 //
-// Between different drivers, a refresh uses rsync, which skips a file with the same size and time. But Linux sets the time before the data
-// arrives, and not at all for further writes to a mapped page. So a copy of a volume in use can have a file's final time with earlier data.
+// This is needed because a refresh between different storage drivers uses rsync, which skips files with the same size and modification time. Linux sets
+// that time before the data is written, and doesn't update it for further writes to a mapped page. A copy of a volume that is in use can therefore contain
+// a file with its final time but outdated data.
 //
-// The volume stays mounted until its file server exits, 15 s later.
+// The volume stays mounted until Incus's file server for it exits, 15 s later.
 func (c *Client) ForgetRecentFiles(ctx context.Context, pool, volume string, since time.Time) error {
 	if err := c.require(ctx, "custom_volume_sftp", "access to the files of a volume"); err != nil {
 		return err
@@ -23,6 +24,7 @@ func (c *Client) ForgetRecentFiles(ctx context.Context, pool, volume string, sin
 		return err
 	}
 	defer done()
+
 	for walk := files.Walk("/"); walk.Step(); {
 		err := walk.Err()
 		if err == nil && walk.Stat().Mode().IsRegular() && walk.Stat().ModTime().After(since) {

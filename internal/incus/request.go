@@ -156,7 +156,7 @@ func (c *Client) attempt(ctx context.Context, k call) (*answer, error) {
 	began := time.Now()
 	got, err := c.exchange(req, k, location)
 	if k.method != http.MethodGet {
-		c.wrote(ctx, k)
+		c.invalidateAfterWrite(ctx, k)
 	}
 	c.log(ctx, k, location, began, got, err)
 	return got, err

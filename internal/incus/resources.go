@@ -35,16 +35,16 @@ func (c *Client) GetResources(ctx context.Context) (*Resources, error) {
 	return &resources, nil
 }
 
-// ProjectState is the use of a project's limits.
+// ProjectState holds a project's resource usage and limits.
 type ProjectState struct {
 	// Resources has keys such as "instances", "memory", "disk" and "disk.<pool>".
 	Resources map[string]ProjectResource `json:"resources"`
 }
 
-// ProjectResource is the use of one limit. Limit is -1 if there is none.
+// ProjectResource is the usage and the limit of one resource. Limit is -1 if there is no limit.
 type ProjectResource struct{ Limit, Usage int64 }
 
-// GetProjectState reads the use of a project's limits.
+// GetProjectState reads a project's resource usage and limits.
 func (c *Client) GetProjectState(ctx context.Context, name string) (*ProjectState, error) {
 	var state ProjectState
 	if _, err := c.get(ctx, call{path: apiPath("projects", name, "state"), global: true}, &state); err != nil {

@@ -100,12 +100,12 @@ func sharedRead[T any](ctx context.Context, c *Client, k call, read func(context
 	if c.now != nil {
 		defer c.link.cache.use(c.now)()
 		if ctx.Value(uncachedKey{}) != nil {
-			c.link.cache.memory.forget(func(path string) bool { return path == k.path })
+			c.link.cache.memory.invalidate(func(path string) bool { return path == k.path })
 		}
-		ask = c.link.cache.memory.before(k.path, key, ask)
+		ask = c.link.cache.memory.wrap(k.path, key, ask)
 	}
 	if !c.aside {
-		ask = memoryOf(ctx).before(k.path, key, ask)
+		ask = cacheOf(ctx).wrap(k.path, key, ask)
 	}
 
 	got, err := ask(ctx)

@@ -7,15 +7,15 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// Tree is a connection to a FileTree. It ends with its context.
+// Tree is an SFTP connection to the files of an instance or a custom volume (a FileTree). It is closed when the context of OpenTree ends.
 type Tree struct {
 	*sftp.Client
 	Close func()
 
-	shift idMap
+	shift idMap // converts file owners; only set by OpenTreeToWrite
 }
 
-// OpenTree connects to a tree. For a volume, it returns ErrUnsupported with Incus 6.0.
+// OpenTree connects to the files of an instance or a volume. For a volume, it returns ErrUnsupported with Incus 6.0.
 func (c *Client) OpenTree(ctx context.Context, t FileTree) (tree Tree, err error) {
 	if t.Instance != "" {
 		tree.Client, tree.Close, err = c.connectFiles(ctx, call{path: apiPath("instances", t.Instance, "sftp")})
@@ -25,11 +25,11 @@ func (c *Client) OpenTree(ctx context.Context, t FileTree) (tree Tree, err error
 	if err := c.require(ctx, "custom_volume_sftp", "access to the files of a volume"); err != nil {
 		return tree, err
 	}
-	tree.Client, tree.Close, err = c.UseTarget(t.Member).connectPresentVolume(ctx, t.Pool, t.Volume)
+	tree.Client, tree.Close, err = c.UseTarget(t.Member).connectCurrentVolume(ctx, t.Pool, t.Volume)
 	return tree, err
 }
 
-// OpenTreeToWrite is OpenTree for a caller that needs Owner and Chown.
+// OpenTreeToWrite is like OpenTree, but also determines the ID map of a volume, which Tree.Owner and Tree.Chown need.
 func (c *Client) OpenTreeToWrite(ctx context.Context, t FileTree) (Tree, error) {
 	tree, err := c.OpenTree(ctx, t)
 	if err != nil || t.Instance != "" {
@@ -38,7 +38,7 @@ func (c *Client) OpenTreeToWrite(ctx context.Context, t FileTree) (Tree, error) 
 
 	volume, _, err := c.UseTarget(t.Member).GetStoragePoolVolume(ctx, t.Pool, t.Volume)
 	if err == nil {
-		tree.shift, err = shiftOf(tree.Client, volume.Config[LastIDMapKey])
+		tree.shift, err = detectIDMap(tree.Client, volume.Config[LastIDMapKey])
 	}
 	if err != nil {
 		tree.Close()
@@ -46,15 +46,15 @@ func (c *Client) OpenTreeToWrite(ctx context.Context, t FileTree) (Tree, error) 
 	return tree, err
 }
 
-// Owner returns the IDs that an instance sees for a file of the tree.
+// Owner returns the owner of a file in the tree, as the IDs that an instance sees.
 func (t Tree) Owner(info fs.FileInfo) (uid, gid int) {
 	stat := info.Sys().(*sftp.FileStat)
-	return t.shift.inside(int(stat.UID), int(stat.GID))
+	return t.shift.toContainer(int(stat.UID), int(stat.GID))
 }
 
-// Chown takes the IDs that an instance sees.
+// Chown changes the owner of a file. uid and gid are the IDs that an instance sees.
 func (t Tree) Chown(name string, uid, gid int) error {
-	uid, gid, err := t.shift.onHost(uid, gid)
+	uid, gid, err := t.shift.toHost(uid, gid)
 	if err != nil {
 		return err
 	}

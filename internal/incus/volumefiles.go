@@ -15,54 +15,60 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// VolumeFile is a file in a custom volume.
+// This file writes files into custom volumes. Incus starts an SFTP server (the "file server") for a volume on demand, so no instance is needed.
+
+// VolumeFile describes a file to write to a custom volume. Remove, Folder and Chmod select other actions than writing Content.
 type VolumeFile struct {
 	Path     string // absolute, from the root of the volume
 	Content  string
 	Mode     int
 	UID, GID int  // as instances see them
-	Remove   bool // the file is deleted, if it exists
-	Folder   bool // a folder is created, if the path doesn't exist
-	Chmod    bool // what the path has gets Mode, and keeps its content. If it belongs to root, it also gets the owner.
-	// IfFound decides what happens if the path exists. Without it, the file is replaced.
+	Remove   bool // delete the file, if it exists
+	Folder   bool // create a folder, if the path doesn't exist
+	Chmod    bool // set Mode on the existing path and keep its content; also set the owner if root owns it
+	// IfFound decides what happens if the path exists. If it is nil, the file is replaced.
 	IfFound func(FoundFile) ConflictPolicy
 
-	stream io.Reader // in place of Content
+	stream io.Reader // if set, it is used instead of Content
 }
 
-// LinkPrefix begins the content that stands for a symbolic link, in a VolumeFile and a FoundFile. The target follows.
+// LinkPrefix marks the Content of a VolumeFile or FoundFile as a symbolic link. The link's target follows the prefix.
 const LinkPrefix = "\x00link to "
 
-// ConflictPolicy reports whether a file that is in the way of a VolumeFile stays.
+// ConflictPolicy specifies what happens to an existing file at the path of a VolumeFile.
 type ConflictPolicy int
 
-// The fates.
+// The values of ConflictPolicy.
 const (
-	Replace  ConflictPolicy = iota
-	Keep                    // the VolumeFile has no effect
-	SetAside                // it gets AsideSuffix, and a number if that name is taken
+	Replace  ConflictPolicy = iota // overwrite or delete the existing file
+	Keep                           // keep the existing file, and skip the VolumeFile
+	SetAside                       // first rename the existing file by appending AsideSuffix, plus a number if that name is taken
 )
 
-// AsideSuffix ends the name of a file that was set aside.
+// AsideSuffix is appended to the name of a file that is set aside.
 const AsideSuffix = ".homelab-ops-old"
 
-// partialFile is the name of a file until it is complete.
+// partialFile is the temporary name of a file while it is being written.
 const partialFile = ".homelab-ops.partial"
 
-// WriteStoragePoolVolumeFiles creates or replaces files in a custom volume, each atomically. A new folder gets the owner and mode of its parent.
+// WriteStoragePoolVolumeFiles creates or replaces files in a custom volume, each atomically. Missing parent folders are created with the owner and mode of
+// their own parent.
 //
-// It returns ErrUnsupported with Incus 6.0. It returns ErrBusy if the volume's file server has outlived the restore of a btrfs snapshot, and
-// so still has the deleted subvolume (Incus 7.0.2). That server exits after 15 s without requests.
+// It returns ErrUnsupported with Incus 6.0. It returns ErrBusy if the volume's file server was started before a btrfs snapshot was restored, and so still
+// serves the deleted subvolume (Incus 7.0.2). That server exits after 15 s without requests.
 func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume string, files []VolumeFile) error {
 	if err := c.require(ctx, "custom_volume_sftp", "access to the files of a volume"); err != nil {
 		return err
 	}
+
+	// Allow only one writer per volume, because all writes use the same temporary name.
 	stored, _ := c.link.writers.LoadOrStore([3]string{c.project, pool, volume}, semaphore.NewWeighted(1))
-	writer := stored.(*semaphore.Weighted) // each write uses partialFile
+	writer := stored.(*semaphore.Weighted)
 	if err := writer.Acquire(ctx, 1); err != nil {
 		return err
 	}
 	defer writer.Release(1)
+
 	have, _, err := c.GetStoragePoolVolume(ctx, pool, volume)
 	if err != nil {
 		return err
@@ -72,13 +78,15 @@ func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume s
 		return err
 	}
 	defer done()
-	shift, err := shiftOf(client, have.Config[LastIDMapKey])
+
+	shift, err := detectIDMap(client, have.Config[LastIDMapKey])
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %w", ErrBusy, err)
 	}
 	if err != nil {
 		return errors.Join(context.Cause(ctx), err)
 	}
+
 	for _, f := range files {
 		if err := writeVolumeFile(client, f, shift); err != nil {
 			return fmt.Errorf("%s: %w", f.Path, errors.Join(context.Cause(ctx), err))
@@ -87,8 +95,8 @@ func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume s
 	return nil
 }
 
-// connectVolume opens the files of a custom volume. Incus 7.0.2 may hand the connection to a file server that is just exiting, which closes it
-// without an answer. The next request starts a new file server.
+// connectVolume opens an SFTP connection to a custom volume. It makes up to three attempts, because Incus 7.0.2 may hand the connection to a file server
+// that is just exiting, which closes it without a response. The next request starts a new file server.
 func (c *Client) connectVolume(ctx context.Context, pool, volume string) (client *sftp.Client, closeClient func(), err error) {
 	for try := 1; ; try++ {
 		client, closeClient, err = c.connectVolumeOnce(ctx, pool, volume)
@@ -101,8 +109,8 @@ func (c *Client) connectVolume(ctx context.Context, pool, volume string) (client
 	}
 }
 
-// connectVolumeOnce asks without a target if Incus 7.0.2 refuses another member as the target. Incus then finds the volume if only one member
-// has that name.
+// connectVolumeOnce makes one attempt to connect. Incus 7.0.2 rejects another cluster member as the target, so in that case the request is repeated
+// without a target. Incus then finds the volume, provided that only one member has a volume of that name.
 func (c *Client) connectVolumeOnce(ctx context.Context, pool, volume string) (client *sftp.Client, closeClient func(), err error) {
 	k := call{path: volumesPath(pool, volume, "sftp"), target: true}
 	if client, closeClient, err = c.connectFiles(ctx, k); c.target == "" || !errors.Is(err, ErrInvalid) {
@@ -112,9 +120,12 @@ func (c *Client) connectVolumeOnce(ctx context.Context, pool, volume string) (cl
 	return c.connectFiles(ctx, k)
 }
 
-// shiftOf returns the map that the client must apply to owners. idmap is the map with which Incus has shifted the volume. The file server of
-// Incus 7.0.2 uses the IDs of the host, and that of later releases the IDs of the container. Only the former accepts the host's highest ID.
-func shiftOf(client *sftp.Client, idmap string) (idMap, error) {
+// detectIDMap returns the map that the client must apply to file owners, or nil if the file server does that itself. idmap is the map with which Incus has
+// shifted the volume.
+//
+// The file server of Incus 7.0.2 expects host IDs, while later releases expect container IDs. To tell them apart, detectIDMap tries to give a temporary
+// file the highest host ID of the map, which only the former accepts.
+func detectIDMap(client *sftp.Client, idmap string) (idMap, error) {
 	shift, err := parseIDMap(idmap)
 	if err != nil {
 		return nil, err
@@ -125,6 +136,7 @@ func shiftOf(client *sftp.Client, idmap string) (idMap, error) {
 			highest = max(highest, r.Hostid+r.Maprange-1)
 		}
 	}
+
 	probe, err := createPartial(client, "/")
 	if err != nil {
 		return nil, err
@@ -135,15 +147,15 @@ func shiftOf(client *sftp.Client, idmap string) (idMap, error) {
 	return shift, errors.Join(probe.Close(), client.Remove(probe.Name()))
 }
 
-// createPartial creates an empty file in a folder. It never follows a link that the software has put in its place.
+// createPartial creates an empty partialFile in a folder. It never follows a symbolic link that an application may have put at that name.
 func createPartial(client *sftp.Client, folder string) (*sftp.File, error) {
 	name := path.Join(folder, partialFile)
-	_ = client.Remove(name) // left by a killed apply; if it stays, OpenFile fails
+	_ = client.Remove(name) // may be left over from a killed apply; if the removal fails, so does OpenFile
 	return client.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
 }
 
-// makeRoom reports whether a file may be written or removed.
-func makeRoom(client *sftp.Client, f VolumeFile) (bool, error) {
+// resolveConflict applies f.IfFound to an existing file at f.Path, and reports whether the path may now be written or removed.
+func resolveConflict(client *sftp.Client, f VolumeFile) (bool, error) {
 	if f.IfFound == nil {
 		return true, nil
 	}
@@ -151,9 +163,10 @@ func makeRoom(client *sftp.Client, f VolumeFile) (bool, error) {
 	if err != nil || found == nil {
 		return err == nil, err
 	}
-	if fate := f.IfFound(*found); fate != SetAside {
-		return fate == Replace, nil
+	if policy := f.IfFound(*found); policy != SetAside {
+		return policy == Replace, nil
 	}
+
 	for n, name := 2, f.Path+AsideSuffix; ; n, name = n+1, fmt.Sprintf("%s%s.%d", f.Path, AsideSuffix, n) {
 		if _, err := client.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 			return true, client.PosixRename(f.Path, name)
@@ -163,8 +176,9 @@ func makeRoom(client *sftp.Client, f VolumeFile) (bool, error) {
 	}
 }
 
+// writeVolumeFile carries out one VolumeFile. It writes content to a temporary file and renames that, so that the change is atomic.
 func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
-	if free, err := makeRoom(client, f); err != nil || !free {
+	if proceed, err := resolveConflict(client, f); err != nil || !proceed {
 		return err
 	}
 	if f.Remove {
@@ -173,7 +187,8 @@ func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
 		}
 		return nil
 	}
-	uid, gid, err := shift.onHost(f.UID, f.GID)
+
+	uid, gid, err := shift.toHost(f.UID, f.GID)
 	if err != nil {
 		return err
 	}
@@ -183,14 +198,16 @@ func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
 	case err != nil:
 		return err
 	case f.Folder || f.Chmod:
-		return describeEntry(client, f, shift)
+		return applyFolderOrChmod(client, f, shift)
 	}
-	if there, err := client.Lstat(f.Path); err == nil && there.IsDir() {
+
+	if existing, err := client.Lstat(f.Path); err == nil && existing.IsDir() {
 		return errors.New("the volume has a folder with this name")
 	}
 	if target, is := strings.CutPrefix(f.Content, LinkPrefix); is {
 		return writeLink(client, f.Path, target)
 	}
+
 	out, err := createPartial(client, path.Dir(f.Path))
 	if err != nil {
 		return err
@@ -205,30 +222,31 @@ func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
 		err = client.PosixRename(out.Name(), f.Path)
 	}
 	if err != nil {
-		_ = client.Remove(out.Name()) // the next write removes it otherwise
+		_ = client.Remove(out.Name()) // if this fails, the next write removes the file
 	}
 	return err
 }
 
-// describeEntry carries out Folder and Chmod. It follows no link.
-func describeEntry(client *sftp.Client, f VolumeFile, shift idMap) error {
-	uid, gid, _ := shift.onHost(f.UID, f.GID) // the caller has checked them
-	root, _, _ := shift.onHost(0, 0)
-	switch there, err := client.Lstat(f.Path); {
+// applyFolderOrChmod carries out a VolumeFile with Folder or Chmod. It never follows a symbolic link.
+func applyFolderOrChmod(client *sftp.Client, f VolumeFile, shift idMap) error {
+	uid, gid, _ := shift.toHost(f.UID, f.GID) // the caller has already checked for an error
+	root, _, _ := shift.toHost(0, 0)
+	switch existing, err := client.Lstat(f.Path); {
 	case errors.Is(err, fs.ErrNotExist) && !f.Folder:
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		if err := client.Mkdir(f.Path); err != nil {
 			return err
 		}
-	case err != nil || !f.Chmod || there.Mode()&fs.ModeSymlink != 0 || there.IsDir() != f.Folder:
+	case err != nil || !f.Chmod || existing.Mode()&fs.ModeSymlink != 0 || existing.IsDir() != f.Folder:
 		return err
-	case int(there.Sys().(*sftp.FileStat).UID) != root:
+	case int(existing.Sys().(*sftp.FileStat).UID) != root:
 		return client.Chmod(f.Path, fs.FileMode(f.Mode))
 	}
 	return errors.Join(client.Chown(f.Path, uid, gid), client.Chmod(f.Path, fs.FileMode(f.Mode)))
 }
 
+// writeLink atomically creates or replaces a symbolic link.
 func writeLink(client *sftp.Client, name, target string) error {
 	partial := path.Join(path.Dir(name), partialFile)
 	_ = client.Remove(partial) // see createPartial
@@ -240,7 +258,7 @@ func writeLink(client *sftp.Client, name, target string) error {
 
 var errNoFolder = errors.New("a file or a symbolic link, not a folder")
 
-// makeFolder creates a folder and its parents. It refuses symbolic links, whose targets differ between the volume and the instance.
+// makeFolder creates a folder and its parents. It rejects symbolic links, because their targets resolve differently in the volume and in an instance.
 func makeFolder(client *sftp.Client, folder string) (fs.FileInfo, error) {
 	if folder == "/" {
 		return client.Stat(folder)
@@ -249,12 +267,12 @@ func makeFolder(client *sftp.Client, folder string) (fs.FileInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	there, err := client.Lstat(folder)
+	existing, err := client.Lstat(folder)
 	switch {
-	case err == nil && !there.IsDir():
+	case err == nil && !existing.IsDir():
 		return nil, fmt.Errorf("%s is %w", folder, errNoFolder)
 	case !errors.Is(err, fs.ErrNotExist):
-		return there, err
+		return existing, err
 	}
 	if err := client.Mkdir(folder); err != nil {
 		return nil, err

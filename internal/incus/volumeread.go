@@ -11,13 +11,15 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// FoundFile describes a file in a volume or an instance.
+// This file reads and searches the files of instances and custom volumes over SFTP. Incus starts an SFTP server (the "file server") on demand.
+
+// FoundFile describes an existing file in a volume or an instance.
 type FoundFile struct {
-	Content string
-	Other   bool // it is neither a regular file nor a link, or larger than any file that the provider writes. Content is empty.
+	Content string // for a symbolic link, LinkPrefix followed by the target
+	Other   bool   // neither a regular file nor a link, or larger than any file that the provider writes; Content is empty
 }
 
-// findFile returns nil if the path doesn't exist. It follows no link at its end.
+// findFile reads a file, or returns nil if the path doesn't exist. If the path itself is a symbolic link, it is not followed.
 func findFile(client *sftp.Client, name string) (*FoundFile, error) {
 	info, err := client.Lstat(name)
 	switch {
@@ -35,11 +37,11 @@ func findFile(client *sftp.Client, name string) (*FoundFile, error) {
 	return &FoundFile{Content: string(content)}, err
 }
 
-// FileTree is the files of an instance, or else those of a custom volume. A stopped instance has only the files of its root disk.
+// FileTree selects the files of an instance or, if Instance is empty, of a custom volume. For a stopped instance, only the root disk is visible.
 type FileTree struct {
 	Instance     string
 	Pool, Volume string
-	Member       string // the cluster member that has the volume; empty if there is no choice
+	Member       string // the cluster member that holds the volume; empty if that is unambiguous
 }
 
 func (t FileTree) String() string {
@@ -49,8 +51,8 @@ func (t FileTree) String() string {
 	return "volume " + t.Volume
 }
 
-// inTree calls use with a connection to a tree.
-func (c *Client) inTree(ctx context.Context, t FileTree, use func(*sftp.Client) error) error {
+// withTree calls use with a connection to the files of t.
+func (c *Client) withTree(ctx context.Context, t FileTree, use func(*sftp.Client) error) error {
 	tree, err := c.OpenTree(ctx, t)
 	if err != nil {
 		return err
@@ -62,12 +64,13 @@ func (c *Client) inTree(ctx context.Context, t FileTree, use func(*sftp.Client) 
 	return nil
 }
 
-// FileServerExit is longer than the 15 s without requests after which a file server exits.
+// FileServerExit is how long to wait for an idle file server to exit. It exits after 15 s without requests.
 const FileServerExit = 20 * time.Second
 
-// connectPresentVolume is connectVolume for a reader. A file server that has outlived the restore of a btrfs snapshot still has the deleted
-// subvolume, in which no path exists (Incus 7.0.2). It waits for the next one.
-func (c *Client) connectPresentVolume(ctx context.Context, pool, volume string) (*sftp.Client, func(), error) {
+// connectCurrentVolume is like connectVolume, but makes sure that the connection shows the volume's current data. A file server that was started before a
+// btrfs snapshot was restored still serves the deleted subvolume, in which no path exists (Incus 7.0.2). In that case, connectCurrentVolume waits for that
+// server to exit, and connects again.
+func (c *Client) connectCurrentVolume(ctx context.Context, pool, volume string) (*sftp.Client, func(), error) {
 	for try := 1; ; try++ {
 		client, done, err := c.connectVolume(ctx, pool, volume)
 		if err != nil || !hasDeletedRoot(ctx, client) {
@@ -86,17 +89,18 @@ func (c *Client) connectPresentVolume(ctx context.Context, pool, volume string) 
 	}
 }
 
+// hasDeletedRoot reports whether the file server is serving a deleted subvolume.
 func hasDeletedRoot(ctx context.Context, client *sftp.Client) bool {
-	ctx, stop := context.WithTimeout(ctx, 2*time.Second) // a large folder takes longer, and so it exists
+	ctx, stop := context.WithTimeout(ctx, 2*time.Second) // a timeout means that the folder is large, and so exists
 	defer stop()
 	_, err := client.ReadDirContext(ctx, "/")
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// FindFiles returns what the paths have. It leaves out those that don't exist.
+// FindFiles reads the files at the given paths, and returns them keyed by path. Paths that don't exist are omitted.
 func (c *Client) FindFiles(ctx context.Context, t FileTree, paths []string) (map[string]*FoundFile, error) {
 	all := map[string]*FoundFile{}
-	return all, c.inTree(ctx, t, func(client *sftp.Client) error {
+	return all, c.withTree(ctx, t, func(client *sftp.Client) error {
 		for _, name := range paths {
 			found, err := findFile(client, name)
 			if err != nil {
@@ -110,15 +114,15 @@ func (c *Client) FindFiles(ctx context.Context, t FileTree, paths []string) (map
 	})
 }
 
-// FindAnyFile returns the path of a file in or below a folder for which counts returns true; empty if there is none.
-func (c *Client) FindAnyFile(ctx context.Context, t FileTree, folder string, counts func(path string) bool) (found string, err error) {
-	err = c.inTree(ctx, t, func(client *sftp.Client) error {
+// FindAnyFile returns the path of a file in or below a folder for which matches returns true, or "" if there is none.
+func (c *Client) FindAnyFile(ctx context.Context, t FileTree, folder string, matches func(path string) bool) (found string, err error) {
+	err = c.withTree(ctx, t, func(client *sftp.Client) error {
 		for walk := client.Walk(folder); found == "" && walk.Step(); {
 			switch err := walk.Err(); {
 			case errors.Is(err, fs.ErrNotExist):
 			case err != nil:
 				return fmt.Errorf("could not read %s in %s: %w", walk.Path(), t, err)
-			case !walk.Stat().IsDir() && path.Base(walk.Path()) != partialFile && counts(walk.Path()):
+			case !walk.Stat().IsDir() && path.Base(walk.Path()) != partialFile && matches(walk.Path()):
 				found = walk.Path()
 			}
 		}
@@ -127,9 +131,9 @@ func (c *Client) FindAnyFile(ctx context.Context, t FileTree, folder string, cou
 	return found, err
 }
 
-// SizeOfFiles returns the bytes of all files in and below a folder.
+// SizeOfFiles returns the total size in bytes of the regular files in and below a folder.
 func (c *Client) SizeOfFiles(ctx context.Context, t FileTree, folder string) (size uint64, err error) {
-	err = c.inTree(ctx, t, func(client *sftp.Client) error {
+	err = c.withTree(ctx, t, func(client *sftp.Client) error {
 		for walk := client.Walk(folder); walk.Step(); {
 			if walk.Err() == nil && walk.Stat().Mode().IsRegular() { // a program may delete files meanwhile
 				size += uint64(walk.Stat().Size())
@@ -140,34 +144,34 @@ func (c *Client) SizeOfFiles(ctx context.Context, t FileTree, folder string) (si
 	return size, err
 }
 
-// laterLimit is the number of entries at which FindLaterFile gives up.
-const laterLimit = 2000
+// maxSearchedEntries is the number of entries after which FindLaterFile reads no further folders.
+const maxSearchedEntries = 2000
 
-// FindLaterFile returns a file in a folder that was changed after a time, or such a folder that it can't read. The path begins at that
-// folder, and is empty if there is none. It looks at the upper levels first.
+// FindLaterFile searches a folder, breadth first, for a file that was modified after the given time. A subfolder that can't be read is treated like a
+// file. The result is a path that starts with "/" and is relative to folder, or "" if nothing was found.
 func (c *Client) FindLaterFile(ctx context.Context, t FileTree, folder string, after time.Time) (found string, err error) {
 	type entry struct {
 		name string
 		info fs.FileInfo
 	}
-	err = c.inTree(ctx, t, func(client *sftp.Client) error {
+	err = c.withTree(ctx, t, func(client *sftp.Client) error {
 		top, err := client.Lstat(folder)
 		if err != nil {
 			return err
 		}
 
-		all := []entry{{"/", top}}
-		for n := 0; n < len(all); n++ {
-			one, isOpaque := all[n], !all[n].info.IsDir()
-			if !isOpaque && len(all) < laterLimit {
-				inside, err := client.ReadDir(path.Join(folder, one.name))
-				isOpaque = err != nil
-				for _, info := range inside {
-					all = append(all, entry{path.Join(one.name, info.Name()), info})
+		queue := []entry{{"/", top}}
+		for n := 0; n < len(queue); n++ {
+			current, isLeaf := queue[n], !queue[n].info.IsDir()
+			if !isLeaf && len(queue) < maxSearchedEntries {
+				children, err := client.ReadDir(path.Join(folder, current.name))
+				isLeaf = err != nil
+				for _, info := range children {
+					queue = append(queue, entry{path.Join(current.name, info.Name()), info})
 				}
 			}
-			if isOpaque && one.info.ModTime().After(after) {
-				found = one.name
+			if isLeaf && current.info.ModTime().After(after) {
+				found = current.name
 				return nil
 			}
 		}
@@ -188,7 +192,8 @@ func (c *Client) CopyFileToVolume(ctx context.Context, from FileTree, name, pool
 			return err
 		}
 	}
-	return c.inTree(ctx, from, func(client *sftp.Client) error {
+
+	return c.withTree(ctx, from, func(client *sftp.Client) error {
 		info, err := client.Stat(name)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -201,16 +206,17 @@ func (c *Client) CopyFileToVolume(ctx context.Context, from FileTree, name, pool
 			return err
 		}
 		defer func() { _ = in.Close() }()
+
 		owner := info.Sys().(*sftp.FileStat)
 		f := VolumeFile{Path: target, Mode: int(info.Mode().Perm()), stream: in}
-		f.UID, f.GID = shift.inside(int(owner.UID), int(owner.GID))
+		f.UID, f.GID = shift.toContainer(int(owner.UID), int(owner.GID))
 		return c.WriteStoragePoolVolumeFiles(ctx, pool, volume, []VolumeFile{f})
 	})
 }
 
 // ListFiles returns the names in a folder.
 func (c *Client) ListFiles(ctx context.Context, t FileTree, folder string) (names []string, err error) {
-	err = c.inTree(ctx, t, func(client *sftp.Client) error {
+	err = c.withTree(ctx, t, func(client *sftp.Client) error {
 		entries, err := client.ReadDir(folder)
 		for _, entry := range entries {
 			names = append(names, entry.Name())
@@ -220,10 +226,10 @@ func (c *Client) ListFiles(ctx context.Context, t FileTree, folder string) (name
 	return names, err
 }
 
-// FileTimes returns when the files that match some patterns of path.Match were last changed, to the second.
+// FileTimes returns the modification times, in whole seconds, of the files that match any of the patterns (see path.Match).
 func (c *Client) FileTimes(ctx context.Context, t FileTree, patterns []string) (map[string]time.Time, error) {
 	all := map[string]time.Time{}
-	return all, c.inTree(ctx, t, func(client *sftp.Client) error {
+	return all, c.withTree(ctx, t, func(client *sftp.Client) error {
 		for _, pattern := range patterns {
 			names, err := client.Glob(pattern)
 			if err != nil {
@@ -236,7 +242,7 @@ func (c *Client) FileTimes(ctx context.Context, t FileTree, patterns []string) (
 			}
 		}
 
-		_, err := client.Stat("/") // Glob hides a lost connection
+		_, err := client.Stat("/") // detects a lost connection, which Glob doesn't report
 		return err
 	})
 }
