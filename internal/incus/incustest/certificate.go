@@ -10,27 +10,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// https is the address at which a server says it listens, and the clients that it trusts there. The server's lock guards all fields.
-type https struct {
+// httpsState holds the HTTPS address that the server reports, and its trust store of client certificates. The server's lock guards all fields.
+type httpsState struct {
 	address      string
 	certificates []incus.Certificate
 }
 
-// SetHTTPSAddress sets core.https_address. Nothing listens there.
+// SetHTTPSAddress sets the core.https_address that the server reports. The server doesn't actually listen there.
 func (s *Server) SetHTTPSAddress(address string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.https.address = address
 }
 
-func (h *https) config() map[string]any {
+func (h *httpsState) config() map[string]any {
 	if h.address == "" {
 		return map[string]any{}
 	}
 	return map[string]any{"core.https_address": h.address}
 }
 
-func (h *https) trust(c incus.Certificate) (reply, error) {
+// trust adds a certificate to the trust store.
+func (h *httpsState) trust(c incus.Certificate) (reply, error) {
 	der, err := base64.StdEncoding.DecodeString(c.Certificate)
 	if err != nil {
 		return nil, fail(http.StatusBadRequest, err.Error())
@@ -43,7 +44,7 @@ func (h *https) trust(c incus.Certificate) (reply, error) {
 	return created("/1.0/certificates/" + c.Fingerprint), nil
 }
 
-func (h *https) find(fingerprint string) int {
+func (h *httpsState) find(fingerprint string) int {
 	return slices.IndexFunc(h.certificates, func(c incus.Certificate) bool { return c.Fingerprint == fingerprint })
 }
 

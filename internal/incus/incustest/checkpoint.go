@@ -7,12 +7,14 @@ import (
 	"github.com/huandu/go-clone"
 )
 
+// This file lets a test save the server's state and return to it repeatedly, instead of repeating its setup.
+
 func init() {
-	clone.MarkAsScalar(reflect.TypeFor[netip.Addr]()) // it tells IPv4 by the identity of a pointer
+	clone.MarkAsScalar(reflect.TypeFor[netip.Addr]()) // netip.Addr recognizes IPv4 by pointer identity, which a deep copy would break
 }
 
-// Keep copies some variables with all that they refer to. Each call of the result gives them these values again. A channel becomes a new one,
-// even if it was nil.
+// Keep takes a deep copy of the variables that the pointers refer to. Each call of rewind restores the variables to these values. A channel is replaced by
+// a new one, even if it was nil.
 func Keep(pointers ...any) (rewind func()) {
 	kept := clone.Clone(pointers).([]any)
 	return func() {
@@ -22,8 +24,8 @@ func Keep(pointers ...any) (rewind func()) {
 	}
 }
 
-// Checkpoint copies all that the server has. Each call of the result returns to it, forgets the requests, and ends a Kill. The hooks stay as
-// they are. No request may be under way.
+// Checkpoint saves the server's state. Each call of rewind restores that state, clears the recorded requests, and undoes a Kill. Hooks are not affected.
+// No request may be in progress during either call.
 func (s *Server) Checkpoint() (rewind func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,23 +9,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// RunLoadBalancerContract is RunContract for load balancers. The target's Network is an OVN network whose uplink is a managed bridge.
-// listen is an unused address in the uplink's routes.
+// RunLoadBalancerContract runs the contract tests (see RunContract) for load balancers. The target's Network must be an OVN network whose uplink is a
+// managed bridge, and listen must be an unused address in the uplink's routes.
 func RunLoadBalancerContract(t *testing.T, target Target, listen string) {
 	c := &contract{T: t, Target: target, ctx: t.Context()}
 	name := c.running()
 	address := c.addressOf(name).String()
 	same(c, "recorded address", c.get(name).Config["volatile.eth0.last_state.ip_addresses"], address)
 	c.Cleanup(func() { _ = c.Client.DeleteNetworkLoadBalancer(context.Background(), c.Network, listen) })
-	good := func() incus.NetworkLoadBalancer {
+
+	newValid := func() incus.NetworkLoadBalancer {
 		return incus.NetworkLoadBalancer{
 			ListenAddress: listen, Description: "created by the contract tests", Config: map[string]string{"healthcheck": "true", "user.mark": "1"},
 			Backends: []incus.NetworkLoadBalancerBackend{{Name: "default/web-g0:8080", Description: "web-g0", TargetAddress: address, TargetPort: "8080"}},
 			Ports:    []incus.NetworkLoadBalancerPort{{Protocol: "tcp", ListenPort: "80", TargetBackend: []string{"default/web-g0:8080"}}},
 		}
 	}
-	c.refusedBalancers(good)
-	c.balancers(good())
+	c.invalidBalancers(newValid)
+	c.balancerLifecycle(newValid())
 
 	network, err := c.Client.GetNetwork(c.ctx, c.Network)
 	c.must(err)
@@ -36,7 +37,8 @@ func RunLoadBalancerContract(t *testing.T, target Target, listen string) {
 	c.wants(err, incus.ErrNotFound)
 }
 
-func (c *contract) balancers(balancer incus.NetworkLoadBalancer) {
+// balancerLifecycle checks creating, listing, patching and deleting a valid load balancer.
+func (c *contract) balancerLifecycle(balancer incus.NetworkLoadBalancer) {
 	listen := balancer.ListenAddress
 	_, err := c.Client.GetNetworkLoadBalancer(c.ctx, c.Network, listen)
 	c.wants(err, incus.ErrNotFound)
@@ -81,7 +83,8 @@ func (c *contract) unusedAddress() string {
 	return address.String()
 }
 
-func (c *contract) refusedBalancers(good func() incus.NetworkLoadBalancer) {
+// invalidBalancers checks that the server rejects invalid variations of the load balancer that newValid returns.
+func (c *contract) invalidBalancers(newValid func() incus.NetworkLoadBalancer) {
 	for name, change := range map[string]func(*incus.NetworkLoadBalancer){
 		"address outside the uplink's routes": func(b *incus.NetworkLoadBalancer) { b.ListenAddress = "203.0.113.207" },
 		"target outside the subnet":           func(b *incus.NetworkLoadBalancer) { b.Backends[0].TargetAddress = "192.0.2.1" },
@@ -91,7 +94,7 @@ func (c *contract) refusedBalancers(good func() incus.NetworkLoadBalancer) {
 		"port without backends":               func(b *incus.NetworkLoadBalancer) { b.Ports[0].TargetBackend = nil },
 		"unknown configuration key":           func(b *incus.NetworkLoadBalancer) { b.Config["nosuch"] = "1" },
 	} {
-		balancer := good()
+		balancer := newValid()
 		change(&balancer)
 		if err := c.Client.CreateNetworkLoadBalancer(c.ctx, c.Network, balancer); !errors.Is(err, incus.ErrInvalid) {
 			c.Errorf("%s: got %v, want %v", name, err, incus.ErrInvalid)

@@ -7,6 +7,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
+// This file contains the contract tests (see RunContract) for mounting custom volumes.
+
+// pluggedVolume checks that Incus refuses to hot-plug a volume into a running container if the volume is attached to another container that has never
+// started. A new container can still start with that volume.
 func (c *contract) pluggedVolume() {
 	volume := c.volume()
 	c.instance(c.with(volume))
@@ -22,6 +26,8 @@ func (c *contract) pluggedVolume() {
 	c.set(c.instance(c.with(volume)), "start")
 }
 
+// volumeBelowMapped checks that a volume with ID mapping is mounted after an ordinary volume below its path, and so hides it. It also checks that StatFS
+// works on a volume.
 func (c *contract) volumeBelowMapped() {
 	outer := c.volume(func(v *incus.StorageVolume) { v.Config[incus.ShiftedKey] = "true" })
 	name := c.instance(c.with(c.volume()), func(post *incus.InstancesPost) {
@@ -32,7 +38,7 @@ func (c *contract) volumeBelowMapped() {
 	table, err := c.Client.ReadInstanceFiles(c.ctx, name, mountTable)
 	c.must(err)
 
-	parents := map[string]string{}
+	parents := map[string]string{} // the ID of the parent mount, keyed by mount point
 	for line := range strings.Lines(string(table)) {
 		fields := strings.Fields(line)
 		parents[fields[4]] = fields[1]

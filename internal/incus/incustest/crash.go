@@ -20,8 +20,8 @@ func WithoutExtensions(names ...string) Option {
 	}
 }
 
-// Crash ends the main process of a running instance in the default project. If boot.autorestart is true at this moment, the instance starts
-// again after RestartTime, whatever changes meanwhile. Like Incus, the server does this at most ten times a minute.
+// Crash simulates the exit of the main process of a running instance in the default project. If boot.autorestart is true at this moment, the instance
+// starts again after RestartTime, even if its configuration changes meanwhile. Like Incus, the server restarts it at most ten times a minute.
 func (s *Server) Crash(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -29,9 +29,11 @@ func (s *Server) Crash(name string) {
 	if !ok || !i.Running() {
 		return
 	}
+
 	i.Status, i.StatusCode = incus.StatusStopped, 102
 	i.die()
 	i.Config["volatile.last_state.power"] = "STOPPED"
+
 	i.restarts = slices.DeleteFunc(i.restarts, func(at time.Time) bool { return time.Since(at) > time.Minute })
 	if config, _ := s.expand(i); config[autoRestart] != "true" || len(i.restarts) == 10 {
 		return
@@ -45,7 +47,8 @@ func (s *Server) Crash(name string) {
 	})
 }
 
-// Reboot stops all instances, and starts those that Incus starts when it boots: with boot.autostart, or without that key if they have run.
+// Reboot simulates a reboot of the host. It stops all instances, and then starts those that Incus starts at boot: instances with boot.autostart = true,
+// and instances without that key that were running.
 func (s *Server) Reboot() error {
 	var starting []incus.Instance
 	for _, i := range s.Instances() {

@@ -5,19 +5,22 @@ import (
 	"net/netip"
 )
 
-// staticLease is a static address on one member. Each member has its own dnsmasq for a bridge.
+// This file simulates a quirk of dnsmasq: an instance doesn't get its static address while another MAC address still holds a DHCP lease on it.
+
+// staticLease identifies the lease of a static address on one cluster member. Each member runs its own dnsmasq for a bridge.
 type staticLease struct {
 	member  string
 	address netip.Addr
 }
 
-// leaseStatic returns the address of a device with a static one. Like dnsmasq, it gives another while a different MAC address has a lease on it.
-// It leaves out MAC addresses in a device, whose leases Incus ends with each change. The caller holds the lock.
+// leaseStatic returns the address that a device with a static address actually gets: that address, or a free one if the static address is leased to a
+// different MAC address. Devices that set hwaddr are not tracked, because Incus ends their leases on each change. The caller holds the lock.
 func (s *Server) leaseStatic(n *network, i *instance, device string, static netip.Addr) netip.Addr {
 	_, devices := s.expand(i)
 	if n.Type != "bridge" || devices[device]["hwaddr"] != "" {
 		return static
 	}
+
 	mac, lease := i.Config["volatile."+device+".hwaddr"], staticLease{i.Location, static}
 	n.release(i.Location, mac)
 	if n.statics[lease] != "" {
@@ -27,11 +30,12 @@ func (s *Server) leaseStatic(n *network, i *instance, device string, static neti
 	return static
 }
 
+// release ends the leases of a MAC address on a member.
 func (n *network) release(member, mac string) {
 	maps.DeleteFunc(n.statics, func(lease staticLease, holder string) bool { return lease.member == member && holder == mac })
 }
 
-// releaseLeases is part of the deletion of an instance. The caller holds the lock.
+// releaseLeases ends the leases of an instance that is being deleted. The caller holds the lock.
 func (s *Server) releaseLeases(i *instance) {
 	_, devices := s.expand(i)
 	for name, device := range devices {

@@ -8,11 +8,11 @@ import (
 	"net/http/httptest"
 )
 
-// ErrKilled is the error of each request after a Kill. To the client it is a host that doesn't exist, so it doesn't try again.
+// ErrKilled is the error of every request after Server.Kill. It looks like an unknown host name, so that the client doesn't retry.
 var ErrKilled error = &net.DNSError{Err: "the process is killed", Name: "incus", IsNotFound: true}
 
-// directTransport calls the server's handler directly, because a connection costs more CPU time than the handler. Only a request that streams
-// uses a connection.
+// directTransport calls the server's handler directly, because a connection costs more CPU time than the handler itself. Requests that upgrade the
+// protocol, such as WebSockets and SFTP, still use a connection.
 type directTransport struct {
 	*http.Transport
 	s *Server
@@ -26,12 +26,14 @@ func (d directTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Header.Get("Upgrade") != "" || r.Context().Err() != nil || d.s.isClosed() {
 		return d.Transport.RoundTrip(r)
 	}
+
 	ctx, disconnect := context.WithCancel(context.Background()) // a server sees neither the deadline nor the values of its client
 	defer disconnect()
 	received := r.Clone(ctx)
 	if received.Body == nil {
 		received.Body = http.NoBody
 	}
+
 	answer := make(chan *http.Response, 1)
 	go func() { answer <- d.s.respond(received) }() //nolint:bodyclose // the client closes it
 	select {

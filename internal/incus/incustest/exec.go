@@ -248,7 +248,7 @@ func (s *Server) command(ctx context.Context, command Command, streams Streams) 
 	if c := command.Command; len(c) == 3 && c[0] == launcher.Toolbox && c[1] == launcher.Enter {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.named(command.Instance).entered = true
+		s.instanceNamed(command.Instance).entered = true
 		return 0, nil
 	}
 	if s.OnRun != nil {

@@ -11,11 +11,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// host describes the machine of a server. The server's lock guards all fields.
+// host simulates the machine that the server runs on. The server's lock guards all fields.
 type host struct {
 	hardware *incus.Resources // nil if the server doesn't describe its hardware
 	removed  []string         // paths that don't exist; all others do
-	ports    []app.Published  // on which processes listen
+	ports    []app.Published  // the ports on which processes of the host listen
 	proxies  int              // number of proxy devices that have started
 }
 
@@ -26,7 +26,7 @@ func (s *Server) SetHardware(hardware incus.Resources) {
 	s.host.hardware = &hardware
 }
 
-// RemoveHostPaths makes exactly these device files and folders missing on the host.
+// RemoveHostPaths sets the device files and folders that don't exist on the host. It replaces the paths of any earlier call.
 func (s *Server) RemoveHostPaths(paths ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,7 +48,7 @@ func (h host) lacks(device map[string]string) bool {
 	return device["required"] != "false" && (slices.Contains(h.removed, source) || strings.HasPrefix(source, "/dev/null/"))
 }
 
-// checkDisks validates the sources of new disks, in the order of their paths.
+// checkDisks returns an error if the source path of a new or changed disk device doesn't exist. It checks the disks in the order of their mount paths.
 func (h host) checkDisks(devices, before map[string]map[string]string) error {
 	byPath := func(a, b string) int { return strings.Compare(devices[a]["path"], devices[b]["path"]) }
 	for _, name := range slices.SortedFunc(maps.Keys(devices), byPath) {
@@ -59,9 +59,11 @@ func (h host) checkDisks(devices, before map[string]map[string]string) error {
 	return nil
 }
 
-// checkStart refuses to start a device whose path doesn't exist.
+// checkStart returns an error if a device can't start because its host path doesn't exist.
 func (h host) checkStart(name string, device map[string]string) error {
-	if kind := device["type"]; (strings.HasPrefix(kind, "unix-") || (kind == "disk" && device["pool"] == "")) && h.lacks(device) {
+	kind := device["type"]
+	usesHostPath := strings.HasPrefix(kind, "unix-") || (kind == "disk" && device["pool"] == "")
+	if usesHostPath && h.lacks(device) {
 		return fail(http.StatusInternalServerError, fmt.Sprintf("Failed to start device %q: The required device path doesn't exist", name))
 	}
 	return nil

@@ -14,31 +14,34 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 )
 
-// This file stands in for the links of stacks, and for the name servers of their bridges.
+// This file simulates name resolution and connectivity on a stack's bridges. Names are resolved by the bridge's dnsmasq and by links: helper containers,
+// one per bridge and cluster member, that resolve the names of replicas and tunnel packets to each other.
 
-// named returns an instance of any project. The caller holds the lock.
-func (s *Server) named(name string) *instance {
+// instanceNamed returns the instance with the given name, from any project. The instance must exist. The caller holds the lock.
+func (s *Server) instanceNamed(name string) *instance {
 	return s.sorted()[slices.IndexFunc(s.sorted(), func(i *instance) bool { return i.Name == name })]
 }
 
-// keyOf returns a public key that changes with the instance.
-func keyOf(i *instance) string {
+// fakePublicKey returns the public key of a link. It changes when the link's instance is replaced.
+func fakePublicKey(i *instance) string {
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(i.Name+i.Config[app.KeyRun])))
 }
 
+// runLink simulates a command of the link program. It stores the configuration if the command is link.Configure, and always prints the link's status.
 func (s *Server) runLink(name, command string, streams Streams) error {
 	input, _ := io.ReadAll(streams.Stdin)
 	s.mu.Lock()
-	i := s.named(name)
+	i := s.instanceNamed(name)
 	var err error
 	if command == link.Configure {
 		var next link.Config
 		err = json.Unmarshal(input, &next)
 		i.link = next.After(i.link)
 	}
-	status := link.Status{Key: keyOf(i)}
+
+	status := link.Status{Key: fakePublicKey(i)}
 	for _, peer := range i.link.Peers {
-		if !peer.Away && !s.hears(i, peer.Node) {
+		if !peer.Away && !s.hasTunnelTo(i, peer.Node) {
 			status.Silent = append(status.Silent, peer.Node)
 		}
 	}
@@ -46,7 +49,7 @@ func (s *Server) runLink(name, command string, streams Streams) error {
 	return errors.Join(err, json.NewEncoder(streams.Stdout).Encode(status))
 }
 
-// linkOn returns the running link of a bridge on a member; nil for none. The caller holds the lock.
+// linkOn returns the running link of a bridge on a member, or nil if there is none. The caller holds the lock.
 func (s *Server) linkOn(bridge, member string) *instance {
 	for _, i := range s.sorted() {
 		if i.Config[app.KeyLink] == bridge && i.Location == member && i.Running() && !s.offline(member) {
@@ -56,16 +59,18 @@ func (s *Server) linkOn(bridge, member string) *instance {
 	return nil
 }
 
-// hears reports whether a link and that of a member know each other. The caller holds the lock.
-func (s *Server) hears(i *instance, member string) bool {
+// hasTunnelTo reports whether the link i can exchange packets with the link on another member: each must be configured with the other's key, and neither
+// member may be Server.CutOff. The caller holds the lock.
+func (s *Server) hasTunnelTo(i *instance, member string) bool {
 	other := s.linkOn(i.Config[app.KeyLink], member)
 	knows := func(a, b *instance) bool {
-		return slices.ContainsFunc(a.link.Peers, func(p link.Peer) bool { return p.Node == b.Location && p.Key == keyOf(b) })
+		return slices.ContainsFunc(a.link.Peers, func(p link.Peer) bool { return p.Node == b.Location && p.Key == fakePublicKey(b) })
 	}
 	return other != nil && knows(i, other) && knows(other, i) && s.CutOff != member && s.CutOff != i.Location
 }
 
-// Resolve returns the running instances that an instance of the default project finds under a name with fixed addresses, and reaches.
+// Resolve looks up a DNS name as the instance from in the default project would, and returns the running instances at the resulting addresses that it can
+// reach. It only supports names with fixed addresses.
 func (s *Server) Resolve(from, name string) (found []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,19 +78,21 @@ func (s *Server) Resolve(from, name string) (found []string) {
 	if client == nil {
 		return nil
 	}
+
 	bridge, addresses := s.lookUp(client.Devices["eth0"]["network"], client.Location, name)
 	for _, i := range s.sorted() {
 		if i.Devices["eth0"]["network"] != bridge || !i.Running() || !slices.Contains(addresses, i.addresses["eth0"]) {
 			continue
 		}
-		if own := s.linkOn(bridge, client.Location); i.Location == client.Location || (own != nil && s.hears(own, i.Location)) {
+		if own := s.linkOn(bridge, client.Location); i.Location == client.Location || (own != nil && s.hasTunnelTo(own, i.Location)) {
 			found = append(found, i.Name)
 		}
 	}
 	return found
 }
 
-// lookUp follows the lines of raw.dnsmasq, and returns the bridge that has the answer. The caller holds the lock.
+// lookUp resolves a name by interpreting the bridge's raw.dnsmasq, and follows forwarding to a link or to another bridge. It returns the bridge that gave
+// the final response, and the addresses. The caller holds the lock.
 func (s *Server) lookUp(bridge, member, name string) (string, []netip.Addr) {
 	var server netip.Addr
 	for line := range strings.SplitSeq(s.network(bridge).Config["raw.dnsmasq"], "\n") {
@@ -118,7 +125,7 @@ func (s *Server) lookUp(bridge, member, name string) (string, []netip.Addr) {
 	return bridge, nil
 }
 
-// AnswersFor returns the bridge whose name server has the last word on a name that an instance on a bridge looks up.
+// AnswersFor returns the bridge whose DNS server gives the final response when an instance on the given bridge looks up a name.
 func (s *Server) AnswersFor(bridge, name string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

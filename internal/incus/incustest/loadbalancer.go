@@ -14,7 +14,7 @@ import (
 const (
 	// OverlayNetwork is an OVN network with the subnet 10.98.0.0/24. Its uplink is DefaultNetwork.
 	OverlayNetwork = "overlay"
-	// OverlayRoutes has the listen addresses that the uplink allows.
+	// OverlayRoutes is the range of listen addresses that the uplink allows.
 	OverlayRoutes = "10.99.1.0/24"
 )
 
@@ -39,7 +39,8 @@ func (s *Server) LoadBalancer(network, listen string) (incus.NetworkLoadBalancer
 	return balancer, ok
 }
 
-// routeLoadBalancers adds the API for load balancers. Its handlers are called with the server's lock.
+// routeLoadBalancers registers the API for load balancers. Each handler is called with the server's lock held, after the network and any load balancer in
+// the path have been found.
 func (s *Server) routeLoadBalancers(mux *http.ServeMux) {
 	s.balancers = map[balancerKey]incus.NetworkLoadBalancer{}
 	const all = " /1.0/networks/{network}/load-balancers"
@@ -57,6 +58,7 @@ func (s *Server) routeLoadBalancers(mux *http.ServeMux) {
 			if err != nil {
 				return nil, err
 			}
+
 			if n.Type != "ovn" {
 				return nil, fail(http.StatusBadRequest, `Network driver "`+n.Type+`" does not support load balancers`)
 			}
@@ -97,6 +99,7 @@ func (s *Server) postBalancer(r *http.Request, n *network) (reply, error) {
 	if _, taken := s.balancers[k]; taken {
 		return nil, fail(http.StatusConflict, "Failed creating load balancer: A load balancer for that listen address already exists")
 	}
+
 	listen, err := netip.ParseAddr(post.ListenAddress)
 	if err != nil {
 		return nil, refuse("Failed creating load balancer: Invalid load balancer listen address %s", post.ListenAddress)
@@ -111,11 +114,12 @@ func (s *Server) postBalancer(r *http.Request, n *network) (reply, error) {
 	if err := s.checkBalancer(n, post); err != nil {
 		return nil, refuse("Failed creating load balancer: %s", err)
 	}
+
 	s.balancers[k] = post
 	return created(balancerURL(n, post.ListenAddress)), nil
 }
 
-// patchBalancer ignores If-Match, like Incus.
+// patchBalancer updates a load balancer. Like Incus, it ignores If-Match.
 func (s *Server) patchBalancer(r *http.Request, n *network) (reply, error) {
 	var patch incus.NetworkLoadBalancer
 	if err := read(r, &patch); err != nil {
@@ -132,6 +136,7 @@ func (s *Server) patchBalancer(r *http.Request, n *network) (reply, error) {
 	if patch.Ports != nil {
 		changed.Ports = patch.Ports
 	}
+
 	if err := s.checkBalancer(n, changed); err != nil {
 		return nil, refuse("Failed updating load balancer: %s", err)
 	}
@@ -153,6 +158,7 @@ func (s *Server) checkBalancer(n *network, balancer incus.NetworkLoadBalancer) e
 			return refuse("Invalid option %q", name)
 		}
 	}
+
 	backends := map[string]incus.NetworkLoadBalancerBackend{}
 	for at, backend := range balancer.Backends {
 		if _, twice := backends[backend.Name]; twice {
@@ -163,7 +169,8 @@ func (s *Server) checkBalancer(n *network, balancer incus.NetworkLoadBalancer) e
 		}
 		backends[backend.Name] = backend
 	}
-	var rules incus.NetworkForward // a forward has the same rules for ports
+
+	var rules incus.NetworkForward // the ports are validated like those of a network forward
 	for at, port := range balancer.Ports {
 		if len(port.TargetBackend) == 0 {
 			return refuse("Failed applying OVN load balancer: Missing VIP target(s)")
@@ -184,7 +191,7 @@ func (s *Server) checkBalancer(n *network, balancer incus.NetworkLoadBalancer) e
 	return n.check(rules)
 }
 
-// runsAt reports whether a running instance has an address.
+// runsAt reports whether a running instance has the given address.
 func (s *Server) runsAt(address string) bool {
 	for _, i := range s.instances {
 		if i.Running() && slices.Contains(slices.Collect(maps.Values(i.addresses)), netip.MustParseAddr(address)) {

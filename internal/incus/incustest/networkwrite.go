@@ -28,6 +28,7 @@ func (s *Server) Network(name string) (incus.Network, bool) {
 	return incus.Network{}, false
 }
 
+// postNetwork creates a network. With the parameter target, it only defines the network on that cluster member.
 func (s *Server) postNetwork(r *http.Request) (reply, error) {
 	var post incus.Network
 	if err := read(r, &post); err != nil {
@@ -38,12 +39,13 @@ func (s *Server) postNetwork(r *http.Request) (reply, error) {
 	if target := r.URL.Query().Get("target"); target != "" {
 		return s.defineNetwork(post, target)
 	}
-	have := s.network(post.Name)
-	hasAddress := func(n *network) bool { return n != have && n.Config["ipv4.address"] == post.Config["ipv4.address"] }
+
+	existing := s.network(post.Name)
+	hasAddress := func(n *network) bool { return n != existing && n.Config["ipv4.address"] == post.Config["ipv4.address"] }
 	switch {
-	case have != nil && have.Status != "Pending":
+	case existing != nil && existing.Status != "Pending":
 		return nil, fail(http.StatusConflict, fmt.Sprintf("Network %q already exists", post.Name))
-	case post.Type == "bridge" && len(s.members) > 1 && (have == nil || len(have.defined) < len(s.members)):
+	case post.Type == "bridge" && len(s.members) > 1 && (existing == nil || len(existing.defined) < len(s.members)):
 		return nil, refuse("Network not pending on all members (use --target <node> first)")
 	case post.Type == "bridge" && len(post.Name) > 15:
 		return nil, fail(http.StatusBadRequest, "Network interface is too long (maximum 15 characters)")
@@ -52,14 +54,16 @@ func (s *Server) postNetwork(r *http.Request) (reply, error) {
 	case post.Type == "bridge" && strings.Contains(post.Config["ipv4.address"], "/") && slices.ContainsFunc(s.networks, hasAddress):
 		return nil, fail(http.StatusInternalServerError, "The DNS and DHCP service exited prematurely: Address already in use")
 	case post.Config["ipv4.address"] == "auto":
+		// Try subnets until one is unused. The first condition makes the loop run at least once.
 		taken := func(n *network) bool { return n.Config["ipv4.address"] == post.Config["ipv4.address"] }
 		for n := len(s.networks); n == len(s.networks) || slices.ContainsFunc(s.networks, taken); n++ {
 			post.Config["ipv4.address"] = fmt.Sprintf("10.150.%d.1/24", n)
 		}
 	}
+
 	n := newNetwork(post.Name, post.Type, post.Config["ipv4.address"])
 	maps.Copy(n.Config, post.Config)
-	s.networks = append(slices.DeleteFunc(s.networks, func(other *network) bool { return other == have }), n)
+	s.networks = append(slices.DeleteFunc(s.networks, func(other *network) bool { return other == existing }), n)
 	return created("/1.0/networks/" + n.Name), nil
 }
 
@@ -77,7 +81,7 @@ func (s *Server) checkACLs(config map[string]string) error {
 	return nil
 }
 
-// defineNetwork adds a cluster member to a pending network. The caller holds the lock.
+// defineNetwork defines a network on one cluster member, and creates it as pending if necessary. The caller holds the lock.
 func (s *Server) defineNetwork(post incus.Network, member string) (reply, error) {
 	n := s.network(post.Name)
 	if n == nil {
@@ -105,6 +109,7 @@ func (s *Server) patchNetwork(r *http.Request) (reply, error) {
 	if err := s.checkACLs(patch.Config); err != nil {
 		return nil, err
 	}
+
 	n.Config = maps.Clone(n.Config)
 	maps.Copy(n.Config, patch.Config)
 	maps.DeleteFunc(n.Config, func(key, value string) bool { _, isSent := patch.Config[key]; return isSent && value == "" })
@@ -125,7 +130,7 @@ func (s *Server) deleteNetwork(r *http.Request) (reply, error) {
 	return object(struct{}{}), nil
 }
 
-// serveACL handles all requests for ACLs. The rules have no effect.
+// serveACL handles all requests for ACLs. Their rules are stored, but not enforced.
 func (s *Server) serveACL(r *http.Request) (reply, error) {
 	sent := incus.NetworkACL{Name: r.PathValue("acl")}
 	if r.Method == http.MethodPost || r.Method == http.MethodPut {
@@ -135,17 +140,18 @@ func (s *Server) serveACL(r *http.Request) (reply, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	have, there := s.acls[sent.Name]
+
+	stored, exists := s.acls[sent.Name]
 	switch {
 	case sent.Name == "" && r.Method == http.MethodGet:
 		all := slices.AppendSeq([]incus.NetworkACL{}, maps.Values(s.acls))
 		return list(r, all, func(acl incus.NetworkACL) string { return "/1.0/network-acls/" + acl.Name }), nil
-	case there && r.Method == http.MethodPost:
+	case exists && r.Method == http.MethodPost:
 		return nil, fail(http.StatusBadRequest, "The network ACL already exists")
-	case !there && r.Method != http.MethodPost:
+	case !exists && r.Method != http.MethodPost:
 		return nil, fail(http.StatusNotFound, "Network ACL not found")
 	case r.Method == http.MethodGet:
-		return objectWithETag(have, etagOf(have)), nil
+		return objectWithETag(stored, etagOf(stored)), nil
 	case r.Method != http.MethodDelete:
 		s.acls[sent.Name] = sent
 	case slices.ContainsFunc(s.networks, func(n *network) bool { return slices.Contains(aclsOf(n.Config), sent.Name) }):
@@ -156,10 +162,10 @@ func (s *Server) serveACL(r *http.Request) (reply, error) {
 	return object(struct{}{}), nil
 }
 
-// getLog sends the log of LXC.
+// getLog returns an instance's lxc.log, as provided by Server.OnLog.
 func (s *Server) getLog(r *http.Request) (reply, error) {
 	if s.OnLog == nil {
 		return nil, fail(http.StatusNotFound, "Log file not found")
 	}
-	return export{"application/octet-stream", []byte(s.OnLog(r.PathValue("name")))}, nil
+	return rawReply{"application/octet-stream", []byte(s.OnLog(r.PathValue("name")))}, nil
 }

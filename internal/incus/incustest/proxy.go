@@ -10,24 +10,27 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
+// This file simulates proxy devices, which publish ports of an instance on the host, and the host's network interfaces.
+
 // HostAddress is the address of the server's interface eth0.
 const HostAddress = "192.0.2.10"
 
-// WithDynamicNAT lets proxy devices do NAT as in Incus 7.0.2: on all addresses, and without a static address.
+// WithDynamicNAT lets proxy devices use NAT as in Incus 7.0.2: they may listen on all addresses, and the instance needs no static address.
 func WithDynamicNAT() Option { return WithExtensions("oci_network_config", incus.RecommendedExtension) }
 
-// SetHostPorts sets the ports on which processes of the server listen.
+// SetHostPorts sets the ports that are already in use by processes on the host.
 func (s *Server) SetHostPorts(ports ...app.Published) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.host.ports = ports
 }
 
-// PortLeadsTo returns the running instance of a member that gets new connections to a port; empty for none. If several have a NAT device
-// for it, the kernel takes the one that started last.
+// PortLeadsTo returns the name of the running instance that receives new connections to a port of a member, or "" if there is none. If several instances
+// have a NAT device for the port, the device that started last wins, as it does in the kernel.
 func (s *Server) PortLeadsTo(member, protocol, address string, port int) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	to := app.Published{Address: netip.MustParseAddr(address), Protocol: protocol, Listen: port, Count: 1}
 	winner, latest := "", -1
 	for _, i := range s.sorted() {
@@ -42,7 +45,8 @@ func (s *Server) PortLeadsTo(member, protocol, address string, port int) string 
 	return winner
 }
 
-// startProxies starts the proxy devices of an instance that are not in running. The caller holds the lock.
+// startProxies starts the proxy devices of an instance, except those that are unchanged from running, the devices that have already started. The caller
+// holds the lock.
 func (s *Server) startProxies(i *instance, running map[string]map[string]string) error {
 	_, devices := s.expand(i)
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
@@ -51,7 +55,7 @@ func (s *Server) startProxies(i *instance, running map[string]map[string]string)
 			continue
 		}
 		for _, l := range app.Listeners(device) {
-			if cause := s.cannotListen(i, name, device, l); cause != "" {
+			if cause := s.listenError(i, name, device, l); cause != "" {
 				return refuse("Failed to start device %q: %s", name, cause)
 			}
 			if i.proxies == nil {
@@ -64,8 +68,8 @@ func (s *Server) startProxies(i *instance, running map[string]map[string]string)
 	return nil
 }
 
-// cannotListen returns why a proxy device can't start; empty if it can. The caller holds the lock.
-func (s *Server) cannotListen(i *instance, name string, device map[string]string, l app.Published) string {
+// listenError returns Incus's message if a proxy device can't listen on l, or "" if it can. The caller holds the lock.
+func (s *Server) listenError(i *instance, name string, device map[string]string, l app.Published) string {
 	_, devices := s.expand(i)
 	if device["nat"] == "true" {
 		static := slices.ContainsFunc(slices.Collect(maps.Values(devices)), func(nic map[string]string) bool { return nic["ipv4.address"] != "" })
@@ -74,6 +78,8 @@ func (s *Server) cannotListen(i *instance, name string, device map[string]string
 		}
 		return ""
 	}
+
+	// Without NAT, the device opens a socket, which conflicts with the host's processes and with other such devices on the same member.
 	taken := slices.Clone(s.host.ports)
 	for _, other := range s.sorted() {
 		_, theirs := s.expand(other)
@@ -82,7 +88,8 @@ func (s *Server) cannotListen(i *instance, name string, device map[string]string
 			theirs = devices
 		}
 		for otherName, d := range theirs {
-			if other.Location == i.Location && d["nat"] != "true" && ((same && otherName != name) || (!same && other.Running())) {
+			isOtherActiveDevice := (same && otherName != name) || (!same && other.Running())
+			if other.Location == i.Location && d["nat"] != "true" && isOtherActiveDevice {
 				taken = append(taken, app.Listeners(d)...)
 			}
 		}
@@ -110,7 +117,7 @@ func (s *Server) getNetworkState(r *http.Request) (reply, error) {
 	}
 
 	ports := []string{"veth0a1b2c3d"}
-	if name == DefaultNetwork && len(s.members) > 1 { // as in the lab, a further interface of each member makes it span the cluster
+	if name == DefaultNetwork && len(s.members) > 1 { // as in the lab, an extra interface on each member connects the bridge across the cluster
 		ports = append(ports, "eth1")
 	}
 	return object(struct {

@@ -16,11 +16,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry/registrytest"
 )
 
-// Registry returns the registries from which the server pulls container images, as a client sees them.
+// Registry returns the fake container registries that the server pulls from, so that a test can give them to a registry client too.
 func (s *Server) Registry() *registrytest.Registry { return &s.registry }
 
-// AddContainerImage adds an image to a registry, or moves its tag. name is REPOSITORY:TAG. The image stays available by its digest.
-// If config has a digest, the registry must already have the image. As in Incus 7.0.2, the fingerprint is a hash of the digest and the layers.
+// AddContainerImage adds an image to a registry, or moves an existing tag to it. name is REPOSITORY:TAG. The image stays available by its digest. If
+// config has a digest, the registry must already contain the image. As in Incus 7.0.2, the fingerprint is a hash of the digest and the layers.
 func (s *Server) AddContainerImage(server, name string, config app.ImageConfig) (fingerprint, digest string) {
 	return s.addContainerImage(server, name, "", config)
 }
@@ -41,7 +41,7 @@ func (s *Server) addContainerImage(server, name, version string, config app.Imag
 	return fingerprint, digest
 }
 
-// exportImage sends the metadata of a container image, which is the first part of its export.
+// exportImage responds with the first part of a container image's export: a tar.gz archive that contains config.json.
 func (s *Server) exportImage(r *http.Request) (reply, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -54,9 +54,10 @@ func (s *Server) exportImage(r *http.Request) (reply, error) {
 		return nil, err
 	}
 	c := s.configs[image.Fingerprint]
-	if c == nil || r.PathValue("part") != "export" { // a pattern with "export" would conflict with that of aliases
+	if c == nil || r.PathValue("part") != "export" { // checked here, because a route with "export" would conflict with the route for aliases
 		return nil, fail(http.StatusNotImplemented, "only container images can be exported")
 	}
+
 	var env []string
 	for name, value := range c.Env {
 		env = append(env, name+"="+value)
@@ -68,6 +69,7 @@ func (s *Server) exportImage(r *http.Request) (reply, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var body bytes.Buffer // writes to it don't fail
 	form := multipart.NewWriter(&body)
 	part, _ := form.CreateFormFile("metadata", "metadata.tar.gz")
@@ -78,15 +80,16 @@ func (s *Server) exportImage(r *http.Request) (reply, error) {
 	_ = archive.Close()
 	_ = zipped.Close()
 	_ = form.Close()
-	return export{form.FormDataContentType(), body.Bytes()}, nil
+	return rawReply{form.FormDataContentType(), body.Bytes()}, nil
 }
 
-type export struct {
+// rawReply is a response whose body is not wrapped in the API's JSON envelope.
+type rawReply struct {
 	contentType string
 	body        []byte
 }
 
-func (e export) write(w http.ResponseWriter) {
+func (e rawReply) write(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", e.contentType)
 	_, _ = w.Write(e.body)
 }

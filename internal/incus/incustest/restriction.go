@@ -11,20 +11,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// ConfigureProject sets keys of a project, such as restrictions and limits.
+// ConfigureProject sets config keys of a project, such as restrictions and limits.
 func (s *Server) ConfigureProject(name string, config map[string]string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.Copy(s.projects[name].Config, config)
 }
 
-// checkVolatile refuses changes to volatile keys if the project has a restriction or a limit. The caller holds the lock.
+// checkVolatile rejects changes to an instance's volatile.* keys if its project is restricted or has a limit. The caller holds the lock.
 func (s *Server) checkVolatile(i *instance, config map[string]string) error {
 	project := s.projects[i.Project].Config
 	limited := slices.ContainsFunc(slices.Collect(maps.Keys(project)), func(key string) bool { return strings.HasPrefix(key, "limits.") })
-	if (!limited && project["restricted"] != "true") || project["restricted."+i.Type+"s.lowlevel"] == "allow" {
+	isUnrestricted := !limited && project["restricted"] != "true"
+	if isUnrestricted || project["restricted."+i.Type+"s.lowlevel"] == "allow" {
 		return nil
 	}
+
 	safeKeys := []string{"volatile.apply_template", "volatile.base_image", "volatile.last_state.power"}
 	for key, value := range config {
 		safe := strings.HasSuffix(key, ".hwaddr") || slices.Contains(safeKeys, key)
@@ -35,7 +37,7 @@ func (s *Server) checkVolatile(i *instance, config map[string]string) error {
 	return nil
 }
 
-// checkSnapshots refuses snapshots in a project that blocks them. The caller holds the lock.
+// checkSnapshots returns an error if the project doesn't allow snapshots. The caller holds the lock.
 func (s *Server) checkSnapshots(project string) error {
 	if config := s.projects[project].Config; config["restricted"] == "true" && config["restricted.snapshots"] != "allow" {
 		return fail(http.StatusInternalServerError, fmt.Sprintf("Project %q doesn't allow for snapshot creation", project))
@@ -43,7 +45,7 @@ func (s *Server) checkSnapshots(project string) error {
 	return nil
 }
 
-// getProjectState reports the use of limits.instances and limits.memory.
+// getProjectState reports the project's usage and limits for instances and memory.
 func (s *Server) getProjectState(r *http.Request) (reply, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,6 +53,7 @@ func (s *Server) getProjectState(r *http.Request) (reply, error) {
 	if !ok {
 		return nil, fail(http.StatusNotFound, "Project not found")
 	}
+
 	instances, memory := incus.ProjectResource{Limit: -1}, incus.ProjectResource{Limit: -1}
 	if limit, err := strconv.ParseInt(project.Config["limits.instances"], 10, 64); err == nil {
 		instances.Limit = limit
@@ -58,6 +61,7 @@ func (s *Server) getProjectState(r *http.Request) (reply, error) {
 	if limit, _ := bytesOf(project.Config["limits.memory"]); limit > 0 {
 		memory.Limit = limit
 	}
+
 	for _, i := range s.instances {
 		if i.Project == project.Name {
 			config, _ := s.expand(i)

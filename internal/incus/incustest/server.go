@@ -94,7 +94,7 @@ type Server struct {
 	profiles   map[key]*incus.Profile
 	projects   map[string]*incus.Project
 	operations map[string]*operation
-	https      https
+	https      httpsState
 	pulled     int // images downloaded from remotes
 
 	registry registrytest.Registry

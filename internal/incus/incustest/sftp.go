@@ -88,7 +88,7 @@ func (u sftpReply) Fileread(request *sftp.Request) (io.ReaderAt, error) {
 	if request.Filepath == mountTable && table != "" {
 		return strings.NewReader(table), nil
 	}
-	if slices.ContainsFunc(points, func(point string) bool { return below(request.Filepath, point) }) {
+	if slices.ContainsFunc(points, func(point string) bool { return isWithin(request.Filepath, point) }) {
 		return nil, fs.ErrNotExist // the files are on the root disk
 	}
 	if u.s.OnRead != nil {

@@ -2,7 +2,7 @@ package incustest
 
 import "path"
 
-// VolumeData is a copy of all that a volume holds. It can be put into a volume of another server.
+// VolumeData is a copy of a volume's contents. A test can write it to a volume of the same or another server.
 type VolumeData struct {
 	Content string // see Server.VolumeContent
 	files   tree
@@ -19,7 +19,7 @@ func (d VolumeData) Files() map[string]string {
 	return all
 }
 
-// Without returns the data without the regular files whose paths match.
+// Without returns a copy of the data without the regular files whose paths match.
 func (d VolumeData) Without(match func(path string) bool) VolumeData {
 	d.files = d.files.clone()
 	for at, f := range d.files {
@@ -30,22 +30,23 @@ func (d VolumeData) Without(match func(path string) bool) VolumeData {
 	return d
 }
 
-// ReadMounted copies the volume that a running instance of the default project has at a path. It reports false if there is none.
+// ReadMounted returns the data of the volume that a running instance of the default project mounts at a path. It reports false if there is no such volume.
 func (s *Server) ReadMounted(instance, at string) (VolumeData, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	v := s.mounted(instance, at)
+	v := s.mountedVolume(instance, at)
 	if v == nil {
 		return VolumeData{}, false
 	}
 	return VolumeData{Content: v.content, files: v.files.clone()}, true
 }
 
-// WriteMounted replaces the data of the volume that ReadMounted reads.
+// WriteMounted replaces the data of the volume that a running instance of the default project mounts at a path. It reports false if there is no such
+// volume.
 func (s *Server) WriteMounted(instance, at string, data VolumeData) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	v := s.mounted(instance, at)
+	v := s.mountedVolume(instance, at)
 	if v == nil {
 		return false
 	}
@@ -54,8 +55,8 @@ func (s *Server) WriteMounted(instance, at string, data VolumeData) bool {
 	return true
 }
 
-// mounted returns the volume that a running instance has at a path, or nil. The caller holds the lock.
-func (s *Server) mounted(instance, at string) *volume {
+// mountedVolume returns the volume that a running instance mounts at a path, or nil. The caller holds the lock.
+func (s *Server) mountedVolume(instance, at string) *volume {
 	i := s.instances[key{"default", instance}]
 	if i == nil || !i.Running() {
 		return nil
@@ -68,7 +69,7 @@ func (s *Server) mounted(instance, at string) *volume {
 	return nil
 }
 
-// With returns the data with more regular files, given their contents by their paths.
+// With returns a copy of the data with additional regular files. files maps their paths to their contents.
 func (d VolumeData) With(files map[string]string) VolumeData {
 	d.files = d.files.clone()
 	for at, content := range files {

@@ -8,6 +8,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
+// This file simulates the behaviour of volumes and their snapshots that depends on the storage driver or on the release of Incus.
+
 var (
 	// blockDrivers keep each volume on a block device. Only one cluster member at a time can attach it.
 	blockDrivers = []string{"ceph", "linstor", "lvm", "lvmcluster", "truenas"}
@@ -20,13 +22,13 @@ func (s *Server) driverOf(v *volume) string {
 	return s.pools[slices.IndexFunc(s.pools, func(p incus.StoragePool) bool { return p.Name == v.pool })].Driver
 }
 
-// attachedElsewhere reports whether an instance on another member has a volume that only one member can attach. A stopped instance counts
-// too. The caller holds the lock.
+// attachedElsewhere reports whether v can only be attached on one member, and an instance on a different member than i already uses it. A stopped instance
+// counts too. The caller holds the lock.
 func (s *Server) attachedElsewhere(v *volume, i *instance) bool {
 	return slices.Contains(blockDrivers, s.driverOf(v)) && slices.ContainsFunc(s.usersOf(v), func(user *instance) bool { return user.Location != i.Location })
 }
 
-// checkNameLength refuses the names of volumes and snapshots that Incus 6.16 and later refuse. The caller holds the lock.
+// checkNameLength rejects volume and snapshot names that are too long for Incus 6.16 and later. The caller holds the lock.
 func (s *Server) checkNameLength(name string) error {
 	if len(name) > 64 && s.version != "6.0.4" {
 		return fail(http.StatusBadRequest, "Invalid storage volume name: Maximum name length is 64 characters")
@@ -34,12 +36,13 @@ func (s *Server) checkNameLength(name string) error {
 	return nil
 }
 
-// exceedsRefQuota reports whether content is more than a ZFS volume with the given configuration may have.
+// exceedsRefQuota reports whether content is larger than the refquota of a ZFS volume with the given configuration.
 func exceedsRefQuota(content string, config map[string]string) bool {
 	size, _ := bytesOf(config["size"])
 	return config["zfs.use_refquota"] == "true" && size > 0 && size < int64(len(content))
 }
 
+// checkRefQuota returns the error of ZFS if config would shrink the volume below its used space.
 func (v *volume) checkRefQuota(config map[string]string) error {
 	if !exceedsRefQuota(v.content, config) {
 		return nil
@@ -55,7 +58,7 @@ func (s *Server) SetVersion(version string) {
 	s.version = version
 }
 
-// TakeForeignSnapshot takes a ZFS snapshot of a volume without Incus, as sanoid and zrepl do. The API doesn't show it.
+// TakeForeignSnapshot simulates a ZFS snapshot that is taken without Incus, as sanoid and zrepl do. The API doesn't show it.
 func (s *Server) TakeForeignSnapshot(pool, name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +94,7 @@ func (s *Server) ExpireSnapshots() {
 	}
 }
 
-// expiry returns when a new snapshot expires. Any snapshots.expiry counts as one day.
+// expiry returns when a new snapshot expires. For simplicity, any value of snapshots.expiry means one day.
 func (v *volume) expiry(requested *time.Time) time.Time {
 	switch {
 	case requested != nil:

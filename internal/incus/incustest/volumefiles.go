@@ -16,7 +16,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// tree has the files of a volume or an instance, by their absolute paths.
+// This file stores the files of volumes in memory, serves them over SFTP, and lets tests read and change them directly.
+
+// tree holds the files of a volume or an instance, keyed by absolute path.
 type tree map[string]*file
 
 func (t tree) clone() tree {
@@ -36,7 +38,7 @@ func (t tree) find(name string) *file {
 	return t[name]
 }
 
-// list answers SFTP's Stat, Lstat and List.
+// list handles the SFTP requests Stat, Lstat and List.
 func (t tree) list(request *sftp.Request) (sftp.ListerAt, error) {
 	found := t.find(request.Filepath)
 	if found == nil {
@@ -119,7 +121,7 @@ func (w fileWriter) WriteAt(data []byte, offset int64) (int, error) {
 	return copy(w.f.content[offset:], data), nil
 }
 
-// Filecmd implements sftp.FileCmder. It renames no folders.
+// Filecmd implements sftp.FileCmder. Renaming a folder with its contents is not supported.
 func (u volumeFiles) Filecmd(request *sftp.Request) error {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
@@ -156,8 +158,8 @@ func (u volumeFiles) Filelist(request *sftp.Request) (sftp.ListerAt, error) {
 	return u.v.files.list(request)
 }
 
-// KeepStaleFileServer makes all paths of a volume missing for a while. So they are after the restore of a btrfs snapshot, until the file server
-// from before has exited (Incus 7.0.2).
+// KeepStaleFileServer makes all paths of a volume appear missing for the duration d. Incus 7.0.2 behaves this way after a btrfs snapshot is restored,
+// until the SFTP server that was started before the restore has exited.
 func (s *Server) KeepStaleFileServer(pool, name string, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,10 +173,11 @@ func (s *Server) VolumeFiles(pool, name string) map[string]string {
 	return s.VolumeFilesOn("", pool, name)
 }
 
-// VolumeFilesOn is VolumeFiles for the volume on one cluster member.
+// VolumeFilesOn is like VolumeFiles, but for the volume on the given cluster member.
 func (s *Server) VolumeFilesOn(member, pool, name string) map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	name, snapshot, _ := strings.Cut(name, "/")
 	all := map[string]string{}
 	for _, v := range s.volumesAt(volumePlace{pool: incus.StoragePool{Name: pool}, project: "default", target: member}, name) {
@@ -193,8 +196,9 @@ func (s *Server) VolumeFilesOn(member, pool, name string) map[string]string {
 	return all
 }
 
-// Append adds text to a file as a process of an instance in the default project would: on its root disk, or in the volume that it has at that path.
-// It returns the new content. It reports false, and changes nothing, unless the instance runs and may write there.
+// Append appends text to a file, as a process in an instance of the default project would. The file is in the volume that is mounted at that path, or else
+// on the root disk. Append returns the new content, so an empty text just reads the file. It reports false, and changes nothing, if the instance isn't
+// running or would have to write to a read-only mount.
 func (s *Server) Append(instance, name, text string) (content string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -202,6 +206,7 @@ func (s *Server) Append(instance, name, text string) (content string, ok bool) {
 	if i == nil || !i.Running() {
 		return "", false
 	}
+
 	files, inside, readOnly := s.locate(i, name)
 	if readOnly && text != "" {
 		return "", false
@@ -212,6 +217,7 @@ func (s *Server) Append(instance, name, text string) (content string, ok bool) {
 		}
 		files[inside] = &file{kind: "file", mode: 0o644}
 	}
+
 	for folder := path.Dir(inside); files.find(folder) == nil; folder = path.Dir(folder) {
 		files[folder] = &file{kind: "directory", mode: 0o755}
 	}
@@ -231,13 +237,13 @@ func (s *Server) SnapshotsOn(member, pool, name string) (names []string) {
 	return names
 }
 
-// locate returns the volume or the root disk in which a running instance has a path. The caller holds the lock.
+// locate returns the files of the volume or root disk that contains a path of an instance, and the path within them. The caller holds the lock.
 func (s *Server) locate(i *instance, name string) (files tree, inside string, readOnly bool) {
 	files = tree(i.files)
 	inside = name
 	longest := 0
 	for _, device := range i.Devices {
-		if at := launcher.FinalPath(device["path"]); isVolumeDevice(device) && below(name, at) && len(at) > longest {
+		if at := launcher.FinalPath(device["path"]); isVolumeDevice(device) && isWithin(name, at) && len(at) > longest {
 			_, part, _ := strings.Cut(device["source"], "/")
 			files = s.volumeFor(i, device).files
 			inside = path.Join("/", part, name[len(at):])
@@ -248,7 +254,7 @@ func (s *Server) locate(i *instance, name string) (files tree, inside string, re
 	return files, inside, readOnly
 }
 
-// AgeFiles makes the present files of a volume in the default project a day old. All other files have just been written.
+// AgeFiles makes the existing files of a volume in the default project appear one day old. By default, a file appears to have just been modified.
 func (s *Server) AgeFiles(pool, name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

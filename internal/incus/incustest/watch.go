@@ -9,16 +9,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// This file stands in for the watcher of the launcher. It runs no check: an instance is healthy unless a test says otherwise.
+// This file simulates the health checks that the launcher, the provider's program inside each instance, runs. No check is actually executed: an instance
+// is healthy unless a test calls SetHealth.
 
-// SetHealth gives an instance of the default project a status until its next start.
+// SetHealth sets the health of an instance in the default project. It lasts until the instance's next start.
 func (s *Server) SetHealth(name string, health launcher.Health) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.instances[key{"default", name}].health = health
 }
 
-// healthOf returns what the watcher of an instance has found; the zero value if it checks nothing.
+// healthOf returns the result of the instance's health checks, or the zero value if it isn't running or has no checks.
 func (i *instance) healthOf() launcher.Health {
 	if i.Status != incus.StatusRunning || !strings.Contains(i.Config[launcher.WatchKey], `"probes"`) {
 		return launcher.Health{}
@@ -26,7 +27,7 @@ func (i *instance) healthOf() launcher.Health {
 	return cmp.Or(i.health, launcher.Health{Status: launcher.Healthy})
 }
 
-// healthFile returns nil if the instance has no launcher.HealthFile.
+// healthFile returns the instance's launcher.HealthFile, or nil if it has none.
 func (i *instance) healthFile() *file {
 	health := i.healthOf()
 	if health.Status == "" {
