@@ -10,7 +10,9 @@ import (
 	"strings"
 )
 
-// DefaultCache returns the folder for Client.Cache; empty if the user has no cache.
+// This file caches manifests on disk under their digests, so that later runs don't use up the pull limit of Docker Hub.
+
+// DefaultCache returns the default folder for Client.Cache, or "" if the user has no cache directory.
 func DefaultCache() string {
 	dir, err := os.UserCacheDir()
 	if err != nil {
@@ -19,24 +21,25 @@ func DefaultCache() string {
 	return filepath.Join(dir, "homelabops", "manifests")
 }
 
-// get returns a manifest or a blob. Docker Hub counts the GET of a manifest as a pull, so a HEAD first asks whether the cache has the answer.
-// The registry still decides about the tag and the login.
+// get returns a manifest or a blob; kind is "manifests" or "blobs". Docker Hub counts the GET of a manifest as a pull, so get first looks for the manifest
+// in the cache, using a HEAD request. That way, the registry still resolves the tag and checks the login.
 func (s *session) get(ctx context.Context, kind, reference string) ([]byte, error) {
 	cached := kind == "manifests" && s.cache != ""
 	if cached {
-		if body := s.known(ctx, reference); body != nil {
+		if body := s.cachedManifest(ctx, reference); body != nil {
 			return body, nil
 		}
 	}
+
 	_, body, err := s.send(ctx, http.MethodGet, kind, reference)
 	if err == nil && cached && os.MkdirAll(s.cache, 0o700) == nil {
-		_ = os.WriteFile(filepath.Join(s.cache, hexOf(body)), body, 0o600) // without the file, the next run asks again
+		_ = os.WriteFile(filepath.Join(s.cache, sha256Hex(body)), body, 0o600) // if this fails, the next run downloads it again
 	}
 	return body, err
 }
 
-// known returns the manifest to which a reference leads now, or nil if the cache lacks it.
-func (s *session) known(ctx context.Context, reference string) []byte {
+// cachedManifest asks the registry for the current digest of a reference, and returns that manifest from the cache, or nil if it isn't cached.
+func (s *session) cachedManifest(ctx context.Context, reference string) []byte {
 	header, _, err := s.send(ctx, http.MethodHead, "manifests", reference)
 	digest := header.Get("Docker-Content-Digest")
 	if err != nil || !digestPattern.MatchString(digest) {
@@ -44,10 +47,10 @@ func (s *session) known(ctx context.Context, reference string) []byte {
 	}
 	name := strings.TrimPrefix(digest, "sha256:")
 	body, err := os.ReadFile(filepath.Join(s.cache, name))
-	if err != nil || hexOf(body) != name {
+	if err != nil || sha256Hex(body) != name {
 		return nil
 	}
 	return body
 }
 
-func hexOf(body []byte) string { return fmt.Sprintf("%x", sha256.Sum256(body)) }
+func sha256Hex(body []byte) string { return fmt.Sprintf("%x", sha256.Sum256(body)) }

@@ -11,12 +11,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// Remote is a registry, and how to log in to it.
+// Remote is the address of a registry, and the credentials for it.
 type Remote struct {
-	Server      string // URL, such as "https://docker.io"; a path is put before the names of repositories
+	Server      string // a URL such as "https://docker.io"; its path, if any, is prepended to repository names
 	Username    string // empty for no login
 	Password    string
-	Certificate string // PEM; trusted besides the system's certificates
+	Certificate string // PEM; trusted in addition to the system's certificates
 }
 
 // Name identifies an image in a registry.
@@ -26,24 +26,24 @@ type Name struct {
 	Reference  string // a tag or a digest; empty means "latest"
 }
 
-// Client reads images. It asks once for each image, and then repeats the answer. It is safe for concurrent use.
+// Client reads the metadata of images. It caches each result in memory, so that it only asks once for each image. It is safe for concurrent use.
 type Client struct {
-	// Cache is a folder that keeps manifests for later runs; empty for none. Set it before the first request.
+	// Cache is a folder in which manifests are kept for later runs; empty disables that. Set it before the first request.
 	Cache string
 
 	transport http.RoundTripper
 	userAgent string
 	clock     Clock
-	known     []Known
+	known     []Known // see Knowing
 
-	*answers
+	*sharedState
 }
 
-// answers caches the answers of the registries.
-type answers struct {
+// sharedState holds the cached results and the outages of registries. A Client shares it with the copies that Knowing makes.
+type sharedState struct {
 	configs  memo[configKey, *app.ImageConfig]
 	digests  memo[Name, string]
-	sessions memo[Name, *session] // by remote and repository
+	sessions memo[Name, *session] // keyed by remote and repository, without a reference
 	tags     memo[Name, []string]
 	outages  outages
 }
@@ -55,16 +55,17 @@ type configKey struct {
 
 // New returns a client that sends all requests through transport, which is usually Network().
 func New(transport http.RoundTripper, userAgent string, clock Clock) *Client {
-	return &Client{transport: transport, userAgent: userAgent, clock: clock, answers: &answers{outages: outages{of: map[Remote]outage{}}}}
+	return &Client{transport: transport, userAgent: userAgent, clock: clock, sharedState: &sharedState{outages: outages{byRemote: map[Remote]outage{}}}}
 }
 
-// Known is an image that was read earlier.
+// Known is an image whose configuration the caller has read earlier.
 type Known struct {
 	Name   Name
 	Config *app.ImageConfig
 }
 
-// Knowing returns a client whose Config needs no registry for some images. It still asks for a tag, which may have moved.
+// Knowing returns a copy of the client whose Config doesn't depend on the registry for the given images. For a digest, Config sends no request. For a tag,
+// which may have moved, it makes a single attempt, and falls back to the known configuration if that fails.
 func (c *Client) Knowing(images []Known) *Client {
 	with := *c
 	with.known = images
@@ -73,7 +74,7 @@ func (c *Client) Knowing(images []Known) *Client {
 
 // Config returns the configuration of an image. Callers share the result, and must not change it.
 //
-// The architectures are those that the server can run, named as by uname, such as "x86_64". The first selects the image of a
+// architectures lists the architectures that the server can run, as uname names them, such as "x86_64". The first one selects the image from a
 // multi-architecture index.
 func (c *Client) Config(ctx context.Context, name Name, architectures ...string) (*app.ImageConfig, error) {
 	for _, known := range c.known {
@@ -86,22 +87,23 @@ func (c *Client) Config(ctx context.Context, name Name, architectures ...string)
 	if at < 0 {
 		return c.readConfig(ctx, name, architectures)
 	}
-	if config, err := c.readConfig(inHaste(ctx), name, architectures); err == nil {
+	if config, err := c.readConfig(withoutRetries(ctx), name, architectures); err == nil {
 		return config, nil
 	}
 	return c.known[at].Config, nil
 }
 
+// readConfig returns the configuration from the in-memory cache or the registry. A configuration that was read by tag is also cached by digest.
 func (c *Client) readConfig(ctx context.Context, name Name, architectures []string) (*app.ImageConfig, error) {
 	key := configKey{name, strings.Join(architectures, " ")}
 	return c.configs.get(ctx, c.clock, key, func() (config *app.ImageConfig, err error) {
-		err = c.ask(ctx, name, func(ctx context.Context, s *session) error {
+		err = c.withSession(ctx, name, func(ctx context.Context, s *session) error {
 			config, err = s.config(ctx, name.Reference, architectures)
 			return err
 		})
 		if err == nil && name.Reference != config.Digest {
 			key.Reference = config.Digest
-			c.configs.offer(key, config)
+			c.configs.setIfAbsent(key, config)
 		}
 		return config, err
 	})
@@ -110,7 +112,7 @@ func (c *Client) readConfig(ctx context.Context, name Name, architectures []stri
 // Digest returns the digest to which a tag refers. It uses a HEAD request, which Docker Hub doesn't count as a pull.
 func (c *Client) Digest(ctx context.Context, name Name) (string, error) {
 	return c.digests.get(ctx, c.clock, name, func() (digest string, err error) {
-		err = c.ask(ctx, name, func(ctx context.Context, s *session) error {
+		err = c.withSession(ctx, name, func(ctx context.Context, s *session) error {
 			digest, err = s.digest(ctx, name.Reference)
 			return err
 		})
@@ -118,18 +120,19 @@ func (c *Client) Digest(ctx context.Context, name Name) (string, error) {
 	})
 }
 
-// ask logs in to a repository and calls read. It waits only once for a registry that is offline.
-func (c *Client) ask(ctx context.Context, name Name, read func(context.Context, *session) error) error {
-	before := c.outages.get(name.Remote)
-	if before.hasWaited {
-		ctx = inHaste(ctx)
+// withSession logs in to a repository, calls read, and classifies the error. To avoid waiting again and again for an offline registry, it disables retries
+// once a read has exhausted them, and then fails without a request while the outage is current.
+func (c *Client) withSession(ctx context.Context, name Name, read func(context.Context, *session) error) error {
+	previous := c.outages.get(name.Remote)
+	if previous.retriesExhausted {
+		ctx = withoutRetries(ctx)
 	}
-	if isInHaste(ctx) && before.isCurrent(c.clock.Now()) {
-		return before.err
+	if retriesDisabled(ctx) && previous.isCurrent(c.clock.Now()) {
+		return previous.err
 	}
 
 	name.Reference = ""
-	s, err := c.sessions.get(ctx, c.clock, name, func() (*session, error) { return c.open(ctx, name) })
+	s, err := c.sessions.get(ctx, c.clock, name, func() (*session, error) { return c.openSession(ctx, name) })
 	if err == nil {
 		err = read(ctx, s)
 	}
@@ -137,9 +140,9 @@ func (c *Client) ask(ctx context.Context, name Name, read func(context.Context, 
 		return ctx.Err()
 	}
 	if err != nil {
-		err = explain(err)
+		err = classifyError(err)
 	}
 
-	c.outages.note(name.Remote, err, c.clock.Now(), !isInHaste(ctx))
+	c.outages.record(name.Remote, err, c.clock.Now(), !retriesDisabled(ctx))
 	return err
 }

@@ -27,14 +27,14 @@ type descriptor struct {
 	Platform  *v1.Platform
 }
 
-// configFile has the fields of v1.ConfigFile that matter here. Some builders write dates that v1.ConfigFile can't parse.
+// configFile holds the fields of v1.ConfigFile that this package needs. That type can't be used, because some builders write dates that it can't parse.
 type configFile struct {
 	v1.Platform
 	Config  containerConfig
 	Created any
 }
 
-// containerConfig adds a field of Docker 25 that v1.Config lacks.
+// containerConfig extends v1.Config with the health check's StartInterval, which Docker 25 added.
 type containerConfig struct {
 	v1.Config
 	Healthcheck *struct {
@@ -43,6 +43,8 @@ type containerConfig struct {
 	} `json:"Healthcheck"`
 }
 
+// config downloads the manifest and the configuration of an image. If the reference names a multi-architecture index, the result has the digest of the
+// index, and the configuration of the image for the first architecture.
 func (s *session) config(ctx context.Context, reference string, architectures []string) (*app.ImageConfig, error) {
 	var m manifest
 	digest, err := s.read(ctx, "manifests", reference, &m)
@@ -50,7 +52,7 @@ func (s *session) config(ctx context.Context, reference string, architectures []
 		return nil, err
 	}
 	if len(m.Manifests) > 0 {
-		chosen, err := choose(m.Manifests, architectures)
+		chosen, err := selectImage(m.Manifests, architectures)
 		if err != nil {
 			return nil, err
 		}
@@ -59,6 +61,7 @@ func (s *session) config(ctx context.Context, reference string, architectures []
 			return nil, err
 		}
 	}
+
 	if !digestPattern.MatchString(m.Config.Digest) {
 		return nil, fmt.Errorf("%w: its manifest names no configuration", ErrInvalid)
 	}
@@ -69,7 +72,8 @@ func (s *session) config(ctx context.Context, reference string, architectures []
 	if err := checkPlatform(file.Platform, architectures); err != nil {
 		return nil, err
 	}
-	config := convert(file.Config)
+
+	config := toImageConfig(file.Config)
 	config.Digest = digest
 	if created, err := time.Parse(time.RFC3339, fmt.Sprint(file.Created)); err == nil {
 		config.Created = created.UTC()
@@ -81,13 +85,13 @@ func (s *session) config(ctx context.Context, reference string, architectures []
 	return config, nil
 }
 
-// convert reads a configuration as Docker does in mergeAndVerifyConfig.
-func convert(c containerConfig) *app.ImageConfig {
+// toImageConfig converts a configuration, interpreting it as Docker does in mergeAndVerifyConfig.
+func toImageConfig(c containerConfig) *app.ImageConfig {
 	config := &app.ImageConfig{
 		Entrypoint: c.Entrypoint, Command: c.Cmd, Env: map[string]string{}, User: c.User, WorkingDir: c.WorkingDir, StopSignal: c.StopSignal,
 		Health: healthOf(c), Labels: c.Labels,
 	}
-	if slices.Equal(c.Entrypoint, []string{""}) { // it clears the one of the base image
+	if slices.Equal(c.Entrypoint, []string{""}) { // this value clears the entrypoint of the base image
 		config.Entrypoint = nil
 	}
 
@@ -111,12 +115,14 @@ func convert(c containerConfig) *app.ImageConfig {
 	for volume := range c.Volumes {
 		config.Volumes = append(config.Volumes, path.Join("/", volume))
 	}
+
 	slices.Sort(config.TCPPorts)
 	slices.Sort(config.Volumes)
 	config.TCPPorts, config.Volumes = slices.Compact(config.TCPPorts), slices.Compact(config.Volumes)
 	return config
 }
 
+// healthOf converts the image's HEALTHCHECK. It returns nil if there is none, or if it is disabled.
 func healthOf(c containerConfig) *app.ImageHealth {
 	if c.Healthcheck == nil || len(c.Healthcheck.Test) < 2 {
 		return nil
@@ -126,6 +132,7 @@ func healthOf(c containerConfig) *app.ImageHealth {
 		Interval: max(c.Healthcheck.Interval, 0), Retries: min(max(c.Healthcheck.Retries, 0), 1000), StartPeriod: max(c.Healthcheck.StartPeriod, 0),
 		StartInterval: max(c.Healthcheck.StartInterval, 0),
 	}
+
 	switch c.Healthcheck.Test[0] {
 	case "CMD":
 	case "CMD-SHELL":

@@ -7,53 +7,60 @@ import (
 	"time"
 )
 
-// errorLife is how long an error is repeated without a new request. Each of many images would otherwise wait for a silent registry.
-const errorLife = 5 * time.Second
+// This file tracks which registries are unreachable, so that a plan with many images doesn't wait for the same timeouts and retries for each image.
 
-// Clock tells the time, and waits between the attempts of a request.
+// errorTTL is how long an error is returned again without a new request.
+const errorTTL = 5 * time.Second
+
+// Clock provides the current time, and the waits between the attempts of a request.
 type Clock interface {
 	Now() time.Time
 	Sleep(ctx context.Context, d time.Duration) error
 }
 
-// outage describes the reads in a row for which a registry was not reachable.
+// outage describes a series of consecutive reads that failed because a registry was unreachable.
 type outage struct {
-	reads     int
-	err       error     // of the last read
-	at        time.Time // when that has ended
-	hasWaited bool      // one of the reads has used up all its attempts
+	reads            int       // the number of failed reads
+	err              error     // the error of the last read
+	at               time.Time // when the last read ended
+	retriesExhausted bool      // at least one of the reads has used up all its retries
 }
 
-// isCurrent reports whether another request is of no use. One failure is not enough, because a mirror may be slow to fetch one image.
-func (o outage) isCurrent(now time.Time) bool { return o.reads > 1 && now.Sub(o.at) < errorLife }
+// isCurrent reports whether the registry has failed repeatedly and so recently that another request is pointless. One failure is not enough, because a
+// mirror may just be slow to fetch one image.
+func (o outage) isCurrent(now time.Time) bool { return o.reads > 1 && now.Sub(o.at) < errorTTL }
 
+// outages holds the ongoing outage of each registry. It is safe for concurrent use.
 type outages struct {
-	mu sync.Mutex
-	of map[Remote]outage
+	mu       sync.Mutex
+	byRemote map[Remote]outage
 }
 
 func (all *outages) get(remote Remote) outage {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return all.of[remote]
+	return all.byRemote[remote]
 }
 
-// note records the result of a read. Any answer ends an outage.
-func (all *outages) note(remote Remote, err error, now time.Time, hasWaited bool) {
+// record stores the result of a read. Any result other than ErrUnreachable ends the outage.
+func (all *outages) record(remote Remote, err error, now time.Time, retriesExhausted bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if !errors.Is(err, ErrUnreachable) {
-		delete(all.of, remote)
+		delete(all.byRemote, remote)
 		return
 	}
 
-	before := all.of[remote]
-	all.of[remote] = outage{reads: before.reads + 1, err: err, at: now, hasWaited: before.hasWaited || hasWaited}
+	before := all.byRemote[remote]
+	all.byRemote[remote] = outage{reads: before.reads + 1, err: err, at: now, retriesExhausted: before.retriesExhausted || retriesExhausted}
 }
 
-type hasteKey struct{}
+type noRetriesKey struct{}
 
-// inHaste returns a context whose requests are not repeated if the registry is offline. They pass through go-containerregistry.
-func inHaste(ctx context.Context) context.Context { return context.WithValue(ctx, hasteKey{}, true) }
+// withoutRetries returns a context whose requests are not retried if the registry is offline. The flag is in the context because requests pass through
+// go-containerregistry before they reach the transport that retries them.
+func withoutRetries(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noRetriesKey{}, true)
+}
 
-func isInHaste(ctx context.Context) bool { return ctx.Value(hasteKey{}) != nil }
+func retriesDisabled(ctx context.Context) bool { return ctx.Value(noRetriesKey{}) != nil }

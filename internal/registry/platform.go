@@ -9,13 +9,13 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 )
 
-// platform is an architecture as images name it, with the variants that it runs, best first.
+// platform is an architecture in the naming of OCI images, with the CPU variants that it can run, best first.
 type platform struct {
 	architecture string
 	variants     []string
 }
 
-// platforms has the architectures whose names differ between the kernel and images.
+// platforms maps the kernel's architecture names to OCI platforms, for the architectures whose names differ.
 var platforms = map[string]platform{
 	"x86_64":      {"amd64", []string{"", "v1"}},
 	"i686":        {"386", []string{""}},
@@ -34,8 +34,8 @@ func platformOf(architecture string) platform {
 	return platform{architecture, []string{""}}
 }
 
-// choose returns the digest of the image in an index for the first of the architectures.
-func choose(entries []descriptor, architectures []string) (string, error) {
+// selectImage returns the digest of the entry in a multi-architecture index that best fits the first of the architectures.
+func selectImage(entries []descriptor, architectures []string) (string, error) {
 	if len(architectures) == 0 {
 		return "", fmt.Errorf("%w, which is unknown", ErrArchitecture)
 	}
@@ -43,6 +43,7 @@ func choose(entries []descriptor, architectures []string) (string, error) {
 	entries = slices.DeleteFunc(slices.Clone(entries), func(e descriptor) bool {
 		return !digestPattern.MatchString(e.Digest) || (e.Platform != nil && e.Platform.OS == "unknown") // attestations have that platform
 	})
+
 	for _, variant := range want.variants {
 		for _, e := range entries {
 			if p := e.Platform; p != nil && p.OS == "linux" && p.Architecture == want.architecture && p.Variant == variant {
@@ -50,30 +51,32 @@ func choose(entries []descriptor, architectures []string) (string, error) {
 			}
 		}
 	}
-	var has []string
+
+	var available []string
 	for _, e := range entries {
 		if e.Platform == nil {
-			return e.Digest, nil // it is for any platform
+			return e.Digest, nil // an entry without a platform fits all platforms
 		}
-		has = append(has, e.Platform.String())
+		available = append(available, e.Platform.String())
 	}
-	return "", otherPlatform(want, slices.Compact(has))
+	return "", platformError(want, slices.Compact(available))
 }
 
 // checkPlatform returns an error if an image runs on none of the architectures.
-func checkPlatform(has v1.Platform, architectures []string) error {
+func checkPlatform(actual v1.Platform, architectures []string) error {
 	runs := func(name string) bool {
-		return name == has.Architecture || platformOf(name).architecture == has.Architecture
+		return name == actual.Architecture || platformOf(name).architecture == actual.Architecture
 	}
 	switch {
-	case has.Architecture == "":
+	case actual.Architecture == "":
 		return fmt.Errorf("%w: its configuration names no architecture", ErrInvalid)
-	case len(architectures) > 0 && (cmp.Or(has.OS, "linux") != "linux" || !slices.ContainsFunc(architectures, runs)):
-		return otherPlatform(platformOf(architectures[0]), []string{has.String()})
+	case len(architectures) > 0 && (cmp.Or(actual.OS, "linux") != "linux" || !slices.ContainsFunc(architectures, runs)):
+		return platformError(platformOf(architectures[0]), []string{actual.String()})
 	}
 	return nil
 }
 
-func otherPlatform(want platform, has []string) error {
-	return fmt.Errorf("%w (linux/%s), only for %s", ErrArchitecture, want.architecture, cmp.Or(oneLine(strings.Join(has, ", ")), "other purposes"))
+// platformError returns an ErrArchitecture that lists the available platforms.
+func platformError(want platform, available []string) error {
+	return fmt.Errorf("%w (linux/%s), only for %s", ErrArchitecture, want.architecture, cmp.Or(oneLine(strings.Join(available, ", ")), "other purposes"))
 }

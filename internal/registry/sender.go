@@ -15,16 +15,17 @@ import (
 )
 
 const (
-	// requestLimit is the time for one attempt of a request, with its body.
-	requestLimit = 10 * time.Second
-	// limitedAttempts is how often a request is sent at the rate limit, and longestPause the longest Retry-After for which it waits.
-	limitedAttempts, longestPause = 3, 3 * time.Second
+	// requestTimeout is the timeout for one attempt of a request, including reading the response body.
+	requestTimeout = 10 * time.Second
+	// maxRateLimitAttempts is how often a rate-limited request is sent in total. maxRetryAfter is the longest Retry-After that is worth waiting for.
+	maxRateLimitAttempts, maxRetryAfter = 3, 3 * time.Second
 )
 
-// Pauses are the waits between the attempts of a request or a download, if the registry is offline.
+// Pauses are the delays between the attempts of a request or a download while the registry is offline.
 var Pauses = []time.Duration{2 * time.Second, 10 * time.Second, 30 * time.Second}
 
-// sender sends the requests about one registry, including those for tokens and redirects.
+// sender is the transport for all requests that concern one registry, including token requests and redirects. It adds timeouts and retries, and prevents a
+// downgrade from HTTPS to HTTP.
 type sender struct {
 	next      http.RoundTripper
 	server    *url.URL
@@ -37,7 +38,8 @@ func (s sender) RoundTrip(request *http.Request) (*http.Response, error) {
 	request = request.Clone(request.Context())
 	request.Header.Set("User-Agent", s.userAgent)
 	if request.URL.Host == s.server.Host {
-		request.URL.Scheme = s.server.Scheme // go-containerregistry 0.22 tries plain HTTP for all private addresses, and only for those
+		// Enforce the configured scheme. go-containerregistry 0.22 tries plain HTTP for all private addresses, and only for those.
+		request.URL.Scheme = s.server.Scheme
 	}
 	if request.URL.Scheme != "https" && s.server.Scheme == "https" {
 		return nil, fmt.Errorf("%w: it redirects to %s without encryption", ErrUnreachable, request.URL.Host)
@@ -45,30 +47,30 @@ func (s sender) RoundTrip(request *http.Request) (*http.Response, error) {
 
 	for attempt := 1; ; attempt++ {
 		response, err := s.send(request)
-		pause, repeats := pauseAfter(request, response, err, attempt)
-		if !repeats {
+		delay, retry := retryDelay(request, response, err, attempt)
+		if !retry {
 			return response, err
 		}
-		if err := s.clock.Sleep(request.Context(), pause); err != nil {
+		if err := s.clock.Sleep(request.Context(), delay); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// send makes one attempt. It reads the body too, so that the limit and the repetition cover that.
+// send makes one attempt. It also reads the response body, so that the timeout and the retries cover the download.
 func (s sender) send(request *http.Request) (*http.Response, error) {
-	ctx, stop := context.WithTimeout(request.Context(), requestLimit)
+	ctx, stop := context.WithTimeout(request.Context(), requestTimeout)
 	defer stop()
 
 	var body []byte
 	response, err := s.next.RoundTrip(request.WithContext(ctx))
 	if err == nil {
-		body, err = io.ReadAll(io.LimitReader(response.Body, maxDocument+1))
+		body, err = io.ReadAll(io.LimitReader(response.Body, maxDocumentSize+1))
 		_ = response.Body.Close()
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return nil, fmt.Errorf("%w: no answer within %s", ErrUnreachable, requestLimit)
+		return nil, fmt.Errorf("%w: no answer within %s", ErrUnreachable, requestTimeout)
 	case err != nil:
 		return nil, err
 	case response.StatusCode == http.StatusTooManyRequests:
@@ -80,37 +82,37 @@ func (s sender) send(request *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-// pauseAfter returns the wait before the next attempt, and whether there is one.
-func pauseAfter(request *http.Request, response *http.Response, err error, attempt int) (time.Duration, bool) {
+// retryDelay returns the delay before the next attempt, and reports whether the request should be retried at all.
+func retryDelay(request *http.Request, response *http.Response, err error, attempt int) (time.Duration, bool) {
 	if request.Body != nil {
 		return 0, false
 	}
 
 	if limit, isLimited := errors.AsType[rateLimit](err); isLimited {
-		pause := limit.lasts
-		if !limit.isTold {
-			pause = time.Duration(attempt) * 250 * time.Millisecond
+		delay := limit.retryAfter
+		if !limit.hasRetryAfter {
+			delay = time.Duration(attempt) * 250 * time.Millisecond
 		}
-		return pause, attempt < limitedAttempts && pause <= longestPause
+		return delay, attempt < maxRateLimitAttempts && delay <= maxRetryAfter
 	}
 
-	patience := len(Pauses)
-	if isInHaste(request.Context()) {
-		patience = 0
+	maxRetries := len(Pauses)
+	if retriesDisabled(request.Context()) {
+		maxRetries = 0
 	}
-	if attempt > patience || !isAway(response, err) {
+	if attempt > maxRetries || !isTemporaryFailure(response, err) {
 		return 0, false
 	}
 	return Pauses[attempt-1], true
 }
 
-// isAway reports whether a later attempt may succeed. A wrong name, protocol or certificate stays wrong.
-func isAway(response *http.Response, err error) bool {
+// isTemporaryFailure reports whether a later attempt may succeed. An unknown host name, a wrong protocol and an untrusted certificate are permanent.
+func isTemporaryFailure(response *http.Response, err error) bool {
 	if err == nil {
 		return response.StatusCode >= http.StatusInternalServerError && response.StatusCode != http.StatusNotImplemented
 	}
-	if name, isOfName := errors.AsType[*net.DNSError](err); isOfName {
-		return !name.IsNotFound
+	if dnsErr, isDNSError := errors.AsType[*net.DNSError](err); isDNSError {
+		return !dnsErr.IsNotFound
 	}
 
 	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
@@ -118,13 +120,13 @@ func isAway(response *http.Response, err error) bool {
 	return !isUntrusted && !isPlain
 }
 
-// rateLimit is ErrRateLimit with the time that the registry has named.
+// rateLimit is an ErrRateLimit with the duration from the header Retry-After, if the response had a valid one.
 type rateLimit struct {
-	lasts  time.Duration
-	isTold bool
+	retryAfter    time.Duration
+	hasRetryAfter bool
 }
 
-// rateLimitOf parses the header Retry-After, which has seconds or a date.
+// rateLimitOf parses the header Retry-After, which contains either seconds or a date.
 func rateLimitOf(header string) rateLimit {
 	if seconds, err := strconv.ParseUint(header, 10, 31); err == nil {
 		return rateLimit{time.Duration(seconds) * time.Second, true}
@@ -134,10 +136,10 @@ func rateLimitOf(header string) rateLimit {
 }
 
 func (r rateLimit) Error() string {
-	if !r.isTold {
+	if !r.hasRetryAfter {
 		return ErrRateLimit.Error()
 	}
-	return fmt.Sprintf("%s for the next %s", ErrRateLimit, r.lasts.Round(time.Second))
+	return fmt.Sprintf("%s for the next %s", ErrRateLimit, r.retryAfter.Round(time.Second))
 }
 
 func (rateLimit) Unwrap() error { return ErrRateLimit }

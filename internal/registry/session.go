@@ -21,21 +21,23 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// maxDocument is the size of the largest manifest or configuration. The distribution specification suggests it for manifests.
-const maxDocument = 4 << 20
+// maxDocumentSize is the size limit for a manifest or a configuration. The distribution specification suggests this limit for manifests.
+const maxDocumentSize = 4 << 20
 
-const accepted = string(types.OCIImageIndex + "," + types.DockerManifestList + "," + types.OCIManifestSchema1 + "," + types.DockerManifestSchema2)
+// acceptedMediaTypes is the value of the Accept header.
+const acceptedMediaTypes = string(types.OCIImageIndex + "," + types.DockerManifestList + "," + types.OCIManifestSchema1 + "," + types.DockerManifestSchema2)
 
 var digestPattern = regexp.MustCompile(`^(sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$`)
 
-// session reads from one repository, with the login or token that the registry asks for.
+// session reads from one repository, authenticated with the password or token that the registry requires.
 type session struct {
 	client *http.Client
-	base   *url.URL
-	cache  string
+	base   *url.URL // the repository's URL in the API
+	cache  string   // see Client.Cache
 }
 
-func (c *Client) open(ctx context.Context, image Name) (*session, error) {
+// openSession authenticates with the registry for read access to the image's repository.
+func (c *Client) openSession(ctx context.Context, image Name) (*session, error) {
 	server, err := url.Parse(image.Server)
 	if err != nil || server.Host == "" {
 		return nil, fmt.Errorf("%w: %q is not a URL", ErrUnreachable, image.Server)
@@ -46,7 +48,8 @@ func (c *Client) open(ctx context.Context, image Name) (*session, error) {
 	}
 	repository := host.Repo(strings.TrimPrefix(path.Join(server.Path, image.Repository), "/"))
 	server = &url.URL{Scheme: server.Scheme, Host: repository.RegistryStr()} // Docker Hub's API is not at docker.io
-	network, err := trusting(c.transport, image.Certificate)
+
+	network, err := withCertificates(c.transport, image.Certificate)
 	if err != nil {
 		return nil, err
 	}
@@ -62,38 +65,41 @@ func (c *Client) open(ctx context.Context, image Name) (*session, error) {
 	return &session{client: &http.Client{Transport: authorized}, base: server.JoinPath("v2", repository.RepositoryStr()), cache: c.Cache}, nil
 }
 
-// send returns the headers and the body of a manifest or a blob.
+// send requests a manifest or a blob, and returns the response's headers and body. kind is "manifests" or "blobs".
 func (s *session) send(ctx context.Context, method, kind, reference string) (http.Header, []byte, error) {
 	return s.sendTo(ctx, method, "/"+kind+"/"+url.PathEscape(cmp.Or(reference, "latest")))
 }
 
+// sendTo is like send, but takes a path below the repository's URL.
 func (s *session) sendTo(ctx context.Context, method, location string) (http.Header, []byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, s.base.String()+location, nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	request.Header.Set("Accept", accepted)
+	request.Header.Set("Accept", acceptedMediaTypes)
 	response, err := s.client.Do(request)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer func() { _ = response.Body.Close() }()
+
 	if err := transport.CheckError(response, http.StatusOK); err != nil {
 		return nil, nil, err
 	}
-	body, err := io.ReadAll(io.LimitReader(response.Body, maxDocument+1))
-	if len(body) > maxDocument {
-		return nil, nil, fmt.Errorf("%w: the answer has more than %d bytes", ErrInvalid, maxDocument)
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxDocumentSize+1))
+	if len(body) > maxDocumentSize {
+		return nil, nil, fmt.Errorf("%w: the answer has more than %d bytes", ErrInvalid, maxDocumentSize)
 	}
 	return response.Header, body, err
 }
 
-// read decodes a manifest or a blob, and returns its digest. If the reference is a digest, the content must have it.
+// read downloads and decodes a manifest or a blob, and returns its digest. If the reference is a digest, read verifies the content against it.
 func (s *session) read(ctx context.Context, kind, reference string, into any) (string, error) {
 	body, err := s.get(ctx, kind, reference)
 	if err != nil {
 		return "", err
 	}
+
 	hash, _, err := v1.SHA256(bytes.NewReader(body))
 	if err != nil {
 		return "", err
@@ -105,12 +111,14 @@ func (s *session) read(ctx context.Context, kind, reference string, into any) (s
 	if strings.Contains(reference, ":") && digest != reference {
 		return "", fmt.Errorf("%w: the content doesn't match the digest %s", ErrInvalid, oneLine(reference))
 	}
+
 	if err := json.Unmarshal(body, into); err != nil {
 		return "", fmt.Errorf("%w: %s", ErrInvalid, oneLine(err.Error()))
 	}
 	return digest, nil
 }
 
+// digest returns the digest that a tag currently refers to.
 func (s *session) digest(ctx context.Context, tag string) (string, error) {
 	header, _, err := s.send(ctx, http.MethodHead, "manifests", tag)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 const maxTagPages = 500
 
-// nextPage matches the query in the header Link. The rest of the address is ignored, so that the login goes to no other host.
+// nextPage extracts the query of the next page from the Link header. The rest of the URL is ignored, so that the login is never sent to another host.
 var nextPage = regexp.MustCompile(`<[^>?]*\?([^>]+)>[^,]*rel="?next`)
 
 // Tags lists the tags of a repository. Docker Hub doesn't count that as a pull. Callers share the result, and must not change it.
@@ -21,7 +21,7 @@ func (c *Client) Tags(ctx context.Context, name Name) ([]string, error) {
 		query := "n=1000"
 		for range maxTagPages {
 			var page []string
-			err := c.ask(ctx, name, func(ctx context.Context, s *session) (err error) {
+			err := c.withSession(ctx, name, func(ctx context.Context, s *session) (err error) {
 				page, query, err = s.tagPage(ctx, query)
 				return err
 			})
@@ -38,7 +38,7 @@ func (c *Client) Tags(ctx context.Context, name Name) ([]string, error) {
 	})
 }
 
-// tagPage returns some tags, and the query for the next ones; empty after the last page.
+// tagPage returns one page of tags, and the query for the next page, which is empty after the last page.
 func (s *session) tagPage(ctx context.Context, query string) (tags []string, next string, err error) {
 	header, body, err := s.sendTo(ctx, http.MethodGet, "/tags/list?"+query)
 	if err != nil {

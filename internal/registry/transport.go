@@ -16,12 +16,14 @@ func Network() *http.Transport {
 	}
 }
 
-// trusting returns a transport that also trusts the certificates in PEM text.
-func trusting(base http.RoundTripper, certificates string) (http.RoundTripper, error) {
+// withCertificates returns a copy of the transport that also trusts the given PEM certificates. A base that is not an *http.Transport is returned
+// unchanged.
+func withCertificates(base http.RoundTripper, certificates string) (http.RoundTripper, error) {
 	network, ok := base.(*http.Transport)
 	if !ok || certificates == "" {
 		return base, nil
 	}
+
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		roots = x509.NewCertPool()
@@ -29,6 +31,7 @@ func trusting(base http.RoundTripper, certificates string) (http.RoundTripper, e
 	if !roots.AppendCertsFromPEM([]byte(certificates)) {
 		return nil, fmt.Errorf("%w: its `certificate` is not valid PEM", ErrUnreachable)
 	}
+
 	network = network.Clone()
 	network.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	return network, nil

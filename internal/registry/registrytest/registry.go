@@ -1,4 +1,4 @@
-// Package registrytest provides container registries in memory.
+// Package registrytest provides in-memory container registries for tests.
 package registrytest
 
 import (
@@ -24,7 +24,7 @@ import (
 // The zero value has no images. It is safe for concurrent use.
 type Registry struct {
 	mu        sync.Mutex
-	documents map[string][]byte // by host and path
+	documents map[string][]byte // manifests and blobs, keyed by host and URL path
 	requests  []string
 	intercept func(http.ResponseWriter, *http.Request) bool
 }
@@ -66,7 +66,7 @@ func (r *Registry) AddManifest(server, name string, manifest any) string {
 	return r.put(server, name, "manifests", manifest)
 }
 
-// put stores a document under its digest, and under the tag or digest in name.
+// put stores a document as JSON under its digest, and also under the tag or digest in name. kind is "manifests" or "blobs". It returns the digest.
 func (r *Registry) put(server, name, kind string, document any) string {
 	body, err := json.Marshal(document)
 	address, invalid := url.Parse(server)
@@ -76,6 +76,7 @@ func (r *Registry) put(server, name, kind string, document any) string {
 	if address.Host == "docker.io" {
 		address.Host = "index.docker.io"
 	}
+
 	repository, reference := split(name)
 	folder := path.Join(address.Host, "v2", address.Path, repository, kind)
 	r.mu.Lock()
@@ -99,7 +100,7 @@ func split(name string) (repository, reference string) {
 	return name, "latest"
 }
 
-// Intercept makes handle see each request first. If it returns true, it has answered the request. nil removes it.
+// Intercept installs a function that sees each request first, and returns true if it has written the response itself. Passing nil removes the function.
 func (r *Registry) Intercept(handle func(http.ResponseWriter, *http.Request) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -128,6 +129,7 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	body, found := r.documents[request.Host+request.URL.Path]
 	intercept := r.intercept
 	r.mu.Unlock()
+
 	switch {
 	case intercept != nil && intercept(w, request), request.URL.Path == "/v2/":
 	case found:
