@@ -107,7 +107,7 @@ func logRollout(ctx context.Context, message string, fields map[string]any) {
 		write = tflog.SubsystemDebug
 	}
 	message, fields = maskLog(ctx, message, fields)
-	tellStep(rollout.LogPrefix(ctx), message, fields)
+	reportStep(rollout.LogPrefix(ctx), message, fields)
 	delete(fields, domain.LogStep)
 	delete(fields, domain.LogProgress)
 	write(tflog.NewSubsystem(ctx, subsystem), subsystem, rollout.LogPrefix(ctx)+message, fields)

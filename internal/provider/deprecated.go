@@ -15,27 +15,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 )
 
-// deprecatedModel has the former names of provider arguments.
+// This file keeps the previous names of renamed provider arguments working, both in the configuration and as environment variables.
+
+// deprecatedModel holds the provider arguments that are set under their deprecated names.
 type deprecatedModel struct {
 	CoordinationProject types.String `tfsdk:"coordination_project"`
 	LeaseWait           types.String `tfsdk:"lease_wait"`
 }
 
-// renamedArgument is a provider argument that also has a former name.
+// renamedArgument pairs the deprecated and the current name of a provider argument, and points to their values in the model.
 type renamedArgument struct {
 	former, name       string
 	formerValue, value *types.String
 }
 
-func (m *model) renamed() []renamedArgument {
+func (m *model) renamedArguments() []renamedArgument {
 	return []renamedArgument{
 		{"coordination_project", "lock_project", &m.CoordinationProject, &m.LockProject},
 		{"lease_wait", "lock_timeout", &m.LeaseWait, &m.LockTimeout},
 	}
 }
 
+// addDeprecated adds the deprecated names to the attributes of the provider's schema.
 func addDeprecated(attributes map[string]schema.Attribute) {
-	for _, a := range new(model).renamed() {
+	for _, a := range new(model).renamedArguments() {
 		attributes[a.former] = schema.StringAttribute{
 			Optional:            true,
 			MarkdownDescription: fmt.Sprintf("Use `%s` instead.", a.name),
@@ -45,18 +48,19 @@ func addDeprecated(attributes map[string]schema.Attribute) {
 	}
 }
 
-// readDeprecated sets arguments from their former names. The configuration takes precedence over the environment, and within each the new name.
+// readDeprecated fills in the arguments that are only set under their deprecated names. The configuration takes precedence over the environment, and
+// within each of the two, the current name takes precedence over the deprecated name.
 func (m *model) readDeprecated() diag.Diagnostics {
 	var diags diag.Diagnostics
-	for _, a := range m.renamed() {
-		former, variable := environmentPrefix+strings.ToUpper(a.former), environmentPrefix+strings.ToUpper(a.name)
+	for _, a := range m.renamedArguments() {
+		formerVariable, variable := environmentPrefix+strings.ToUpper(a.former), environmentPrefix+strings.ToUpper(a.name)
 		switch {
-		case !a.value.IsNull():
+		case !a.value.IsNull(): // already set under the current name
 		case !a.formerValue.IsNull():
 			*a.value = *a.formerValue
-		case os.Getenv(former) != "" && os.Getenv(variable) == "":
-			*a.value = types.StringValue(os.Getenv(former))
-			diags.AddWarning(workload.Deprecated, fmt.Sprintf("%s is deprecated, but keeps working. Use %s instead.", former, variable))
+		case os.Getenv(formerVariable) != "" && os.Getenv(variable) == "":
+			*a.value = types.StringValue(os.Getenv(formerVariable))
+			diags.AddWarning(workload.Deprecated, fmt.Sprintf("%s is deprecated, but keeps working. Use %s instead.", formerVariable, variable))
 		}
 	}
 	return diags

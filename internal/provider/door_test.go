@@ -19,10 +19,10 @@ import (
 
 const toldPassword = "canary-password"
 
-// printsCanary is the output of a program that tells its secret.
+// printsCanary is the output of a program that prints its secret.
 var printsCanary = "login " + toldPassword + " " + base64.StdEncoding.EncodeToString([]byte("user:"+toldPassword))
 
-// keepsCanary fails if a message has the secret, or lacks one of the parts.
+// keepsCanary fails the test if a message contains the secret, or lacks one of the expected parts.
 func keepsCanary(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...string) {
 	t.Helper()
 	Mentions(t, diagnostics, parts...)

@@ -9,8 +9,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// absoluteLinks gives the links in descriptions, such as "../guides/backup.md", their whole address. An editor shows a description without
-// a page around it, so it can't follow a relative link.
+// absoluteLinks wraps a provider server to turn the relative links in schema descriptions, such as "../guides/backup.md", into full URLs of the manual. An
+// editor shows a description without a page around it, so it can't follow a relative link.
 type absoluteLinks struct{ tfprotov6.ProviderServer }
 
 // GetProviderSchema implements tfprotov6.ProviderServer.
@@ -19,6 +19,7 @@ func (s absoluteLinks) GetProviderSchema(ctx context.Context, request *tfprotov6
 	if err != nil {
 		return response, err
 	}
+
 	resolveSchema(response.Provider)
 	for _, schema := range response.ResourceSchemas {
 		resolveSchema(schema)
@@ -33,7 +34,7 @@ func (s absoluteLinks) GetProviderSchema(ctx context.Context, request *tfprotov6
 }
 
 func resolveSchema(schema *tfprotov6.Schema) {
-	if schema == nil { // the response then has an error
+	if schema == nil { // only happens if the response contains an error
 		return
 	}
 	schema.Block.Description = resolveLinks(schema.Block.Description)

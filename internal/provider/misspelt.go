@@ -12,16 +12,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// misspeltKeys warns of the keys of nested arguments that Terraform drops. Earlier releases have accepted them, so an error would break
-// configurations, also in the apply that recovers a lost server.
+// misspeltKeys wraps a provider server to warn about unknown keys in nested arguments. Terraform silently drops such keys before the provider sees them,
+// so package spelling looks for them in the configuration's files.
+//
+// An unknown key is not an error, because earlier releases accepted it. An error would break existing configurations, even in the apply that recovers a
+// lost server.
 type misspeltKeys struct {
 	tfprotov6.ProviderServer
 	configuration func() *spelling.Configuration
 	schemas       func() (*tfprotov6.GetProviderSchemaResponse, error)
 }
 
-// withSpelling adds misspeltKeys to a server, unless the folder of the configuration is empty.
-func withSpelling(server tfprotov6.ProviderServer, folder string) tfprotov6.ProviderServer {
+// withSpellingCheck wraps server in misspeltKeys. folder is the folder of the root module; if it is "", the check is turned off.
+func withSpellingCheck(server tfprotov6.ProviderServer, folder string) tfprotov6.ProviderServer {
 	if folder == "" {
 		return server
 	}
@@ -43,15 +46,16 @@ func (s misspeltKeys) ValidateResourceConfig(
 		return resp, err
 	}
 
-	keys, err := s.find(req.TypeName, req.Config)
+	keys, err := s.findUnknownKeys(req.TypeName, req.Config)
 	for _, key := range keys {
-		resp.Diagnostics = append(resp.Diagnostics, unknownKey(key))
+		resp.Diagnostics = append(resp.Diagnostics, unknownKeyWarning(key))
 	}
 	return resp, err
 }
 
-// find returns the unknown keys in the arguments that a resource has.
-func (s misspeltKeys) find(resource string, encoded *tfprotov6.DynamicValue) ([]spelling.Key, error) {
+// findUnknownKeys returns the unknown keys of the resource whose configuration is encoded. It ignores arguments that are null in that configuration.
+// resource is a type name such as "homelabops_app".
+func (s misspeltKeys) findUnknownKeys(resource string, encoded *tfprotov6.DynamicValue) ([]spelling.Key, error) {
 	schemas, err := s.schemas()
 	if err != nil || schemas.ResourceSchemas[resource] == nil {
 		return nil, err
@@ -70,7 +74,7 @@ func (s misspeltKeys) find(resource string, encoded *tfprotov6.DynamicValue) ([]
 	if value.As(&config) != nil || len(config) == 0 {
 		return nil, nil //nolint:nilerr // an unknown resource has no arguments
 	}
-	_ = config["name"].As(&name) // it stays empty if it is unknown
+	_ = config["name"].As(&name) // name stays empty if its value is unknown
 	for _, key := range s.configuration().UnknownKeys(resource, name, schema.Block.Attributes) {
 		if !config[key.Argument].IsNull() {
 			found = append(found, key)
@@ -79,7 +83,7 @@ func (s misspeltKeys) find(resource string, encoded *tfprotov6.DynamicValue) ([]
 	return found, nil
 }
 
-func unknownKey(key spelling.Key) *tfprotov6.Diagnostic {
+func unknownKeyWarning(key spelling.Key) *tfprotov6.Diagnostic {
 	return &tfprotov6.Diagnostic{
 		Severity: tfprotov6.DiagnosticSeverityWarning, Summary: "Unknown key", Attribute: tftypes.NewAttributePath().WithAttributeName(key.Argument),
 		Detail: fmt.Sprintf("%s: %s has no key %q, so that key has no effect. Correct or remove it. %s",

@@ -7,8 +7,10 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 )
 
-// mockable shows each computed list or map of nested attributes as a plain one of objects, which is the same to a configuration and a state.
-// In Terraform 1.11, a mock of `terraform test` can give no elements to the former.
+// mockable wraps a provider server so that `terraform test` can mock all computed attributes.
+//
+// In Terraform 1.11, a mock can't supply the elements of a computed list or map that is declared with nested attributes. mockable therefore declares each
+// such attribute as a plain list or map of objects, which makes no difference to configurations and states.
 type mockable struct{ tfprotov6.ProviderServer }
 
 // GetProviderSchema implements tfprotov6.ProviderServer.
@@ -21,15 +23,16 @@ func (s mockable) GetProviderSchema(ctx context.Context, request *tfprotov6.GetP
 	for _, schemas := range []map[string]*tfprotov6.Schema{response.ResourceSchemas, response.DataSourceSchemas} {
 		for _, schema := range schemas {
 			for _, attribute := range schema.Block.Attributes {
-				makePlain(attribute)
+				flattenNestedType(attribute)
 			}
 		}
 	}
 	return response, nil
 }
 
-// makePlain keeps the descriptions of the fields in that of the attribute.
-func makePlain(a *tfprotov6.SchemaAttribute) {
+// flattenNestedType replaces the nested attributes of a read-only collection with the equivalent plain type. A plain type can't describe its fields, so
+// their descriptions are appended to the description of the attribute.
+func flattenNestedType(a *tfprotov6.SchemaAttribute) {
 	isCollection := a.NestedType != nil && a.NestedType.Nesting != tfprotov6.SchemaObjectNestingModeSingle
 	if !isCollection || a.Optional || a.Required {
 		return

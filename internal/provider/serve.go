@@ -39,8 +39,8 @@ func NewServer(options Options) (Server, error) {
 		return Server{}, err
 	}
 	framework := providerserver.NewProtocol6(served)()
-	masked := door{sizeLimits{unknownObjects{absoluteLinks{mockable{withSpelling(framework, options.Configuration)}}}}}
-	return Server{numbersAsText{unfoldedWarnings{masked, options.said}}, framework.(tfprotov6.ActionServer)}, nil
+	masked := secretMasker{sizeLimits{unknownObjects{absoluteLinks{mockable{withSpellingCheck(framework, options.Configuration)}}}}}
+	return Server{numbersAsText{distinctWarnings{masked, options.said}}, framework.(tfprotov6.ActionServer)}, nil
 }
 
 // Serve serves the provider to the CLI that started this process, or to a debugger. Interrupted changes can continue or roll back during

@@ -8,18 +8,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 )
 
-// StepsVariable names a file that exists, to which the provider appends a line for each step of an apply.
+// This file reports the progress of an apply through a file. The homelabops command-line tool reads the file to show the steps while Terraform runs.
+
+// StepsVariable is the environment variable that names the steps file. The provider appends a line to that file for each step of an apply. The file must
+// already exist.
 const StepsVariable = environmentPrefix + "STEPS_FILE"
 
-var steps connection.StepFilter
+var stepFilter connection.StepFilter
 
-// tellStep appends to the file of StepsVariable. No apply fails because it can't tell a step.
-func tellStep(prefix, message string, fields map[string]any) {
+// reportStep appends a log message to the steps file, if there is such a file and the message is a step. It ignores errors, because an apply must not fail
+// over a progress report.
+func reportStep(prefix, message string, fields map[string]any) {
 	name := os.Getenv(StepsVariable)
 	if name == "" {
 		return
 	}
-	line := steps.LineFor(time.Now(), prefix, message, fields)
+	line := stepFilter.LineFor(time.Now(), prefix, message, fields)
 	if line == "" {
 		return
 	}
