@@ -95,11 +95,11 @@ func (o *opened) Goal(ctx context.Context, written tfsdk.Config) (operation.Goal
 		prior = o.state.Shared().Protection
 		d.follow(o.state, o.before, o.seen)
 		var more diag.Diagnostics
-		o.tag, more = recallTag(ctx, o.private, d, o.before)
+		o.tag, more = loadTagRecord(ctx, o.private, d, o.before)
 		diags.Append(more...)
 		o.tag.Retry(d.tags.Retry)
 		d.expectDigest(o.tag, o.next.Shared().ImageDigest.ValueString())
-		d.keepVersion(o.tag, o.next.Shared().ImageDigest.ValueString(), o.seen)
+		d.keepRunningVersion(o.tag, o.next.Shared().ImageDigest.ValueString(), o.seen)
 	}
 	q := o.next.Shared().Request(prior)
 	q.App = &d.Want
@@ -132,12 +132,12 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 	default:
 		o.observed(ctx, o.state, o.before, o.seen, result.App)
 		if o.tag.Rejected != rejected {
-			diags.Append(rememberTag(ctx, o.private, o.tag)...)
+			diags.Append(saveTagRecord(ctx, o.private, o.tag)...)
 		}
 		return o.state, append(diags, outcome.SaveObserved(ctx, o.private, result.App)...)
 	}
 	o.settle(o.next, result, o.state == nil)
-	diags.Append(o.settleTag(ctx, o.private, o.next.Shared(), d, o.tag, result.App)...)
+	diags.Append(o.recordTagAfterApply(ctx, o.private, o.next.Shared(), d, o.tag, result.App)...)
 	return o.next, append(diags, outcome.SaveObserved(ctx, o.private, result.App)...)
 }
 

@@ -21,7 +21,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// Protection has the attributes about backups, sandboxes and a destroy, for all three resources.
+// This file plans and refreshes the attributes that concern the safety of a workload's data. A drill is a periodic trial restore of the latest backup,
+// which runs as part of an apply. A sandbox is the temporary copy of the workload in which a drill, or the rehearsal of an update, runs.
+
+// Protection holds the attributes about backups, sandboxes and the effects of a destroy. Stacks, Apps and instances all embed it in their models.
 type Protection struct {
 	Backup  types.Object `tfsdk:"backup"`
 	Drill   types.String `tfsdk:"backup_drill"`
@@ -34,15 +37,19 @@ func (p Protection) policy() recovery.Policy {
 	return new(argument.Reader).Backup(context.Background(), p.Backup)
 }
 
-// Extend adds the time for a download, and for the pause of a backup.
+// Extend returns l adjusted for backups. An apply that restores or drills a backup may have to download any amount of data, and a refresh may have to wait
+// while a backup freezes the instances.
 func (p Protection) Extend(l TimeLimits, restorePoint types.String) TimeLimits {
 	policy := p.policy()
-	l.Copies, l.Pause = l.Copies || policy.Restores() || policy.DrillEvery > 0 || app.BackupID(restorePoint.ValueString()) != "", policy.MaxPause
+	l.Copies = l.Copies || policy.Restores() || policy.DrillEvery > 0 || app.BackupID(restorePoint.ValueString()) != ""
+	l.Pause = policy.MaxPause
 	return l
 }
 
-// Plan plans the computed attributes. postpone is set if the apply outdates the latest backup, or repairs something: a drill that
-// fails would keep Terraform from the resources that depend on this one.
+// Plan plans the attributes sandbox and backup_drill. It schedules a drill by changing backup_drill from "due" to "passed".
+//
+// postpone leaves a due drill for a later apply. Callers set it if this apply makes the latest backup outdated or repairs something, because a failed
+// drill would keep Terraform from applying the resources that depend on this resource.
 func (p *Protection) Plan(prior Protection, postpone bool) {
 	p.Sandbox = types.StringNull()
 	var r argument.Reader
@@ -60,7 +67,7 @@ func (p *Protection) Plan(prior Protection, postpone bool) {
 	}
 }
 
-// Request returns the part of an apply that follows from these attributes and their prior values.
+// Request returns the backup and sandbox work for an apply, given the planned attributes p and their prior values.
 func (p Protection) Request(prior Protection) operation.Goal {
 	return operation.Goal{SandboxLeft: !prior.Sandbox.IsNull(), Backup: recovery.Intent{
 		Policy: p.policy(), Before: prior.policy(), FirstDrill: prior.Drill.IsNull() && !p.Drill.IsNull(),
@@ -68,54 +75,63 @@ func (p Protection) Request(prior Protection) operation.Goal {
 	}}
 }
 
-// Removal is Request for a destroy.
+// Removal is the counterpart of Request for a destroy. owner is the name of the workload, and rolloutArgument is its argument "rollout".
 func (p Protection) Removal(owner string, rolloutArgument types.Object) operation.Removal {
 	return operation.Removal{Owner: owner, HasTemporaries: !p.Sandbox.IsNull() || !p.Backup.IsNull() || rehearses(rolloutArgument)}
 }
 
-// RecordDrill corrects the planned attributes after a drill that has failed.
+// RecordDrill changes backup_drill from the planned "passed" to "failed" if the apply's drill has failed.
 func (p *Protection) RecordDrill(report operation.Report) {
 	if errors.Is(report.Err, recovery.ErrDrill) {
 		p.Drill = types.StringValue(recovery.Failed)
 	}
 }
 
-// RefreshProtection sets the computed attributes, and warns of failed backups.
+// RefreshProtection updates backup_drill and sandbox in p from the server. It returns warnings about failed backups, a failed drill, and a sandbox that an
+// apply has left behind.
 func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection, rolloutArgument types.Object, project inventory.Project) diag.Diagnostics {
 	var warnings app.Warnings
-	e, policy := r.Connection.Reader, p.policy()
+	engine, policy := r.Connection.Reader, p.policy()
+
+	// Backup settings that were changed during running = false are stored on the instances, and take precedence.
 	for _, raw := range r.instancesOf(project, name) {
 		if raw.Config[app.KeyHaltedBackup] != "" {
 			policy.Backup = app.BackupOf(raw.Config).Backup
 		}
 	}
+
 	if policy.To != "" {
-		agents, err := backup.AgentsIn(project, e.Points(), policy.To)
+		agents, err := backup.AgentsIn(project, engine.Points(), policy.To)
 		if err != nil {
 			return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
 		}
-		drill := policy.DrillState(agents, project, name, e.Clock.Now())
-		if drill == recovery.Due && r.hasOfflineNode(ctx) { // its sandbox would get no network
+
+		drill := policy.DrillState(agents, project, name, engine.Clock.Now())
+		if drill == recovery.Due && r.hasOfflineNode(ctx) { // the drill's sandbox would get no network
 			drill = recovery.Waiting
 		}
-		p.Drill, warnings = outcome.Text(drill), agents.Warnings(name, e.Clock.Now())
+		p.Drill, warnings = outcome.Text(drill), agents.Warnings(name, engine.Clock.Now())
+
 		for _, other := range policy.AlsoTo {
-			more, err := backup.AgentsIn(project, e.Points(), other)
+			more, err := backup.AgentsIn(project, engine.Points(), other)
 			if err != nil {
 				return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
 			}
-			for _, w := range more.Warnings(name, e.Clock.Now()) {
+			for _, w := range more.Warnings(name, engine.Clock.Now()) {
 				warnings = append(warnings, app.Warningf(backup.FurtherTitle, "to %q: %s", other, w.Text))
 			}
 		}
+
 		if p.Drill.ValueString() == recovery.Failed {
 			warnings = append(warnings, app.Warningf("Last drill failed", "its backup did not come back in the drill of %s. "+
 				"Fix the cause, and back up again. The next apply then repeats the drill.", backup.When(agents.FailedDrill(name))))
 		}
 	}
-	running := project.Where(func(raw incus.Instance) bool { return strings.HasPrefix(raw.Name, temporary.SandboxName(name)) })
+
+	sandboxInstances := project.Where(func(raw incus.Instance) bool { return strings.HasPrefix(raw.Name, temporary.SandboxName(name)) })
 	p.Sandbox = types.StringNull()
-	if (rehearses(rolloutArgument) || policy.DrillEvery > 0 || len(running) > 0) && e.Sweeper(nil).HasSandbox(ctx, name) {
+	mayHaveSandbox := rehearses(rolloutArgument) || policy.DrillEvery > 0 || len(sandboxInstances) > 0
+	if mayHaveSandbox && engine.Sweeper(nil).HasSandbox(ctx, name) {
 		p.Sandbox = types.StringValue(temporary.SandboxName(name))
 		warnings = append(warnings, app.Warningf("Sandbox is left", "%s belongs to an apply that is running or was killed. "+
 			"The next apply deletes it.", temporary.SandboxName(name)))
@@ -123,7 +139,7 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 	return outcome.Warnings(r.Noun, name, warnings)
 }
 
-// instancesOf tells a stack from an App of the same name.
+// instancesOf returns the instances of the named workload. A stack and an App can have the same name, so the lookup depends on the kind of resource.
 func (r *Base) instancesOf(project inventory.Project, name string) []incus.Instance {
 	if r.noun == "stack" {
 		return project.OfOwner(name)

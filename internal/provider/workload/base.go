@@ -25,14 +25,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Base has the methods that all resources share.
+// Base implements the parts that all of the provider's resources share: the connection, timeouts, identity, import and diagnostics.
 type Base struct {
 	Connection *connection.Connection // nil until the provider is configured
-	Noun       string                 // for the beginning of a sentence
-	noun       string
+	Noun       string                 // the kind of resource at the beginning of a sentence, such as "Instance"
+	noun       string                 // the same within a sentence, such as "instance"
 }
 
-// NewBase returns a Base. The strings name the resource in messages: "Instance", "instance".
+// NewBase returns a Base. capitalized and noun name the kind of resource in messages, for example "Instance" and "instance".
 func NewBase(capitalized, noun string) Base { return Base{Noun: capitalized, noun: noun} }
 
 // Configure implements resource.ResourceWithConfigure.
@@ -47,23 +47,26 @@ func (r *Base) IdentitySchema(_ context.Context, _ resource.IdentitySchemaReques
 	resp.IdentitySchema = identity.Schema(r.Noun)
 }
 
-// Begin checks that the provider can do an operation: "create", "read", "update" or "delete". id comes from the state. The context has the user's
-// timeout, and its error names the argument that sets it.
+// Begin starts an operation, which is "create", "read", "update" or "delete". It checks that the provider's configuration is known, and that id, from the
+// state, belongs to the provider's project.
+//
+// The returned context expires after the operation's timeout, with a cause that names the argument which sets that timeout.
 func (r *Base) Begin(ctx context.Context, operation string, id types.String, t TimeLimits) (context.Context, context.CancelFunc, diag.Diagnostics) {
-	limit, diags := t.of(operation)
+	limit, diags := t.timeoutFor(operation)
 	if !r.Connection.Known() {
 		diags.Append(connection.NotKnown(operation + " the " + r.noun))
 	}
+
 	withTimeout := context.WithTimeoutCause
-	if operation == "create" && !t.isWritten(operation) { // the default leaves out downloads
+	if operation == "create" && !t.isConfigured(operation) { // downloads don't count against the default timeout
 		withTimeout = retry.WithPausableTimeout
 	}
 	ctx, stop := withTimeout(ctx, limit, fmt.Errorf("timeouts.%s of %s exceeded: %w", operation, limit, context.DeadlineExceeded))
 	return ctx, stop, append(diags, r.Connection.CheckProject(r.Noun, id.ValueString())...)
 }
 
-// Refreshes reports whether a refresh can ask the server. It sets the identity: every read must return it, and Terraform before 1.12 doesn't
-// store it.
+// Refreshes reports whether a refresh can query the server, and adds a warning if it can't. In either case it sets the resource identity, because every
+// read must return the identity, and Terraform before 1.12 doesn't store it.
 func (r *Base) Refreshes(ctx context.Context, id, name types.String, resp *resource.ReadResponse) bool {
 	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.ProjectOr(id.ValueString()), name)...)
 	if !r.Connection.Known() {
@@ -93,12 +96,14 @@ func (r *Base) Imported(ctx context.Context, name string, resp *resource.ImportS
 	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.Project, types.StringValue(name))...)
 }
 
-// Report returns the warnings and the error of an apply or a destroy. ctx must not be the one from Begin, which may have expired.
+// Report converts the warnings and the error of an apply or a destroy into diagnostics. ctx must not be the context from Begin, which may have expired.
 func (r *Base) Report(ctx context.Context, name string, warnings app.Warnings, err error) diag.Diagnostics {
 	diags := outcome.Warnings(r.Noun, name, warnings)
 	if err == nil {
 		return diags
 	}
+
+	// If the failure is in a service or in another App, the message names both this resource and that service or App.
 	subject := r.Noun
 	if f := (*rollout.Failure)(nil); errors.As(err, &f) && f.App != name {
 		subject = fmt.Sprintf("%s %q, App", r.Noun, name)
@@ -109,7 +114,8 @@ func (r *Base) Report(ctx context.Context, name string, warnings app.Warnings, e
 	return append(diags, outcome.Failure(ctx, r.Connection, subject, err))
 }
 
-// Notes returns the filter for the notes of a plan. A replacement has the private state of its predecessor, but no state.
+// Notes returns the filter that removes the one-time warnings which the user has already seen from a plan. A resource without a prior state gets all of
+// them again, even if it is a replacement and has inherited the private state of its predecessor.
 func (r *Base) Notes(req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) outcome.Notes {
 	notes := outcome.Notes{After: resp.Private}
 	if repeats := r.Connection.Known() && r.Connection.RepeatsNotes; !repeats && !req.State.Raw.IsNull() {
@@ -118,8 +124,8 @@ func (r *Base) Notes(req resource.ModifyPlanRequest, resp *resource.ModifyPlanRe
 	return notes
 }
 
-// Diagnose sorts the problems that the engine has found for a plan into warnings and errors. Missing objects are only warnings, because the same apply
-// may create them.
+// Diagnose sorts the problems that the checks of a plan have found on the server into warnings and errors. Missing objects are only warnings, because the
+// same apply may create them.
 func (r *Base) Diagnose(name string, problems []inventory.Problem) (warnings app.Warnings, errs diag.Diagnostics) {
 	var missing []string
 	for _, p := range problems {
@@ -129,9 +135,9 @@ func (r *Base) Diagnose(name string, problems []inventory.Problem) (warnings app
 		}
 		text := found.Body()
 		switch {
-		case p.Upstream != "" && r.Connection.Claims.Includes(p.Upstream): // it is in the same configuration, and will be created first
-		case slices.Contains(r.Connection.Names.Wanted("network"), p.Network): // likewise
-		case p.Holder != "" && r.Connection.Names.IsReplacedBy(p.Holder, name): // its destroy comes first
+		case p.Upstream != "" && r.Connection.Claims.Includes(p.Upstream): // the missing upstream is in this configuration, and is created first
+		case slices.Contains(r.Connection.Names.Wanted("network"), p.Network): // so is the missing network
+		case p.Holder != "" && r.Connection.Names.IsReplacedBy(p.Holder, name): // the App that has the address is destroyed first
 		case p.Holder != "" && r.Connection.Claims.Includes(p.Holder):
 			warnings = append(warnings, app.Warningf("Address is still in use", "%s The apply fails unless it first removes the address from "+
 				"App %q. If it only does so too late, apply again.", text, p.Holder))
@@ -147,6 +153,7 @@ func (r *Base) Diagnose(name string, problems []inventory.Problem) (warnings app
 			errs.Append(outcome.Refusal("%s %q: %s", r.Noun, name, text))
 		}
 	}
+
 	if len(missing) > 0 {
 		warnings = append(warnings, app.Warning{Title: "Missing on the server", Text: strings.Join(slices.Compact(missing), " ") +
 			"\n\nCreate the missing objects before the apply. If the same configuration creates them, add them to depends_on of the " + r.noun + "."})
@@ -154,15 +161,16 @@ func (r *Base) Diagnose(name string, problems []inventory.Problem) (warnings app
 	return warnings, errs
 }
 
-// TagNotChecked returns the warning for an error of follow.Record.Refresh. Trouble with a registry is no reason to fail.
+// TagNotChecked returns the warning for an error of follow.Record.Refresh, which looks up the image called name in its registry. A problem with a registry
+// should not make a refresh fail.
 func (r *Base) TagNotChecked(name string, source follow.Source, err error) app.Warning {
 	return app.Warningf("Tag not checked", "could not look for a new build of %q at %s: %s\n\n"+
 		"The %s keeps its image. If this warning stays, check `image`, the login in `image_remotes`, and the network of this computer.",
 		name, source.Name.Server, outcome.Cause(err), r.noun)
 }
 
-// Applied returns the configuration to apply. It takes the arguments from the plan, because Terraform respects ignore_changes in the plan,
-// but not in the configuration that it sends with an apply.
+// Applied returns the configuration to apply. It takes the arguments from the plan, because Terraform respects ignore_changes in the plan, but not in the
+// configuration that it sends with an apply. Only write-only arguments and unset computed attributes are taken from config.
 func Applied(config tfsdk.Config, next tfsdk.Plan) tfsdk.Config {
 	var written, planned map[string]tftypes.Value
 	if config.Raw.As(&written) != nil || next.Raw.As(&planned) != nil {

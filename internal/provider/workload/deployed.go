@@ -13,17 +13,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Deployed returns the configuration that is stored on the instances of an App or an instance, for a task that runs without Terraform's state.
-// It lacks the secrets and the private files. form is the resource that embeds r.
-func (r *Resource) Deployed(ctx context.Context, c *connection.Connection, form resource.Resource, seen inventory.App) (plan.Request, error) {
-	var described resource.SchemaResponse
-	form.Schema(ctx, resource.SchemaRequest{}, &described)
-	state := tfsdk.State{Schema: described.Schema}
+// Deployed returns the desired state of an App or an instance without using Terraform's state, for tasks such as a restart. It decodes the copy of the
+// arguments that each apply stores on the instances, which lacks secrets and private files.
+//
+// outer is the resource that embeds r and provides the schema. observed is the workload as it was read from the server.
+func (r *Resource) Deployed(ctx context.Context, c *connection.Connection, outer resource.Resource, observed inventory.App) (plan.Request, error) {
+	var schemaResponse resource.SchemaResponse
+	outer.Schema(ctx, resource.SchemaRequest{}, &schemaResponse)
+	state := tfsdk.State{Schema: schemaResponse.Schema}
 
 	m := r.kind.NewModel()
-	if !argument.Restore(ctx, &state, seen.Arguments()) || state.Get(ctx, m).HasError() {
+	if !argument.Restore(ctx, &state, observed.Arguments()) || state.Get(ctx, m).HasError() {
 		return plan.Request{}, fmt.Errorf("the arguments of %s are not stored on its instances, because they are too large or from a later provider. "+
-			"To restart it, run `incus restart` for one instance after the other", seen.Name)
+			"To restart it, run `incus restart` for one instance after the other", observed.Name)
 	}
 
 	r.Connection = c

@@ -16,12 +16,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// This file has the names and the state of format 0.
+// This file keeps the provider compatible with early releases. It warns about deprecated names in a configuration, and converts state that was written in
+// format 0, the first version of the stored data (see app.Format).
 
-// Deprecated is the title of warnings about names that have a successor.
+// Deprecated is the title of the warnings about deprecated names.
 const Deprecated = "Deprecated name"
 
-// deprecatedTexts maps names that exist inside instances to the advice for a configuration that mentions them.
+// deprecatedTexts lists the deprecated variables and paths that exist inside instances. Each entry is the text to look for in a configuration, followed by
+// the advice to give.
 var deprecatedTexts = [][2]string{
 	{app.DeprecatedReplicaVariable, "Use HOMELABOPS_REPLICA instead."},
 	{
@@ -30,12 +32,14 @@ var deprecatedTexts = [][2]string{
 	},
 }
 
-// warnOfDeprecated warns about the deprecated parameters, keys and texts in a configuration. The schema marks deprecated arguments.
+// warnOfDeprecated warns about deprecated entries of "params" and "config", and about deprecatedTexts in any string. Deprecated arguments are not handled
+// here, because the schema marks them.
 func warnOfDeprecated(config tfsdk.Config, d *Draft) diag.Diagnostics {
 	var diags diag.Diagnostics
 	warn := func(argument, name, advice string) {
 		diags.AddAttributeWarning(path.Root(argument), Deprecated, fmt.Sprintf("%s is deprecated, but keeps working. %s", name, advice))
 	}
+
 	if d.Renderer != nil {
 		for _, p := range d.Renderer.Type().Params {
 			if p.Deprecated != "" && d.Want.App.Params.Has(p.Name) {
@@ -48,6 +52,7 @@ func warnOfDeprecated(config tfsdk.Config, d *Draft) diag.Diagnostics {
 			warn("config", key+" in config", "Use command, user or working_dir instead.")
 		}
 	}
+
 	_ = tftypes.Walk(config.Raw, func(at *tftypes.AttributePath, value tftypes.Value) (bool, error) {
 		argument, _ := at.NextStep().(tftypes.AttributeName)
 		var text string
@@ -58,26 +63,27 @@ func warnOfDeprecated(config tfsdk.Config, d *Draft) diag.Diagnostics {
 				}
 			}
 		}
-		return argument != "secrets_wo", nil
+		return argument != "secrets_wo", nil // don't search the secrets
 	})
 	return diags
 }
 
-// fields are the attributes of a state, or of an object in it.
-type fields map[string]json.RawMessage
+// rawObject holds the undecoded attributes of a state, or of an object in a state.
+type rawObject map[string]json.RawMessage
 
-func (f fields) text(name string) (text string) {
+func (f rawObject) text(name string) (text string) {
 	_ = json.Unmarshal(f[name], &text) // empty if null
 	return text
 }
 
-func (f fields) set(name string, value any) {
-	f[name], _ = json.Marshal(value) // only strings and JSON
+func (f rawObject) set(name string, value any) {
+	f[name], _ = json.Marshal(value) // can't fail: callers pass only strings and valid JSON
 }
 
-// upgradeUnversioned converts a state with the schema version 0, which formats 0 and 1 have both used.
-func upgradeUnversioned(state fields) error {
-	var rollout fields
+// upgradeUnversioned converts a state from schema version 0. Releases with format 0 and with format 1 have both used that schema version, so the format
+// has to be recognized from the attributes.
+func upgradeUnversioned(state rawObject) error {
+	var rollout rawObject
 	if text := state["rollout_plan"]; text != nil {
 		if err := json.Unmarshal(text, &rollout); err != nil {
 			return err
@@ -95,9 +101,12 @@ func upgradeUnversioned(state fields) error {
 		rollout.set("steps", []string{})
 	}
 	state.set("rollout_plan", rollout)
+
 	if class := state.text("class"); class != "" {
-		state.set("class", strings.TrimLeft(class, "123456 ")) // format 0 has "6 exclusive"
+		state.set("class", strings.TrimLeft(class, "123456 ")) // format 0 numbered the classes, as in "6 exclusive"
 	}
+
+	// "members" is the deprecated name of "instances". The current schema has both.
 	if members, format0 := state["members"]; format0 {
 		state["instances"] = members
 	} else if instances, there := state["instances"]; there {
@@ -106,8 +115,8 @@ func upgradeUnversioned(state fields) error {
 	return nil
 }
 
-// recallFormat0Takeover reads a Takeover from the key that format 0 used.
-func recallFormat0Takeover(ctx context.Context, from outcome.Private) (Takeover, diag.Diagnostics) {
+// loadFormat0Takeover reads a Takeover, the record of an imported instance, from the private state key that format 0 used.
+func loadFormat0Takeover(ctx context.Context, from outcome.Private) (Takeover, diag.Diagnostics) {
 	var found struct {
 		Takeover
 		Unclaimed bool `json:"unclaimed"`

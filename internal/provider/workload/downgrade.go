@@ -10,23 +10,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 )
 
-// wayBack returns a paragraph for a refused downgrade, about the data that the older version has left; empty if there is none.
-func (p *Planning) wayBack(ctx context.Context) string {
+// When a plan rejects a downgrade, data from the older version may still exist on the server. This file finds that data, and tells the user how to return
+// to it.
+
+// downgradeAdvice returns a paragraph to append to the error about a rejected downgrade. It returns "" if the plan is not such a downgrade, or if there is
+// no suitable data.
+func (p *Planning) downgradeAdvice(ctx context.Context) string {
 	isRefused := p.Plan.Change == version.Downgrade && !version.CheckStep(p.Plan.Versions, p.Plan.From, p.Plan.To).Allowed
 	if !isRefused || !p.Connection.Known() {
 		return ""
 	}
-	return cmp.Or(p.keptVolumes(ctx), p.fittingPoint(ctx))
+	return cmp.Or(p.keptVolumesAdvice(ctx), p.restorePointAdvice(ctx))
 }
 
-func (p *Planning) keptVolumes(ctx context.Context) string {
-	volumes, _ := p.Connection.Reader.ReplacedVolumes(ctx, p.seen) // the refusal holds without them
+// keptVolumesAdvice points to the volumes that an earlier upgrade has replaced and kept, if the requested version can use them without an upgrade.
+func (p *Planning) keptVolumesAdvice(ctx context.Context) string {
+	volumes, _ := p.Connection.Reader.ReplacedVolumes(ctx, p.seen) // the advice is optional, so an error is ignored
 	var kept []string
 	for _, v := range volumes {
-		had := v.Config[app.KeyVersion]
-		if step := version.CheckStep(p.Plan.Versions, had, p.Plan.To); step.Allowed && !step.Upgrade {
+		dataVersion := v.Config[app.KeyVersion]
+		if step := version.CheckStep(p.Plan.Versions, dataVersion, p.Plan.To); step.Allowed && !step.Upgrade {
 			kept = append(kept, fmt.Sprintf("Volume %s in %s still has the data of %s, from before the upgrade at %s.",
-				v.Name, v.Location, cmp.Or(had, "an earlier version"), v.Config[app.KeyReplacedAt]))
+				v.Name, v.Location, cmp.Or(dataVersion, "an earlier version"), v.Config[app.KeyReplacedAt]))
 		}
 	}
 	if len(kept) == 0 {
@@ -37,10 +42,11 @@ func (p *Planning) keptVolumes(ctx context.Context) string {
 		strings.Join(kept, " "), app.Manual+"guides/postgres.md#return-to-the-old-version")
 }
 
-func (p *Planning) fittingPoint(ctx context.Context) string {
-	points, _ := p.Connection.Reader.RestorePoints(ctx, p.Plan.App) // the refusal holds without them
+// restorePointAdvice points to a restore point that was taken with the requested image.
+func (p *Planning) restorePointAdvice(ctx context.Context) string {
+	points, _ := p.Connection.Reader.RestorePoints(ctx, p.Plan.App) // the advice is optional, so an error is ignored
 	for _, point := range points {
-		if then, _ := point.App(p.Plan.App); p.Draft.Want.HasImage(then.Image) {
+		if saved, _ := point.App(p.Plan.App); p.Draft.Want.HasImage(saved.Image) {
 			return fmt.Sprintf("\n\nOr return to the data from %s: set restore_point = %q.", point.When(), point.Name)
 		}
 	}

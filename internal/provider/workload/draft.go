@@ -156,7 +156,7 @@ func (d *Draft) follow(state Model, before *Draft, seen inventory.App) {
 		d.Want.Prior.RestorePoint = d.Want.RestorePoint
 	}
 	if before.Complete() {
-		d.Want.Prior.Config = d.respelled(before.Want.DesiredState)
+		d.Want.Prior.Config = d.withSameImageName(before.Want.DesiredState)
 	}
 }
 

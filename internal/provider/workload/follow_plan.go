@@ -17,26 +17,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
+// This file decides which build of its image a workload gets. With follow_tag, the last refresh has recorded the build that the workload runs and the
+// build that its tag points to. If they differ, the plan tries an update to the new build, and holds the update back if it must not run unattended.
+
 // tagPlan is the part of a plan that concerns a followed tag.
 type tagPlan struct {
-	record  follow.Record
+	record  follow.Record  // from the last refresh
 	update  *follow.Update // nil unless the plan updates to the tag's latest build
-	decided follow.Tag
+	decided follow.Tag     // the decision about the tag, with the reason if the update is held back
 }
 
-// decideImage plans the rollout and the attributes of its image.
+// decideImage chooses the build, plans the rollout for it, and sets image_fingerprint, image_digest and image_version in c. An attribute that it doesn't
+// set keeps its initial value, which is unknown or null.
 func (p *Planning) decideImage(c *Common) {
-	returns := p.Draft.Want.GoesBackTo(p.seen) != ""
-	if returns {
+	restores := p.Draft.Want.GoesBackTo(p.seen) != ""
+	if restores {
 		p.decide(p.seen)
 	}
 
-	build := p.presentBuild()
+	build := p.runningBuild()
 	switch {
-	case !returns:
+	case !restores:
 		build = p.followTag(build)
-	case p.Plan.Reforms(): // a cluster keeps its build
-		p.decideFor(build.Digest)
+	case p.Plan.Reforms(): // a cluster that is formed again from a restore point keeps its build
+		p.decideForDigest(build.Digest)
 	default: // the apply takes the build from the restore point
 		return
 	}
@@ -44,20 +48,23 @@ func (p *Planning) decideImage(c *Common) {
 	if fingerprint := p.Draft.Want.Expected.Fingerprint; fingerprint != "" {
 		c.ImageFingerprint = types.StringValue(fingerprint)
 	}
+
 	state := p.State.Shared()
 	switch {
-	case !p.Draft.Want.FollowTag, build.Digest == "" && (p.Creates() || c.ImageFingerprint.IsUnknown()):
+	case !p.Draft.Want.FollowTag:
+	case build.Digest == "" && (p.Creates() || c.ImageFingerprint.IsUnknown()): // only the apply can resolve the digest
 	case build.Digest == state.ImageDigest.ValueString():
 		c.ImageDigest, c.ImageVersion = state.ImageDigest, state.ImageVersion
 	case build.Content == "":
-		c.ImageDigest = outcome.Text(build.Digest) // the apply reads the version
+		c.ImageDigest = outcome.Text(build.Digest) // the image could not be read, so the version stays unknown until the apply
 	default:
 		c.ImageDigest, c.ImageVersion = outcome.Text(build.Digest), outcome.Text(build.Version)
 	}
 }
 
-// presentBuild returns the build of a followed tag that the workload runs. It has no digest if that is unknown, as for a new name.
-func (p *Planning) presentBuild() follow.Build {
+// runningBuild returns the build of the followed tag that the workload runs. It returns the zero Build if that is unknown, for example because the
+// argument "image" has changed.
+func (p *Planning) runningBuild() follow.Build {
 	d := p.Draft
 	record := &p.tag.record
 	state := p.State.Shared()
@@ -73,16 +80,16 @@ func (p *Planning) presentBuild() follow.Build {
 	return follow.Build{}
 }
 
-// decideFor plans the rollout with a digest of the image, or with any if digest is empty.
-func (p *Planning) decideFor(digest string) {
+// decideForDigest plans the rollout for the build with the given digest, or for any build if digest is empty. It overwrites p.Plan.
+func (p *Planning) decideForDigest(digest string) {
 	p.Draft.expectDigest(p.tag.record, digest)
 	p.Draft.Want.Expected.Fingerprint = p.pinned(digest)
 	p.decide(p.seen)
 }
 
-// followTag plans the update to the tag's latest build if nothing speaks against it. It returns the build that the workload gets.
+// followTag plans the update to the tag's latest build, unless there is none or it is held back. It returns the build that the workload gets.
 func (p *Planning) followTag(present follow.Build) follow.Build {
-	p.decideFor(present.Digest)
+	p.decideForDigest(present.Digest)
 	record := p.tag.record
 	record.Present = present
 	p.Draft.tags.OnlyTroubles = p.Connection.Known() && p.Connection.ChecksHealth
@@ -91,17 +98,19 @@ func (p *Planning) followTag(present follow.Build) follow.Build {
 		return p.tag.decided.Latest
 	}
 
+	// Stay on the running build. tryUpdate may have overwritten the plan, so plan again.
 	p.tag.update = nil
-	p.Draft.keepVersion(p.tag.record, present.Digest, p.seen)
-	p.decideFor(present.Digest)
+	p.Draft.keepRunningVersion(p.tag.record, present.Digest, p.seen)
+	p.decideForDigest(present.Digest)
 	return present
 }
 
-// tryUpdate plans the update to the latest build of a tag, and returns the objection to it.
+// tryUpdate plans the update to the tag's latest build and records it in p.tag.update. It returns the reason to hold the update back, or "" if there is
+// none.
 func (p *Planning) tryUpdate(tag follow.Tag) string {
 	d, record := p.Draft, &p.tag.record
 	without := *p.Plan
-	p.decideFor(tag.Latest.Digest)
+	p.decideForDigest(tag.Latest.Digest)
 	if !p.Replaces() { // a workload without instances gets its present build first, so that the update has something to roll back to
 		return ""
 	}
@@ -116,8 +125,9 @@ func (p *Planning) tryUpdate(tag follow.Tag) string {
 	return p.tag.update.HoldReason()
 }
 
-// shown returns the plan for the attribute rollout_plan. After a tag has moved, the images have more precise versions than the tag.
-func (p *Planning) shown() plan.Plan {
+// planForDisplay returns the plan to show in the attribute rollout_plan. For an update of a followed tag, it uses the versions that the two images
+// declare, which are more precise than the version in the tag.
+func (p *Planning) planForDisplay() plan.Plan {
 	shown := *p.Plan
 	if u := p.tag.update; u != nil {
 		from, to := follow.ShownVersions(p.Draft.Want.App.Image, u.From, u.To, "")
@@ -127,7 +137,8 @@ func (p *Planning) shown() plan.Plan {
 	return shown
 }
 
-// withKnownVersion returns the plan for the attributes of the replicas. The refresh has read the version of a moved tag.
+// withKnownVersion returns the plan from which the attributes of the replicas are computed. If the refresh has already read the version of the new build,
+// that version is filled in instead of being left for the apply to read.
 func (p *Planning) withKnownVersion() plan.Plan {
 	known := *p.Plan
 	ref, _ := version.ParseImage(p.Draft.Want.App.Image)
@@ -137,8 +148,8 @@ func (p *Planning) withKnownVersion() plan.Plan {
 	return known
 }
 
-// heldBack returns the warning about a tag that the plan doesn't follow.
-func (p *Planning) heldBack() diag.Diagnostics {
+// warnOfHeldUpdate returns a warning if the tag has a new build, but the update is held back.
+func (p *Planning) warnOfHeldUpdate() diag.Diagnostics {
 	if p.tag.decided.Held == "" {
 		return nil
 	}
@@ -147,15 +158,16 @@ func (p *Planning) heldBack() diag.Diagnostics {
 		fmt.Sprintf("%s %q is not updated to %s of %q: %s", p.Noun, a.Name, p.tag.decided.Latest, a.Image, sentence.End(p.tag.decided.Held)))}
 }
 
-// tolerate turns errors into warnings if only a moved tag causes new instances. An error in a plan would also block all other resources.
-func (p *Planning) tolerate(diags diag.Diagnostics) diag.Diagnostics {
+// postponeTagErrors turns errors into a warning if the only reason for new instances is that the tag has moved. An error in this plan would also block the
+// changes to all other resources.
+func (p *Planning) postponeTagErrors(diags diag.Diagnostics) diag.Diagnostics {
 	if p.tag.update == nil || p.tag.update.Without.Has(plan.Create, plan.Replace) {
 		return diags
 	}
 	return Postpone(diags)
 }
 
-// Postpone turns the errors of a plan into a warning that the apply will fail.
+// Postpone turns the errors of a plan into one warning that the apply will fail, so that Terraform can still apply the other resources.
 func Postpone(diags diag.Diagnostics) diag.Diagnostics {
 	if !diags.HasError() {
 		return diags

@@ -17,7 +17,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 )
 
-// Lifecycle has Create, Read, Update and Delete of homelabops_stack, homelabops_app and homelabops_instance.
+// This file implements the create, read, update and delete calls of Terraform once for all workloads. Each call has the resource decode the request into a
+// Workload, and then leaves the resource-specific work to the Workload's methods. See running.go for the handling of running = false.
+
+// Lifecycle implements Create, Read, Update and Delete for homelabops_stack, homelabops_app and homelabops_instance.
 type Lifecycle struct {
 	Base
 	opener Opener
@@ -28,9 +31,9 @@ func NewLifecycle(opener Opener, capitalized, noun string) Lifecycle {
 	return Lifecycle{NewBase(capitalized, noun), opener}
 }
 
-// Opener is a resource.
+// Opener is implemented by each resource that embeds a Lifecycle.
 type Opener interface {
-	// Open reads what Terraform has sent.
+	// Open decodes the plan and the state that Terraform has sent.
 	Open(ctx context.Context, stored Stored) (Workload, diag.Diagnostics)
 }
 
@@ -40,33 +43,34 @@ type Private interface {
 	outcome.PrivateSetter
 }
 
-// Stored holds Terraform's state and private state of a resource.
+// Stored holds the plan, the state and the private state that Terraform sends with a call.
 type Stored struct {
 	Plan    *tfsdk.Plan  // nil in a refresh and a destroy
 	State   *tfsdk.State // nil in a creation
 	Private Private
 }
 
-// Workload is a stack, an App or an instance in one call of Terraform. Its methods write its private state.
+// Workload represents a stack, an App or an instance for the duration of one call from Terraform. Its methods may write the private state.
 type Workload interface {
 	Header() Header
-	// Goal returns what an apply has to do.
+	// Goal returns the work for an apply of the given configuration.
 	Goal(ctx context.Context, written tfsdk.Config) (operation.Goal, diag.Diagnostics)
-	// Record returns the model for the state after an apply; nil to leave the state as it is. It may add to the text of the report's error.
+	// Record returns the model to save as the state after an apply, or nil to leave the state unchanged. It may add to the text of the report's error.
 	Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics)
-	// Refresh returns the model as the server shows it; nil if the workload is gone.
+	// Refresh reads the workload from the server and returns the updated model, or nil if the workload no longer exists.
 	Refresh(ctx context.Context) (saved any, diags diag.Diagnostics)
-	// Removal returns what a destroy has to do.
+	// Removal returns the work for a destroy.
 	Removal(ctx context.Context) (operation.Removal, diag.Diagnostics)
 }
 
-// Header has the attributes that each call needs.
+// Header holds the attributes that every call needs.
 type Header struct {
 	ID, Name types.String
 	Limits   TimeLimits
 }
 
-// Create implements resource.Resource. A workload that fails is saved to state only if something of it is left; see rollout.Result.Remains.
+// Create implements resource.Resource. If the creation fails, the workload is saved to the state only if parts of it remain on the server; see
+// rollout.Result.Remains.
 func (r *Lifecycle) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
 	afterFailure, diags := r.takeOverData(ctx, req.Plan.Raw)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
@@ -76,42 +80,48 @@ func (r *Lifecycle) Create(ctx context.Context, req resource.CreateRequest, resp
 	stored := Stored{Plan: &req.Plan, Private: resp.Private}
 	resp.Diagnostics.Append(r.apply(ctx, "create", req.Config, stored, &resp.State, resp.Identity)...)
 	if resp.Diagnostics.HasError() {
-		resp.Diagnostics = withRenaming(resp.Diagnostics, afterFailure)
+		resp.Diagnostics = withRenameWarning(resp.Diagnostics, afterFailure)
 		return
 	}
 
 	r.RecordCreated(resp.State)
-	if isHalted(req.Plan.Raw) {
-		for _, d := range r.halt(ctx, req.Plan, resp.State, resp.Private, resp.Identity) { // an error would taint it, and the next plan stops it anyway
+	if hasRunningFalse(req.Plan.Raw) {
+		// A failure to stop is only a warning. An error would taint the resource, and the next plan stops the instances anyway.
+		for _, d := range r.stopWorkload(ctx, req.Plan, resp.State, resp.Private, resp.Identity) {
 			resp.Diagnostics.AddWarning(d.Summary(), d.Detail())
 		}
-		resp.State.Raw = whenStopped(tfsdk.Plan(resp.State), replica.Stopped)
+		resp.State.Raw = asStopped(tfsdk.Plan(resp.State), replica.Stopped)
 	}
 }
 
-// Update implements resource.Resource. If it fails, state keeps the old arguments, so that the next plan shows the same change. The computed
+// Update implements resource.Resource. If the update fails, the state keeps the old arguments, so that the next plan shows the same change. The computed
 // attributes get their observed values.
 func (r *Lifecycle) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
-	applied, diags := asApplied(ctx, req.State, resp.Private)
+	applied, diags := appliedState(ctx, req.State, resp.Private)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
-	if isHalted(req.Plan.Raw) {
-		if resp.Diagnostics.Append(r.halt(ctx, req.Plan, applied, resp.Private, resp.Identity)...); !resp.Diagnostics.HasError() {
+
+	if hasRunningFalse(req.Plan.Raw) {
+		if resp.Diagnostics.Append(r.stopWorkload(ctx, req.Plan, applied, resp.Private, resp.Identity)...); !resp.Diagnostics.HasError() {
 			resp.State.Raw = req.Plan.Raw
 		}
 		return
 	}
-	resp.State.Raw = applied.Raw // also if the start fails
+
+	// If the workload was stopped, its state returns to the arguments that the instances really have, even if the start fails.
+	resp.State.Raw = applied.Raw
 	resp.Diagnostics.Append(resp.Private.SetKey(ctx, appliedKey, nil)...)
+
 	stored := Stored{Plan: &req.Plan, State: &applied, Private: resp.Private}
 	resp.Diagnostics.Append(r.apply(ctx, "update", req.Config, stored, &resp.State, resp.Identity)...)
-	if isHalted(req.State.Raw) && resp.Diagnostics.HasError() { // the instances still have app.KeyHaltedBackup
+	if hasRunningFalse(req.State.Raw) && resp.Diagnostics.HasError() { // backup settings from the stop are still in force; see app.KeyHaltedBackup
 		resp.State.Raw = withBackupOf(req.State.Raw, resp.State.Raw)
 	}
 }
 
-// apply runs the operation within the user's timeout. That may have expired afterwards, so failures are diagnosed with ctx.
+// apply runs a creation or an update, and saves the result in state and id. verb is "create" or "update". The work runs within the user's timeout. The
+// result is recorded and diagnosed outside it, because the timeout may have expired by then.
 func (r *Lifecycle) apply(
 	ctx context.Context, verb string, config tfsdk.Config, stored Stored, state *tfsdk.State, id *tfsdk.ResourceIdentity,
 ) diag.Diagnostics {
@@ -120,32 +130,35 @@ func (r *Lifecycle) apply(
 	if diags.HasError() {
 		return diags
 	}
+
 	header := w.Header()
-	bounded, stop, more := r.Begin(ctx, verb, header.ID, header.Limits)
+	timeoutCtx, stop, more := r.Begin(ctx, verb, header.ID, header.Limits)
 	defer stop()
 	if diags.Append(more...); diags.HasError() {
 		return diags
 	}
-	goal, more := w.Goal(bounded, Applied(config, *stored.Plan))
+
+	goal, more := w.Goal(timeoutCtx, Applied(config, *stored.Plan))
 	if diags.Append(more...); diags.HasError() {
 		return diags
 	}
-	report := operation.Apply(bounded, r.Connection.Engine, goal)
+	report := operation.Apply(timeoutCtx, r.Connection.Engine, goal)
+
 	saved, more := w.Record(ctx, report)
 	diags = slices.Concat(diags, more, r.Report(ctx, header.Name.ValueString(), report.Warnings, report.Err))
 	if saved != nil {
 		diags.Append(state.Set(ctx, saved)...)
 		if !attributesOf(state.Raw)[onDestroy].IsKnown() {
-			diags.Append(r.describeDestroy(ctx, header.Name.ValueString(), state)...)
+			diags.Append(r.updateOnDestroy(ctx, header.Name.ValueString(), state)...)
 		}
 		diags.Append(identity.Set(ctx, id, r.Connection.Project, header.Name)...)
 	}
 	return diags
 }
 
-// open opens a workload for a refresh or a destroy.
+// open returns the Workload for a refresh or a destroy, with the arguments that its instances really have.
 func (r *Lifecycle) open(ctx context.Context, state tfsdk.State, private Private) (Workload, diag.Diagnostics) {
-	applied, diags := asApplied(ctx, state, private)
+	applied, diags := appliedState(ctx, state, private)
 	if diags.HasError() {
 		return nil, diags
 	}
@@ -163,17 +176,19 @@ func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *re
 	if !r.Refreshes(ctx, header.ID, header.Name, resp) {
 		return
 	}
+
 	ctx, stop, diags := r.Begin(ctx, "read", header.ID, header.Limits)
 	defer stop()
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
+
 	saved, diags := w.Refresh(ctx)
 	resp.Diagnostics.Append(diags...)
 	if saved != nil {
 		resp.Diagnostics.Append(resp.State.Set(ctx, saved)...)
-		resp.Diagnostics.Append(r.describeDestroy(ctx, header.Name.ValueString(), &resp.State)...)
-		if isHalted(req.State.Raw) {
+		resp.Diagnostics.Append(r.updateOnDestroy(ctx, header.Name.ValueString(), &resp.State)...)
+		if hasRunningFalse(req.State.Raw) { // undo the substitution of the arguments that open has made
 			resp.State = withArguments(ctx, resp.State, attributesOf(req.State.Raw))
 		}
 	} else if !diags.HasError() {
@@ -181,38 +196,41 @@ func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *re
 	}
 }
 
-// Delete implements resource.Resource. If it fails, the workload stays in state, and the next attempt deletes the rest.
+// Delete implements resource.Resource. If it fails, the workload stays in the state, and the next attempt deletes the rest.
 func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
 	ctx = incus.Remember(ctx)
 	w, diags := r.open(ctx, req.State, req.Private)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
+
 	header := w.Header()
-	bounded, stop, diags := r.Begin(ctx, "delete", header.ID, header.Limits)
+	timeoutCtx, stop, diags := r.Begin(ctx, "delete", header.ID, header.Limits)
 	defer stop()
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
-	removal, diags := w.Removal(bounded)
+	removal, diags := w.Removal(timeoutCtx)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
 
+	// If this destroy is part of a replacement, the plan has recorded what the new resource needs.
 	succession := SuccessionIn(ctx, req.Private)
-	if resp.Diagnostics.Append(r.checkUnplannedName(bounded, succession, req.State.Raw)...); resp.Diagnostics.HasError() {
+	if resp.Diagnostics.Append(r.checkUnplannedName(timeoutCtx, succession, req.State.Raw)...); resp.Diagnostics.HasError() {
 		return
 	}
 	removal.Successor = r.successor(succession, removal.Owner)
-	if succession.Name == removal.Owner && removal.Successor == nil { // with create_before_destroy, a creation has finished these instances
+	if succession.Name == removal.Owner && removal.Successor == nil {
+		// With create_before_destroy, the new resource has the same name and has already taken over these instances.
 		return
 	}
 
-	if resp.Diagnostics.Append(r.checkOnDestroy(bounded, removal.Owner, &resp.State)...); resp.Diagnostics.HasError() {
+	if resp.Diagnostics.Append(r.checkOnDestroy(timeoutCtx, removal.Owner, &resp.State)...); resp.Diagnostics.HasError() {
 		return
 	}
 
-	r.Connection.Names.RecordReplaced(r.onServer(cmp.Or(succession.Name, removal.Owner)))
-	warnings, err := operation.Destroy(bounded, r.Connection.Engine, removal)
+	r.Connection.Names.RecordReplaced(r.serverName(cmp.Or(succession.Name, removal.Owner)))
+	warnings, err := operation.Destroy(timeoutCtx, r.Connection.Engine, removal)
 	resp.Diagnostics.Append(r.Report(ctx, header.Name.ValueString(), warnings, err)...)
 }

@@ -20,7 +20,7 @@ import (
 
 // look queries the server for problems that would fail the apply. Missing objects are only warnings, because the same apply may create them.
 func (p *Planning) look(ctx context.Context) diag.Diagnostics {
-	diags := append(p.kind.CheckOnServer(ctx, p), p.warnOfIdleRestorePoint()...)
+	diags := append(p.kind.CheckOnServer(ctx, p), p.warnOfIneffectiveRestorePoint()...)
 	if diags.HasError() || p.Plan == nil {
 		return diags
 	}

@@ -14,9 +14,13 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 )
 
-// For a replacement, Terraform asks the provider to plan no destroy. So the state has the effects of a destroy, and the plan shows them from there.
+// This file maintains the computed attribute on_destroy, which tells the user what a destroy would delete. A warning can't do that, because Terraform
+// doesn't ask the provider to plan the destroy that is part of a replacement. The description is therefore kept in the state, from where the plan shows
+// it.
+
 const onDestroy = "on_destroy"
 
+// The values of on_destroy. deletesVolumes is followed by the names of the volumes, which checkOnDestroy parses.
 const (
 	deletesInstances = "deletes its instances, with all files outside volumes"
 	deletesNoVolume  = deletesInstances + "; deletes no volume"
@@ -31,11 +35,12 @@ func OnDestroyAttribute() schema.Attribute {
 	}
 }
 
-// describeDestroy sets on_destroy in a state. It keeps a known value if the volumes can't be read.
-func (r *Lifecycle) describeDestroy(ctx context.Context, name string, state *tfsdk.State) diag.Diagnostics {
-	former := textOf(state.Raw, onDestroy)
+// updateOnDestroy sets on_destroy in state. If the volumes can't be read, it keeps the previous value, if there is one.
+func (r *Lifecycle) updateOnDestroy(ctx context.Context, name string, state *tfsdk.State) diag.Diagnostics {
+	former := stringAttribute(state.Raw, onDestroy)
 	if former == deletesNoVolume && attributesOf(state.Raw)["volumes"].IsNull() {
-		return nil // only an apply with volumes can change that, and checkOnDestroy notices one that was killed
+		// Only an apply that adds volumes can change the value. If such an apply was killed, checkOnDestroy notices its volumes.
+		return nil
 	}
 
 	text, err := r.effectsOfDestroy(ctx, name)
@@ -45,44 +50,47 @@ func (r *Lifecycle) describeDestroy(ctx context.Context, name string, state *tfs
 	return state.SetAttribute(ctx, path.Root(onDestroy), text)
 }
 
+// effectsOfDestroy returns the value of on_destroy for the named workload. Along with an error, it returns a text that assumes the worst.
 func (r *Lifecycle) effectsOfDestroy(ctx context.Context, name string) (string, error) {
-	if r.noun == "stack" { // its volumes have no argument retain
+	if r.noun == "stack" { // a stack has no retain = false, so its volumes are always kept
 		return deletesNoVolume, nil
 	}
 
-	doomed, err := r.Connection.Reader.VolumesToDelete(ctx, name)
+	toDelete, err := r.Connection.Reader.VolumesToDelete(ctx, name)
 	if err != nil {
 		return deletesInstances + "; deletes the DATA of any volume that has had retain = false", err
 	}
 
-	if len(doomed) == 0 {
+	if len(toDelete) == 0 {
 		return deletesNoVolume, nil
 	}
-	return deletesVolumes + strings.Join(doomed, ", "), nil
+	return deletesVolumes + strings.Join(toDelete, ", "), nil
 }
 
-// checkOnDestroy refuses to delete data that the plan has not named, as after a killed apply or with an old saved plan. It then corrects the
-// state, so that the next plan names the data.
+// checkOnDestroy returns an error if the destroy would delete a volume that on_destroy didn't list in the plan. That can happen after a killed apply, or
+// with an old saved plan. It then corrects the state, so that the next plan lists the volume.
 func (r *Lifecycle) checkOnDestroy(ctx context.Context, name string, state *tfsdk.State) diag.Diagnostics {
-	planned := textOf(state.Raw, onDestroy)
+	planned := stringAttribute(state.Raw, onDestroy)
 	list, namesVolumes := strings.CutPrefix(planned, deletesVolumes)
-	if r.noun == "stack" || (!namesVolumes && planned != deletesNoVolume) { // any other plan has said that it may delete data
+	isExact := namesVolumes || planned == deletesNoVolume // otherwise the plan has said that any volume may be deleted
+	if r.noun == "stack" || !isExact {
 		return nil
 	}
 
-	doomed, _ := r.Connection.Engine.VolumesToDelete(ctx, name) // the destroy reads them too, and reports the error
-	unnamed := slices.DeleteFunc(slices.Clone(doomed), func(volume string) bool { return slices.Contains(strings.Split(list, ", "), volume) })
-	if len(unnamed) == 0 {
+	toDelete, _ := r.Connection.Engine.VolumesToDelete(ctx, name) // the destroy reads them too, and reports the error
+	unlisted := slices.DeleteFunc(slices.Clone(toDelete), func(volume string) bool { return slices.Contains(strings.Split(list, ", "), volume) })
+	if len(unlisted) == 0 {
 		return nil
 	}
 
-	diags := state.SetAttribute(ctx, path.Root(onDestroy), deletesVolumes+strings.Join(doomed, ", "))
+	diags := state.SetAttribute(ctx, path.Root(onDestroy), deletesVolumes+strings.Join(toDelete, ", "))
 	diags.AddError("Plan is stale", fmt.Sprintf("%s %q: the destroy would delete the data of volume %s, which its plan has not named.\n\n"+
-		"Nothing was changed. Run the command again: its plan now names that volume.", r.Noun, name, strings.Join(unnamed, ", ")))
+		"Nothing was changed. Run the command again: its plan now names that volume.", r.Noun, name, strings.Join(unlisted, ", ")))
 	return diags
 }
 
-// planOnDestroy keeps the attribute out of the plan of an update that changes no volume and no replica.
+// planOnDestroy keeps the prior value of on_destroy if an update changes neither the name, the volumes nor the replicas. Otherwise every update would show
+// the attribute as "known after apply".
 func planOnDestroy(req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	prior, planned := attributesOf(req.State.Raw), attributesOf(resp.Plan.Raw)
 	if req.State.Raw.IsNull() || resp.Plan.Raw.IsNull() || planned[onDestroy].IsKnown() {

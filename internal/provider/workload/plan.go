@@ -97,7 +97,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		seen, diags := r.recall(ctx, req.Private, state, p.Before)
 		resp.Diagnostics.Append(diags...)
 		p.seen = seen
-		p.tag.record, diags = recallTag(ctx, req.Private, p.Draft, p.Before)
+		p.tag.record, diags = loadTagRecord(ctx, req.Private, p.Draft, p.Before)
 		resp.Diagnostics.Append(diags...)
 		p.tag.record.Retry(p.Draft.tags.Retry)
 		p.checkVolumes()
@@ -108,7 +108,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	p.fill(next)
 	p.planDrill(next.Shared())
 	if why := p.refusal(); why != "" {
-		resp.Diagnostics.Append(p.refuse(why + p.wayBack(ctx)))
+		resp.Diagnostics.Append(p.refuse(why + p.downgradeAdvice(ctx)))
 		return
 	}
 	if renamed {
@@ -124,7 +124,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	}
 	changes := !resp.Plan.Raw.Equal(req.State.Raw)
 	if changes && p.Plan != nil {
-		value := planValue(p.shown(), p.New(), p.State.Shared().RolloutPlan, argument.EditsOf(req.Config, req.State.Raw))
+		value := planValue(p.planForDisplay(), p.New(), p.State.Shared().RolloutPlan, argument.EditsOf(req.Config, req.State.Raw))
 		resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("rollout_plan"), value)...)
 	}
 	if replaced || resp.Diagnostics.HasError() {
@@ -146,7 +146,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	resp.Diagnostics.Append(p.review(ctx, looks)...)
 	p.notePlacement()
 	if looks && p.Plan == nil && !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(p.checkPartly(ctx, req)...)
+		resp.Diagnostics.Append(p.checkWithUnknowns(ctx, req)...)
 	}
 	warnings, diags := r.Notes(req, resp).Filter(ctx, p.Warnings)
 	resp.Diagnostics.Append(append(diags, outcome.Warnings(r.Noun, p.Draft.Want.App.Name, warnings)...)...)
@@ -155,7 +155,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 // review returns what there is to say about the plan, and adds to p.Warnings. With looks, it asks the server for problems.
 func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnostics) {
 	if p.Plan != nil && !p.New() {
-		diags.Append(p.heldBack()...)
+		diags.Append(p.warnOfHeldUpdate()...)
 		p.Warnings.Add(p.tag.decided.Later...)
 		p.warnOfStaleVersion()
 		diags.Append(p.troubles(ctx)...)
@@ -165,7 +165,7 @@ func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnosti
 		diags.Append(outcome.Warnings(p.Noun, p.Plan.App, append(p.Plan.ManualChanges(), p.Plan.Warnings()...))...)
 	}
 	if looks {
-		diags.Append(p.tolerate(p.look(ctx))...)
+		diags.Append(p.postponeTagErrors(p.look(ctx))...)
 	} else {
 		p.Warnings.Add(p.unreached(ctx)...)
 	}

@@ -19,9 +19,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
+// This file handles a change of a workload's name. Terraform destroys the workload and creates it again, but its volumes and restore points belong to the
+// old name. The user decides about them with renamed_from: the old name moves the data to the new name, and "" starts without it. If there is data and
+// renamed_from is not set, the plan fails.
+
 const renamedFrom = "renamed_from"
 
-// RenamedFromAttribute returns the argument renamed_from.
+// RenamedFromAttribute returns the schema of the argument renamed_from.
 func RenamedFromAttribute() schema.Attribute {
 	return schema.StringAttribute{
 		Optional: true,
@@ -30,18 +34,19 @@ func RenamedFromAttribute() schema.Attribute {
 	}
 }
 
-// renaming returns the Renaming from a name to that of a configuration or a plan.
-func (r *Base) renaming(from string, to tftypes.Value) rollout.Renaming {
-	pools := []string{textOf(to, "storage_pool")}
+// newRenaming describes the rename from the name from to the name in to, which is a configuration, a plan or a state.
+func (r *Base) newRenaming(from string, to tftypes.Value) rollout.Renaming {
+	pools := []string{stringAttribute(to, "storage_pool")}
 	for _, v := range attributesOf(attributesOf(to)["volumes"]) {
-		pools = append(pools, textOf(v, "pool"))
+		pools = append(pools, stringAttribute(v, "pool"))
 	}
-	return rollout.Renaming{From: from, To: textOf(to, "name"), IsStack: r.noun == "stack", Pools: pools}
+	return rollout.Renaming{From: from, To: stringAttribute(to, "name"), IsStack: r.noun == "stack", Pools: pools}
 }
 
-// mayBeRenamed warns if a plan deletes a workload with data, and creates one without. A new key of for_each does that.
-func (r *Base) mayBeRenamed(ctx context.Context, dropped, added []connection.Name) (diags diag.Diagnostics) {
-	kind := r.onServer("").Kind
+// warnOfPossibleRename warns if a plan destroys a workload that has data and creates a workload that has none. The user may have meant a rename, because
+// changing a for_each key has this effect. dropped and added are the names of the destroyed and the new resources.
+func (r *Base) warnOfPossibleRename(ctx context.Context, dropped, added []connection.Name) (diags diag.Diagnostics) {
+	kind := r.serverName("").Kind
 	if kind != "stack" && kind != "App" {
 		return nil
 	}
@@ -64,12 +69,15 @@ func (r *Base) mayBeRenamed(ctx context.Context, dropped, added []connection.Nam
 	return nil
 }
 
-// planner is the ModifyPlan of a stack, an App or an instance.
-type planner func(context.Context, resource.ModifyPlanRequest, *resource.ModifyPlanResponse)
+// planFunc is the resource-specific part of ModifyPlan for a stack, an App or an instance.
+type planFunc func(context.Context, resource.ModifyPlanRequest, *resource.ModifyPlanResponse)
 
-// Plan is ModifyPlan for what all workloads have in common. It calls plan for the rest.
-func (r *Lifecycle) Plan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planner) {
-	ctx = incus.Remember(ctx) // in an apply, the writes of other resources empty the cache of plans
+// Plan implements the part of ModifyPlan that all workloads share: names, renames, running = false, on_destroy and warnings about risky edits. It calls
+// plan for the rest.
+func (r *Lifecycle) Plan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planFunc) {
+	// Give this plan its own cache of responses. During an apply, the writes of other resources keep emptying the shared cache.
+	ctx = incus.Remember(ctx)
+
 	r.PlanName(ctx, req, resp)
 	if !resp.Diagnostics.HasError() && r.Connection.Known() {
 		r.planRenaming(ctx, req, resp, plan)
@@ -78,6 +86,7 @@ func (r *Lifecycle) Plan(ctx context.Context, req resource.ModifyPlanRequest, re
 		resp.Diagnostics = outcome.ExplainRemoval(resp.Diagnostics)
 		return
 	}
+
 	r.planRunning(ctx, req, resp, plan)
 	if !resp.Diagnostics.HasError() {
 		planOnDestroy(req, resp)
@@ -85,11 +94,12 @@ func (r *Lifecycle) Plan(ctx context.Context, req resource.ModifyPlanRequest, re
 	}
 }
 
-// planRenaming checks a new name, and sets Succession.Renames.
-func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planner) {
-	s := SuccessionIn(ctx, resp.Private)
-	renaming := r.renaming(cmp.Or(s.Former, textOf(req.Config.Raw, renamedFrom)), req.Config.Raw)
-	isCreated := s.Former != "" || s.Name != ""
+// planRenaming checks whether a workload that is created under a new name can take over the data of its old name. If so, it sets Succession.Renames in the
+// private state for the destroy and the creation.
+func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planFunc) {
+	succession := SuccessionIn(ctx, resp.Private)
+	renaming := r.newRenaming(cmp.Or(succession.Former, stringAttribute(req.Config.Raw, renamedFrom)), req.Config.Raw)
+	isCreated := succession.Former != "" || succession.Name != ""
 	hasOtherName := renaming.From != "" && renaming.From != renaming.To
 	if !isCreated || !hasOtherName {
 		return
@@ -101,34 +111,41 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 		return
 	}
 
-	wish := renameWish{replaces: s.Former != "", startsEmpty: startsEmpty(req.Config.Raw), consents: textOf(req.Config.Raw, renamedFrom) == renaming.From}
-	takesData, diags := wish.judge(r.Noun, renaming, state)
+	request := renameRequest{
+		replaces:    succession.Former != "",
+		startsEmpty: startsEmpty(req.Config.Raw),
+		confirmed:   stringAttribute(req.Config.Raw, renamedFrom) == renaming.From,
+	}
+	takesData, diags := request.decide(r.Noun, renaming, state)
 	resp.Diagnostics.Append(diags...)
 	if !takesData {
 		return
 	}
 
+	// Terraform plans a replacement twice: first with the prior state, and then as a creation. It shows only the warnings of the first plan.
 	if !req.State.Raw.IsNull() {
 		resp.Diagnostics.AddWarning("Data is renamed", fmt.Sprintf("%s %q is down until it has been created again as %q, with its volumes and restore points. "+
 			"What a destroy deletes is lost, such as files outside volumes. Earlier backups stay under the old name.", r.Noun, renaming.From, renaming.To))
 		return
 	}
+
 	if len(state.Users) > 0 {
-		resp.Diagnostics.Append(checkUnderName(ctx, renaming.From, req, *resp, plan)...)
+		resp.Diagnostics.Append(checkUnderOldName(ctx, renaming.From, req, *resp, plan)...)
 	}
-	s.Renames = true
-	resp.Diagnostics.Append(s.Save(ctx, resp.Private)...)
+	succession.Renames = true
+	resp.Diagnostics.Append(succession.Save(ctx, resp.Private)...)
 }
 
-// renameWish is what a plan says about the data of the old name.
-type renameWish struct {
+// renameRequest describes what the user's plan asks to happen with the data of the old name.
+type renameRequest struct {
 	replaces    bool // the plan destroys the workload under the old name first
 	startsEmpty bool // renamed_from is ""
-	consents    bool // renamed_from has the old name
+	confirmed   bool // renamed_from is set to the old name
 }
 
-// judge reports whether the workload gets the data of its old name. It warns of data that stays behind, and refuses that unless it is wanted.
-func (w renameWish) judge(noun string, r rollout.Renaming, state rollout.RenamingState) (takesData bool, diags diag.Diagnostics) {
+// decide reports whether the workload takes over the data of its old name. It returns warnings about data that stays behind, and an error if the rename is
+// blocked or would leave data behind without the user having asked for that.
+func (w renameRequest) decide(noun string, r rollout.Renaming, state rollout.RenamingState) (takesData bool, diags diag.Diagnostics) {
 	const withoutData = "The renamed resource starts without data"
 	if len(state.Doomed) > 0 && w.replaces {
 		diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get %s, which the destroy deletes. "+
@@ -142,39 +159,41 @@ func (w renameWish) judge(noun string, r rollout.Renaming, state rollout.Renamin
 		return false, diags
 	}
 
-	if why := whyNotRenamed(r, state, w.replaces, w.consents); why != "" {
+	if why := whyNotRenamed(r, state, w.replaces, w.confirmed); why != "" {
 		diags.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", noun, r.To, why))
 		return false, diags
 	}
-	return state.IsDue() && w.consents, diags
+	return state.IsDue() && w.confirmed, diags
 }
 
+// startsEmpty reports whether a configuration has renamed_from = "", as opposed to leaving it unset.
 func startsEmpty(config tftypes.Value) bool {
 	written, has := attributesOf(config)[renamedFrom]
 	return has && written.Equal(tftypes.NewValue(tftypes.String, ""))
 }
 
-// whyNotRenamed returns why a workload can't get its new name; empty if it can. replaces says that the plan destroys it under the old name first,
-// and consents that renamed_from has that name.
-func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, replaces, consents bool) string {
+// whyNotRenamed returns why a workload can't get its new name, or "" if it can. replaces and confirmed have the same meaning as in renameRequest.
+func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, replaces, confirmed bool) string {
 	if state.Shared != "" && replaces {
 		return fmt.Sprintf("its shared volumes are in %s, which has the old name. Destroy the stack, which keeps its data. "+
 			"Then rename that folder, and apply with renamed_from = %q.", state.Shared, r.From)
 	}
-	if takesHistory := consents && state.IsDue(); len(state.Volumes) == 0 && !takesHistory {
+	if takesHistory := confirmed && state.IsDue(); len(state.Volumes) == 0 && !takesHistory {
 		return ""
 	}
+
+	// Rivals are volumes that already belong to the new name.
 	if len(state.Rivals) > 0 && replaces {
 		rival := state.Rivals[0]
 		return fmt.Sprintf("it would start on the earlier data of this name, such as volume %s, and not on the data of %q. "+
 			"To use the earlier data, set renamed_from = \"\". Otherwise choose another name, or delete the earlier volumes.", rival.Name, r.From)
 	}
-	if len(state.Rivals) > 0 { // the argument is left from an earlier renaming
+	if len(state.Rivals) > 0 { // renamed_from is left over from an earlier rename
 		return ""
 	}
 
 	switch {
-	case !consents:
+	case !confirmed:
 		return fmt.Sprintf("it would start with empty volumes. To take the data of %q along, set renamed_from = %[1]q. "+
 			"To start without it, set renamed_from = \"\"; the old volumes are kept.", r.From)
 	case state.Obstacle != "":
@@ -186,9 +205,9 @@ func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, replaces, co
 	return ""
 }
 
-// checkUnderName returns the errors that a replacement under the old name would have, because the data and the ports still have that name.
-// It changes only a copy of the response.
-func checkUnderName(ctx context.Context, name string, req resource.ModifyPlanRequest, resp resource.ModifyPlanResponse, plan planner) diag.Diagnostics {
+// checkUnderOldName plans the workload under its old name, and returns the errors. The checks have to use that name because the data and the ports still
+// belong to it. resp is a copy, so the real plan is not affected.
+func checkUnderOldName(ctx context.Context, name string, req resource.ModifyPlanRequest, resp resource.ModifyPlanResponse, plan planFunc) diag.Diagnostics {
 	withName := func(object tftypes.Value) tftypes.Value {
 		all := attributesOf(object)
 		all["name"] = tftypes.NewValue(tftypes.String, name)
@@ -202,9 +221,10 @@ func checkUnderName(ctx context.Context, name string, req resource.ModifyPlanReq
 	return resp.Diagnostics.Errors()
 }
 
-// takeOverData precedes a creation. It returns what the user has to know if that fails.
+// takeOverData moves the data of renamed_from to the planned name before a creation. afterFailure is a warning for the caller to show if the creation then
+// fails.
 func (r *Lifecycle) takeOverData(ctx context.Context, planned tftypes.Value) (afterFailure, diags diag.Diagnostics) {
-	renaming := r.renaming(textOf(planned, renamedFrom), planned)
+	renaming := r.newRenaming(stringAttribute(planned, renamedFrom), planned)
 	if renaming.From == "" || renaming.From == renaming.To || !r.Connection.Known() {
 		return nil, nil
 	}
@@ -217,8 +237,9 @@ func (r *Lifecycle) takeOverData(ctx context.Context, planned tftypes.Value) (af
 	return afterFailure, r.Report(ctx, renaming.To, nil, err)
 }
 
-// withRenaming adds the warning of takeOverData to the errors of a creation, which don't know that the data has moved.
-func withRenaming(failed, renamed diag.Diagnostics) (all diag.Diagnostics) {
+// withRenameWarning adds the warning from takeOverData to the diagnostics of a failed creation. It also corrects the errors that claim that nothing was
+// changed.
+func withRenameWarning(failed, renamed diag.Diagnostics) (all diag.Diagnostics) {
 	if len(renamed) == 0 {
 		return failed
 	}
@@ -232,9 +253,10 @@ func withRenaming(failed, renamed diag.Diagnostics) (all diag.Diagnostics) {
 	return append(all, renamed...)
 }
 
-// checkUnplannedName refuses the destroy of a tainted workload whose successor has another name, because no plan has seen both names.
+// checkUnplannedName checks a rename just before the destroy of a tainted workload. Terraform plans the replacement of a tainted resource without its
+// prior state, so no plan has seen both names.
 func (r *Lifecycle) checkUnplannedName(ctx context.Context, s Succession, state tftypes.Value) (diags diag.Diagnostics) {
-	renaming := r.renaming(textOf(state, "name"), state)
+	renaming := r.newRenaming(stringAttribute(state, "name"), state)
 	renaming.To = s.Name
 	isRenamed := s.Name != "" && s.Name != renaming.From
 	if !isRenamed || s.Former != "" || s.StartsEmpty {

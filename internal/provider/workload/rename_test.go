@@ -47,21 +47,21 @@ func TestWhichNewNameGetsTheData(t *testing.T) {
 
 	for _, c := range []struct {
 		what      string
-		wish      renameWish
+		wish      renameRequest
 		state     state
 		takesData bool
 		says      string
 	}{
-		{"with renamed_from", renameWish{replaces: true, consents: true}, state{Volumes: one}, true, ""},
-		{"without it", renameWish{replaces: true}, state{Volumes: one}, false, "it would start with empty volumes"},
-		{"no data", renameWish{consents: true}, state{}, false, ""},
-		{"only a history, which is not asked for", renameWish{}, state{HasHistory: true}, false, ""},
-		{"an empty start", renameWish{startsEmpty: true}, state{Volumes: one}, false, "which are kept"},
-		{"an empty start without data", renameWish{startsEmpty: true}, state{}, false, ""},
-		{"a volume without retain", renameWish{replaces: true, consents: true}, state{Volumes: one, Doomed: doomed}, true, "which the destroy deletes"},
-		{"such a volume without a destroy", renameWish{consents: true}, state{Volumes: one, Doomed: doomed}, true, ""},
+		{"with renamed_from", renameRequest{replaces: true, confirmed: true}, state{Volumes: one}, true, ""},
+		{"without it", renameRequest{replaces: true}, state{Volumes: one}, false, "it would start with empty volumes"},
+		{"no data", renameRequest{confirmed: true}, state{}, false, ""},
+		{"only a history, which is not asked for", renameRequest{}, state{HasHistory: true}, false, ""},
+		{"an empty start", renameRequest{startsEmpty: true}, state{Volumes: one}, false, "which are kept"},
+		{"an empty start without data", renameRequest{startsEmpty: true}, state{}, false, ""},
+		{"a volume without retain", renameRequest{replaces: true, confirmed: true}, state{Volumes: one, Doomed: doomed}, true, "which the destroy deletes"},
+		{"such a volume without a destroy", renameRequest{confirmed: true}, state{Volumes: one, Doomed: doomed}, true, ""},
 	} {
-		takesData, diags := c.wish.judge("App", rollout.Renaming{From: "web", To: "blog"}, c.state)
+		takesData, diags := c.wish.decide("App", rollout.Renaming{From: "web", To: "blog"}, c.state)
 		if takesData != c.takesData || (len(diags) == 0) != (c.says == "") || !strings.Contains(fmt.Sprint(diags), c.says) {
 			t.Errorf("%s: got %t, %v", c.what, takesData, diags)
 		}

@@ -14,7 +14,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// checkRenaming is the plan of an App or an instance that gets the data of its old name.
+// This file has checks for the plan of a creation that follows an existing App or instance, either under a new name or as a replacement under the same
+// name.
+
+// checkRenaming runs instead of the usual checks if the new App or instance takes over the data of its old name.
 func (p *Planning) checkRenaming() diag.Diagnostics {
 	name := p.Draft.Want.App.Name
 	p.Connection.Claims.See(name)
@@ -25,6 +28,7 @@ func (p *Planning) checkRenaming() diag.Diagnostics {
 	return checkRenamedClass(p.Noun, name, class)
 }
 
+// checkRenamedClass rejects the rename of a workload whose instances form a cluster, because the cluster's data contains their names.
 func checkRenamedClass(noun, name string, class app.Class) (diags diag.Diagnostics) {
 	if class.Rolls() {
 		diags.Append(outcome.Refusal("%s %q: its instances form a cluster, whose data has their names. "+
@@ -33,7 +37,8 @@ func checkRenamedClass(noun, name string, class app.Class) (diags diag.Diagnosti
 	return diags
 }
 
-// predecessor is the running workload that has the name of a new one. It is zero if there is none, or if its arguments are unknown.
+// predecessor describes the existing workload that has the same name as the workload to be created. It is zero if there is no such workload. image and
+// restorePoint come from the arguments that are stored on its instances, and are empty if those are unknown.
 type predecessor struct {
 	appType, image, restorePoint string
 	vm                           bool
@@ -50,9 +55,10 @@ func predecessorOf(now inventory.App) predecessor {
 	}
 }
 
-// replacementBlocker returns the part of a change that a destroy and a creation would leave out; empty for none.
+// replacementBlocker checks whether destroying and creating the workload would skip something that only an update does, such as restoring data. It returns
+// that action as a phrase for RefuseReplacement, or "" if the replacement can go ahead.
 func replacementBlocker(want plan.Request, before predecessor) string {
-	if before.image == "" || before.appType != want.App.Type || before.vm != want.App.VM { // no update changes the type
+	if before.image == "" || before.appType != want.App.Type || before.vm != want.App.VM { // an update can't change the type, so it is no alternative
 		return ""
 	}
 	if want.RestorePoint != "" && want.RestorePoint != before.restorePoint {
@@ -66,7 +72,8 @@ func replacementBlocker(want plan.Request, before predecessor) string {
 	return ""
 }
 
-// withKeptImages returns the reader for the plan of a creation. A plan asks only registries about images.
+// withKeptImages returns the read-only engine with which to plan a creation. It takes into account the images that the predecessor keeps on the server.
+// That only matters for an image from a registry, because a plan doesn't look up other images.
 func (p *Planning) withKeptImages(ctx context.Context, now inventory.App, before predecessor) (*rollout.Engine, error) {
 	a := p.Draft.Want.App
 	if _, inRegistry := image.RegistryName(a.Image, p.Connection.Remotes); !inRegistry {

@@ -17,12 +17,20 @@ func restorePointAttribute() schema.Attribute {
 	}
 }
 
-// warnOfIdleRestorePoint warns if restore_point is only recorded, because the workload is created or was just imported.
-func (p *Planning) warnOfIdleRestorePoint() (diags diag.Diagnostics) {
+// warnOfIneffectiveRestorePoint warns if the user sets restore_point on a workload that is being created or was just imported. In both cases the value is
+// only recorded, and no data is restored.
+func (p *Planning) warnOfIneffectiveRestorePoint() (diags diag.Diagnostics) {
 	want := p.Draft.Want
-	if want.RestorePoint == "" || (!p.New() && (want.RestorePoint == p.Before.Want.RestorePoint || want.RestorePoint != want.Prior.RestorePoint)) {
+	if want.RestorePoint == "" {
 		return nil
 	}
+
+	// After an import, Prior.RestorePoint is set to the configured value, so that the apply sees no change even though the state differs.
+	isIgnored := p.New() || (want.RestorePoint != p.Before.Want.RestorePoint && want.RestorePoint == want.Prior.RestorePoint)
+	if !isIgnored {
+		return nil
+	}
+
 	diags.AddAttributeWarning(path.Root("restore_point"), "Argument has no effect", fmt.Sprintf("%s %q: restore_point is only recorded by a "+
 		"creation, and by the first apply after an import. No data is restored. To return to %s, first apply a change without restore_point "+
 		"and with the present image. Then set both.", p.Noun, want.App.Name, want.RestorePoint))

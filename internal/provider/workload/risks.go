@@ -16,17 +16,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 )
 
-// A summary names only the first few edits, and no values. So an edit that takes protection away or exposes something gets a warning, with its old
-// and its new value.
+// This file warns about edits that remove a protection or expose something, such as turning off backups. The summary of a plan names only the first few
+// edits and no values, so each such edit gets a warning with its old and its new value.
 
-// risk is such an edit of one argument.
+// risk describes one kind of risky edit of an argument.
 type risk struct {
-	title    string
-	argument string // its path, in which * stands for each key of a map
-	applies  func(before, after tftypes.Value) bool
-	exempt   func(before, after tftypes.Value) bool // gets the objects that have the argument; nil for no exemption
-	effect   string
-	isSecret bool
+	title    string                                 // the title of the warning
+	argument string                                 // the path of the argument, separated by "/"; "*" matches each key of a map
+	applies  func(before, after tftypes.Value) bool // reports whether a change of the argument's value is risky
+	exempt   func(before, after tftypes.Value) bool // optional; suppresses the warning, given the objects that contain the argument
+	effect   string                                 // the consequence, as a sentence of the warning
+	isSecret bool                                   // the warning must not show the value
 }
 
 var risks = []risk{
@@ -39,7 +39,7 @@ var risks = []risk{
 	{title: app.UnprotectedTitle, argument: "backup/exclude", applies: gainsElement, exempt: isAdded, effect: "Further backups lack what is added"},
 	{title: app.UnprotectedTitle, argument: "backup/drill_every", applies: isRemoved, effect: "No restore is tried any more"},
 	{
-		title: app.UnprotectedTitle, argument: "rollout/keep_snapshots", applies: falls(argument.DefaultKeepSnapshots),
+		title: app.UnprotectedTitle, argument: "rollout/keep_snapshots", applies: decreases(argument.DefaultKeepSnapshots),
 		effect: "Updates keep only that many restore points, and DELETE the others",
 	},
 	{title: app.UnprotectedTitle, argument: "rollout/rehearse", applies: ceasesToBe(true), effect: "Updates are no longer tried on a copy first"},
@@ -50,18 +50,18 @@ var risks = []risk{
 		effect: "A destroy or a replacement deletes the DATA of the volume",
 	},
 
-	{title: app.ExposedTitle, argument: "config/security.privileged", applies: isTurnedOn, effect: privileged},
-	{title: app.ExposedTitle, argument: "overrides/*/config/security.privileged", applies: isTurnedOn, effect: privileged},
+	{title: app.ExposedTitle, argument: "config/security.privileged", applies: isTurnedOn, effect: privilegedEffect},
+	{title: app.ExposedTitle, argument: "overrides/*/config/security.privileged", applies: isTurnedOn, effect: privilegedEffect},
 
-	// Of homelabops_backup.
+	// Arguments of homelabops_backup.
 	{title: app.UnprotectedTitle, argument: "keep", applies: keepsFewer, effect: "The next backup DELETES the earlier ones that this no longer keeps"},
 	{title: app.UnprotectedTitle, argument: "check/every", applies: isRemoved, effect: "The repository is no longer checked for damage"},
 	{title: app.UnprotectedTitle, argument: "ping_url", applies: isRemoved, effect: "It is no longer told of failures", isSecret: true},
 }
 
-const privileged = "Root in the container becomes root on the server"
+const privilegedEffect = "Root in the container becomes root on the server"
 
-// WarnOfRisks returns the warnings for the risky edits of a resource that stays.
+// WarnOfRisks returns a warning for each risky edit in a plan. It returns nothing for a creation or a destroy.
 func (r *Base) WarnOfRisks(req resource.ModifyPlanRequest) diag.Diagnostics {
 	if req.State.Raw.IsNull() || req.Plan.Raw.IsNull() {
 		return nil
@@ -69,19 +69,20 @@ func (r *Base) WarnOfRisks(req resource.ModifyPlanRequest) diag.Diagnostics {
 
 	var warnings app.Warnings
 	for _, one := range risks {
-		one.visit(nil, strings.Split(one.argument, "/"), req.State.Raw, req.Plan.Raw, &warnings)
+		one.check(nil, strings.Split(one.argument, "/"), req.State.Raw, req.Plan.Raw, &warnings)
 	}
-	return outcome.Warnings(r.Noun, textOf(req.State.Raw, "name"), warnings)
+	return outcome.Warnings(r.Noun, stringAttribute(req.State.Raw, "name"), warnings)
 }
 
-// visit follows the rest of the argument's path in both values.
-func (k risk) visit(at, rest []string, before, after tftypes.Value, warnings *app.Warnings) {
+// check descends along the argument's path in the old and the new value, and adds a warning if the risk applies at its end. visited is the part of the
+// path that leads to before and after, and rest is the remainder.
+func (k risk) check(visited, rest []string, before, after tftypes.Value, warnings *app.Warnings) {
 	if !after.IsKnown() {
 		return
 	}
 	if len(rest) == 0 {
 		if after.IsFullyKnown() && k.applies(before, after) {
-			warnings.Addf(k.title, "%s changes from %s to %s. %s.", strings.Join(at, "."), k.show(before), k.show(after), k.effect)
+			warnings.Addf(k.title, "%s changes from %s to %s. %s.", strings.Join(visited, "."), k.format(before), k.format(after), k.effect)
 		}
 		return
 	}
@@ -90,29 +91,30 @@ func (k risk) visit(at, rest []string, before, after tftypes.Value, warnings *ap
 		return
 	}
 
-	was, is := attributesOf(before), attributesOf(after)
+	oldFields, newFields := attributesOf(before), attributesOf(after)
 	keys := rest[:1]
 	if rest[0] == "*" {
-		keys = slices.Sorted(maps.Keys(is))
+		keys = slices.Sorted(maps.Keys(newFields))
 	}
 	for _, key := range keys {
-		k.visit(append(slices.Clip(at), key), rest[1:], was[key], is[key], warnings)
+		k.check(append(slices.Clip(visited), key), rest[1:], oldFields[key], newFields[key], warnings)
 	}
 }
 
-func (k risk) show(value tftypes.Value) string {
-	isSetting := value.Type() != nil && value.Type().Is(tftypes.Object{})
+// format returns a value as the warning shows it. Secrets and objects appear only as "set".
+func (k risk) format(value tftypes.Value) string {
+	isObject := value.Type() != nil && value.Type().Is(tftypes.Object{})
 	switch {
 	case value.IsNull():
 		return "unset"
-	case k.isSecret, isSetting:
+	case k.isSecret, isObject:
 		return "set"
 	}
-	return showValue(value)
+	return formatValue(value)
 }
 
-// showValue writes a value as a configuration has it.
-func showValue(value tftypes.Value) string {
+// formatValue formats a value in the syntax of a Terraform configuration.
+func formatValue(value tftypes.Value) string {
 	var (
 		text   string
 		flag   bool
@@ -128,25 +130,26 @@ func showValue(value tftypes.Value) string {
 		return number.String()
 	case value.Type().Is(tftypes.List{}):
 		for _, element := range elementsOf(value) {
-			parts = append(parts, showValue(element))
+			parts = append(parts, formatValue(element))
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
 	}
 
 	entries := attributesOf(value)
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
-		parts = append(parts, key+" = "+showValue(entries[key]))
+		parts = append(parts, key+" = "+formatValue(entries[key]))
 	}
 	return "{ " + strings.Join(parts, ", ") + " }"
 }
 
 func elementsOf(list tftypes.Value) (all []tftypes.Value) {
 	if !list.IsNull() {
-		_ = list.As(&all) // it stays empty if the list is unknown
+		_ = list.As(&all) // the result stays empty if the list is unknown
 	}
 	return slices.Clip(all)
 }
 
+// numberOf returns value as an integer, or unset if value is null or not a known number.
 func numberOf(value tftypes.Value, unset int64) int64 {
 	var number big.Float
 	if value.IsNull() || value.As(&number) != nil {
@@ -160,7 +163,7 @@ func isRemoved(before, after tftypes.Value) bool { return !before.IsNull() && af
 
 func isAdded(before, after tftypes.Value) bool { return isRemoved(after, before) }
 
-// isTurnedOn is for a setting of Incus, which has several words for true.
+// isTurnedOn reports whether an Incus setting changes to true. Incus accepts several spellings of true.
 func isTurnedOn(before, after tftypes.Value) bool {
 	isOn := func(value tftypes.Value) bool {
 		var text string
@@ -169,14 +172,14 @@ func isTurnedOn(before, after tftypes.Value) bool {
 	return !isOn(before) && isOn(after)
 }
 
-// keepsRepositories reports whether each repository that has left also_to has become that of the argument to.
+// keepsRepositories reports whether each repository in the old backup.also_to still gets backups, through either also_to or to.
 func keepsRepositories(before, after tftypes.Value) bool {
-	was, is := attributesOf(before), attributesOf(after)
-	if is["to"].IsNull() {
+	oldFields, newFields := attributesOf(before), attributesOf(after)
+	if newFields["to"].IsNull() {
 		return false
 	}
-	now := append(elementsOf(is["also_to"]), is["to"])
-	return !slices.ContainsFunc(elementsOf(was["also_to"]), func(name tftypes.Value) bool { return !slices.ContainsFunc(now, name.Equal) })
+	now := append(elementsOf(newFields["also_to"]), newFields["to"])
+	return !slices.ContainsFunc(elementsOf(oldFields["also_to"]), func(name tftypes.Value) bool { return !slices.ContainsFunc(now, name.Equal) })
 }
 
 func losesElement(before, after tftypes.Value) bool {
@@ -185,10 +188,12 @@ func losesElement(before, after tftypes.Value) bool {
 
 func gainsElement(before, after tftypes.Value) bool { return losesElement(after, before) }
 
-func falls(unset int64) func(before, after tftypes.Value) bool {
+// decreases returns a test for a number that gets smaller. unset is the argument's default value.
+func decreases(unset int64) func(before, after tftypes.Value) bool {
 	return func(before, after tftypes.Value) bool { return numberOf(after, unset) < numberOf(before, unset) }
 }
 
+// becomes returns a test for a value that changes to risky.
 func becomes[T comparable](risky T) func(before, after tftypes.Value) bool {
 	has := func(value tftypes.Value) bool {
 		var found T
@@ -197,20 +202,22 @@ func becomes[T comparable](risky T) func(before, after tftypes.Value) bool {
 	return func(before, after tftypes.Value) bool { return !has(before) && has(after) }
 }
 
+// ceasesToBe returns a test for a value that changes from safe to anything else.
 func ceasesToBe[T comparable](safe T) func(before, after tftypes.Value) bool {
 	return func(before, after tftypes.Value) bool { return becomes(safe)(after, before) }
 }
 
-// keepsFewer is for a policy of retention. Without one, all backups are kept.
+// keepsFewer reports whether a new retention policy keeps fewer backups for any period. Without a policy all backups are kept, so adding a policy counts
+// too.
 func keepsFewer(before, after tftypes.Value) bool {
-	was, is := attributesOf(before), attributesOf(after)
-	if len(is) == 0 {
+	oldPolicy, newPolicy := attributesOf(before), attributesOf(after)
+	if len(newPolicy) == 0 {
 		return false
 	}
-	for period, count := range was {
-		if numberOf(is[period], 0) < numberOf(count, 0) {
+	for period, count := range oldPolicy {
+		if numberOf(newPolicy[period], 0) < numberOf(count, 0) {
 			return true
 		}
 	}
-	return len(was) == 0
+	return len(oldPolicy) == 0
 }

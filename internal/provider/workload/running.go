@@ -21,14 +21,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 )
 
-// With running = false, an apply only stops the instances, and changes their backup. Terraform's state must have the new arguments all the same,
-// so private state keeps those that the instances have. All other code gets a state with these, and so a start is an ordinary update.
+// This file implements the argument running. With running = false, an apply only stops the instances and updates their backup settings. All other changes
+// wait for the next start.
+//
+// Terraform requires the state to contain the new arguments nevertheless, so the arguments that were last applied to the instances are saved in private
+// state. The rest of the provider is given a state with those applied arguments, which makes the next start an ordinary update.
 
 const (
-	running    = "running"
-	appliedKey = "applied"
+	runningArgument = "running" // the name of the argument
+	appliedKey      = "applied" // the private state key for storedApplied
 )
 
+// storedApplied holds the arguments that were last applied to the instances of a stopped workload.
 type storedApplied struct {
 	Format    int    `json:"format"`
 	Arguments string `json:"arguments"` // see argument.Pack
@@ -37,16 +41,16 @@ type storedApplied struct {
 // attributesOf returns a copy of the attributes of a plan or a state.
 func attributesOf(object tftypes.Value) map[string]tftypes.Value {
 	var all map[string]tftypes.Value
-	_ = object.As(&all) // it stays empty for null and for unknown
+	_ = object.As(&all) // the result stays empty if object is null or unknown
 	return maps.Clone(all)
 }
 
-// isHalted reports whether a plan or a state has running = false.
-func isHalted(object tftypes.Value) bool {
-	return attributesOf(object)[running].Equal(tftypes.NewValue(tftypes.Bool, false))
+// hasRunningFalse reports whether a plan or a state has running = false.
+func hasRunningFalse(object tftypes.Value) bool {
+	return attributesOf(object)[runningArgument].Equal(tftypes.NewValue(tftypes.Bool, false))
 }
 
-// withArguments returns a state with other arguments. Those that are missing become null.
+// withArguments returns a copy of state in which all arguments are replaced. Those that the map lacks become null. Read-only attributes are kept.
 func withArguments(ctx context.Context, state tfsdk.State, arguments map[string]tftypes.Value) tfsdk.State {
 	all := attributesOf(state.Raw)
 	for name, a := range state.Schema.GetAttributes() {
@@ -61,11 +65,12 @@ func withArguments(ctx context.Context, state tfsdk.State, arguments map[string]
 	return state
 }
 
-// asApplied returns a state with the arguments that the instances have.
-func asApplied(ctx context.Context, state tfsdk.State, private outcome.Private) (tfsdk.State, diag.Diagnostics) {
-	if !isHalted(state.Raw) {
+// appliedState returns state with the arguments that were last applied to the instances. That makes a difference only with running = false.
+func appliedState(ctx context.Context, state tfsdk.State, private outcome.Private) (tfsdk.State, diag.Diagnostics) {
+	if !hasRunningFalse(state.Raw) {
 		return state, nil
 	}
+
 	var stored storedApplied
 	arguments := attributesOf(state.Raw)
 	kept, diags := outcome.Load(ctx, private, appliedKey, &stored)
@@ -78,29 +83,32 @@ func asApplied(ctx context.Context, state tfsdk.State, private outcome.Private) 
 			return state, diags
 		}
 	}
-	delete(arguments, running)
+
+	delete(arguments, runningArgument)
 	return withArguments(ctx, state, arguments), diags
 }
 
-// withBackupOf returns a state with the argument backup of another one.
+// withBackupOf returns a copy of state with the argument "backup" taken from other.
 func withBackupOf(other, state tftypes.Value) tftypes.Value {
 	all := attributesOf(state)
 	all["backup"] = attributesOf(other)["backup"]
 	return tftypes.NewValue(state.Type(), all)
 }
 
-// whenStopped returns a plan or a state in which no instance runs or has an address. status takes the place of the status of one that runs.
-func whenStopped(of tfsdk.Plan, status any) tftypes.Value {
-	attributes := of.Schema.GetAttributes()
-	runs := []string{replica.Running, replica.Drifted, replica.NoAddress, replica.Broken, replica.Unfinished}
-	stopped, _ := tftypes.Transform(of.Raw, func(at *tftypes.AttributePath, value tftypes.Value) (tftypes.Value, error) {
+// asStopped returns a plan or a state whose read-only attributes describe stopped instances: all addresses are null, and each status of a running instance
+// is replaced with status, which is a string or nil.
+func asStopped(source tfsdk.Plan, status any) tftypes.Value {
+	attributes := source.Schema.GetAttributes()
+	runningStatuses := []string{replica.Running, replica.Drifted, replica.NoAddress, replica.Broken, replica.Unfinished}
+	stopped, _ := tftypes.Transform(source.Raw, func(at *tftypes.AttributePath, value tftypes.Value) (tftypes.Value, error) {
 		root, _ := at.NextStep().(tftypes.AttributeName)
 		if a := attributes[string(root)]; a == nil || a.IsOptional() || a.IsRequired() {
 			return value, nil
 		}
+
 		var text string
 		switch name, _ := at.LastStep().(tftypes.AttributeName); {
-		case name == "status" && value.As(&text) == nil && slices.Contains(runs, text):
+		case name == "status" && value.As(&text) == nil && slices.Contains(runningStatuses, text):
 			return tftypes.NewValue(tftypes.String, status), nil
 		case name == "address" || name == "ipv4" || name == "ipv6":
 			return tftypes.NewValue(tftypes.String, nil), nil
@@ -110,95 +118,106 @@ func whenStopped(of tfsdk.Plan, status any) tftypes.Value {
 	return stopped
 }
 
-// planRunning is ModifyPlan for the argument running. It calls plan for all that it doesn't decide itself.
-func (r *Lifecycle) planRunning(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planner) {
+// planRunning handles the argument running in ModifyPlan. It plans a stopped, existing workload itself, and calls plan in all other cases.
+func (r *Lifecycle) planRunning(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planFunc) {
 	planned, prior := attributesOf(req.Plan.Raw), attributesOf(req.State.Raw)
 	exists := !req.State.Raw.IsNull() && planned["name"].Equal(prior["name"])
-	halts := isHalted(req.Plan.Raw)
-	undecided := !req.Plan.Raw.IsNull() && !planned[running].IsKnown()
+	stops := hasRunningFalse(req.Plan.Raw)
+	runningIsUnknown := !req.Plan.Raw.IsNull() && !planned[runningArgument].IsKnown()
+
 	switch {
-	case undecided: // the framework has made the computed attributes unknown
+	case runningIsUnknown: // leave the computed attributes unknown, as the framework has set them
 		if exists {
 			planned["id"] = prior["id"]
 			resp.Plan.Raw = tftypes.NewValue(req.Plan.Raw.Type(), planned)
 		}
 		resp.Diagnostics.Append(r.checkAsRunning(ctx, req, *resp, plan)...)
-	case halts && exists:
-		r.planHalt(ctx, req, resp)
+	case stops && exists:
+		r.planStop(ctx, req, resp)
 	default:
-		state, diags := asApplied(ctx, req.State, req.Private)
+		state, diags := appliedState(ctx, req.State, req.Private)
 		if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 			return
 		}
 		req.State = state
 		plan(ctx, req, resp)
-		if halts {
-			resp.Plan.Raw = whenStopped(resp.Plan, replica.Stopped)
+		if stops {
+			resp.Plan.Raw = asStopped(resp.Plan, replica.Stopped)
 		}
 	}
 }
 
-// checkAsRunning returns the warnings for a plan that doesn't know running. It changes only a copy of the response.
-func (r *Lifecycle) checkAsRunning(ctx context.Context, req resource.ModifyPlanRequest, resp resource.ModifyPlanResponse, plan planner) diag.Diagnostics {
-	req.State, resp.Diagnostics = asApplied(ctx, req.State, req.Private)
+// checkAsRunning checks a plan in which running is unknown as if it were true, and returns the findings as warnings. resp is a copy, so the real plan is
+// not affected.
+func (r *Lifecycle) checkAsRunning(ctx context.Context, req resource.ModifyPlanRequest, resp resource.ModifyPlanResponse, plan planFunc) diag.Diagnostics {
+	req.State, resp.Diagnostics = appliedState(ctx, req.State, req.Private)
 	if resp.Diagnostics.HasError() {
 		return resp.Diagnostics
 	}
 	plan(ctx, req, &resp)
 
 	var name string
-	_ = attributesOf(req.Plan.Raw)["name"].As(&name) // it may be unknown too
+	_ = attributesOf(req.Plan.Raw)["name"].As(&name) // the name may be unknown too
 	diags := outcome.ErrorsAsWarning(resp.Diagnostics)
 	diags.AddWarning(outcome.Incomplete, fmt.Sprintf("%s %q: only the apply knows running. This plan assumes true. With false, all instances stop.",
 		r.Noun, name))
 	return diags
 }
 
-// planHalt plans an existing workload with running = false. It reads neither files nor the server.
-func (r *Lifecycle) planHalt(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
+// planStop plans an existing workload with running = false. It reads no files and sends no requests to the server.
+func (r *Lifecycle) planStop(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	planned := attributesOf(req.Plan.Raw)
 	prior := attributesOf(req.State.Raw)
 	written := attributesOf(req.Config.Raw)
 	var id, name string
 	_, _ = prior["id"].As(&id), prior["name"].As(&name) // both are strings
 	resp.Diagnostics.Append(r.Connection.CheckProject(r.Noun, id)...)
+
+	// Keep the computed attributes, and collect the changed arguments that have to wait for the next start.
 	var waiting []string
 	for key, a := range req.Plan.Schema.GetAttributes() {
 		if a.IsComputed() && written[key].IsNull() {
 			planned[key] = prior[key]
 		}
-		if key != running && key != "backup" && !planned[key].Equal(prior[key]) {
+		if key != runningArgument && key != "backup" && !planned[key].Equal(prior[key]) {
 			waiting = append(waiting, key)
 		}
 	}
 	slices.Sort(waiting)
-	if argument := cannotWait(planned, prior); argument != "" {
+	if argument := undeferrableChange(planned, prior); argument != "" {
 		resp.Diagnostics.Append(outcome.Refusal("%s %q has running = false, and a change of %s can't wait for the next start. "+
 			"Apply it without running = false, or undo it.\n\nNothing was changed.", r.Noun, name, argument))
 		return
 	}
 	resp.Plan.Raw = tftypes.NewValue(req.Plan.Raw.Type(), planned)
-	if stopped := whenStopped(resp.Plan, replica.Stopped); !isHalted(req.State.Raw) || !stopped.Equal(whenStopped(resp.Plan, nil)) { // something runs
+
+	// Instances may run although the state has running = false. The two calls of asStopped give different results only if one does.
+	stopped := asStopped(resp.Plan, replica.Stopped)
+	needsStop := !hasRunningFalse(req.State.Raw) || !stopped.Equal(asStopped(resp.Plan, nil))
+	if needsStop {
 		resp.Plan.Raw = stopped
 		resp.Diagnostics.Append(summarizeStop(ctx, &resp.Plan)...)
-		if prior["rollout_plan"].IsNull() { // an imported workload has no summary to say so
+		if prior["rollout_plan"].IsNull() { // an imported workload has no summary that could announce the stop
 			resp.Diagnostics.AddWarning(fmt.Sprintf("%s %q%sas long as running = false", r.Noun, name, app.WillBeDown),
 				fmt.Sprintf("%s %q: this apply stops all its instances.", r.Noun, name))
 		}
 	}
+
 	if len(waiting) > 0 {
 		resp.Diagnostics.AddWarning("Changes wait for the next start",
 			fmt.Sprintf("%s %q has running = false, so this apply only records the change of %s.", r.Noun, name, strings.Join(waiting, ", ")))
 	}
 }
 
-// cannotWait returns a changed argument that would make Terraform replace the resource, or that says what a destroy deletes.
-func cannotWait(planned, prior map[string]tftypes.Value) string {
+// undeferrableChange returns the name of a changed argument that can't wait for the next start, or "" if there is none. Such an argument either makes
+// Terraform replace the resource, or determines what a destroy deletes.
+func undeferrableChange(planned, prior map[string]tftypes.Value) string {
 	for _, key := range []string{"type", "uplink"} {
 		if planned[key].IsKnown() && !planned[key].Equal(prior[key]) {
 			return key
 		}
 	}
+
 	before := attributesOf(prior["volumes"])
 	for name, volume := range attributesOf(planned["volumes"]) {
 		retain := attributesOf(volume)["retain"]
@@ -209,29 +228,34 @@ func cannotWait(planned, prior map[string]tftypes.Value) string {
 	return ""
 }
 
-// halt stops a workload, and keeps the arguments that its instances have. applied is its state with those.
-func (r *Lifecycle) halt(ctx context.Context, planned tfsdk.Plan, applied tfsdk.State, private Private, id *tfsdk.ResourceIdentity) diag.Diagnostics {
+// stopWorkload stops all instances, gives them the planned backup settings, and saves the applied arguments in private state. applied is the state with
+// those arguments; see appliedState.
+func (r *Lifecycle) stopWorkload(ctx context.Context, planned tfsdk.Plan, applied tfsdk.State, private Private, id *tfsdk.ResourceIdentity) diag.Diagnostics {
 	var wanted Protection
 	w, diags := r.opener.Open(ctx, Stored{State: &applied, Private: private})
 	diags.Append(planned.GetAttribute(ctx, path.Root("backup"), &wanted.Backup)...)
 	if diags.HasError() {
 		return diags
 	}
+
 	header := w.Header()
 	diags.Append(identity.Set(ctx, id, r.Connection.ProjectOr(header.ID.ValueString()), header.Name)...)
-	bounded, stop, more := r.Begin(ctx, "update", header.ID, header.Limits)
+	timeoutCtx, stop, more := r.Begin(ctx, "update", header.ID, header.Limits)
 	defer stop()
 	if diags.Append(more...); diags.HasError() {
 		return diags
 	}
-	apps, more := w.Removal(bounded)
+
+	// Removal only describes the workload's Apps here. Nothing is deleted.
+	apps, more := w.Removal(timeoutCtx)
 	if diags.Append(more...); diags.HasError() {
 		return diags
 	}
-	warnings, err := operation.Halt(bounded, r.Connection.Engine, apps, wanted.policy())
+	warnings, err := operation.Halt(timeoutCtx, r.Connection.Engine, apps, wanted.policy())
 	if err == nil {
-		_, _ = w.Refresh(bounded) // only for private state, which the next refresh corrects anyway
+		_, _ = w.Refresh(timeoutCtx) // only updates the private state, which the next refresh corrects anyway
 	}
+
 	arguments := argument.PackWhole(tfsdk.Config(applied))
 	diags.Append(outcome.Save(ctx, private, appliedKey, storedApplied{app.Format, arguments})...)
 	return append(diags, r.Report(ctx, header.Name.ValueString(), warnings, err)...)

@@ -14,13 +14,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// learnLimit is the time to read the secrets of one instance.
-const learnLimit = 30 * time.Second
+// This file tells the mask.Mask of the current call which values to hide in errors, warnings and logs. Messages may quote the output of an instance, whose
+// secrets can differ from those in the configuration. They are therefore read from the instance on demand. If that fails, the Mask withholds the output.
 
-// LearnSecrets gives the Mask of a call a mask.Learn that has read the instance.
+// readSecretsTimeout is the timeout for reading the secrets of one instance.
+const readSecretsTimeout = 30 * time.Second
+
+// LearnSecrets sets the callback that the call's Mask uses before it quotes the output of an instance. The callback fetches the instance and passes it to
+// learn, which must register the instance's secrets and report whether it has found all of them.
 func (r *Base) LearnSecrets(ctx context.Context, learn func(context.Context, *incus.Instance) bool) {
 	mask.Of(ctx).LearnWith(func(ctx context.Context, name string) bool {
-		ctx, stop := retry.Detached(ctx, learnLimit)
+		ctx, stop := retry.Detached(ctx, readSecretsTimeout)
 		defer stop()
 
 		raw, _, err := r.Connection.Client.GetInstance(ctx, name)
@@ -28,7 +32,8 @@ func (r *Base) LearnSecrets(ctx context.Context, learn func(context.Context, *in
 	})
 }
 
-// hideSecrets gives the Mask of a call the variables of the previous and the present configuration. Either may be nil.
+// hideSecrets registers the environment variables of the previous and the current configuration with the call's Mask, and sets up the reading of secrets
+// from instances. Either configuration may be nil.
 func (r *Resource) hideSecrets(ctx context.Context, before, now *Draft) {
 	m := mask.Of(ctx)
 	drafts := slices.DeleteFunc([]*Draft{now, before}, func(d *Draft) bool { return d == nil })
@@ -45,13 +50,14 @@ func (r *Resource) hideSecrets(ctx context.Context, before, now *Draft) {
 	r.LearnSecrets(ctx, func(ctx context.Context, raw *incus.Instance) bool {
 		isOwn := before != nil && raw.Config[app.KeyApp] == before.Want.App.Name
 		if isOwn && before.Want.App.SecretsVersion == "" {
-			return true
+			return true // the instance was deployed without secrets
 		}
-		return raw.Config[app.KeyStack] == "" && r.learnFromInstance(ctx, raw) && r.hasSecretsOfType(ctx, raw, now)
+		return raw.Config[app.KeyStack] == "" && r.learnFromInstance(ctx, raw) && r.knowsTypeSecrets(ctx, raw, now)
 	})
 }
 
-// learnFromInstance gives the Mask the variables and the user-defined secrets of an instance, which may be that of an upstream.
+// learnFromInstance registers the environment variables and the user-defined secrets of an instance with the Mask, and reports whether it could read them
+// all. The instance may belong to an upstream App.
 func (r *Resource) learnFromInstance(ctx context.Context, raw *incus.Instance) bool {
 	m, instances := mask.Of(ctx), r.Connection.Engine.Instances()
 	for _, key := range slices.Sorted(maps.Keys(raw.Config)) {
@@ -76,8 +82,9 @@ func (r *Resource) learnFromInstance(ctx context.Context, raw *incus.Instance) b
 	return true
 }
 
-// hasSecretsOfType reports whether the secrets that an App type puts into its own files match the configuration, which may be nil.
-func (r *Resource) hasSecretsOfType(ctx context.Context, raw *incus.Instance, now *Draft) bool {
+// knowsTypeSecrets reports whether the Mask knows the secrets that the instance's App type writes into its own files. That is the case if the type has no
+// secrets, or if those files are identical to the files rendered from the current configuration now, which may be nil.
+func (r *Resource) knowsTypeSecrets(ctx context.Context, raw *incus.Instance, now *Draft) bool {
 	kind, err := r.Connection.Engine.Types.Get(raw.Config[app.KeyType])
 	if err != nil {
 		return false

@@ -15,33 +15,33 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// A destroy has to know whether a creation follows, so that it keeps the data and the images. Terraform doesn't say so, but it passes the
-// private state from one call of a replacement to the next:
+// This file lets a destroy find out whether it is part of a replacement, in which case it must keep the data and the images for the new resource, its
+// successor. Terraform doesn't tell the provider, but it passes the private state from each call of a replacement to the next:
 //
-//  1. It plans the update. That plan notes the former name, if the name changes. A tainted resource skips this step.
-//  2. It plans the creation, and drops the warnings of that plan. That plan notes what the successor needs.
-//  3. It destroys the resource. The destroy reads both notes.
+//  1. Terraform plans an update. If the name changes, that plan records the former name. A tainted resource skips this step.
+//  2. Terraform plans the creation, and drops the warnings of that plan. That plan records what the successor needs.
+//  3. Terraform destroys the resource. The destroy reads what both plans have recorded.
 //
 // With create_before_destroy, the creation comes first, and the apply then plans the destroy again.
 
 const successionKey = "succession"
 
-// Succession holds these notes. It is zero for a destroy that belongs to no replacement.
+// Succession is the record that the plans of a replacement leave in private state. It is zero for a destroy that is not part of a replacement.
 type Succession struct {
 	Format int    `json:"format"`
-	Former string `json:"former,omitempty"` // the name of the resource, if that changes
+	Former string `json:"former,omitempty"` // the old name of the resource, if the name changes
 
-	// The plan of the creation sets the others.
-	Name        string         `json:"name,omitempty"`    // of the successor
-	Renames     bool           `json:"renames,omitempty"` // the successor gets the data of Former
-	StartsEmpty bool           `json:"starts_empty,omitempty"`
-	Images      []image.Wanted `json:"images,omitempty"`
-	Repository  string         `json:"repository,omitempty"` // of a backup
+	// The remaining fields are set in step 2.
+	Name        string         `json:"name,omitempty"`         // the name of the successor
+	Renames     bool           `json:"renames,omitempty"`      // the successor takes over the data of its old name
+	StartsEmpty bool           `json:"starts_empty,omitempty"` // the successor has renamed_from = ""
+	Images      []image.Wanted `json:"images,omitempty"`       // the images that the successor needs
+	Repository  string         `json:"repository,omitempty"`   // the successor's repository; only for homelabops_backup
 }
 
-// SuccessionIn returns the Succession in a private state; zero if there is none.
+// SuccessionIn returns the Succession in a private state, or the zero value if there is none.
 func SuccessionIn(ctx context.Context, private outcome.Private) (s Succession) {
-	_, _ = outcome.Load(ctx, private, successionKey, &s) // the same provider has just written it
+	_, _ = outcome.Load(ctx, private, successionKey, &s) // decoding can't fail, because the same provider has just written the value
 	return s
 }
 
@@ -51,27 +51,28 @@ func (s Succession) Save(ctx context.Context, private outcome.PrivateSetter) dia
 	return outcome.Save(ctx, private, successionKey, s)
 }
 
-// TakesOver reports whether the successor has the same name and repository as the resource in state. The destroy of a backup, a monitor or
-// a network then leaves its agents alone, because the successor replaces them itself, and can roll that back.
+// TakesOver reports whether the successor has the same name and repository as the resource in state. The destroy of a backup, a monitor or a network then
+// leaves the resource's agent containers in place, because the successor replaces them itself and can roll that back.
 func (s Succession) TakesOver(state tftypes.Value) bool {
-	return s.Name == textOf(state, "name") && s.Repository == textOf(state, "repository")
+	return s.Name == stringAttribute(state, "name") && s.Repository == stringAttribute(state, "repository")
 }
 
-// noteSuccession writes the note of step 1 or 2. It reports true for a destroy whose successor this apply has already created.
-func (r *Base) noteSuccession(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) (hasSuccessor bool) {
+// recordSuccession saves the Succession in step 1 or 2. It returns true if the plan is for a destroy whose successor this apply has already created, as
+// happens with create_before_destroy.
+func (r *Base) recordSuccession(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) (hasSuccessor bool) {
 	var s Succession
 	switch c := nameChangeOf(req); {
 	case c.isNew:
 		s = Succession{
 			Former: SuccessionIn(ctx, req.Private).Former, Name: c.name,
-			Repository: textOf(req.Plan.Raw, "repository"), StartsEmpty: startsEmpty(req.Config.Raw),
+			Repository: stringAttribute(req.Plan.Raw, "repository"), StartsEmpty: startsEmpty(req.Config.Raw),
 		}
 	case c.isDeleted && r.Connection.Known() && r.WasCreated(c.former):
-		s = Succession{Name: c.former, Repository: textOf(req.State.Raw, "repository")}
+		s = Succession{Name: c.former, Repository: stringAttribute(req.State.Raw, "repository")}
 		hasSuccessor = true
 	case c.isRenamed():
 		s = Succession{Former: c.former}
-	default: // not a replacement: clear the notes that an earlier, failed one may have left
+	default: // not a replacement: clear the record that an earlier, failed replacement may have left
 		resp.Diagnostics.Append(resp.Private.SetKey(ctx, successionKey, nil)...)
 		return false
 	}
@@ -80,7 +81,7 @@ func (r *Base) noteSuccession(ctx context.Context, req resource.ModifyPlanReques
 	return hasSuccessor
 }
 
-// RecordImages tells the destroy of a replacement which images the planned Apps need.
+// RecordImages adds the images that the planned Apps need to the Succession, so that the destroy of a replacement keeps them.
 func RecordImages(ctx context.Context, private Private, apps ...renderer.App) diag.Diagnostics {
 	s := SuccessionIn(ctx, private)
 	s.Images = nil
@@ -91,7 +92,8 @@ func RecordImages(ctx context.Context, private Private, apps ...renderer.App) di
 	return s.Save(ctx, private)
 }
 
-// successor describes the creation that follows the destroy of a workload. It returns nil if none follows, or if it has come first.
+// successor describes the creation that follows the destroy of the named workload. It returns nil if no creation follows, or if the creation has already
+// happened.
 func (r *Base) successor(s Succession, name string) *operation.Successor {
 	if s.Name == "" || r.WasCreated(s.Name) {
 		return nil
@@ -99,9 +101,10 @@ func (r *Base) successor(s Succession, name string) *operation.Successor {
 	return &operation.Successor{Name: s.Name, GetsData: s.Renames || s.Name == name, Images: s.Images}
 }
 
-// RefuseReplacement refuses to create an existing workload again. The text `what` completes "Only an update can".
-func RefuseReplacement(what string) inventory.Problem {
+// RefuseReplacement returns the error for a plan that would recreate an existing workload although the change requires an update. action completes the
+// sentence "Only an update can".
+func RefuseReplacement(action string) inventory.Problem {
 	return inventory.Refusal("it exists, and this plan would recreate it. Only an update can %s. Apply that change on its own: "+
 		"without -replace, a new name or running = false, and after `terraform untaint` if the resource is tainted. "+
-		"If the state lacks the resource, import it first", what)
+		"If the state lacks the resource, import it first", action)
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// planValue returns the attribute rollout_plan. prior is its value in the state.
+// planValue returns the value of the attribute rollout_plan, including its one-line summary of the change. prior is the attribute's value in the state,
+// and edits lists the arguments that the user has changed.
 func planValue(p plan.Plan, isNew bool, prior types.Object, edits argument.Edits) types.Object {
 	switch {
 	case isNew:
@@ -25,7 +26,8 @@ func planValue(p plan.Plan, isNew bool, prior types.Object, edits argument.Edits
 	return outcome.Plan(p, false, outcome.Summary(prior, p.Summary(edits.Names)))
 }
 
-// summarizeStop sets the summary in a plan that has the prior rollout_plan. That stays null after an import.
+// summarizeStop sets rollout_plan.summary for a plan that stops the workload, and leaves the other fields at their prior values. It does nothing if
+// rollout_plan is null, as it is after an import.
 func summarizeStop(ctx context.Context, planned *tfsdk.Plan) diag.Diagnostics {
 	var prior types.Object
 	at := path.Root("rollout_plan")

@@ -36,7 +36,7 @@ func recallTakeover(ctx context.Context, from outcome.Private) (Takeover, diag.D
 	if kept, diags := outcome.Load(ctx, from, takeoverKey, &t); kept || len(diags) > 0 {
 		return t.Takeover, diags
 	}
-	return recallFormat0Takeover(ctx, from)
+	return loadFormat0Takeover(ctx, from)
 }
 
 // Remember stores t in private state.

@@ -12,51 +12,58 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 )
 
-// With unknown values, an App or an instance is checked as if they changed. An error counts only if it remains when they stay, and if they are
-// texts that an instance only gets to read.
+// This file checks an App or an instance whose configuration has values that are known only during the apply. No real plan is possible then, so a trial
+// plan assumes that the unknown values change.
+//
+// The errors of the trial are normally reported as a warning. They remain errors only if they also occur when the values stay the same, and if the unknown
+// values are merely passed to the instance, so that their content can't matter.
 
 var (
-	onlyRead = []string{"environment", "files", "command", "args", "description", "secrets_wo_version"}
-	inPlace  = []string{"description", "backup", "rollout", "limits", "ports", "endpoint", "on_failure"}
-	// identifying has the arguments without which the plan can't even tell the instances.
-	identifying = []string{"name", "type", "replicas", "nodes"}
+	// passThroughArguments hold text that is only passed to the instance.
+	passThroughArguments = []string{"environment", "files", "command", "args", "description", "secrets_wo_version"}
+	// inPlaceArguments can change without replacing the instances.
+	inPlaceArguments = []string{"description", "backup", "rollout", "limits", "ports", "endpoint", "on_failure"}
+	// identifyingArguments determine which instances exist, so not even a trial plan is possible without them.
+	identifyingArguments = []string{"name", "type", "replicas", "nodes"}
 )
 
-// checkPartly checks a configuration for which there is no plan, because it has unknown values.
-func (p *Planning) checkPartly(ctx context.Context, req resource.ModifyPlanRequest) diag.Diagnostics {
+// checkWithUnknowns runs the trial plan, and adds a warning to p that says what could not be checked.
+func (p *Planning) checkWithUnknowns(ctx context.Context, req resource.ModifyPlanRequest) diag.Diagnostics {
 	config, unknown := argument.Assume(req.Config, req.State.Raw)
 	if len(unknown) == 0 {
 		return nil
 	}
 
 	var (
-		changed *Planning
-		diags   diag.Diagnostics
+		trial *Planning
+		diags diag.Diagnostics
 	)
-	if p.Draft.Known(identifying...) {
-		changed, diags = p.try(ctx, config, changedVariables(unknown))
+	if p.Draft.Known(identifyingArguments...) {
+		trial, diags = p.trialPlan(ctx, config, placeholderVariables(unknown))
 	}
-	sure := changed != nil && unknown.In(onlyRead...)
-	if sure && diags.HasError() {
-		if _, same := p.try(ctx, config, nil); same.HasError() {
-			return same
+
+	isConclusive := trial != nil && unknown.In(passThroughArguments...)
+	if isConclusive && diags.HasError() {
+		if _, unchangedDiags := p.trialPlan(ctx, config, nil); unchangedDiags.HasError() {
+			return unchangedDiags
 		}
 	}
 
-	if changed != nil {
-		p.Warnings = append(p.Warnings, changed.Warnings...)
+	if trial != nil {
+		p.Warnings = append(p.Warnings, trial.Warnings...)
 	}
-	if complete := p.New() && sure; !complete {
+	if fullyChecked := p.New() && isConclusive; !fullyChecked {
 		point := p.Draft.Want.RestorePoint
 		restores := !p.New() && (unknown.Has("restore_point") || (point != "" && point != p.Before.Want.RestorePoint))
-		gap := outcome.Gap{Values: unknown.Names(), Checked: changed != nil, Exists: !p.New(), Restores: restores}
+		gap := outcome.Gap{Values: unknown.Names(), Checked: trial != nil, Exists: !p.New(), Restores: restores}
 		p.Warnings = append(p.Warnings, gap.Warning())
 	}
 	return outcome.ErrorsAsWarning(diags)
 }
 
-// changedVariables returns environment variables that stand for a change of the unknown values, so that a plan replaces the instances.
-func changedVariables(unknown argument.Unknowns) map[string]string {
+// placeholderVariables returns environment variables that simulate a change of the unknown values, so that the trial plan replaces the instances. It
+// returns none if all unknown values can be updated in place.
+func placeholderVariables(unknown argument.Unknowns) map[string]string {
 	const value = "known after apply"
 	all := map[string]string{}
 	for _, u := range unknown {
@@ -64,14 +71,15 @@ func changedVariables(unknown argument.Unknowns) map[string]string {
 			all[u.Key] = value
 		}
 	}
-	if len(all) == 0 && !unknown.In(inPlace...) {
+	if len(all) == 0 && !unknown.In(inPlaceArguments...) {
 		all["KNOWN_AFTER_APPLY"] = value
 	}
 	return all
 }
 
-// try plans and checks a configuration with assumed values, and with further environment variables. It returns nil if that is not valid.
-func (p *Planning) try(ctx context.Context, config tfsdk.Config, variables map[string]string) (*Planning, diag.Diagnostics) {
+// trialPlan plans and checks a configuration with assumed values, after adding variables to its environment. It returns nil if that configuration is
+// invalid or incomplete.
+func (p *Planning) trialPlan(ctx context.Context, config tfsdk.Config, variables map[string]string) (*Planning, diag.Diagnostics) {
 	assumed := p.kind.NewModel()
 	if diags := config.Get(ctx, assumed); diags.HasError() || assumed.Shared().Image.IsNull() {
 		return nil, nil

@@ -13,10 +13,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// `terraform plan -generate-config-out` writes each argument that is not null after an import and its first refresh, also one that the provider
-// has computed. Such a version would then hold for all later images. So computed arguments stay null until the second refresh.
+// This file handles the argument "version", which the provider computes from the image unless the user sets it.
+//
+// An import needs special care. `terraform plan -generate-config-out` writes out each argument that is not null after the import and its first refresh,
+// even if the provider has computed it. A version written that way would then apply to all later images. Computed arguments therefore stay null until the
+// second refresh.
 
-// keepImported plans no change if the plan would only fill in the computed arguments of an import.
+// keepImported makes the plan of a freshly imported resource empty if its only changes would be to fill in computed arguments. Such a resource is
+// recognized by its null rollout_plan.
 func keepImported(req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	prior := attributesOf(req.State.Raw)
 	if req.State.Raw.IsNull() || !prior["rollout_plan"].IsNull() {
@@ -35,28 +39,29 @@ func keepImported(req resource.ModifyPlanRequest, resp *resource.ModifyPlanRespo
 	}
 }
 
-// versionOf returns the version in a state, and computes it if an import has left it out. d has the arguments of that state.
-func versionOf(state *Common, d *Draft, seen inventory.App) types.String {
+// versionOf returns the version in state, or computes it if an import has left it null. d holds the arguments of that state, and observed is the workload
+// as it was read from the server.
+func versionOf(state *Common, d *Draft, observed inventory.App) types.String {
 	if !state.Version.IsNull() || !state.RolloutPlan.IsNull() {
 		return state.Version
 	}
 
 	tagged := ""
-	if i := seen.First(); i != nil && state.Image.IsNull() { // the instances have no stored arguments
+	if i := observed.First(); i != nil && state.Image.IsNull() { // the import found no stored arguments, so use the version recorded on the instance
 		tagged = i.Tags.Version
 	}
 	return outcome.Text(cmp.Or(d.Want.App.Version, tagged))
 }
 
-// warnOfStaleVersion warns if the argument version has repeated the image's tag, and only the tag changes.
+// warnOfStaleVersion warns if the argument "version" matched the version in the image's tag, and the user has changed the tag but not the argument.
 func (p *Planning) warnOfStaleVersion() {
 	inTag := func(image string) string {
 		parsed, _ := version.ParseImage(image) // an invalid name has no version
 		return parsed.VersionFor(p.Plan.Versions)
 	}
-	was, is := p.Before.Want.App, p.Draft.Want.App
-	from, to := inTag(was.Image), inTag(is.Image)
-	if from == "" || to == "" || from == to || is.Version != from {
+	previous, current := p.Before.Want.App, p.Draft.Want.App
+	from, to := inTag(previous.Image), inTag(current.Image)
+	if from == "" || to == "" || from == to || current.Version != from {
 		return
 	}
 
