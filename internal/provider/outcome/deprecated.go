@@ -10,7 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file has the attribute rollout_plan.steps and the private state of format 0.
+// This file keeps the provider compatible with early releases. It fills in the deprecated attribute rollout_plan.steps, and reads private state that was
+// written in format 0, the first version of the stored data (see app.Format).
 
 var stepsAttribute = schema.ListAttribute{
 	Computed: true, ElementType: types.StringType,
@@ -18,7 +19,7 @@ var stepsAttribute = schema.ListAttribute{
 	DeprecationMessage:  "Use rollout_plan.strategy and the planned instances instead.",
 }
 
-// steps returns one line for each instance that a plan changes.
+// steps returns the value of rollout_plan.steps: one line for each instance that the plan changes.
 func steps(p plan.Plan) types.List {
 	all := []string{}
 	for _, t := range p.Tasks {
@@ -42,6 +43,7 @@ func steps(p plan.Plan) types.List {
 	return Texts(all)
 }
 
+// format0Instance is a storedInstance in format 0, in which some fields had other names.
 type format0Instance struct {
 	storedInstance
 	Marked bool `json:"marked"`
@@ -51,34 +53,37 @@ type format0Instance struct {
 	} `json:"tags"`
 }
 
-func (i *format0Instance) current() *storedInstance {
+// toCurrentFormat converts the instance. It returns nil if i is nil.
+func (i *format0Instance) toCurrentFormat() *storedInstance {
 	if i == nil {
 		return nil
 	}
-	now := i.storedInstance
-	now.Suspended, now.Tags = i.Marked, i.Tags.storedTags
-	now.Tags.Replica = i.Tags.Member
-	now.Tags.Spec = app.Format0Hash + i.Tags.Spec
-	now.Tags.InPlace = app.Format0Hash + i.Tags.Hot
-	return &now
+
+	converted := i.storedInstance
+	converted.Suspended, converted.Tags = i.Marked, i.Tags.storedTags
+	converted.Tags.Replica = i.Tags.Member
+	converted.Tags.Spec = app.Format0Hash + i.Tags.Spec
+	converted.Tags.InPlace = app.Format0Hash + i.Tags.Hot
+	return &converted
 }
 
+// format0Replica is a storedReplica in format 0.
 type format0Replica struct {
 	Away              string
 	Active, Candidate *format0Instance
 	Retired           []*format0Instance
 }
 
-// anyObservation is an observation in any format. Format 0 differs only in its replicas.
+// anyObservation can decode an observation in any format. Format 0 differs only in its replicas, which it calls members.
 type anyObservation struct {
 	observation
 	Members map[string]format0Replica `json:"members"`
 }
 
-func (o anyObservation) current() observation {
+func (o anyObservation) toCurrentFormat() observation {
 	if o.Members != nil {
 		o.Replicas = convertMap(o.Members, func(m format0Replica) storedReplica {
-			return storedReplica{m.Away, m.Active.current(), m.Candidate.current(), convertList(m.Retired, (*format0Instance).current)}
+			return storedReplica{m.Away, m.Active.toCurrentFormat(), m.Candidate.toCurrentFormat(), convertList(m.Retired, (*format0Instance).toCurrentFormat)}
 		})
 	}
 	return o.observation

@@ -5,7 +5,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// observation is an inventory.App as private state stores it. Its JSON names are part of app.Format.
+// This file defines how the result of a refresh, an inventory.App, is stored in Terraform's private state for the next plan. The stored types are separate
+// from those of package inventory, so that changing those doesn't change the stored format by accident. See package inventory for the meaning of the
+// fields.
+
+// observation is the stored form of an inventory.App. Its JSON names, and those of the types below, are part of app.Format.
 type observation struct {
 	Format   int                       `json:"format"`
 	App      string                    `json:"app"`
@@ -52,7 +56,8 @@ type storedInstance struct {
 	Fault       *inventory.Fault             `json:"fault,omitempty"`
 }
 
-// storedTags, storedMount and storedPort have the fields of the types that they store, so the compiler reports a change of those.
+// storedTags, storedMount and storedPort have exactly the fields of app.Tags, inventory.Mount and app.Port. They are converted directly, so the compiler
+// reports any change to those types.
 type storedTags struct {
 	App        string          `json:"App"`
 	Type       string          `json:"Type"`
@@ -93,7 +98,7 @@ func observationOf(a inventory.App) observation {
 	return observation{
 		Format: app.Format, App: a.Name, Type: a.Type, Nodes: a.Nodes, Groups: a.Groups, Pools: a.Pools, Hidden: a.Hidden,
 		Replicas: convertMap(a.Replicas, func(r *inventory.Replica) storedReplica {
-			return storedReplica{r.Offline, store(r.Active), store(r.Candidate), convertList(r.Retired, store)}
+			return storedReplica{r.Offline, toStoredInstance(r.Active), toStoredInstance(r.Candidate), convertList(r.Retired, toStoredInstance)}
 		}),
 		Forwards: convertList(a.Forwards, func(f inventory.Forward) storedForward {
 			return storedForward{f.Network, f.ListenAddress, convertList(f.Ports, func(p app.Port) storedPort { return storedPort(p) }), f.Target}
@@ -105,7 +110,10 @@ func (o observation) app() inventory.App {
 	return inventory.App{
 		Name: o.App, Type: o.Type, Nodes: o.Nodes, Groups: o.Groups, Pools: o.Pools, Hidden: o.Hidden,
 		Replicas: convertMap(o.Replicas, func(r storedReplica) *inventory.Replica {
-			return &inventory.Replica{Offline: r.Offline, Active: load(r.Active), Candidate: load(r.Candidate), Retired: convertList(r.Retired, load)}
+			return &inventory.Replica{
+				Offline: r.Offline, Active: fromStoredInstance(r.Active), Candidate: fromStoredInstance(r.Candidate),
+				Retired: convertList(r.Retired, fromStoredInstance),
+			}
 		}),
 		Forwards: convertList(o.Forwards, func(f storedForward) inventory.Forward {
 			ports := convertList(f.Ports, func(p storedPort) app.Port { return app.Port(p) })
@@ -114,7 +122,7 @@ func (o observation) app() inventory.App {
 	}
 }
 
-func store(i *inventory.Instance) *storedInstance {
+func toStoredInstance(i *inventory.Instance) *storedInstance {
 	if i == nil {
 		return nil
 	}
@@ -128,7 +136,8 @@ func store(i *inventory.Instance) *storedInstance {
 	}
 }
 
-// restartsIfCrashing leaves out other restarts, such as that of the server. `plan -refresh-only` reports any change of private state as drift.
+// restartsIfCrashing returns the restarts of an instance only if it keeps crashing. Other restarts, such as after a reboot of the server, are not stored,
+// because `terraform plan -refresh-only` reports any change of the private state as drift.
 func restartsIfCrashing(i *inventory.Instance) *inventory.Restarts {
 	if !i.Crashing {
 		return nil
@@ -136,7 +145,7 @@ func restartsIfCrashing(i *inventory.Instance) *inventory.Restarts {
 	return i.Restarted
 }
 
-func load(i *storedInstance) *inventory.Instance {
+func fromStoredInstance(i *storedInstance) *inventory.Instance {
 	if i == nil {
 		return nil
 	}

@@ -38,7 +38,7 @@ func LoadObserved(ctx context.Context, from Private) (a inventory.App, kept bool
 	if kept, diags = Load(ctx, from, observationKey, &o); !kept {
 		return inventory.App{}, false, diags
 	}
-	return o.current().app(), true, diags
+	return o.toCurrentFormat().app(), true, diags
 }
 
 // Save writes a value to private state. Its JSON must have app.Format in the field "format".

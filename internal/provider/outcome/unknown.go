@@ -10,18 +10,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Incomplete is the title of warnings about unknown values.
+// This file writes the warnings for a plan whose configuration contains values that are known only during the apply.
+
+// Incomplete is the title of the warnings about unknown values.
 const Incomplete = "Plan is incomplete"
 
-// Gap names the checks that a plan leaves out because of unknown values.
+// Gap describes what a plan could not check because of unknown values.
 type Gap struct {
-	Values   []string // such as `variables["PASSWORD"]`
-	Checked  bool     // the checks have run, on assumed values
-	Exists   bool     // the workload is not new
-	Restores bool     // restore_point changes, or may
+	Values   []string // the names of the unknown values, such as `variables["PASSWORD"]`
+	Checked  bool     // the checks have run, with assumed values in place of the unknown values
+	Exists   bool     // the workload already exists, so the plan is an update
+	Restores bool     // the argument restore_point changes, or may change
 }
 
-// Warning says what the plan could not check.
+// Warning returns the warning that tells the user what the plan could not check.
 func (g Gap) Warning() app.Warning {
 	sentences := []string{fmt.Sprintf("only the apply knows %s.", inventory.Joined(g.Values))}
 	switch {
@@ -43,7 +45,8 @@ func (g Gap) Warning() app.Warning {
 	return app.Warning{Title: Incomplete, Text: strings.Join(sentences, " ")}
 }
 
-// ErrorsAsWarning turns the errors of a plan with assumed values into a warning.
+// ErrorsAsWarning merges all errors in diags into one warning, and keeps the other warnings. It is for a plan that was checked with assumed values, whose
+// errors may not occur with the real values.
 func ErrorsAsWarning(diags diag.Diagnostics) diag.Diagnostics {
 	var details []string
 	for _, d := range diags.Errors() {
