@@ -1,5 +1,7 @@
-// Package spelling finds misspelt keys in the files of a configuration. Terraform drops the unknown keys of a nested argument before a provider
-// gets it. A dynamic argument would keep them, but has another type in state and in references.
+// Package spelling finds misspelt keys in nested arguments by parsing the files of a Terraform configuration.
+//
+// The provider can't find them in its requests, because Terraform drops the unknown keys of a nested argument before it calls the provider. An argument
+// with a dynamic type would keep them, but would have a different type in the state and in references.
 package spelling
 
 import (
@@ -15,52 +17,58 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// Configuration has the resources that the files of a configuration declare, also in its modules.
+// This file reads the resource blocks from the files of a configuration and its modules.
+
+// Configuration holds the resource blocks of a root module and of all modules that it calls.
 type Configuration struct{ blocks []block }
 
-// block is a resource as a file writes it.
+// block is a resource block, with its arguments as unevaluated expressions.
 type block struct {
-	kind      string
-	name      string // the argument; empty if it is no constant
+	kind      string // the resource type, such as "homelabops_app"
+	name      string // the value of the argument "name"; empty unless it is a constant
 	arguments hcl.Attributes
-	locals    hcl.Attributes // of its module
+	locals    hcl.Attributes // the local values of the block's module
 }
 
 var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "resource", LabelNames: []string{"type", "name"}}, {Type: "module", LabelNames: []string{"name"}}, {Type: "locals"},
 }}
 
-// Read reads the configuration in a folder. It leaves out what it can't read or parse, because Terraform reports that.
+// Read reads the configuration whose root module is in folder. It skips files that it can't read or parse, because Terraform reports those.
 func Read(folder string) *Configuration {
 	c := &Configuration{}
 	c.readModule(installedModules(folder), "", folder)
 	return c
 }
 
-// installedModules returns the folder of each module that `terraform init` has found, by a key such as "home.wiki".
+// installedModules returns the folder of each module that `terraform init` has installed, keyed by the module's path, such as "home.wiki".
 func installedModules(root string) map[string]string {
 	var manifest struct{ Modules []struct{ Key, Dir string } }
-	text, _ := os.ReadFile(filepath.Join(under(root, cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform")), "modules", "modules.json"))
+	text, _ := os.ReadFile(filepath.Join(resolvePath(root, cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform")), "modules", "modules.json"))
 	_ = json.Unmarshal(text, &manifest) // without modules, there is no such file
 
 	folders := map[string]string{}
 	for _, m := range manifest.Modules {
-		folders[m.Key] = under(root, m.Dir)
+		folders[m.Key] = resolvePath(root, m.Dir)
 	}
 	return folders
 }
 
-func under(folder, path string) string {
+// resolvePath interprets a relative path as relative to folder.
+func resolvePath(folder, path string) string {
 	if filepath.IsAbs(path) {
 		return path
 	}
 	return filepath.Join(folder, path)
 }
 
+// readModule adds the resource blocks of the module in folder and of the modules that it calls. modules is the result of installedModules, and key is the
+// module's key in it, or "" for the root module.
 func (c *Configuration) readModule(modules map[string]string, key, folder string) {
 	locals := hcl.Attributes{}
 	for _, b := range BlocksIn(folder, topLevel) {
-		arguments, _ := b.Body.JustAttributes() // it complains of blocks such as lifecycle, and returns the attributes all the same
+		// JustAttributes reports an error for nested blocks such as lifecycle, but still returns the attributes.
+		arguments, _ := b.Body.JustAttributes()
 		switch b.Type {
 		case "locals":
 			for name, one := range arguments {
@@ -73,18 +81,18 @@ func (c *Configuration) readModule(modules map[string]string, key, folder string
 		default:
 			found := block{kind: b.Labels[0], arguments: arguments, locals: locals}
 			if name := arguments["name"]; name != nil {
-				found.name = constant(name.Expr)
+				found.name = constantString(name.Expr)
 			}
 			c.blocks = append(c.blocks, found)
 		}
 	}
 }
 
-// BlocksIn returns some of the blocks in the valid files of a module.
+// BlocksIn returns the top-level blocks that match wanted, from all valid Terraform files in folder.
 func BlocksIn(folder string, wanted *hcl.BodySchema) (all hcl.Blocks) {
 	entries, _ := os.ReadDir(folder)
 	for _, entry := range entries {
-		if file := parse(filepath.Join(folder, entry.Name())); file != nil {
+		if file := parseIfTerraform(filepath.Join(folder, entry.Name())); file != nil {
 			content, _, _ := file.Body.PartialContent(wanted)
 			all = append(all, content.Blocks...)
 		}
@@ -92,31 +100,31 @@ func BlocksIn(folder string, wanted *hcl.BodySchema) (all hcl.Blocks) {
 	return all
 }
 
-// InvalidIn returns the names of the files that BlocksIn can't read.
+// InvalidIn returns the names of the Terraform files in folder that BlocksIn skips because it can't read or parse them.
 func InvalidIn(folder string) (names []string) {
 	entries, _ := os.ReadDir(folder)
 	for _, entry := range entries {
-		if !entry.IsDir() && isOfTerraform(entry.Name()) && parse(filepath.Join(folder, entry.Name())) == nil {
+		if !entry.IsDir() && isTerraformFile(entry.Name()) && parseIfTerraform(filepath.Join(folder, entry.Name())) == nil {
 			names = append(names, entry.Name())
 		}
 	}
 	return names
 }
 
-func isOfTerraform(path string) bool {
+func isTerraformFile(path string) bool {
 	extension := filepath.Ext(strings.TrimSuffix(path, ".json"))
 	return !strings.HasPrefix(filepath.Base(path), ".") && (extension == ".tf" || extension == ".tofu")
 }
 
-// parse returns nil for all but a valid file of Terraform or OpenTofu.
-func parse(path string) *hcl.File {
-	if !isOfTerraform(path) {
+// parseIfTerraform parses a configuration file of Terraform or OpenTofu. It returns nil for any other file, and if Parse fails.
+func parseIfTerraform(path string) *hcl.File {
+	if !isTerraformFile(path) {
 		return nil
 	}
 	return Parse(path)
 }
 
-// Parse returns nil for a file that is invalid, or beyond the limits.
+// Parse parses a file in HCL's native or JSON syntax. It returns nil if the file is unreadable or invalid, or exceeds the limits below.
 func Parse(path string) *hcl.File {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxSize {
 		return nil
@@ -141,14 +149,15 @@ func Parse(path string) *hcl.File {
 	return file
 }
 
-// The library of HCL has no limits. It needs a hundred times the size of a file, and recurses for each bracket and operator.
+// Limits for the files that are parsed, because the HCL library has none of its own. It needs a hundred times a file's size in memory, and recurses for
+// each bracket and operator.
 const (
 	maxSize      = 8 << 20
 	maxDepth     = 1000
 	maxOperators = 200_000
 )
 
-// isTooDeep also counts the characters in strings and comments.
+// isTooDeep reports whether text exceeds maxDepth or maxOperators. This is only an estimate, because the characters in strings and comments count too.
 func isTooDeep(text []byte) bool {
 	var brackets, operators int
 	for _, c := range text {
@@ -167,8 +176,8 @@ func isTooDeep(text []byte) bool {
 	return false
 }
 
-// constant returns the value of a string that depends on nothing; empty for any other expression.
-func constant(e hcl.Expression) string {
+// constantString returns the value of an expression that is a constant string, and "" for any other expression.
+func constantString(e hcl.Expression) string {
 	value, problems := e.Value(&hcl.EvalContext{})
 	if problems.HasErrors() || !value.IsKnown() || value.IsNull() || value.Type() != cty.String {
 		return ""

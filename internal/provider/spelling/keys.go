@@ -10,21 +10,26 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 )
 
-// Key is a key that Terraform drops.
+// This file compares the object literals in a resource block with the resource's schema. It doesn't evaluate expressions, but looks for literals inside
+// conditionals, for expressions, local values and functions such as merge.
+
+// Key is a key in a nested argument that the schema doesn't have, and that Terraform therefore drops.
 type Key struct {
-	Argument string // of the resource
-	In       string // the path of its object, such as overrides["web"].health
+	Argument string // the top-level argument that contains the key
+	In       string // the path of the object that contains the key, such as overrides["web"].health
 	Name     string
-	Valid    []string // the keys that its object can have
+	Valid    []string // the keys that the schema allows in that object
 	Where    string   // "FILE:LINE"
 }
 
-// UnknownKeys returns the unknown keys of a resource. A provider doesn't learn the address of a resource, so its argument name has to tell the
-// block. If several blocks may have that name, it returns the keys of all.
+// UnknownKeys returns the unknown keys in the block of a resource. kind is the resource type, and attributes is its schema.
+//
+// Terraform doesn't tell a provider the address of a resource, so the block is identified by its "name" argument. If no block has that name as a constant,
+// all blocks with a computed name are searched. If several blocks match, UnknownKeys returns the keys of all of them.
 func (c *Configuration) UnknownKeys(kind, name string, attributes []*tfprotov6.SchemaAttribute) (all []Key) {
-	blocks := c.named(kind, name)
+	blocks := c.blocksNamed(kind, name)
 	if len(blocks) == 0 {
-		blocks = c.named(kind, "")
+		blocks = c.blocksNamed(kind, "")
 	}
 
 	for _, b := range blocks {
@@ -38,20 +43,21 @@ func (c *Configuration) UnknownKeys(kind, name string, attributes []*tfprotov6.S
 	return all
 }
 
-func (c *Configuration) named(kind, name string) []block {
+func (c *Configuration) blocksNamed(kind, name string) []block {
 	return slices.DeleteFunc(slices.Clone(c.blocks), func(b block) bool { return b.kind != kind || b.name != name })
 }
 
-// search looks at the expression of one argument.
+// search holds the state of the search for unknown keys in one top-level argument.
 type search struct {
 	argument string
 	locals   hcl.Attributes
-	followed []string // the local values on the way here
+	followed []string // the local values that have been followed to get here, to stop at a cycle
 }
 
-// visit returns the unknown keys in an expression.
-type visit func(search, hcl.Expression) []Key
+// keyFinder returns the unknown keys in an expression.
+type keyFinder func(search, hcl.Expression) []Key
 
+// inAttribute returns the unknown keys in e, which is the value of the attribute a at the given path.
 func (s search) inAttribute(e hcl.Expression, path string, a *tfprotov6.SchemaAttribute) []Key {
 	if a.NestedType == nil {
 		return nil
@@ -68,19 +74,20 @@ func (s search) inAttribute(e hcl.Expression, path string, a *tfprotov6.SchemaAt
 	})
 }
 
-func (s search) inObject(e hcl.Expression, path string, of *tfprotov6.SchemaObject) (all []Key) {
+// inObject returns the unknown keys in the object literal e, and in the objects nested in it.
+func (s search) inObject(e hcl.Expression, path string, schema *tfprotov6.SchemaObject) (all []Key) {
 	var valid []string
-	for _, a := range of.Attributes {
+	for _, a := range schema.Attributes {
 		valid = append(valid, a.Name)
 	}
 
-	pairs, _ := hcl.ExprMap(e) // any other expression has none
+	pairs, _ := hcl.ExprMap(e) // empty unless e is an object literal
 	for _, pair := range pairs {
-		name, at := constant(pair.Key), pair.Key.Range()
+		name, at := constantString(pair.Key), pair.Key.Range()
 		switch n := slices.Index(valid, name); {
-		case name == "", name == "//": // it is computed, or a comment in JSON
+		case name == "", name == "//": // a computed key, or a comment in a JSON file
 		case n >= 0:
-			all = append(all, s.inAttribute(pair.Value, path+"."+name, of.Attributes[n])...)
+			all = append(all, s.inAttribute(pair.Value, path+"."+name, schema.Attributes[n])...)
 		default:
 			where := fmt.Sprintf("%s:%d", filepath.ToSlash(at.Filename), at.Start.Line)
 			all = append(all, Key{Argument: s.argument, In: path, Name: name, Valid: valid, Where: where})
@@ -89,8 +96,8 @@ func (s search) inObject(e hcl.Expression, path string, of *tfprotov6.SchemaObje
 	return all
 }
 
-// eachResult visits the expressions whose keys may all end up in the value of e.
-func (s search) eachResult(e hcl.Expression, then visit) (all []Key) {
+// eachResult calls find for each expression whose keys may end up in the value of e, such as both branches of a conditional, and collects the results.
+func (s search) eachResult(e hcl.Expression, find keyFinder) (all []Key) {
 	var parts []hclsyntax.Expression
 	switch e := e.(type) {
 	case *hclsyntax.ParenthesesExpr:
@@ -102,19 +109,19 @@ func (s search) eachResult(e hcl.Expression, then visit) (all []Key) {
 			parts = e.Args
 		}
 	case *hclsyntax.ScopeTraversalExpr:
-		return s.inLocal(e.Traversal, then)
+		return s.inLocal(e.Traversal, find)
 	default:
-		return then(s, e)
+		return find(s, e)
 	}
 
 	for _, part := range parts {
-		all = append(all, s.eachResult(part, then)...)
+		all = append(all, s.eachResult(part, find)...)
 	}
 	return all
 }
 
-// inLocal follows a reference such as local.rollout.
-func (s search) inLocal(reference hcl.Traversal, then visit) []Key {
+// inLocal continues eachResult in the definition of a local value, such as local.rollout. It ignores all other references.
+func (s search) inLocal(reference hcl.Traversal, find keyFinder) []Key {
 	if len(reference) != 2 || reference.RootName() != "local" {
 		return nil
 	}
@@ -124,7 +131,7 @@ func (s search) inLocal(reference hcl.Traversal, then visit) []Key {
 	}
 
 	s.followed = append(slices.Clip(s.followed), step.Name)
-	return s.eachResult(s.locals[step.Name].Expr, then)
+	return s.eachResult(s.locals[step.Name].Expr, find)
 }
 
 // element is an element of a map or a list.
@@ -133,16 +140,17 @@ type element struct {
 	value hcl.Expression
 }
 
+// elementsOf returns the elements of a map or list literal. For a for expression, it returns the expression that produces each element.
 func elementsOf(e hcl.Expression) (all []element) {
 	const computed = "[…]"
 	if loop, is := e.(*hclsyntax.ForExpr); is && !loop.Group {
 		return []element{{computed, loop.ValExpr}}
 	}
 
-	pairs, _ := hcl.ExprMap(e) // a list has none, and a map has no items
+	pairs, _ := hcl.ExprMap(e) // at most one of pairs and items is non-empty
 	for _, pair := range pairs {
 		index := computed
-		if key := constant(pair.Key); key != "" {
+		if key := constantString(pair.Key); key != "" {
 			index = fmt.Sprintf("[%q]", key)
 		}
 		all = append(all, element{index, pair.Value})
