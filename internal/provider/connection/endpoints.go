@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// TakeEndpoints claims the endpoints of an App. If another App has claimed one of them, TakeEndpoints returns that App and the endpoint.
+// TakeEndpoints records the endpoints that an App plans to use, such as "tcp://203.0.113.7:80", to detect conflicts within one Terraform configuration. If
+// another App has already claimed one of them, it returns the name of that App and the endpoint. Otherwise both results are empty.
 func (c *Claims) TakeEndpoints(app string, endpoints []string) (rival, endpoint string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -13,10 +14,11 @@ func (c *Claims) TakeEndpoints(app string, endpoints []string) (rival, endpoint 
 		c.endpoints = map[string][]string{}
 	}
 	c.endpoints[app] = endpoints
+
 	for _, name := range slices.Sorted(maps.Keys(c.endpoints)) {
-		for _, one := range endpoints {
-			if name != app && slices.Contains(c.endpoints[name], one) {
-				return name, one
+		for _, wanted := range endpoints {
+			if name != app && slices.Contains(c.endpoints[name], wanted) {
+				return name, wanted
 			}
 		}
 	}

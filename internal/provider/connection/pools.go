@@ -11,23 +11,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
-// FullPools returns a warning for each pool of an App that is nearly full. A run reads each pool once, and warns once.
+// FullPools returns a warning for each nearly full storage pool that an App's instances use. Many Apps share a pool, so each pool is checked only once per
+// Connection.
 func (c *Connection) FullPools(ctx context.Context, a inventory.App) (diags diag.Diagnostics) {
 	for _, i := range a.Instances() {
 		node := ""
-		if len(a.Nodes) > 0 {
+		if len(a.Nodes) > 0 { // the server is a cluster
 			node = i.Node
 		}
 
-		for _, at := range restore.PoolsOf(i.Devices, node) {
-			if _, isKnown := c.gauged.LoadOrStore(at, true); isKnown || i.Unreachable() {
+		for _, pool := range restore.PoolsOf(i.Devices, node) {
+			if _, alreadyChecked := c.gauged.LoadOrStore(pool, true); alreadyChecked || i.Unreachable() {
 				continue
 			}
-			g, err := restore.ReadPoolUsage(ctx, c.Client, at)
-			if err != nil || g.Percent() < restore.FullPercent { // a restricted client may not read it
+			usage, err := restore.ReadPoolUsage(ctx, c.Client, pool)
+			if err != nil || usage.Percent() < restore.FullPercent { // a restricted client may not be allowed to read the usage
 				continue
 			}
-			diags.AddWarning("Pool is nearly full", sentence.Of(errors.New(g.Describe(ctx, c.Client)))+
+			diags.AddWarning("Pool is nearly full", sentence.Of(errors.New(usage.Describe(ctx, c.Client)))+
 				" An update needs room for its image and its restore point. Enlarge the pool, delete volumes, or lower rollout.keep_snapshots.")
 		}
 	}
