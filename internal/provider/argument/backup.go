@@ -17,6 +17,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 )
 
+// This file defines and reads the argument "backup" of a workload, and defines two related computed attributes. A drill is a trial restore of the latest
+// backup. It runs in a sandbox, which is a temporary, isolated copy of the workload.
+
 type backupModel struct {
 	To         types.String `tfsdk:"to"`
 	Restore    types.String `tfsdk:"restore"`
@@ -91,17 +94,18 @@ func SandboxAttribute() schema.Attribute {
 		"that a killed apply has left. Null for none."}
 }
 
-// Backup reads the argument "backup".
+// Backup reads and validates the argument "backup". It returns the zero Policy if the argument is null or unknown.
 func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Policy) {
 	var m backupModel
 	at := path.Root("backup")
 	if !r.Given("backup", object) || !r.Fields(ctx, at, object, &m) {
 		return p
 	}
+
 	p.To = r.Text("backup", m.To)
 	p.Restore = r.Text("backup", m.Restore)
 	p.From = r.Text("backup", m.From)
-	if project, name, is := strings.Cut(p.To, "/"); is {
+	if project, name, hasProject := strings.Cut(p.To, "/"); hasProject { // an id is "<project>/<name>"
 		p.Project, p.To = project, name
 	}
 	if Written(m.To) && app.CheckName(p.To) != nil {
@@ -110,17 +114,19 @@ func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Po
 	if Written(m.From) && (app.CheckName(p.From) != nil || m.Restore.IsNull()) {
 		r.Refuse(at.AtName("from"), "Invalid backup", "from needs the name of a stack, an App or an instance, and the argument restore.")
 	}
+
 	p.MaxPause, p.DrillEvery = r.Duration("backup", m.MaxPause, 0), ParseInterval(r.Text("backup", m.DrillEvery))
 	if Written(m.DrillEvery) && p.DrillEvery <= 0 {
 		r.Refuse(at.AtName("drill_every"), "Invalid backup", `%s is not an interval such as "30d" or "12h".`, m.DrillEvery)
 	}
+
 	p.AcceptDamage = r.Text("backup", m.AcceptDamage)
 	p.Unpinned = !r.Bool("backup", m.PinImages, true)
-	r.readScope(m, &p)
+	r.readBackupScope(m, &p)
 	return p
 }
 
-// ParseInterval reads a duration or a number of days. It returns 0 for any other text.
+// ParseInterval parses a Go duration such as "12h", or a number of days such as "30d". It returns 0 for any other text.
 func ParseInterval(text string) time.Duration {
 	if digits, is := strings.CutSuffix(text, "d"); is {
 		if days, err := strconv.ParseUint(digits, 10, 15); err == nil {

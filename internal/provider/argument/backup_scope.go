@@ -12,38 +12,44 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 )
 
-// readScope reads the lists of the argument "backup". Package recovery compares them with the volumes and the mounts.
-func (r *Reader) readScope(m backupModel, p *recovery.Policy) {
+// This file reads the fields of the argument "backup" that determine what is backed up, and to which additional repositories.
+
+// readBackupScope reads also_to, folders, drill_sees, exclude and exclude_caches into p. It checks only their form; package recovery later compares them
+// with the workload's volumes and mounts.
+func (r *Reader) readBackupScope(m backupModel, p *recovery.Policy) {
 	for _, id := range r.backupList("also_to", m.AlsoTo) {
 		name := id
-		if project, rest, is := strings.Cut(id, "/"); is {
+		if project, rest, is := strings.Cut(id, "/"); is { // an id is "<project>/<name>"
 			name = rest
 			p.AlsoIn = append(p.AlsoIn, project)
 		}
 		if app.CheckName(name) != nil || name == p.To || slices.Contains(p.AlsoTo, name) {
-			r.refuseBackup("also_to", "%q is not the id of a homelabops_backup, or is named twice.", id)
+			r.rejectBackupField("also_to", "%q is not the id of a homelabops_backup, or is named twice.", id)
 		}
 		p.AlsoTo = append(p.AlsoTo, name)
 	}
+
 	p.Folders = r.backupFolders("folders", m.Folders)
 	p.DrillSees = r.backupFolders("drill_sees", m.DrillSees)
 	if len(p.DrillSees) > 0 && m.DrillEvery.IsNull() {
-		r.refuseBackup("drill_sees", "drill_sees needs the argument drill_every.")
+		r.rejectBackupField("drill_sees", "drill_sees needs the argument drill_every.")
 	}
+
 	p.ExcludeCaches = r.Bool("backup", m.ExcludeCaches, false)
 	for _, entry := range r.backupList("exclude", m.Exclude) {
 		if _, err := gopath.Match(entry, ""); err != nil || slices.Contains(strings.Split(entry, "/"), "..") {
-			r.refuseBackup("exclude", `%q is not a volume or a pattern, such as "cache" or "data/thumbs/**".`, entry)
+			r.rejectBackupField("exclude", `%q is not a volume or a pattern, such as "cache" or "data/thumbs/**".`, entry)
 		}
 		p.Exclude = append(p.Exclude, gopath.Clean(entry))
 	}
 }
 
-func (r *Reader) refuseBackup(name, format string, args ...any) {
+// rejectBackupField records a validation error for the field of "backup" with the given name.
+func (r *Reader) rejectBackupField(name, format string, args ...any) {
 	r.Refuse(path.Root("backup").AtName(name), "Invalid backup", format, args...)
 }
 
-// backupList returns the entries of a list that are known.
+// backupList reads the list field of "backup" with the given name. It skips unknown entries, and rejects empty and multi-line entries.
 func (r *Reader) backupList(name string, list types.List) (entries []string) {
 	if list.IsUnknown() {
 		r.NotKnown("backup")
@@ -53,7 +59,7 @@ func (r *Reader) backupList(name string, list types.List) (entries []string) {
 		switch text := r.Text("backup", value); {
 		case value.IsUnknown():
 		case text == "" || strings.ContainsAny(text, "\r\n\x00"):
-			r.refuseBackup(name, "%s has an entry that is empty, or has a line break.", name)
+			r.rejectBackupField(name, "%s has an entry that is empty, or has a line break.", name)
 		default:
 			entries = append(entries, text)
 		}
@@ -61,6 +67,7 @@ func (r *Reader) backupList(name string, list types.List) (entries []string) {
 	return entries
 }
 
+// backupFolders is like backupList for a list of absolute paths and network shares. It cleans the paths, and rejects entries that contain each other.
 func (r *Reader) backupFolders(name string, list types.List) (folders []string) {
 	for _, entry := range r.backupList(name, list) {
 		folder := gopath.Clean(entry)
@@ -68,9 +75,9 @@ func (r *Reader) backupFolders(name string, list types.List) (folders []string) 
 		hasRoot := gopath.IsAbs(folder) || strings.Contains(entry, ":/")
 		switch {
 		case !hasRoot || folder == "/":
-			r.refuseBackup(name, `%q is not a folder of the server, such as "/srv/photos", or a share, such as "nas:/photos".`, entry)
+			r.rejectBackupField(name, `%q is not a folder of the server, such as "/srv/photos", or a share, such as "nas:/photos".`, entry)
 		case slices.ContainsFunc(folders, overlaps):
-			r.refuseBackup(name, "%q overlaps with another entry of %s. Keep only the outer folder.", entry, name)
+			r.rejectBackupField(name, "%q overlaps with another entry of %s. Keep only the outer folder.", entry, name)
 		}
 		folders = append(folders, folder)
 	}

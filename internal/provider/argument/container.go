@@ -14,7 +14,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// eachText calls visit for each known element of a list of strings.
+// This file reads the arguments that correspond to Docker's container options: command, args, extra_hosts, tmpfs and shm_size.
+
+// eachText calls visit for each known element of a list of strings. A null element is a validation error.
 func (r *Reader) eachText(argument string, l types.List, visit func(at path.Path, text string)) {
 	if l.IsUnknown() {
 		r.NotKnown(argument)
@@ -50,7 +52,7 @@ func (r *Reader) Words(argument string, l types.List) []string {
 
 var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,252})$`)
 
-// Hosts reads the argument "extra_hosts".
+// Hosts reads the argument "extra_hosts". Each entry is NAME:ADDRESS or NAME=ADDRESS, and the address may be in square brackets.
 func (r *Reader) Hosts(l types.List) []renderer.Host {
 	var all []renderer.Host
 	r.eachText("extra_hosts", l, func(at path.Path, text string) {
@@ -61,7 +63,10 @@ func (r *Reader) Hosts(l types.List) []renderer.Host {
 		if strings.HasPrefix(address, "[") && strings.HasSuffix(address, "]") {
 			address = address[1 : len(address)-1]
 		}
-		if ip, err := netip.ParseAddr(address); !hostName.MatchString(name) || (address != renderer.HostGateway && (err != nil || ip.Zone() != "")) {
+
+		ip, err := netip.ParseAddr(address)
+		isValidAddress := address == renderer.HostGateway || (err == nil && ip.Zone() == "")
+		if !hostName.MatchString(name) || !isValidAddress {
 			r.Refuse(at, "Invalid host", "%q is not a host name with an address. "+
 				"Write \"nas:192.0.2.7\", \"nas:2001:db8::7\" or \"server:host-gateway\".", text)
 			return
@@ -88,48 +93,52 @@ func parseMemory(text string) int64 {
 
 var tmpfsOption = regexp.MustCompile(`^(mode=[0-7]{3,4}|[ug]id=[0-9]{1,9})$`)
 
-// Tmpfs reads the arguments "tmpfs" and "shm_size". It refuses a path that a volume or a disk of the App already has.
+// Tmpfs reads the arguments "tmpfs" and "shm_size" into a list of tmpfs mounts. It rejects a path at which the App already mounts a volume, a disk device
+// or another tmpfs.
 func (r *Reader) Tmpfs(l types.List, shm types.String, a renderer.App) []renderer.Tmpfs {
-	taken := map[string]string{}
+	mountedBy := map[string]string{} // for each path in use, what is mounted there, as the subject of an error message
 	for _, v := range a.Volumes {
-		taken[v.Path] = "The volume " + v.Name
+		mountedBy[v.Path] = "The volume " + v.Name
 	}
 	for name, device := range a.Devices {
 		if device["type"] == "disk" {
-			taken[device["path"]] = "The device " + name
+			mountedBy[device["path"]] = "The device " + name
 		}
 	}
+
 	var all []renderer.Tmpfs
-	add := func(at path.Path, t renderer.Tmpfs, by string) {
+	add := func(at path.Path, t renderer.Tmpfs, description string) {
 		name := t.DeviceName()
 		switch {
 		case a.VM:
 			r.Refuse(at, "Invalid tmpfs", "Incus can't mount a tmpfs in a virtual machine. Mount it with cloud-init instead.")
-		case taken[t.Path] != "":
-			r.Refuse(at, "Invalid tmpfs", "%s already mounts %s. Remove one of the two.", taken[t.Path], t.Path)
+		case mountedBy[t.Path] != "":
+			r.Refuse(at, "Invalid tmpfs", "%s already mounts %s. Remove one of the two.", mountedBy[t.Path], t.Path)
 		case a.Devices[name] != nil || slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return v.Name == name }):
 			r.Refuse(at, "Duplicate device", "The tmpfs at %s needs the device name %s. Rename the device or volume of that name.", t.Path, name)
 		}
-		taken[t.Path], all = by, append(all, t)
+		mountedBy[t.Path], all = description, append(all, t)
 	}
+
 	if text := r.Text("shm_size", shm); Written(shm) {
-		add(path.Root("shm_size"), renderer.Tmpfs{Path: renderer.SharedMemoryPath, Size: r.memory(path.Root("shm_size"), text)}, "shm_size")
+		add(path.Root("shm_size"), renderer.Tmpfs{Path: renderer.SharedMemoryPath, Size: r.readMemorySize(path.Root("shm_size"), text)}, "shm_size")
 	}
-	r.eachText("tmpfs", l, func(at path.Path, text string) { add(at, r.tmpfs(at, text), "Another entry of tmpfs") })
+	r.eachText("tmpfs", l, func(at path.Path, text string) { add(at, r.parseTmpfs(at, text), "Another entry of tmpfs") })
 	return all
 }
 
-// tmpfs parses "PATH" or "PATH:OPTION,OPTION".
-func (r *Reader) tmpfs(at path.Path, text string) renderer.Tmpfs {
+// parseTmpfs parses an entry of the argument "tmpfs", which is "PATH" or "PATH:OPTION,OPTION".
+func (r *Reader) parseTmpfs(at path.Path, text string) renderer.Tmpfs {
 	folder, options, _ := strings.Cut(text, ":")
 	t := renderer.Tmpfs{Path: strings.TrimSuffix(folder, "/"), Options: map[string]string{}}
 	if err := renderer.CheckPath(t.Path); err != nil && t.Path != renderer.SharedMemoryPath {
 		r.Refuse(at, "Invalid tmpfs", "%q is not valid: %s.", text, err)
 	}
+
 	for option := range strings.SplitSeq(options, ",") {
 		switch name, value, _ := strings.Cut(option, "="); {
 		case name == "size":
-			t.Size = r.memory(at, value)
+			t.Size = r.readMemorySize(at, value)
 		case tmpfsOption.MatchString(option):
 			t.Options[name] = value
 		case !slices.Contains([]string{"", "rw", "exec"}, option):
@@ -140,7 +149,8 @@ func (r *Reader) tmpfs(at path.Path, text string) renderer.Tmpfs {
 	return t
 }
 
-func (r *Reader) memory(at path.Path, text string) int64 {
+// readMemorySize is like parseMemory, but also records a validation error if the text is invalid.
+func (r *Reader) readMemorySize(at path.Path, text string) int64 {
 	size := parseMemory(text)
 	if size == 0 {
 		r.Refuse(at, "Invalid size", "%q is not a valid size. Use a size such as \"256m\" or \"1GiB\".", text)

@@ -8,13 +8,15 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 )
 
-// Edits names the arguments in which a configuration differs from a state, such as "image" or "environment.TZ". It has no values.
+// This file finds out which arguments the user has edited, for the one-line summary that a plan shows.
+
+// Edits lists the arguments in which a configuration differs from the state, such as "image" or "environment.TZ". It holds only names, never values.
 type Edits struct {
 	Names   []string
-	Unknown bool // only the apply knows all names
+	Unknown bool // some values are known only during the apply, so Names may be incomplete
 }
 
-// EditsOf compares a configuration with a state, which is null for a new resource.
+// EditsOf compares a configuration with the prior state. A new resource, whose state is null, has no edits.
 func EditsOf(config tfsdk.Config, state tftypes.Value) (e Edits) {
 	if state.IsNull() {
 		return e
@@ -24,7 +26,7 @@ func EditsOf(config tfsdk.Config, state tftypes.Value) (e Edits) {
 	prior, _ := partsOf(state)
 	for name, a := range config.Schema.GetAttributes() {
 		switch value := written[name]; {
-		case a.IsWriteOnly(), a.IsComputed() && value.IsNull():
+		case a.IsWriteOnly(), a.IsComputed() && value.IsNull(): // not stored in the state, or not set by the user
 		case !value.IsFullyKnown():
 			e.Unknown = true
 		case differ(prior[name], value):
@@ -35,20 +37,21 @@ func EditsOf(config tfsdk.Config, state tftypes.Value) (e Edits) {
 	return e
 }
 
-// editedParts names the keys of a map, and the fields of an object that is neither new nor removed.
+// editedParts returns the names of the changed keys or fields of an argument, such as "environment.TZ". It returns just the argument's name if the
+// argument is neither a map nor an object, or is an object that was added or removed as a whole.
 func editedParts(name string, before, after tftypes.Value) (names []string) {
-	was, hadParts := partsOf(before)
-	is, hasParts := partsOf(after)
+	oldParts, hadParts := partsOf(before)
+	newParts, hasParts := partsOf(after)
 	if !hadParts || !hasParts {
 		return []string{name}
 	}
 
 	both := map[string]tftypes.Value{}
-	maps.Copy(both, was)
-	maps.Copy(both, is)
+	maps.Copy(both, oldParts)
+	maps.Copy(both, newParts)
 	for key := range both {
 		switch {
-		case !differ(was[key], is[key]):
+		case !differ(oldParts[key], newParts[key]):
 		case name == "files":
 			names = append(names, "file "+key)
 		default:
@@ -61,7 +64,8 @@ func editedParts(name string, before, after tftypes.Value) (names []string) {
 	return names
 }
 
-// partsOf returns the elements of a map, or the fields of an object that is not null.
+// partsOf returns the elements of a map or the fields of an object. ok is false for any other value. A null map counts as an empty map, but a null object
+// has no parts.
 func partsOf(value tftypes.Value) (parts map[string]tftypes.Value, ok bool) {
 	if value.IsNull() {
 		return nil, value.Type().Is(tftypes.Map{})
@@ -70,7 +74,7 @@ func partsOf(value tftypes.Value) (parts map[string]tftypes.Value, ok bool) {
 	return parts, err == nil
 }
 
-// differ takes a missing value for null.
+// differ reports whether two values are different. The zero Value, which results from a missing map key, counts as null.
 func differ(a, b tftypes.Value) bool {
 	if a.IsNull() || b.IsNull() {
 		return a.IsNull() != b.IsNull()

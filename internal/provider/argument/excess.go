@@ -7,87 +7,100 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 )
 
-// Sizes of all arguments of a resource together, in bytes.
+// This file checks a resource's arguments against the size limits of Linux, Incus and the plugin framework. It works on raw protocol values, so that it
+// can run before the framework reads them.
+
+// Thresholds for the encoded size of all arguments of a resource together, in bytes.
 const (
-	// MaxResourceSize is a third of the 256 MiB that a message of the plugin protocol may have. A plan or an apply sends three copies.
+	// MaxResourceSize is the largest allowed size. A message of the plugin protocol is limited to 256 MiB, and a plan or an apply sends three copies of
+	// the arguments.
 	MaxResourceSize = 85 << 20
-	// SmallResourceSize is a size below which no limit can be exceeded.
+	// SmallResourceSize is the size below which a resource can't exceed any limit, and so needs no check.
 	SmallResourceSize = maxVariable
 )
 
 const (
-	// maxSettings is the room for the user's settings: the 1 MiB that Incus 7.0 accepts in an update, less the provider's own keys.
+	// maxSettings limits the arguments "environment" and "config" together, in bytes. It is the 1 MiB that Incus 7.0 accepts in an update of an instance,
+	// minus room for the provider's own keys.
 	maxSettings = 950 << 10
-	// maxVariable is Linux's limit for NAME=value (MAX_ARG_STRLEN, without the final NUL).
+	// maxVariable is Linux's limit for one environment variable, written as NAME=value (MAX_ARG_STRLEN, without the final NUL).
 	maxVariable = 128<<10 - 1
-	// maxFiles keeps a plan within minutes. The plugin framework (1.19) copies the whole map for each of its entries.
+	// maxFiles limits the number of files, so that a plan finishes within minutes. The plugin framework (1.19) copies the whole map for each of its
+	// entries.
 	maxFiles = 20_000
 )
 
-// Excess is an argument that is beyond a limit.
+// Excess describes an exceeded limit: the name of the argument to blame, and the message for the user.
 type Excess struct{ Argument, Detail string }
 
 // FindExcess returns the first limit that a resource's arguments exceed, or nil. Sizes up to those in the prior state are allowed, so
 // that existing resources keep working. Unknown values count as empty.
 func FindExcess(config, prior map[string]tftypes.Value) *Excess {
-	is, was := measure(config), measure(prior)
+	current, previous := measure(config), measure(prior)
 	switch {
-	case is.variable.size > max(maxVariable, was.variable.size):
-		return &Excess{is.variable.argument, fmt.Sprintf("The variable %.64s has %d bytes with its name, but Linux allows at most %d. Use a file instead.",
-			is.variableName, is.variable.size, maxVariable)}
-	case is.settings.size > max(maxSettings, was.settings.size):
-		return &Excess{is.settings.argument, fmt.Sprintf("environment and config have %d KiB together, but the limit is %d KiB. "+
-			"Incus can't update a larger instance. Move some of the values to files.", (is.settings.size+1023)>>10, maxSettings>>10)}
-	case is.files.size > max(maxFiles, was.files.size):
-		return &Excess{is.files.argument, fmt.Sprintf("An instance would get %d files, but the limit is %d. Put the files into the image or on a volume.",
-			is.files.size, maxFiles)}
+	case current.variable.size > max(maxVariable, previous.variable.size):
+		return &Excess{current.variable.argument, fmt.Sprintf("The variable %.64s has %d bytes with its name, but Linux allows at most %d. Use a file instead.",
+			current.variableName, current.variable.size, maxVariable)}
+	case current.settings.size > max(maxSettings, previous.settings.size):
+		return &Excess{current.settings.argument, fmt.Sprintf("environment and config have %d KiB together, but the limit is %d KiB. "+
+			"Incus can't update a larger instance. Move some of the values to files.", (current.settings.size+1023)>>10, maxSettings>>10)}
+	case current.files.size > max(maxFiles, previous.files.size):
+		return &Excess{current.files.argument, fmt.Sprintf("An instance would get %d files, but the limit is %d. Put the files into the image or on a volume.",
+			current.files.size, maxFiles)}
 	}
 	return nil
 }
 
-// extent is a size, and the argument that contributes most to it.
-type extent struct {
-	size, largest int
-	argument      string
+// usage is a total size to which several arguments contribute.
+type usage struct {
+	size     int
+	largest  int    // the largest single contribution
+	argument string // the argument that made the largest contribution
 }
 
-func (e *extent) add(argument string, size int) {
+func (e *usage) add(argument string, size int) {
 	e.size += size
 	if size > e.largest {
 		e.largest, e.argument = size, argument
 	}
 }
 
-// extents has the sizes of the largest replica.
-type extents struct {
-	variable, settings, files extent
-	variableName              string
+// resourceUsage holds the sizes that are compared with maxVariable, maxSettings and maxFiles.
+type resourceUsage struct {
+	variable, settings, files usage
+	variableName              string // the name of the largest environment variable
 }
 
-func measure(resource map[string]tftypes.Value) extents {
-	var e extents
-	variables := func(argument string, environment tftypes.Value) int {
+// measure returns the sizes for the largest replica of a resource: its common arguments plus the largest of its per-replica overrides.
+func measure(resource map[string]tftypes.Value) resourceUsage {
+	var e resourceUsage
+
+	// measureEnvironment records the largest variable in e, and returns the size of all variables.
+	measureEnvironment := func(argument string, environment tftypes.Value) int {
 		for name, value := range entriesOf(environment) {
 			if size := len(name) + len("=") + len(textOf(value)); size > e.variable.size {
-				e.variable, e.variableName = extent{size: size, argument: argument}, name
+				e.variable, e.variableName = usage{size: size, argument: argument}, name
 			}
 		}
 		return settingsSize("environment.", environment)
 	}
-	e.settings.add("environment", variables("environment", resource["environment"]))
+
+	e.settings.add("environment", measureEnvironment("environment", resource["environment"]))
 	e.settings.add("config", settingsSize("", resource["config"]))
 	e.files.add("files", len(entriesOf(resource["files"])))
+
 	settings, files := 0, 0
 	for _, override := range entriesOf(resource["overrides"]) {
 		own := entriesOf(override)
-		settings, files = max(settings, variables("overrides", own["environment"])), max(files, len(entriesOf(own["files"])))
+		settings = max(settings, measureEnvironment("overrides", own["environment"]))
+		files = max(files, len(entriesOf(own["files"])))
 	}
 	e.settings.add("overrides", settings)
 	e.files.add("overrides", files)
 	return e
 }
 
-// settingsSize returns the size of a map of strings in a request to Incus, where each key has a prefix.
+// settingsSize returns the size of a map of strings in a JSON request to Incus, in which prefix is put before each key.
 func settingsSize(prefix string, settings tftypes.Value) int {
 	size := 0
 	for key, value := range entriesOf(settings) {
@@ -97,7 +110,7 @@ func settingsSize(prefix string, settings tftypes.Value) int {
 	return size
 }
 
-// entriesOf returns the entries of a known map or object; nil for any other value.
+// entriesOf returns the entries of a known map or object, and nil for any other value.
 func entriesOf(v tftypes.Value) map[string]tftypes.Value {
 	var entries map[string]tftypes.Value
 	if v.Type() == nil || v.As(&entries) != nil {
@@ -106,7 +119,7 @@ func entriesOf(v tftypes.Value) map[string]tftypes.Value {
 	return entries
 }
 
-// textOf returns a known string; "" for any other value.
+// textOf returns the value of a known string, and "" for any other value.
 func textOf(v tftypes.Value) string {
 	var text string
 	if v.As(&text) != nil {

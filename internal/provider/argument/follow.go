@@ -11,6 +11,9 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 )
 
+// This file defines the arguments for following an image tag. With follow_tag, a plan updates the workload when its tag points to a new build of the
+// image.
+
 // FollowAttributes returns the schema of the argument "follow_tag" and of the attributes that belong to it.
 func FollowAttributes() map[string]schema.Attribute {
 	return map[string]schema.Attribute{
@@ -43,8 +46,9 @@ func MinAgeAttribute() schema.Attribute {
 	}
 }
 
-// MinAge reads the argument "min_age". follows is the value of the argument that turns following on, and name is its name.
-func (r *Reader) MinAge(v types.String, name string, follows types.Bool) time.Duration {
+// MinAge reads the argument "min_age", which is how old a new build must be before the workload is updated to it. min_age only has an effect together with
+// the argument that turns on tag following, whose name and value are switchName and switchValue.
+func (r *Reader) MinAge(v types.String, switchName string, switchValue types.Bool) time.Duration {
 	text := r.Text("min_age", v)
 	if v.IsNull() || v.IsUnknown() {
 		return 0
@@ -52,14 +56,16 @@ func (r *Reader) MinAge(v types.String, name string, follows types.Bool) time.Du
 
 	age := ParseInterval(text)
 	_, err := time.ParseDuration(text)
+	// ParseInterval also returns 0 for invalid text, so an age of zero has to be recognized separately.
 	isZero := text == "0d" || (err == nil && age == 0)
 	if age <= 0 && !isZero {
 		r.Refuse(path.Root("min_age"), "Invalid duration", `%q is not an age such as "72h" or "3d".`, text)
 	}
-	if follows.IsNull() {
-		r.Refuse(path.Root("min_age"), "Argument has no effect", "min_age needs %s = true. Set that, or remove it.", name)
-	} else if follows.Equal(types.BoolValue(false)) {
-		r.Append(diag.NewAttributeWarningDiagnostic(path.Root("min_age"), "Argument has no effect", "min_age needs "+name+" = true."))
+
+	if switchValue.IsNull() {
+		r.Refuse(path.Root("min_age"), "Argument has no effect", "min_age needs %s = true. Set that, or remove it.", switchName)
+	} else if switchValue.Equal(types.BoolValue(false)) {
+		r.Append(diag.NewAttributeWarningDiagnostic(path.Root("min_age"), "Argument has no effect", "min_age needs "+switchName+" = true."))
 	}
 	return age
 }

@@ -15,7 +15,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-const longestStopTimeout = time.Hour
+// This file defines and reads the arguments that control when instances restart and stop: restart, on_unhealthy, running and stop_timeout.
+
+const maxStopTimeout = time.Hour
 
 // RestartAttribute returns the schema of the argument "restart".
 func RestartAttribute() schema.Attribute {
@@ -25,19 +27,20 @@ func RestartAttribute() schema.Attribute {
 	}
 }
 
-// OnUnhealthyAttribute returns the schema of the argument "on_unhealthy". Its description ends with "Defaults to <standard>."
-func OnUnhealthyAttribute(standard string) schema.Attribute {
+// OnUnhealthyAttribute returns the schema of the argument "on_unhealthy". defaultText describes the default value in the documentation.
+func OnUnhealthyAttribute(defaultText string) schema.Attribute {
 	return schema.StringAttribute{
 		Optional: true, Validators: []validator.String{stringvalidator.OneOf(compose.RestartUnhealthy, compose.KeepUnhealthy)},
 		MarkdownDescription: "`restart` to [restart an instance that falls sick](../guides/health.md#restart-a-sick-service), or `ignore`. " +
-			"Defaults to " + standard + ".",
+			"Defaults to " + defaultText + ".",
 	}
 }
 
-// Watch reads what an App or an instance says about its checks between two applies. The other arguments are as they were read.
-func (r *Reader) Watch(onUnhealthy types.String, health types.Object, checks plan.HealthChecks, l renderer.Lifecycle) plan.Watch {
+// Watch reads the settings for the health checks that keep running between applies: their interval, and whether an unhealthy instance is restarted. checks
+// and lifecycle are the results of Reader.Health and Reader.Lifecycle.
+func (r *Reader) Watch(onUnhealthy types.String, health types.Object, checks plan.HealthChecks, lifecycle renderer.Lifecycle) plan.Watch {
 	w := plan.Watch{Timing: app.Timing{Interval: WrittenInterval(health, checks)}, Restarts: onUnhealthy.ValueString() == compose.RestartUnhealthy}
-	if w.Restarts && l.Restart != nil && !*l.Restart {
+	if w.Restarts && lifecycle.Restart != nil && !*lifecycle.Restart {
 		r.Refuse(path.Root("on_unhealthy"), "Conflicting arguments",
 			`on_unhealthy = "restart" needs restarts, which restart = false forbids. Remove one of the two.`)
 	}
@@ -69,8 +72,9 @@ func (r *Reader) Lifecycle(restart types.Bool, stopTimeout types.String) rendere
 	if value := r.Bool("restart", restart, true); !restart.IsNull() && !restart.IsUnknown() {
 		l.Restart = &value
 	}
+
 	timeout := r.Duration("stop_timeout", stopTimeout, 0)
-	if timeout > longestStopTimeout {
+	if timeout > maxStopTimeout {
 		r.Refuse(path.Root("stop_timeout"), "Invalid duration", "%s is too long. Set stop_timeout to at most \"1h\".", stopTimeout)
 	} else if timeout > 0 {
 		l.StopTimeout = (timeout + time.Second - 1).Truncate(time.Second)

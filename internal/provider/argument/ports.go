@@ -10,8 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// mostPorts limits the entries of "ports", each of which becomes up to two devices and six firewall chains.
-const mostPorts = 128
+// maxPorts limits the number of entries in "ports", because each entry becomes up to two Incus devices and six firewall chains.
+const maxPorts = 128
 
 // PortsAttribute returns the schema of the argument "ports".
 func PortsAttribute() schema.Attribute {
@@ -22,15 +22,17 @@ func PortsAttribute() schema.Attribute {
 	}
 }
 
-// Ports reads the argument "ports". devices are the user's own.
+// Ports reads the argument "ports". It rejects an entry whose server port is also used by an earlier entry, or by one of devices, which are the Incus
+// devices from the argument "devices".
 func (r *Reader) Ports(list types.List, devices map[string]map[string]string) []app.Published {
 	if list.IsUnknown() {
 		r.NotKnown("ports")
 	}
-	if count := len(list.Elements()); count > mostPorts {
-		r.Refuse(path.Root("ports"), "Invalid port", "ports has %d entries, and at most %d are possible. Combine them into ranges.", count, mostPorts)
+	if count := len(list.Elements()); count > maxPorts {
+		r.Refuse(path.Root("ports"), "Invalid port", "ports has %d entries, and at most %d are possible. Combine them into ranges.", count, maxPorts)
 		return nil
 	}
+
 	var all []app.Published
 	for n, element := range list.Elements() {
 		at := path.Root("ports").AtListIndex(n)
@@ -44,6 +46,7 @@ func (r *Reader) Ports(list types.List, devices map[string]map[string]string) []
 			r.Refuse(at, "Invalid port", "%s can't be published: %s. The format is [ADDRESS:]SERVER_PORT:INSTANCE_PORT[/udp].", text, err)
 			continue
 		}
+
 		if other := slices.IndexFunc(all, p.Overlaps); other >= 0 {
 			r.Refuse(at, "Invalid port", "%s and %q need the same port of the server. Remove one of the two.", text, all[other])
 			continue

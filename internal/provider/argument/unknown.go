@@ -9,10 +9,13 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 )
 
-// Unknown is a value of a configuration that is known only during the apply.
+// This file lets a plan check a configuration that contains values which are known only during the apply. It replaces those values with assumed ones, and
+// lists what it has replaced.
+
+// Unknown identifies a value in a configuration that is known only during the apply.
 type Unknown struct {
 	Argument string
-	Key      string // in a map that is the argument; empty for none
+	Key      string // the key of the unknown entry if the argument is a known map; otherwise empty
 }
 
 func (u Unknown) String() string {
@@ -22,10 +25,10 @@ func (u Unknown) String() string {
 	return fmt.Sprintf("%s[%q]", u.Argument, u.Key)
 }
 
-// Unknowns are sorted by their names.
+// Unknowns is a list of unknown values, sorted by argument and key.
 type Unknowns []Unknown
 
-// Names returns the values as messages write them.
+// Names returns the names of the values for use in messages, such as `environment["TZ"]`.
 func (all Unknowns) Names() (names []string) {
 	for _, u := range all {
 		names = append(names, u.String())
@@ -33,7 +36,7 @@ func (all Unknowns) Names() (names []string) {
 	return names
 }
 
-// In reports whether all values are in these arguments.
+// In reports whether every unknown value belongs to one of the given arguments.
 func (all Unknowns) In(arguments ...string) bool {
 	return !slices.ContainsFunc(all, func(u Unknown) bool { return !slices.Contains(arguments, u.Argument) })
 }
@@ -43,8 +46,8 @@ func (all Unknowns) Has(argument string) bool {
 	return slices.ContainsFunc(all, func(u Unknown) bool { return u.Argument == argument })
 }
 
-// Assume returns a configuration in which each unknown value is as in the state, or else is left out. It also returns these values.
-// Secrets stay unknown, because a plan needs none. So do running and timeouts.
+// Assume returns a copy of config in which each unknown value is replaced with its value in state, or is left out if state has none. It also returns the
+// list of those values. Write-only arguments stay unknown, because a plan needs no secrets, and so do "running" and "timeouts".
 func Assume(config tfsdk.Config, state tftypes.Value) (tfsdk.Config, Unknowns) {
 	var unknown Unknowns
 	written, prior := maps.Clone(entriesOf(config.Raw)), entriesOf(state)
@@ -55,13 +58,14 @@ func Assume(config tfsdk.Config, state tftypes.Value) (tfsdk.Config, Unknowns) {
 			continue
 		}
 		unknown = append(unknown, unknownIn(name, value)...)
-		written[name] = assumed(value, prior[name])
+		written[name] = assumeValue(value, prior[name])
 	}
 
 	config.Raw = tftypes.NewValue(config.Raw.Type(), written)
 	return config, unknown
 }
 
+// unknownIn lists the unknown values in an argument: the individual entries of a known map, or otherwise the argument as a whole.
 func unknownIn(argument string, value tftypes.Value) (all Unknowns) {
 	if !value.IsKnown() || !value.Type().Is(tftypes.Map{}) {
 		return Unknowns{{Argument: argument}}
@@ -76,9 +80,9 @@ func unknownIn(argument string, value tftypes.Value) (all Unknowns) {
 	return all
 }
 
-// assumed returns a value whose unknown parts come from prior, which may be the zero Value. Without one, a part is null, or left out of its
-// map or list.
-func assumed(value, prior tftypes.Value) tftypes.Value {
+// assumeValue returns value with its unknown parts replaced by the corresponding parts of prior, which may be the zero Value. A part that prior lacks
+// becomes null, or is left out of its map or list.
+func assumeValue(value, prior tftypes.Value) tftypes.Value {
 	switch ty := value.Type(); {
 	case value.IsFullyKnown():
 		return value
@@ -87,42 +91,47 @@ func assumed(value, prior tftypes.Value) tftypes.Value {
 	case !value.IsKnown():
 		return tftypes.NewValue(ty, nil)
 	case ty.Is(tftypes.Map{}), ty.Is(tftypes.Object{}):
-		return assumedEntries(value, entriesOf(prior))
+		return assumeEntries(value, entriesOf(prior))
 	}
-	return assumedElements(value, elementsOf(prior))
+	return assumeElements(value, elementsOf(prior))
 }
 
-func assumedEntries(value tftypes.Value, prior map[string]tftypes.Value) tftypes.Value {
+// assumeEntries implements assumeValue for a map or an object.
+func assumeEntries(value tftypes.Value, prior map[string]tftypes.Value) tftypes.Value {
 	all := map[string]tftypes.Value{}
 	for key, entry := range entriesOf(value) {
-		one := assumed(entry, prior[key])
-		lacking := one.IsNull() && !entry.IsKnown()
+		assumedEntry := assumeValue(entry, prior[key])
+		isMissing := assumedEntry.IsNull() && !entry.IsKnown()
 		switch {
-		case lacking && value.Type().Is(tftypes.Map{}):
-		case lacking && slices.Contains([]string{"content", "content_base64"}, key): // a file needs one
+		case isMissing && value.Type().Is(tftypes.Map{}): // leave the entry out
+		case isMissing && slices.Contains([]string{"content", "content_base64"}, key): // a file without content would be invalid
 			all[key] = tftypes.NewValue(tftypes.String, "")
 		default:
-			all[key] = one
+			all[key] = assumedEntry
 		}
 	}
 	return tftypes.NewValue(value.Type(), all)
 }
 
-func assumedElements(value tftypes.Value, prior []tftypes.Value) tftypes.Value {
+// assumeElements implements assumeValue for a list, a set or a tuple. Elements are matched with prior by position, except in a set.
+func assumeElements(value tftypes.Value, prior []tftypes.Value) tftypes.Value {
 	all := []tftypes.Value{}
 	for n, element := range elementsOf(value) {
 		var before tftypes.Value
 		if n < len(prior) && !value.Type().Is(tftypes.Set{}) {
 			before = prior[n]
 		}
-		if one := assumed(element, before); element.IsKnown() || !one.IsNull() || value.Type().Is(tftypes.Tuple{}) {
-			all = append(all, one)
+
+		assumedElement := assumeValue(element, before)
+		isMissing := !element.IsKnown() && assumedElement.IsNull()
+		if !isMissing || value.Type().Is(tftypes.Tuple{}) { // the length of a tuple is part of its type
+			all = append(all, assumedElement)
 		}
 	}
 	return tftypes.NewValue(value.Type(), all)
 }
 
-// elementsOf returns the elements of a known list, set or tuple; nil for any other value.
+// elementsOf returns the elements of a known list, set or tuple, and nil for any other value.
 func elementsOf(v tftypes.Value) []tftypes.Value {
 	var elements []tftypes.Value
 	if v.Type() == nil || v.As(&elements) != nil {

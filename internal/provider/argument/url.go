@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// URLProblem completes a sentence about an argument that is no URL of a web server. It never quotes the URL, which may be a secret.
+// URLProblem returns what is wrong with an HTTP or HTTPS URL, or "" if it is valid. The result completes a sentence that begins with the name of the
+// argument. It never quotes the URL, which may be a secret.
 func URLProblem(text string) string {
 	scheme, rest, _ := strings.Cut(strings.ToLower(text), "://")
 	if scheme != "http" && scheme != "https" {
@@ -13,9 +14,9 @@ func URLProblem(text string) string {
 	}
 
 	address, err := url.Parse(text)
-	isCutShort := err == nil && endsInPassword(address)
+	isMisparsed := err == nil && hasUnescapedPassword(address)
 	switch {
-	case isCutShort, err != nil && strings.Contains(rest, "@"):
+	case isMisparsed, err != nil && strings.Contains(rest, "@"):
 		return `is not a valid URL. In a user or a password, write # as %23, / as %2F, ? as %3F, % as %25 and a space as %20. ` +
 			`This does it for all characters: replace(urlencode(var.password), "+", "%20")`
 	case err != nil || address.Host == "":
@@ -24,8 +25,11 @@ func URLProblem(text string) string {
 	return ""
 }
 
-// endsInPassword reports whether the user and the first digits of a password were read as a host and a port. ntfy takes ?email=me@example.net.
-func endsInPassword(address *url.URL) bool {
+// hasUnescapedPassword reports whether a URL seems to have been misparsed because its password contains an unescaped "#", "/" or "?". For example,
+// "https://me:12/34@example.net" parses as the host "me" with the port 12.
+//
+// An "@" in the value of a query parameter doesn't count, because services such as ntfy accept "?email=me@example.net".
+func hasUnescapedPassword(address *url.URL) bool {
 	key, _, _ := strings.Cut(address.RawQuery, "=")
 	looksLikeLogin := address.User == nil && strings.Contains(address.Host, ":") && !strings.Contains(address.Host, ".")
 	return strings.Contains(address.Fragment, "@") || (looksLikeLogin && strings.Contains(address.EscapedPath()+key, "@"))
