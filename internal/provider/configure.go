@@ -113,7 +113,7 @@ func logRollout(ctx context.Context, message string, fields map[string]any) {
 	write(tflog.NewSubsystem(ctx, subsystem), subsystem, rollout.LogPrefix(ctx)+message, fields)
 }
 
-// maskLog is the door for a line of the log and its fields.
+// maskLog masks the secrets in a line of the log and its fields.
 func maskLog(ctx context.Context, message string, fields map[string]any) (string, map[string]any) {
 	m := mask.Of(ctx)
 	masked := map[string]any{}
