@@ -94,7 +94,9 @@ func (k risk) check(visited, rest []string, before, after tftypes.Value, warning
 	oldFields, newFields := attributesOf(before), attributesOf(after)
 	keys := rest[:1]
 	if rest[0] == "*" {
-		keys = slices.Sorted(maps.Keys(newFields))
+		keys = slices.AppendSeq(slices.Collect(maps.Keys(oldFields)), maps.Keys(newFields)) // a removed entry loses its settings too
+		slices.Sort(keys)
+		keys = slices.Compact(keys)
 	}
 	for _, key := range keys {
 		k.check(append(slices.Clip(visited), key), rest[1:], oldFields[key], newFields[key], warnings)

@@ -98,6 +98,10 @@ func TestShortPlanCutsNoRiskAmongTwentyChanges(t *testing.T) {
 		shortSays(t, s.ShortUpdate(risky), "more", "backup.to changes from", "No further backups", "rollout.keep_snapshots changes from unset to 0",
 			`overrides.web.config.security.privileged changes from unset to "true"`, "publishes tcp://0.0.0.0:8001", "closes tcp://0.0.0.0:8000")
 
+		unchecked := s.Config
+		s.MustApply(With(unchecked, "overrides", Values{"web": Values{"health": Values{"tcp": Values{"port": 80}}}}))
+		shortSays(t, s.ShortUpdate(unchecked), "overrides.web.health changes from set to unset")
+
 		o.Keep(Values{"daily": 7, "monthly": 12})
 		shortSays(t, o.ShortUpdate(With(o.Config, "keep", Values{"daily": 7})), "from { daily = 7, monthly = 12 } to { daily = 7 }", "DELETES")
 		shortSays(t, o.ShortUpdate(With(o.Config, "keep", Values{"daily": 9, "monthly": 12})), "!DELETES")
