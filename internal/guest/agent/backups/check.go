@@ -9,31 +9,40 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// checkIfDue checks the repository as Settings.Check says. A check that has failed is repeated after each run, on the same data.
+// This file verifies the repository with `restic check`, periodically or on request. The result is stored on the agent's instance, as the status of
+// the task backup.Checking.
+
+// checkIfDue runs the periodic check if Settings.Check says that it is due. A failed check is repeated after every run, on the same data.
 func (p *Process) checkIfDue(ctx context.Context, self backup.Agent) error {
-	wanted, last := p.Settings.Check, self.Task(backup.Checking)
+	config, last := p.Settings.Check, self.Task(backup.Checking)
+
+	// Allow 5% of slack. Runs vary in length, and a check that is a few minutes short of being due must not slip to the next day's run.
 	age := p.Clock.Now().Sub(last.Good)
-	recent := age >= 0 && age < wanted.Every-wanted.Every/20 // the runs take different times, which must not cost a day
-	if wanted.Every == 0 || (recent && last.Error == "") {
+	recent := age >= 0 && age < config.Every-config.Every/20
+	if config.Every == 0 || (recent && last.Error == "") {
 		return nil
 	}
+
 	if last.Error != "" {
 		return p.check(ctx, self, last.Options...)
 	}
-	if wanted.Percent == 0 {
+	if config.Percent == 0 {
 		return p.check(ctx, self)
 	}
-	parts := 100 / wanted.Percent // with a percentage, restic would choose at random, and might never read a pack
+
+	// Read the parts of the repository in rotation. Given a percentage, restic would choose packs at random, and might never read some of them.
+	parts := 100 / config.Percent
 	return p.check(ctx, self, "--read-data-subset", fmt.Sprintf("%d/%d", last.Checks%parts+1, parts))
 }
 
-// checkNow is the command `backup check`.
+// checkNow implements the command `backup check`, which reads all data in the repository.
 func (p *Process) checkNow(ctx context.Context) error {
 	p.wait = time.Minute
-	self, _, err := p.self(ctx)
+	self, _, err := p.readSelf(ctx)
 	if err != nil {
 		return err
 	}
+
 	if err := p.WithRepository(ctx, func() error { return p.check(ctx, self, "--read-data") }); err != nil {
 		return err
 	}
@@ -44,15 +53,17 @@ func (p *Process) checkNow(ctx context.Context) error {
 	return nil
 }
 
-// check records the outcome of `restic check`. It returns an error only if it has none to record.
+// check runs `restic check` and stores its result. A check that finds damage is not an error here; use failedCheck for that. check returns an error
+// if it was canceled, if the repository was locked, or if the result could not be stored.
 func (p *Process) check(ctx context.Context, self backup.Agent, options ...string) error {
 	s := self.Task(backup.Checking)
 	s.Began = p.Clock.Now().UTC()
 	s.Options = options
 	_, err := p.restic(ctx, append([]string{"check", "--quiet"}, options...)...)
-	if ctx.Err() != nil || exited(err, Locked) {
+	if ctx.Err() != nil || exitedWith(err, Locked) {
 		return err
 	}
+
 	s.Error = p.Masked(err)
 	if err == nil {
 		s.Good = s.Began
@@ -61,9 +72,9 @@ func (p *Process) check(ctx context.Context, self backup.Agent, options ...strin
 	return self.SetTask(ctx, backup.Checking, s)
 }
 
-// failedCheck returns backup.Agent.FailedCheck.
+// failedCheck reads the stored result of the last check, and returns an error if that check failed.
 func (p *Process) failedCheck(ctx context.Context) error {
-	self, _, err := p.self(context.WithoutCancel(ctx))
+	self, _, err := p.readSelf(context.WithoutCancel(ctx))
 	if err != nil {
 		return err
 	}

@@ -9,16 +9,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// A repository on the server is mounted only while a process uses it. So its disk can come late, be unmounted, and be swapped.
+// This file handles a repository that is in a folder of the server. The folder is mounted into the agent's container only while a process uses it, so
+// that its disk can be attached late, unmounted or swapped.
 
 const (
-	mountingFile = stateFolder + "/mounting" // locked by the process that mounts or unmounts the repository
-	usersFile    = stateFolder + "/users"    // locked by all that use it
+	mountLockFile = stateFolder + "/mounting" // locked by the process that is mounting or unmounting the repository
+	inUseLockFile = stateFolder + "/users"    // locked shared by each process that is using the repository
 )
 
-// WithRepository calls do while restic can find the repository.
+// WithRepository calls do while the repository is mounted. A remote repository needs no mount, so do is simply called.
 func (p *Process) WithRepository(ctx context.Context, do func() error) error {
-	release, err := p.useRepository(ctx)
+	release, err := p.acquireRepository(ctx)
 	defer release()
 	if err != nil {
 		return err
@@ -26,17 +27,19 @@ func (p *Process) WithRepository(ctx context.Context, do func() error) error {
 	return do()
 }
 
-// useRepository also returns release with an error.
-func (p *Process) useRepository(ctx context.Context) (release func(), err error) {
+// acquireRepository mounts the repository if necessary, and keeps it mounted until release is called. The caller must call release even if there is
+// an error.
+func (p *Process) acquireRepository(ctx context.Context) (release func(), err error) {
 	release = func() {}
 	if p.Settings.Folder() == "" {
 		return release, nil
 	}
-	err = p.whileLocked(ctx, mountingFile, Exclusive, func() error {
-		if err := p.unlessUsed(ctx, p.own().MountRepository); err != nil {
+
+	err = p.whileLocked(ctx, mountLockFile, Exclusive, func() error {
+		if err := p.unlessUsed(ctx, p.selfHandle().MountRepository); err != nil {
 			return fmt.Errorf("could not mount %s: %w", p.Settings.Folder(), err)
 		}
-		unlock, err := p.Machine.Lock(ctx, usersFile, Shared)
+		unlock, err := p.Machine.Lock(ctx, inUseLockFile, Shared)
 		if err != nil {
 			return err
 		}
@@ -46,6 +49,7 @@ func (p *Process) useRepository(ctx context.Context) (release func(), err error)
 		}
 		return nil
 	})
+
 	if err == nil && p.Machine.CheckMounted(backup.LocalFolder) != nil {
 		err = fmt.Errorf("%w: the server has no folder %s. Mount its disk, or create it", errNoDisk, p.Settings.Folder())
 	}
@@ -54,34 +58,37 @@ func (p *Process) useRepository(ctx context.Context) (release func(), err error)
 
 var errNoDisk = errors.New("the repository does not exist")
 
-// releaseRepository unmounts the repository, unless another process uses it. If that fails, the next use mounts it again all the same.
+// releaseRepository unmounts the repository, unless another process is using it. A failure is only logged, because the next use mounts the repository
+// again anyway.
 func (p *Process) releaseRepository(ctx context.Context) {
 	if p.Settings.Folder() == "" {
 		return
 	}
+
 	ctx = context.WithoutCancel(ctx)
-	unmount := func(ctx context.Context) error { return p.own().UnmountFolders(ctx, backup.LocalFolder) }
-	if err := p.whileLocked(ctx, mountingFile, Exclusive, func() error { return p.unlessUsed(ctx, unmount) }); err != nil {
+	unmount := func(ctx context.Context) error { return p.selfHandle().UnmountFolders(ctx, backup.LocalFolder) }
+	if err := p.whileLocked(ctx, mountLockFile, Exclusive, func() error { return p.unlessUsed(ctx, unmount) }); err != nil {
 		p.Log.Printf("could not unmount the repository: %s", err)
 	}
 }
 
+// unlessUsed calls do if no process is using the repository, and otherwise does nothing.
 func (p *Process) unlessUsed(ctx context.Context, do func(context.Context) error) error {
-	if err := p.whileLocked(ctx, usersFile, IfFree, func() error { return do(ctx) }); !errors.Is(err, ErrInUse) {
+	if err := p.whileLocked(ctx, inUseLockFile, IfFree, func() error { return do(ctx) }); !errors.Is(err, ErrInUse) {
 		return err
 	}
 	return nil
 }
 
-// own returns the agent's instance without reading it.
-func (p *Process) own() backup.Agent {
-	a := backup.Agent{Settings: p.Settings, Points: p.points}
+// selfHandle returns a backup.Agent for the agent's own instance without a request to Incus. Of the instance, only the name is set.
+func (p *Process) selfHandle() backup.Agent {
+	a := backup.Agent{Settings: p.Settings, Points: p.restoreStore}
 	a.Name = p.Settings.Instance
 	return a
 }
 
-// probe returns an error unless the repository is there, and removes its stale locks. For a folder it tries to do without restic, which takes
-// half a second to derive the key.
+// probe checks that the repository is available, and removes its stale locks. For a repository in a folder, it runs restic only if there are locks,
+// because restic takes half a second to derive the key.
 func (p *Process) probe(ctx context.Context) error {
 	if p.Settings.Folder() != "" {
 		if !p.Machine.Exists(path.Join(backup.LocalFolder, "config")) {

@@ -8,7 +8,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// A message leaves the agent as a ping, a status, the error of a command or a line of its log. All have the same Mask.
+// This file keeps secrets out of everything that leaves the agent. Pings, stored statuses, the errors of commands and log lines all pass through the
+// same mask.Mask, which replaces each secret with a placeholder.
 
 func maskOf(secrets backup.Secrets) *mask.Mask {
 	m := &mask.Mask{}
@@ -18,7 +19,7 @@ func maskOf(secrets backup.Secrets) *mask.Mask {
 	return m
 }
 
-// Masked returns the text of an error as it may leave the agent; empty for nil.
+// Masked returns the text of err with all secrets masked, or "" if err is nil.
 func (p *Process) Masked(err error) string {
 	if err == nil {
 		return ""
@@ -26,7 +27,7 @@ func (p *Process) Masked(err error) string {
 	return p.mask.Message(strings.TrimSpace(err.Error()))
 }
 
-// maskedLog passes each entry on to another log.
+// maskedLog masks the secrets in each log entry, and writes the entry to another logger.
 type maskedLog struct {
 	mask *mask.Mask
 	to   *log.Logger

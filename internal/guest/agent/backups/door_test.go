@@ -40,7 +40,7 @@ func TestAPingAndTheLogAreShortPlainAndWithoutSecrets(t *testing.T) {
 	}
 	p.Log.Print(failure)
 
-	for limit, text := range map[int]string{maxPing: pings.String(), 33 << 10: logged.String()} {
+	for limit, text := range map[int]string{maxPingBytes: pings.String(), 33 << 10: logged.String()} {
 		leaks := strings.Contains(text, "canary") || strings.Contains(text, login[8:16])
 		if len(text) > limit || leaks || !strings.HasPrefix(text, "${PASSWORD} ") {
 			t.Errorf("a message has %d bytes: %.200q", len(text), text)

@@ -8,37 +8,41 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// This file decides, without I/O, whether a backup has lost most of its data. Each backup names the one that it is compared with: the last
-// one without such a loss. So a loss shows until the data is back or the user accepts it, and whatever keep has deleted in between.
+// This file detects that an owner has lost most of its data. Each backup is compared with its baseline, which is the last backup without such a loss,
+// and it names that baseline in a restic tag. A loss therefore stays visible until the data is back or the user accepts the loss, even if the
+// retention policy deletes the backups in between. The file does no I/O.
 
-// afterTag is followed by the time of that backup in seconds since 1970, or by noBaseline. Unlike an ID, the time survives `restic rewrite`.
+// afterTag is the restic tag that names a backup's baseline. It is followed by the baseline's time in Unix seconds, or by noBaseline. The time is
+// used because, unlike the ID, it survives `restic rewrite`.
 const (
 	afterTag   = "after="
 	noBaseline = "none"
 )
 
-// baseline returns what follows afterTag in an owner's next backup. all is sorted newest first.
+// baseline returns the value of afterTag for an owner's next backup. all must be sorted newest first. origin identifies this server and project.
 func baseline(all []backup.Snapshot, owner, origin string, now time.Time) string {
-	earlier := where(all, func(s backup.Snapshot) bool { return s.Owner == owner && s.Complete && !s.Time.After(now) })
-	own := where(earlier, func(s backup.Snapshot) bool { return s.Origin == origin })
+	earlier := filter(all, func(s backup.Snapshot) bool { return s.Owner == owner && s.Complete && !s.Time.After(now) })
+	own := filter(earlier, func(s backup.Snapshot) bool { return s.Origin == origin })
 	if len(earlier) == 0 {
 		return noBaseline
 	}
 
-	last := slices.Concat(own, earlier)[0] // a new server is compared with the former one
+	// Prefer this server's own backups. A new server has none, and is compared with the server that it replaces.
+	last := slices.Concat(own, earlier)[0]
 	if fuller, lost := last.FullerIn(all); lost {
 		last = fuller
 	}
-	return secondOf(last)
+	return unixSeconds(last)
 }
 
-func secondOf(s backup.Snapshot) string { return strconv.FormatInt(s.Time.Unix(), 10) }
+func unixSeconds(s backup.Snapshot) string { return strconv.FormatInt(s.Time.Unix(), 10) }
 
-// fullerThan returns the value of backup.Snapshot.Fuller. after follows the backup's afterTag. Without that tag, its predecessor counts.
+// fullerThan returns the ID of the baseline of s if s is less than half its size, and otherwise "". Write-ahead logs don't count. The result is
+// stored in backup.Snapshot.Fuller. after is the value of the afterTag of s; if it is empty, the baseline is the previous complete backup.
 func fullerThan(s backup.Snapshot, after string, all []backup.Snapshot) string {
 	at := slices.IndexFunc(all, func(other backup.Snapshot) bool {
 		earlier := other.Owner == s.Owner && other.Complete && other.Time.Before(s.Time)
-		return earlier && (after == "" || after == secondOf(other))
+		return earlier && (after == "" || after == unixSeconds(other))
 	})
 	if at < 0 || 2*(s.Size-s.Logs) >= all[at].Size-all[at].Logs {
 		return ""

@@ -12,8 +12,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// afterTags returns the afterTag of the new backup; none if the repository can't be listed, which must not keep a backup from being made.
-func (u *uploading) afterTags(ctx context.Context) []string {
+// This file records and reports data loss, which means that a backup is less than half the size of its baseline, an earlier backup of the same owner.
+// loss.go contains the rule.
+
+// baselineTags returns the afterTag for the new backup, which names its baseline. If the user has accepted a loss, the backup has no baseline. If the
+// repository can't be listed, it returns no tag, because that failure must not prevent the backup.
+func (u *uploadJob) baselineTags(ctx context.Context) []string {
 	if u.acceptsLoss || u.acceptsFolders {
 		return []string{afterTag + noBaseline}
 	}
@@ -24,10 +28,10 @@ func (u *uploading) afterTags(ctx context.Context) []string {
 	return []string{afterTag + baseline(all, u.owner, u.Settings.Origin(), u.Clock.Now())}
 }
 
-// noteLoss sets backup.Status.Loss for the new backup.
-func (u *uploading) noteLoss(ctx context.Context, saved string) {
+// recordLoss sets or clears backup.Status.Loss, depending on whether the new backup, whose ID is savedID, has lost most of its data.
+func (u *uploadJob) recordLoss(ctx context.Context, savedID string) {
 	all, err := u.list(ctx)
-	at := slices.IndexFunc(all, func(s backup.Snapshot) bool { return s.ID == saved })
+	at := slices.IndexFunc(all, func(s backup.Snapshot) bool { return s.ID == savedID })
 	if err != nil || at < 0 {
 		return
 	}
@@ -39,21 +43,21 @@ func (u *uploading) noteLoss(ctx context.Context, saved string) {
 	}
 	u.status.Loss = fmt.Sprintf("backup %s has only %s, but backup %s (%s) has %s. If data is lost, restore it from there. "+
 		"If you have deleted or excluded it, run `incus exec --project %s %s -- backup now -accept-loss %s`",
-		saved, humanize.IBytes(uint64(all[at].Size)), fuller.ID, backup.When(fuller.Time), humanize.IBytes(uint64(fuller.Size)),
+		savedID, humanize.IBytes(uint64(all[at].Size)), fuller.ID, backup.When(fuller.Time), humanize.IBytes(uint64(fuller.Size)),
 		u.Settings.Project, u.Settings.Instance, u.owner)
 	u.Log.Printf("%s: %s", u.owner, u.status.Loss)
 }
 
-// losses returns the backup.Status.Loss of all that the agent backs up.
+// losses returns the recorded backup.Status.Loss messages of all of the agent's owners as one error, or nil if there are none.
 func (p *Process) losses(ctx context.Context) error {
-	self, project, err := p.self(context.WithoutCancel(ctx))
+	self, project, err := p.readSelf(context.WithoutCancel(ctx))
 	if err != nil {
 		return err
 	}
-	subjects := p.subjectsOf(self, project)
-	for _, owner := range slices.Sorted(maps.Keys(subjects)) {
+	workloads := p.workloadsOf(self, project)
+	for _, owner := range slices.Sorted(maps.Keys(workloads)) {
 		loss := self.Statuses()[owner].Loss
-		if s := subjects[owner]; s.source != nil {
+		if s := workloads[owner]; s.source != nil {
 			loss = s.last.Loss
 		}
 		if loss != "" {

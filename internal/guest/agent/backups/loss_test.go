@@ -67,7 +67,7 @@ func TestWhichBackupTheNextOneIsComparedWith(t *testing.T) {
 	now := time.Date(2027, 3, 10, 12, 0, 0, 0, time.UTC)
 	for _, other := range []string{"03-05T03:30 wiki", "03-05T03:30 incomplete", "12-24T03:30", "03-05T03:30 elsewhere"} {
 		all, _ := history(t, []string{other, want})
-		if got := baseline(all, "shop", "here", now); got != secondOf(all[1]) {
+		if got := baseline(all, "shop", "here", now); got != unixSeconds(all[1]) {
 			t.Errorf("%s is the baseline", other)
 		}
 

@@ -9,58 +9,59 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// Machine is the agent's container: restic, the mounted volumes and folders, and the files that the processes of one agent share.
+// Machine gives access to the agent's container: the restic program, the mounted volumes and folders, and the files that the agent's processes share.
+// It is an interface so that tests can run the agent in memory.
 type Machine interface {
-	// Restic runs restic once, and returns its output. If restic exits with a failure, the error has the method ExitCode.
+	// Restic runs restic once, and returns its standard output. If restic exits with a nonzero status, the error has an ExitCode method.
 	Restic(ctx context.Context, c Call) (output []byte, err error)
 
-	// CheckMounted keeps a folder of the agent's own disk from passing for a volume.
+	// CheckMounted returns an error unless folder is a mount point, so that a folder on the agent's own disk is never mistaken for a volume.
 	CheckMounted(folder string) error
-	// Measure walks a mounted volume.
+	// Measure counts the files in a mounted volume.
 	Measure(ctx context.Context, folder string) (Usage, error)
-	// Sync makes what was written to a mounted volume survive a power cut.
+	// Sync flushes a mounted volume to disk, so that its data survives a power cut.
 	Sync(folder string) error
 
-	// Mounts returns the file system of a folder, and those below it.
+	// Mounts describes the file system mounted at folder, and those mounted below it.
 	Mounts(folder string) (backup.Mounts, error)
-	// HasFiles reports whether there is anything but folders below a folder. It doesn't look into those whose names begin with DownloadPrefix.
+	// HasFiles reports whether the tree below folder contains anything other than folders. It skips folders whose names begin with DownloadPrefix.
 	HasFiles(ctx context.Context, folder string) (bool, error)
-	// Look describes a file or a folder. It doesn't follow a link at the end of the path.
+	// Look returns the type and size of a file or folder. It doesn't follow a symbolic link at the end of the path.
 	Look(file string) (e Entry, exists bool)
-	// Merge moves what one folder has into another one, except where that has a file of the same name. The first may be missing.
+	// Merge moves the contents of the first folder into the second, without overwriting existing files. It does nothing if the first doesn't exist.
 	Merge(from, to string) error
 
-	// List returns the names in a folder; none if it doesn't exist.
+	// List returns the names in a folder, or nil if the folder doesn't exist.
 	List(folder string) []string
 	Exists(file string) bool
-	// MakeFolder also creates its parents. All users can read them.
+	// MakeFolder creates a folder and its parents, readable by all users.
 	MakeFolder(folder string) error
-	// Write also creates the folders of the file.
+	// Write writes a file, and creates its parent folders if necessary.
 	Write(file string, content []byte) error
 	// Remove removes a file or an empty folder.
 	Remove(file string) error
-	// RemoveAll removes a folder with all that it has.
+	// RemoveAll removes a folder and everything in it.
 	RemoveAll(folder string) error
-	// Lock waits for the lock of a file. It also ends if the process is killed.
+	// Lock waits for the lock on a file and takes it. The lock is released by unlock, or when the process is killed.
 	Lock(ctx context.Context, file string, how LockMode) (unlock func(), err error)
 }
 
-// Call is one run of restic.
+// Call describes one execution of restic.
 type Call struct {
 	Arguments []string
-	Output    io.Writer            // if set, it gets the output in place of the result
-	Hear      func(message string) // gets each line of the standard error
-	Stall     time.Duration        // Machine.Restic fails with ErrStalled if restic reads and writes next to nothing for this long
+	Output    io.Writer            // if set, receives the standard output, which Machine.Restic then doesn't return
+	Hear      func(message string) // called for each line of standard error
+	Stall     time.Duration        // Machine.Restic fails with ErrStalled if restic does almost no I/O for this long
 }
 
 // Usage describes the files of a volume.
 type Usage struct {
-	Files   int // regular ones
-	Bytes   uint64
-	Changed time.Time // the earliest ctime
+	Files   int       // number of regular files
+	Bytes   uint64    // disk space used by those files
+	Changed time.Time // the earliest ctime of any file or folder
 }
 
-// LockMode reports whether several processes can have a lock.
+// LockMode says whether several processes can hold a lock at the same time.
 type LockMode int
 
 // The modes of Machine.Lock.
@@ -70,7 +71,7 @@ const (
 	IfFree // like Exclusive, but fails with ErrInUse instead of waiting
 )
 
-// Errors of a Machine.
+// Errors that a Machine returns.
 var (
 	ErrInUse   = errors.New("another process has the lock")
 	ErrStalled = errors.New("it has made no progress")

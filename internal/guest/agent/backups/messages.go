@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// This file reads the messages of restic 0.18, which has one exit code for most failures.
+// This file interprets restic's error output. restic 0.18 uses the same exit code for most failures, so the cause has to be read from its messages.
 
 var (
-	// retrying announces the next try. The pauses double, and restic gives up only after 15 minutes.
-	retrying = regexp.MustCompile(`returned error, retrying after ([0-9.a-zµ]+):`)
-	// overlooked is the message of restic 0.18.0 if it can't forget or read a snapshot. It then exits with 0.
-	overlooked = regexp.MustCompile(`(?i)^unable to remove |^ignoring "[0-9a-f]+"|^could not load snapshots`)
-	// damaged matches why a file can't be restored if that lies in the stored data, and not in the connection or in the target.
-	damaged = regexp.MustCompile(`ciphertext verification failed|wrong data returned|decompress|too short|not found in repository|` +
+	// retryPattern matches the announcement of a retry, and captures the delay. The delays double, and restic itself gives up only after 15 minutes.
+	retryPattern = regexp.MustCompile(`returned error, retrying after ([0-9.a-zµ]+):`)
+	// ignoredErrorPattern matches the messages of restic 0.18.0 about a snapshot that it can't forget or read. restic still exits with status 0.
+	ignoredErrorPattern = regexp.MustCompile(`(?i)^unable to remove |^ignoring "[0-9a-f]+"|^could not load snapshots`)
+	// damagePattern matches the restore errors that are caused by the stored data, rather than by the connection or the target.
+	damagePattern = regexp.MustCompile(`ciphertext verification failed|wrong data returned|decompress|too short|not found in repository|` +
 		`does not exist|no such file or directory`)
-	// finished ends a restore that has tried all files.
-	finished = regexp.MustCompile(`There were \d+ errors`)
+	// finishedPattern matches the last line of a restore that had errors, but has attempted every file.
+	finishedPattern = regexp.MustCompile(`There were \d+ errors`)
 )
 
 var (
@@ -29,8 +29,8 @@ var (
 	errOldRestic   = errors.New("it needs restic 0.18")
 )
 
-// causes explain messages.
-var causes = []struct {
+// knownCauses maps restic messages to errors that tell the user what to do. The first match wins.
+var knownCauses = []struct {
 	message *regexp.Regexp
 	err     error
 }{
@@ -57,35 +57,38 @@ var causes = []struct {
 	},
 }
 
+// shownLines is how many of restic's last lines an error includes.
 const shownLines = 6
 
-// messages collects the output of one run of restic.
+// messages collects the error output of one restic process.
 type messages struct {
-	patience   time.Duration // for the repository
-	last       []string
-	cause      error           // the first of causes
-	unrestored map[string]bool // the files that a restore has failed on, and whether they are damaged
-	omitted    []omission      // all its other failures
-	finished   bool
+	maxRetryDelay time.Duration   // give up once restic announces a longer delay than this
+	last          []string        // the last shownLines lines
+	cause         error           // the first of knownCauses that matched a line
+	unrestored    map[string]bool // the files that a restore failed on; true if the reason is damaged data
+	omitted       []omission      // the failures of a restore that concern only metadata
+	finished      bool            // a line matched finishedPattern
 }
 
-// add takes a line, and returns a reason to give up.
+// add processes one line of output. It returns an error if restic should be stopped.
 func (m *messages) add(line string) error {
 	line = m.decode(line)
 	if line == "" {
 		return nil
 	}
+
 	m.last = append(m.last[max(0, len(m.last)+1-shownLines):], line)
-	for _, c := range causes {
+	for _, c := range knownCauses {
 		if m.cause == nil && c.message.MatchString(line) {
 			m.cause = c.err
 		}
 	}
-	if overlooked.MatchString(line) {
+
+	if ignoredErrorPattern.MatchString(line) {
 		return errIncomplete
 	}
-	if found := retrying.FindStringSubmatch(line); found != nil {
-		if pause, _ := time.ParseDuration(found[1]); pause > m.patience {
+	if found := retryPattern.FindStringSubmatch(line); found != nil {
+		if pause, _ := time.ParseDuration(found[1]); pause > m.maxRetryDelay {
 			m.last = []string{line}
 			return errUnreachable
 		}
@@ -93,7 +96,8 @@ func (m *messages) add(line string) error {
 	return nil
 }
 
-// decode returns the text of a line, which may be JSON.
+// decode returns the text of a line, which may be plain text or a JSON event, and records what the line says about a restore. It returns "" for a
+// line that should be ignored.
 func (m *messages) decode(line string) string {
 	var event struct {
 		Item    string `json:"item"`
@@ -105,26 +109,28 @@ func (m *messages) decode(line string) string {
 	if json.Unmarshal([]byte(line), &event) == nil {
 		line = cmp.Or(event.Message, event.Error.Message, line)
 	}
-	if o, is := omissionOf(event.Item, line); is && event.Item != "" {
+
+	if o, is := parseOmission(event.Item, line); is && event.Item != "" {
 		m.omitted = append(m.omitted, o)
-		return "" // it is no cause of a failure
+		return "" // rejected metadata doesn't explain a failure
 	}
 	if event.Item != "" {
-		m.unrestored[event.Item] = m.unrestored[event.Item] || damaged.MatchString(line)
+		m.unrestored[event.Item] = m.unrestored[event.Item] || damagePattern.MatchString(line)
 		return event.Item + ": " + line
 	}
-	m.finished = m.finished || finished.MatchString(line)
+	m.finished = m.finished || finishedPattern.MatchString(line)
 	return strings.TrimSpace(line)
 }
 
-// gaveAllItCan reports whether a restore has failed only on damaged files and on metadata.
-func (m *messages) gaveAllItCan() bool {
+// restoredAllPossible reports whether a restore attempted every file, and failed only on damaged files and on metadata.
+func (m *messages) restoredAllPossible() bool {
 	failures := len(m.unrestored) + len(m.omitted)
-	return m.finished && failures > 0 && len(m.damage()) == len(m.unrestored)
+	return m.finished && failures > 0 && len(m.damagedFiles()) == len(m.unrestored)
 }
 
-// damage returns the files that a restore has failed on, if it has given all others and the repository is damaged for each.
-func (m *messages) damage() (files []string) {
+// damagedFiles returns the files that a restore failed on. It returns nil if the restore ended early, or if any of the files failed for another
+// reason than damaged data.
+func (m *messages) damagedFiles() (files []string) {
 	for file, isDamaged := range m.unrestored {
 		if !isDamaged || !m.finished {
 			return nil

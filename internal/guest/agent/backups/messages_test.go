@@ -9,7 +9,7 @@ import (
 )
 
 func hear(lines ...string) *messages {
-	m := &messages{patience: time.Hour, unrestored: map[string]bool{}}
+	m := &messages{maxRetryDelay: time.Hour, unrestored: map[string]bool{}}
 	for _, line := range lines {
 		_ = m.add(line) // no line here is a reason to give up
 	}
@@ -42,7 +42,7 @@ func TestOnlyStoredDataCountsAsDamage(t *testing.T) {
 		"also a full target":       {[]string{broken, failure("/c", "write: no space left on device"), end}, nil},
 		"a restore that is killed": {[]string{broken}, nil},
 	} {
-		if got := hear(c.lines...).damage(); !slices.Equal(got, c.want) {
+		if got := hear(c.lines...).damagedFiles(); !slices.Equal(got, c.want) {
 			t.Errorf("%s: the damaged files are %q, want %q", name, got, c.want)
 		}
 	}

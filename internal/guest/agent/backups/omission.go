@@ -5,50 +5,56 @@ import (
 	"strings"
 )
 
-// omission is metadata that a restore could not give to a file. The agent is an unprivileged container, so it can read more than it can write.
+// This file recognizes the errors of `restic restore` that concern only a file's metadata, and not its contents. Such errors are expected, because
+// the agent runs in an unprivileged container, which can back up metadata that it is not allowed to set.
+
+// omission is a piece of metadata that a restore could not set on a file.
 type omission struct {
-	file      string
-	what      string
-	attribute string // the name of an extended one
+	file        string
+	description string // a description for the user, such as "its owner"
+	attribute   string // the name of the extended attribute; empty for other metadata
 }
 
-func (o omission) String() string { return o.file + ": " + o.what }
+func (o omission) String() string { return o.file + ": " + o.description }
 
-// refusal ends the message of a call that Linux or the file system would also refuse the next time.
-const refusal = `: (operation not permitted|permission denied|invalid argument|operation not supported|value too large for defined data type|` +
+// permanentErrorSuffix matches the end of the message of a system call that Linux or the file system would reject again on a retry.
+const permanentErrorSuffix = `: (operation not permitted|permission denied|invalid argument|operation not supported|value too large for defined data type|` +
 	`argument list too long|numerical result out of range)$`
 
-// These match the messages of restic 0.17 and 0.18.
+// These patterns match the messages of restic 0.17 and 0.18.
 var (
-	// ext4 has no space for an attribute that is larger than a block.
-	refusedAttribute = regexp.MustCompile(`(?s)^xattr\.L?(?:Set|Remove) .* ([a-z0-9]+\.[^/]*)(?:` + refusal + `|: no space left on device$)`)
+	// refusedAttribute captures the name of the attribute. It also accepts "no space left", which ext4 reports for an attribute that is larger than a
+	// block.
+	refusedAttribute = regexp.MustCompile(`(?s)^xattr\.L?(?:Set|Remove) .* ([a-z0-9]+\.[^/]*)(?:` + permanentErrorSuffix + `|: no space left on device$)`)
 
+	// refusedMetadata is keyed by the value for omission.what.
 	refusedMetadata = map[string]*regexp.Regexp{
-		"the device or pipe itself": regexp.MustCompile(`(?s)^mknod .*` + refusal),
-		"its owner":                 regexp.MustCompile(`(?s)^lchown .*` + refusal),
-		"its mode":                  regexp.MustCompile(`(?s)^chmod .*` + refusal),
-		"its times":                 regexp.MustCompile(`(?s)^failed to restore timestamp .*` + refusal),
+		"the device or pipe itself": regexp.MustCompile(`(?s)^mknod .*` + permanentErrorSuffix),
+		"its owner":                 regexp.MustCompile(`(?s)^lchown .*` + permanentErrorSuffix),
+		"its mode":                  regexp.MustCompile(`(?s)^chmod .*` + permanentErrorSuffix),
+		"its times":                 regexp.MustCompile(`(?s)^failed to restore timestamp .*` + permanentErrorSuffix),
 	}
 )
 
-// omissionOf reports false if an error of restic may concern the content of a file.
-func omissionOf(file, message string) (omission, bool) {
+// parseOmission converts a restic error message about a file into an omission. It returns false if the error may concern the file's contents.
+func parseOmission(file, message string) (omission, bool) {
 	if found := refusedAttribute.FindStringSubmatch(message); found != nil {
-		return omission{file: file, what: "the attribute " + found[1], attribute: found[1]}, true
+		return omission{file: file, description: "the attribute " + found[1], attribute: found[1]}, true
 	}
 	for what, pattern := range refusedMetadata {
 		if pattern.MatchString(message) {
-			return omission{file: file, what: what}, true
+			return omission{file: file, description: what}, true
 		}
 	}
 	return omission{}, false
 }
 
-// obstacleIn returns the attribute that the next pass of a restore leaves out; empty for none. security.* comes first, because Linux refuses
-// that for each file, and an ACL only for some.
-func obstacleIn(all []omission) (first string) {
+// nextExcludedAttribute returns the extended attribute that the next pass of a restore should exclude, or "" if there is none. It picks the
+// alphabetically first one, which puts security.* before the ACLs (system.*): Linux rejects the former for every file, but an ACL only for some.
+func nextExcludedAttribute(all []omission) (first string) {
 	for _, o := range all {
-		if o.attribute == "" || o.attribute == "security.capability" { // each pass sets the owners, which clears the capabilities of all files
+		// Never exclude the capabilities: each pass sets the owners again, which clears the capabilities of all files.
+		if o.attribute == "" || o.attribute == "security.capability" {
 			continue
 		}
 		if first == "" || strings.Compare(o.attribute, first) < 0 {

@@ -33,13 +33,13 @@ func TestMetadataNeverKeepsContentBack(t *testing.T) {
 		for n, message := range c.messages {
 			lines = append(lines, fmt.Sprintf(`{"error":{"message":%q},"item":"/%d"}`, message, n))
 		}
-		if hear(lines...).gaveAllItCan() {
+		if hear(lines...).restoredAllPossible() {
 			t.Errorf("%q: a restore that is killed counts as complete", c.messages)
 		}
 
 		got := failed
-		if m := hear(append(lines, end)...); m.gaveAllItCan() {
-			got = fmt.Sprintf("%v %v %s", m.omitted, m.damage(), obstacleIn(m.omitted))
+		if m := hear(append(lines, end)...); m.restoredAllPossible() {
+			got = fmt.Sprintf("%v %v %s", m.omitted, m.damagedFiles(), nextExcludedAttribute(m.omitted))
 		}
 		if got != c.want {
 			t.Errorf("%q: got %q, want %q", c.messages, got, c.want)

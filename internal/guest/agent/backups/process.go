@@ -1,4 +1,11 @@
-// Package backups is the logic of the agent of a homelabops_backup. guest/agent runs it in a container, and test/backuptest in memory.
+// Package backups is the logic of the backup agent: the program that runs in the container of a homelabops_backup, and uploads the data of stacks and
+// Apps to a restic repository on a schedule. It also runs restores for the provider.
+//
+// The stack or App that a backup belongs to is called its owner. A run backs up each owner in turn: it briefly freezes the owner's instances to clone
+// their volumes, mounts the clones in the agent's container, and runs restic on them. The results are stored as a backup.Status for each owner on the
+// agent's own Incus instance. On an Incus cluster, a homelabops_backup has agents on several nodes.
+//
+// All access to the container goes through the interface Machine. Package guest/agent implements it for real, and test/backuptest in memory.
 package backups
 
 import (
@@ -33,7 +40,7 @@ const usage = `usage:
   backup check                      read the whole repository, and report damage
   backup restic ARGUMENT...         run restic with this repository and its secrets`
 
-// Env holds the dependencies of a process.
+// Env holds the dependencies of a Process.
 type Env struct {
 	Machine Machine
 	Incus   *incus.Client
@@ -42,32 +49,35 @@ type Env struct {
 	Log     *log.Logger
 }
 
-// Process is one process of the agent. It runs one command.
+// Process is one operating system process of the agent, which runs a single command. Several can run in the container at the same time, such as
+// "serve" and "now", and they coordinate through file locks.
 type Process struct {
 	backup.Secrets
 	Env
-	mask   *mask.Mask
-	points *restore.Store
-	leases *lease.Leases
-	wait   time.Duration // for a lock, or for a repository that fails
-	manual bool          // it runs `backup now`
+	mask         *mask.Mask
+	restoreStore *restore.Store
+	leases       *lease.Leases
+	wait         time.Duration // how long to wait for a lock, or for a repository that returns errors
+	manual       bool          // the command is `backup now`, rather than a scheduled run
 
-	acceptsFolders bool            // as they are now
-	acceptsLoss    bool            // of most of the data
-	sharedPools    map[string]bool // in a cluster; set by self
+	acceptsFolders bool            // the flag -accept-folders; see usage
+	acceptsLoss    bool            // the flag -accept-loss
+	sharedPools    map[string]bool // whether each pool is shared by all nodes; set by readSelf, and only on an Incus cluster
 
-	left map[string]backup.Agent // the owners that the last run has left to other agents
+	// delegated holds the owners that the last run left to the agent of another node, each with that agent. See standby.go.
+	delegated map[string]backup.Agent
 }
 
-// New returns a process of the agent that has these secrets.
+// New returns a Process for the given settings and secrets. The secrets are masked in everything that the Process logs.
 func New(secrets backup.Secrets, env Env) *Process {
 	silent := func(context.Context, string, map[string]any) {}
 	s := secrets.Settings
 	m := maskOf(secrets)
 	env.Log = log.New(maskedLog{m, env.Log}, "", 0)
+
 	return &Process{
 		Secrets: secrets, Env: env, wait: shortWait, mask: m,
-		points: &restore.Store{
+		restoreStore: &restore.Store{
 			Incus:     env.Incus,
 			Reader:    inventory.Reader{Incus: env.Incus, Clock: env.Clock},
 			Instances: &instance.Client{Incus: env.Incus, Clock: env.Clock, Log: silent},
@@ -79,30 +89,31 @@ func New(secrets backup.Secrets, env Env) *Process {
 	}
 }
 
-// Command runs `backup now`, or a command for the provider. These commands and their output never change, because a provider also meets the
-// agents of other releases.
-func (p *Process) Command(ctx context.Context, words []string, output io.Writer) error {
-	if len(words) == 0 {
+// Command runs a command for the user, such as `backup now`, or one of the commands that the provider executes in the agent. The commands and their
+// output must never change, because a provider also has to work with agents of other releases.
+func (p *Process) Command(ctx context.Context, args []string, output io.Writer) error {
+	if len(args) == 0 {
 		return errors.New(usage)
 	}
-	switch name, arguments := words[0], words[1:]; {
+
+	switch name, arguments := args[0], args[1:]; {
 	case name == "now":
-		return p.now(ctx, arguments)
+		return p.backUpNow(ctx, arguments)
 	case name == "ready":
 		if !p.Machine.Exists(readyFile) {
 			return errors.New("the agent has not opened the repository yet")
 		}
 		return nil
-	case name == "idle":
-		return p.takeTurn(ctx, func() error { return nil })
+	case name == "idle": // waits until no backup is running
+		return p.withRunLock(ctx, func() error { return nil })
 	case name == "check" && len(arguments) == 0:
-		return p.afterTidying(ctx, func() error { return p.checkNow(ctx) })
+		return p.runAfterCleanup(ctx, func() error { return p.checkNow(ctx) })
 	case name == "list":
 		return p.WithRepository(ctx, func() error {
 			all, err := p.list(ctx, arguments...)
 			return errors.Join(err, json.NewEncoder(output).Encode(all))
 		})
-	case name == "manifest" && len(arguments) == 2:
+	case name == "manifest" && len(arguments) == 2: // manifest ID OWNER
 		return p.WithRepository(ctx, func() error {
 			text, err := p.restic(ctx, "dump", "--no-lock", arguments[0], path.Join(backup.SourceFolder, arguments[1], backup.ManifestFile))
 			if err == nil {
@@ -110,7 +121,7 @@ func (p *Process) Command(ctx context.Context, words []string, output io.Writer)
 			}
 			return err
 		})
-	case name == "fill" && len(arguments) > 3:
+	case name == "fill" && len(arguments) > 3: // fill ID OWNER TARGET FOLDER...
 		return p.fill(ctx, arguments[0], arguments[1], arguments[2], arguments[3:], output)
 	case len(arguments) == 1 && slices.Contains([]string{"vacant", "compare", "fetch", "publish"}, name):
 		return p.transfer(ctx, name, arguments[0], output)
@@ -118,7 +129,7 @@ func (p *Process) Command(ctx context.Context, words []string, output io.Writer)
 	return errors.New(usage)
 }
 
-// ExitStatus returns that of a command that has failed.
+// ExitStatus returns the exit status for a command that failed with err.
 func ExitStatus(err error) int {
 	if errors.As(err, new(backup.DamageError)) {
 		return backup.DamageStatus
@@ -126,7 +137,8 @@ func ExitStatus(err error) int {
 	return 1
 }
 
-func (p *Process) now(ctx context.Context, arguments []string) error {
+// backUpNow implements the command `backup now`.
+func (p *Process) backUpNow(ctx context.Context, arguments []string) error {
 	flags := flag.NewFlagSet("backup now", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.DurationVar(&p.wait, "wait", time.Minute, "")
@@ -135,23 +147,27 @@ func (p *Process) now(ctx context.Context, arguments []string) error {
 	if err := flags.Parse(arguments); err != nil {
 		return fmt.Errorf("%w\n%s", err, usage)
 	}
+
 	p.manual = true
-	err := p.afterTidying(ctx, func() error { return p.run(ctx, flags.Args(), time.Time{}) })
+	err := p.runAfterCleanup(ctx, func() error { return p.run(ctx, flags.Args(), time.Time{}) })
 	return errors.Join(err, p.forward(ctx, arguments[:len(arguments)-flags.NArg()]))
 }
 
-// self reads the agent's instance, and the project around it.
-func (p *Process) self(ctx context.Context) (backup.Agent, inventory.Project, error) {
+// readSelf reads all instances of the project from Incus, and returns the agent's own instance along with them. It also refreshes what p knows about
+// the storage pools.
+func (p *Process) readSelf(ctx context.Context) (backup.Agent, inventory.Project, error) {
 	project, err := inventory.ReadProject(ctx, p.Incus, inventory.NoStates)
 	own := project.Where(func(raw incus.Instance) bool { return raw.Name == p.Settings.Instance })
 	if len(own) == 0 {
 		return backup.Agent{}, project, errors.Join(fmt.Errorf("the agent can't read its instance %s from Incus", p.Settings.Instance), err)
 	}
-	p.points.Volumes.KnownPools = project.Pools()
-	self := backup.Agent{Instance: own[0], Settings: p.Settings, Points: p.points}
+
+	p.restoreStore.Volumes.KnownPools = project.Pools()
+	self := backup.Agent{Instance: own[0], Settings: p.Settings, Points: p.restoreStore}
 	if self.Node() == "" {
 		return self, project, nil
 	}
+
 	pools, err := fleet.Pools(ctx, p.Incus, project.Pools()...)
 	p.sharedPools = map[string]bool{}
 	for _, pool := range pools {

@@ -9,16 +9,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// open creates the repository if it doesn't exist.
+// This file opens the restic repository, lists its backups, and deletes the expired ones.
+
+// open checks the version of restic and that the repository can be read. If the repository doesn't exist, open creates it, unless a previous agent
+// has used it (MustExist).
 func (p *Process) open(ctx context.Context) error {
 	var major, minor int
 	text, err := p.restic(ctx, "version")
-	if _, unread := fmt.Sscanf(string(text), "restic %d.%d", &major, &minor); unread != nil || (major == 0 && minor < 17) {
+	if _, parseErr := fmt.Sscanf(string(text), "restic %d.%d", &major, &minor); parseErr != nil || (major == 0 && minor < 17) {
 		return errors.Join(fmt.Errorf("the image needs restic 0.17 or later, but has %q", text), err)
 	}
-	if _, err = p.restic(ctx, "cat", "config", "--no-lock"); !exited(err, NoRepository) {
+
+	if _, err = p.restic(ctx, "cat", "config", "--no-lock"); !exitedWith(err, NoRepository) {
 		return err
 	}
+
 	if p.MustExist && p.Settings.Folder() != "" {
 		return errNoDisk
 	}
@@ -26,7 +31,9 @@ func (p *Process) open(ctx context.Context) error {
 		return fmt.Errorf("%w\nIt has existed before. If it is lost, create a new one with `incus exec %s -- backup restic init`",
 			err, p.Settings.Instance)
 	}
-	for _, entry := range p.Machine.List(backup.LocalFolder) { // only a repository on the server has it
+
+	// Don't create a repository among the user's files. For a remote repository, LocalFolder has no entries.
+	for _, entry := range p.Machine.List(backup.LocalFolder) {
 		if entry != "lost+found" {
 			return fmt.Errorf("%s is no restic repository, and is not empty: it has %q. Choose an empty folder", p.Settings.Folder(), entry)
 		}
@@ -35,7 +42,7 @@ func (p *Process) open(ctx context.Context) error {
 	return err
 }
 
-// list returns some backups, or all.
+// list returns the backups with the given IDs, or all backups if no ID is given, newest first.
 func (p *Process) list(ctx context.Context, ids ...string) ([]backup.Snapshot, error) {
 	text, err := p.restic(ctx, append([]string{"snapshots", "--json", "--no-lock"}, ids...)...)
 	if err != nil {
@@ -44,16 +51,20 @@ func (p *Process) list(ctx context.Context, ids ...string) ([]backup.Snapshot, e
 	return parseSnapshots(text)
 }
 
-// prune applies keep to the backups of some owners, and returns how many it has deleted. options go to `restic prune`.
+// prune applies the retention policy to the backups of the given owners, and returns how many backups it deleted. options are passed to `restic
+// prune`.
 func (p *Process) prune(ctx context.Context, owners []string, options ...string) (deleted int, err error) {
 	if len(p.Settings.Keep) == 0 || len(owners) == 0 {
 		return 0, nil
 	}
-	self, _, err := p.self(ctx)
-	if err != nil || self.FailedCheck() != nil { // an old backup may be the only whole one
+
+	// Delete nothing after a failed repository check, because an old backup may be the only intact one.
+	self, _, err := p.readSelf(ctx)
+	if err != nil || self.FailedCheck() != nil {
 		return 0, err
 	}
-	err = p.whileLocked(ctx, packsFile, Exclusive, func() error {
+
+	err = p.whileLocked(ctx, pruneLockFile, Exclusive, func() error {
 		deleted, err = p.forget(ctx, self, owners)
 		if err == nil {
 			_, err = p.restic(ctx, append([]string{"prune", "--quiet"}, options...)...)
@@ -66,23 +77,25 @@ func (p *Process) prune(ctx context.Context, owners []string, options ...string)
 	return deleted, nil
 }
 
+// forget runs `restic forget` for the expired backups of the given owners, and returns their number.
 func (p *Process) forget(ctx context.Context, self backup.Agent, owners []string) (int, error) {
 	all, err := p.list(ctx)
 	if err != nil {
 		return 0, err
 	}
+
 	var ids []string
 	for _, owner := range owners {
 		r := retention{keep: p.Settings.Keep, owner: owner, origin: p.Settings.Origin(), failed: self.Statuses()[owner].Failed}
-		ids = append(ids, r.surplus(all, p.Clock.Now())...)
+		ids = append(ids, r.expiredIDs(all, p.Clock.Now())...)
 	}
-	for some := range slices.Chunk(ids, idsPerCommand) {
-		if _, err := p.restic(ctx, append([]string{"forget", "--quiet"}, some...)...); err != nil {
+	for batch := range slices.Chunk(ids, idsPerCommand) {
+		if _, err := p.restic(ctx, append([]string{"forget", "--quiet"}, batch...)...); err != nil {
 			return 0, err
 		}
 	}
 	return len(ids), nil
 }
 
-// idsPerCommand keeps a command line within the limits of Linux.
+// idsPerCommand keeps restic's command line within Linux's size limit.
 const idsPerCommand = 1000

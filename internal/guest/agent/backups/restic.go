@@ -12,6 +12,8 @@ import (
 	"time"
 )
 
+// This file runs restic commands, retries them while the repository is locked, and turns their failures into errors that a user can act on.
+
 // Exit codes of restic 0.17 and later.
 const (
 	Incomplete    = 3
@@ -22,32 +24,35 @@ const (
 
 var errIncomplete = errors.New("it could not do all of its work")
 
-var meanings = map[int]string{
+// exitCodeMessages explains restic's exit codes.
+var exitCodeMessages = map[int]string{
 	Incomplete:    errIncomplete.Error(),
 	NoRepository:  "the repository does not exist",
 	Locked:        "another client has locked the repository",
 	WrongPassword: "RESTIC_PASSWORD is wrong, or this is not a repository of restic",
 }
 
-func exited(err error, code int) bool {
+// exitedWith reports whether err comes from a process that exited with the given code.
+func exitedWith(err error, code int) bool {
 	var exit interface{ ExitCode() int }
 	return errors.As(err, &exit) && exit.ExitCode() == code
 }
 
-// restic returns the output of a command, also if it fails. It waits for a lock to end or to become stale.
+// restic runs a restic command and returns its standard output, even if the command fails. If the repository is locked, it removes stale locks and
+// retries for up to p.wait.
 func (p *Process) restic(ctx context.Context, arguments ...string) ([]byte, error) {
 	for end := p.Clock.Now().Add(p.wait); ; {
-		output, err := p.resticTo(ctx, nil, arguments...)
-		if !exited(err, Locked) || p.Clock.Now().After(end) || p.Clock.Sleep(ctx, min(p.wait/4, 30*time.Second)) != nil {
+		output, err := p.resticOnce(ctx, nil, arguments...)
+		if !exitedWith(err, Locked) || p.Clock.Now().After(end) || p.Clock.Sleep(ctx, min(p.wait/4, 30*time.Second)) != nil {
 			return output, err
 		}
-		if _, err := p.resticTo(ctx, nil, "unlock"); err != nil {
+		if _, err := p.resticOnce(ctx, nil, "unlock"); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// resticError is the failure of a command of restic.
+// resticError is the error of a failed restic command. Its text includes the last lines of restic's error output.
 type resticError struct {
 	command string
 	cause   error
@@ -60,21 +65,22 @@ func (e *resticError) Error() string {
 
 func (e *resticError) Unwrap() error { return e.cause }
 
-// resticTo runs a command once. to may be nil; see Call.Output.
-func (p *Process) resticTo(ctx context.Context, to io.Writer, arguments ...string) ([]byte, error) {
-	ctx, giveUp := context.WithCancelCause(ctx)
-	defer giveUp(nil)
-	heard := &messages{patience: p.wait / 2, unrestored: map[string]bool{}}
+// resticOnce runs a restic command without retrying. The command's standard output is written to stdout, or returned if stdout is nil.
+func (p *Process) resticOnce(ctx context.Context, stdout io.Writer, arguments ...string) ([]byte, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	errorOutput := &messages{maxRetryDelay: p.wait / 2, unrestored: map[string]bool{}}
 	output, err := p.Machine.Restic(ctx, Call{
-		Arguments: slices.Concat(arguments, p.options()),
-		Output:    to,
-		Stall:     min(15*max(p.wait, time.Second), 30*time.Minute), // a first upload may take days, so only a standstill ends a command
+		Arguments: slices.Concat(arguments, p.globalOptions()),
+		Output:    stdout,
+		Stall:     min(15*max(p.wait, time.Second), 30*time.Minute), // there is no overall timeout, because a first upload may take days
 		Hear: func(line string) {
 			if ctx.Err() != nil {
 				return
 			}
-			if reason := heard.add(line); reason != nil {
-				giveUp(reason)
+			if reason := errorOutput.add(line); reason != nil {
+				cancel(reason)
 			}
 		},
 	})
@@ -84,27 +90,28 @@ func (p *Process) resticTo(ctx context.Context, to io.Writer, arguments ...strin
 	if err == nil {
 		return output, nil
 	}
-	if errors.Is(err, errUnreachable) || exited(err, 1) {
-		err = cmp.Or(heard.cause, err)
+
+	if errors.Is(err, errUnreachable) || exitedWith(err, 1) {
+		err = cmp.Or(errorOutput.cause, err)
 	}
-	for code, meaning := range meanings {
-		if exited(err, code) {
+	for code, meaning := range exitCodeMessages {
+		if exitedWith(err, code) {
 			err = fmt.Errorf("%s (%w)", meaning, err)
 		}
 	}
-	return output, &resticError{arguments[0], err, heard}
+	return output, &resticError{arguments[0], err, errorOutput}
 }
 
-// options returns the arguments for each command.
-func (p *Process) options() (all []string) {
+// globalOptions returns the arguments that are added to every restic command.
+func (p *Process) globalOptions() (all []string) {
 	if limit := p.Settings.UploadLimit; limit > 0 {
 		all = append(all, "--limit-upload", strconv.FormatUint(limit, 10))
 	}
-	if strings.HasPrefix(p.Settings.Repository, "sftp:") { // by default, ssh waits for ever, and lets an idle connection expire
+	if strings.HasPrefix(p.Settings.Repository, "sftp:") { // by default, ssh waits forever and lets an idle connection expire
 		all = append(all, "--option", "sftp.args=-oServerAliveInterval=15 -oServerAliveCountMax=8 -oConnectTimeout=60")
 	}
 	return all
 }
 
-// literal returns the pattern of restic that matches only this path.
-var literal = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, "]", `\]`).Replace
+// escapePattern escapes the wildcards in a path, so that as a restic pattern it matches only that path.
+var escapePattern = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, "]", `\]`).Replace

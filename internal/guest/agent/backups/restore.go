@@ -12,79 +12,84 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// A restore takes no lock of restic, so that a repository may be full or read-only. It can be repeated: restic 0.17 and later compare the files
-// that exist, and download only the parts that differ.
+// This file runs `restic restore`, and reports the files that were damaged in the repository or whose metadata could not be restored.
+//
+// A restore takes no restic lock, so that it also works if the repository is full or read-only. A restore can be repeated: restic 0.17 and later
+// compare the existing files, and download only the parts that differ.
 
-// restoring is one command that restores from a backup.
-type restoring struct {
+// restoreJob holds the state of one command that restores from a backup.
+type restoreJob struct {
 	*Process
-	id, owner string
-	damaged   []string // paths in the backup
-	omitted   []omission
+	id, owner string     // the backup's ID, and the name of its stack or App
+	damaged   []string   // paths in the backup whose data is damaged
+	omitted   []omission // metadata that could not be restored
 }
 
-// restoreWith calls do, prints the metadata that it has left out, and reports the damage that it has met. Only one restore at a time has a target.
-func (p *Process) restoreWith(ctx context.Context, id, owner, target string, output io.Writer, do func(*restoring) error) error {
-	r := &restoring{Process: p, id: id, owner: owner}
-	p.wait = nightlyWait
-	record := path.Join(stateFolder, target)
-	return p.whileLocked(ctx, record+".lock", Exclusive, func() error {
-		return p.whileLocked(ctx, packsFile, Shared, func() error {
+// withRestoreJob calls do with the repository available and pruning locked out. Afterwards it prints the metadata that could not be restored, and
+// returns a backup.DamageError if any files were damaged. Restores into the same target run one at a time.
+func (p *Process) withRestoreJob(ctx context.Context, id, owner, target string, output io.Writer, do func(*restoreJob) error) error {
+	r := &restoreJob{Process: p, id: id, owner: owner}
+	p.wait = longWait
+	statePath := path.Join(stateFolder, target)
+	return p.whileLocked(ctx, statePath+".lock", Exclusive, func() error {
+		return p.whileLocked(ctx, pruneLockFile, Shared, func() error {
 			return p.WithRepository(ctx, func() error {
 				if err := do(r); err != nil {
 					return err
 				}
-				if err := r.reportOmissions(output, record+".omitted"); err != nil {
+				if err := r.reportOmissions(output, statePath+".omitted"); err != nil {
 					return err
 				}
-				return r.reportDamage(ctx, record+".damaged")
+				return r.reportDamage(ctx, statePath+".damaged")
 			})
 		})
 	})
 }
 
-// maxPasses limits how often one restore goes through its files.
+// maxPasses is the maximum number of times that restore runs restic.
 const maxPasses = 8
 
-// restore restores the paths of the backup that match some patterns.
+// restore restores the paths of the backup that match patterns into the folder target.
 //
-// restic 0.18 gives up the extended attributes of a file at the first one that it can't set. So each further pass leaves out one more of these,
-// and sets those behind it, such as the ACL behind Samba's security.NTACL.
-func (r *restoring) restore(ctx context.Context, target string, patterns []string) error {
+// restic 0.18 skips the remaining extended attributes of a file as soon as it fails to set one. So restore runs restic repeatedly, and each pass
+// excludes one more failing attribute. That restores the attributes that come after it, such as the ACL after Samba's security.NTACL.
+func (r *restoreJob) restore(ctx context.Context, target string, patterns []string) error {
 	arguments := []string{"restore", r.id + ":" + path.Join(backup.SourceFolder, r.owner), "--quiet", "--json", "--no-lock", "--sparse", "--target", target}
 	for _, pattern := range patterns {
 		arguments = append(arguments, "--include", pattern)
 	}
-	omitted, err := r.pass(ctx, arguments)
+	omitted, err := r.runPass(ctx, arguments)
 
-	arguments = append(arguments, "--overwrite", "if-changed") // it reads no file again
+	arguments = append(arguments, "--overwrite", "if-changed") // later passes don't need to read the files' contents again
 	for range maxPasses - 1 {
-		attribute := obstacleIn(omitted)
+		attribute := nextExcludedAttribute(omitted)
 		if err != nil || attribute == "" {
 			break
 		}
-		arguments = append(arguments, "--exclude-xattr", literal(attribute))
-		omitted, err = r.pass(ctx, arguments)
+		arguments = append(arguments, "--exclude-xattr", escapePattern(attribute))
+		omitted, err = r.runPass(ctx, arguments)
 	}
-	if errors.Is(err, errOldRestic) {
+	if errors.Is(err, errOldRestic) { // restic 0.17 can't exclude attributes, so the first pass has to do
 		return nil
 	}
 	return err
 }
 
-// pass runs restic once, and returns the metadata that it has left out.
-func (r *restoring) pass(ctx context.Context, arguments []string) ([]omission, error) {
+// runPass runs restic once, and returns the metadata that it could not restore. Damaged files and rejected metadata are recorded in r, and are not
+// errors.
+func (r *restoreJob) runPass(ctx context.Context, arguments []string) ([]omission, error) {
 	_, err := r.restic(ctx, arguments...)
 	failed := (*resticError)(nil)
-	if !errors.As(err, &failed) || !failed.gaveAllItCan() {
+	if !errors.As(err, &failed) || !failed.restoredAllPossible() {
 		return nil, err
 	}
-	r.damaged = append(r.damaged, failed.damage()...)
+	r.damaged = append(r.damaged, failed.damagedFiles()...)
 	r.omitted = append(r.omitted, failed.omitted...)
 	return failed.omitted, nil
 }
 
-func (r *restoring) reportOmissions(output io.Writer, file string) error {
+// reportOmissions prints the first entries of r.omitted to output, and writes the full list to file.
+func (r *restoreJob) reportOmissions(output io.Writer, file string) error {
 	if len(r.omitted) == 0 {
 		return nil
 	}
@@ -92,7 +97,7 @@ func (r *restoring) reportOmissions(output io.Writer, file string) error {
 	for _, o := range r.omitted {
 		lines = append(lines, o.String())
 	}
-	text, err := r.excerpt(lines, file)
+	text, err := r.saveAndSummarize(lines, file)
 	if err != nil {
 		return err
 	}
@@ -100,15 +105,17 @@ func (r *restoring) reportOmissions(output io.Writer, file string) error {
 	return err
 }
 
-// reportDamage returns a backup.DamageError if there is damage.
-func (r *restoring) reportDamage(ctx context.Context, file string) error {
+// reportDamage returns a backup.DamageError if any files were damaged, and writes their full list to file.
+func (r *restoreJob) reportDamage(ctx context.Context, file string) error {
 	if len(r.damaged) == 0 {
 		return nil
 	}
-	if _, err := r.restic(ctx, "cat", "config", "--no-lock"); err != nil { // a repository that has gone away also lacks its packs
+
+	// A repository that has disappeared causes the same errors as damaged data, so check that it is still there.
+	if _, err := r.restic(ctx, "cat", "config", "--no-lock"); err != nil {
 		return err
 	}
-	text, err := r.excerpt(r.damaged, file)
+	text, err := r.saveAndSummarize(r.damaged, file)
 	if err != nil {
 		return err
 	}
@@ -117,8 +124,8 @@ func (r *restoring) reportDamage(ctx context.Context, file string) error {
 
 const shownFiles = 20
 
-// excerpt writes a list about paths to a file, and returns its beginning.
-func (r *restoring) excerpt(lines []string, file string) (string, error) {
+// saveAndSummarize writes the sorted lines to file, and returns the first shownFiles of them as a list for the user. Each line starts with a path.
+func (r *restoreJob) saveAndSummarize(lines []string, file string) (string, error) {
 	lines = slices.Compact(slices.Sorted(slices.Values(lines)))
 	if err := r.Machine.Write(file, []byte(strings.Join(lines, "\n")+"\n")); err != nil {
 		return "", err
@@ -134,21 +141,23 @@ func (r *restoring) excerpt(lines []string, file string) (string, error) {
 	return text.String(), nil
 }
 
-// fill restores folders of a backup into the volumes that are mounted below target.
+// fill restores the given folders of a backup into volumes. The provider has mounted each volume below target, under the name of its folder.
 func (p *Process) fill(ctx context.Context, id, owner, target string, folders []string, output io.Writer) error {
-	return p.restoreWith(ctx, id, owner, target, output, func(r *restoring) error {
+	return p.withRestoreJob(ctx, id, owner, target, output, func(r *restoreJob) error {
 		var patterns []string
 		for _, folder := range folders {
 			if err := p.Machine.CheckMounted(path.Join(target, folder)); err != nil {
 				return err
 			}
-			_ = p.Machine.Remove(path.Join(target, folder, "lost+found")) // of a new file system
+			_ = p.Machine.Remove(path.Join(target, folder, "lost+found")) // a new file system may have this folder
 			patterns = append(patterns, "/"+folder)
 		}
 		if err := r.restore(ctx, target, patterns); err != nil {
 			return err
 		}
-		for _, folder := range folders { // the volume counts as complete from now on, also after a power cut
+
+		// Once fill returns, the volumes count as complete, so their data must survive a power cut.
+		for _, folder := range folders {
 			if err := p.Machine.Sync(path.Join(target, folder)); err != nil {
 				return err
 			}

@@ -8,40 +8,48 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// grace is the age up to which no backup is forgotten. It is the time to notice an accident.
-const grace = 48 * time.Hour
+// This file applies the retention policy, the argument keep of a homelabops_backup. The agent chooses the backups to delete itself instead of passing
+// the policy to `restic forget`, so that failed and incomplete backups don't displace good ones.
 
-// retention decides which backups of one owner are forgotten.
+// minAge is the age below which no backup is deleted. It gives the user time to notice an accident.
+const minAge = 48 * time.Hour
+
+// retention decides which backups of one owner (a stack or an App) to delete.
 type retention struct {
-	keep          map[string]int // see backup.Settings
-	owner, origin string
-	failed        []string // see backup.Status
+	keep          map[string]int // how many backups to keep for each unit, such as "daily"
+	owner, origin string         // only backups with this owner and this backup.Settings.Origin are deleted
+	failed        []string       // IDs of the snapshots that restic saved during failed backups
 }
 
-// surplus returns the IDs of the backups to forget. all is sorted newest first.
-//
-// Only complete backups count for keep. Nor does one from the future, which a wrong clock has dated: it would hold its place for years.
-// keep also applies to the scheduled backups alone, so that `backup now` after an accident never takes the place of the night before.
-// While the backups lack most of their data, the last one that has it stays.
-func (r retention) surplus(all []backup.Snapshot, now time.Time) (ids []string) {
+// expiredIDs returns the IDs of the backups to delete. all must be sorted newest first.
+func (r retention) expiredIDs(all []backup.Snapshot, now time.Time) (ids []string) {
 	if len(r.keep) == 0 {
 		return nil
 	}
+
+	// Only complete backups count toward the policy. A backup that a wrong clock has dated in the future doesn't count either, because it would
+	// occupy a slot for years.
 	failed := func(s backup.Snapshot) bool { return s.Failed || slices.Contains(r.failed, s.ID) }
-	own := where(all, func(s backup.Snapshot) bool { return s.Owner == r.owner && s.Origin == r.origin })
-	counted := where(own, func(s backup.Snapshot) bool { return s.Complete && !failed(s) && !s.Time.After(now) })
-	scheduled := where(counted, func(s backup.Snapshot) bool { return !s.Manual })
-	kept := slices.Concat(r.moments(counted), r.moments(scheduled))
+	own := filter(all, func(s backup.Snapshot) bool { return s.Owner == r.owner && s.Origin == r.origin })
+	counted := filter(own, func(s backup.Snapshot) bool { return s.Complete && !failed(s) && !s.Time.After(now) })
+
+	// Apply the policy a second time to the scheduled backups alone, so that running `backup now` after an accident never displaces the backup of the
+	// night before.
+	scheduled := filter(counted, func(s backup.Snapshot) bool { return !s.Manual })
+	kept := slices.Concat(r.retainedTimes(counted), r.retainedTimes(scheduled))
+
+	// If the newest backup has lost most of its data, also keep the last backup from before the loss.
 	if len(counted) > 0 {
 		if fuller, lost := counted[0].FullerIn(all); lost {
 			kept = append(kept, fuller.Time)
 		}
 	}
+
 	for _, s := range own {
 		switch {
-		case now.Sub(s.Time) <= grace:
+		case now.Sub(s.Time) <= minAge: // too young to delete
 		case failed(s):
-			if len(counted) > 0 && counted[0].Time.After(s.Time) { // otherwise it has the newest data
+			if len(counted) > 0 && counted[0].Time.After(s.Time) { // without a newer good backup, the failed one has the newest data
 				ids = append(ids, s.ID)
 			}
 		case s.Complete && !slices.ContainsFunc(kept, s.Time.Equal):
@@ -51,14 +59,16 @@ func (r retention) surplus(all []backup.Snapshot, now time.Time) (ids []string) 
 	return ids
 }
 
-// moments returns the times that keep retains, as `restic forget` of 0.17 and 0.18 does: the newest one in each of the last periods that have
-// any, and the oldest one if a count is not used up. Unlike there, a snapshot and its rewritten copy count as one.
-func (r retention) moments(newestFirst []backup.Snapshot) (kept []time.Time) {
+// retainedTimes returns the times of the backups that the policy keeps. It follows `restic forget` in restic 0.17 and 0.18: for each unit, it keeps
+// the newest backup in each of the most recent periods that have a backup, and also the oldest backup if the count is not used up. Unlike restic, it
+// counts a snapshot and its rewritten copy as one.
+func (r retention) retainedTimes(newestFirst []backup.Snapshot) (kept []time.Time) {
 	var times []time.Time
 	for _, s := range newestFirst {
 		times = append(times, s.Time)
 	}
 	times = slices.CompactFunc(times, time.Time.Equal)
+
 	for unit, count := range r.keep {
 		for n, at := range times {
 			newest := n == 0 || period(unit, at) != period(unit, times[n-1])
@@ -71,7 +81,7 @@ func (r retention) moments(newestFirst []backup.Snapshot) (kept []time.Time) {
 	return kept
 }
 
-// period names the hour, day and so on of a time, in the time zone that the agent had then.
+// period returns a key for the hour, day, week, month or year that contains at, in the time zone that the agent had at that time.
 func period(unit string, at time.Time) string {
 	switch unit {
 	case "hourly":
@@ -85,9 +95,10 @@ func period(unit string, at time.Time) string {
 	case "yearly":
 		return at.Format("2006")
 	}
-	return at.Format(time.RFC3339Nano) // last
+	return at.Format(time.RFC3339Nano) // for the unit "last", each backup is a period of its own
 }
 
-func where(all []backup.Snapshot, wanted func(backup.Snapshot) bool) []backup.Snapshot {
+// filter returns the backups for which wanted is true.
+func filter(all []backup.Snapshot, wanted func(backup.Snapshot) bool) []backup.Snapshot {
 	return slices.DeleteFunc(slices.Clone(all), func(s backup.Snapshot) bool { return !wanted(s) })
 }

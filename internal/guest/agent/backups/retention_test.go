@@ -83,7 +83,7 @@ func TestWhichBackupsAreForgotten(t *testing.T) {
 			t.Parallel()
 			want := slices.DeleteFunc(strings.Split(c.end, ", "), func(text string) bool { return text == "" })
 			all, failed := history(t, append(strings.Split(c.stay, ", "), want...))
-			got := retention{keep: c.keep, owner: "shop", origin: "here", failed: failed}.surplus(all, now)
+			got := retention{keep: c.keep, owner: "shop", origin: "here", failed: failed}.expiredIDs(all, now)
 			if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
 				t.Errorf("forgets %q, want %q", got, want)
 			}
@@ -94,7 +94,7 @@ func TestWhichBackupsAreForgotten(t *testing.T) {
 func TestKeepSparesTheLastBackupBeforeALoss(t *testing.T) {
 	r := retention{keep: map[string]int{"daily": 1}, owner: "shop", origin: "first"}
 	for nights, want := range map[string]string{"90 100 1 1": "[3 1]", "90 100 1 1a": "[3 2 1]"} {
-		if got := fmt.Sprint(r.surplus(nightsWith(nights), time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC))); got != want {
+		if got := fmt.Sprint(r.expiredIDs(nightsWith(nights), time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC))); got != want {
 			t.Errorf("%s: %s are deleted, want %s", nights, got, want)
 		}
 	}

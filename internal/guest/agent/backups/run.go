@@ -17,32 +17,37 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// subject is a stack, or an App with the upstreams that it restores.
-type subject struct {
-	app.Scope
-	owner    string
-	apps     []string // see restore.Store.ReadLive
-	location string   // the agent there backs it up
-	maxPause time.Duration
-	services []incus.Instance // of a stack
+// This file implements a run: it finds the owners (stacks and Apps) that this agent is responsible for, backs up each of them, checks and prunes the
+// repository, and reports the outcome to ping_url.
 
-	// Of a cluster.
+// workload describes what one backup contains: either a stack, or an App together with the upstream Apps that are restored with it.
+type workload struct {
+	app.Scope
+	owner    string           // name of the stack or App
+	apps     []string         // the App and its upstream Apps; empty for a stack
+	location string           // the node whose agent is responsible for the backup
+	maxPause time.Duration    // how long the instances may be frozen
+	services []incus.Instance // the instances of a stack
+
+	// These fields are set only for a database cluster; see source.go.
 	source *app.Source
-	last   backup.Status // on any node
+	last   backup.Status // the latest status, from the agent of any node
 }
 
-// owns reports whether a volume is not that of an upstream, to which Scope doesn't apply.
-func (s subject) owns(v volume.Identity) bool { return len(s.apps) == 0 || v.Holder() == s.owner }
+// owns reports whether a volume belongs to the owner itself, rather than to an upstream App. Scope applies only to the owner's own volumes.
+func (s workload) owns(v volume.Identity) bool { return len(s.apps) == 0 || v.Holder() == s.owner }
 
-// subjectsOf returns what an agent has to back up, by owner.
-func (p *Process) subjectsOf(self backup.Agent, project inventory.Project) map[string]subject {
-	all := map[string]subject{}
+// workloadsOf returns the workloads that the agent self has to back up, keyed by owner. It finds them by the backup tags of the instances.
+func (p *Process) workloadsOf(self backup.Agent, project inventory.Project) map[string]workload {
+	all := map[string]workload{}
 	for _, raw := range project.Instances {
-		tag, s := app.BackupOf(raw.Config), subject{owner: app.OwnerOf(raw.Config)}
+		tag, w := app.BackupOf(raw.Config), workload{owner: app.OwnerOf(raw.Config)}
 		if !slices.Contains(tag.Destinations(), self.Settings.Name) {
 			continue
 		}
-		if all[raw.Config[app.KeyApp]].source != nil && s.owner == "" { // the members may have different tags during an update
+
+		// During an update, the members of a cluster may have different tags. If any tag has a Source, the App is treated as a cluster.
+		if all[raw.Config[app.KeyApp]].source != nil && w.owner == "" {
 			continue
 		}
 		if tag.Source != nil {
@@ -50,23 +55,27 @@ func (p *Process) subjectsOf(self backup.Agent, project inventory.Project) map[s
 			continue
 		}
 
-		s.Scope = tag.Scope
-		s.maxPause = tag.MaxPause
-		if s.owner == "" {
-			s.owner = raw.Config[app.KeyApp]
-			s.apps = append([]string{s.owner}, app.Restores(raw.Config)...)
+		w.Scope = tag.Scope
+		w.maxPause = tag.MaxPause
+		if w.owner == "" { // an App, rather than a service of a stack
+			w.owner = raw.Config[app.KeyApp]
+			w.apps = append([]string{w.owner}, app.Restores(raw.Config)...)
 		}
-		for _, name := range s.apps {
-			s.location = cmp.Or(s.location, p.dataNode(project.OfApp(name), s.Scope))
+
+		// The agent on the node with the data is responsible. If there is no such node, max picks one on which all agents agree.
+		for _, name := range w.apps {
+			w.location = cmp.Or(w.location, p.dataNode(project.OfApp(name), w.Scope))
 		}
-		s.location = cmp.Or(s.location, p.dataNode(project.OfOwner(app.OwnerOf(raw.Config)), s.Scope), max(all[s.owner].location, raw.Location))
-		all[s.owner] = s
+		w.location = cmp.Or(w.location, p.dataNode(project.OfOwner(app.OwnerOf(raw.Config)), w.Scope), max(all[w.owner].location, raw.Location))
+		all[w.owner] = w
 	}
-	maps.DeleteFunc(all, func(_ string, s subject) bool { return s.location != self.Location })
+
+	maps.DeleteFunc(all, func(_ string, w workload) bool { return w.location != self.Location })
 	return all
 }
 
-// dataNode returns the node on which instances have local volumes, or else folders of a backup, or else any volumes; empty for none.
+// dataNode returns the node that holds the data of the given instances, or "" if they have no data. It prefers a node with local volumes, then a node
+// with host folders that are part of the backup, then a node that mounts volumes from a shared pool.
 func (p *Process) dataNode(instances []incus.Instance, scope app.Scope) string {
 	var withLocal, withFolders, withShared string
 	for _, raw := range instances {
@@ -86,146 +95,167 @@ func (p *Process) dataNode(instances []incus.Instance, scope app.Scope) string {
 	return cmp.Or(withLocal, withFolders, withShared)
 }
 
-// run backs up some owners, or all, and reports the outcome. next is the time of the run after it; zero for none.
+// run backs up the owners named in only, or all owners if only is empty, and reports the outcome. next is the time of the following scheduled run, or
+// zero. It is an error if this run lasts beyond next.
 func (p *Process) run(ctx context.Context, only []string, next time.Time) error {
-	p.left = map[string]backup.Agent{}
-	self, project, err := p.self(ctx)
+	p.delegated = map[string]backup.Agent{}
+	self, project, err := p.readSelf(ctx)
 	if err != nil {
 		return errors.Join(err, p.ping(ctx, err))
 	}
-	subjects := p.subjectsOf(self, project)
+
+	workloads := p.workloadsOf(self, project)
 	for _, name := range only {
-		if subjects[name].owner == "" {
-			return fmt.Errorf("%s %q. It has: %s", backup.NotItsOwner, name, cmp.Or(inventory.Joined(slices.Sorted(maps.Keys(subjects))), "nothing"))
+		if workloads[name].owner == "" {
+			return fmt.Errorf("%s %q. It has: %s", backup.NotItsOwner, name, cmp.Or(inventory.Joined(slices.Sorted(maps.Keys(workloads))), "nothing"))
 		}
 	}
-	maps.DeleteFunc(subjects, func(name string, _ subject) bool { return len(only) > 0 && !slices.Contains(only, name) })
-	if len(subjects) == 0 {
+	maps.DeleteFunc(workloads, func(name string, _ workload) bool { return len(only) > 0 && !slices.Contains(only, name) })
+	if len(workloads) == 0 {
 		p.Log.Print("nothing uses this backup")
 	}
-	p.leaveClusters(ctx, self, project, subjects)
-	if len(subjects) == 0 { // without a ping, which would hide the silence of another node
+
+	p.delegateClusters(ctx, self, project, workloads)
+	if len(workloads) == 0 { // send no ping, because it would hide that the agent of another node has stopped pinging
 		return self.SetStatus(ctx, backup.WholeRun, backup.Status{Began: p.Clock.Now().UTC()})
 	}
-	whole, err := p.begin(ctx, self, subject{owner: backup.WholeRun})
+
+	runStatus, err := p.recordStart(ctx, self, workload{owner: backup.WholeRun})
 	if err != nil {
 		return errors.Join(err, p.ping(ctx, err))
 	}
-	failed, general := p.work(ctx, self, subjects)
+	ownerErr, runErr := p.backUpAndPrune(ctx, self, workloads)
 	if !next.IsZero() && p.Clock.Now().After(next) {
-		general = errors.Join(general, fmt.Errorf("the run took %s, so the one at %s was left out. If that happens again, choose a longer interval",
-			retry.Seconds(p.Clock.Now().Sub(whole.Began)), backup.When(next)))
+		runErr = errors.Join(runErr, fmt.Errorf("the run took %s, so the one at %s was left out. If that happens again, choose a longer interval",
+			retry.Seconds(p.Clock.Now().Sub(runStatus.Began)), backup.When(next)))
 	}
-	isWhole := len(only) == 0 || !p.manual // a takeover completes a scheduled run
-	hasBackedUp := slices.ContainsFunc(slices.Collect(maps.Keys(subjects)), func(name string) bool { return p.left[name].Name == "" })
-	general = errors.Join(general, p.report(ctx, errors.Join(failed, general), isWhole && hasBackedUp))
-	if err := errors.Join(failed, general, p.end(ctx, self, backup.WholeRun, whole, general)); err != nil {
+
+	// A scheduled run for a single owner has taken over from another agent, and so completes the scheduled run.
+	isFullRun := len(only) == 0 || !p.manual
+	hasBackedUp := slices.ContainsFunc(slices.Collect(maps.Keys(workloads)), func(name string) bool { return p.delegated[name].Name == "" })
+	runErr = errors.Join(runErr, p.report(ctx, errors.Join(ownerErr, runErr), isFullRun && hasBackedUp))
+	if err := errors.Join(ownerErr, runErr, p.recordEnd(ctx, self, backup.WholeRun, runStatus, runErr)); err != nil {
 		return err
 	}
-	return p.Machine.Remove(untidyFile)
+	return p.Machine.Remove(needsCleanupFile)
 }
 
-// work returns the failures of the owners, and those of what concerns them all.
-func (p *Process) work(ctx context.Context, self backup.Agent, subjects map[string]subject) (failed, general error) {
-	release, offline := p.useRepository(ctx)
+// backUpAndPrune backs up the workloads, and then checks and prunes the repository. ownerErr joins the failures of individual owners, and runErr
+// those of the steps that concern all owners.
+func (p *Process) backUpAndPrune(ctx context.Context, self backup.Agent, workloads map[string]workload) (ownerErr, runErr error) {
+	release, repositoryErr := p.acquireRepository(ctx)
 	defer release()
-	if offline == nil {
-		offline = p.probe(ctx)
+	if repositoryErr == nil {
+		repositoryErr = p.probe(ctx)
 	}
-	if offline != nil { // nothing is frozen for a repository that doesn't answer
-		_, failed = p.backUpAll(ctx, self, subjects, offlineError{offline})
-		return failed, nil
+	if repositoryErr != nil { // don't freeze any instance if the repository is unreachable; only record the failure
+		_, ownerErr = p.backUpAll(ctx, self, workloads, offlineError{repositoryErr})
+		return ownerErr, nil
 	}
-	good, failed := p.backUpAll(ctx, self, subjects, nil)
-	if errors.Is(failed, errFull) {
-		deleted, err := p.prune(ctx, slices.Collect(maps.Keys(subjects)), "--max-repack-size", "0") // repacking would need space
+
+	succeeded, ownerErr := p.backUpAll(ctx, self, workloads, nil)
+	if errors.Is(ownerErr, errFull) {
+		// Free some space, and retry the owners that failed. Repacking is turned off because it would need more space.
+		deleted, err := p.prune(ctx, slices.Collect(maps.Keys(workloads)), "--max-repack-size", "0")
 		if deleted == 0 {
-			return failed, err
+			return ownerErr, err
 		}
-		self, _, err = p.self(ctx)
+		self, _, err = p.readSelf(ctx)
 		if err != nil {
-			return failed, err
+			return ownerErr, err
 		}
-		maps.DeleteFunc(subjects, func(name string, _ subject) bool { return slices.Contains(good, name) })
-		good, failed = p.backUpAll(ctx, self, subjects, nil)
+		maps.DeleteFunc(workloads, func(name string, _ workload) bool { return slices.Contains(succeeded, name) })
+		succeeded, ownerErr = p.backUpAll(ctx, self, workloads, nil)
 	}
-	if !p.manual && len(good) > 0 {
-		general = p.checkIfDue(ctx, self)
+
+	if !p.manual && len(succeeded) > 0 {
+		runErr = p.checkIfDue(ctx, self)
 	}
-	_, err := p.prune(ctx, good)
-	return failed, errors.Join(general, err)
+	_, err := p.prune(ctx, succeeded)
+	return ownerErr, errors.Join(runErr, err)
 }
 
-// report pings. A success counts only for a whole run, and must not hide a failed check or a loss.
-func (p *Process) report(ctx context.Context, outcome error, whole bool) error {
+// report sends the outcome of a run to ping_url. Failures are always sent, including an earlier failed repository check or unresolved data loss.
+// Success is sent only after a full run, and only if the agents on the other nodes have no problem either.
+func (p *Process) report(ctx context.Context, outcome error, isFullRun bool) error {
 	if p.PingURL == "" {
 		return nil
 	}
 	outcome = errors.Join(outcome, p.failedCheck(ctx), p.losses(ctx))
-	if outcome == nil && (!whole || !p.othersAreWell(ctx)) {
+	if outcome == nil && (!isFullRun || !p.allAgentsHealthy(ctx)) {
 		return nil
 	}
 	return p.ping(ctx, outcome)
 }
 
-// othersAreWell reports whether a ping of success would hide nothing that is wrong on another node.
-func (p *Process) othersAreWell(ctx context.Context) bool {
-	self, project, err := p.self(ctx)
-	agents, newer := backup.AgentsIn(project, p.points, p.Settings.Name)
+// allAgentsHealthy reports whether no agent of this backup has a problem. All agents share one ping_url, so a success ping would hide such a problem.
+func (p *Process) allAgentsHealthy(ctx context.Context) bool {
+	self, project, err := p.readSelf(ctx)
+	agents, formatErr := backup.AgentsIn(project, p.restoreStore, p.Settings.Name)
 	for _, other := range agents {
 		if other.FailedCheck() != nil {
 			return false
 		}
-		for owner := range p.subjectsOf(other, project) {
+		for owner := range p.workloadsOf(other, project) {
 			if agents.Statuses()[owner].Error != "" {
 				return false
 			}
-			if other.Name != self.Name && (len(agents.Warnings(owner, p.Clock.Now())) > 0 || other.Statuses()[backup.WholeRun].Error != "") {
+			if other.Name == self.Name {
+				continue
+			}
+			if len(agents.Warnings(owner, p.Clock.Now())) > 0 || other.Statuses()[backup.WholeRun].Error != "" {
 				return false
 			}
 		}
 	}
-	return err == nil && newer == nil && len(project.Where(func(raw incus.Instance) bool { return raw.Unreachable() })) == 0
+
+	isUnreachable := func(raw incus.Instance) bool { return raw.Unreachable() }
+	return err == nil && formatErr == nil && len(project.Where(isUnreachable)) == 0
 }
 
-// backUpAll returns the owners that have a new backup. With unusable, it only records that failure for each.
-func (p *Process) backUpAll(ctx context.Context, self backup.Agent, subjects map[string]subject, unusable error) (good []string, failed error) {
-	for _, name := range slices.Sorted(maps.Keys(subjects)) {
-		status, err := p.begin(ctx, self, subjects[name])
-		if err = cmp.Or(err, unusable); err == nil {
+// backUpAll backs up each workload in turn, and returns the owners that got a new backup. If abortErr is set, it backs up nothing and records that
+// error for each owner.
+func (p *Process) backUpAll(ctx context.Context, self backup.Agent, workloads map[string]workload, abortErr error) (succeeded []string, failed error) {
+	for _, name := range slices.Sorted(maps.Keys(workloads)) {
+		status, err := p.recordStart(ctx, self, workloads[name])
+		if err = cmp.Or(err, abortErr); err == nil {
 			err = p.backUp(ctx, name, &status)
-			if _, unusable = p.tidy(context.WithoutCancel(ctx)); unusable != nil { // something may be frozen, so the run must end and leave that to serve
-				good, err = nil, errors.Join(err, unusable)
+			// If the cleanup fails, instances may still be frozen. End the run quickly, so that Serve can retry the cleanup.
+			if _, abortErr = p.cleanUp(context.WithoutCancel(ctx)); abortErr != nil {
+				succeeded, err = nil, errors.Join(err, abortErr)
 			}
 		}
-		if unusable == nil && p.leaves(name, err) {
-			failed = errors.Join(failed, self.SetStatus(context.WithoutCancel(ctx), name, self.Statuses()[name])) // as it was before
+
+		if abortErr == nil && p.delegateIfRemote(name, err) {
+			failed = errors.Join(failed, self.SetStatus(context.WithoutCancel(ctx), name, self.Statuses()[name])) // restore the previous status
 			continue
 		}
-		if err = errors.Join(err, p.end(ctx, self, name, status, err)); err != nil {
+		if err = errors.Join(err, p.recordEnd(ctx, self, name, status, err)); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", name, err))
 			continue
 		}
+
 		took := p.Clock.Now().Sub(status.Began)
 		p.Log.Printf("%s: backed up in %s, with a pause of %s", name, retry.Seconds(took), status.Pause.Round(time.Millisecond))
-		good = append(good, name)
+		succeeded = append(succeeded, name)
 	}
-	return good, failed
+	return succeeded, failed
 }
 
-// begin records that a backup is under way. The last error stays until it has ended.
-func (p *Process) begin(ctx context.Context, self backup.Agent, of subject) (backup.Status, error) {
-	s := self.Statuses()[of.owner]
-	if of.source != nil { // another agent may have taken the last one
-		s = of.last
+// recordStart stores a status that says that the backup of a workload is running. The previous error stays in the status until recordEnd.
+func (p *Process) recordStart(ctx context.Context, self backup.Agent, w workload) (backup.Status, error) {
+	s := self.Statuses()[w.owner]
+	if w.source != nil { // the agent of another node may have taken the cluster's last backup
+		s = w.last
 	}
-	s.Apps = of.apps
+	s.Apps = w.apps
 	s.Began = p.Clock.Now().UTC()
 	s.Running = true
-	return s, errors.Join(p.Machine.Write(untidyFile, nil), self.SetStatus(ctx, of.owner, s))
+	return s, errors.Join(p.Machine.Write(needsCleanupFile, nil), self.SetStatus(ctx, w.owner, s))
 }
 
-func (p *Process) end(ctx context.Context, self backup.Agent, owner string, s backup.Status, outcome error) error {
+// recordEnd stores the outcome of an owner's backup, even if ctx is canceled.
+func (p *Process) recordEnd(ctx context.Context, self backup.Agent, owner string, s backup.Status, outcome error) error {
 	s.Running = false
 	s.Error = p.Masked(outcome)
 	if outcome == nil {

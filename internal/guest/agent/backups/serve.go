@@ -10,58 +10,68 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
-const (
-	stateFolder = "/var/lib/homelab-ops-backup"
-	readyFile   = stateFolder + "/ready"  // the first start has opened the repository
-	turnFile    = stateFolder + "/turn"   // locked by the process that backs up
-	packsFile   = stateFolder + "/packs"  // locked by the restores, or by the pruning that would move their data
-	untidyFile  = stateFolder + "/untidy" // exists from the start of a run until all is cleaned up
+// This file contains the agent's main loop, and the lock and cleanup that surround each run. A process can be killed at any time, possibly while
+// instances are frozen, so each run leaves a marker file until it has cleaned up.
 
-	// nightlyWait outlasts the 30 minutes after which restic calls any lock stale.
-	nightlyWait = 45 * time.Minute
-	// shortWait is for the commands that a user waits for.
+const (
+	stateFolder      = "/var/lib/homelab-ops-backup"
+	readyFile        = stateFolder + "/ready"  // exists once the first start has opened the repository
+	runLockFile      = stateFolder + "/turn"   // locked by the process that is running a backup, a check or a cleanup
+	pruneLockFile    = stateFolder + "/packs"  // locked shared by restores, and exclusively by pruning, which would move their data
+	needsCleanupFile = stateFolder + "/untidy" // exists from the start of a run until everything is cleaned up
+
+	// longWait is the Process.wait of scheduled runs and restores. It is longer than the 30 minutes after which restic considers any lock stale.
+	longWait = 45 * time.Minute
+	// shortWait is the Process.wait of commands that a user is waiting for.
 	shortWait = 10 * time.Second
-	// openLimit ends a first start before the health gate would, which could not tell the cause.
-	openLimit = 2 * time.Minute
+	// firstStartTimeout is shorter than the timeout of the agent's health check, so that the user sees the cause of a failed start.
+	firstStartTimeout = 2 * time.Minute
 )
 
-// Start prepares the container for Serve.
+// Start prepares the container for Serve. On the first start, it also opens or creates the repository.
 func (p *Process) Start(ctx context.Context) error {
 	if !p.Machine.Exists(readyFile) {
 		if err := p.firstStart(ctx); err != nil {
 			return err
 		}
 	}
-	return p.Machine.Write(untidyFile, nil) // a power cut may have lost it
+
+	// Always clean up after a start, because a power cut may have lost the marker file.
+	return p.Machine.Write(needsCleanupFile, nil)
 }
 
-// Serve runs the schedule, and cleans up after each process that was killed.
+// Serve runs the scheduled backups until ctx ends, and cleans up after any process of the agent that was killed.
 func (p *Process) Serve(ctx context.Context) error {
 	times, err := p.Settings.Times()
 	if err != nil {
 		return err
 	}
+
 	go p.watchFreezes(ctx)
-	schedule := &timetable{Process: p, times: times}
-	for last := ""; p.Clock.Sleep(ctx, time.Second) == nil; {
+	schedule := &scheduler{Process: p, times: times}
+	for lastLogged := ""; p.Clock.Sleep(ctx, time.Second) == nil; {
 		switch {
 		case schedule.due():
 			err = schedule.act(ctx)
 		case schedule.standby.due():
 			err = schedule.standby.act(ctx)
-		case p.Machine.Exists(untidyFile):
-			err = p.afterTidying(ctx, func() error { return nil })
+		case p.Machine.Exists(needsCleanupFile):
+			err = p.runAfterCleanup(ctx, func() error { return nil })
 		}
-		if text := p.Masked(err); text != last {
-			if last = text; err != nil {
+
+		// Log an error only once while it repeats.
+		if text := p.Masked(err); text != lastLogged {
+			if lastLogged = text; err != nil {
 				p.Log.Print(text)
 			}
 		}
 	}
-	return p.takeTurn(context.WithoutCancel(ctx), func() error { return nil })
+
+	// Before exiting, wait for a backup in another process to end.
+	return p.withRunLock(context.WithoutCancel(ctx), func() error { return nil })
 }
 
-// RunScheduled does what is due at a time of the schedule.
+// RunScheduled performs one scheduled run right now.
 func (p *Process) RunScheduled(ctx context.Context) error {
 	times, err := p.Settings.Times()
 	if err != nil {
@@ -70,15 +80,19 @@ func (p *Process) RunScheduled(ctx context.Context) error {
 	return p.runBefore(ctx, times.Next(p.Clock.Now()))
 }
 
+// runBefore performs a scheduled run that should finish before next, the time of the following run. A zero next means no such expectation.
 func (p *Process) runBefore(ctx context.Context, next time.Time) error {
-	p.wait = nightlyWait
-	return p.afterTidying(ctx, func() error { return p.run(ctx, nil, next) })
+	p.wait = longWait
+	return p.runAfterCleanup(ctx, func() error { return p.run(ctx, nil, next) })
 }
 
-// firstStart is the only place that creates a repository. If it is missing later, a disk is not mounted or the backups are lost.
+// firstStart checks that the agent can use Incus, and opens the repository. It is the only place that creates a repository: if the repository is
+// missing later, then a disk is not mounted or the backups are lost, and the user has to know.
 func (p *Process) firstStart(ctx context.Context) error {
-	ctx, stop := context.WithTimeoutCause(ctx, openLimit, fmt.Errorf("no answer within %s", openLimit))
+	ctx, stop := context.WithTimeoutCause(ctx, firstStartTimeout, fmt.Errorf("no answer within %s", firstStartTimeout))
 	defer stop()
+
+	// Taking a lock tests both the connection and the agent's permissions.
 	held, err := p.leases.Take(ctx, p.Settings.Project, lease.NameOf("agent", p.Settings.Instance), "check")
 	if err == nil {
 		err = held.Forget(ctx)
@@ -86,21 +100,22 @@ func (p *Process) firstStart(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the agent can't use Incus at %s: %w", p.Settings.Address, err)
 	}
+
 	err = p.WithRepository(ctx, func() error { return p.open(ctx) })
-	diskIsMissing := p.MustExist && errors.Is(err, errNoDisk) // each run reports that
+	diskIsMissing := p.MustExist && errors.Is(err, errNoDisk) // not fatal, because each run reports it
 	if err != nil && !diskIsMissing {
 		return err
 	}
 	return p.Machine.Write(readyFile, nil)
 }
 
-// takeTurn calls do while no other process does.
-func (p *Process) takeTurn(ctx context.Context, do func() error) error {
-	return p.whileLocked(ctx, turnFile, Exclusive, do)
+// withRunLock calls do while holding the lock that allows only one of the agent's processes to run backups at a time.
+func (p *Process) withRunLock(ctx context.Context, do func() error) error {
+	return p.whileLocked(ctx, runLockFile, Exclusive, do)
 }
 
-func (p *Process) whileLocked(ctx context.Context, file string, how LockMode, do func() error) error {
-	unlock, err := p.Machine.Lock(ctx, file, how)
+func (p *Process) whileLocked(ctx context.Context, file string, mode LockMode, do func() error) error {
+	unlock, err := p.Machine.Lock(ctx, file, mode)
 	if err != nil {
 		return err
 	}
@@ -108,11 +123,12 @@ func (p *Process) whileLocked(ctx context.Context, file string, how LockMode, do
 	return do()
 }
 
-// afterTidying is takeTurn, and first cleans up after the last run. If that fails, do still runs and reports it.
-func (p *Process) afterTidying(ctx context.Context, do func() error) error {
-	return p.takeTurn(ctx, func() (err error) {
-		if p.Machine.Exists(untidyFile) {
-			err = p.recover(ctx)
+// runAfterCleanup is like withRunLock, but first cleans up after the last run if necessary. It calls do even if the cleanup fails, and returns both
+// errors.
+func (p *Process) runAfterCleanup(ctx context.Context, do func() error) error {
+	return p.withRunLock(ctx, func() (err error) {
+		if p.Machine.Exists(needsCleanupFile) {
+			err = p.recoverInterrupted(ctx)
 		}
 		return errors.Join(err, do())
 	})
@@ -120,8 +136,9 @@ func (p *Process) afterTidying(ctx context.Context, do func() error) error {
 
 var errInterrupted = errors.New("the backup was interrupted: its agent was stopped or killed, or the server was restarted")
 
-func (p *Process) tidy(ctx context.Context) (backup.Agent, error) {
-	self, _, err := p.self(ctx)
+// cleanUp unfreezes the instances that a backup has frozen, and deletes its temporary snapshots and clones.
+func (p *Process) cleanUp(ctx context.Context) (backup.Agent, error) {
+	self, _, err := p.readSelf(ctx)
 	if err == nil {
 		err = self.Tidy(ctx)
 	}
@@ -131,13 +148,14 @@ func (p *Process) tidy(ctx context.Context) (backup.Agent, error) {
 	return self, nil
 }
 
-// recover cleans up, and reports the backups that have not ended.
-func (p *Process) recover(ctx context.Context) error {
-	self, err := p.tidy(ctx)
+// recoverInterrupted cleans up after the last run, and records a failure for each backup whose status still says that it is running.
+func (p *Process) recoverInterrupted(ctx context.Context) error {
+	self, err := p.cleanUp(ctx)
 	if err != nil {
 		return err
 	}
 	p.releaseRepository(ctx)
+
 	for owner, s := range self.Statuses() {
 		if !s.Running {
 			continue
@@ -146,9 +164,9 @@ func (p *Process) recover(ctx context.Context) error {
 		if owner == backup.WholeRun {
 			cause = errors.Join(cause, p.ping(ctx, cause))
 		}
-		if err := p.end(ctx, self, owner, s, cause); err != nil {
+		if err := p.recordEnd(ctx, self, owner, s, cause); err != nil {
 			return err
 		}
 	}
-	return p.Machine.Remove(untidyFile)
+	return p.Machine.Remove(needsCleanupFile)
 }

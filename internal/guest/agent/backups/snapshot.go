@@ -12,20 +12,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// A backup is a snapshot of restic whose host is the owner, with these tags. restic also saves a snapshot if it could not read some files, and an
-// append-only server keeps that. So a tag says how many files it must have read. If that can't be known, as for a live folder, a
-// snapshot that lacks files gets failedTag afterwards.
+// This file defines how backups are labeled in a restic repository, and parses restic's list of snapshots.
+//
+// A backup is a restic snapshot whose host name is the owner (the stack or App). The existence of a snapshot doesn't prove that it is complete:
+// restic also saves one if it could not read some files, and an append-only server doesn't let us delete it. So filesTag records how many files
+// restic must have read. If that number can't be known in advance, as for a folder that is in use, an incomplete snapshot gets failedTag afterwards.
+
+// The restic tags of a backup. Those that end in "=" are followed by a value.
 const (
-	ourTag     = "homelab-ops"
-	manualTag  = "manual"
-	filesTag   = "files="
-	uncounted  = "unknown" // after filesTag
-	failedTag  = "homelab-ops-failed"
-	originTag  = "origin="
-	logsTag    = "logs=" // see backup.Snapshot.Logs
-	versionTag = "@"     // between an App and its version
+	ourTag       = "homelab-ops" // an agent created the snapshot
+	manualTag    = "manual"      // created by `backup now`
+	filesTag     = "files="      // the expected number of files
+	unknownCount = "unknown"     // the value of filesTag if the number is not known
+	failedTag    = "homelab-ops-failed"
+	originTag    = "origin=" // see backup.Settings.Origin
+	logsTag      = "logs="   // see backup.Snapshot.Logs
+	versionTag   = "@"       // the separator in tags of the form APP@VERSION
 )
 
+// tagsOf returns the tags for a new backup. files is the value of filesTag.
 func (p *Process) tagsOf(m backup.Manifest, files string) []string {
 	tags := []string{ourTag, originTag + p.Settings.Origin(), filesTag + files}
 	if p.manual {
@@ -39,15 +44,16 @@ func (p *Process) tagsOf(m backup.Manifest, files string) []string {
 	return tags
 }
 
-// listed is an entry of `restic snapshots --json`.
-type listed struct {
+// resticSnapshot is an entry in the output of `restic snapshots --json`.
+type resticSnapshot struct {
 	ID       string    `json:"short_id"`
 	Time     time.Time `json:"time"`
 	Hostname string    `json:"hostname"`
 	Paths    []string  `json:"paths"`
 	Tags     []string  `json:"tags"`
 	Summary  struct {
-		// Their sum is the number of files that the backup has read. In restic 0.18, rewrite changes total_files_processed, but none of these.
+		// The sum of these three is the number of files that the backup read. We don't use total_files_processed, because `restic rewrite` changes it
+		// in restic 0.18.
 		New        int `json:"files_new"`
 		Changed    int `json:"files_changed"`
 		Unmodified int `json:"files_unmodified"`
@@ -57,23 +63,24 @@ type listed struct {
 	} `json:"summary"`
 }
 
-// parseSnapshots returns the backups in restic's list, newest first.
+// parseSnapshots converts the output of `restic snapshots --json` into backups, newest first. It skips snapshots that no agent created.
 func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
-	var entries []listed
+	var entries []resticSnapshot
 	if err := json.Unmarshal(text, &entries); err != nil {
 		return nil, err
 	}
-	slices.SortFunc(entries, func(a, b listed) int {
+	slices.SortFunc(entries, func(a, b resticSnapshot) int {
 		return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.rank(), b.rank()), strings.Compare(a.ID, b.ID))
 	})
-	// An append-only server also keeps the snapshot that had no failedTag yet.
-	tagged := slices.DeleteFunc(slices.Clone(entries), func(l listed) bool { return !slices.Contains(l.Tags, failedTag) })
-	var after []string
-	for _, one := range entries {
-		if one.owner() != "" {
-			failed := slices.ContainsFunc(tagged, func(other listed) bool { return other.Time.Equal(one.Time) && other.owner() == one.owner() })
-			all = append(all, one.backup(failed))
-			after = append(after, one.value(afterTag))
+
+	// Adding failedTag creates a copy of a snapshot, and an append-only server keeps the untagged original too. Both must count as failed.
+	tagged := slices.DeleteFunc(slices.Clone(entries), func(l resticSnapshot) bool { return !slices.Contains(l.Tags, failedTag) })
+	var after []string // the value of afterTag for each element of all
+	for _, entry := range entries {
+		if entry.owner() != "" {
+			failed := slices.ContainsFunc(tagged, func(other resticSnapshot) bool { return other.Time.Equal(entry.Time) && other.owner() == entry.owner() })
+			all = append(all, entry.toSnapshot(failed))
+			after = append(after, entry.tagValue(afterTag))
 		}
 	}
 
@@ -85,9 +92,9 @@ func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
 	return all, nil
 }
 
-// rank orders the snapshots of one moment. Without --forget, restic tags the new snapshot and keeps the former one. That one is damaged after a
-// repair, and has more files after a rewrite.
-func (l listed) rank() int {
+// rank orders snapshots that have the same time, best first. Such duplicates arise from `restic repair` and `restic rewrite` without --forget, which
+// tag the new snapshot and keep the original. After a repair the original is the damaged one, whereas after a rewrite the original has more files.
+func (l resticSnapshot) rank() int {
 	switch {
 	case slices.Contains(l.Tags, "repaired"):
 		return 0
@@ -97,8 +104,9 @@ func (l listed) rank() int {
 	return 1
 }
 
-// owner returns whose backup a snapshot is; empty if no agent has made it. No command of restic changes the path of a snapshot.
-func (l listed) owner() string {
+// owner returns the stack or App that a snapshot belongs to, or "" if no agent created the snapshot. The name is taken from the snapshot's path,
+// because unlike the host name and the tags, no restic command can change the path.
+func (l resticSnapshot) owner() string {
 	if len(l.Paths) != 1 || path.Dir(l.Paths[0]) != backup.SourceFolder {
 		return ""
 	}
@@ -109,8 +117,8 @@ func (l listed) owner() string {
 	return owner
 }
 
-// value returns the rest of the tag with a prefix; empty for none.
-func (l listed) value(prefix string) string {
+// tagValue returns the rest of the first tag that starts with prefix, or "" if there is no such tag.
+func (l resticSnapshot) tagValue(prefix string) string {
 	for _, tag := range l.Tags {
 		if value, is := strings.CutPrefix(tag, prefix); is {
 			return value
@@ -119,21 +127,23 @@ func (l listed) value(prefix string) string {
 	return ""
 }
 
-func (l listed) backup(failed bool) backup.Snapshot {
+// toSnapshot converts the entry, and decides from its file counts whether the backup is complete.
+func (l resticSnapshot) toSnapshot(failed bool) backup.Snapshot {
 	s := backup.Snapshot{
 		ID: l.ID, Owner: l.owner(), Time: l.Time, Size: l.Summary.Size, Added: l.Summary.Added, Versions: map[string]string{},
 		Manual: slices.Contains(l.Tags, manualTag), Failed: failed,
 	}
 	if s.Owner == l.Hostname && slices.Contains(l.Tags, ourTag) {
-		s.Origin = l.value(originTag)
+		s.Origin = l.tagValue(originTag)
 	}
-	s.Logs, _ = strconv.ParseInt(l.value(logsTag), 10, 64) // 0 without the tag
+	s.Logs, _ = strconv.ParseInt(l.tagValue(logsTag), 10, 64) // 0 without the tag
+
 	read := l.Summary.New + l.Summary.Changed + l.Summary.Unmodified
-	files, err := strconv.Atoi(l.value(filesTag))
-	if l.value(filesTag) == uncounted {
+	files, err := strconv.Atoi(l.tagValue(filesTag))
+	if l.tagValue(filesTag) == unknownCount {
 		files, err = read, nil
 	}
-	s.Unverified = !failed && (err != nil || read == 0) // each backup has a manifest
+	s.Unverified = !failed && (err != nil || read == 0) // a real backup contains at least the manifest file
 	s.Complete = !failed && !s.Unverified && read == files
 	for _, tag := range l.Tags {
 		if name, version, is := strings.Cut(tag, versionTag); is {

@@ -20,29 +20,32 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// The backup of a cluster is a snapshot of one member that has all acknowledged writes: its source. Nothing is frozen, because that would stall
-// the commits of all members. Each agent with a member on its node has the cluster as a subject, and the one on the node of the source does the work.
+// This file backs up an App whose instances form a database cluster, such as PostgreSQL or etcd. The backup is a snapshot of one member that has all
+// acknowledged writes, which is called the source. No instance is frozen, because that would stall commits on all members.
+//
+// Every agent that has a member on its node considers the cluster, but only the agent on the source's node takes the backup.
 
 const (
-	askLimit = 10 * time.Second // for the command of app.Source
-	// SourceWait is how long a backup waits for a source. It outlasts a failover.
-	SourceWait  = 2 * time.Minute
-	sourcePause = 3 * time.Second
-	// flushTime lets a member write to its files what it has only applied in memory. etcd does that ten times a second.
-	flushTime = time.Second
+	memberCheckTimeout = 10 * time.Second // for running app.Source.Command in one member
+	// SourceWait is how long a backup waits for some member to qualify as the source. It is longer than a failover takes.
+	SourceWait       = 2 * time.Minute
+	sourceRetryDelay = 3 * time.Second
+	// flushDelay gives a member time to write to disk the changes that it has only applied in memory. etcd does so ten times a second.
+	flushDelay = time.Second
 )
 
 var errNoSource = errors.New("no member is known to have all acknowledged writes")
 
-// elsewhereError means that another agent has to take a backup.
-type elsewhereError struct{ agent backup.Agent }
+// remoteSourceError means that the source is on another node, so the agent there has to take the backup.
+type remoteSourceError struct{ agent backup.Agent }
 
-func (e elsewhereError) Error() string { return "its source is on the node of " + e.agent.Name }
+func (e remoteSourceError) Error() string { return "its source is on the node of " + e.agent.Name }
 
-// clusterOf returns the subject for the App of a member. Its location is that of self if any member runs there.
-func clusterOf(self backup.Agent, project inventory.Project, raw incus.Instance) subject {
+// clusterOf returns the workload for the cluster that the instance raw is a member of. The workload is assigned to the agent self if any member runs
+// on that agent's node.
+func clusterOf(self backup.Agent, project inventory.Project, raw incus.Instance) workload {
 	tag, name := app.BackupOf(raw.Config), raw.Config[app.KeyApp]
-	s := subject{Scope: tag.Scope, owner: name, apps: []string{name}, source: tag.Source, location: raw.Location}
+	s := workload{Scope: tag.Scope, owner: name, apps: []string{name}, source: tag.Source, location: raw.Location}
 	agents, _ := backup.AgentsIn(project, nil, self.Settings.Name) // findSource reports the error
 	s.last = agents.Statuses()[name]
 	if slices.ContainsFunc(project.OfApp(name), func(member incus.Instance) bool { return member.Location == self.Location }) {
@@ -51,42 +54,47 @@ func clusterOf(self backup.Agent, project inventory.Project, raw incus.Instance)
 	return s
 }
 
-// findSource returns a source on the agent's own node. Otherwise its error is an elsewhereError or an errNoSource.
-func (p *Process) findSource(ctx context.Context, self backup.Agent, project inventory.Project, s subject) (incus.Instance, error) {
-	agents, err := backup.AgentsIn(project, p.points, p.Settings.Name)
+// findSource picks the first member that has all acknowledged writes, and returns it if it is on the agent's own node. It returns a remoteSourceError
+// if the member is on the node of another agent, and errNoSource if no member qualifies.
+func (p *Process) findSource(ctx context.Context, self backup.Agent, project inventory.Project, cluster workload) (incus.Instance, error) {
+	agents, err := backup.AgentsIn(project, p.restoreStore, p.Settings.Name)
 	if err != nil {
 		return incus.Instance{}, err
 	}
-	members, err := membersOf(project, s.owner)
+	members, err := membersOf(project, cluster.owner)
 	if err != nil {
 		return incus.Instance{}, err
 	}
-	if p.manual { // a schedule needs the same choice from all agents, but a command has only one
+
+	// In a scheduled run, all agents must pick the same member, so they use the same order. `backup now` runs in only one agent, which can prefer its
+	// own node.
+	if p.manual {
 		slices.SortStableFunc(members, func(a, b incus.Instance) int { return distance(a, self) - distance(b, self) })
 	}
 
-	answers := make([]error, len(members))
-	var asking sync.WaitGroup
+	results := make([]error, len(members))
+	var checks sync.WaitGroup
 	for n, member := range members {
-		asking.Go(func() { answers[n] = p.ask(ctx, member, s.source) })
+		checks.Go(func() { results[n] = p.checkMember(ctx, member, cluster.source) })
 	}
-	asking.Wait()
+	checks.Wait()
 
 	for n, member := range members {
-		if answers[n] != nil {
+		if results[n] != nil {
 			continue
 		}
 		if member.Location == self.Location {
 			return member, nil
 		}
 		if other, err := agents.On(member.Location); err == nil {
-			return incus.Instance{}, elsewhereError{other}
+			return incus.Instance{}, remoteSourceError{other}
 		}
-		answers[n] = fmt.Errorf("%s: it has them, but no agent runs on its node", member.Name)
+		results[n] = fmt.Errorf("%s: it has them, but no agent runs on its node", member.Name)
 	}
-	return incus.Instance{}, errors.Join(append([]error{errNoSource}, answers...)...)
+	return incus.Instance{}, errors.Join(append([]error{errNoSource}, results...)...)
 }
 
+// distance is a sort key: 0 for a member on the agent's node, and 1 for any other member.
 func distance(member incus.Instance, from backup.Agent) int {
 	if member.Location == from.Location {
 		return 0
@@ -94,83 +102,85 @@ func distance(member incus.Instance, from backup.Agent) int {
 	return 1
 }
 
-// membersOf returns the instances that serve a cluster's clients, sorted by name. The candidate of an interrupted update is among them, because it
-// may be the leader.
+// membersOf returns the instances of a cluster, sorted by name. They include a new instance that an interrupted update has not promoted yet, because
+// it may be the leader. It returns errUnfinishedApply during a return to a restore point or a major upgrade.
 func membersOf(project inventory.Project, name string) ([]incus.Instance, error) {
 	members := slices.Clone(project.OfApp(name))
 	for _, raw := range members {
 		if raw.Config[app.KeyReturn]+raw.Config[app.KeyUpgrade] != "" {
-			return nil, errUnsettled
+			return nil, errUnfinishedApply
 		}
 	}
 	slices.SortFunc(members, func(a, b incus.Instance) int { return strings.Compare(a.Name, b.Name) })
 	return members, nil
 }
 
-// ask returns an error unless a member has all acknowledged writes.
-func (p *Process) ask(ctx context.Context, member incus.Instance, source *app.Source) error {
+// checkMember runs the source command in a member, and returns an error unless the member has all acknowledged writes.
+func (p *Process) checkMember(ctx context.Context, member incus.Instance, source *app.Source) error {
 	if !member.Running() {
 		return fmt.Errorf("%s: it is not running", member.Name)
 	}
-	ctx, stop := context.WithTimeout(ctx, askLimit)
+	ctx, stop := context.WithTimeout(ctx, memberCheckTimeout)
 	defer stop()
 
-	ended, err := p.points.Instances.Exec(ctx, member.Name, incus.ExecPost{Command: source.Command, Cwd: "/"})
+	result, err := p.restoreStore.Instances.Exec(ctx, member.Name, incus.ExecPost{Command: source.Command, Cwd: "/"})
 	if err != nil {
 		return fmt.Errorf("%s: %w", member.Name, err)
 	}
-	if ended.ExitCode != 0 {
-		reason, _, _ := strings.Cut(strings.TrimSpace(string(ended.Stderr)+string(ended.Stdout)), "\n")
-		return fmt.Errorf("%s: %s", member.Name, cmp.Or(reason, fmt.Sprint("its check has ended with status ", ended.ExitCode)))
+	if result.ExitCode != 0 {
+		reason, _, _ := strings.Cut(strings.TrimSpace(string(result.Stderr)+string(result.Stdout)), "\n")
+		return fmt.Errorf("%s: %s", member.Name, cmp.Or(reason, fmt.Sprint("its check has ended with status ", result.ExitCode)))
 	}
 	return nil
 }
 
-// cloneSource is clone for a cluster.
-func (t *taking) cloneSource(ctx context.Context) error {
-	s, began := t.subject, t.Clock.Now()
-	self, project, err := t.Process.self(ctx) // an apply may have ended just before the locks were taken
+// cloneSource clones the data volume of the cluster's source. It is the counterpart of clone for a cluster.
+func (t *backupJob) cloneSource(ctx context.Context) error {
+	cluster, began := t.workload, t.Clock.Now()
+	self, project, err := t.Process.readSelf(ctx) // read again, because an apply may have ended just before the locks were taken
 	if err != nil {
 		return err
 	}
-	source, err := t.findSource(ctx, self, project, s)
+	source, err := t.findSource(ctx, self, project, cluster)
 	if err != nil {
 		return err
 	}
 
-	l, err := t.liveOf(ctx, source)
+	live, err := t.readSource(ctx, source)
 	if err != nil {
 		return err
 	}
-	if err := t.Clock.Sleep(ctx, flushTime); err != nil {
+	if err := t.Clock.Sleep(ctx, flushDelay); err != nil {
 		return err
 	}
 
-	t.manifest = backup.Describe(s.owner, l, began)
+	// Record the volume as a seed: data that is not tied to a particular replica, so that it doesn't matter which member it came from.
+	t.manifest = backup.Describe(cluster.owner, live, began)
 	seed := &t.manifest.Volumes[0]
 	seed.Identity = backup.AsSeed(seed.Identity)
 	seed.Config[app.KeyPhase] = string(app.Active)
 	seed.Folder, seed.Seed = seed.Name, true
 
+	// After the snapshot is taken, check that the member still has all acknowledged writes.
 	confirm := func(ctx context.Context) error {
-		if err := t.ask(ctx, source, s.source); err != nil {
+		if err := t.checkMember(ctx, source, cluster.source); err != nil {
 			return errors.Join(errNoSource, err)
 		}
 		return nil
 	}
-	_, err = t.cloneMoment(ctx, restore.Moment{Live: l, Purpose: self.Purpose(), Limit: retry.CleanupTimeout, Confirm: confirm})
+	_, err = t.cloneMoment(ctx, restore.Moment{Live: live, Purpose: self.Purpose(), Limit: retry.CleanupTimeout, Confirm: confirm})
 	return err
 }
 
-// liveOf returns a source with the volume that has its data.
-func (t *taking) liveOf(ctx context.Context, source incus.Instance) (restore.Live, error) {
-	mounted, there := inventory.MountsOf(source.Devices)[t.subject.source.Volume]
-	if !there {
+// readSource returns the source instance together with the volume that holds its data.
+func (t *backupJob) readSource(ctx context.Context, source incus.Instance) (restore.Live, error) {
+	mounted, isMounted := inventory.MountsOf(source.Devices)[t.workload.source.Volume]
+	if !isMounted {
 		return restore.Live{}, fmt.Errorf("%s lacks the volume %q, because an update is unfinished. Run `terraform apply`",
-			source.Name, t.subject.source.Volume)
+			source.Name, t.workload.source.Volume)
 	}
 
-	volumes, err := t.points.Volumes.InPool(ctx, mounted.Pool, incus.Named(mounted.Volume))
+	volumes, err := t.restoreStore.Volumes.InPool(ctx, mounted.Pool, incus.Named(mounted.Volume))
 	if err != nil {
 		return restore.Live{}, err
 	}
@@ -179,13 +189,13 @@ func (t *taking) liveOf(ctx context.Context, source incus.Instance) (restore.Liv
 		return restore.Live{}, fmt.Errorf("could not find volume %s of %s", mounted.Volume, source.Name)
 	}
 
-	source.Config = inventory.Patched(source.Config, map[string]string{app.KeyPhase: string(app.Active)}) // so that the manifest describes it
+	source.Config = inventory.Patched(source.Config, map[string]string{app.KeyPhase: string(app.Active)}) // the manifest describes only active instances
 	return restore.Live{Instances: []incus.Instance{source}, Volumes: volumes}, nil
 }
 
-// sizeOfLogs returns the size of the files in a folder. One element of its path may be "*".
+// sizeOfLogs returns the total size of the files in a folder of write-ahead logs. One element of the path may be the wildcard "*".
 func (p *Process) sizeOfLogs(folder string) (size int64) {
-	if parent, rest, several := strings.Cut(folder, "/*/"); several {
+	if parent, rest, hasWildcard := strings.Cut(folder, "/*/"); hasWildcard {
 		for _, name := range p.Machine.List(parent) {
 			size += p.sizeOfLogs(path.Join(parent, name, rest))
 		}

@@ -23,137 +23,156 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// taking is the backup of one owner.
-type taking struct {
+// This file takes the backup of one owner (a stack or an App) up to the point of the upload. It takes the same locks as an apply, so that no update
+// is in progress, and clones the owner's volumes while its instances are briefly frozen.
+
+// backupJob holds the state of one owner's backup.
+type backupJob struct {
 	*Process
 	self     backup.Agent
-	subject  subject // as it was under the locks
+	workload workload // read again just before the locks are taken
 	manifest backup.Manifest
-	clones   map[string]volume.Partial // by their folders in the backup
-	pause    time.Duration
+	clones   map[string]volume.Partial // keyed by the name of the volume's folder in the backup
+	pause    time.Duration             // how long the instances were frozen
 }
 
-// backUp clones the volumes of an owner under its locks, and uploads the clones without them. It adds to the status what it has seen.
-// The caller must tidy up.
+// backUp clones the volumes of an owner while holding the owner's locks, and uploads the clones after releasing the locks. It updates status with the
+// results. The caller must call cleanUp afterwards, even if backUp fails.
 func (p *Process) backUp(ctx context.Context, owner string, status *backup.Status) error {
-	t := &taking{Process: p, clones: map[string]volume.Partial{}}
+	t := &backupJob{Process: p, clones: map[string]volume.Partial{}}
 	err := t.awaitSourceAndClone(ctx, owner)
 	status.Pause = t.pause
 	if err != nil {
 		return err
 	}
+
+	// Remove the mount points and the manifest of the previous backup, and mount the new clones.
 	folder := path.Join(backup.SourceFolder, owner)
-	for _, former := range p.Machine.List(folder) {
-		if err := p.Machine.Remove(path.Join(folder, former)); err != nil {
+	for _, leftover := range p.Machine.List(folder) {
+		if err := p.Machine.Remove(path.Join(folder, leftover)); err != nil {
 			return err
 		}
 	}
 	if err := t.self.Mount(ctx, folder, t.clones); err != nil {
 		return err
 	}
-	return p.upload(ctx, t.subject, t.manifest, status)
+	return p.upload(ctx, t.workload, t.manifest, status)
 }
 
-// awaitSourceAndClone lets go of the locks between its tries, because an apply may have to repair the cluster.
-func (t *taking) awaitSourceAndClone(ctx context.Context, owner string) error {
-	var end time.Time
+// awaitSourceAndClone calls awaitLocksAndClone, and retries for up to SourceWait while a database cluster has no member that can be backed up. The
+// locks are released between attempts, because an apply may need them to repair the cluster.
+func (t *backupJob) awaitSourceAndClone(ctx context.Context, owner string) error {
+	var deadline time.Time
 	for {
 		err := t.awaitLocksAndClone(ctx, owner)
-		if end.IsZero() {
-			end = t.Clock.Now().Add(SourceWait)
+		if deadline.IsZero() {
+			deadline = t.Clock.Now().Add(SourceWait)
 		}
 
-		mayPass := errors.Is(err, errNoSource) || (t.subject.source != nil && retry.Temporary(err) && len(t.clones) == 0) // such as a lost node
-		if !mayPass || t.Clock.Now().After(end) || t.Clock.Sleep(ctx, sourcePause) != nil {
+		// For a cluster, a temporary error such as a lost node is also retried, unless cloning has begun.
+		isRetryable := errors.Is(err, errNoSource) || (t.workload.source != nil && retry.Temporary(err) && len(t.clones) == 0)
+		if !isRetryable || t.Clock.Now().After(deadline) || t.Clock.Sleep(ctx, sourceRetryDelay) != nil {
 			return err
 		}
 	}
 }
 
-func (t *taking) awaitLocksAndClone(ctx context.Context, owner string) error {
-	clock := retry.SystemClock{} // by which the locks expire
-	for end := clock.Now().Add(t.wait); ; {
+// awaitLocksAndClone calls lockAndClone, and retries for up to t.wait while another process holds one of the locks.
+func (t *backupJob) awaitLocksAndClone(ctx context.Context, owner string) error {
+	clock := retry.SystemClock{} // locks expire in real time, whatever t.Clock is
+	for deadline := clock.Now().Add(t.wait); ; {
 		err := t.lockAndClone(ctx, owner)
-		if !errors.Is(err, lease.ErrHeld) || clock.Now().After(end) || clock.Sleep(ctx, retry.RetryDelay) != nil {
+		if !errors.Is(err, lease.ErrHeld) || clock.Now().After(deadline) || clock.Sleep(ctx, retry.RetryDelay) != nil {
 			return err
 		}
 	}
 }
 
-// lockAndClone takes all locks or none, because an apply that has one of them waits for the others.
-func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
+// lockAndClone takes the locks of the owner and its Apps, clones the volumes, and releases the locks. If any lock is taken, it releases the others
+// and fails instead of waiting, because an apply that holds one of the locks may be waiting for the rest.
+func (t *backupJob) lockAndClone(ctx context.Context, owner string) (err error) {
 	var project inventory.Project
-	t.self, project, err = t.Process.self(ctx)
+	t.self, project, err = t.Process.readSelf(ctx)
 	if err != nil {
 		return err
 	}
-	ofBackup := func(f temporary.Freeze) bool { return f.Purpose == temporary.ForBackup }
-	if slices.ContainsFunc(slices.Collect(maps.Values(temporary.FreezesOn(t.self.Instance))), ofBackup) {
+
+	isBackupFreeze := func(f temporary.Freeze) bool { return f.Purpose == temporary.ForBackup }
+	if slices.ContainsFunc(slices.Collect(maps.Values(temporary.FreezesOn(t.self.Instance))), isBackupFreeze) {
 		return errors.New("the last backup is not cleaned up")
 	}
-	s, wanted := t.subjectsOf(t.self, project)[owner]
-	if !wanted {
+
+	current, exists := t.workloadsOf(t.self, project)[owner]
+	if !exists {
 		return errors.New("it was deleted or moved during the backup")
 	}
-	t.subject = s
-	t.subject.services = project.OfOwner(owner)
-	locks := slices.Insert(slices.Sorted(slices.Values(s.apps)), 0, lease.OfOwner(owner))
-	ctx, lost := context.WithCancelCause(ctx)
-	defer lost(nil)
+	t.workload = current
+	t.workload.services = project.OfOwner(owner)
+
+	locks := slices.Insert(slices.Sorted(slices.Values(current.apps)), 0, lease.OfOwner(owner))
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	for _, name := range locks {
 		held, err := t.leases.Take(ctx, t.Settings.Project, name, rand.Text())
 		if err != nil {
 			return err
 		}
-		held.Keep(ctx, lost)
+		held.Keep(ctx, cancel)
 		release := held.Release
 		if name == locks[0] {
-			release = held.Forget // no term of this lock is stored
+			release = held.Forget // the owner's lock can be deleted, because nothing stores its term number
 		}
-		defer release(ctx) //nolint:errcheck // it expires
+		defer release(ctx) //nolint:errcheck // a lock that is not released expires
 	}
-	if err := (temporary.Sweeper{Points: t.points}).Sweep(ctx, owner); err != nil {
+
+	if err := (temporary.Sweeper{Points: t.restoreStore}).Sweep(ctx, owner); err != nil {
 		t.Log.Printf("%s: could not clean up after a killed apply: %s", owner, err)
 	}
-	if s.source != nil {
+	if current.source != nil {
 		return t.cloneSource(ctx)
 	}
-	return t.clone(ctx, s)
+	return t.clone(ctx, current)
 }
 
-var errUnsettled = errors.New("an apply was interrupted, so the data may be between two versions. Run `terraform apply`, without running = false")
+var errUnfinishedApply = errors.New("an apply was interrupted, so the data may be between two versions. Run `terraform apply`, without running = false")
 
-func (t *taking) clone(ctx context.Context, s subject) error {
-	l, err := t.points.ReadLive(ctx, s.owner, s.apps...)
+// clone checks that the workload is in a state that can be backed up, and clones its volumes while its running instances are frozen.
+func (t *backupJob) clone(ctx context.Context, w workload) error {
+	live, err := t.restoreStore.ReadLive(ctx, w.owner, w.apps...)
 	if err != nil {
 		return err
 	}
-	elsewhere := func(v volume.Stored) bool { return v.Node != "" && v.Node != t.self.Node() }
-	l.Volumes = slices.DeleteFunc(l.Volumes, func(v volume.Stored) bool { return elsewhere(v) && !l.Mounts(v) })
-	l.Volumes = slices.DeleteFunc(l.Volumes, func(v volume.Stored) bool { return s.owns(v.Identity()) && s.Excludes(v.Config[app.KeyVolume]) })
-	t.manifest = backup.Describe(s.owner, l, t.Clock.Now())
+
+	// Leave out unmounted volumes on other nodes, and the volumes that the user has excluded.
+	isOnOtherNode := func(v volume.Stored) bool { return v.Node != "" && v.Node != t.self.Node() }
+	live.Volumes = slices.DeleteFunc(live.Volumes, func(v volume.Stored) bool { return isOnOtherNode(v) && !live.Mounts(v) })
+	live.Volumes = slices.DeleteFunc(live.Volumes, func(v volume.Stored) bool { return w.owns(v.Identity()) && w.Excludes(v.Config[app.KeyVolume]) })
+
+	t.manifest = backup.Describe(w.owner, live, t.Clock.Now())
 	switch {
-	case l.Unsettled():
-		return errUnsettled
-	case len(t.manifest.Apps) < max(len(s.apps), 1):
+	case live.Unsettled():
+		return errUnfinishedApply
+	case len(t.manifest.Apps) < max(len(w.apps), 1):
 		return errors.New("one of its Apps has no instance, or its node is offline")
-	case slices.ContainsFunc(l.Volumes, elsewhere):
-		return fmt.Errorf("its volumes are on the nodes %s, but a backup needs them on one. Use one node, or a shared pool", inventory.Joined(l.Nodes()))
+	case slices.ContainsFunc(live.Volumes, isOnOtherNode):
+		return fmt.Errorf("its volumes are on the nodes %s, but a backup needs them on one. Use one node, or a shared pool", inventory.Joined(live.Nodes()))
 	}
-	m := restore.Moment{Live: l, Purpose: t.self.Purpose(), Limit: cmp.Or(s.maxPause, restore.DefaultPause)}
-	for _, raw := range l.Instances {
+
+	moment := restore.Moment{Live: live, Purpose: t.self.Purpose(), Limit: cmp.Or(w.maxPause, restore.DefaultPause)}
+	for _, raw := range live.Instances {
 		if raw.Running() {
-			m.Freeze = append(m.Freeze, raw.Name)
+			moment.Freeze = append(moment.Freeze, raw.Name)
 		}
 	}
-	m.Record = temporary.FreezeRecord{Instances: t.points.Instances, Agent: t.self.Instance, Owner: s.owner, Purpose: temporary.ForBackup}
-	t.pause, err = t.cloneMoment(ctx, m)
+	moment.Record = temporary.FreezeRecord{Instances: t.restoreStore.Instances, Agent: t.self.Instance, Owner: w.owner, Purpose: temporary.ForBackup}
+	t.pause, err = t.cloneMoment(ctx, moment)
 	return err
 }
 
-// cloneMoment clones the volumes of a moment, which has them in the order of the manifest. It returns the length of the pause.
-func (t *taking) cloneMoment(ctx context.Context, m restore.Moment) (time.Duration, error) {
-	pause, err := t.points.CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
+// cloneMoment takes simultaneous snapshots of m.Volumes, clones them, and records the clones in t.clones. m.Volumes must be in the same order as
+// t.manifest.Volumes. It returns how long the instances were frozen.
+func (t *backupJob) cloneMoment(ctx context.Context, m restore.Moment) (time.Duration, error) {
+	pause, err := t.restoreStore.CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
 		at := slices.IndexFunc(m.Volumes, func(other volume.Stored) bool { return other.Name == v.Name })
 		clone := t.self.Clone(v)
 		t.clones[t.manifest.Volumes[at].Folder] = clone
@@ -162,9 +181,10 @@ func (t *taking) cloneMoment(ctx context.Context, m restore.Moment) (time.Durati
 	if errors.Is(err, instance.ErrPauseTooLong) {
 		return pause, fmt.Errorf("%w. Increase backup.max_pause, or use a pool with instant snapshots", err)
 	}
+
 	for _, clone := range t.clones {
 		if err == nil {
-			err = t.points.Volumes.Copied(ctx, clone)
+			err = t.restoreStore.Volumes.Copied(ctx, clone)
 		}
 	}
 	return pause, err

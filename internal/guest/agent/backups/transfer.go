@@ -16,23 +16,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// DownloadPrefix begins the name of the folder that has the files of an unfinished backup.Transfer.
+// This file restores a backed-up folder into a folder of the server, the target, which may still contain files. The provider drives this transfer
+// with four commands: "vacant" and "compare" inspect the target, "fetch" downloads the missing files into hidden download folders, and "publish"
+// moves them into place without overwriting anything.
+//
+// The target may span several file systems. Each gets its own download folder, because files can only be renamed within a file system.
+
+// DownloadPrefix is the start of the name of a download folder, which holds the files of an unfinished backup.Transfer.
 const DownloadPrefix = ".homelab-ops-restore-"
 
-// transferring is a backup.Transfer with the file systems of its target.
-type transferring struct {
+// transferJob is a backup.Transfer together with the file systems of its target.
+type transferJob struct {
 	*Process
 	backup.Transfer
-	target string
-	parts  []string // the mount points, relative to the target; each after its parent
+	target      string   // path of the target in the agent's container
+	mountPoints []string // the mount points in the target, with "/" for the target itself; parents come first
 }
 
-// transfer runs one of the commands for a backup.Transfer.
-func (p *Process) transfer(ctx context.Context, command, text string, output io.Writer) error {
-	t := &transferring{Process: p}
-	if err := json.Unmarshal([]byte(text), &t.Transfer); err != nil {
+// transfer runs one of the four transfer commands. transferJSON is the encoded backup.Transfer.
+func (p *Process) transfer(ctx context.Context, command, transferJSON string, output io.Writer) error {
+	t := &transferJob{Process: p}
+	if err := json.Unmarshal([]byte(transferJSON), &t.Transfer); err != nil {
 		return err
 	}
+
 	if err := p.Machine.CheckMounted(t.Mount); err != nil {
 		return err
 	}
@@ -41,7 +48,7 @@ func (p *Process) transfer(ctx context.Context, command, text string, output io.
 	if err != nil {
 		return err
 	}
-	t.parts = slices.Sorted(maps.Keys(mounts))
+	t.mountPoints = slices.Sorted(maps.Keys(mounts))
 
 	switch command {
 	case "compare":
@@ -50,28 +57,31 @@ func (p *Process) transfer(ctx context.Context, command, text string, output io.
 			return errors.Join(err, json.NewEncoder(output).Encode(gap))
 		})
 	case "fetch":
-		return p.restoreWith(ctx, t.ID, t.From, t.Mount, output, func(r *restoring) error { return t.fetch(ctx, r) })
+		return p.withRestoreJob(ctx, t.ID, t.From, t.Mount, output, func(r *restoreJob) error { return t.fetch(ctx, r) })
 	case "publish":
 		return t.publish()
 	}
+
+	// The command is "vacant".
 	hasFiles, err := p.Machine.HasFiles(ctx, t.target)
 	if err != nil {
 		return err
 	}
-	_, unfinished := p.Machine.Look(t.download("/"))
+	_, unfinished := p.Machine.Look(t.downloadFolder("/"))
 	return json.NewEncoder(output).Encode(!hasFiles || unfinished)
 }
 
-func (t *transferring) download(part string) string {
-	return path.Join(t.target, part, DownloadPrefix+t.Owner)
+// downloadFolder returns the path of the download folder for one of t.mountPoints.
+func (t *transferJob) downloadFolder(mountPoint string) string {
+	return path.Join(t.target, mountPoint, DownloadPrefix+t.Owner)
 }
 
-// compare returns what the target lacks, and the paths to download for that.
-func (t *transferring) compare(ctx context.Context) (backup.Gap, []string, error) {
+// compare compares the target with the backup. It returns a summary of the differences, and the paths that have to be downloaded.
+func (t *transferJob) compare(ctx context.Context) (backup.Gap, []string, error) {
 	c := newComparison(func(file string) (Entry, bool) { return t.Machine.Look(path.Join(t.target, file)) })
-	listing := &lineWriter{take: func(line []byte) error {
+	listing := &lineWriter{onLine: func(line []byte) error {
 		var node struct {
-			Path string `json:"path"` // empty in the line about the snapshot
+			Path string `json:"path"` // empty in the line that describes the snapshot itself
 			Type string `json:"type"`
 			Size int64  `json:"size"`
 		}
@@ -82,17 +92,20 @@ func (t *transferring) compare(ctx context.Context) (backup.Gap, []string, error
 		return err
 	}}
 
-	_, err := t.resticTo(ctx, listing, "ls", "--json", "--no-lock", t.ID+":"+path.Join(backup.SourceFolder, t.From, t.Folder))
-	if failed := (*resticError)(nil); exited(err, 1) && errors.As(err, &failed) && slices.ContainsFunc(failed.last, damaged.MatchString) {
-		return c.Gap, []string{"/"}, nil // unlike a listing, a restore goes on after a damaged folder, and names it
+	_, err := t.resticOnce(ctx, listing, "ls", "--json", "--no-lock", t.ID+":"+path.Join(backup.SourceFolder, t.From, t.Folder))
+	var failed *resticError
+	backupIsDamaged := exitedWith(err, 1) && errors.As(err, &failed) && slices.ContainsFunc(failed.last, damagePattern.MatchString)
+	if backupIsDamaged {
+		// Download everything. A listing stops at a damaged folder, whereas a restore continues and reports the folder.
+		return c.Gap, []string{"/"}, nil
 	}
 	return c.Gap, c.finish(), err
 }
 
-// lineWriter passes on each whole line.
+// lineWriter is an io.Writer that calls onLine for each complete line.
 type lineWriter struct {
-	take func(line []byte) error
-	rest []byte
+	onLine func(line []byte) error
+	rest   []byte
 }
 
 func (w *lineWriter) Write(data []byte) (int, error) {
@@ -103,14 +116,14 @@ func (w *lineWriter) Write(data []byte) (int, error) {
 			return len(data), nil
 		}
 		w.rest = rest
-		if err := w.take(line); err != nil {
+		if err := w.onLine(line); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// wanted returns the paths to download.
-func (t *transferring) wanted(ctx context.Context) ([]string, error) {
+// pathsToDownload returns the paths that are missing from the target, or just "/" if the target has no files at all.
+func (t *transferJob) pathsToDownload(ctx context.Context) ([]string, error) {
 	hasFiles, err := t.Machine.HasFiles(ctx, t.target)
 	if err != nil || !hasFiles {
 		return []string{"/"}, err
@@ -119,71 +132,75 @@ func (t *transferring) wanted(ctx context.Context) ([]string, error) {
 	return paths, err
 }
 
-// wantedIn returns what one file system gets of some paths.
-func (t *transferring) wantedIn(part string, wanted []string) (paths []string) {
-	nested := t.nestedIn(part)
+// pathsOnMount returns the share of wanted that belongs on the file system at mountPoint. If a wanted folder contains the whole file system, the
+// result is mountPoint itself.
+func (t *transferJob) pathsOnMount(mountPoint string, wanted []string) (paths []string) {
+	nested := t.mountsBelow(mountPoint)
 	for _, file := range wanted {
-		if app.Within(part, file) {
-			return []string{part}
+		if app.Within(mountPoint, file) {
+			return []string{mountPoint}
 		}
-		if app.Within(file, part) && !slices.ContainsFunc(nested, func(other string) bool { return app.Within(file, other) }) {
+		if app.Within(file, mountPoint) && !slices.ContainsFunc(nested, func(other string) bool { return app.Within(file, other) }) {
 			paths = append(paths, file)
 		}
 	}
 	return paths
 }
 
-func (t *transferring) nestedIn(part string) []string {
-	return slices.DeleteFunc(slices.Clone(t.parts), func(other string) bool { return other == part || !app.Within(other, part) })
+// mountsBelow returns the mount points below mountPoint.
+func (t *transferJob) mountsBelow(mountPoint string) []string {
+	return slices.DeleteFunc(slices.Clone(t.mountPoints), func(other string) bool { return other == mountPoint || !app.Within(other, mountPoint) })
 }
 
-// patternsPerCommand keeps a command line within the limits of Linux, also with the longest paths.
+// patternsPerCommand keeps restic's command line within Linux's size limit, even with paths of the maximum length.
 const patternsPerCommand = 400
 
-func (t *transferring) fetch(ctx context.Context, r *restoring) error {
-	wanted, err := t.wanted(ctx)
+// fetch downloads the missing files into the download folder of each file system.
+func (t *transferJob) fetch(ctx context.Context, r *restoreJob) error {
+	wanted, err := t.pathsToDownload(ctx)
 	if err != nil || len(wanted) == 0 {
 		return err
 	}
 
-	for _, part := range t.parts {
-		if err := t.Machine.MakeFolder(t.download(part)); err != nil {
+	for _, mountPoint := range t.mountPoints {
+		if err := t.Machine.MakeFolder(t.downloadFolder(mountPoint)); err != nil {
 			return err
 		}
-		for some := range slices.Chunk(t.wantedIn(part, wanted), patternsPerCommand) {
-			if err := r.restore(ctx, path.Join(t.download(part), t.ID), t.patterns(part, some)); err != nil {
+		for batch := range slices.Chunk(t.pathsOnMount(mountPoint, wanted), patternsPerCommand) {
+			if err := r.restore(ctx, path.Join(t.downloadFolder(mountPoint), t.ID), t.patterns(mountPoint, batch)); err != nil {
 				return err
 			}
 		}
-		if err := t.Machine.Sync(t.download(part)); err != nil {
+		if err := t.Machine.Sync(t.downloadFolder(mountPoint)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// patterns returns those of restic for some paths in one file system.
-func (t *transferring) patterns(part string, paths []string) (all []string) {
+// patterns returns the restic patterns that select paths, but exclude the file systems that are mounted below mountPoint.
+func (t *transferJob) patterns(mountPoint string, paths []string) (all []string) {
 	for _, file := range paths {
-		all = append(all, strings.ReplaceAll(literal(path.Join("/", t.Folder, file)), string(utf8.RuneError), "?")) // see unnamed
+		all = append(all, strings.ReplaceAll(escapePattern(path.Join("/", t.Folder, file)), string(utf8.RuneError), "?")) // see invalidName
 	}
-	for _, other := range t.nestedIn(part) {
-		all = append(all, "!"+literal(path.Join("/", t.Folder, other)))
+	for _, other := range t.mountsBelow(mountPoint) {
+		all = append(all, "!"+escapePattern(path.Join("/", t.Folder, other)))
 	}
 	return all
 }
 
-// publish ends with the top folder, whose download shows that the transfer is unfinished.
-func (t *transferring) publish() error {
-	for _, part := range slices.Backward(t.parts) {
-		place := path.Join(t.target, part)
-		if err := t.Machine.Merge(path.Join(t.download(part), t.ID, t.Folder, part), place); err != nil {
+// publish moves the downloaded files into place, and removes the download folders. It handles the target's own file system last, because that
+// download folder is what marks the transfer as unfinished.
+func (t *transferJob) publish() error {
+	for _, mountPoint := range slices.Backward(t.mountPoints) {
+		destination := path.Join(t.target, mountPoint)
+		if err := t.Machine.Merge(path.Join(t.downloadFolder(mountPoint), t.ID, t.Folder, mountPoint), destination); err != nil {
 			return err
 		}
-		if err := t.Machine.RemoveAll(t.download(part)); err != nil {
+		if err := t.Machine.RemoveAll(t.downloadFolder(mountPoint)); err != nil {
 			return err
 		}
-		if err := t.Machine.Sync(place); err != nil {
+		if err := t.Machine.Sync(destination); err != nil {
 			return err
 		}
 	}

@@ -17,31 +17,38 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-// readEvery is how long restic may go by the size and the time of a file alone. Few programs change a file and keep both.
-const readEvery = 30 * 24 * time.Hour
+// This file uploads one backup with `restic backup`. The clones of the owner's volumes are already mounted below one folder of the agent. The upload
+// mounts the configured folders of the server next to them, adds the manifest, and backs up the whole tree.
 
-// savedLine is how restic 0.17 and later name a new snapshot.
+// fullReadInterval is how often restic must reread all files of a volume whose clones get new inode numbers or ctimes. In between, restic
+// detects changes by size and modification time alone, which misses the few programs that change a file but preserve both.
+const fullReadInterval = 30 * 24 * time.Hour
+
+// savedLine matches the line in which restic 0.17 and later print the ID of a new snapshot.
 var savedLine = regexp.MustCompile(`(?m)^snapshot ([0-9a-f]+) saved$`)
 
-// uploading is the upload of the clones that are mounted below a folder, and of the folders of the server.
-type uploading struct {
+// uploadJob holds the state of one upload.
+type uploadJob struct {
 	*Process
-	subject
-	folder   string
+	workload
+	folder   string // the folder that restic backs up
 	manifest backup.Manifest
-	status   backup.Status // as it will be after a success
-	files    int           // in the volumes
-	copied   bool          // a clone has new inodes or ctimes
-	options  []string      // of `restic backup`
+	status   backup.Status // the owner's new status, to be used if the upload succeeds
+	files    int           // number of files in the volumes
+	copied   bool          // cloning has given the files of a volume new inode numbers or ctimes
+	options  []string      // additional options for `restic backup`
 }
 
-// upload changes the status if it succeeds, or if restic saves a snapshot without some files.
-func (p *Process) upload(ctx context.Context, s subject, m backup.Manifest, status *backup.Status) (err error) {
+// upload backs up the mounted clones and the server folders of a workload. It updates status if it succeeds, and also if restic fails but has saved
+// an incomplete snapshot.
+func (p *Process) upload(ctx context.Context, s workload, m backup.Manifest, status *backup.Status) (err error) {
 	p.markFailed(ctx, status)
-	u := &uploading{Process: p, subject: s, folder: path.Join(backup.SourceFolder, s.owner), manifest: m, status: *status}
+
+	u := &uploadJob{Process: p, workload: s, folder: path.Join(backup.SourceFolder, s.owner), manifest: m, status: *status}
 	u.manifest.Exclude, u.manifest.ExcludeCaches = s.Exclude, s.ExcludeCaches
 	u.status.Saved = []string{}
 	u.status.Folders = map[string]backup.Mounts{}
+
 	if err := u.addVolumes(ctx); err != nil {
 		return err
 	}
@@ -50,22 +57,24 @@ func (p *Process) upload(ctx context.Context, s subject, m backup.Manifest, stat
 			return fmt.Errorf("could not back up folder %s: %w", source, err)
 		}
 	}
-	saved, err := u.run(ctx)
+
+	savedID, err := u.run(ctx)
 	switch {
 	case err == nil:
-		u.noteLoss(ctx, saved)
+		u.recordLoss(ctx, savedID)
 		*status = u.status
-	case saved != "":
-		status.RecordFailure(saved)
-		if !u.counts() {
-			status.Unmarked = append(status.Unmarked, saved)
+	case savedID != "":
+		status.RecordFailure(savedID)
+		if !u.fileCountIsExact() { // without a file count, only a tag can show that the snapshot is incomplete
+			status.Unmarked = append(status.Unmarked, savedID)
 			p.markFailed(context.WithoutCancel(ctx), status)
 		}
 	}
 	return err
 }
 
-// markFailed gives failedTag to the snapshots of status.Unmarked. What it can't do now, it does before the next upload.
+// markFailed adds failedTag to the snapshots in status.Unmarked, and removes them from that list. Snapshots that can't be tagged now stay in the
+// list, and are retried before the next upload.
 func (p *Process) markFailed(ctx context.Context, status *backup.Status) {
 	if len(status.Unmarked) == 0 {
 		return
@@ -74,92 +83,103 @@ func (p *Process) markFailed(ctx context.Context, status *backup.Status) {
 	if err != nil {
 		return
 	}
+
 	status.Unmarked = slices.DeleteFunc(slices.Clone(status.Unmarked), func(id string) bool {
 		if !slices.ContainsFunc(all, func(s backup.Snapshot) bool { return s.ID == id && s.Complete }) {
 			return true
 		}
-		_, err := p.restic(ctx, "tag", "--quiet", "--add", failedTag, id) // an append-only server keeps both snapshots, and fails
+		// On an append-only server, this creates the tagged copy, and then fails to delete the original.
+		_, err := p.restic(ctx, "tag", "--quiet", "--add", failedTag, id)
 		return err == nil
 	})
 }
 
-func (u *uploading) addVolumes(ctx context.Context) error {
+// addVolumes measures the mounted clones, and adds the exclusions that the user has configured for them.
+func (u *uploadJob) addVolumes(ctx context.Context) error {
 	for n, v := range u.manifest.Volumes {
-		at := path.Join(u.folder, v.Folder)
-		if err := u.Machine.CheckMounted(at); err != nil {
+		mountPath := path.Join(u.folder, v.Folder)
+		if err := u.Machine.CheckMounted(mountPath); err != nil {
 			return err
 		}
-		usage, err := u.Machine.Measure(ctx, at)
+		usage, err := u.Machine.Measure(ctx, mountPath)
 		if err != nil {
 			return err
 		}
+
 		u.files += usage.Files
 		u.manifest.Volumes[n].Bytes = usage.Bytes
-		u.copied = u.copied || (usage.Files > 0 && usage.Changed.After(u.status.Began)) // in a dir pool, or from another ID map
+		// If even the oldest ctime is from this backup, the clone is a real copy (in a dir pool) or was shifted to another ID map.
+		u.copied = u.copied || (usage.Files > 0 && usage.Changed.After(u.status.Began))
 		u.status.Saved = append(u.status.Saved, backup.VolumeKey(v.Identity))
 		if u.owns(v.Identity) {
-			u.exclude(at, u.ExcludedIn(v.Config[app.KeyVolume]))
+			u.exclude(mountPath, u.ExcludedIn(v.Config[app.KeyVolume]))
 		}
 	}
 	return nil
 }
 
-// addFolder mounts a folder of the server. before has its file systems at the last good backup.
-func (u *uploading) addFolder(ctx context.Context, source string, before backup.Mounts) error {
+// addFolder mounts the server folder source, and adds it to the manifest. previous describes the file systems on which the folder had files at the
+// last successful backup. If one of them is now empty or different, a disk is probably not mounted, and addFolder returns an error.
+func (u *uploadJob) addFolder(ctx context.Context, source string, previous backup.Mounts) error {
 	repository := u.Settings.Folder()
 	if repository != "" && app.Within(source, repository) {
 		return errors.New("it belongs to the repository. Remove it from backup.folders, or choose another repository")
 	}
 	name := backup.FolderName(source)
-	at := path.Join(u.folder, name)
+	mountPath := path.Join(u.folder, name)
 	if repository != "" && app.Within(repository, source) {
-		u.exclude(at, []string{literal(strings.TrimPrefix(path.Clean(repository), source+"/"))})
+		u.exclude(mountPath, []string{escapePattern(strings.TrimPrefix(path.Clean(repository), source+"/"))})
 	}
 
-	if err := u.own().MountFolder(ctx, backup.Sources{Scope: u.Scope, Shares: backup.SharesOf(u.services)}, source, at, true); err != nil {
+	if err := u.selfHandle().MountFolder(ctx, backup.Sources{Scope: u.Scope, Shares: backup.SharesOf(u.services)}, source, mountPath, true); err != nil {
 		return err
 	}
-	if err := u.Machine.CheckMounted(at); err != nil {
+	if err := u.Machine.CheckMounted(mountPath); err != nil {
 		return err
 	}
-	now, err := u.Machine.Mounts(at)
+
+	// Find the file systems on which the folder has files now.
+	current, err := u.Machine.Mounts(mountPath)
 	if err != nil {
 		return err
 	}
-	for _, part := range slices.Sorted(maps.Keys(now)) {
-		u.exclude(path.Join(at, part), []string{".zfs", DownloadPrefix + "*"})
-		hasFiles, err := u.Machine.HasFiles(ctx, path.Join(at, part))
+	for _, subpath := range slices.Sorted(maps.Keys(current)) {
+		u.exclude(path.Join(mountPath, subpath), []string{".zfs", DownloadPrefix + "*"})
+		hasFiles, err := u.Machine.HasFiles(ctx, path.Join(mountPath, subpath))
 		if err != nil {
 			return err
 		}
 		if !hasFiles {
-			delete(now, part)
+			delete(current, subpath)
 		}
 	}
-	if before == nil && len(now) == 0 { // a new agent has no record
-		if before, err = u.mountsInRepository(ctx, source); err != nil {
+
+	if previous == nil && len(current) == 0 { // a new agent has no status yet, so consult the last backup
+		if previous, err = u.mountsInRepository(ctx, source); err != nil {
 			return err
 		}
 	}
-	for _, part := range slices.Sorted(maps.Keys(before)) {
-		if now[part] != before[part] && !u.acceptsFolders {
+	for _, subpath := range slices.Sorted(maps.Keys(previous)) {
+		if current[subpath] != previous[subpath] && !u.acceptsFolders {
 			return fmt.Errorf("%s had files at the last backup, but is empty or on another file system now. Mount its disk. "+
 				"If you have emptied or moved it, run `incus exec --project %s %s -- backup now -accept-folders %s`",
-				path.Join(source, part), u.Settings.Project, u.Settings.Instance, u.owner)
+				path.Join(source, subpath), u.Settings.Project, u.Settings.Instance, u.owner)
 		}
 	}
-	u.exclude(at, u.ExcludedIn(source))
-	folder := backup.Folder{Path: source, Folder: name, Empty: len(now) == 0, Shared: source == u.Shared}
+
+	u.exclude(mountPath, u.ExcludedIn(source))
+	folder := backup.Folder{Path: source, Folder: name, Empty: len(current) == 0, Shared: source == u.Shared}
 	if folder.Shared {
 		folder.Volumes = u.sharedKeys()
 	}
 	u.manifest.Folders = append(u.manifest.Folders, folder)
 	u.status.Saved = append(u.status.Saved, source)
-	u.status.Folders[source] = now
+	u.status.Folders[source] = current
 	return nil
 }
 
-func (s subject) sharedKeys() (keys []string) {
+// sharedKeys returns the keys of the stack's volumes that are subfolders of its folder in shared storage.
+func (s workload) sharedKeys() (keys []string) {
 	for _, raw := range s.services {
 		for _, folder := range launcher.SharedFoldersOf(raw.Config) {
 			keys = append(keys, path.Base(folder))
@@ -168,13 +188,15 @@ func (s subject) sharedKeys() (keys []string) {
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
-// mountsInRepository returns what the owner's latest complete backup tells about a folder: whether it has had files.
-func (u *uploading) mountsInRepository(ctx context.Context, source string) (backup.Mounts, error) {
+// mountsInRepository substitutes for a missing backup.Status.Folders entry. If the folder source had files in the owner's latest complete backup, it
+// returns a placeholder for an unknown file system. Otherwise it returns nil.
+func (u *uploadJob) mountsInRepository(ctx context.Context, source string) (backup.Mounts, error) {
 	all, err := u.list(ctx)
 	at := slices.IndexFunc(all, func(s backup.Snapshot) bool { return s.Owner == u.owner && s.Complete })
 	if at < 0 {
 		return nil, err
 	}
+
 	text, err := u.restic(ctx, "dump", "--no-lock", all[at].ID, path.Join(u.folder, backup.ManifestFile))
 	if err != nil {
 		return nil, err
@@ -183,58 +205,65 @@ func (u *uploading) mountsInRepository(ctx context.Context, source string) (back
 	if err := json.Unmarshal(text, &m); err != nil {
 		return nil, fmt.Errorf("could not read backup %s: %w", all[at].ID, err)
 	}
+
 	if slices.ContainsFunc(m.Folders, func(f backup.Folder) bool { return f.Path == source && !f.Empty }) {
 		return backup.Mounts{"/": "unknown"}, nil
 	}
 	return nil, nil
 }
 
-func (u *uploading) exclude(folder string, patterns []string) {
+// exclude adds an --exclude option for each of the patterns, which are relative to folder.
+func (u *uploadJob) exclude(folder string, patterns []string) {
 	for _, pattern := range patterns {
-		if strings.HasSuffix("/"+pattern, "/**") { // for restic, that also matches the folder itself
+		if strings.HasSuffix("/"+pattern, "/**") { // in restic, a trailing "/**" would also match the folder itself
 			pattern = strings.TrimSuffix(pattern, "*")
 		}
-		u.options = append(u.options, "--exclude", literal(folder)+"/"+pattern)
+		u.options = append(u.options, "--exclude", escapePattern(folder)+"/"+pattern)
 	}
 }
 
-// counts reports whether restic will read exactly the files that were counted.
-func (u *uploading) counts() bool {
+// fileCountIsExact reports whether restic will read exactly the files that addVolumes has counted. That is not the case if anything is excluded, and
+// addFolder always adds exclusions.
+func (u *uploadJob) fileCountIsExact() bool {
 	return !u.ExcludeCaches && !slices.Contains(u.options, "--exclude")
 }
 
-// run returns the ID of the snapshot.
-func (u *uploading) run(ctx context.Context) (saved string, err error) {
+// run writes the manifest, runs `restic backup`, and returns the ID of the new snapshot. It can return an ID along with an error, because restic also
+// saves a snapshot if it could not read some files.
+func (u *uploadJob) run(ctx context.Context) (savedID string, err error) {
 	text, err := json.MarshalIndent(u.manifest, "", "  ")
 	if err = errors.Join(err, u.Machine.Write(path.Join(u.folder, backup.ManifestFile), text)); err != nil {
 		return "", err
 	}
+
 	arguments := append([]string{"backup", u.folder, "--no-scan", "--host", u.owner}, u.options...)
 	if u.ExcludeCaches {
 		arguments = append(arguments, "--exclude-caches")
 	}
 	switch {
-	case !u.copied:
-	case u.status.Began.Sub(u.status.Read).Abs() < readEvery:
+	case !u.copied: // restic's normal change detection works
+	case u.status.Began.Sub(u.status.Read).Abs() < fullReadInterval:
 		arguments = append(arguments, "--ignore-inode")
 	default:
 		arguments = append(arguments, "--force")
 		u.status.Read = u.status.Began
 	}
-	files := uncounted
-	if u.counts() {
-		files = fmt.Sprint(u.files + 1) // with the manifest
+
+	files := unknownCount
+	if u.fileCountIsExact() {
+		files = fmt.Sprint(u.files + 1) // plus one for the manifest
 	}
-	for _, tag := range append(u.tagsOf(u.manifest, files), u.afterTags(ctx)...) {
+	for _, tag := range append(u.tagsOf(u.manifest, files), u.baselineTags(ctx)...) {
 		arguments = append(arguments, "--tag", tag)
 	}
 	if u.source != nil && u.source.Logs != "" {
 		size := u.sizeOfLogs(path.Join(u.folder, u.manifest.Volumes[0].Folder, u.source.Logs))
 		arguments = append(arguments, "--tag", fmt.Sprint(logsTag, size))
 	}
+
 	output, err := u.restic(ctx, arguments...)
 	if found := savedLine.FindSubmatch(output); found != nil {
-		saved = string(found[1])
+		savedID = string(found[1])
 	}
-	return saved, err
+	return savedID, err
 }

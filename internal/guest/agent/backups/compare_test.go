@@ -54,8 +54,8 @@ func TestEachFileSystemGetsItsOwnFiles(t *testing.T) {
 		{"/a /2024/b", "/2024", "[/2024/b]"},
 		{"/a", "/2024", "[]"},
 	} {
-		in := transferring{parts: []string{"/", "/2024"}}
-		if got := fmt.Sprint(in.wantedIn(c.part, strings.Fields(c.wanted))); got != c.want {
+		in := transferJob{mountPoints: []string{"/", "/2024"}}
+		if got := fmt.Sprint(in.pathsOnMount(c.part, strings.Fields(c.wanted))); got != c.want {
 			t.Errorf("%s in %s: got %s, want %s", c.wanted, c.part, got, c.want)
 		}
 	}
