@@ -21,43 +21,45 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// This file measures the mounts that containers write to: volumes, root disks, folders of the server, shares and tmpfs.
+// This file raises alerts for full disks. It measures every mount that a container can write to: volumes, root disks, folders of the server, network
+// shares and tmpfs. A mount that is limited only by its storage pool is left to checkPools.
 
 const (
-	// diskPause is the time between two measurements of an instance. Incus starts a process for each.
-	diskPause = time.Minute
-	// poolPause takes its mount if only the pools limit the instance.
-	poolPause = 10 * time.Minute
-	// diskLimit is the time for one instance. A look begins no further one after it.
-	diskLimit = 5 * time.Second
-	// mountDelay is how long an instance must have run. An instance that keeps crashing is left alone.
-	mountDelay = 15 * time.Second
-	// A large disk is not full while it has plenty of bytes left. Its trouble ends at easedPlenty.
-	plenty, easedPlenty = 50 << 30, 65 << 30
+	// diskInterval is the time between two measurements of an instance. A measurement is expensive, because Incus starts a process for it.
+	diskInterval = time.Minute
+	// poolOnlyInterval is used instead if all mounts of the instance are limited only by their pools.
+	poolOnlyInterval = 10 * time.Minute
+	// measureTimeout is the timeout for measuring one instance. A poll also starts no further measurement after this much time.
+	measureTimeout = 5 * time.Second
+	// minUptimeForMeasuring is how long an instance must have been running before it is measured, so that one in a crash loop is left alone.
+	minUptimeForMeasuring = 15 * time.Second
+	// A large disk doesn't count as full while it has ampleBytes free, whatever the percentage. Once it has an alert, it needs ampleBytesToResolve.
+	ampleBytes, ampleBytesToResolve = 50 << 30, 65 << 30
 )
 
-// reading is the space of a mount at one time.
-type reading struct {
+// mountUsage is one measurement of a mount.
+type mountUsage struct {
 	mount.Space
-	disk string // the same for mounts that fill up together
+	disk string // identifies the underlying disk; mounts that fill up together have the same value
 	at   time.Time
 }
 
-// disks is the latest measurement of an instance.
-type disks struct {
-	spaces map[string]reading // by the name of the mount; nil until it has succeeded
-	config string
+// diskState holds the latest measurement of an instance, and the schedule for the next one.
+type diskState struct {
+	spaces map[string]mountUsage // keyed by the mount's name; nil until a measurement has succeeded
+	config string                // identifies the instance's configuration; the state is reset when it changes
 	due    time.Time
-	failed time.Duration // the pause after a failure. It grows, because each look at a dead NAS leaves a thread that waits.
+	// backoff is the delay after a failed measurement. It grows, because each attempt to measure a dead NAS leaves a blocked thread behind.
+	backoff time.Duration
 }
 
-// writableMount is where an instance can write.
+// writableMount is a mount that an instance can write to.
 type writableMount struct {
-	name string
-	pool string // empty outside the pools
+	name string // how alerts refer to the mount
+	pool string // empty if the mount is not in a storage pool
 }
 
-// mountsOf returns the mounts of an instance by their paths in it.
+// mountsOf returns the writable mounts of an instance, keyed by their path inside the instance.
 func mountsOf(raw incus.Instance) map[string]writableMount {
 	all := map[string]writableMount{}
 	for name, device := range raw.ExpandedDevices {
@@ -88,15 +90,15 @@ func mountsOf(raw incus.Instance) map[string]writableMount {
 
 // hasOwnLimit reports whether a volume can be full while its pool is not.
 func hasOwnLimit(volume mount.Space, pool incus.PoolSpace) bool {
-	if volume.Kind == "zfs" { // its size is the sum of its data and the free space
+	if volume.Kind == "zfs" { // ZFS reports a volume's size as its data plus the free space, so compare the free space instead
 		return volume.Free < pool.Free()/2
 	}
 	return volume.HasQuota || volume.Size != pool.Total
 }
 
-// measure returns the mounts of an instance that have a limit of their own.
-func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []restore.PoolUsage) (map[string]reading, error) {
-	ctx, stop := context.WithTimeout(ctx, diskLimit)
+// measure returns the usage of those mounts of an instance that can fill up independently of a storage pool, keyed by the mount's name.
+func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []restore.PoolUsage) (map[string]mountUsage, error) {
+	ctx, stop := context.WithTimeout(ctx, measureTimeout)
 	defer stop()
 	mounts := mountsOf(raw)
 	found, err := mount.ReadSpaces(ctx, m.Incus, raw.Name, slices.Collect(maps.Keys(mounts)))
@@ -105,21 +107,22 @@ func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []resto
 	}
 
 	node := backup.Agent{Instance: raw}.Node()
-	all := map[string]reading{}
-	for at, p := range mounts {
-		pool := slices.IndexFunc(pools, func(g restore.PoolUsage) bool { return g.Pool == p.pool && g.Node == node })
-		for below, space := range found[at] {
-			isOfPool := pool >= 0 && (below != "" || !hasOwnLimit(space, pools[pool].PoolSpace))
-			if isOfPool {
+	all := map[string]mountUsage{}
+	for mountPath, mounted := range mounts {
+		pool := slices.IndexFunc(pools, func(g restore.PoolUsage) bool { return g.Pool == mounted.pool && g.Node == node })
+		// subpath is "" for the mount itself, or else the path of another file system that is mounted below it.
+		for subpath, space := range found[mountPath] {
+			isLimitedByPool := pool >= 0 && (subpath != "" || !hasOwnLimit(space, pools[pool].PoolSpace))
+			if isLimitedByPool {
 				continue
 			}
 
-			name := mask.Plain(p.name + below)
+			name := mask.Plain(mounted.name + subpath)
 			if node != "" {
 				name += " on node " + node
 			}
-			r := reading{Space: space, disk: name, at: m.Clock.Now()}
-			if p.pool == "" && !space.HasQuota {
+			r := mountUsage{Space: space, disk: name, at: m.Clock.Now()}
+			if mounted.pool == "" && !space.HasQuota {
 				r.disk = fmt.Sprintf("%s %s %d", node, space.Device, space.Size)
 			}
 			all[name] = r
@@ -128,22 +131,22 @@ func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []resto
 	return all, nil
 }
 
-// containers returns the user's containers that serve, or should.
-func (p project) containers() []incus.Instance {
+// activeContainers returns the user's active containers, except those that are stopped on purpose or are jobs that have exited.
+func (p project) activeContainers() []incus.Instance {
 	return p.Where(func(raw incus.Instance) bool {
 		isActive := raw.Config[app.KeyPhase] == string(app.Active)
 		isResting := !raw.Running() && (raw.Config[app.KeyHalted] != "" || raw.Config[app.KeyEnds] != "")
-		return isActive && !isResting && raw.Type == "container" && !isOurs(raw.Config) && !temporary.IsInstance(raw.Name)
+		return isActive && !isResting && raw.Type == "container" && !isHelper(raw.Config) && !temporary.IsInstance(raw.Name)
 	})
 }
 
-// measureDue begins with the instances that have waited longest.
+// measureDue measures the containers that are due, longest overdue first, and stores the results in m.disks.
 func (m *Monitor) measureDue(ctx context.Context, p project, pools []restore.PoolUsage) {
-	all, known := p.containers(), m.disks
-	m.disks = map[string]*disks{}
+	all, known := p.activeContainers(), m.disks
+	m.disks = map[string]*diskState{}
 	for _, raw := range all {
 		config := raw.Config[app.KeySpec] + raw.Config[app.KeyInPlace]
-		m.disks[raw.Name] = &disks{config: config}
+		m.disks[raw.Name] = &diskState{config: config}
 		if d := known[raw.Name]; d != nil && d.config == config {
 			m.disks[raw.Name] = d
 		}
@@ -153,50 +156,52 @@ func (m *Monitor) measureDue(ctx context.Context, p project, pools []restore.Poo
 	now := m.Clock.Now()
 	for _, raw := range all {
 		d := m.disks[raw.Name]
-		if now.Before(d.due) || m.Clock.Now().Sub(now) >= diskLimit {
+		if now.Before(d.due) || m.Clock.Now().Sub(now) >= measureTimeout {
 			return
 		}
-		if !raw.Running() || now.Sub(raw.LastUsedAt) < mountDelay || m.isLocked(ctx, ownerOf(raw.Config)) {
+		justStarted := now.Sub(raw.LastUsedAt) < minUptimeForMeasuring
+		if !raw.Running() || justStarted || m.isLocked(ctx, ownerOf(raw.Config)) {
 			continue
 		}
 
 		spaces, err := m.measure(ctx, raw, pools)
 		if err != nil {
 			m.Log.Printf("could not measure the disks of %s: %s", raw.Name, err)
-			d.failed = min(max(2*d.failed, Pause), time.Hour)
-			d.due = now.Add(d.failed)
+			d.backoff = min(max(2*d.backoff, Pause), time.Hour)
+			d.due = now.Add(d.backoff)
 			continue
 		}
-		d.note(spaces, now)
+		d.record(spaces, now)
 	}
 }
 
-func (d *disks) note(spaces map[string]reading, now time.Time) {
+// record stores a successful measurement, and schedules the next one.
+func (d *diskState) record(spaces map[string]mountUsage, now time.Time) {
 	d.spaces = spaces
-	d.failed = 0
-	d.due = now.Add(diskPause)
+	d.backoff = 0
+	d.due = now.Add(diskInterval)
 	if len(spaces) == 0 {
-		d.due = now.Add(poolPause)
+		d.due = now.Add(poolOnlyInterval)
 	}
 }
 
-// lookAtDisks keeps the trouble of a mount open while its instance can't be measured.
-func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.PoolUsage, s sight) {
+// checkDisks raises an alert for each disk that is nearly full. An open alert is not resolved while its instance can't be measured.
+func (m *Monitor) checkDisks(ctx context.Context, p project, pools []restore.PoolUsage, result pollResult) {
 	m.measureDue(ctx, p, pools)
 
-	scopes := map[string][]string{} // by mount
-	mounts := map[string][]string{} // by disk
-	latest := map[string]reading{}  // likewise
-	for _, raw := range p.containers() {
+	scopes := map[string][]string{}   // the alert scopes of each mount
+	mounts := map[string][]string{}   // the names of the mounts on each disk
+	latest := map[string]mountUsage{} // the newest measurement of each disk
+	for _, raw := range p.activeContainers() {
 		d, scope := m.disks[raw.Name], "disks of "+raw.Config[app.KeyApp]
 		if d.spaces == nil || !raw.Running() {
-			s.unclear[scope] = true
+			result.unknown[scope] = true
 			continue
 		}
 
 		for name, r := range d.spaces {
-			s.unclear[name] = s.unclear[name] || r.Device == ""
-			scopes[name] = []string{name, scope, ofOwner(ownerOf(raw.Config)), allNodes}
+			result.unknown[name] = result.unknown[name] || r.Device == ""
+			scopes[name] = []string{name, scope, ownerScope(ownerOf(raw.Config)), scopeNodes}
 			mounts[r.disk] = append(mounts[r.disk], name)
 			if r.at.After(latest[r.disk].at) {
 				latest[r.disk] = r
@@ -205,27 +210,29 @@ func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.Po
 	}
 
 	for disk, r := range latest {
-		for _, name := range m.ledger.subjectsAmong(mounts[disk]) {
+		for _, name := range m.state.subjectsAmong(mounts[disk]) {
 			if m.isDiskFull(name, r.Space) {
-				s.troubles[name] = Alert{Kind: full, Text: describeFull(name, r.Space), Scopes: scopes[name]}
+				result.alerts[name] = Alert{Kind: kindFull, Text: describeFull(name, r.Space), Scopes: scopes[name]}
 			}
 		}
 	}
 }
 
-// subjectsAmong returns those mounts of one disk that were reported, or else its first.
+// subjectsAmong chooses which of the mounts of one disk to raise alerts for, so that a full disk is reported only once. It returns the mounts that
+// already have an open alert, or else the alphabetically first mount.
 func (l *AlertState) subjectsAmong(mounts []string) []string {
-	open := slices.DeleteFunc(slices.Clone(mounts), func(name string) bool { return l.Open[name].Kind != full })
+	open := slices.DeleteFunc(slices.Clone(mounts), func(name string) bool { return l.Open[name].Kind != kindFull })
 	if len(open) > 0 {
 		return open
 	}
 	return []string{slices.Min(mounts)}
 }
 
+// isDiskFull reports whether a mount is running out of bytes or inodes. If it has ample free bytes, only the inodes count.
 func (m *Monitor) isDiskFull(name string, space mount.Space) bool {
-	enough := uint64(plenty)
-	if m.ledger.Open[name].Kind == full {
-		enough = easedPlenty
+	enough := uint64(ampleBytes)
+	if m.state.Open[name].Kind == kindFull {
+		enough = ampleBytesToResolve
 	}
 	if space.Free >= enough {
 		return m.isFull(name, space.FilePercent)
@@ -240,10 +247,10 @@ func describeFull(name string, space mount.Space) string {
 	return fmt.Sprintf("%s is %d%% full, with %s free", name, space.Percent(), humanize.IBytes(space.Free))
 }
 
-// diskLines measures all containers, for the command `status`.
+// diskLines measures all running containers now, and returns a line about each mount for the command `status`.
 func (m *Monitor) diskLines(ctx context.Context, p project, pools []restore.PoolUsage) (lines []string) {
-	all := map[string]reading{}
-	for _, raw := range p.containers() {
+	all := map[string]mountUsage{}
+	for _, raw := range p.activeContainers() {
 		if !raw.Running() {
 			continue
 		}

@@ -7,19 +7,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 )
 
-// lookAtFirewall notices that a node has lost the rules of Incus. An apply removes and adds rules, so the owners that it changes don't count.
-func (m *Monitor) lookAtFirewall(ctx context.Context, p project, s sight) {
+// checkFirewall raises an alert if a node has lost the nftables rules that Incus has installed, which isolate the stacks from each other.
+func (m *Monitor) checkFirewall(ctx context.Context, p project, result pollResult) {
 	const scope = "(firewall)"
 	lost, err := nftables.Find(ctx, m.Incus, p.Instances)
-	s.unclear[scope] = err != nil
+	result.unknown[scope] = err != nil
 
+	// An apply removes and adds rules, so ignore the missing rules of an owner that is locked.
 	lost = slices.DeleteFunc(lost, func(l nftables.Loss) bool {
 		isChanging := l.Owner != "" && m.isLocked(ctx, l.Owner)
-		s.unclear[scope] = s.unclear[scope] || isChanging
+		result.unknown[scope] = result.unknown[scope] || isChanging
 		return isChanging
 	})
 	if len(lost) > 0 {
 		const text = "the server's firewall has lost the rules of Incus, so stacks are not isolated. `homelabops status` tells more"
-		s.troubles["firewall"] = Alert{Kind: flushed, Text: text, Scopes: []string{scope, allNodes}, grace: lockGrace, full: lost.Describe()}
+		result.alerts["firewall"] = Alert{Kind: kindFirewall, Text: text, Scopes: []string{scope, scopeNodes}, grace: lockGrace, details: lost.Describe()}
 	}
 }

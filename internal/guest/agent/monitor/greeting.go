@@ -9,65 +9,68 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file tries the way to each new receiver, before a report needs it.
+// This file sends a greeting, a test message, to each new receiver. That reveals a wrong URL right away, rather than when the first real report fails
+// to arrive.
 
 const (
-	// Greeted is the command that ends when the ledger has the outcome of each greeting.
+	// Greeted is the name of the command that waits until every greeting has either been delivered or failed.
 	Greeted = "greeted"
-	// Greeting begins the text of one.
+	// Greeting is the first word of a greeting.
 	Greeting = "HELLO"
 
-	greetingLimit = time.Minute
+	greetingTimeout = time.Minute
 )
 
-// Greet sends the greetings that are due, without the delay of a look. Each round repeats those that have failed.
+// Greet sends the pending greetings at startup, without waiting for the first poll. Each Round retries those that have failed.
 func (m *Monitor) Greet(ctx context.Context) {
-	if m.reload(ctx) != nil {
+	if m.reloadState(ctx) != nil {
 		return
 	}
 	for _, to := range m.receivers {
-		m.locate(ctx, to)
+		m.refreshAddresses(ctx, to)
 		m.greet(ctx, to)
 	}
-	m.save(ctx)
+	m.saveState(ctx)
 }
 
-// greet reports whether a receiver has its greeting.
+// greet sends a greeting to a receiver unless it has already received one, and reports whether the receiver has been greeted.
 func (m *Monitor) greet(ctx context.Context, to receiver) bool {
-	box := m.ledger.outbox(to.argument())
+	box := m.state.outbox(to.argument())
 	if !box.Greeted {
 		text := fmt.Sprintf("%s from monitor %s. Its reports will arrive here.", Greeting, m.Settings.Name)
-		m.send(ctx, to, message{text: text, title: hello, allWell: len(m.ledger.Open) == 0}, 0)
+		m.send(ctx, to, message{text: text, title: titleHello, allWell: len(m.state.Open) == 0}, 0)
 	}
 	return box.Greeted
 }
 
-func (m *Monitor) reload(ctx context.Context) error {
-	ctx, stop := context.WithTimeout(ctx, lookLimit)
+// reloadState discards the alert state in memory, and reads it from the monitor's instance again.
+func (m *Monitor) reloadState(ctx context.Context) error {
+	ctx, stop := context.WithTimeout(ctx, pollTimeout)
 	defer stop()
 	self, _, err := m.Incus.GetInstance(ctx, m.Settings.Instance)
 	if err != nil {
 		return err
 	}
 
-	m.ledger = nil
-	m.load(*self)
+	m.state = nil
+	m.loadState(*self)
 	return nil
 }
 
+// awaitGreetings implements the command Greeted. The greetings are sent by another process, the monitor's main loop, so it polls the stored state.
 func (m *Monitor) awaitGreetings(ctx context.Context) error {
 	isUntried := func(to receiver) bool {
-		box := m.ledger.outbox(to.argument())
+		box := m.state.outbox(to.argument())
 		return !box.Greeted && box.Failure == ""
 	}
 
-	for end := m.Clock.Now().Add(greetingLimit); m.Clock.Now().Before(end); {
-		if err := m.reload(ctx); err != nil || !slices.ContainsFunc(m.receivers, isUntried) {
+	for end := m.Clock.Now().Add(greetingTimeout); m.Clock.Now().Before(end); {
+		if err := m.reloadState(ctx); err != nil || !slices.ContainsFunc(m.receivers, isUntried) {
 			return err
 		}
 		if err := m.Clock.Sleep(ctx, time.Second/2); err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("it has not tried within %s", retry.Text(greetingLimit))
+	return fmt.Errorf("it has not tried within %s", retry.Text(greetingTimeout))
 }

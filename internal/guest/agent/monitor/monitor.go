@@ -1,7 +1,12 @@
-// Package monitor is the program of a homelabops_monitor. It looks at the instances of a project, and reports each trouble when it begins and when
-// it ends. It writes nothing but a note on its own instance, and listens on no port.
+// Package monitor is the program of a homelabops_monitor. It polls the instances of an Incus project, and notifies the user when a problem begins and
+// when it ends. It listens on no port, and writes nothing except its own state, which it keeps in a configuration key of its instance. `homelabops
+// status` uses the same checks through Inspect.
 //
-// sight.go finds the troubles of one moment. news.go decides, without I/O, which of them are news. receivers.go sends these.
+// An Alert is a problem with one subject, such as a replica, a node or a disk, and a Report is the message about its beginning or its end. An owner
+// is the stack, App or other resource that an instance belongs to. An apply holds the owner's lock while it changes the instances, and the monitor
+// raises no alerts for them during that time.
+//
+// In each round, poll.go collects the current alerts, transitions.go decides which of them have begun or ended, and receivers.go sends the reports.
 package monitor
 
 import (
@@ -22,66 +27,68 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Program is the path of the agent's program in a monitor. Under this name, it has the commands of this package.
+// Program is the path of the agent binary in a monitor's container. When started under this name, the binary runs the commands of this package.
 const Program = "/usr/local/bin/status"
 
 const (
-	// Pause is the time between two looks.
+	// Pause is the interval between two rounds.
 	Pause = 10 * time.Second
-	// lookLimit keeps a server that hangs from silencing the monitor.
-	lookLimit = time.Minute
+	// pollTimeout limits one poll, so that a hanging Incus server can't silence the monitor.
+	pollTimeout = time.Minute
 )
 
 // Env holds the dependencies of a monitor.
 type Env struct {
 	Incus  *incus.Client
 	Clock  retry.Clock
-	Web    http.RoundTripper // for the receivers; see NewTransport
+	Web    http.RoundTripper // sends the requests to the receivers; see NewTransport
 	Lookup Lookup
 	Log    *log.Logger
-	// Checker runs the checks that instances can't run themselves. The default is that of NewChecker.
+	// Checker runs the health checks that instances can't run themselves. It defaults to the result of NewChecker.
 	Checker redundancy.Checker
 }
 
-// Monitor is one process of a monitor.
+// Monitor holds the state of one monitor process.
 type Monitor struct {
 	backup.Secrets
 	Env
 	receivers []receiver
 
-	ledger *AlertState // nil until the note was read
-	saved  string      // the note, as far as this process knows it
-	starts map[string]starts
-	exits  map[string]exit
-	visits map[string]*visits // by instance
-	disks  map[string]*disks  // likewise
+	state  *AlertState             // nil until loadState has read it from the monitor's instance
+	saved  string                  // the encoded state that was last read or written
+	starts map[string]startHistory // keyed by the replica's subject; see subjectOf
+	exits  map[string]exitResult   // keyed by instance name
+	pages  map[string]*pageState   // keyed by instance name
+	disks  map[string]*diskState   // keyed by instance name
 
-	checks       map[string]checked // by App
-	probeRetries int
+	checks       map[string]checkResult // keyed by App name
+	probeRetries int                    // see the constant; 1 for commands that check only once
 
-	wasSick map[string]bool // the instances that have failed a check, and have not passed one since
+	// wasUnhealthy holds the instances that have failed a health check and have not passed one since.
+	wasUnhealthy map[string]bool
 
-	launched map[string]time.Time // the start of each instance whose program is known to run
+	// launched maps an instance to its start time once its program is known to be running, rather than waiting for a device or a share.
+	launched map[string]time.Time
 }
 
-// New returns a process of the monitor that has some secrets.
+// New returns a Monitor for the given settings and secrets.
 func New(secrets backup.Secrets, env Env) *Monitor {
 	if env.Checker.Types == nil {
 		env.Checker = NewChecker(env.Incus, env.Clock)
 	}
 	return &Monitor{
-		checks: map[string]checked{}, probeRetries: probeRetries,
+		checks: map[string]checkResult{}, probeRetries: probeRetries,
 		Secrets: secrets, Env: env, receivers: receiversOf(secrets),
-		starts: map[string]starts{}, exits: map[string]exit{}, launched: map[string]time.Time{}, wasSick: map[string]bool{},
+		starts: map[string]startHistory{}, exits: map[string]exitResult{}, launched: map[string]time.Time{}, wasUnhealthy: map[string]bool{},
 	}
 }
 
-// Command runs a command of Program.
-func (m *Monitor) Command(ctx context.Context, words []string, output io.Writer) error {
-	switch strings.Join(words, " ") {
+// Command runs the command that Program was started with. Without arguments, it prints the status of the project.
+func (m *Monitor) Command(ctx context.Context, args []string, output io.Writer) error {
+	switch strings.Join(args, " ") {
 	case "":
 		return m.printStatus(ctx, output)
-	case "ready": // its health check
+	case "ready": // the health check of the monitor's own instance
 		_, err := m.readProject(ctx)
 		return err
 	case Greeted:
@@ -98,75 +105,81 @@ func (m *Monitor) Command(ctx context.Context, words []string, output io.Writer)
 	return errors.New("usage: status")
 }
 
-// Round looks once, and tells the receivers what they don't know yet.
+// Round polls the project once, updates the alerts, and sends the pending reports to the receivers.
 func (m *Monitor) Round(ctx context.Context) {
-	looking, stop := context.WithTimeout(ctx, lookLimit)
+	pollCtx, stop := context.WithTimeout(ctx, pollTimeout)
 	defer stop()
-	seen := m.look(looking)
-	if looking.Err() != nil {
-		seen.unclear[everything] = true
+	result := m.poll(pollCtx)
+	if pollCtx.Err() != nil {
+		result.unknown[scopeEverything] = true
 	}
-	if ctx.Err() != nil || m.ledger == nil { // without its note, it would repeat reports
+	if ctx.Err() != nil || m.state == nil { // without the stored state, the monitor would repeat reports that it has already sent
 		return
 	}
 
-	ctx = context.WithoutCancel(ctx) // a report that is sent must also be recorded
-	for _, r := range m.ledger.note(seen, m.Clock.Now()) {
+	ctx = context.WithoutCancel(ctx) // once a report is sent, that must be recorded even during shutdown
+	for _, r := range m.state.update(result, m.Clock.Now()) {
 		m.Log.Print(r.Text)
 		for _, to := range m.receivers {
-			m.ledger.queue(to.argument(), r)
+			m.state.queue(to.argument(), r)
 		}
 	}
-	m.save(ctx)
+	m.saveState(ctx)
 
 	for _, to := range m.receivers {
 		m.deliver(ctx, to)
 	}
 }
 
-// load reads the ledger once. A new instance inherits the note of the one that it replaces.
-func (m *Monitor) load(self incus.Instance) {
-	if m.ledger != nil {
+// loadState reads the alert state from the monitor's own instance, unless it is already loaded, and adapts it to the configured receivers. When a
+// monitor is replaced, the new instance inherits the state of the old one.
+func (m *Monitor) loadState(self incus.Instance) {
+	if m.state != nil {
 		return
 	}
 
-	m.saved = self.Config[ledgerKey]
-	m.ledger = AlertStateOf(self.Config)
-	maps.DeleteFunc(m.ledger.Outboxes, func(argument string, _ *Outbox) bool {
+	m.saved = self.Config[stateKey]
+	m.state = AlertStateOf(self.Config)
+
+	// Drop the outboxes of receivers that are no longer configured.
+	maps.DeleteFunc(m.state.Outboxes, func(argument string, _ *Outbox) bool {
 		return !slices.ContainsFunc(m.receivers, func(to receiver) bool { return to.argument() == argument })
 	})
 
+	// Tell a new receiver about the open alerts. Otherwise it would only hear that they have ended.
 	for _, to := range m.receivers {
-		if m.ledger.Outboxes[to.argument()] != nil {
+		if m.state.Outboxes[to.argument()] != nil {
 			continue
 		}
-		for _, text := range m.ledger.Problems() { // a new receiver would get only their ends
-			m.ledger.queue(to.argument(), Report{Text: text, Left: len(m.ledger.Open)})
+		for _, text := range m.state.Problems() {
+			m.state.queue(to.argument(), Report{Text: text, Left: len(m.state.Open)})
 		}
 	}
 
+	// If a URL has changed, forget everything about the old URL except the pending reports. NewTo ensures that this happens only once.
 	for _, argument := range m.NewURLs {
-		if box := m.ledger.outbox(argument); box.NewTo != m.Settings.Certificate {
+		if box := m.state.outbox(argument); box.NewTo != m.Settings.Certificate {
 			*box = Outbox{Reports: box.Reports, NewTo: m.Settings.Certificate}
 		}
 	}
 }
 
-// save writes the ledger if it has changed. The database of Incus takes it even if the pool is full. After an error, the next call tries again.
-func (m *Monitor) save(ctx context.Context) {
-	text := m.ledger.text()
+// saveState writes the alert state to the monitor's instance if it has changed. The state goes into Incus's database, so this works even if the
+// storage pool is full. After an error, the next call tries again.
+func (m *Monitor) saveState(ctx context.Context) {
+	text := m.state.encode()
 	if text == m.saved {
 		return
 	}
 
 	ctx, stop := context.WithTimeout(ctx, Pause)
 	defer stop()
-	if m.instances().Tag(ctx, m.Settings.Instance, Description(m.Settings.Name), map[string]string{ledgerKey: text}) == nil {
+	if m.instances().Tag(ctx, m.Settings.Instance, Description(m.Settings.Name), map[string]string{stateKey: text}) == nil {
 		m.saved = text
 	}
 }
 
-// Description returns that of a monitor's instance.
+// Description returns the Incus description for the instance of the monitor with the given name.
 func Description(name string) string { return "monitor " + name }
 
 func (m *Monitor) instances() *instance.Client {

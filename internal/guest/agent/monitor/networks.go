@@ -11,33 +11,36 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/addresses"
 )
 
-// This file looks at each homelabops_network. A link that is dead or keeps crashing is a trouble like any other instance.
+// This file checks each homelabops_network. On a cluster, such a network needs a link on every node: a helper container that connects the node to the
+// others. A link that is stopped or keeps crashing is reported like any other instance, so only missing links are detected here.
 
-// lookAtNetworks returns the networks. It needs the nodes of the project.
-func (m *Monitor) lookAtNetworks(ctx context.Context, p project, s sight) []addresses.Use {
+// checkNetworks raises an alert for each network that is running out of addresses or lacks a link, and returns the address usage of all networks.
+// p.nodes must already be set.
+func (m *Monitor) checkNetworks(ctx context.Context, p project, result pollResult) []addresses.Use {
 	const scope = "(networks)"
 	uses, err := addresses.ReadUses(ctx, m.Incus, p.Instances)
-	s.unclear[scope] = err != nil
+	result.unknown[scope] = err != nil
 
 	for _, use := range uses {
 		subject, owner := "network "+use.Name, app.NetworkOwner(use.Name)
 		if m.isFull(subject, use.Percent()) {
 			text := fmt.Sprintf("%s is nearly full, and an update needs free addresses: %s", subject, use)
-			s.troubles[subject] = Alert{Kind: full, Text: text, Scopes: []string{scope}}
+			result.alerts[subject] = Alert{Kind: kindFull, Text: text, Scopes: []string{scope}}
 		}
 
 		for _, node := range p.nodesWithoutLink(use.Name) {
 			if m.isLocked(ctx, owner) {
-				s.unclear[ofOwner(owner)] = true
+				result.unknown[ownerScope(owner)] = true
 				continue
 			}
 			text := fmt.Sprintf("%s has no link on node %s. Run `terraform apply`", subject, node)
-			s.troubles[subject+" on "+node] = Alert{Kind: dead, Text: text, Scopes: []string{scope, allNodes, ofOwner(owner)}, grace: deadGrace}
+			result.alerts[subject+" on "+node] = Alert{Kind: kindDead, Text: text, Scopes: []string{scope, scopeNodes, ownerScope(owner)}, grace: deadGrace}
 		}
 	}
 	return uses
 }
 
+// nodesWithoutLink returns the online nodes that have no link for a network.
 func (p project) nodesWithoutLink(network string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.nodes)), func(node string) bool {
 		isLink := func(raw incus.Instance) bool { return raw.Name == app.LinkName(network, node) }

@@ -17,63 +17,67 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file asks the pages that an apply has recorded. The instances don't learn the answers, so a broken page restarts nothing.
+// This file probes web pages. An apply records how each HTTP port of an instance responds (see package page), and the monitor repeats those requests
+// to detect a page that has broken since. Unlike a health check, the result is not passed to the instance, so a broken page restarts nothing.
 
 const (
-	// pagePause is the time between two requests for a page that works. A request may wake a service, and is a line in its log.
-	pagePause = 15 * time.Minute
-	// brokenPause takes its place once a broken page has been reported.
-	brokenPause = 30 * time.Second
-	// pageGrace is how long a page must be broken. Until then, each look asks it again.
+	// pageInterval is the time between two probes of a working page. It is long because each request may wake a service, and adds a line to its log.
+	pageInterval = 15 * time.Minute
+	// brokenPageInterval is used instead once a broken page has been reported.
+	brokenPageInterval = 30 * time.Second
+	// pageGrace is how long a page must be broken before it is reported. Until then, it is probed in every poll.
 	pageGrace = 25 * time.Second
-	// pageLimit is how long a look waits for one page, and pagesLimit for all pages. A request stays open for openLimit.
-	pageLimit, pagesLimit, openLimit = 10 * time.Second, 15 * time.Second, 10 * time.Minute
-	// warmUp is how long after its start an instance may still lack its page.
+	// pageWait is how long a poll waits for one instance's probe, and allPagesWait how long for all probes together. A slower probe continues in the
+	// background for up to pageProbeTimeout.
+	pageWait, allPagesWait, pageProbeTimeout = 10 * time.Second, 15 * time.Second, 10 * time.Minute
+	// warmUp is how long an instance may take after its start to serve its page.
 	warmUp = time.Minute
-	// parallelVisits is how many stacks and Apps are asked at the same time.
-	parallelVisits = 4
+	// maxParallelProbes is how many stacks and Apps are probed at the same time.
+	maxParallelProbes = 4
 )
 
-// visitPages asks the pages that are due.
-func (m *Monitor) visitPages(ctx context.Context, p project) {
-	ctx, stop := context.WithTimeout(ctx, pagesLimit)
+// probePages probes the pages that are due, and stores the results in m.pages.
+func (m *Monitor) probePages(ctx context.Context, p project) {
+	ctx, stop := context.WithTimeout(ctx, allPagesWait)
 	defer stop()
 
-	known := m.visits
-	m.visits = map[string]*visits{}
+	// Rebuild the map, to drop deleted instances and to reset those whose pages an apply has recorded again.
+	previous := m.pages
+	m.pages = map[string]*pageState{}
 	for _, apps := range p.apps {
 		for _, i := range withPages(apps) {
-			v := known[i.Name]
-			if record := i.Config[app.KeyPages]; v == nil || v.record != record {
-				v = newVisits(i, m.ledger.Open[subjectOf(i)].Port)
+			state := previous[i.Name]
+			if record := i.Config[app.KeyPages]; state == nil || state.record != record {
+				state = newPageState(i, m.state.Open[subjectOf(i)].Port)
 			}
-			m.visits[i.Name] = v
+			m.pages[i.Name] = state
 		}
 	}
 
-	turns := make(chan struct{}, parallelVisits)
-	var visiting sync.WaitGroup
+	slots := make(chan struct{}, maxParallelProbes)
+	var wg sync.WaitGroup
 	for owner := range p.apps {
-		visiting.Go(func() {
-			turns <- struct{}{}
-			m.visitOwner(ctx, p, owner)
-			<-turns
+		wg.Go(func() {
+			slots <- struct{}{}
+			m.probeOwner(ctx, p, owner)
+			<-slots
 		})
 	}
-	visiting.Wait()
+	wg.Wait()
 }
 
-// visitOwner asks one instance after the other, and none during an apply, which asks them itself.
-func (m *Monitor) visitOwner(ctx context.Context, p project, owner string) {
+// probeOwner probes the instances of an owner one at a time. An instance is due when its interval has passed, or when any instance of the owner has
+// restarted. No probe starts during an apply, which probes the pages itself.
+func (m *Monitor) probeOwner(ctx context.Context, p project, owner string) {
 	apps := p.apps[owner]
 	start := latestStart(apps)
 	var due []*inventory.Instance
 	for _, i := range withPages(apps) {
-		v := m.visits[i.Name]
-		if v.open != nil && !m.collect(ctx, p, i, v, 0) {
+		state := m.pages[i.Name]
+		if state.probe != nil && !m.collectProbe(ctx, p, i, state, 0) {
 			return
 		}
-		if i.Running() && (!m.Clock.Now().Before(v.due) || !v.start.Equal(start)) {
+		if i.Running() && (!m.Clock.Now().Before(state.due) || !state.start.Equal(start)) {
 			due = append(due, i)
 		}
 	}
@@ -82,12 +86,12 @@ func (m *Monitor) visitOwner(ctx context.Context, p project, owner string) {
 	}
 
 	for _, i := range due {
-		v := m.visits[i.Name]
-		if !m.beginVisit(ctx, i, v) {
+		state := m.pages[i.Name]
+		if !m.startProbe(ctx, i, state) {
 			continue
 		}
-		v.start = start
-		if !m.collect(ctx, p, i, v, pageLimit) {
+		state.start = start
+		if !m.collectProbe(ctx, p, i, state, pageWait) {
 			return
 		}
 	}
@@ -104,7 +108,8 @@ func latestStart(apps []inventory.App) (start time.Time) {
 	return start
 }
 
-// withPages leaves out a stack with a service that was stopped on purpose, because any page may need that.
+// withPages returns the active instances of an owner's Apps that have recorded pages. It returns none if the user has stopped one of the Apps,
+// because any page of a stack may depend on that service.
 func withPages(apps []inventory.App) (all []*inventory.Instance) {
 	if slices.ContainsFunc(apps, inventory.App.Halted) {
 		return nil
@@ -120,72 +125,75 @@ func withPages(apps []inventory.App) (all []*inventory.Instance) {
 	return all
 }
 
-// beginVisit reports whether the instance can be asked.
-func (m *Monitor) beginVisit(ctx context.Context, i *inventory.Instance, v *visits) bool {
+// startProbe starts to probe the pages of an instance in the background. It returns false if the instance can't be read or has no address.
+func (m *Monitor) startProbe(ctx context.Context, i *inventory.Instance, state *pageState) bool {
 	reader := inventory.Reader{Incus: m.Incus, Clock: m.Clock}
-	seen, err := reader.Instance(ctx, i.Tags.App, i.Name)
-	if err != nil || seen == nil || len(seen.Addresses()) == 0 {
+	withAddresses, err := reader.Instance(ctx, i.Tags.App, i.Name)
+	if err != nil || withAddresses == nil || len(withAddresses.Addresses()) == 0 {
 		return false
 	}
 
-	var questions page.Pages
-	isNew := m.Clock.Now().Sub(i.Created) < pagePause // it may still work on the first request of its apply
-	for _, p := range v.known {
+	// Skip the non-working pages of a new instance, because it may still be processing the apply's first request.
+	var toProbe page.Pages
+	isNew := m.Clock.Now().Sub(i.Created) < pageInterval
+	for _, p := range state.baseline {
 		if p.Works() || !isNew {
-			questions = append(questions, p)
+			toProbe = append(toProbe, p)
 		}
 	}
-	v.open = page.StartProbe(context.WithoutCancel(ctx), m.dial(seen), questions, openLimit)
+	state.probe = page.StartProbe(context.WithoutCancel(ctx), m.dial(withAddresses), toProbe, pageProbeTimeout)
 	return true
 }
 
-// collect notes the answers of the open visit, and reports whether that is over.
-func (m *Monitor) collect(ctx context.Context, p project, i *inventory.Instance, v *visits, patience time.Duration) (isOver bool) {
-	answers, isOver := v.open.Wait(ctx, patience)
-	if !answers.Cover(v.known.Required()) {
+// collectProbe waits up to timeout for the probe in progress, evaluates the responses so far, and reports whether the probe has finished. If so, it
+// schedules the next probe.
+func (m *Monitor) collectProbe(ctx context.Context, p project, i *inventory.Instance, state *pageState, timeout time.Duration) (isOver bool) {
+	responses, isOver := state.probe.Wait(ctx, timeout)
+	if !responses.Cover(state.baseline.Required()) {
 		if open, err := sockets.Open(ctx, m.Incus, i.Name); err == nil {
-			v.ports = &open
+			state.ports = &open
 		}
 	}
 
-	evidence := v.evidence(answers)
-	evidence.Down = v.downBackends(p, i, evidence, m.Clock.Now())
+	evidence := state.evidence(responses)
+	evidence.Down = state.downBackends(p, i, evidence, m.Clock.Now())
 	found := verdict.Of(evidence)
-	v.faults = found.Faults
+	state.faults = found.Faults
 	if !isOver {
 		return false
 	}
 
-	v.open = nil
-	v.learn(answers, append(found.Unjudged, found.Faults...))
-	switch isReported := m.ledger.Open[subjectOf(i)].Kind == pageless; {
-	case len(v.faults) == 0:
-		v.due = m.Clock.Now().Add(pagePause)
+	state.probe = nil
+	state.updateBaseline(responses, append(found.Unjudged, found.Faults...))
+	switch isReported := m.state.Open[subjectOf(i)].Kind == kindBrokenPage; {
+	case len(state.faults) == 0:
+		state.due = m.Clock.Now().Add(pageInterval)
 	case isReported:
-		v.due = m.Clock.Now().Add(brokenPause)
+		state.due = m.Clock.Now().Add(brokenPageInterval)
 	default:
-		v.due = time.Time{}
+		state.due = time.Time{}
 	}
 	return true
 }
 
-// noteHealth makes the pages of a stack or an App due when one of its instances recovers from a failed check.
-func (m *Monitor) noteHealth(p project, i *inventory.Instance, status launcher.Status) {
+// recordHealth tracks the health of an instance. When the instance recovers from a failed health check, all pages of its owner become due.
+func (m *Monitor) recordHealth(p project, i *inventory.Instance, status launcher.Status) {
 	if status == launcher.Unhealthy {
-		m.wasSick[i.Name] = true
+		m.wasUnhealthy[i.Name] = true
 	}
-	if !m.wasSick[i.Name] || !status.IsReady() {
+	if !m.wasUnhealthy[i.Name] || !status.IsReady() {
 		return
 	}
 
-	delete(m.wasSick, i.Name)
+	delete(m.wasUnhealthy, i.Name)
 	for _, other := range withPages(p.apps[ownerOf(i.Config)]) {
-		if v := m.visits[other.Name]; v != nil {
+		if v := m.pages[other.Name]; v != nil {
 			v.due = time.Time{}
 		}
 	}
 }
 
+// dial returns a function that connects to a port of the instance through Incus's port forwarding, trying each of its addresses.
 func (m *Monitor) dial(i *inventory.Instance) page.Dial {
 	return func(ctx context.Context, port int) (conn net.Conn, err error) {
 		for _, address := range i.Addresses() {
@@ -201,16 +209,16 @@ func (m *Monitor) dial(i *inventory.Instance) page.Dial {
 	}
 }
 
-// pageTrouble returns the zero Alert unless a page or a port of an instance is broken.
-func (m *Monitor) pageTrouble(i *inventory.Instance) Alert {
-	v := m.visits[i.Name]
+// pageAlert returns the alert for a broken page or port of an instance, or the zero Alert if there is none.
+func (m *Monitor) pageAlert(i *inventory.Instance) Alert {
+	v := m.pages[i.Name]
 	if v == nil || len(v.faults) == 0 {
 		return Alert{}
 	}
 
-	t := Alert{Kind: pageless, Text: i.Name + ": " + v.faults[0].Text, Port: v.faults[0].Port, grace: pageGrace}
+	alert := Alert{Kind: kindBrokenPage, Text: i.Name + ": " + v.faults[0].Text, Port: v.faults[0].Port, grace: pageGrace}
 	if m.Clock.Now().Sub(i.LastStart) < warmUp {
-		t.grace = warmUp
+		alert.grace = warmUp
 	}
-	return t
+	return alert
 }

@@ -14,42 +14,45 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
+// This file delivers reports to the receivers. There are two kinds: ping_url is a service such as Healthchecks or Uptime Kuma, which also expects
+// regular heartbeats, and notify_url is an ntfy topic.
+
 const (
-	// heartbeatPause is the longest time between two requests to ping_url.
-	heartbeatPause = time.Minute
-	requestLimit   = 15 * time.Second
-	// messagesAtOnce leaves time for the next look, and stays below the rate limit of ntfy.
-	messagesAtOnce = 2
-	// deniedPause follows a wrong password. ntfy 2.11 locks out an address that sends more than one in a minute.
-	deniedPause = 90 * time.Second
+	// heartbeatInterval is the longest time between two requests to ping_url.
+	heartbeatInterval = time.Minute
+	requestTimeout    = 15 * time.Second
+	// maxMessagesPerRound leaves time for the next poll, and stays below ntfy's rate limit.
+	maxMessagesPerRound = 2
+	// deniedRetryDelay is the delay after a rejected password. ntfy 2.11 locks out an address that sends more than one wrong password a minute.
+	deniedRetryDelay = 90 * time.Second
 )
 
-// message is one request. Without a text, it is a heartbeat.
+// message is the content of one request to a receiver. A message without text is a heartbeat.
 type message struct {
 	text    string
 	title   title
-	allWell bool // no trouble is open
+	allWell bool // no alert is open
 }
 
 // title names the kind of a message.
 type title string
 
 const (
-	hello  title = "hello"
-	alarm  title = "problem"
-	relief title = "resolved"
+	titleHello    title = "hello"
+	titleProblem  title = "problem"
+	titleResolved title = "resolved"
 )
 
-// receiver is a service that tells the user.
+// receiver is an external service that passes the monitor's messages on to the user.
 type receiver interface {
-	// argument returns the argument of the resource that has its URL.
+	// argument returns the name of the homelabops_monitor argument that holds the receiver's URL.
 	argument() string
 	host() string
-	// request returns nil if the receiver has no use for a message.
+	// request builds the HTTP request for a message. It returns nil if the receiver doesn't take this kind of message.
 	request(message) *http.Request
 }
 
-// receiversOf leaves out an invalid URL, which the provider refuses.
+// receiversOf returns the configured receivers. It skips invalid URLs, which the provider has already rejected.
 func receiversOf(s backup.Secrets) (all []receiver) {
 	if address, err := url.Parse(s.PingURL); err == nil && s.PingURL != "" {
 		all = append(all, pingURL{address})
@@ -60,7 +63,7 @@ func receiversOf(s backup.Secrets) (all []receiver) {
 	return all
 }
 
-// pingURL is a receiver that notices a missing heartbeat.
+// pingURL is the receiver for ping_url. The service behind it alerts the user if heartbeats stop, so it also detects a dead monitor or server.
 type pingURL struct{ address *url.URL }
 
 func (pingURL) argument() string { return "ping_url" }
@@ -71,10 +74,10 @@ func (p pingURL) request(m message) *http.Request {
 	return ping.Report{IsWell: m.allWell, Text: m.text}.Request(p.address)
 }
 
-// ntfy shows each request to a topic, so it gets no heartbeat.
+// ntfy is the receiver for notify_url. ntfy shows every request to the user, so it gets no heartbeats.
 type ntfy struct {
 	topic   *url.URL
-	monitor string
+	monitor string // the monitor's name, for the title
 }
 
 func (ntfy) argument() string { return "notify_url" }
@@ -88,65 +91,67 @@ func (n ntfy) request(m message) *http.Request {
 
 	r := ping.NewRequest(n.topic, m.text)
 	r.Header.Set("Title", n.monitor+": "+string(m.title))
-	if m.title == alarm {
+	if m.title == titleProblem {
 		r.Header.Set("Priority", "high")
 	}
 	return r
 }
 
-// deliver sends the reports that wait, in their order, or else a heartbeat. After an error, the next round tries again.
+// deliver sends a receiver's pending reports in order, or a heartbeat if there are none and one is due. After an error, the next round tries again.
 func (m *Monitor) deliver(ctx context.Context, to receiver) {
-	box := m.ledger.outbox(to.argument())
-	m.locate(ctx, to)
-	if m.Clock.Now().Sub(box.denied) < deniedPause || !m.greet(ctx, to) {
+	box := m.state.outbox(to.argument())
+	m.refreshAddresses(ctx, to)
+	if m.Clock.Now().Sub(box.lastDenied) < deniedRetryDelay || !m.greet(ctx, to) {
 		return
 	}
 
-	isDue := m.Clock.Now().Sub(box.beaten) >= heartbeatPause-Pause
+	isDue := m.Clock.Now().Sub(box.lastSent) >= heartbeatInterval-Pause
 	if len(box.Reports) == 0 && isDue {
-		m.send(ctx, to, message{allWell: len(m.ledger.Open) == 0}, 0)
+		m.send(ctx, to, message{allWell: len(m.state.Open) == 0}, 0)
 	}
 
-	for sent := 0; sent < messagesAtOnce && len(box.Reports) > 0; sent++ {
-		reports := box.next()
+	for sent := 0; sent < maxMessagesPerRound && len(box.Reports) > 0; sent++ {
+		reports := box.nextBatch()
 		var lines []string
 		for _, r := range reports {
 			lines = append(lines, r.Text)
 		}
 
 		last := reports[len(reports)-1]
-		one := message{text: strings.Join(lines, "\n"), title: alarm, allWell: last.Left == 0}
+		msg := message{text: strings.Join(lines, "\n"), title: titleProblem, allWell: last.Left == 0}
 		if last.Ends {
-			one.title = relief
+			msg.title = titleResolved
 		}
-		if !m.send(ctx, to, one, len(reports)) {
+		if !m.send(ctx, to, msg, len(reports)) {
 			return
 		}
 	}
 }
 
-// send reports whether a message has arrived, and records that for the reports in it.
-func (m *Monitor) send(ctx context.Context, to receiver, one message, reports int) bool {
-	request := to.request(one)
+// send sends one message and reports whether it arrived. On success, it removes the first reportCount reports, which the message contained, from the
+// receiver's outbox.
+func (m *Monitor) send(ctx context.Context, to receiver, msg message, reportCount int) bool {
+	request := to.request(msg)
 	if request == nil {
 		return true
 	}
-	defer m.save(ctx)
+	defer m.saveState(ctx)
 
-	box := m.ledger.outbox(to.argument())
-	err := ping.Send(context.WithValue(ctx, addressesOf(to.host()), box.Addresses), m.Web, request)
+	box := m.state.outbox(to.argument())
+	err := ping.Send(context.WithValue(ctx, cachedAddressesKey(to.host()), box.Addresses), m.Web, request)
 	if errors.Is(err, ping.ErrDenied) {
-		box.denied = m.Clock.Now()
+		box.lastDenied = m.Clock.Now()
 		box.Failure = ""
 	}
 	if err != nil {
-		box.Failure = cmp.Or(box.Failure, mask.Shorten(mask.Plain(err.Error()), 200)) // the text of a timeout has another port each time
+		// Keep the first error text. The text of a timeout has a different port number each time, which would change the stored state in every round.
+		box.Failure = cmp.Or(box.Failure, mask.Shorten(mask.Plain(err.Error()), 200))
 		return false
 	}
 
 	box.Greeted = true
-	box.Reports = box.Reports[reports:]
+	box.Reports = box.Reports[reportCount:]
 	box.Failure = ""
-	box.beaten = m.Clock.Now()
+	box.lastSent = m.Clock.Now()
 	return true
 }

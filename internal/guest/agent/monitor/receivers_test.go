@@ -10,8 +10,8 @@ import (
 
 func TestEachReceiverGetsTheRequestsOfItsAPI(t *testing.T) {
 	heartbeat, uneasy := message{allWell: true}, message{}
-	problem := message{text: "a & b", title: alarm}
-	oneEnd, lastEnd := message{text: "a", title: relief}, message{text: "b", title: relief, allWell: true}
+	problem := message{text: "a & b", title: titleProblem}
+	oneEnd, lastEnd := message{text: "a", title: titleResolved}, message{text: "b", title: titleResolved, allWell: true}
 	healthchecks := backup.Secrets{PingURL: "https://hc.example/key/slug?create=1"}
 	kuma := backup.Secrets{PingURL: "https://kuma.example/api/push/key?status=up&msg=OK&ping="}
 	ntfy := backup.Secrets{NotifyURL: "https://ntfy.example/topic?auth=key", Settings: backup.Settings{Name: "home"}}
@@ -58,7 +58,7 @@ func TestAFullOutboxSaysThatItHasDroppedReports(t *testing.T) {
 	if len(box.Reports) != maxReports || !strings.Contains(box.Reports[0].Text, "dropped") {
 		t.Errorf("%d reports, and the first is %q", len(box.Reports), box.Reports[0].Text)
 	}
-	if size := len(box.next()) * len(box.Reports[1].Text); size > maxMessage {
+	if size := len(box.nextBatch()) * len(box.Reports[1].Text); size > maxMessage {
 		t.Errorf("a message has %d bytes", size)
 	}
 }

@@ -14,51 +14,54 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/redundancy"
 )
 
-// This file runs the checks that the instances can't run themselves, and reports the verdict of package redundancy.
+// This file runs the checks that instances can't run themselves: the replication state of database clusters, and health checks that have to be run
+// from outside (app.KeyCheck). Package redundancy evaluates the results, and this file turns its findings into alerts.
 
 const (
-	// checkInterval is the time between two checks that have passed. They cost the server much more than a look at the instances.
-	// Together with memberGrace, it keeps a report within five minutes.
+	// checkInterval is the time until the next check after one has passed. These checks cost the server much more than listing the instances.
+	// Together with memberGrace, the interval still ensures a report within five minutes.
 	checkInterval = 150 * time.Second
-	// recheckInterval takes its place after a check has failed.
+	// recheckInterval is used instead after a check has failed.
 	recheckInterval = 20 * time.Second
-	// probeRetries is how often the check of a single instance must fail in a row.
+	// probeRetries is how many times in a row the health check of an instance must fail for the instance to count as unhealthy.
 	probeRetries = 3
-	// checksLimit is the time in a round after which no further check begins, so that the round ends within lookLimit.
-	checksLimit = 5 * time.Second
+	// checkBudget is the time after which a poll starts no further check, so that the poll ends within pollTimeout.
+	checkBudget = 5 * time.Second
 
-	// memberGrace outlasts a failover, and the restart of a member.
+	// memberGrace is longer than a failover or the restart of a cluster member.
 	memberGrace = 90 * time.Second
-	// behindGrace lets a member copy a large database.
+	// behindGrace gives a member time to copy a large database.
 	behindGrace = 30 * time.Minute
 )
 
+// problemGrace is how long each kind of problem must last before it is reported.
 var problemGrace = map[redundancy.Kind]time.Duration{
 	redundancy.Outage: memberGrace, redundancy.Failing: memberGrace, redundancy.AtRisk: memberGrace, redundancy.Behind: behindGrace,
 	redundancy.Missing: deadGrace, redundancy.Outdated: deadGrace, redundancy.Crowded: deadGrace,
 }
 
-// checked is the latest result of the checks of one App.
-type checked struct {
-	due     time.Time
-	started map[string]time.Time // the instances that ran at that time, with their starts
+// checkResult is the latest result of the checks of one App.
+type checkResult struct {
+	due     time.Time            // when to check again
+	started map[string]time.Time // the start time of each instance that was running during the check
 
 	cluster  redundancy.Findings
-	statuses map[string]launcher.Status // of the instances that have app.KeyCheck
-	failures map[string]int             // in a row
+	statuses map[string]launcher.Status // the health of each instance that has app.KeyCheck
+	failures map[string]int             // consecutive failed health checks of each instance
 }
 
-// runChecks repeats the checks that are due, the longest overdue first. limit is the time after which it begins no further check.
-func (m *Monitor) runChecks(ctx context.Context, p project, limit time.Duration) {
+// runChecks runs the checks that are due, longest overdue first, and stores the results in m.checks. It starts no further check once budget has
+// elapsed.
+func (m *Monitor) runChecks(ctx context.Context, p project, budget time.Duration) {
 	var apps []inventory.App
-	for _, ofOwner := range p.apps {
-		for _, a := range ofOwner {
+	for _, ownerApps := range p.apps {
+		for _, a := range ownerApps {
 			if m.Checker.Inspects(a) || slices.ContainsFunc(a.Instances(), needsProbe) {
 				apps = append(apps, a)
 			}
 		}
 	}
-	maps.DeleteFunc(m.checks, func(name string, _ checked) bool {
+	maps.DeleteFunc(m.checks, func(name string, _ checkResult) bool {
 		return !slices.ContainsFunc(apps, func(a inventory.App) bool { return a.Name == name })
 	})
 	slices.SortFunc(apps, func(a, b inventory.App) int { return m.checks[a.Name].due.Compare(m.checks[b.Name].due) })
@@ -67,20 +70,22 @@ func (m *Monitor) runChecks(ctx context.Context, p project, limit time.Duration)
 	for _, a := range apps {
 		last := m.checks[a.Name]
 		hasChanged := !maps.EqualFunc(last.started, startsOf(a), time.Time.Equal)
-		if hasChanged { // the result is about other instances
-			last = checked{cluster: redundancy.Findings{IsUnknown: true}}
+		if hasChanged { // instances have started or stopped, so the last result no longer applies
+			last = checkResult{cluster: redundancy.Findings{IsUnknown: true}}
 		}
-		if now := m.Clock.Now(); !now.Before(last.due) && now.Sub(began) < limit {
-			last = m.check(ctx, a, last)
+		if now := m.Clock.Now(); !now.Before(last.due) && now.Sub(began) < budget {
+			last = m.checkApp(ctx, a, last)
 		}
 		m.checks[a.Name] = last
 	}
 }
 
+// needsProbe reports whether the monitor has to run the health check of an instance.
 func needsProbe(i *inventory.Instance) bool {
 	return i.Running() && i.Promoted() && i.Config[app.KeyCheck] != ""
 }
 
+// startsOf returns the start time of each running instance of an App.
 func startsOf(a inventory.App) map[string]time.Time {
 	all := map[string]time.Time{}
 	for _, i := range a.Instances() {
@@ -91,8 +96,9 @@ func startsOf(a inventory.App) map[string]time.Time {
 	return all
 }
 
-func (m *Monitor) check(ctx context.Context, a inventory.App, last checked) checked {
-	next := checked{started: startsOf(a), statuses: map[string]launcher.Status{}, failures: map[string]int{}}
+// checkApp inspects an App's cluster and probes its instances. last is the previous result.
+func (m *Monitor) checkApp(ctx context.Context, a inventory.App, last checkResult) checkResult {
+	next := checkResult{started: startsOf(a), statuses: map[string]launcher.Status{}, failures: map[string]int{}}
 	next.due = m.Clock.Now().Add(recheckInterval)
 	if !m.readAddresses(ctx, a) {
 		next.cluster.IsUnknown = true
@@ -123,7 +129,8 @@ func (m *Monitor) check(ctx context.Context, a inventory.App, last checked) chec
 	return next
 }
 
-// readAddresses fills in the addresses of the running instances that need a check. A list with addresses would cost too much in each round.
+// readAddresses fills in the IP addresses of the App's running instances that a check has to connect to, and reports whether it succeeded.
+// readProject omits the addresses, because reading them for all instances in every poll would be too expensive.
 func (m *Monitor) readAddresses(ctx context.Context, a inventory.App) bool {
 	reader := inventory.Reader{Incus: m.Incus, Clock: m.Clock}
 	for _, i := range a.Instances() {
@@ -131,7 +138,8 @@ func (m *Monitor) readAddresses(ctx context.Context, a inventory.App) bool {
 		if !i.Running() || !needsAddress {
 			continue
 		}
-		if fixed := inventory.FixedAddress(i.Devices); fixed.IsValid() { // the state of an instance costs the server more than its check
+		// Use a static address if there is one. Reading the instance's state costs the server more than the check itself.
+		if fixed := inventory.FixedAddress(i.Devices); fixed.IsValid() {
 			i.IPv4 = fixed.String()
 			continue
 		}
@@ -145,13 +153,13 @@ func (m *Monitor) readAddresses(ctx context.Context, a inventory.App) bool {
 	return true
 }
 
-// checkedStatus returns the status of a running instance that doesn't check itself; empty if the monitor doesn't check it either.
+// checkedStatus returns the status of a running instance according to the checks in this file, or "" if they don't cover the instance.
 func (m *Monitor) checkedStatus(i *inventory.Instance) string {
 	last := m.checks[i.Tags.App]
 	member, isMember := last.cluster.Members[i.Name]
 	switch {
 	case last.cluster.Outage != nil:
-		return clusterDown
+		return statusClusterDown
 	case !isMember:
 		return string(last.statuses[i.Name])
 	case member.Condition == renderer.Healthy:
@@ -159,56 +167,58 @@ func (m *Monitor) checkedStatus(i *inventory.Instance) string {
 	case member.IsStarting:
 		return string(launcher.Starting)
 	case member.Condition == renderer.CatchingUp:
-		return catchingUp
+		return statusCatchingUp
 	}
-	return notReplicating
+	return statusNotReplicating
 }
 
-// The statuses of the members of a cluster. Their troubles come from redundancyTroubles.
+// The statuses of cluster members. They are only displayed; the corresponding alerts come from redundancyAlerts.
 const (
-	clusterDown    = "cluster unhealthy"
-	catchingUp     = "catching up"
-	notReplicating = "not replicating"
+	statusClusterDown    = "cluster unhealthy"
+	statusCatchingUp     = "catching up"
+	statusNotReplicating = "not replicating"
 )
 
-// redundancyTroubles returns the troubles of one App, by subject.
-func (m *Monitor) redundancyTroubles(a inventory.App, s sight) map[string]Alert {
+// redundancyAlerts returns the alerts about the redundancy of one App, keyed by subject. It also marks in result the scopes that the last check could not
+// decide.
+func (m *Monitor) redundancyAlerts(a inventory.App, result pollResult) map[string]Alert {
 	found := m.checks[a.Name].cluster
 	scope := "checks of " + a.Name
-	s.unclear[scope] = found.IsUnknown || len(a.Unreachable()) > 0
+	result.unknown[scope] = found.IsUnknown || len(a.Unreachable()) > 0
 
 	for _, i := range a.Instances() {
 		member, isMember := found.Members[i.Name]
-		_, isReported := m.ledger.Open["member "+i.Name]
-		if found.IsUnknown || (isMember && member.Condition != renderer.Healthy && !isReported) {
-			s.unclear[membersOn(i.Node)] = true
+		_, isReported := m.state.Open["member "+i.Name]
+		hasUnreportedProblem := isMember && member.Condition != renderer.Healthy && !isReported
+		if found.IsUnknown || hasUnreportedProblem {
+			result.unknown[membersScope(i.Node)] = true
 		}
-		s.unclear[scope] = s.unclear[scope] || member.IsStarting
+		result.unknown[scope] = result.unknown[scope] || member.IsStarting
 	}
 
-	troubles := map[string]Alert{}
+	alerts := map[string]Alert{}
 	for _, p := range redundancy.Evaluate(a, found) {
-		t := Alert{Kind: kind(p.Kind), Text: p.Brief(), Scopes: []string{ofOwner(a.Name), scope}, grace: problemGrace[p.Kind], full: p.String()}
-		troubles[p.Subject] = t
+		alert := Alert{Kind: alertKind(p.Kind), Text: p.Brief(), Scopes: []string{ownerScope(a.Name), scope}, grace: problemGrace[p.Kind], details: p.String()}
+		alerts[p.Subject] = alert
 	}
-	return troubles
+	return alerts
 }
 
-// membersOn is the scope that keeps the trouble of an offline node open until its members are healthy, or have troubles of their own.
-// Otherwise a receiver would turn green in between.
-func membersOn(node string) string { return "members on " + node }
+// membersScope returns the scope that keeps the alert for an offline node open until the cluster members on that node are healthy or have their own
+// alerts. Without it, a receiver would briefly show that all is well.
+func membersScope(node string) string { return "members on " + node }
 
-// mergeCrowding replaces the troubles of all Apps that have most members on one node with a single one. A drained node affects all clusters
-// of a site, and one report is enough for that.
-func (m *Monitor) mergeCrowding(s sight) {
+// mergeCrowding merges the alerts of all Apps that have most of their members on one node into a single alert. Draining a node affects every database
+// cluster in the same way, and one report is enough for that.
+func (m *Monitor) mergeCrowding(result pollResult) {
 	const subject = "placement"
 	var merged Alert
-	for _, one := range slices.Sorted(maps.Keys(s.troubles)) {
-		if t := s.troubles[one]; t.Kind == kind(redundancy.Crowded) {
+	for _, key := range slices.Sorted(maps.Keys(result.alerts)) {
+		if alert := result.alerts[key]; alert.Kind == alertKind(redundancy.Crowded) {
 			scopes := merged.Scopes
-			merged = t
-			merged.Scopes = append(scopes, t.Scopes...)
-			delete(s.troubles, one)
+			merged = alert
+			merged.Scopes = append(scopes, alert.Scopes...)
+			delete(result.alerts, key)
 		}
 	}
 	if merged.Kind == "" {
@@ -216,14 +226,16 @@ func (m *Monitor) mergeCrowding(s sight) {
 	}
 
 	merged.Text = "a cluster has lost its redundancy, because one node has most of its members. `homelabops status` tells more"
-	s.troubles[subject] = merged
-	if open, isOpen := m.ledger.Open[subject]; isOpen { // it ends only when no apply moves any of these clusters
+	result.alerts[subject] = merged
+
+	// Add the current scopes to the open alert, so that it can't end while an apply is moving any of these clusters.
+	if open, isOpen := m.state.Open[subject]; isOpen {
 		open.Scopes = slices.Compact(slices.Sorted(slices.Values(append(open.Scopes, merged.Scopes...))))
-		m.ledger.Open[subject] = open
+		m.state.Open[subject] = open
 	}
 }
 
-// checkOnce is runChecks for a command, which has only one look.
+// checkOnce is runChecks for a command that polls only once. It has no time budget, and a single failure makes an instance unhealthy.
 func (m *Monitor) checkOnce(ctx context.Context, p project) {
 	m.probeRetries = 1
 	m.runChecks(ctx, p, math.MaxInt64)

@@ -12,7 +12,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// hiddenServices returns a problem for each service that the project's Docker sockets hide.
+// This file checks the services that depend on a homelabops_docker_socket, the Docker-compatible API from which a reverse proxy such as Traefik
+// learns its routes.
+
+// hiddenServices returns a message for each service that the project's Docker sockets leave out of their responses; see listing.Listing.Hidden.
 func (p project) hiddenServices() (problems []string) {
 	if !slices.ContainsFunc(p.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyDockerSocket] != "" }) {
 		return nil
@@ -25,18 +28,19 @@ func (p project) hiddenServices() (problems []string) {
 	return problems
 }
 
-// lookAtSockets notices a service whose Docker socket doesn't exist, and one whose routes an update has left closed.
-func (m *Monitor) lookAtSockets(ctx context.Context, p project, s sight) {
+// checkDockerSockets raises an alert for a service that uses a Docker socket that doesn't exist, and for a service whose routes an interrupted update
+// has left closed (listed with an unreachable address).
+func (m *Monitor) checkDockerSockets(ctx context.Context, p project, result pollResult) {
 	for _, raw := range p.Where(func(raw incus.Instance) bool { return raw.Running() && !temporary.IsInstance(raw.Name) }) {
 		owner := app.OwnerOf(raw.Config)
-		name, scopes := raw.Config[app.KeyApp], []string{ofOwner(owner), allNodes}
-		if p.LacksSocket(raw) { // the grace outlasts the replacement of the socket
-			s.troubles["socket of "+name] = Alert{Kind: dead, Text: listing.MissingText(raw.Config), Scopes: scopes, grace: silentGrace}
+		name, scopes := raw.Config[app.KeyApp], []string{ownerScope(owner), scopeNodes}
+		if p.LacksSocket(raw) { // the grace period is longer than it takes to replace the socket
+			result.alerts["socket of "+name] = Alert{Kind: kindDead, Text: listing.MissingText(raw.Config), Scopes: scopes, grace: incusDownGrace}
 		}
 
 		if l, _ := listing.Of(raw.Config); l.Closed && !m.isLocked(ctx, owner) {
 			text := "an interrupted update has left the routes of " + name + " closed. Run `terraform apply`"
-			s.troubles["routes of "+name] = Alert{Kind: interrupted, Text: text, Scopes: scopes, grace: lockGrace}
+			result.alerts["routes of "+name] = Alert{Kind: kindInterrupted, Text: text, Scopes: scopes, grace: lockGrace}
 		}
 	}
 }

@@ -18,26 +18,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
 )
 
-// printStatus is the command `status`.
+// printStatus implements the command `status` in the monitor's container. It prints a table of the instances, followed by the usage of pools,
+// networks and disks, the open alerts, and any delivery errors.
 func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 	p, err := m.readProject(ctx)
 	if err != nil {
 		return err
 	}
-	m.load(p.self)
-	unused := sight{troubles: map[string]Alert{}, unclear: map[string]bool{}}
-	p.nodes = m.lookAtNodes(ctx, p, unused)
+	m.loadState(p.self)
+
+	// The checks need somewhere to put their alerts, but only the alerts in the stored state are printed.
+	unused := pollResult{alerts: map[string]Alert{}, unknown: map[string]bool{}}
+	p.nodes = m.checkNodes(ctx, p, unused)
 	m.checkOnce(ctx, p)
-	m.visitPages(ctx, p)
+	m.probePages(ctx, p)
 
 	table := tabwriter.NewWriter(output, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "INSTANCE\tVERSION\tHEALTH\tRESTARTS\tLAST BACKUP")
 	for _, owner := range slices.Sorted(maps.Keys(p.apps)) {
 		for _, a := range p.apps[owner] {
 			for _, key := range a.Keys() {
-				if i := a.Replicas[key].Active; i != nil && !isOurs(i.Config) {
+				if i := a.Replicas[key].Active; i != nil && !isHelper(i.Config) {
 					fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", i.Name, cmp.Or(mask.Plain(i.Tags.Version), "-"), m.statusOf(ctx, p, i),
-						m.restartsOf(ctx, i), p.rowOf(owner).BackupText())
+						m.restartsOf(ctx, i), p.ownerRow(owner).BackupText())
 				}
 			}
 		}
@@ -50,22 +53,25 @@ func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 	}
 
 	var lines []string
-	pools := m.readGauges(ctx, p, unused)
-	for _, g := range pools {
-		lines = append(lines, fmt.Sprintf("%s: %d%% used", g.Name(), g.Percent()))
+	pools := m.readPoolUsage(ctx, p, unused)
+	for _, pool := range pools {
+		lines = append(lines, fmt.Sprintf("%s: %d%% used", pool.Name(), pool.Percent()))
 	}
-	for _, use := range m.lookAtNetworks(ctx, p, unused) {
+	for _, use := range m.checkNetworks(ctx, p, unused) {
 		lines = append(lines, fmt.Sprintf("network %s: %s", use.Name, use))
 	}
 	lines = append(lines, m.diskLines(ctx, p, pools)...)
-	_, err = fmt.Fprintf(output, "\n%s\n", strings.Join(slices.Concat(lines, m.ledger.Problems(), m.ledger.DeliveryErrors()), "\n"))
+	_, err = fmt.Fprintf(output, "\n%s\n", strings.Join(slices.Concat(lines, m.state.Problems(), m.state.DeliveryErrors()), "\n"))
 	return err
 }
 
-// isOurs reports whether an instance is an agent or a link.
-func isOurs(config map[string]string) bool { return app.IsAgent(config) || config[app.KeyLinkOf] != "" }
+// isHelper reports whether an instance is one of the provider's own helper containers, an agent or a network link, rather than a user's workload.
+func isHelper(config map[string]string) bool {
+	return app.IsAgent(config) || config[app.KeyLinkOf] != ""
+}
 
-// restartsOf counts the starts since an apply has last started an instance. Only its log knows them.
+// restartsOf returns, as a table cell, how often an instance has restarted since an apply last started it. Only the instance's log records restarts,
+// so the result is "-" if there is no log.
 func (m *Monitor) restartsOf(ctx context.Context, i *inventory.Instance) string {
 	runs, err := logs.Restarts(ctx, m.Incus, i)
 	if err != nil || logs.In(i.Devices) == (logs.Volume{}) {

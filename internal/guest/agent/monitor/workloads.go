@@ -17,16 +17,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
 )
 
-// This file looks at the instances of a stack, an App or an instance.
+// This file determines the status of each instance of an owner (a stack, an App or a single instance), and raises alerts for instances that are
+// stopped, unhealthy or in a crash loop.
 
-// lookAtOwner is quiet while an apply has the owner's lock. After an apply that has not ended, that is the only trouble.
-func (m *Monitor) lookAtOwner(ctx context.Context, p project, owner string, s sight) {
-	scope := ofOwner(owner)
-	troubles := map[string]Alert{}
+// checkOwner raises the alerts for the replicas of an owner. It raises none while the owner is locked, because an apply stops instances on purpose.
+// If an apply was interrupted, it raises a single alert for that instead of one for each replica.
+func (m *Monitor) checkOwner(ctx context.Context, p project, owner string, result pollResult) {
+	scope := ownerScope(owner)
+	alerts := map[string]Alert{}
 	wasInterrupted := false
 	for _, a := range p.apps[owner] {
 		wasInterrupted = wasInterrupted || (a.WasInterrupted() && !a.Halted())
-		maps.Copy(troubles, m.redundancyTroubles(a, s))
+		maps.Copy(alerts, m.redundancyAlerts(a, result))
 		for _, replica := range a.Replicas {
 			i := replica.Active
 			if i == nil {
@@ -34,34 +36,35 @@ func (m *Monitor) lookAtOwner(ctx context.Context, p project, owner string, s si
 			}
 
 			subject := subjectOf(i)
-			t, isClear := m.troubleOf(ctx, p, subject, i)
-			s.unclear[i.Name] = !isClear
-			if t.Kind != "" {
-				t.Scopes = []string{scope, i.Name}
-				troubles[subject] = t
+			alert, isKnown := m.instanceAlert(ctx, p, subject, i)
+			result.unknown[i.Name] = !isKnown
+			if alert.Kind != "" {
+				alert.Scopes = []string{scope, i.Name}
+				alerts[subject] = alert
 			}
 		}
 	}
-	if len(troubles) == 0 && !wasInterrupted {
+	if len(alerts) == 0 && !wasInterrupted {
 		return
 	}
 
 	switch {
 	case m.isLocked(ctx, owner):
-		s.unclear[scope] = true
+		result.unknown[scope] = true
 	case wasInterrupted:
 		for _, a := range p.apps[owner] {
 			for _, name := range a.Names() {
-				s.unclear[name] = true
+				result.unknown[name] = true
 			}
 		}
 		text := interruptedText(owner, p.apps[owner])
-		s.troubles["update of "+owner] = Alert{Kind: interrupted, Text: text, Scopes: []string{scope, allNodes}, grace: lockGrace}
+		result.alerts["update of "+owner] = Alert{Kind: kindInterrupted, Text: text, Scopes: []string{scope, scopeNodes}, grace: lockGrace}
 	default:
-		maps.Copy(s.troubles, troubles)
+		maps.Copy(result.alerts, alerts)
 	}
 }
 
+// subjectOf returns the alert subject for an instance. It names the replica, so that an alert carries over when the instance is replaced.
 func subjectOf(i *inventory.Instance) string {
 	return fmt.Sprintf("replica %s of %s", i.Tags.Replica, i.Tags.App)
 }
@@ -81,111 +84,118 @@ func interruptedText(owner string, apps []inventory.App) string {
 	return text + "Run `terraform apply`"
 }
 
-// troubleOf returns the zero Alert for an instance that is well. isClear is false if it is neither, as while it starts.
-func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *inventory.Instance) (t Alert, isClear bool) {
-	raw := p.raw(i.Name)
-	calm, crashes := m.keepsCrashing(ctx, subject, i, raw.LastUsedAt)
-	loop := Alert{Kind: crashing, Text: i.Name + " keeps crashing", Calm: calm}
-	if crashes && i.Running() { // its health doesn't matter, so no file is opened in it
-		return loop, true
+// instanceAlert returns the alert for an instance, or the zero Alert if there is no problem. isKnown is false if it is too early to tell, for example
+// while the instance is starting.
+func (m *Monitor) instanceAlert(ctx context.Context, p project, subject string, i *inventory.Instance) (alert Alert, isKnown bool) {
+	raw := p.instance(i.Name)
+	minUptime, crashes := m.detectCrashLoop(ctx, subject, i, raw.LastUsedAt)
+	crashAlert := Alert{Kind: kindCrashing, Text: i.Name + " keeps crashing", Calm: minUptime}
+	if crashes && i.Running() { // its health doesn't matter, so avoid opening the health file in a crashing instance
+		return crashAlert, true
 	}
 
 	switch status := m.statusOf(ctx, p, i); {
-	case status == halted, status == completed:
-		return t, true
-	case status == evacuated:
-		return t, false
+	case status == statusHalted, status == statusCompleted:
+		return alert, true
+	case status == statusEvacuated:
+		return alert, false
 	case crashes:
-		return loop, true
-	case status == stopped, status == frozen:
-		t = Alert{Kind: dead, Text: fmt.Sprintf("%s is %s", i.Name, status), grace: deadGrace}
-		if raw.Config["volatile.last_state.power"] == "RUNNING" && raw.Location != p.self.Location { // on its own node, the monitor starts last
-			t.grace = bootGrace
+		return crashAlert, true
+	case status == statusStopped, status == statusFrozen:
+		alert = Alert{Kind: kindDead, Text: fmt.Sprintf("%s is %s", i.Name, status), grace: deadGrace}
+
+		// A node that has just booted may not have started the instance yet. That can't happen on the monitor's own node, where the monitor is
+		// started last.
+		if raw.Config["volatile.last_state.power"] == "RUNNING" && raw.Location != p.self.Location {
+			alert.grace = bootGrace
 		}
-		return t, true
-	case status == lacksDevice, status == lacksShare:
-		return Alert{Kind: dead, Text: i.Name + " " + status, grace: deadGrace}, true
+		return alert, true
+	case status == statusWaitsForDevice, status == statusWaitsForShare:
+		return Alert{Kind: kindDead, Text: i.Name + " " + status, grace: deadGrace}, true
 	case status == string(launcher.Unhealthy):
-		return Alert{Kind: sick, Text: i.Name + " is unhealthy"}, true
-	case status == pageBroken:
-		return m.pageTrouble(i), true
-	case status == string(launcher.Unknown): // its status could not be read, unless it has none
-		return t, !instance.IsWatched(raw.Config) && !needsProbe(i)
+		return Alert{Kind: kindUnhealthy, Text: i.Name + " is unhealthy"}, true
+	case status == statusPageBroken:
+		return m.pageAlert(i), true
+	case status == string(launcher.Unknown): // either the health could not be read, or the instance has no health check
+		return alert, !instance.IsWatched(raw.Config) && !needsProbe(i)
 	default:
-		return t, status != string(launcher.Starting)
+		return alert, status != string(launcher.Starting)
 	}
 }
 
-// The statuses of an instance that doesn't run. An instance that runs has a launcher.Status.
+// The statuses of an instance that is not running. A running instance normally has a launcher.Status.
 const (
-	stopped   = "stopped"
-	frozen    = "frozen"
-	halted    = "stopped (running = false)"
-	completed = "completed"
-	evacuated = "evacuated"
+	statusStopped   = "stopped"
+	statusFrozen    = "frozen"
+	statusHalted    = "stopped (running = false)"
+	statusCompleted = "completed"
+	statusEvacuated = "evacuated"
 )
 
-// pageBroken takes the place of the status of an instance that passes its own check.
-const pageBroken = "page broken"
+// statusPageBroken is the status of an instance that passes its health check, but has a broken web page or port; see pages.go.
+const statusPageBroken = "page broken"
 
+// statusOf returns the status of an instance as it is shown to the user.
 func (m *Monitor) statusOf(ctx context.Context, p project, i *inventory.Instance) string {
-	raw := p.raw(i.Name)
+	raw := p.instance(i.Name)
 	switch {
 	case i.Running():
-		if lack := m.lackOf(ctx, raw); lack != "" {
-			return lack
+		if waiting := m.waitingStatus(ctx, raw); waiting != "" {
+			return waiting
 		}
 		status := cmp.Or(launcher.Status(m.checkedStatus(i)), m.instances().Health(ctx, raw).Status)
-		m.noteHealth(p, i, status)
-		if status.IsReady() && m.pageTrouble(i).Kind != "" {
-			return pageBroken
+		m.recordHealth(p, i, status)
+		if status.IsReady() && m.pageAlert(i).Kind != "" {
+			return statusPageBroken
 		}
 		return string(status)
 	case i.Halted:
-		return halted
+		return statusHalted
 	case i.Frozen():
-		return frozen
+		return statusFrozen
 	case p.nodes[i.Node] == app.NodeEvacuated:
-		return evacuated
+		return statusEvacuated
 	case m.hasCompleted(ctx, raw):
-		return completed
+		return statusCompleted
 	}
-	return stopped
+	return statusStopped
 }
 
-// The statuses of an instance whose launcher holds the program back.
+// The statuses of a running instance whose program has not started, because the launcher (the provider's init process in the instance) is
+// waiting for a device or a network share.
 const (
-	lacksDevice = "waits for a device"
-	lacksShare  = "waits for a share"
+	statusWaitsForDevice = "waits for a device"
+	statusWaitsForShare  = "waits for a share"
 )
 
-// lackOf returns one of these statuses, or nothing.
-func (m *Monitor) lackOf(ctx context.Context, raw incus.Instance) string {
+// waitingStatus returns statusWaitsForDevice or statusWaitsForShare, or "" if the instance is not waiting.
+func (m *Monitor) waitingStatus(ctx context.Context, raw incus.Instance) string {
 	if m.launched[raw.Name].Equal(raw.LastUsedAt) {
 		return ""
 	}
 
-	switch lack, err := m.instances().WaitsFor(ctx, raw); {
-	case strings.HasPrefix(lack, launcher.WaitsForDevice):
-		return lacksDevice
-	case lack != "":
-		return lacksShare
-	case err == nil && m.Clock.Now().Sub(raw.LastUsedAt) > launchLimit:
+	switch waitsFor, err := m.instances().WaitsFor(ctx, raw); {
+	case strings.HasPrefix(waitsFor, launcher.WaitsForDevice):
+		return statusWaitsForDevice
+	case waitsFor != "":
+		return statusWaitsForShare
+	case err == nil && m.Clock.Now().Sub(raw.LastUsedAt) > launchWindow:
 		m.launched[raw.Name] = raw.LastUsedAt
 	}
 	return ""
 }
 
-// launchLimit is how long after its start an instance may begin to wait.
-const launchLimit = 5 * time.Minute
+// launchWindow is how long after its start an instance may still begin to wait. After that, waitingStatus stops checking until the next start.
+const launchWindow = 5 * time.Minute
 
-// exit is how one start of an instance has ended.
-type exit struct {
+// exitResult caches how the run of an instance that began at start has ended.
+type exitResult struct {
 	start  time.Time
 	failed bool
 }
 
-// hasCompleted reports whether a stopped instance is a job that has not failed. A reboot may delete the record of its exit.
+// hasCompleted reports whether a stopped instance is a job that is allowed to exit and has not failed. An unknown exit status counts as success,
+// because a reboot may delete the record of it.
 func (m *Monitor) hasCompleted(ctx context.Context, raw incus.Instance) bool {
 	if ends := raw.Config[app.KeyEnds]; ends != app.MayEnd {
 		return ends == app.MustEnd
@@ -196,38 +206,42 @@ func (m *Monitor) hasCompleted(ctx context.Context, raw incus.Instance) bool {
 
 	failure, known, err := m.Incus.GetInstanceExit(ctx, raw.Name)
 	if err == nil && known {
-		m.exits[raw.Name] = exit{raw.LastUsedAt, failure != ""}
+		m.exits[raw.Name] = exitResult{raw.LastUsedAt, failure != ""}
 	}
 	return failure == ""
 }
 
-// starts are the restarts of an instance that this process has seen.
-type starts struct {
-	created, last time.Time
-	restarts      []time.Time
+// startHistory records the restarts of an instance that this process has observed.
+type startHistory struct {
+	created, last time.Time   // when the instance was created, and when it last started
+	restarts      []time.Time // the last three restarts at most
 }
 
-// keepsCrashing notes the latest start of an instance. If that keeps crashing, it returns how long it must run for that to be over.
-func (m *Monitor) keepsCrashing(ctx context.Context, subject string, i *inventory.Instance, last time.Time) (calm time.Duration, crashes bool) {
-	known, isKnown := m.starts[subject]
-	isSame := known.created.Equal(i.Created)
+// detectCrashLoop records lastStart, the latest start time of an instance, and reports whether the instance is in a crash loop. If so, minUptime
+// is how long it must keep running for the loop to count as over.
+func (m *Monitor) detectCrashLoop(ctx context.Context, subject string, i *inventory.Instance, lastStart time.Time) (minUptime time.Duration, crashes bool) {
+	history, isKnown := m.starts[subject]
+	isSameInstance := history.created.Equal(i.Created)
+
+	// A start by an apply is not a crash. Only an instance with a log volume has the tag KeyStarted; for the others, go by the lock.
 	byApply := i.Config[app.KeyStarted] != "" && i.Restarted == nil
-	if i.Config[app.KeyStarted] == "" && isSame && !last.Equal(known.last) { // only an instance with a log has that tag
+	if i.Config[app.KeyStarted] == "" && isSameInstance && !lastStart.Equal(history.last) {
 		byApply = m.isLocked(ctx, ownerOf(i.Config))
 	}
 	switch {
-	case !isSame, byApply:
-		known.restarts = nil
-	case !last.Equal(known.last):
-		known.restarts = append(known.restarts[max(len(known.restarts)-2, 0):], last)
+	case !isSameInstance, byApply:
+		history.restarts = nil
+	case !lastStart.Equal(history.last):
+		history.restarts = append(history.restarts[max(len(history.restarts)-2, 0):], lastStart)
 	}
-	m.starts[subject] = starts{i.Created, last, known.restarts}
+	m.starts[subject] = startHistory{i.Created, lastStart, history.restarts}
 
-	until, crashes := logs.CrashLoopEnd(known.restarts)
+	until, crashes := logs.CrashLoopEnd(history.restarts)
 	if crashes {
-		calm = until.Sub(last)
-	} else if open := m.ledger.Open[subject]; open.Kind == crashing && !byApply && (isSame || !isKnown) { // the monitor itself was restarted
-		calm = open.Calm
+		minUptime = until.Sub(lastStart)
+	} else if open := m.state.Open[subject]; open.Kind == kindCrashing && !byApply && (isSameInstance || !isKnown) {
+		// The monitor itself has restarted and lost the history, so use the value in the stored alert.
+		minUptime = open.Calm
 	}
-	return calm, calm > 0 && m.Clock.Now().Sub(last) < calm // the clock of its node may be ahead
+	return minUptime, minUptime > 0 && m.Clock.Now().Sub(lastStart) < minUptime // the elapsed time can be negative if the node's clock is ahead
 }

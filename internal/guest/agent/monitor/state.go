@@ -1,0 +1,159 @@
+package monitor
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+)
+
+// This file defines the state that a monitor keeps across restarts: its open alerts, and the reports that it has not delivered yet. The state is
+// stored as JSON in the configuration of the monitor's instance.
+
+// stateKey is the configuration key that holds the state. It lacks the prefix of the provider's tags, so that a new instance inherits it from the
+// instance that it replaces.
+const stateKey = "user.monitor.ledger"
+
+// AlertState holds a monitor's open alerts and its unsent reports. The JSON names in this file are part of app.Format.
+type AlertState struct {
+	Open     map[string]Alert   `json:"open,omitempty"`     // keyed by subject
+	Outboxes map[string]*Outbox `json:"outboxes,omitempty"` // keyed by the receiver's Terraform argument, such as "ping_url"
+
+	pending map[string]Alert // alerts that are still within their grace period
+	ended   map[string]Alert // alerts that ended within the last flappingResolveDelay
+}
+
+// Alert describes a problem with one subject: a replica, an update, a node, a pool, a disk, a backup or Incus itself. A subject is identified by a
+// string such as "node a", and has at most one open alert.
+type Alert struct {
+	Kind  alertKind `json:"kind"`
+	Text  string    `json:"text"`
+	Since time.Time `json:"since"`
+	// Scopes names everything that must be observable to decide that the problem is over; see pollResult.unknown.
+	Scopes []string `json:"scopes,omitempty"`
+	// Calm is how long an instance in a crash loop must keep running for the alert to end.
+	Calm time.Duration `json:"calm,omitempty"`
+	// Port is set if the problem is a broken web page or port.
+	Port int `json:"port,omitempty"`
+	// Told lists the other kinds of alert that were reported since the subject was last healthy. They are not reported again.
+	Told []alertKind `json:"told,omitempty"`
+	// Relapses counts how often the problem has come back soon after it ended.
+	Relapses int `json:"relapses,omitempty"`
+
+	details      string        // Text plus the cause, which may quote a program's output; only for Inspect, and may be empty
+	grace        time.Duration // how long the problem must last before it is reported
+	healthySince time.Time     // since when every poll has found the subject healthy; zero if the last poll did not
+}
+
+// String returns the text that reports the beginning of the alert.
+func (t Alert) String() string {
+	return fmt.Sprintf("PROBLEM since %s: %s.", backup.When(t.Since), t.Text)
+}
+
+// alertKind classifies an alert. The values of redundancy.Kind are used too.
+type alertKind string
+
+const (
+	kindDead        alertKind = "dead"
+	kindUnhealthy   alertKind = "unhealthy"
+	kindBrokenPage  alertKind = "page"
+	kindCrashing    alertKind = "crashing"
+	kindInterrupted alertKind = "interrupted"
+	kindOffline     alertKind = "offline"
+	kindFull        alertKind = "full"
+	kindBackup      alertKind = "backup"
+	kindIncusDown   alertKind = "silent"
+	kindFirewall    alertKind = "firewall"
+)
+
+// Outbox holds the undelivered reports of one receiver, and the state of the connection to that receiver.
+type Outbox struct {
+	Reports []Report `json:"reports,omitempty"`
+	Failure string   `json:"failure,omitempty"` // why requests fail; empty after a success
+	// Greeted is set once the URL has accepted a greeting, the test message that a new receiver gets first.
+	Greeted bool `json:"greeted,omitempty"`
+	// NewTo identifies, by its certificate fingerprint, the monitor instance that was the first to use the URL.
+	NewTo string `json:"new_to,omitempty"`
+	// Addresses caches the IP addresses of the URL's host, for use when DNS is down.
+	Addresses []string `json:"addresses,omitempty"`
+
+	lastSent   time.Time // time of the last successful request
+	lastLookup time.Time // time of the last lookup of the host
+	lastDenied time.Time // when the receiver last rejected the password
+}
+
+// Report is a message about the beginning or the end of an alert.
+type Report struct {
+	Text string `json:"text"`
+	Ends bool   `json:"ends,omitempty"`
+	Left int    `json:"left,omitempty"` // number of alerts that are open after this report
+}
+
+// AlertStateOf decodes the state from the configuration of a monitor's instance. It returns an empty state if there is none.
+func AlertStateOf(config map[string]string) *AlertState {
+	l := &AlertState{Open: map[string]Alert{}, Outboxes: map[string]*Outbox{}, pending: map[string]Alert{}, ended: map[string]Alert{}}
+	_ = json.Unmarshal([]byte(config[stateKey]), l) // fails for a new monitor, which has no state yet
+	return l
+}
+
+func (l *AlertState) encode() string {
+	text, _ := json.Marshal(l) // can't fail for strings, numbers and the present time
+	return string(text)
+}
+
+// maxReports limits the size of an outbox, and so of the stored state. A service that fails and recovers every three minutes reaches it in a day.
+const maxReports = 1000
+
+// outbox returns the outbox of the receiver with the given argument name, and creates it if necessary.
+func (l *AlertState) outbox(argument string) *Outbox {
+	l.Outboxes[argument] = cmp.Or(l.Outboxes[argument], &Outbox{})
+	return l.Outboxes[argument]
+}
+
+// queue adds a report to a receiver's outbox. If the outbox is full, the oldest reports are replaced by a report that says so.
+func (l *AlertState) queue(argument string, r Report) {
+	box := l.outbox(argument)
+	box.Reports = append(box.Reports, r)
+	if len(box.Reports) > maxReports {
+		box.Reports = box.Reports[1:]
+		box.Reports[0] = Report{Text: "PROBLEM: earlier reports were dropped, because too many were waiting.", Left: 1}
+	}
+}
+
+// maxMessage limits the text of one request, in bytes. Uptime Kuma receives the text in the URL, and ntfy turns more than 4096 bytes into an
+// attachment.
+const maxMessage = 1500
+
+// nextBatch returns the oldest reports that fit into one message. A batch never mixes beginnings and ends.
+func (b *Outbox) nextBatch() []Report {
+	size := 0
+	for n, r := range b.Reports {
+		size += len(r.Text) + 1
+		if n > 0 && (size > maxMessage || r.Ends != b.Reports[0].Ends) {
+			return b.Reports[:n]
+		}
+	}
+	return b.Reports
+}
+
+// Problems returns the text of each open alert.
+func (l *AlertState) Problems() (all []string) {
+	for _, subject := range slices.Sorted(maps.Keys(l.Open)) {
+		all = append(all, l.Open[subject].String())
+	}
+	return all
+}
+
+// DeliveryErrors returns a message for each receiver whose requests are failing.
+func (l *AlertState) DeliveryErrors() (all []string) {
+	for _, argument := range slices.Sorted(maps.Keys(l.Outboxes)) {
+		if box := l.Outboxes[argument]; box != nil && box.Failure != "" {
+			all = append(all, fmt.Sprintf("could not call %s: %s. Waiting reports: %d", argument, box.Failure, len(box.Reports)))
+		}
+	}
+	return all
+}
