@@ -1,7 +1,9 @@
-// Package dockerapi is the program of a homelabops_docker_socket. It describes the workloads of a project in the words of Docker's API.
+// Package dockerapi is the program of a homelabops_docker_socket. It serves a read-only subset of the Docker Engine API that presents each replica in
+// an Incus project as a Docker container, so that tools such as Traefik can discover the workloads.
 //
-// survey.go reads Incus, and container.go takes from an instance all that a client can learn. picture.go decides, without I/O, which containers
-// are listed. routes.go answers from that picture. Only stats.go asks Incus for a client, and passes on nothing of its request.
+// poll.go reads the instances from Incus, and container.go converts each into an entry, which holds everything that a client may learn about a
+// container. list.go decides which entries make up the container list, and routes.go answers requests from the latest list. Only requests for
+// statistics (stats.go) cause a request to Incus, and nothing from the client's request is passed on.
 package dockerapi
 
 import (
@@ -22,44 +24,46 @@ import (
 )
 
 const (
-	// restPause is the time between two surveys without an event. Incus has no event for an instance that falls sick.
-	restPause = 10 * time.Second
-	// busyPause takes its place while the picture waits for the end of an apply, or for an address.
-	busyPause = time.Second
+	// idlePollInterval is the time between two polls if Incus sends no event. Polling is needed because there is no event for an instance that
+	// becomes unhealthy.
+	idlePollInterval = 10 * time.Second
+	// busyPollInterval is used instead while the container list is expected to change, for example during an apply or while an instance waits for its
+	// address.
+	busyPollInterval = time.Second
 )
 
-// Agent is one process of an agent.
+// Agent polls Incus and serves the Docker API.
 type Agent struct {
 	settings backup.Settings
 	incus    *incus.Client
 	clock    retry.Clock
 	log      *log.Logger
 
-	picture    atomic.Pointer[picture]
-	events     journal
+	containers atomic.Pointer[containerList] // the result of the last successful poll
+	events     eventLog
 	samples    sampler
-	leases     map[string]leased // by instance; only for Survey
-	runs       map[string]runs   // the same
-	pageCaches pageCaches
+	addresses  map[string]cachedAddress // keyed by instance name; only Poll uses it, so it needs no lock
+	starts     map[string]startHistory  // keyed by instance name; also only used by Poll
+	metrics    metricsCache
 }
 
-// New returns an agent that has not surveyed yet.
+// New returns an Agent whose container list is empty until the first call to Poll.
 func New(settings backup.Settings, server *incus.Client, clock retry.Clock, logger *log.Logger) *Agent {
 	a := &Agent{settings: settings, incus: server, clock: clock, log: logger}
-	a.picture.Store(&picture{})
+	a.containers.Store(&containerList{})
 	return a
 }
 
-// Command runs a command of listing.Program.
-func (a *Agent) Command(ctx context.Context, words []string) error {
-	if len(words) > 0 && words[0] == listing.CheckClosed {
-		return a.CheckClosed(ctx, words[1:], func(ctx context.Context, _, _ string) (net.Conn, error) {
+// Command runs the command that listing.Program was started with.
+func (a *Agent) Command(ctx context.Context, args []string) error {
+	if len(args) > 0 && args[0] == listing.CheckClosed {
+		return a.CheckClosed(ctx, args[1:], func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", listing.Address)
 		})
 	}
 
-	switch strings.Join(words, " ") {
-	case "ready": // its health check
+	switch strings.Join(args, " ") {
+	case "ready": // the health check of the agent's own instance
 		conn, err := net.Dial("unix", listing.Address)
 		if err != nil {
 			return errors.New("it can't list the instances of Incus yet")
@@ -71,10 +75,11 @@ func (a *Agent) Command(ctx context.Context, words []string) error {
 	return errors.New("usage: docker-api serve")
 }
 
-// serve listens only after the first survey, because an empty list would delete all routes.
+// serve is the agent's main process. It opens the socket only after the first successful poll, because an empty container list would make a reverse
+// proxy delete all its routes.
 func (a *Agent) serve(ctx context.Context) error {
-	for !a.trySurvey(ctx) {
-		if a.clock.Sleep(ctx, busyPause) != nil {
+	for !a.tryPoll(ctx) {
+		if a.clock.Sleep(ctx, busyPollInterval) != nil {
 			return nil
 		}
 	}
@@ -84,16 +89,16 @@ func (a *Agent) serve(ctx context.Context) error {
 	}
 
 	changed := make(chan struct{}, 1)
-	go a.watch(ctx, changed)
-	go a.follow(ctx, changed)
+	go a.watchIncus(ctx, changed)
+	go a.pollLoop(ctx, changed)
 	return a.Serve(ctx, listener)
 }
 
-// Serve answers requests until the context ends.
+// Serve answers Docker API requests on listener until ctx ends.
 func (a *Agent) Serve(ctx context.Context, listener net.Listener) error {
 	server := &http.Server{
-		Handler: a.handler(), ConnState: new(connections).note, ErrorLog: a.log,
-		MaxHeaderBytes: maxHeader, ReadHeaderTimeout: 10 * time.Second, WriteTimeout: writeLimit, IdleTimeout: 2 * time.Minute,
+		Handler: a.handler(), ConnState: new(connectionLimiter).track, ErrorLog: a.log,
+		MaxHeaderBytes: maxHeader, ReadHeaderTimeout: 10 * time.Second, WriteTimeout: writeTimeout, IdleTimeout: 2 * time.Minute,
 	}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.Serve(listener); ctx.Err() == nil {
@@ -102,53 +107,58 @@ func (a *Agent) Serve(ctx context.Context, listener net.Listener) error {
 	return nil
 }
 
-// changes has the actions of Incus after which an answer may differ. A survey causes none of them.
-var changes = []string{"created", "deleted", "paused", "ready", "renamed", "restarted", "restored", "resumed", "shutdown", "started", "stopped", "updated"}
+// relevantActions lists the Incus lifecycle actions that can change the container list. A poll triggers none of them, so it can't cause another poll.
+var relevantActions = []string{
+	"created", "deleted", "paused", "ready", "renamed", "restarted", "restored", "resumed", "shutdown", "started", "stopped", "updated",
+}
 
-// watch tells of each change, and of each new connection to Incus.
-func (a *Agent) watch(ctx context.Context, changed chan<- struct{}) {
-	hear := func(action string) {
+// watchIncus signals changed after each relevant lifecycle event, and after each new connection to Incus, because events may have been missed before
+// it.
+func (a *Agent) watchIncus(ctx context.Context, changed chan<- struct{}) {
+	onEvent := func(action string) {
 		change, isOfInstance := strings.CutPrefix(action, "instance-")
-		isChange := isOfInstance && slices.Contains(changes, change)
+		isChange := isOfInstance && slices.Contains(relevantActions, change)
 		if !isChange && action != incus.Connected {
 			return
 		}
 		select {
 		case changed <- struct{}{}:
-		default: // a survey is due anyway
+		default: // a poll is already pending
 		}
 	}
 
 	for {
-		_ = a.incus.WatchLifecycle(ctx, hear) // a survey reports that Incus is offline
-		if a.clock.Sleep(ctx, busyPause) != nil {
+		_ = a.incus.WatchLifecycle(ctx, onEvent) // if Incus is down, the next poll logs that
+		if a.clock.Sleep(ctx, busyPollInterval) != nil {
 			return
 		}
 	}
 }
 
-// follow keeps the picture up to date. It rests as long as each survey has taken, so that it can't keep a busy server from an apply.
-func (a *Agent) follow(ctx context.Context, changed <-chan struct{}) {
-	const shortestRest = 200 * time.Millisecond
+// pollLoop keeps the container list up to date. After each poll it sleeps for about as long as the poll took, up to busyPollInterval, so that it
+// doesn't slow down an apply on a busy server.
+func (a *Agent) pollLoop(ctx context.Context, changed <-chan struct{}) {
+	const minDelay = 200 * time.Millisecond
 	for {
-		pause := restPause
-		if a.picture.Load().isUnsettled {
-			pause = busyPause
+		interval := idlePollInterval
+		if a.containers.Load().mayChangeSoon {
+			interval = busyPollInterval
 		}
 		select {
 		case <-changed:
-		case <-time.After(pause):
+		case <-time.After(interval):
 		}
 
 		began := a.clock.Now()
-		a.trySurvey(ctx)
-		if a.clock.Sleep(ctx, min(max(a.clock.Now().Sub(began), shortestRest), busyPause)) != nil {
+		a.tryPoll(ctx)
+		if a.clock.Sleep(ctx, min(max(a.clock.Now().Sub(began), minDelay), busyPollInterval)) != nil {
 			return
 		}
 	}
 }
 
-func (a *Agent) trySurvey(ctx context.Context) bool {
+// tryPoll calls Poll, logs any error, and reports whether the poll succeeded.
+func (a *Agent) tryPoll(ctx context.Context) bool {
 	err := a.Poll(ctx)
 	if err != nil && ctx.Err() == nil {
 		a.log.Print("could not list the instances, so the answers stay as they are: ", err)

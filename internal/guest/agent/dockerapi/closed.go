@@ -12,27 +12,30 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// CheckClosed fails if a client of the socket can still learn the address of a replica, which is written as APP/REPLICA. It runs in a process
-// of its own, so it asks the running agent through dial.
+// During some updates, the provider closes a service: the service stays listed with its labels, but with closedAddress instead of its real address,
+// so that a reverse proxy can't reach it. This file lets the provider confirm that the closing has taken effect.
+
+// CheckClosed returns an error if a client of the socket can still learn the address of any of the replicas, each written as APP/REPLICA. It runs in
+// a separate process from the server, so it queries the socket like any client, using dial.
 func (a *Agent) CheckClosed(ctx context.Context, replicas []string, dial func(ctx context.Context, network, address string) (net.Conn, error)) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://docker/containers/json", http.NoBody)
 	if err != nil {
 		return err
 	}
-	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: writeLimit}
-	answer, err := client.Do(request)
+	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: writeTimeout}
+	response, err := client.Do(request)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
+	defer response.Body.Close()
 
 	var running []container.Summary
-	if err := json.NewDecoder(answer.Body).Decode(&running); err != nil {
+	if err := json.NewDecoder(response.Body).Decode(&running); err != nil {
 		return err
 	}
 	for _, replica := range replicas {
 		name, key, _ := strings.Cut(replica, "/")
-		id := idOf(a.settings.Project, name, key)
+		id := containerID(a.settings.Project, name, key)
 		if slices.ContainsFunc(running, func(c container.Summary) bool { return c.ID == id && isReachable(c) }) {
 			return fmt.Errorf("it still lists the address of %s", name)
 		}
@@ -40,6 +43,7 @@ func (a *Agent) CheckClosed(ctx context.Context, replicas []string, dial func(ct
 	return nil
 }
 
+// isReachable reports whether a container has a real address, or shares the network of another container.
 func isReachable(c container.Summary) bool {
 	for _, endpoint := range c.NetworkSettings.Networks {
 		if endpoint.IPAddress != closedAddress {

@@ -20,38 +20,43 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// entry is all that a client can learn about a replica. No answer reads an instance.
+// This file converts an Incus instance into an entry, the description of a Docker container. Labels, names and networks come from the listing.Listing
+// that the provider has stored on the instance.
+
+// entry holds everything that a client can learn about a replica. Responses are built from entries and never from the Incus instance, so nothing else
+// can leak.
 type entry struct {
-	// id stays when the replica gets a new instance. Traefik would drop a container whose ID ends between its list and its inspection.
+	// id stays the same when the replica gets a new instance. Traefik would drop a container whose ID disappears between listing and inspecting it.
 	id       string
 	name     string
 	hostname string
-	instance string
+	instance string // name of the Incus instance
 	node     string
 	app      string
-	owner    string // under whose name an apply has its lock
+	owner    string // the stack or App, whose lock an apply holds
 
 	image, imageID, digest, architecture string
 	created, started                     time.Time
-	// locked is the last time at which the entry was kept during an apply.
-	locked time.Time
+	// lastLockedAt is the last time at which the entry was carried over from the previous list because its owner was locked.
+	lastLockedAt time.Time
 
 	state    container.ContainerState
-	health   container.HealthStatus // empty without a check
+	health   container.HealthStatus // empty if there is no health check
 	labels   map[string]string
 	ports    network.PortMap
 	address  netip.Addr
-	networks map[string][]string // its names on each
-	joins    string              // the ID of the container whose network it shares
+	networks map[string][]string // the container's aliases on each network
+	joins    string              // ID of the container whose network namespace it shares, if any
 }
 
-// closedAddress stands in for the address of a closed service; see listing.Update. Linux refuses to connect to it, so a proxy answers 502 at once.
+// closedAddress is listed as the address of a closed service, which must keep its routes during an update but receive no requests (see
+// listing.Listing.Closed). Linux refuses to connect to this address, so a proxy responds with 502 at once.
 var closedAddress = netip.AddrFrom4([4]byte{255, 255, 255, 255})
 
-// closed returns the entry with its labels, but without a way to its instance.
+// closed returns a copy of the entry that keeps its labels, but has no address at which the instance can be reached.
 func (e entry) closed() entry {
 	e.address = closedAddress
-	if e.joins != "" { // a proxy would take the address of that container
+	if e.joins != "" { // otherwise a proxy would use the address of the joined container
 		e.joins = ""
 		e.networks = map[string][]string{"closed": nil}
 	}
@@ -62,48 +67,51 @@ func (e entry) isClosed() bool { return e.address == closedAddress }
 
 func digestOf(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 
-func idOf(project, name, replica string) string {
+// containerID returns the Docker container ID for a replica of the App name.
+func containerID(project, name, replica string) string {
 	return digestOf(project + "/" + name + "/" + replica)
 }
 
-// isWorkload reports whether an instance runs software of the user, and is no copy for a drill or a rehearsal.
+// isWorkload reports whether an instance runs the user's software. That excludes the provider's helper containers, and temporary copies for a restore
+// drill or a rehearsal.
 func isWorkload(raw incus.Instance) bool {
 	isOurs := app.IsAgent(raw.Config) || raw.Config[app.KeyLinkOf] != ""
 	return raw.Config[app.KeyApp] != "" && !isOurs && !temporary.IsInstance(raw.Name)
 }
 
-// isHidden reports whether a service may lack some of its labels. A proxy could give it a route without its login.
+// isHidden reports whether a stack's service must not be listed, because some of its labels may be missing. A proxy could otherwise create its route
+// without the labels that require a login.
 func isHidden(raw incus.Instance) bool {
 	l, isKnown := listing.Of(raw.Config)
 	return raw.Config[app.KeyService] != "" && (!isKnown || l.Hidden)
 }
 
-// describe returns the entry of an instance, without its health and its address.
-func describe(project string, raw incus.Instance, tags app.Tags) entry {
-	l, _ := listing.Of(raw.Config)
-	ofImage := cmp.Or(app.UnpackImageConfig(raw.Config[app.KeyImageConfig]), &app.ImageConfig{})
+// newEntry returns the entry for an instance. The caller fills in the health and the address.
+func newEntry(project string, raw incus.Instance, tags app.Tags) entry {
+	listed, _ := listing.Of(raw.Config)
+	imageConfig := cmp.Or(app.UnpackImageConfig(raw.Config[app.KeyImageConfig]), &app.ImageConfig{})
 	e := entry{
-		id: idOf(project, tags.App, tags.Replica), instance: raw.Name, node: raw.Location,
+		id: containerID(project, tags.App, tags.Replica), instance: raw.Name, node: raw.Location,
 		app: tags.App, owner: cmp.Or(app.OwnerOf(raw.Config), tags.App),
-		name: nameOf(raw, tags, l), hostname: cmp.Or(l.Hostname, raw.Name),
-		image: cmp.Or(l.Image, imageOfApp(raw, tags)), imageID: "sha256:" + tags.Image, digest: tags.Digest, architecture: raw.Architecture,
+		name: containerName(raw, tags, listed), hostname: cmp.Or(listed.Hostname, raw.Name),
+		image: cmp.Or(listed.Image, imageOfApp(raw, tags)), imageID: "sha256:" + tags.Image, digest: tags.Digest, architecture: raw.Architecture,
 		created: raw.CreatedAt, started: raw.LastUsedAt, state: stateOf(raw),
-		labels: map[string]string{}, ports: portsOf(raw, l, ofImage), networks: l.Networks,
+		labels: map[string]string{}, ports: portsOf(raw, listed, imageConfig), networks: listed.Networks,
 	}
 
-	maps.Copy(e.labels, ofImage.Labels)
-	maps.Copy(e.labels, l.Labels)
+	maps.Copy(e.labels, imageConfig.Labels)
+	maps.Copy(e.labels, listed.Labels)
 	if service := raw.Config[app.KeyService]; service != "" {
 		e.labels["com.docker.compose.project"] = e.owner
 		e.labels["com.docker.compose.service"] = service
-		e.labels["com.docker.compose.container-number"] = numberOf(tags.Replica)
+		e.labels["com.docker.compose.container-number"] = containerNumber(tags.Replica)
 		e.labels["com.docker.compose.oneoff"] = "False"
 	}
 
 	nic := raw.ExpandedDevices["eth0"]
 	switch bridge := cmp.Or(nic["network"], nic["parent"]); {
-	case l.Joins != "":
-		e.joins = idOf(project, l.Joins, "0")
+	case listed.Joins != "":
+		e.joins = containerID(project, listed.Joins, "0")
 		e.networks = nil
 	case len(e.networks) == 0 && bridge != "":
 		e.networks = map[string][]string{bridge: nil}
@@ -111,26 +119,28 @@ func describe(project string, raw incus.Instance, tags app.Tags) entry {
 	return e
 }
 
-// nameOf returns the name that Compose gives a container. The first replica of an App has the name of the App.
-func nameOf(raw incus.Instance, tags app.Tags, l listing.Listing) string {
+// containerName returns the name that Docker Compose would give the container of a service. Outside a stack, the first replica is named after its
+// App, and the others get a suffix.
+func containerName(raw incus.Instance, tags app.Tags, l listing.Listing) string {
 	switch service := raw.Config[app.KeyService]; {
 	case service != "":
-		return cmp.Or(l.Name, app.OwnerOf(raw.Config)+"-"+service+"-"+numberOf(tags.Replica))
+		return cmp.Or(l.Name, app.OwnerOf(raw.Config)+"-"+service+"-"+containerNumber(tags.Replica))
 	case tags.Replica == "0":
 		return tags.App
 	}
 	return tags.App + "-" + tags.Replica
 }
 
-// numberOf counts from 1, as Compose does. A replica for each node keeps the name of its node.
-func numberOf(replica string) string {
+// containerNumber converts a replica's ordinal, which starts at 0, to Compose's container number, which starts at 1. The replicas of an App that runs
+// on every node are keyed by node name, which is returned unchanged.
+func containerNumber(replica string) string {
 	if ordinal, err := strconv.Atoi(replica); err == nil {
 		return strconv.Itoa(ordinal + 1)
 	}
 	return replica
 }
 
-// imageOfApp returns what Incus knows of the image's name. That has no tag.
+// imageOfApp returns the image name for an instance whose listing has none. It uses the name that Incus has recorded, which lacks the tag.
 func imageOfApp(raw incus.Instance, tags app.Tags) string {
 	name, isOfRegistry := strings.CutSuffix(raw.Config["image.description"], " (OCI)")
 	if isOfRegistry && tags.Digest != "" {
@@ -149,13 +159,13 @@ func stateOf(raw incus.Instance) container.ContainerState {
 	return container.StateExited
 }
 
-// maxRange limits the ports of one range in an answer. Proxies take the lowest.
-const maxRange = 100
+// maxPortsPerRange limits how many ports of one range are listed. Proxies use the lowest port anyway.
+const maxPortsPerRange = 100
 
-// portsOf returns the ports of the image, of expose, and those that are published.
-func portsOf(raw incus.Instance, l listing.Listing, ofImage *app.ImageConfig) network.PortMap {
+// portsOf returns the ports that the image or the Compose key expose declares, and the published ports with their bindings.
+func portsOf(raw incus.Instance, l listing.Listing, imageConfig *app.ImageConfig) network.PortMap {
 	exposed := slices.Clone(l.Exposed)
-	for _, port := range ofImage.TCPPorts {
+	for _, port := range imageConfig.TCPPorts {
 		exposed = append(exposed, strconv.Itoa(port))
 	}
 
@@ -163,7 +173,7 @@ func portsOf(raw incus.Instance, l listing.Listing, ofImage *app.ImageConfig) ne
 	for _, text := range exposed {
 		ports, err := network.ParsePortRange(text)
 		for port := range ports.All() {
-			if err != nil || port.Num()-ports.Start() >= maxRange {
+			if err != nil || port.Num()-ports.Start() >= maxPortsPerRange {
 				break
 			}
 			all[port] = nil
@@ -171,7 +181,7 @@ func portsOf(raw incus.Instance, l listing.Listing, ofImage *app.ImageConfig) ne
 	}
 
 	for _, p := range app.PortsOf(raw.Config) {
-		for n := range min(p.Count, maxRange) {
+		for n := range min(p.Count, maxPortsPerRange) {
 			port, _ := network.PortFrom(uint16(p.Target+n), network.IPProtocol(p.Protocol))
 			binding := network.PortBinding{HostIP: cmp.Or(p.Address, netip.IPv4Unspecified()), HostPort: strconv.Itoa(p.Listen + n)}
 			all[port] = append(all[port], binding)
@@ -180,17 +190,17 @@ func portsOf(raw incus.Instance, l listing.Listing, ofImage *app.ImageConfig) ne
 	return all
 }
 
-// isUp reports what Docker calls Running.
+// isUp returns the value of Docker's field State.Running, which is also true for a paused or restarting container.
 func (e entry) isUp() bool {
 	return e.state == container.StateRunning || e.state == container.StatePaused || e.state == container.StateRestarting
 }
 
-// serves reports whether a proxy sends it requests.
+// serves reports whether a reverse proxy would send requests to the container.
 func (e entry) serves() bool {
 	return e.state == container.StateRunning && (e.health == "" || e.health == container.Healthy)
 }
 
-// isSameRun reports whether the program has not started again since an earlier entry.
+// isSameRun reports whether the instance has been neither replaced nor restarted since the entry before.
 func (e entry) isSameRun(before entry) bool {
 	return e.created.Equal(before.created) && e.started.Equal(before.started)
 }

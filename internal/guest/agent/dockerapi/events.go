@@ -14,14 +14,19 @@ import (
 	"github.com/moby/moby/api/types/events"
 )
 
+// This file implements GET /events (`docker events`). The events are not forwarded from Incus, but derived from the differences between successive
+// container lists.
+
 const (
-	// maxEvents is the number of events that a subscriber may be behind, and that since can bring back.
+	// maxEvents is the number of events that are kept. It limits how far a subscriber can fall behind, and how far back the parameter "since" can
+	// reach.
 	maxEvents = 1024
-	// lookBack gives a subscriber the events between its list and its subscription.
+	// lookBack is how far in the past a subscription starts by default, so that a client doesn't miss the events between listing the containers and
+	// subscribing.
 	lookBack = time.Second
 )
 
-// event also has the fields that Docker has sent up to API 1.51.
+// event is a Docker event, including the legacy fields that Docker sent up to API version 1.51.
 type event struct {
 	events.Message
 	Status events.Action `json:"status"`
@@ -29,32 +34,33 @@ type event struct {
 	From   string        `json:"from"`
 }
 
-// journal has the latest events. Each subscriber reads at its own pace, so none delays another.
-type journal struct {
-	guard   sync.Mutex
+// eventLog holds the most recent events, which are numbered consecutively. Each subscriber reads at its own pace, so a slow one doesn't delay the
+// others.
+type eventLog struct {
+	mu      sync.Mutex
 	latest  []event
-	dropped int           // the number of the first one in latest
-	grown   chan struct{} // closed by the next event
+	dropped int           // how many events have been discarded, which is also the number of latest[0]
+	grown   chan struct{} // closed when the next event is added
 }
 
-// tell adds the events between two pictures.
-func (j *journal) tell(before, now *picture, at time.Time) {
+// publish adds the events for the differences between two container lists, and wakes the subscribers.
+func (j *eventLog) publish(before, after *containerList, at time.Time) {
 	all := map[string]entry{}
 	maps.Copy(all, before.entries)
-	maps.Copy(all, now.entries)
+	maps.Copy(all, after.entries)
 
 	var added []event
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		for _, action := range actionsBetween(before.entries[id], now.entries[id]) {
+		for _, action := range actionsBetween(before.entries[id], after.entries[id]) {
 			added = append(added, all[id].event(action, at))
 		}
 	}
-	if len(added) == 0 || before.entries == nil { // the first picture is no news
+	if len(added) == 0 || before.entries == nil { // the first poll produces no events
 		return
 	}
 
-	j.guard.Lock()
-	defer j.guard.Unlock()
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	j.latest = append(j.latest, added...)
 	excess := max(len(j.latest)-maxEvents, 0)
 	j.latest = j.latest[excess:]
@@ -65,10 +71,11 @@ func (j *journal) tell(before, now *picture, at time.Time) {
 	}
 }
 
-// from returns the events from a number on, as far as the journal has them, and the number of the next one.
-func (j *journal) from(number int) (all []event, next int, grown <-chan struct{}) {
-	j.guard.Lock()
-	defer j.guard.Unlock()
+// readFrom returns the retained events from the given number on, the number to pass in the next call, and a channel that is closed when there are
+// more events.
+func (j *eventLog) readFrom(number int) (all []event, next int, grown <-chan struct{}) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	if j.grown == nil {
 		j.grown = make(chan struct{})
 	}
@@ -88,8 +95,8 @@ func (e entry) event(action events.Action, at time.Time) event {
 	}
 }
 
-// eventTests has the filters of events. As in Docker, any other key is ignored.
-var eventTests = tests[event]{
+// eventFilters implements the filters for events. As in Docker, any other key is ignored.
+var eventFilters = filterSet[event]{
 	"type":  func(e event, value string) bool { return string(e.Type) == value },
 	"scope": func(e event, value string) bool { return e.Scope == value },
 	"label": func(e event, value string) bool { return hasLabel(e.Actor.Attributes, value) },
@@ -104,6 +111,7 @@ var eventTests = tests[event]{
 	"volume":  func(event, string) bool { return false },
 }
 
+// streamEvents sends the matching events until the client disconnects or the time "until" is reached.
 func (a *Agent) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	wanted, err := parseFilters(r)
 	if err != nil {
@@ -119,9 +127,10 @@ func (a *Agent) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	for next := 0; ; {
 		var all []event
 		var grown <-chan struct{}
-		all, next, grown = a.events.from(next)
+		all, next, grown = a.events.readFrom(next)
 		for _, e := range all {
-			if e.TimeNano >= since.UnixNano() && e.TimeNano <= until.UnixNano() && eventTests.pass(e, wanted) && !out.send(e) {
+			isInPeriod := e.TimeNano >= since.UnixNano() && e.TimeNano <= until.UnixNano()
+			if isInPeriod && eventFilters.matchAll(e, wanted) && !out.send(e) {
 				return nil
 			}
 		}
@@ -136,7 +145,8 @@ func (a *Agent) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	}
 }
 
-// periodOf reads since and until.
+// periodOf returns the time range given by the query parameters "since" and "until", which are in Unix seconds. By default the range starts lookBack
+// ago and never ends. With only "until", it includes all earlier events.
 func periodOf(r *http.Request, now time.Time) (since, until time.Time, err error) {
 	since = now.Add(-lookBack)
 	until = time.Unix(0, math.MaxInt64)
@@ -151,7 +161,7 @@ func periodOf(r *http.Request, now time.Time) (since, until time.Time, err error
 		}
 		seconds, err := strconv.ParseFloat(text, 64)
 		if isValid := err == nil && seconds >= 0 && seconds < 1<<33; !isValid {
-			return since, until, refusal{http.StatusBadRequest, fmt.Sprintf("invalid value for %s: write seconds since 1970", name)}
+			return since, until, httpError{http.StatusBadRequest, fmt.Sprintf("invalid value for %s: write seconds since 1970", name)}
 		}
 		*at = time.UnixMicro(int64(seconds * 1e6))
 	}

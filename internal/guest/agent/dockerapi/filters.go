@@ -10,23 +10,25 @@ import (
 	"strings"
 )
 
-// filters has the values of each key.
+// This file implements the query parameter "filters" of the Docker API, which is what `docker ps --filter KEY=VALUE` sends.
+
+// filters maps each filter key in a request to its values.
 type filters map[string][]string
 
-// The limits of a request's filters. Each value is tried on each container.
+// These limits bound the work for one request, because each value is tested against each container.
 const (
 	maxValues  = 64
 	maxPattern = 128
 )
 
-// parseFilters reads both forms: {"label":["a"]} and {"label":{"a":true}}.
+// parseFilters reads the filters of a request. It accepts both of Docker's encodings: {"label":["a"]} and {"label":{"a":true}}.
 func parseFilters(r *http.Request) (filters, error) {
 	text := []byte(r.URL.Query().Get("filters"))
 	all := filters{}
 	if len(text) > 0 && json.Unmarshal(text, &all) != nil {
 		var sets map[string]map[string]bool
 		if json.Unmarshal(text, &sets) != nil {
-			return nil, refusal{http.StatusBadRequest, "invalid filter"}
+			return nil, httpError{http.StatusBadRequest, "invalid filter"}
 		}
 		for key, set := range sets {
 			all[key] = slices.Collect(maps.Keys(set))
@@ -34,28 +36,29 @@ func parseFilters(r *http.Request) (filters, error) {
 	}
 
 	if len(slices.Concat(slices.Collect(maps.Values(all))...)) > maxValues {
-		return nil, refusal{http.StatusBadRequest, fmt.Sprintf("invalid filter: it has more than %d values", maxValues)}
+		return nil, httpError{http.StatusBadRequest, fmt.Sprintf("invalid filter: it has more than %d values", maxValues)}
 	}
 	return all, nil
 }
 
-// tests has the test for each key of a filter.
-type tests[T any] map[string]func(subject T, value string) bool
+// filterSet maps each supported filter key to a function that reports whether an item matches one value.
+type filterSet[T any] map[string]func(subject T, value string) bool
 
-// parse is parseFilters, but refuses a key without a test.
-func (all tests[T]) parse(r *http.Request) (filters, error) {
+// parse is like parseFilters, but rejects keys that the set doesn't support.
+func (all filterSet[T]) parse(r *http.Request) (filters, error) {
 	wanted, err := parseFilters(r)
 	for key := range wanted {
 		if all[key] == nil {
 			known := strings.Join(slices.Sorted(maps.Keys(all)), ", ")
-			return nil, refusal{http.StatusBadRequest, fmt.Sprintf("invalid filter %.40q: this socket knows %s", key, known)}
+			return nil, httpError{http.StatusBadRequest, fmt.Sprintf("invalid filter %.40q: this socket knows %s", key, known)}
 		}
 	}
 	return wanted, err
 }
 
-// pass reports whether a subject has all labels, and one value of each other key.
-func (all tests[T]) pass(subject T, wanted filters) bool {
+// matchAll reports whether an item passes all filters. For the key "label" it must match every value, and for any other key at least one. Unsupported
+// keys are ignored.
+func (all filterSet[T]) matchAll(subject T, wanted filters) bool {
 	for key, values := range wanted {
 		test := all[key]
 		if test == nil || len(values) == 0 {
@@ -70,23 +73,24 @@ func (all tests[T]) pass(subject T, wanted filters) bool {
 	return true
 }
 
-// hasLabel takes NAME or NAME=VALUE.
+// hasLabel reports whether labels match a filter of the form NAME or NAME=VALUE.
 func hasLabel(labels map[string]string, filter string) bool {
 	name, wanted, hasValue := strings.Cut(filter, "=")
 	value, has := labels[name]
 	return has && (!hasValue || value == wanted)
 }
 
-// matches takes a text, or a regular expression without counted repeats, which could take seconds to compile.
-func matches(text, pattern string) bool {
+// matchesPattern reports whether text equals pattern, or matches it as a regular expression. A pattern that is too long or has counted repetitions is
+// only compared literally, because it could take seconds to compile.
+func matchesPattern(text, pattern string) bool {
 	if text == pattern || len(pattern) > maxPattern || strings.Contains(pattern, "{") {
 		return text == pattern
 	}
-	matched, _ := regexp.MatchString(pattern, text) // as in Docker, an invalid one matches nothing
+	matched, _ := regexp.MatchString(pattern, text) // as in Docker, an invalid pattern matches nothing
 	return matched
 }
 
-// isTrue reads a parameter as Docker does.
-func isTrue(r *http.Request, name string) bool {
+// queryBool interprets a boolean query parameter the way Docker does.
+func queryBool(r *http.Request, name string) bool {
 	return !slices.Contains([]string{"", "0", "no", "false", "none"}, strings.ToLower(strings.TrimSpace(r.URL.Query().Get(name))))
 }

@@ -9,23 +9,27 @@ import (
 	"time"
 )
 
+// This file limits the resources that a slow or misbehaving client of the socket can tie up.
+
 const (
-	maxHeader      = 16 << 10 // in bytes, with the filters
+	maxHeader      = 16 << 10 // includes the URL, and so the filters
 	maxConnections = 512
-	// writeLimit ends an answer that its client doesn't read.
-	writeLimit = 30 * time.Second
+	// writeTimeout aborts a response that the client doesn't read.
+	writeTimeout = 30 * time.Second
 )
 
-// connections bounds the requests and the streams. It closes the connection that has been quiet the longest, because a refusal would let one
-// client lock the others out. A proxy that loses its stream connects again, and lists again.
-type connections struct {
-	guard sync.Mutex
-	open  []net.Conn // by their last request
+// connectionLimiter keeps the number of open connections at or below maxConnections. At the limit, it closes the connection whose last request is
+// oldest, because rejecting new connections would let one client lock out all others. A proxy that loses its event stream reconnects and lists the
+// containers again.
+type connectionLimiter struct {
+	mu   sync.Mutex
+	open []net.Conn // ordered by their last state change, oldest first
 }
 
-func (c *connections) note(conn net.Conn, state http.ConnState) {
-	c.guard.Lock()
-	defer c.guard.Unlock()
+// track is the hook for http.Server.ConnState.
+func (c *connectionLimiter) track(conn net.Conn, state http.ConnState) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.open = slices.DeleteFunc(c.open, func(other net.Conn) bool { return other == conn })
 	if state != http.StateClosed {
 		c.open = append(c.open, conn)
@@ -37,22 +41,23 @@ func (c *connections) note(conn net.Conn, state http.ConnState) {
 	}
 }
 
-// stream writes JSON values as they come.
+// stream is a long-lived response that consists of a sequence of JSON values.
 type stream struct{ http.ResponseWriter }
 
+// newStream sends the response headers, and lifts the server's write timeout.
 func newStream(w http.ResponseWriter) stream {
 	w.Header().Set("Content-Type", "application/json")
 	control := http.NewResponseController(w)
-	_ = control.Flush() // the next write fails too
+	_ = control.Flush() // if this fails, so does the next send
 	_ = control.SetWriteDeadline(time.Time{})
 	return stream{w}
 }
 
-// send reports false if the client is gone, or doesn't read.
+// send writes one value. It returns false if the client has disconnected or has stopped reading.
 func (s stream) send(value any) bool {
 	control := http.NewResponseController(s.ResponseWriter)
-	_ = control.SetWriteDeadline(time.Now().Add(writeLimit))
+	_ = control.SetWriteDeadline(time.Now().Add(writeTimeout))
 	sent := json.NewEncoder(s).Encode(value) == nil && control.Flush() == nil
-	_ = control.SetWriteDeadline(time.Time{}) // the stream may end much later
+	_ = control.SetWriteDeadline(time.Time{}) // the stream may be idle for a long time
 	return sent
 }

@@ -2,36 +2,39 @@ package dockerapi
 
 import "time"
 
-// After a few quick crashes, the launcher delays each start by up to ten seconds; see launcher.StartDelay. Incus shows the instance as running
-// meanwhile, but Docker calls such a container restarting. Traefik ignores it then, with its middlewares, so the state must not
-// outlast the delay by much.
+// This file decides when a container is reported in Docker's state "restarting".
+//
+// After a few quick crashes, the launcher (the provider's init process in an instance) delays each start of the program by up to ten seconds; see
+// launcher.StartDelay. Incus shows the instance as running during that delay, whereas Docker would call it restarting. Traefik ignores a restarting
+// container along with the middlewares that it defines, so the state must not last much longer than the delay.
 
 const (
-	// shortRun is longer than that delay together with a crash.
+	// shortRun is the duration below which a run counts as a crash. It is longer than the start delay plus a quick crash.
 	shortRun = 15 * time.Second
-	// delayedStart is that delay together with the start of the instance.
+	// delayedStart is the start delay plus the time that the instance needs to start.
 	delayedStart = 11 * time.Second
-	// crashLoop is the number of short runs in a row after which the launcher delays a start.
-	crashLoop = 3
+	// crashLoopRuns is the number of consecutive short runs after which the launcher delays a start.
+	crashLoopRuns = 3
 )
 
-// runs is what the surveys have seen of the starts of an instance.
-type runs struct {
-	started time.Time // the latest one
-	short   int       // how many runs in a row before it were short
+// startHistory summarizes the starts of an instance that the polls have observed.
+type startHistory struct {
+	started   time.Time // the latest start
+	shortRuns int       // number of consecutive short runs before the latest start
 }
 
-func (r runs) with(started time.Time) runs {
+// withStart returns the history updated with the start time that the current poll has seen.
+func (r startHistory) withStart(started time.Time) startHistory {
 	switch {
 	case started.Equal(r.started):
 		return r
 	case !r.started.IsZero() && started.Sub(r.started) < shortRun:
-		return runs{started, r.short + 1}
+		return startHistory{started, r.shortRuns + 1}
 	}
-	return runs{started: started}
+	return startHistory{started: started}
 }
 
-// isRestarting reports whether the instance keeps crashing, and its program may not have started yet.
-func (r runs) isRestarting(now time.Time) bool {
-	return r.short >= crashLoop && now.Sub(r.started) < delayedStart
+// isRestarting reports whether the instance is in a crash loop, and the launcher may still be delaying its program.
+func (r startHistory) isRestarting(now time.Time) bool {
+	return r.shortRuns >= crashLoopRuns && now.Sub(r.started) < delayedStart
 }

@@ -23,7 +23,7 @@ import (
 // agentOfThree has no Incus, so a request that reaches for it panics.
 func agentOfThree() *Agent {
 	a := New(backup.Settings{}, nil, retry.SystemClock{}, log.New(io.Discard, "", 0))
-	a.picture.Store(pictureOf(
+	a.containers.Store(pictureOf(
 		entry{
 			id: "ab01", name: "web", hostname: "front", image: "registry.example.net:5000/web:1", digest: "sha256:d1", state: container.StateRunning,
 			health: container.Healthy, labels: map[string]string{"a": "1", "b": "2"}, networks: map[string][]string{"edge": nil},
@@ -170,12 +170,12 @@ func TestNoClientLocksOutAnother(t *testing.T) {
 			heard <- text
 		}()
 		synctest.Wait()
-		a.events.tell(a.picture.Load(), pictureOf(), time.Now())
+		a.events.publish(a.containers.Load(), pictureOf(), time.Now())
 		if text := <-heard; strings.Count(string(text), `"Action":"destroy"`) != 3 {
 			t.Errorf("beside clients that don't read, a subscriber got %q", text)
 		}
 
-		time.Sleep(writeLimit)
+		time.Sleep(writeTimeout)
 		synctest.Wait()
 		if _, err := deaf[999].Read(make([]byte, 1)); err == nil {
 			t.Error("a stream without a reader is still open")

@@ -15,75 +15,82 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
+// This file implements GET /containers/{id}/stats (`docker stats`). It is the only endpoint that queries Incus, so samples are shared between clients
+// and the number of concurrent requests is limited.
+
 const (
-	// samplePause is the time between two samples of a container, for all clients together.
-	samplePause = time.Second
-	sampleLimit = 20 * time.Second
+	// sampleInterval is the minimum time between two samples of a container, however many clients ask for it.
+	sampleInterval = time.Second
+	sampleTimeout  = 20 * time.Second
 )
 
-// sampleTurns bounds the requests that clients cause in Incus.
-var sampleTurns = semaphore.NewWeighted(4)
+// sampleSlots limits the number of concurrent Incus requests that clients can cause.
+var sampleSlots = semaphore.NewWeighted(4)
 
-// sampler shares the samples between the clients.
+// sampler caches the latest sample of each container, so that clients can share it.
 type sampler struct {
-	asking singleflight.Group
-	guard  sync.Mutex
-	latest map[string]container.StatsResponse // by ID
+	inFlight singleflight.Group
+	mu       sync.Mutex
+	latest   map[string]container.StatsResponse // keyed by container ID
 }
 
+// recent returns the cached sample of a container if it is newer than sampleInterval. It also evicts all older samples.
 func (s *sampler) recent(id string, now time.Time) (container.StatsResponse, bool) {
-	s.guard.Lock()
-	defer s.guard.Unlock()
-	maps.DeleteFunc(s.latest, func(_ string, one container.StatsResponse) bool { return now.Sub(one.Read).Abs() >= samplePause })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.latest, func(_ string, stats container.StatsResponse) bool { return now.Sub(stats.Read).Abs() >= sampleInterval })
 	found, has := s.latest[id]
 	return found, has
 }
 
-func (s *sampler) add(one container.StatsResponse) {
-	s.guard.Lock()
-	defer s.guard.Unlock()
+func (s *sampler) add(stats container.StatsResponse) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.latest == nil {
 		s.latest = map[string]container.StatsResponse{}
 	}
-	s.latest[one.ID] = one
+	s.latest[stats.ID] = stats
 }
 
-// sample returns zeros for a container that doesn't run, as Docker does.
+// sample returns the current statistics of a container. As in Docker, they are all zero if the container is not running.
 func (a *Agent) sample(ctx context.Context, e entry) (container.StatsResponse, error) {
 	if !e.isUp() {
 		return container.StatsResponse{ID: e.id, Name: "/" + e.name}, nil
 	}
 
-	answer, err, _ := a.samples.asking.Do(e.id, func() (any, error) {
+	result, err, _ := a.samples.inFlight.Do(e.id, func() (any, error) {
 		if recent, has := a.samples.recent(e.id, a.clock.Now()); has {
 			return recent, nil
 		}
 
-		ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), sampleLimit) // other clients may wait for it
+		// Other clients may be waiting for this sample, so continue even if this client disconnects.
+		ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), sampleTimeout)
 		defer stop()
-		if err := sampleTurns.Acquire(ctx, 1); err != nil {
+		if err := sampleSlots.Acquire(ctx, 1); err != nil {
 			return nil, err
 		}
-		defer sampleTurns.Release(1)
+		defer sampleSlots.Release(1)
 		state, err := a.incus.GetInstanceState(ctx, e.instance)
 		if err != nil {
 			return nil, err
 		}
 
-		one := e.stats(state, a.clock.Now())
-		if inactive := a.inactiveFileOf(ctx, e); inactive < one.MemoryStats.Usage { // it may be some seconds older
-			one.MemoryStats.Stats["inactive_file"] = inactive
+		stats := e.stats(state, a.clock.Now())
+		// The page cache figure can be several seconds older than the usage, and must not exceed it.
+		if inactive := a.inactiveFileOf(ctx, e); inactive < stats.MemoryStats.Usage {
+			stats.MemoryStats.Stats["inactive_file"] = inactive
 		}
-		a.samples.add(one)
-		return one, nil
+		a.samples.add(stats)
+		return stats, nil
 	})
-	one, _ := answer.(container.StatsResponse)
-	return one, err
+	stats, _ := result.(container.StatsResponse)
+	return stats, err
 }
 
-// stats lets the time of all processors pass with the clock. Clients divide by its growth.
+// stats converts the state of an instance into Docker's statistics. Clients compute the CPU percentage by dividing the growth of TotalUsage by the
+// growth of SystemUsage, so SystemUsage is synthesized as the elapsed time multiplied by the number of CPUs.
 func (e entry) stats(state *incus.InstanceState, now time.Time) container.StatsResponse {
-	count := func(n int64) uint64 { return uint64(max(n, 0)) } // Incus writes -1 for unknown
+	count := func(n int64) uint64 { return uint64(max(n, 0)) } // Incus reports -1 for an unknown value
 	processors := runtime.NumCPU()
 	s := container.StatsResponse{
 		ID: e.id, Name: "/" + e.name, Read: now, Networks: map[string]container.NetworkStats{},
@@ -95,20 +102,21 @@ func (e entry) stats(state *incus.InstanceState, now time.Time) container.StatsR
 		MemoryStats: container.MemoryStats{Usage: count(state.Memory.Usage), Limit: count(state.Memory.Total), Stats: map[string]uint64{"inactive_file": 0}},
 	}
 
-	for name, card := range state.Network {
-		if card.Type != "loopback" {
+	for name, iface := range state.Network {
+		if iface.Type != "loopback" {
 			s.Networks[name] = container.NetworkStats{
-				RxBytes: count(card.Counters["bytes_received"]), RxPackets: count(card.Counters["packets_received"]),
-				TxBytes: count(card.Counters["bytes_sent"]), TxPackets: count(card.Counters["packets_sent"]),
+				RxBytes: count(iface.Counters["bytes_received"]), RxPackets: count(iface.Counters["packets_received"]),
+				TxBytes: count(iface.Counters["bytes_sent"]), TxPackets: count(iface.Counters["packets_sent"]),
 			}
 		}
 	}
 	return s
 }
 
-// streamStats answers with a sample for each second. Without stream, it answers with the second sample, and with one-shot with the first.
+// streamStats sends one sample per second by default. With stream=false, it sends only the second sample, which includes the CPU figures of the
+// first. If one-shot is also set, it sends the first sample at once.
 func (a *Agent) streamStats(w http.ResponseWriter, r *http.Request) error {
-	e, err := a.picture.Load().containerIn(r)
+	e, err := a.containers.Load().requestedContainer(r)
 	if err != nil {
 		return err
 	}
@@ -117,14 +125,14 @@ func (a *Agent) streamStats(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 
-	if !r.URL.Query().Has("stream") || isTrue(r, "stream") {
+	if !r.URL.Query().Has("stream") || queryBool(r, "stream") {
 		for out := newStream(w); err == nil && out.send(last); {
 			last, err = a.sampleAfter(r.Context(), last)
 		}
 		return nil
 	}
 
-	if e.isUp() && !isTrue(r, "one-shot") {
+	if e.isUp() && !queryBool(r, "one-shot") {
 		last, err = a.sampleAfter(r.Context(), last)
 	}
 	if err == nil {
@@ -133,14 +141,14 @@ func (a *Agent) streamStats(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// sampleAfter waits for the next sample of a container, and adds the one before to it.
+// sampleAfter waits for the next sample of a container, and fills in its fields PreRead and PreCPUStats from the sample before.
 func (a *Agent) sampleAfter(ctx context.Context, before container.StatsResponse) (container.StatsResponse, error) {
-	if err := a.clock.Sleep(ctx, samplePause); err != nil {
+	if err := a.clock.Sleep(ctx, sampleInterval); err != nil {
 		return before, err
 	}
-	e, exists := a.picture.Load().entries[before.ID]
+	e, exists := a.containers.Load().entries[before.ID]
 	if !exists {
-		return before, refusal{http.StatusNotFound, "No such container: " + before.Name}
+		return before, httpError{http.StatusNotFound, "No such container: " + before.Name}
 	}
 
 	next, err := a.sample(ctx, e)

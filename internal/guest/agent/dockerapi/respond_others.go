@@ -18,11 +18,12 @@ import (
 	"github.com/moby/moby/api/types/system"
 )
 
-// This file answers for the server, the networks and the images.
+// This file builds the Docker API responses about the server (/version and /info), networks and images. Networks and images are derived from the
+// container list, so only those that a container uses exist.
 
 const platform = "Incus with homelabops"
 
-func (*picture) version(*http.Request) (system.VersionResponse, error) {
+func (*containerList) version(*http.Request) (system.VersionResponse, error) {
 	return system.VersionResponse{
 		Platform: system.PlatformInfo{Name: platform}, Version: dockerVersion, APIVersion: apiVersion, MinAPIVersion: "1.24",
 		Os: "linux", Arch: runtime.GOARCH, KernelVersion: kernelVersion(),
@@ -30,18 +31,18 @@ func (*picture) version(*http.Request) (system.VersionResponse, error) {
 }
 
 func kernelVersion() string {
-	text, _ := os.ReadFile("/proc/sys/kernel/osrelease") // it is only shown
+	text, _ := os.ReadFile("/proc/sys/kernel/osrelease") // the version is only informational, so it may be empty
 	return strings.TrimSpace(string(text))
 }
 
-// memoryTotal returns that of the agent's node in bytes; 0 if it is unknown.
+// memoryTotal returns the total memory of the agent's node in bytes, or 0 if it is unknown.
 func memoryTotal() (size int64) {
 	text, _ := os.ReadFile("/proc/meminfo")
 	_, _ = fmt.Sscanf(string(text), "MemTotal: %d kB", &size)
 	return size << 10
 }
 
-func (a *Agent) info(p *picture, _ *http.Request) (system.Info, error) {
+func (a *Agent) info(p *containerList, _ *http.Request) (system.Info, error) {
 	counts := map[container.ContainerState]int{}
 	images := map[string]bool{}
 	for _, e := range p.entries {
@@ -59,14 +60,15 @@ func (a *Agent) info(p *picture, _ *http.Request) (system.Info, error) {
 	}, nil
 }
 
-// isNetwork takes a name, or the beginning of an ID.
-func isNetwork(name, text string) bool {
+// matchesNetwork reports whether text refers to the network name, either by that name or by a prefix of its ID.
+func matchesNetwork(name, text string) bool {
 	const shortID = 12
 	return name == text || (len(text) >= shortID && strings.HasPrefix(digestOf(name), text))
 }
 
-var networkTests = tests[network.Network]{
-	"name":   func(n network.Network, value string) bool { return matches(n.Name, value) },
+// networkFilters implements the filters that the network list supports.
+var networkFilters = filterSet[network.Network]{
+	"name":   func(n network.Network, value string) bool { return matchesPattern(n.Name, value) },
 	"id":     func(n network.Network, value string) bool { return strings.HasPrefix(n.ID, value) },
 	"driver": func(n network.Network, value string) bool { return n.Driver == value },
 	"scope":  func(n network.Network, value string) bool { return n.Scope == value },
@@ -74,8 +76,8 @@ var networkTests = tests[network.Network]{
 	"type":   func(_ network.Network, value string) bool { return value == "custom" },
 }
 
-// networks returns those of the containers, by their names.
-func (p *picture) networks() []network.Network {
+// networks returns the networks that the containers are attached to, sorted by name.
+func (p *containerList) networks() []network.Network {
 	names := map[string][]string{}
 	for _, e := range p.entries {
 		maps.Copy(names, e.networks)
@@ -91,16 +93,16 @@ func (p *picture) networks() []network.Network {
 	return all
 }
 
-func (p *picture) listNetworks(r *http.Request) ([]network.Network, error) {
-	wanted, err := networkTests.parse(r)
-	return slices.DeleteFunc(p.networks(), func(n network.Network) bool { return !networkTests.pass(n, wanted) }), err
+func (p *containerList) listNetworks(r *http.Request) ([]network.Network, error) {
+	wanted, err := networkFilters.parse(r)
+	return slices.DeleteFunc(p.networks(), func(n network.Network) bool { return !networkFilters.matchAll(n, wanted) }), err
 }
 
-func (p *picture) inspectNetwork(r *http.Request) (network.Inspect, error) {
+func (p *containerList) inspectNetwork(r *http.Request) (network.Inspect, error) {
 	all := p.networks()
-	at := slices.IndexFunc(all, func(n network.Network) bool { return isNetwork(n.Name, r.PathValue("id")) })
+	at := slices.IndexFunc(all, func(n network.Network) bool { return matchesNetwork(n.Name, r.PathValue("id")) })
 	if at < 0 {
-		return network.Inspect{}, refusal{http.StatusNotFound, fmt.Sprintf("network %.100s not found", r.PathValue("id"))}
+		return network.Inspect{}, httpError{http.StatusNotFound, fmt.Sprintf("network %.100s not found", r.PathValue("id"))}
 	}
 
 	found := network.Inspect{Network: all[at], Containers: map[string]network.EndpointResource{}}
@@ -121,7 +123,8 @@ func repositoryOf(name string) string {
 	return name
 }
 
-// taggedName returns the name of an image with the tag that Docker assumes; empty if it has only a digest.
+// taggedName returns an image name with its tag and without its digest. Like Docker, it assumes "latest" if there is neither. It returns "" if the
+// name has a digest but no tag.
 func taggedName(name string) string {
 	tagged, _, hasDigest := strings.Cut(name, "@")
 	switch {
@@ -133,14 +136,15 @@ func taggedName(name string) string {
 	return tagged + ":latest"
 }
 
-// hasImage takes a name or an ID.
+// hasImage reports whether text is the name or the ID of the container's image.
 func (e entry) hasImage(text string) bool {
 	isSameTag := taggedName(text) != "" && taggedName(text) == taggedName(e.image)
 	return text == e.image || isSameTag || text == e.imageID || "sha256:"+text == e.imageID
 }
 
-// inspectImage knows only the images of containers. The name of an image has slashes.
-func (p *picture) inspectImage(r *http.Request) (image.InspectResponse, error) {
+// inspectImage handles GET /images/{name}/json. An image name can contain slashes, so the route matches every path below /images, and all other paths
+// are rejected here.
+func (p *containerList) inspectImage(r *http.Request) (image.InspectResponse, error) {
 	name, isInspection := strings.CutSuffix(r.PathValue("path"), "/json")
 	if !isInspection {
 		return image.InspectResponse{}, errForbidden
@@ -148,7 +152,7 @@ func (p *picture) inspectImage(r *http.Request) (image.InspectResponse, error) {
 	all := p.sorted()
 	at := slices.IndexFunc(all, func(e entry) bool { return e.hasImage(name) })
 	if at < 0 {
-		return image.InspectResponse{}, refusal{http.StatusNotFound, fmt.Sprintf("No such image: %.200s", name)}
+		return image.InspectResponse{}, httpError{http.StatusNotFound, fmt.Sprintf("No such image: %.200s", name)}
 	}
 
 	e := all[at]

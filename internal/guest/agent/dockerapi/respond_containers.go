@@ -15,36 +15,42 @@ import (
 	"github.com/moby/moby/api/types/network"
 )
 
-var containerTests = tests[entry]{
-	"id":       func(e entry, value string) bool { return strings.HasPrefix(e.id, value) },
-	"name":     func(e entry, value string) bool { return matches(e.name, value) || matches("/"+e.name, value) },
+// This file builds the responses to GET /containers/json (`docker ps`) and GET /containers/{id}/json (`docker inspect`).
+
+// containerFilters implements the filters that the container list supports.
+var containerFilters = filterSet[entry]{
+	"id": func(e entry, value string) bool { return strings.HasPrefix(e.id, value) },
+	"name": func(e entry, value string) bool {
+		return matchesPattern(e.name, value) || matchesPattern("/"+e.name, value)
+	},
 	"label":    func(e entry, value string) bool { return hasLabel(e.labels, value) },
 	"status":   func(e entry, value string) bool { return string(e.state) == value },
 	"health":   func(e entry, value string) bool { return string(cmp.Or(e.health, container.NoHealthcheck)) == value },
 	"ancestor": func(e entry, value string) bool { return e.hasImage(value) },
 	"network": func(e entry, value string) bool {
-		return slices.ContainsFunc(slices.Collect(maps.Keys(e.networks)), func(name string) bool { return isNetwork(name, value) })
+		return slices.ContainsFunc(slices.Collect(maps.Keys(e.networks)), func(name string) bool { return matchesNetwork(name, value) })
 	},
 }
 
-func (p *picture) listContainers(r *http.Request) ([]container.Summary, error) {
-	wanted, err := containerTests.parse(r)
+func (p *containerList) listContainers(r *http.Request) ([]container.Summary, error) {
+	wanted, err := containerFilters.parse(r)
 	if err != nil {
 		return nil, err
 	}
 	limit, _ := strconv.Atoi(r.URL.Query().Get("limit"))
-	withStopped := isTrue(r, "all") || len(wanted["status"]) > 0 || limit > 0
+	withStopped := queryBool(r, "all") || len(wanted["status"]) > 0 || limit > 0
 
 	all := []container.Summary{}
 	for _, e := range p.sorted() {
 		isFull := limit > 0 && len(all) == limit
-		if (withStopped || e.isUp()) && !isFull && containerTests.pass(e, wanted) {
+		if (withStopped || e.isUp()) && !isFull && containerFilters.matchAll(e, wanted) {
 			all = append(all, e.summary())
 		}
 	}
 	return all, nil
 }
 
+// summary returns the container as an element of the container list.
 func (e entry) summary() container.Summary {
 	s := container.Summary{
 		ID: e.id, Names: []string{"/" + e.name}, Image: e.image, ImageID: e.imageID, Created: e.created.Unix(),
@@ -54,16 +60,17 @@ func (e entry) summary() container.Summary {
 	s.HostConfig.NetworkMode = e.networkMode()
 
 	ports := e.openPorts()
+	// A port appears once for each binding, or once without a public port if it is not published.
 	for _, port := range slices.SortedFunc(maps.Keys(ports), comparePorts) {
-		one := container.PortSummary{PrivatePort: port.Num(), Type: string(port.Proto())}
+		summary := container.PortSummary{PrivatePort: port.Num(), Type: string(port.Proto())}
 		if len(ports[port]) == 0 {
-			s.Ports = append(s.Ports, one)
+			s.Ports = append(s.Ports, summary)
 		}
 		for _, binding := range ports[port] {
 			public, _ := strconv.ParseUint(binding.HostPort, 10, 16)
-			one.IP = binding.HostIP
-			one.PublicPort = uint16(public)
-			s.Ports = append(s.Ports, one)
+			summary.IP = binding.HostIP
+			summary.PublicPort = uint16(public)
+			s.Ports = append(s.Ports, summary)
 		}
 	}
 	return s
@@ -73,7 +80,7 @@ func comparePorts(a, b network.Port) int {
 	return cmp.Or(cmp.Compare(a.Num(), b.Num()), cmp.Compare(a.Proto(), b.Proto()))
 }
 
-// statusText has no exit status, which Incus doesn't list.
+// statusText returns the STATUS column of `docker ps`. Unlike Docker's, it has no exit code, because Incus doesn't list that.
 func (e entry) statusText() string {
 	up := "Up " + units.HumanDuration(time.Since(e.started))
 	switch {
@@ -93,7 +100,7 @@ func (e entry) statusText() string {
 	return up
 }
 
-// openPorts returns none for a container that doesn't run, as Docker does.
+// openPorts returns the container's ports, or none if it is not running, as Docker does.
 func (e entry) openPorts() network.PortMap {
 	if !e.isUp() {
 		return network.PortMap{}
@@ -101,6 +108,7 @@ func (e entry) openPorts() network.PortMap {
 	return e.ports
 }
 
+// networkMode returns the value of Docker's HostConfig.NetworkMode.
 func (e entry) networkMode() string {
 	switch {
 	case e.joins != "":
@@ -111,7 +119,8 @@ func (e entry) networkMode() string {
 	return slices.Min(slices.Collect(maps.Keys(e.networks)))
 }
 
-// endpoints has the same address on each network, because a service has one bridge for all of them.
+// endpoints returns the container's settings for each of its networks. The address is the same in all of them, because one Incus bridge implements
+// all Compose networks of a service.
 func (e entry) endpoints() map[string]*network.EndpointSettings {
 	all := map[string]*network.EndpointSettings{}
 	for name, aliases := range e.networks {
@@ -120,16 +129,17 @@ func (e entry) endpoints() map[string]*network.EndpointSettings {
 	return all
 }
 
-func (p *picture) containerIn(r *http.Request) (entry, error) {
+// requestedContainer returns the container that the request's path names, or a 404 error.
+func (p *containerList) requestedContainer(r *http.Request) (entry, error) {
 	e, found := p.find(r.PathValue("id"))
 	if !found {
-		return e, refusal{http.StatusNotFound, fmt.Sprintf("No such container: %.100s", r.PathValue("id"))}
+		return e, httpError{http.StatusNotFound, fmt.Sprintf("No such container: %.100s", r.PathValue("id"))}
 	}
 	return e, nil
 }
 
-func (p *picture) inspectContainer(r *http.Request) (container.InspectResponse, error) {
-	e, err := p.containerIn(r)
+func (p *containerList) inspectContainer(r *http.Request) (container.InspectResponse, error) {
+	e, err := p.requestedContainer(r)
 	if err != nil {
 		return container.InspectResponse{}, err
 	}

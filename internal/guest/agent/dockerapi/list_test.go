@@ -53,7 +53,7 @@ func TestEachReplicaHasOneContainer(t *testing.T) {
 		for range 2 {
 			slices.Reverse(c.all)
 			var got []string
-			for _, i := range choose("default", c.all) {
+			for _, i := range chooseInstances("default", c.all) {
 				got = append(got, i.Name)
 			}
 			if slices.Sort(got); !slices.Equal(got, c.want) {
@@ -80,8 +80,8 @@ func TestAServiceWithoutAllOfItsLabelsIsHidden(t *testing.T) {
 	}
 }
 
-func pictureOf(all ...entry) *picture {
-	p := &picture{entries: map[string]entry{}}
+func pictureOf(all ...entry) *containerList {
+	p := &containerList{entries: map[string]entry{}}
 	for _, e := range all {
 		p.entries[e.id] = e
 	}
@@ -96,40 +96,40 @@ func TestTheLastServerOfARouteStaysWhileItMayReturn(t *testing.T) {
 	healthy := entry{id: "a", app: "web", state: container.StateRunning, health: container.Healthy}
 	sibling := entry{id: "b", app: "web", state: container.StateRunning}
 	stranger := entry{id: "b", app: "wiki", state: container.StateRunning}
-	kept := entry{id: "a", app: "web", state: container.StateRunning, health: container.Healthy, locked: time.Unix(5, 0)}
+	kept := entry{id: "a", app: "web", state: container.StateRunning, health: container.Healthy, lastLockedAt: time.Unix(5, 0)}
 	crashed := entry{id: "a", app: "web", state: container.StateRunning, health: container.Starting, started: time.Unix(6, 0)}
 
 	for name, c := range map[string]struct {
 		before, now []entry
-		why         cause
+		why         outageCause
 		kept        bool
 	}{
-		"stopped by an update":      {[]entry{up}, []entry{down}, inUpdate, true},
-		"between two instances":     {[]entry{healthy}, nil, inUpdate, true},
-		"not yet healthy":           {[]entry{healthy}, []entry{starting}, inUpdate, true},
-		"not yet after the update":  {[]entry{kept}, []entry{starting}, unexplained, true},
-		"another App serves":        {[]entry{up}, []entry{down, stranger}, inUpdate, true},
-		"its node doesn't answer":   {[]entry{up}, []entry{down}, outOfSight, true},
-		"stopped for good":          {[]entry{kept}, []entry{down}, unexplained, false},
-		"crashed after the update":  {[]entry{kept}, []entry{crashed}, unexplained, false},
-		"crashed without an update": {[]entry{healthy}, []entry{crashed}, unexplained, false},
-		"another replica serves":    {[]entry{up}, []entry{down, sibling}, inUpdate, false},
-		"it has never served":       {[]entry{starting}, []entry{down}, inUpdate, false},
-		"it serves again":           {[]entry{up}, []entry{healthy}, inUpdate, false},
+		"stopped by an update":      {[]entry{up}, []entry{down}, causeUpdate, true},
+		"between two instances":     {[]entry{healthy}, nil, causeUpdate, true},
+		"not yet healthy":           {[]entry{healthy}, []entry{starting}, causeUpdate, true},
+		"not yet after the update":  {[]entry{kept}, []entry{starting}, causeUnknown, true},
+		"another App serves":        {[]entry{up}, []entry{down, stranger}, causeUpdate, true},
+		"its node doesn't answer":   {[]entry{up}, []entry{down}, causeNodeUnreachable, true},
+		"stopped for good":          {[]entry{kept}, []entry{down}, causeUnknown, false},
+		"crashed after the update":  {[]entry{kept}, []entry{crashed}, causeUnknown, false},
+		"crashed without an update": {[]entry{healthy}, []entry{crashed}, causeUnknown, false},
+		"another replica serves":    {[]entry{up}, []entry{down, sibling}, causeUpdate, false},
+		"it has never served":       {[]entry{starting}, []entry{down}, causeUpdate, false},
+		"it serves again":           {[]entry{up}, []entry{healthy}, causeUpdate, false},
 	} {
 		for range 200 { // a small map reverses its order in only one of eight loops
 			p := pictureOf(c.now...)
-			p.keep(pictureOf(c.before...), time.Unix(9, 0), func(entry) cause { return c.why })
+			p.carryOver(pictureOf(c.before...), time.Unix(9, 0), func(entry) outageCause { return c.why })
 
 			want := pictureOf(c.now...).entries["a"]
 			if c.kept {
 				want = c.before[0]
 			}
-			if got := p.entries["a"]; got.state != want.state || got.health != want.health || p.isUnsettled != c.kept {
+			if got := p.entries["a"]; got.state != want.state || got.health != want.health || p.mayChangeSoon != c.kept {
 				t.Fatalf("%s: got %+v", name, p)
 			}
-			if isNoted := p.entries["a"].locked.Unix() == 9; isNoted != (c.kept && c.why == inUpdate) {
-				t.Fatalf("%s: it was last locked at %s", name, p.entries["a"].locked)
+			if isNoted := p.entries["a"].lastLockedAt.Unix() == 9; isNoted != (c.kept && c.why == causeUpdate) {
+				t.Fatalf("%s: it was last locked at %s", name, p.entries["a"].lastLockedAt)
 			}
 		}
 	}
@@ -140,16 +140,16 @@ func TestAKeptEntryIsClosedIfItsInstanceIsOrTheAgentHasJustStarted(t *testing.T)
 	up := entry{id: "a", app: "web", state: container.StateRunning, joins: "vpn"}
 	down := entry{id: "a", app: "web", state: container.StateExited, health: container.Unhealthy}
 	for name, c := range map[string]struct {
-		before *picture
+		before *containerList
 		now    entry
 		closed bool
 	}{
 		"an ordinary update": {pictureOf(up), down, false},
 		"a closed instance":  {pictureOf(up), down.closed(), true},
-		"a new agent":        {pictureOf(down).presumed(), down, true},
+		"a new agent":        {pictureOf(down).assumedPrevious(), down, true},
 	} {
 		p := pictureOf(c.now)
-		p.keep(c.before, time.Time{}, func(entry) cause { return inUpdate })
+		p.carryOver(c.before, time.Time{}, func(entry) outageCause { return causeUpdate })
 		if got := p.entries["a"]; !got.serves() || got.isClosed() != c.closed || (got.joins == "") != c.closed {
 			t.Errorf("%s: got %+v", name, got)
 		}
@@ -209,9 +209,9 @@ func TestAnInstanceThatKeepsCrashingIsRestarting(t *testing.T) {
 		{[]int64{99, 100, 102, 102}, 103, false},
 		{[]int64{99, 100, 110, 120, 200}, 201, false},
 	} {
-		var r runs
+		var r startHistory
 		for _, at := range c.starts {
-			r = r.with(time.Unix(at, 0))
+			r = r.withStart(time.Unix(at, 0))
 		}
 		if got := r.isRestarting(time.Unix(c.now, 0)); got != c.want {
 			t.Errorf("%+v: got %t", c, got)
@@ -229,7 +229,7 @@ func TestTheAddressIsThatOfEth0(t *testing.T) {
 		t.Fatal(err)
 	}
 	for mac, want := range map[string]string{"02:AA:00:00:00:01": "192.0.2.1", "": "invalid IP"} {
-		if got := addressIn(&state, mac).String(); got != want {
+		if got := findEth0Address(&state, mac).String(); got != want {
 			t.Errorf("%q: got %s", mac, got)
 		}
 	}
