@@ -18,7 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// container implements backups.Machine.
+// container implements backups.Machine with the real file system and processes of the agent's container. The interface documents the methods.
 type container struct{ backup.Secrets }
 
 func (container) Measure(ctx context.Context, folder string) (backups.Usage, error) {
@@ -33,7 +33,8 @@ func (container) Measure(ctx context.Context, folder string) (backups.Usage, err
 		}
 		if entry.Type().IsRegular() {
 			u.Files++
-			u.Bytes += uint64(info.Blocks) * 512 / max(uint64(info.Nlink), 1) //nolint:unconvert // it has 32 bits on ARM
+			// Count the allocated 512-byte blocks, and divide a file's size among its hard links.
+			u.Bytes += uint64(info.Blocks) * 512 / max(uint64(info.Nlink), 1) //nolint:unconvert // Nlink has 32 bits on ARM //nolint:unconvert
 		}
 		return nil
 	})
@@ -49,7 +50,7 @@ func (container) Sync(folder string) error {
 }
 
 func (container) List(folder string) (names []string) {
-	entries, _ := os.ReadDir(folder) // it may not exist
+	entries, _ := os.ReadDir(folder) // a missing folder counts as empty
 	for _, entry := range entries {
 		names = append(names, entry.Name())
 	}
@@ -74,7 +75,7 @@ func (container) RemoveAll(folder string) error { return os.RemoveAll(folder) }
 
 func (container) MakeFolder(folder string) error { return os.MkdirAll(folder, 0o755) }
 
-func (container) Lock(ctx context.Context, name string, how backups.LockMode) (unlock func(), err error) {
+func (container) Lock(ctx context.Context, name string, lockMode backups.LockMode) (unlock func(), err error) {
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return nil, err
 	}
@@ -82,18 +83,21 @@ func (container) Lock(ctx context.Context, name string, how backups.LockMode) (u
 	if err != nil {
 		return nil, err
 	}
+
 	mode := syscall.LOCK_EX
-	if how == backups.Shared {
+	if lockMode == backups.Shared {
 		mode = syscall.LOCK_SH
 	}
+
+	// Poll with a non-blocking flock, so that ctx can end the wait.
 	for {
 		err := syscall.Flock(int(file.Fd()), mode|syscall.LOCK_NB)
 		if err == nil {
 			return func() { _ = file.Close() }, nil
 		}
 		switch {
-		case !errors.Is(err, syscall.EWOULDBLOCK):
-		case how == backups.IfFree:
+		case !errors.Is(err, syscall.EWOULDBLOCK): // a real failure, which is returned below
+		case lockMode == backups.IfFree:
 			err = backups.ErrInUse
 		default:
 			err = retry.SystemClock{}.Sleep(ctx, 200*time.Millisecond)

@@ -18,9 +18,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
-var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
+// This file implements the methods of backups.Machine that inspect mounts, and that move restored files into a folder of the server.
 
-// mountTable describes each mount by its type, and by the folder of its file system that it shows. Device numbers change with each boot.
+// unescapeMountPath decodes the octal escapes in the paths of /proc/self/mountinfo.
+var unescapeMountPath = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
+
+// mountTable maps each mount point to a description of what is mounted there: the file system type, and the root of the mount within that file
+// system. Device numbers are not used, because they change with each boot.
 func mountTable() (map[string]string, error) {
 	text, err := os.ReadFile("/proc/self/mountinfo")
 	all := map[string]string{}
@@ -28,12 +32,13 @@ func mountTable() (map[string]string, error) {
 		mount, rest, _ := strings.Cut(line, " - ")
 		kind, _, _ := strings.Cut(rest, " ")
 		if fields := strings.Split(mount, " "); len(fields) > 4 {
-			all[unescape(fields[4])] = kind + " " + unescape(fields[3])
+			all[unescapeMountPath(fields[4])] = kind + " " + unescapeMountPath(fields[3])
 		}
 	}
 	return all, err
 }
 
+// CheckMounted returns an error unless folder is a mount point.
 func (container) CheckMounted(folder string) error {
 	table, err := mountTable()
 	if err == nil && table[folder] == "" {
@@ -42,22 +47,25 @@ func (container) CheckMounted(folder string) error {
 	return err
 }
 
+// Mounts describes the file system mounted at folder and those mounted below it, except for ZFS snapshots.
 func (container) Mounts(folder string) (backup.Mounts, error) {
 	table, err := mountTable()
 	all := backup.Mounts{"/": table[folder]}
 	for point, mount := range table {
-		info, missing := os.Lstat(point) // another mount may hide it, and a file may be a mount
-		if missing == nil && info.IsDir() && app.Within(point, folder) && !strings.Contains(point, "/.zfs/") {
+		// Skip a mount point that is hidden by another mount, or that is a single file.
+		info, statErr := os.Lstat(point)
+		if statErr == nil && info.IsDir() && app.Within(point, folder) && !strings.Contains(point, "/.zfs/") {
 			all[filepath.Join("/", strings.TrimPrefix(point, folder))] = mount
 		}
 	}
 	return all, err
 }
 
+// HasFiles reports whether the tree below folder contains anything other than folders. It ignores ZFS snapshots and unfinished downloads.
 func (container) HasFiles(ctx context.Context, folder string) (found bool, err error) {
 	err = filepath.WalkDir(folder, func(_ string, entry fs.DirEntry, err error) error {
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // the folder is live
+		case errors.Is(err, fs.ErrNotExist): // the folder is in use, so entries may disappear during the walk
 			return nil
 		case err != nil:
 			return err
@@ -72,6 +80,7 @@ func (container) HasFiles(ctx context.Context, folder string) (found bool, err e
 	return found, err
 }
 
+// Look returns the type and size of a file, without following a final symbolic link.
 func (container) Look(file string) (e backups.Entry, exists bool) {
 	info, err := os.Lstat(file)
 	if err != nil {
@@ -84,6 +93,8 @@ func (container) Look(file string) (e backups.Entry, exists bool) {
 	return e, true
 }
 
+// Merge moves the contents of the folder `from` into the folder `to`, recursively and without overwriting anything. It also copies the owner, mode,
+// times and extended attributes of the folder itself. It does nothing if `from` doesn't exist.
 func (c container) Merge(from, to string) error {
 	var info unix.Stat_t
 	if err := unix.Lstat(from, &info); errors.Is(err, fs.ErrNotExist) {
@@ -91,6 +102,7 @@ func (c container) Merge(from, to string) error {
 	} else if err != nil {
 		return err
 	}
+
 	entries, err := os.ReadDir(from)
 	if err != nil {
 		return err
@@ -98,12 +110,12 @@ func (c container) Merge(from, to string) error {
 	for _, entry := range entries {
 		source, target := filepath.Join(from, entry.Name()), filepath.Join(to, entry.Name())
 		err := unix.Renameat2(unix.AT_FDCWD, source, unix.AT_FDCWD, target, unix.RENAME_NOREPLACE)
-		if errors.Is(err, unix.EINVAL) { // NFS lacks that flag, but Linux has already looked for the target
+		if errors.Is(err, unix.EINVAL) { // NFS doesn't support RENAME_NOREPLACE, but Linux has already checked that the target doesn't exist
 			err = unix.Rename(source, target)
 		}
 		if errors.Is(err, fs.ErrExist) {
 			err = nil
-			if there, missing := os.Lstat(target); missing == nil && there.IsDir() && entry.IsDir() {
+			if existing, statErr := os.Lstat(target); statErr == nil && existing.IsDir() && entry.IsDir() {
 				err = c.Merge(source, target)
 			}
 		}
@@ -116,24 +128,25 @@ func (c container) Merge(from, to string) error {
 		os.Lchown(to, int(info.Uid), int(info.Gid)), copyAttributes(from, to), unix.Chmod(to, info.Mode&0o7777),
 		unix.UtimesNano(to, []unix.Timespec{info.Atim, info.Mtim}),
 	)
-	if errors.Is(err, unix.EPERM) { // a share decides on its owners, and the download has reported that
+	if errors.Is(err, unix.EPERM) { // a network share controls ownership itself, and the download has already reported this
 		return nil
 	}
 	return err
 }
 
-// maxAttribute is the limit of Linux for an extended attribute, and for the list of their names.
-const maxAttribute = 1 << 16
+// maxXattrSize is Linux's size limit for the value of an extended attribute, and also for the list of a file's attribute names.
+const maxXattrSize = 1 << 16
 
-// copyAttributes copies the extended attributes of users, and the ACLs.
+// copyAttributes copies the extended attributes in the "user" namespace, and the POSIX ACLs.
 func copyAttributes(from, to string) error {
-	names, value := make([]byte, maxAttribute), make([]byte, maxAttribute)
+	names, value := make([]byte, maxXattrSize), make([]byte, maxXattrSize)
 	size, err := unix.Llistxattr(from, names)
 	if errors.Is(err, unix.ENOTSUP) {
 		return nil
 	} else if err != nil {
 		return err
 	}
+
 	for name := range strings.SplitSeq(string(names[:size]), "\x00") {
 		if !strings.HasPrefix(name, "user.") && !strings.HasPrefix(name, "system.posix_acl_") {
 			continue

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// raiseLoopback turns on lo, on which the agent reaches Incus. LXC leaves it off in a container without a network card.
-func raiseLoopback() error {
+// enableLoopback brings up the interface lo, through which the agent reaches Incus. LXC leaves lo down in a container that has no network device.
+func enableLoopback() error {
 	socket, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err

@@ -1,6 +1,8 @@
 //go:build linux
 
-// The agent of a backup, a monitor or a Docker socket, by the name of its file. The packages below this one have their logic.
+// The agent is the program that runs in the helper container of a homelabops_backup, a homelabops_monitor or a homelabops_docker_socket. One binary
+// serves all three, and the name under which it is started selects its role. The logic is in the packages backups, monitor and dockerapi; this
+// package connects them to the real operating system.
 package main
 
 import (
@@ -26,13 +28,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// stopLimit is the time to thaw and to ping. Incus refuses the rest of the clean-up while it stops the agent.
-const stopLimit = 8 * time.Second
+// shutdownTimeout is how long a backup agent may take after SIGTERM to unfreeze instances and to send its ping. It doesn't wait for the rest of the
+// cleanup, because Incus rejects those requests while it is stopping the agent.
+const shutdownTimeout = 8 * time.Second
 
 func main() {
-	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // restic sends SIGHUP to the process number in a stale lock, and a terminal may go away
-	s, client, err := load()
+	// restic sends SIGHUP to the process ID that it finds in a stale lock, and SIGPIPE arrives if the user's terminal goes away.
+	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
+
+	s, client, err := loadSecrets()
 	exitOn(err)
+
 	switch path.Base(os.Args[0]) {
 	case path.Base(monitor.Program):
 		exitOn(runMonitor(s, client))
@@ -50,10 +56,11 @@ func exitOn(err error) {
 	}
 }
 
+// runBackup runs a command of the backup agent, and exits with the appropriate status if the command fails.
 func runBackup(s backup.Secrets, client *incus.Client) {
 	p := backups.New(s, backups.Env{Machine: container{s}, Incus: client, Clock: retry.SystemClock{}, Pings: http.DefaultTransport, Log: log.Default()})
-	err := run(p, os.Args[1:])
-	if status, is := err.(*exec.ExitError); is { //nolint:errorlint // only that of `backup restic`, which has said all
+	err := runBackupCommand(p, os.Args[1:])
+	if status, is := err.(*exec.ExitError); is { //nolint:errorlint // only from `backup restic`, where restic has already printed the error
 		os.Exit(max(status.ExitCode(), 1))
 	}
 	if err != nil {
@@ -62,7 +69,8 @@ func runBackup(s backup.Secrets, client *incus.Client) {
 	}
 }
 
-func load() (s backup.Secrets, client *incus.Client, err error) {
+// loadSecrets reads the agent's settings and credentials from its container, and creates an Incus client from them.
+func loadSecrets() (s backup.Secrets, client *incus.Client, err error) {
 	text, err := os.ReadFile(backup.SecretsFile)
 	if err != nil {
 		return s, nil, err
@@ -86,7 +94,7 @@ func runMonitor(s backup.Secrets, client *incus.Client) error {
 }
 
 func runDockerAPI(s backup.Secrets, client *incus.Client) error {
-	if err := raiseLoopback(); err != nil {
+	if err := enableLoopback(); err != nil {
 		return err
 	}
 
@@ -95,34 +103,40 @@ func runDockerAPI(s backup.Secrets, client *incus.Client) error {
 	return dockerapi.New(s.Settings, client, retry.SystemClock{}, log.Default()).Command(ctx, os.Args[1:])
 }
 
-func run(p *backups.Process, words []string) error {
+// runBackupCommand handles the two commands that need the real operating system, "restic" and "serve", and passes all others to package backups.
+func runBackupCommand(p *backups.Process, args []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	switch {
-	case len(words) > 0 && words[0] == "restic":
-		cmd := container{p.Secrets}.command(ctx, words[1:])
+	case len(args) > 0 && args[0] == "restic":
+		cmd := container{p.Secrets}.command(ctx, args[1:])
 		cmd.Stdin = os.Stdin
 		cmd.Stdout = os.Stdout
 		cmd.Stderr = os.Stderr
 		return p.WithRepository(ctx, cmd.Run)
-	case len(words) > 0 && words[0] == "serve":
+	case len(args) > 0 && args[0] == "serve":
 		return serve(ctx, p)
 	}
-	return p.Command(ctx, words, os.Stdout)
+	return p.Command(ctx, args, os.Stdout)
 }
 
+// serve is the main process of a backup agent's container.
 func serve(ctx context.Context, p *backups.Process) error {
-	// restic takes a lock with its own host name for stale, if it doesn't see the process.
+	// restic considers a lock stale if the lock has restic's own host name and its process is not visible. The host name must therefore be unique
+	// among all agents that share a repository.
 	name := p.Settings.Origin() + "-" + p.Settings.Instance
 	if err := syscall.Sethostname([]byte(name[:min(len(name), 63)])); err != nil {
 		return err
 	}
+
 	if err := p.Start(ctx); err != nil {
 		return err
 	}
+
 	context.AfterFunc(ctx, func() {
-		_ = syscall.Kill(-1, syscall.SIGTERM) // for `backup now`
-		time.AfterFunc(stopLimit, func() { os.Exit(0) })
+		_ = syscall.Kill(-1, syscall.SIGTERM) // also stop the container's other processes, such as `backup now`
+		time.AfterFunc(shutdownTimeout, func() { os.Exit(0) })
 	})
 	return p.Serve(ctx)
 }

@@ -18,14 +18,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// environment has the secrets, so that they are in no process list.
+// This file runs restic as a child process of the backup agent.
+
+// environment returns restic's environment variables. Secrets are passed this way because arguments would show up in process lists.
 func (c container) environment() []string {
 	repository := c.Settings.Repository
 	if c.Settings.Folder() != "" {
 		repository = backup.LocalFolder
 	}
+
 	all := append(os.Environ(), "RESTIC_REPOSITORY="+repository, "XDG_CACHE_HOME=/var/cache")
-	if c.Settings.TimeZone != "" { // it decides where a day of keep ends
+	if c.Settings.TimeZone != "" { // the time zone decides where a day ends for the retention policy
 		all = append(all, "TZ="+c.Settings.TimeZone)
 	}
 	for name, value := range c.Variables {
@@ -34,18 +37,21 @@ func (c container) environment() []string {
 	return all
 }
 
+// command prepares a restic process that is killed if the agent dies.
 func (c container) command(ctx context.Context, arguments []string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "restic", arguments...)
 	cmd.Env = c.environment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 5*time.Second // it removes its lock
+	// On cancellation, interrupt restic before killing it, so that it can remove its repository lock.
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 5*time.Second
 	return cmd
 }
 
-// Restic implements backups.Machine.
+// Restic runs restic once and returns its standard output. It passes each line of standard error to call.Hear, and stops restic if it stalls.
 func (c container) Restic(ctx context.Context, call backups.Call) ([]byte, error) {
-	ctx, giveUp := context.WithCancelCause(ctx)
-	defer giveUp(nil)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
 	var output bytes.Buffer
 	messages, stderr := io.Pipe()
 	cmd := c.command(ctx, call.Arguments)
@@ -53,19 +59,23 @@ func (c container) Restic(ctx context.Context, call backups.Call) ([]byte, error
 	if call.Output != nil {
 		cmd.Stdout = call.Output
 	}
+
+	// If the caller has asked for progress, print a progress line every ten seconds. That is too little output to exceed stallBytesPerSecond.
 	if call.Arguments[0] == "restore" && os.Getenv(backup.ProgressVariable) != "" {
-		cmd.Env = append(cmd.Env, "RESTIC_PROGRESS_FPS=0.1") // it overrides --quiet, and stays below idleRate
+		cmd.Env = append(cmd.Env, "RESTIC_PROGRESS_FPS=0.1") // overrides --quiet
 		cmd.Stdout = os.Stdout
 	}
 	if call.Arguments[0] == "backup" && os.Getenv(backup.ProgressVariable) != "" {
 		cmd.Env = append(cmd.Env, "RESTIC_PROGRESS_FPS=0.1")
 		cmd.Stdout = io.MultiWriter(&output, os.Stdout)
 	}
+
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	go func() { giveUp(awaitStall(ctx, cmd.Process.Pid, call.Stall)) }()
+	go func() { cancel(awaitStall(ctx, cmd.Process.Pid, call.Stall)) }()
 	go func() { stderr.CloseWithError(cmd.Wait()) }()
+
 	lines := bufio.NewScanner(messages)
 	for lines.Buffer(nil, 1<<30); lines.Scan(); {
 		if ctx.Err() == nil {
@@ -78,21 +88,23 @@ func (c container) Restic(ctx context.Context, call backups.Call) ([]byte, error
 	return output.Bytes(), lines.Err()
 }
 
-// idleRate is more than restic needs to refresh its lock, in bytes per second.
-const idleRate = 100
+// stallBytesPerSecond is the I/O rate below which restic counts as stalled. It is above zero because even a stalled restic refreshes its lock.
+const stallBytesPerSecond = 100
 
-// awaitStall returns backups.ErrStalled when a process has read and written next to nothing for a time.
-func awaitStall(ctx context.Context, pid int, limit time.Duration) error {
+// awaitStall watches the I/O counters of a process, and returns backups.ErrStalled once the process has read and written almost nothing during one
+// interval. It returns the context's error if ctx ends first.
+func awaitStall(ctx context.Context, pid int, interval time.Duration) error {
 	var before uint64
 	for {
-		if err := (retry.SystemClock{}).Sleep(ctx, limit); err != nil {
+		if err := (retry.SystemClock{}).Sleep(ctx, interval); err != nil {
 			return err
 		}
+
 		var read, written uint64
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // a kernel may lack it
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // some kernels don't provide this file
 		_, err := fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
-		if err == nil && read+written-before < idleRate*uint64(limit.Seconds()) {
-			return fmt.Errorf("%w for %s. Check the repository's server and its disk", backups.ErrStalled, limit)
+		if err == nil && read+written-before < stallBytesPerSecond*uint64(interval.Seconds()) {
+			return fmt.Errorf("%w for %s. Check the repository's server and its disk", backups.ErrStalled, interval)
 		}
 		before = read + written
 	}

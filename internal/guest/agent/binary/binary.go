@@ -1,4 +1,4 @@
-// Package binary carries the builds of the agent, which tools/launcher makes before the provider is compiled.
+// Package binary embeds the compiled agent, one build for each architecture. tools/launcher creates the builds before the provider is compiled.
 package binary
 
 import (
@@ -12,5 +12,5 @@ var built embed.FS
 
 var builds = launcher.Packed{Files: built, Name: "agent", What: "backup agent"}
 
-// For returns the agent for an architecture of Incus.
+// For returns the agent's build for an architecture, given by its Incus name.
 func For(architecture string) (launcher.Program, error) { return builds.For(architecture) }
