@@ -54,10 +54,10 @@ var tables = []table{
 	// What Docker's socket tells about a service.
 	{path: "internal/stack/compose/listing_test.go", rules: []string{"listing.go readListing withoutSecrets"}},
 	{path: "internal/app/listing/closed_test.go", rules: []string{"closed.go routingLabels changesRoutes Closes"}},
-	{path: "internal/guest/agent/dockerapi/picture_test.go", rules: []string{"picture.go rank choose keep", "container.go isWorkload isHidden"}},
+	{path: "internal/guest/agent/dockerapi/list_test.go", rules: []string{"list.go rank chooseInstances carryOver", "container.go isWorkload isHidden"}},
 
 	// Which folders `homelabops init` takes along.
-	{path: "internal/cli/movein/fate_test.go", rules: []string{"fate.go"}},
+	{path: "internal/cli/movein/decision_test.go", rules: []string{"decision.go"}},
 
 	// Whether a database has found its data.
 	{
@@ -152,7 +152,7 @@ var tables = []table{
 		path:  "internal/guest/agent/folders_test.go",
 		rules: []string{"folders.go Merge"},
 		excuses: map[string]string{
-			`Merge: missing == nil is true`: deletedMeanwhile,
+			`Merge: statErr == nil is true`: deletedMeanwhile,
 		},
 	},
 	{path: "internal/rollout/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
@@ -166,7 +166,7 @@ var tables = []table{
 	{path: "internal/rollout/follow/age_test.go", rules: []string{"age.go", "pending.go addPending ageStart Advance", "rules.go Decide"}},
 
 	// Which answers of Incus an apply may use again.
-	{path: "internal/incus/memory_test.go", rules: []string{"memory.go outdates isFleeting"}},
+	{path: "internal/incus/memory_test.go", rules: []string{"memory.go outdates isRuntimeState"}},
 
 	{path: "internal/cli/nightly/log_test.go", rules: []string{"log.go openLog"}},
 
@@ -190,7 +190,9 @@ var tables = []table{
 	{path: "internal/stack/request_remount_test.go", rules: []string{"request_remount.go remounts remountAt formerVolume isDropped stillMounts"}},
 	{
 		path:  "internal/stack/check_mounts_test.go",
-		rules: []string{"check_mounts.go", "check_mounts_text.go recordVerdict refusalOf", "read_files.go findData alreadyCopied", "read_facts.go isUnfinished"},
+		rules: []string{
+			"check_mounts.go", "check_mounts_text.go recordVerdict refusalOf", "read_files.go findData alreadyCopied", "read_facts.go isUnfinished",
+		},
 		excuses: map[string]string{
 			`importOf: !m.to.inStackVolume() is false`:  "only a volume of the stack has an import",
 			`alreadyCopied: found[file] != nil is true`: deletedMeanwhile,
@@ -226,7 +228,7 @@ var tables = []table{
 
 	// A new name.
 	{path: "internal/rollout/rename_test.go", rules: []string{"rename.go classify obstacle"}},
-	{path: "internal/provider/workload/rename_test.go", rules: []string{"rename.go whyNotRenamed judge", "replacement.go checkRenamedClass"}},
+	{path: "internal/provider/workload/rename_test.go", rules: []string{"rename.go whyNotRenamed decide", "replacement.go checkRenamedClass"}},
 
 	// Other nodes.
 	{path: "internal/stack/placement/drain_test.go", rules: []string{"group.go canLeave"}},
@@ -262,7 +264,7 @@ var tables = []table{
 		path:  "internal/guest/agent/backups/retention_test.go",
 		rules: []string{"retention.go"},
 		excuses: map[string]string{
-			`surplus: lost is true`: "without a loss, it keeps a time that no backup has",
+			`expiredIDs: lost is true`: "without a loss, it keeps a time that no backup has",
 		},
 	},
 	{path: "internal/guest/agent/backups/loss_test.go", rules: []string{"loss.go"}},
@@ -272,8 +274,8 @@ var tables = []table{
 	// Who may reach whom.
 	{path: "internal/server/volume/name_test.go", rules: []string{"name.go NamesOf"}},
 	{path: "internal/server/network/allocate_test.go", rules: []string{"allocate.go keepsVacantSlot claimsSlot"}},
-	{path: "internal/guest/launcher/nat/nat_test.go", rules: []string{"nat.go leadsTo Classify isAstray covers"}},
-	{path: "internal/guest/launcher/nat/wait_test.go", rules: []string{"wait.go", "instance.go", "closed.go destinationOf"}},
+	{path: "internal/guest/launcher/nat/nat_test.go", rules: []string{"nat.go forwardsTo Classify isOutdated matches"}},
+	{path: "internal/guest/launcher/nat/wait_test.go", rules: []string{"wait.go", "instance.go", "closed.go destinationMatch"}},
 	{path: "internal/server/network/surplus_test.go", rules: []string{"surplus.go"}},
 	{path: "internal/stack/deploy/stack_test.go", rules: []string{"stack.go layoutAfter"}},
 	{
