@@ -2,8 +2,10 @@ package renderer
 
 import "github.com/homelabops/terraform-provider-homelabops/internal/app"
 
-// AppSpec is the user's configuration of an App. It has no secret: in a stack, a SecretPlaceholder stands for each. Copies share their maps and slices, so
-// build a new spec instead of changing one. Package sandbox must decide about each new field.
+// AppSpec is the user's configuration of an App. It contains no secrets: in a stack's service, each secret is replaced by a SecretPlaceholder.
+//
+// Copies of an AppSpec share their maps and slices, so build a new spec instead of modifying an existing one. When you add a field, decide in package
+// sandbox whether a sandbox copy of the App inherits it.
 type AppSpec struct {
 	Name        string
 	Type        string
@@ -24,30 +26,34 @@ type AppSpec struct {
 	Network     string                       // network of eth0; if empty, the profiles decide
 	StoragePool string                       // pool of the root disk; if empty, the profiles decide
 	Container   Container                    // the user's settings for a container image
-	Tmpfs       []Tmpfs                      // folders in memory
+	Tmpfs       []Tmpfs                      // in-memory mounts
 	Lifecycle   Lifecycle                    // the user's settings for restarts and stops
 	Health      *Health                      // the user's health check; nil for the type's default
-	Floating    *Floating                    // VRRP address; nil for none
-	Ports       []app.Published              // ports of the server that route to the App
-	Upstreams   map[string]Upstream          // same keys as in the resource's upstreams argument
-	// Restore has the argument restore of each upstream that sets it, by the name of that App.
+	Floating    *Floating                    // floating IP address (VRRP); nil for none
+	Ports       []app.Published              // ports of the server that are forwarded to the App
+	Upstreams   map[string]Upstream          // the Apps that this App connects to, keyed as in the argument upstreams
+	// Restore holds the value of the argument restore for each upstream that sets it, keyed by the upstream App's name; see App.Owned.
 	Restore map[string]bool
-	// Backup says how the App is backed up.
+	// Backup holds the App's backup settings.
 	Backup app.Backup
-	// Owner is the stack of which the App is a service; empty for none.
+	// Owner is the name of the stack if the App is one of its services, and otherwise empty.
 	Owner string
-	// HostPaths names the Devices that are fitted to what the server has at their source. It is not hashed.
+	// HostPaths lists the Devices that mount a path of the server, keyed by device name. A rollout inspects each path, and adapts the device so that the
+	// container sees the same files as under Docker. HostPaths is not hashed, so changing it replaces no instance.
 	HostPaths map[string]HostPath
 
 	SecretsVersion string // changes whenever the secrets change; empty for none
 	SecretsUID     int    // user ID that owns the files in SecretsPath
 
-	IgnoresImageCheck bool // without Health, an instance is healthy if it keeps running, whatever its image says
+	// IgnoresImageCheck disables the image's own health check. Without Health, an instance is then healthy as long as it keeps running.
+	IgnoresImageCheck bool
 
-	HealthGuessed bool // Health checks a port on which the software may never listen
+	// HealthGuessed is set if the port that Health checks is a guess, so the software may never listen on it.
+	HealthGuessed bool
 
-	HealthTimeoutSet bool // the user has set health.timeout, which then also applies to the check of the image
+	// HealthTimeoutSet is true if the user has set health.timeout, which then also applies to the image's own health check.
+	HealthTimeoutSet bool
 }
 
-// IsService reports whether the App is a service of a stack. It is then on the stack's network, and runs as in Docker.
+// IsService reports whether the App is a service of a stack. Such an App is on the stack's network, and runs as it would in Docker.
 func (a AppSpec) IsService() bool { return a.Owner != "" }

@@ -7,7 +7,8 @@ import (
 
 type checkTimeoutKey struct{}
 
-// WithCheckTimeout returns the context for one health check. A Prober uses the timeout instead of its default, which may be shorter.
+// WithCheckTimeout returns a context for one health check that expires after timeout. It also stores the timeout in the context, so that a Prober uses this
+// value instead of its own default, which may be shorter.
 func WithCheckTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithValue(ctx, checkTimeoutKey{}, timeout), timeout)
 }

@@ -12,13 +12,14 @@ import (
 // RestartKey is the Incus key that restarts an instance after its main process has exited.
 const RestartKey = "boot.autorestart"
 
-// Lifecycle says how an App's instances are restarted and stopped. The zero value leaves both to the provider's defaults.
+// Lifecycle specifies how an App's instances are restarted and stopped. The zero value selects the provider's defaults.
 type Lifecycle struct {
 	Restart     *bool         // whether Incus restarts an instance after a crash
-	StopTimeout time.Duration // time for a clean stop, in whole seconds
+	StopTimeout time.Duration // how long a graceful stop may take, in whole seconds
 }
 
-// Config returns the settings as instance configuration. The stop timeout is a tag, because restricted projects forbid Incus's key for it.
+// Config returns the settings as instance configuration. The stop timeout is stored in one of the provider's own user.* keys, because restricted projects
+// forbid Incus's key for it.
 func (l Lifecycle) Config() map[string]string {
 	config := map[string]string{}
 	if l.Restart != nil {
@@ -30,9 +31,10 @@ func (l Lifecycle) Config() map[string]string {
 	return config
 }
 
-// IsBootKey reports whether an Incus key controls how the server starts or stops an instance. Such keys change without a new instance.
+// IsBootKey reports whether an Incus key controls how the server starts or stops an instance. Such keys are updated in place.
 func IsBootKey(key string) bool { return strings.HasPrefix(key, "boot.") }
 
+// checkLifecycle rejects an App that configures restarts twice: in Lifecycle, and with RestartKey in the argument config.
 func checkLifecycle(a App) []Problem {
 	if _, given := a.Config[RestartKey]; !given || a.Lifecycle.Restart == nil {
 		return nil

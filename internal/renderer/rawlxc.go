@@ -6,34 +6,43 @@ import (
 	"strings"
 )
 
-// configMarker precedes the lines of raw.lxc that come from the `config` argument. The provider has added the lines before it.
+// This file builds the value of raw.lxc, the Incus key that passes lines of configuration directly to LXC. The provider, the profiles and the user's
+// argument `config` all contribute lines to that one value.
+
+// configMarker separates the lines that the provider has added to raw.lxc from the lines of the argument `config`, which follow it.
 const configMarker = "\n# From the argument config:\n"
 
-// ReadOnlyRoot is the line of raw.lxc for read_only, as hashes have it. It takes effect after LXC has created the mount points, as in Docker.
-// With Incus's `readonly`, it could create none.
+// ReadOnlyRoot is the raw.lxc line for Compose's read_only, in the form that is hashed. New instances get readOnlyHook in its place.
+//
+// The hook makes the root file system read-only after LXC has created the mount points, as in Docker. With Incus's own `readonly` setting, LXC couldn't
+// create them.
 const ReadOnlyRoot = `lxc.hook.mount = /bin/sh -c 'mount -n -o remount,bind,ro "$LXC_ROOTFS_MOUNT"'`
 
-// ServerPath is a PATH for any server. The last folder is for NixOS.
+// ServerPath is a PATH for hooks that works on any server. The last folder is for NixOS.
 const ServerPath = "/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin"
 
-// readOnlyHook makes the root of a new instance read-only. LXC runs a hook on the server, but with the container's PATH.
+// readOnlyHook is ReadOnlyRoot with an explicit PATH. LXC runs a hook on the server, but with the container's PATH.
 const readOnlyHook = `lxc.hook.mount = /bin/sh -c 'PATH=` + ServerPath + `; ` +
 	`mount -n -o remount,bind,ro "$LXC_ROOTFS_MOUNT"'`
 
-// RawLXC returns the value of raw.lxc for a container image. In Incus, an instance's own value hides that of its profiles, so the result
-// contains the stop signal, the provider's other lines, the value of the profiles, and the value in `config`. If lines conflict, LXC uses
-// the last. A signal that the user has chosen overrides that of a profile, but a default signal doesn't.
-func RawLXC(signal string, chosen bool, more []string, fromProfiles, fromConfig string) string {
+// RawLXC returns the value of raw.lxc for an instance of a container image. In Incus, an instance's own value hides the value from its profiles, so the
+// result combines all sources, in this order: the stop signal, the provider's other lines, the profiles' lines, and the lines from `config`.
+//
+// If lines conflict, LXC uses the last one. A stop signal that the user has chosen is therefore repeated after the profiles' lines, so that it overrides
+// them. A default signal is not repeated.
+func RawLXC(signal string, signalChosen bool, providerLines []string, fromProfiles, fromConfig string) string {
 	halt := SignalConfig(signal)
-	lines, own := append([]string{halt}, more...), strings.Split(fromConfig, "\n")
+	lines, configLines := append([]string{halt}, providerLines...), strings.Split(fromConfig, "\n")
 	for line := range strings.SplitSeq(fromProfiles, "\n") {
-		if line != "" && !slices.Contains(own, line) { // a repeated mount or ID mapping would apply twice
+		if line != "" && !slices.Contains(configLines, line) { // a repeated mount or ID mapping would apply twice
 			lines = append(lines, line)
 		}
 	}
-	if chosen && strings.Contains(fromProfiles, "lxc.signal.halt") {
+
+	if signalChosen && strings.Contains(fromProfiles, "lxc.signal.halt") {
 		lines = append(lines, halt)
 	}
+
 	if fromConfig == "" {
 		return strings.Join(lines, "\n")
 	}
@@ -42,7 +51,8 @@ func RawLXC(signal string, chosen bool, more []string, fromProfiles, fromConfig 
 
 var emptyVariable = regexp.MustCompile(`(?m)^lxc\.environment = "([^=\n]+)="$`)
 
-// emptyVariables returns the variables that releases without the launcher have set to an empty value; nil for none.
+// emptyVariables returns the environment variables that a raw.lxc value sets to "", or nil if there are none. Only provider releases without the launcher
+// wrote such lines.
 func emptyVariables(raw string) map[string]string {
 	var all map[string]string
 	for _, match := range emptyVariable.FindAllStringSubmatch(raw, -1) {
@@ -54,14 +64,16 @@ func emptyVariables(raw string) map[string]string {
 	return all
 }
 
-// WithConfiguredLXC returns an instance's value of raw.lxc with the lines from `config` replaced. It keeps the lines that RawLXC has added.
+// WithConfiguredLXC returns an existing instance's raw.lxc value with the lines from `config` replaced by fromConfig. It keeps the lines that RawLXC has
+// added.
 func WithConfiguredLXC(value, fromConfig string) string {
 	if added, _, found := strings.Cut(value, configMarker); found {
-		if !strings.Contains(value, ReadOnlyRoot) { // an instance of an earlier release has started with that line
+		if !strings.Contains(value, ReadOnlyRoot) { // an instance from an earlier release keeps the line that it was started with
 			fromConfig = strings.ReplaceAll(fromConfig, ReadOnlyRoot, readOnlyHook)
 		}
 		return added + configMarker + fromConfig
 	}
+	// Without the marker, the value is either entirely the provider's, and then begins with the stop signal, or entirely the user's.
 	if fromConfig == "" && strings.HasPrefix(value, SignalConfig("")) {
 		return value
 	}

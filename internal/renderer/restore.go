@@ -5,10 +5,14 @@ import (
 	"slices"
 )
 
-// Owned returns the names of the upstream Apps whose data is part of the App's restore points, sorted.
+// A restore point holds the images and the data of one or several Apps at one moment. Several Apps share restore points if they are services of one stack,
+// or if an App sets `restore` on an upstream, such as its database.
+
+// Owned returns the sorted names of the upstream Apps whose data is included in this App's restore points.
 func (a App) Owned() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.Restore)), func(name string) bool { return !a.Restore[name] })
 }
 
-// SharesRestorePoints reports whether the App's restore points also have the data of other Apps. All of them must stop to take one.
+// SharesRestorePoints reports whether the App's restore points also include the data of other Apps. All of these Apps must stop while a restore point is
+// taken.
 func (a App) SharesRestorePoints() bool { return a.IsService() || len(a.Owned()) > 0 }

@@ -6,34 +6,36 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// Seeder is a Clustered type whose data can be restored from a snapshot of one member. A restore forms a new cluster: one replica gets the
-// volume from the backup, and the others copy the data from it.
+// Seeder is implemented by Clustered App types that can be backed up and restored from the snapshot of a single member. A restore forms a new cluster: one
+// replica gets the volume from the backup, and the other replicas copy the data from that replica.
 type Seeder interface {
-	// Source says how a backup of the App is taken.
+	// Source describes how to back up the App.
 	Source(a App) Source
-	// Found is called once when a cluster forms, after all instances have started and before the first Join. It starts the member that has the
-	// data, if that takes more than Join does. It must be idempotent. Cluster.Self is empty.
+	// Found founds the cluster: it starts the member that has the data, if Join alone can't do that. The engine calls it when a cluster is formed, after
+	// all instances have started and before the first Join. It must be idempotent. c.Self is empty.
 	Found(ctx context.Context, c Cluster) error
 }
 
-// Source describes the data of a cluster for its backups.
+// Source describes where a cluster's data is, and from which member a backup may take it.
 type Source struct {
-	// Path is the folder with a member's data. It must be on a volume. It is empty if the App can't start on the data of a member.
+	// Path is the folder with a member's data, and must be on a volume. It is empty if the App can't be started from one member's data.
 	Path string
-	// Logs is a folder below Path whose size says nothing about the amount of data, such as a write-ahead log. One element may be "*".
+	// Logs is a folder below Path whose size doesn't reflect the amount of data, such as a write-ahead log. One element of the path may be "*".
 	Logs string
-	// Command exits with 0 in a member that has all acknowledged writes. It runs as root, and must not disturb the cluster.
+	// Command tests whether a member can be backed up: it exits with status 0 if the member has all acknowledged writes. It runs as root, and must not
+	// disturb the cluster.
 	Command []string
-	// Archive names the setting with which the members write to an archive outside the App; empty for none. Two clusters must not share one.
+	// Archive is the name of the setting with which the members write to an archive outside the App, or "" if they don't. Two clusters must never write to
+	// the same archive.
 	Archive string
 }
 
-// Auditor is a type whose deployed instances may have a known weakness, such as a release of its software that can lose data, or a script
-// from an earlier provider.
+// Auditor is implemented by App types whose deployed instances may have a known weakness, such as a software version that can lose data, or a script from
+// an earlier provider release.
 type Auditor interface {
 	// Audit returns a warning if a running instance has such a weakness. It returns none if it can't tell.
 	Audit(ctx context.Context, machine Machine, instance string) app.Warnings
 }
 
-// ReplaceAdvice tells the user how to get new instances without another change.
+// ReplaceAdvice is a sentence for an Auditor's warnings. It tells the user how to get new instances without making any other change.
 const ReplaceAdvice = "The next update that replaces the instances fixes this. To replace them now, add any variable to environment"

@@ -2,15 +2,17 @@ package renderer
 
 import "fmt"
 
-// checkStableName refuses stable_name if an update needs the old and the new instance at the same time.
+// checkStableName rejects stable_name for an App with rolling updates. With stable_name, a new instance takes over the old instance's name, which is
+// impossible if both must run at the same time.
 func checkStableName(r Renderer, a App) []Problem {
 	class := r.Type().Class
 	if c, ok := r.(Classer); ok {
-		if a.Replicas == 0 { // not known yet
+		if a.Replicas == 0 { // Terraform doesn't know the value yet, and the class may depend on it
 			return nil
 		}
 		class = c.Class(a)
 	}
+
 	if !a.StableName || !class.Rolls() {
 		return nil
 	}

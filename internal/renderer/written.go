@@ -9,23 +9,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// WrittenPaths has the paths of mounts as the user wrote them, by the paths in the App. It is in no hash, and only a new instance needs it.
+// The Spec of a stack's service uses canonical mount paths, in which /var/run is replaced with /run, because these paths are hashed. However, /var/run is
+// not a symbolic link to /run in every image. This file keeps the paths as the user wrote them, so that a new instance can resolve them against the actual
+// links in its image.
+
+// WrittenPaths maps canonical mount paths to the paths as the user wrote them. It is not hashed, and is needed only to create an instance.
 type WrittenPaths map[string]string
 
-// Of returns how the user wrote a path.
+// Of returns a canonical path as the user wrote it.
 func (w WrittenPaths) Of(at string) string { return cmp.Or(w[at], at) }
 
-// OfDevice returns how the user wrote the path of one of the devices. A part of a folder follows that folder.
+// OfDevice returns the path of the named device as the user wrote it. The provider may have added the device to mount a part of a configured folder (see
+// app.KeyPartOf). The result is then based on the written path of that folder.
 func (w WrittenPaths) OfDevice(devices map[string]map[string]string, name string) string {
 	at := devices[name]["path"]
-	whole := app.AsWritten(devices[devices[name][app.KeyPartOf]])["path"]
-	if whole == "" {
+	parentPath := app.AsWritten(devices[devices[name][app.KeyPartOf]])["path"]
+	if parentPath == "" {
 		return w.Of(at)
 	}
-	return w.Of(whole) + strings.TrimPrefix(at, whole)
+	return w.Of(parentPath) + strings.TrimPrefix(at, parentPath)
 }
 
-// Apply returns a spec whose files and launcher have the written paths. Unlike disks, they follow links by themselves.
+// Apply returns a copy of spec in which the files and the launcher's options use the written paths. Unlike disk devices, these follow the image's symbolic
+// links by themselves.
 func (w WrittenPaths) Apply(spec Spec) Spec {
 	if len(w) == 0 {
 		return spec
@@ -41,12 +47,12 @@ func (w WrittenPaths) Apply(spec Spec) Spec {
 	}
 
 	options := &spec.Container.Options
-	options.Staged = w.all(options.Staged)
-	options.Locked = w.all(options.Locked)
+	options.Staged = w.ofEach(options.Staged)
+	options.Locked = w.ofEach(options.Locked)
 	return spec
 }
 
-func (w WrittenPaths) all(paths []string) (written []string) {
+func (w WrittenPaths) ofEach(paths []string) (written []string) {
 	for _, at := range paths {
 		written = append(written, w.Of(at))
 	}

@@ -6,7 +6,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Format0 changes the results of Files into the files of format 0. It leaves other files as they are.
+// Format0 modifies the files that Files generates so that they have the content that they had in format 0, the first version of the provider's stored data.
+// This reproduces the hashes of instances from that time; see renderer.Format0Renderer. Other files are left unchanged.
 func Format0(files []renderer.File) {
 	for n, f := range files {
 		switch f.Path {

@@ -10,30 +10,35 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// A proxy that runs may still be unable to serve, for example if its node has lost the network between the nodes. So each replica lowers its
-// priority by a penalty, which grows with the share of backends that it doesn't reach. The address goes to the replica that reaches the most.
-// A backend that is down for all replicas costs all of them the same, so the address stays, even if no backend is left.
+// This file moves the floating address to the proxy replica that reaches the most backends.
+//
+// A running proxy may still be unable to serve, for example if its node is cut off from the other nodes. So each replica lowers its VRRP priority by a
+// penalty that grows with the fraction of backends it can't reach. A backend that is down for all replicas costs them all the same, so the address stays
+// where it is, even if every backend is down.
 
 const (
-	// MaxPenalty keeps a promoted instance above a candidate, even if it reaches no backend.
+	// MaxPenalty is the largest penalty. It is small enough that a serving instance that reaches no backend still outranks a candidate, a new instance that
+	// has not been promoted yet.
 	MaxPenalty = activePriority - candidatePriority - 1
 	// PenaltyPath is the file with the current penalty, from 0 to MaxPenalty.
 	PenaltyPath = "/run/homelab-ops-vrrp-penalty"
 
 	measurePath     = "/etc/keepalived/measure"
 	measureInterval = 3 * time.Second
-	// preemptDelay gives all replicas the time to notice a change of the backends, before one of them takes the address.
+	// preemptDelay gives all replicas time to notice a change in the backends before one of them takes over the address.
 	preemptDelay = measureInterval + time.Second
 )
 
-// Measure returns the file for a script that writes the penalty to PenaltyPath. If the script fails twice in a row, the instance gets MaxPenalty.
+// Measure returns the file that installs an App type's script, which must write the penalty to PenaltyPath. keepalived runs the script regularly, and
+// applies MaxPenalty if it fails twice in a row.
 func Measure(script string) renderer.File {
 	return renderer.File{Path: measurePath, Mode: 0o755, Content: script}
 }
 
-// The parts of the configuration that track the penalty, and the lines before which they stand.
+// The parts of keepalived's configuration that track the penalty. withPenalty inserts penaltyDefinitions before instanceLine, and replaces trackLine with
+// penaltyTracking.
 var (
-	definitions = fmt.Sprintf(`vrrp_script measure {
+	penaltyDefinitions = fmt.Sprintf(`vrrp_script measure {
     script "%s"
     interval %.0f
     fall 2
@@ -48,7 +53,7 @@ track_file penalty {
 
 `, measurePath, measureInterval.Seconds(), MaxPenalty, PenaltyPath)
 
-	tracking = fmt.Sprintf(`    preempt_delay %.0f
+	penaltyTracking = fmt.Sprintf(`    preempt_delay %.0f
     track_file {
         penalty
     }
@@ -62,16 +67,18 @@ const (
 	trackLine    = "    track_script {\n"
 )
 
-// withPenalty extends the configuration that deployed instances have, and that the hashes still go by.
+// withPenalty adds penalty tracking to a configuration. The hashes use the configuration without it, which is what instances from earlier releases have, so
+// those instances are not replaced.
 func withPenalty(config string) string {
-	return strings.NewReplacer(instanceLine, definitions+instanceLine, trackLine, tracking).Replace(config)
+	return strings.NewReplacer(instanceLine, penaltyDefinitions+instanceLine, trackLine, penaltyTracking).Replace(config)
 }
 
+// withoutPenalty is the inverse of withPenalty.
 func withoutPenalty(config string) string {
-	return strings.NewReplacer(definitions, "", tracking, trackLine).Replace(config)
+	return strings.NewReplacer(penaltyDefinitions, "", penaltyTracking, trackLine).Replace(config)
 }
 
-// Audit warns if an instance has a configuration without the penalty.
+// Audit warns if an instance runs keepalived with a configuration from an earlier release, which lacks the penalty.
 func Audit(ctx context.Context, machine renderer.Machine, instance string) app.Warnings {
 	text, _, _ := machine.ReadFile(ctx, instance, configPath)
 	if !strings.Contains(text, servesPath) || strings.Contains(text, measurePath) {

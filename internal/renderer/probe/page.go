@@ -10,8 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// PageDial returns the way to the pages of an instance: through the server, or else directly. It runs no command, because the old and the new
-// image may have different tools.
+// PageDial returns the function with which the page check (see package page) connects to an instance's HTTP ports. It uses the server's port forward, or a
+// direct connection if forwarding is unsupported or forbidden. Unlike other probes, it never runs a command in the instance: the check compares an old and
+// a new image, which may have different tools.
 func (p *Prober) PageDial(t renderer.Target) page.Dial {
 	return func(ctx context.Context, port int) (net.Conn, error) {
 		if len(t.Addresses) == 0 {

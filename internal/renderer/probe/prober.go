@@ -72,7 +72,7 @@ func (p *Prober) checkLoopback(ctx context.Context, t renderer.Target, q request
 func (p *Prober) TCP(ctx context.Context, t renderer.Target, probe renderer.TCPProbe) error {
 	return p.check(ctx, t, probe.Port, "TCP "+hostPort(t, probe.Port), checks{
 		connected: func(context.Context, net.Conn) error { return nil },
-		inside:    func(ctx context.Context) error { return listens(ctx, p.Server, t, probe.Port) },
+		inside:    func(ctx context.Context) error { return checkPortOpen(ctx, p.Server, t, probe.Port) },
 	})
 }
 

@@ -79,7 +79,7 @@ func FuzzListening(f *testing.F) {
 	f.Add(tcpTable, 8086)
 	f.Add("0: 00000000:0050 x 0A\n1: 0100007:0050 x 0A\n2: :0050 x 0A\n3: 0050 x 0A\n", 80)
 	f.Fuzz(func(t *testing.T, tables string, port int) {
-		err := listening(tables, port)
+		err := checkNotLoopbackOnly(tables, port)
 		isWrong := port < 0 || port > 65535 || !strings.Contains(tables, string(sockets.Listening))
 		if (err == nil && isWrong) || (err != nil && !errors.Is(err, errRefused)) {
 			t.Errorf("port %d in %q: %v", port, tables, err)

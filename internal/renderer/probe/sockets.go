@@ -14,31 +14,36 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// listens returns an error unless the port is open for the IP version of one of the target's addresses.
-func listens(ctx context.Context, server Server, t renderer.Target, port int) error {
+// This file checks a TCP port by reading the instance's socket tables in /proc, instead of connecting to the port from outside.
+
+// checkPortOpen returns an error unless the port is open on a non-loopback address, for the IP version of one of the target's addresses.
+func checkPortOpen(ctx context.Context, server Server, t renderer.Target, port int) error {
 	tables, err := server.ReadInstanceFiles(ctx, t.Instance, "/proc/1/net/tcp", "/proc/1/net/tcp6")
 	if err != nil {
 		return &routeError{err}
 	}
-	if err := listening(string(tables), port); err != nil {
+	if err := checkNotLoopbackOnly(string(tables), port); err != nil {
 		return err
 	}
-	open := listeners(string(tables), port)
+
+	open := listenAddresses(string(tables), port)
 	for _, address := range t.Addresses {
 		ip, err := netip.ParseAddr(address)
-		if err != nil || slices.ContainsFunc(open, func(s netip.Addr) bool { return !s.IsLoopback() && s.Is4() == ip.Is4() }) {
+		servesVersion := func(s netip.Addr) bool { return !s.IsLoopback() && s.Is4() == ip.Is4() }
+		if err != nil || slices.ContainsFunc(open, servesVersion) {
 			return nil
 		}
 	}
-	// The table doesn't show whether a socket on "::" also accepts IPv4.
-	if slices.Contains(open, netip.IPv6Unspecified()) && !refuses(ctx, server, t.Instance, t.Addresses[0], port) {
+
+	// The tables don't show whether a socket on "::" also accepts IPv4, so try to connect.
+	if slices.Contains(open, netip.IPv6Unspecified()) && !isRefusedInside(ctx, server, t.Instance, t.Addresses[0], port) {
 		return nil
 	}
 	return fmt.Errorf("the port is only open for the other IP version (configure the software to listen on all addresses): %w", errRefused)
 }
 
-// refuses reports whether a connection from inside the instance is refused. It returns false if the image has no tool to try it.
-func refuses(ctx context.Context, server Server, instance, address string, port int) bool {
+// isRefusedInside reports whether a connection from inside the instance is refused. It returns false if the image has no tool to try it with.
+func isRefusedInside(ctx context.Context, server Server, instance, address string, port int) bool {
 	for _, tool := range [][]string{{"bash", "-c", `LC_ALL=C; exec 3<>"/dev/tcp/$1/$2"`, "bash"}, {"nc", "-w", "1"}, {"busybox", "nc", "-w", "1"}} {
 		result, err := run(ctx, server, instance, append(tool, address, strconv.Itoa(port))...)
 		if !errors.Is(err, incus.ErrCommandNotFound) {
@@ -51,9 +56,9 @@ func refuses(ctx context.Context, server Server, instance, address string, port 
 // errLoopbackOnly means that only processes in the instance can connect to the port.
 var errLoopbackOnly = fmt.Errorf("the port is only open on the loopback address (configure the software to listen on all addresses): %w", errRefused)
 
-// listening returns an error unless the port is open on an address other than loopback.
-func listening(tables string, port int) error {
-	switch open := listeners(tables, port); {
+// checkNotLoopbackOnly returns an error unless the port is open on an address other than loopback.
+func checkNotLoopbackOnly(tables string, port int) error {
+	switch open := listenAddresses(tables, port); {
 	case len(open) == 0:
 		return fmt.Errorf("nothing listens: %w", errRefused)
 	case !slices.ContainsFunc(open, func(s netip.Addr) bool { return !s.IsLoopback() }):
@@ -62,8 +67,8 @@ func listening(tables string, port int) error {
 	return nil
 }
 
-// listeners returns the addresses at which a port is open. tables is the content of /proc/net/tcp and tcp6.
-func listeners(tables string, port int) (all []netip.Addr) {
+// listenAddresses returns the addresses on which a port is open. tables is the content of /proc/net/tcp and tcp6.
+func listenAddresses(tables string, port int) (all []netip.Addr) {
 	for _, s := range sockets.Parse([]byte(tables)) {
 		if s.State == sockets.Listening && int(s.Local.Port()) == port {
 			all = append(all, s.Local.Addr())

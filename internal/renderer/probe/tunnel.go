@@ -91,7 +91,7 @@ func checkListening(table, address string, port int) error {
 	if !strings.Contains(table, "local_address") {
 		return nil
 	}
-	err := listening(table, port)
+	err := checkNotLoopbackOnly(table, port)
 	if own, parseErr := netip.ParseAddr(address); parseErr == nil && own.IsLoopback() && errors.Is(err, errLoopbackOnly) {
 		return nil
 	}

@@ -10,27 +10,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// A reload of Caddy 2.11 closes the HTTP/1.1 connections that have not sent their request yet, for all sites. So a site reads the address of each
-// replica from a file at each request, and only another number of replicas needs a reload.
+// This file lets the address of an upstream replica change without a reload of Caddy. A reload of Caddy 2.11 closes every HTTP/1.1 connection that has not
+// sent its request yet, on all sites. So each replica's address is in a file of its own, which Caddy reads at each request. A reload is needed only if the
+// number of replicas changes.
 
-// siteAddresses returns a file for each replica of a site's upstream, and one if it has none.
+// siteAddresses returns an address file for each replica of a site's upstream. An upstream without replicas still gets one file.
 func siteAddresses(a renderer.App, site renderer.Params) (files []renderer.File) {
-	for n, address := range strings.Fields(a.Repeat(placeholder(site), backend)) {
-		path := fmt.Sprintf("/etc/caddy/upstream-%s-%d%s", site.String("upstream"), site.Int("port"), suffix(n))
+	for n, address := range strings.Fields(a.Repeat(upstreamPlaceholder(site), backend)) {
+		path := fmt.Sprintf("/etc/caddy/upstream-%s-%d%s", site.String("upstream"), site.Int("port"), replicaSuffix(n))
 		files = append(files, renderer.File{Path: path, Content: address})
 	}
 	return files
 }
 
-// suffix ends the names for the nth replica.
-func suffix(n int) string {
+// replicaSuffix returns the suffix for the file name and the variable name of the nth replica. The first replica has none.
+func replicaSuffix(n int) string {
 	if n == 0 {
 		return ""
 	}
 	return fmt.Sprint("_", n)
 }
 
-// addressFiles returns the files of all sites.
+// addressFiles returns the address files of all sites, without duplicates.
 func addressFiles(a renderer.App) (files []renderer.File) {
 	sites := a.Params.Object("sites")
 	for name := range sites {
@@ -40,11 +41,12 @@ func addressFiles(a renderer.App) (files []renderer.File) {
 	return slices.Compact(files)
 }
 
-// writeAddress replaces a changed file by a rename, so that no request finds it empty.
+// writeAddress updates an address file in an instance if its content has changed. It renames a temporary file, so that no request finds the file empty.
 func writeAddress(ctx context.Context, machine renderer.Machine, instance string, f renderer.File) error {
 	if content, _, err := machine.ReadFile(ctx, instance, f.Path); err == nil && content == f.Content {
 		return nil
 	}
+
 	staged := renderer.File{Path: f.Path + ".new", Content: f.Content}
 	result, err := renderer.ExecRepeatable(ctx, func(ctx context.Context) (incus.ExecResult, error) {
 		if err := machine.PushFile(ctx, instance, staged); err != nil {

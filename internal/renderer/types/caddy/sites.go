@@ -10,6 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
+// This file generates the Caddyfile from the parameter `sites`, in which each site proxies a domain to an upstream App, and validates that parameter. The
+// addresses of the upstream's replicas are kept in separate files; see addresses.go.
+
 var siteParams = []renderer.Param{
 	{Name: "upstream", Kind: renderer.String, Required: true, Description: "Key in `upstreams`."},
 	{Name: "port", Kind: renderer.Port, Required: true, Description: "Port on which the upstream's instances serve HTTP. It doesn't have to be published."},
@@ -17,7 +20,8 @@ var siteParams = []renderer.Param{
 	{Name: "hold", Kind: renderer.Duration, Description: "How long a request [waits for the upstream](domains.md#hold-requests-during-an-update)."},
 }
 
-// proxyOptions keep WebSockets open through a reload, and leave no idle connection that would delay the drain of an old instance.
+// proxyOptions are the options of reverse_proxy. They keep WebSockets open during a reload, and leave no idle connections that would delay draining an old
+// instance of the upstream.
 const proxyOptions = ` {
 		stream_close_delay 24h
 		transport http {
@@ -26,8 +30,8 @@ const proxyOptions = ` {
 	}
 `
 
-// holdOptions make Caddy try to connect until a time is over. It would also repeat a GET that the upstream has received, unless a matcher for
-// such requests is given. This one matches none.
+// holdOptions make Caddy retry the connection for the duration of a site's `hold`. By default, Caddy would also repeat a GET request that the upstream has
+// already received. The lb_retry_match prevents that, because it matches no request.
 const holdOptions = ` {
 		lb_try_duration %s
 		lb_try_interval 100ms
@@ -35,8 +39,9 @@ const holdOptions = ` {
 			not path *
 		}`
 
-// unavailable answers if Caddy can't reach the upstream. The upstream's own responses are not errors for Caddy, whatever their status.
-const unavailable = `	handle_errors {
+// unavailablePage is served if Caddy can't reach the upstream. It doesn't replace the upstream's own responses, which Caddy never treats as errors,
+// whatever their status.
+const unavailablePage = `	handle_errors {
 		@unavailable expression {http.error.status_code} in [502, 503, 504]
 		handle @unavailable {
 			header Retry-After 10
@@ -47,8 +52,8 @@ const unavailable = `	handle_errors {
 	}
 `
 
-// caddyfile returns the configuration, with placeholders for addresses. The parameter config comes first: Caddy requires that of global
-// options, and the line numbers in its errors stay right.
+// caddyfile returns the Caddyfile, with placeholders for addresses. The parameter `config` comes first, because Caddy requires global options to be at the
+// top, and so that the line numbers in Caddy's errors match the user's text.
 func caddyfile(a renderer.App) string {
 	var parts []string
 	if a.Params.Has("config") {
@@ -61,22 +66,23 @@ func caddyfile(a renderer.App) string {
 	return strings.Join(parts, "\n")
 }
 
+// siteBlock returns the Caddyfile block for one site.
 func siteBlock(a renderer.App, name string, site renderer.Params) string {
 	block := "https://" + name + " {\n" // without the scheme, the name "import" would be a keyword
 	if more := strings.TrimSpace(site.String("config")); more != "" {
 		block += "\t" + more + "\n"
 	}
 
-	// The address from a file is also in a comment, because the rollout of an upstream only updates files that contain it.
-	var to []string
+	// Each address is repeated in a Caddyfile comment, because an upstream's rollout only updates files that contain the address.
+	var backends []string
 	hold := site.Duration("hold")
 	for n, f := range siteAddresses(a, site) {
-		if hold > 0 { // Caddy reads the file at each try. Without "tcp/", it would take the start of the path for a network.
+		if hold > 0 { // Caddy rereads the file at each attempt. Without "tcp/", it would parse the start of the path as a network type.
 			block += fmt.Sprintf("\t# %s\n", f.Content)
-			to = append(to, fmt.Sprintf("tcp/{file.%s}", f.Path))
+			backends = append(backends, fmt.Sprintf("tcp/{file.%s}", f.Path))
 		} else {
-			block += fmt.Sprintf("\tvars site_upstream%s {file.%s} # %s\n", suffix(n), f.Path, f.Content)
-			to = append(to, fmt.Sprintf("{vars.site_upstream%s}", suffix(n)))
+			block += fmt.Sprintf("\tvars site_upstream%s {file.%s} # %s\n", replicaSuffix(n), f.Path, f.Content)
+			backends = append(backends, fmt.Sprintf("{vars.site_upstream%s}", replicaSuffix(n)))
 		}
 	}
 
@@ -84,7 +90,7 @@ func siteBlock(a renderer.App, name string, site renderer.Params) string {
 	if hold > 0 {
 		options = fmt.Sprintf(holdOptions, hold) + strings.TrimPrefix(proxyOptions, " {")
 	}
-	return block + "\treverse_proxy " + strings.Join(to, " ") + options + unavailable + "}\n"
+	return block + "\treverse_proxy " + strings.Join(backends, " ") + options + unavailablePage + "}\n"
 }
 
 // Sites implements renderer.Proxy.
@@ -99,32 +105,36 @@ func (Renderer) Sites(a renderer.App, upstreamApp string) (all []renderer.Site) 
 	return all
 }
 
-func placeholder(site renderer.Params) string {
+// upstreamPlaceholder returns the placeholder that the provider expands to the address and port of a site's upstream.
+func upstreamPlaceholder(site renderer.Params) string {
 	return fmt.Sprintf("{upstreams.%s:%d}", site.String("upstream"), site.Int("port"))
 }
 
-// domain is strict, because quotes don't help: Caddy replaces {$VARIABLE} before it parses a Caddyfile.
-var domain = regexp.MustCompile(`^(\*\.)?` + label + `(\.` + label + `)*$`)
+// domainPattern matches a valid site name. It is strict because quoting can't make other text safe: Caddy expands {$VARIABLE} before it parses a Caddyfile.
+var domainPattern = regexp.MustCompile(`^(\*\.)?` + labelPattern + `(\.` + labelPattern + `)*$`)
 
 const (
-	label     = `[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?`
-	maxDomain = 253
+	labelPattern    = `[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?`
+	maxDomainLength = 253
 )
 
-// checkSites skips the fields that Terraform doesn't know yet.
+// checkSites validates the parameter `sites`. It skips values that Terraform doesn't know yet.
 func checkSites(a renderer.App) error {
 	sites := a.Params.Object("sites")
 	for _, name := range slices.Sorted(maps.Keys(sites)) {
-		site, at := sites.Object(name), fmt.Sprintf("params.sites[%q]", name)
-		if len(name) > maxDomain || !domain.MatchString(name) {
-			return renderer.Problem{Path: at, Summary: "Invalid parameter", Detail: fmt.Sprintf("%q is not a domain such as docs.example.net. "+
+		site, paramPath := sites.Object(name), fmt.Sprintf("params.sites[%q]", name)
+		if len(name) > maxDomainLength || !domainPattern.MatchString(name) {
+			return renderer.Problem{Path: paramPath, Summary: "Invalid parameter", Detail: fmt.Sprintf("%q is not a domain such as docs.example.net. "+
 				"Use lower-case ASCII letters, digits, dashes and dots. For a scheme, a port or a path, write a site block in params.config.", name)}
 		}
+
 		upstream := site.String("upstream")
-		if _, given := a.Upstreams[upstream]; !given && site.Has("upstream") && a.Known("upstreams") {
-			return renderer.Problem{Path: at, Summary: "Unknown upstream", Detail: fmt.Sprintf("The site %s uses the upstream %q, "+
+		_, isDeclared := a.Upstreams[upstream]
+		if !isDeclared && site.Has("upstream") && a.Known("upstreams") {
+			return renderer.Problem{Path: paramPath, Summary: "Unknown upstream", Detail: fmt.Sprintf("The site %s uses the upstream %q, "+
 				"but upstreams has only the keys %q. Add it there.", name, upstream, slices.Sorted(maps.Keys(a.Upstreams)))}
 		}
+
 		if err := a.CheckPlaceholders(site.String("config")); err != nil {
 			return fmt.Errorf("site %s: %w", name, err)
 		}

@@ -35,9 +35,9 @@ func TestSitesFollowTheConfiguration(t *testing.T) {
 	want := "{\n\tlocal_certs\n}\n\n" +
 		"https://docs.test {\n\tvars site_upstream {file./etc/caddy/upstream-docs-8000} # 192.0.2.1:8000\n" +
 		"\tvars site_upstream_1 {file./etc/caddy/upstream-docs-8000_1} # [2001:db8::2]:8000\n" +
-		"\treverse_proxy {vars.site_upstream} {vars.site_upstream_1}" + proxyOptions + unavailable + "}\n\n" +
+		"\treverse_proxy {vars.site_upstream} {vars.site_upstream_1}" + proxyOptions + unavailablePage + "}\n\n" +
 		"https://import {\n\tencode gzip\n\tvars site_upstream {file./etc/caddy/upstream-down-80} # 127.0.0.1:1\n" +
-		"\treverse_proxy {vars.site_upstream}" + proxyOptions + unavailable + "}\n"
+		"\treverse_proxy {vars.site_upstream}" + proxyOptions + unavailablePage + "}\n"
 	for _, from := range []renderer.App{a, stored.WithReplicas(a.Upstreams)} {
 		if got := renderertest.Desired(t, Renderer{}, from).InPlace.Files[0].Content; got != want {
 			t.Errorf("got:\n%s\nwant:\n%s", got, want)

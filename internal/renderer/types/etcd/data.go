@@ -15,35 +15,35 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// This file handles the data that an earlier cluster has left in a volume. The official image has no shell, so it uses only etcd's own tools and
-// the file API of Incus.
+// This file finds, restores and deletes the data that an earlier cluster has left in a member's volume; seed.go starts a new cluster on that data. The
+// official etcd image has no shell, so this file uses only etcd's own tools and the file API of Incus.
 
-// folder is a data folder of etcd in an instance in which etcd doesn't run.
-type folder struct {
+// dataFolder is an etcd data directory in an instance in which etcd is not running.
+type dataFolder struct {
 	machine renderer.Machine
 	peer    renderer.Peer
 	path    string
 }
 
-func (f folder) database() string { return path.Join(f.path, "member/snap/db") }
+func (f dataFolder) database() string { return path.Join(f.path, "member/snap/db") }
 
-// successor returns the folder into which the data is restored: "a.1" for "a", and "a.2" for "a.1". It counts only once the database of f is
-// deleted, so that an interrupted restore leaves f in force.
-func (f folder) successor() folder {
+// restoreTarget returns the folder into which the data of f is restored: "a.1" for "a", and "a.2" for "a.1". findData ignores that folder until the
+// database of f has been deleted, so f remains the valid copy if a restore is interrupted.
+func (f dataFolder) restoreTarget() dataFolder {
 	name, number, _ := strings.Cut(f.path, ".")
 	count, _ := strconv.Atoi(number)
 	f.path = name + "." + strconv.Itoa(count+1)
 	return f
 }
 
-// foldersIn returns the folders in DataPath that etcd has made, even incomplete ones.
-func foldersIn(ctx context.Context, machine renderer.Machine, peer renderer.Peer) (all []folder, err error) {
+// listDataFolders returns the folders in DataPath that etcd has created, including incomplete ones.
+func listDataFolders(ctx context.Context, machine renderer.Machine, peer renderer.Peer) (all []dataFolder, err error) {
 	_, names, err := machine.ReadFile(ctx, peer.Instance, DataPath)
 	for _, name := range names {
-		f := folder{machine, peer, path.Join(DataPath, name)}
-		_, inside, unread := machine.ReadFile(ctx, peer.Instance, f.path)
-		err = errors.Join(err, unread)
-		if slices.Contains(inside, "member") {
+		f := dataFolder{machine, peer, path.Join(DataPath, name)}
+		_, entries, readErr := machine.ReadFile(ctx, peer.Instance, f.path)
+		err = errors.Join(err, readErr)
+		if slices.Contains(entries, "member") {
 			all = append(all, f)
 		}
 	}
@@ -53,14 +53,14 @@ func foldersIn(ctx context.Context, machine renderer.Machine, peer renderer.Peer
 	return all, nil
 }
 
-// findData returns the one folder with data, or none.
-func findData(ctx context.Context, machine renderer.Machine, peer renderer.Peer) ([]folder, error) {
-	all, err := foldersIn(ctx, machine, peer)
+// findData returns the instance's valid data folder, as a slice with at most one element. It returns an error if there are several.
+func findData(ctx context.Context, machine renderer.Machine, peer renderer.Peer) ([]dataFolder, error) {
+	all, err := listDataFolders(ctx, machine, peer)
 	if err != nil {
 		return nil, err
 	}
 
-	var withData []folder
+	var withData []dataFolder
 	for _, f := range all {
 		_, names, err := machine.ReadFile(ctx, peer.Instance, path.Dir(f.database()))
 		if err != nil {
@@ -71,8 +71,9 @@ func findData(ctx context.Context, machine renderer.Machine, peer renderer.Peer)
 		}
 	}
 
-	complete := slices.DeleteFunc(slices.Clone(withData), func(f folder) bool {
-		return slices.ContainsFunc(withData, func(other folder) bool { return other.successor().path == f.path })
+	// Ignore the targets of unfinished restores; see restoreTarget.
+	complete := slices.DeleteFunc(slices.Clone(withData), func(f dataFolder) bool {
+		return slices.ContainsFunc(withData, func(other dataFolder) bool { return other.restoreTarget().path == f.path })
 	})
 	if len(complete) > 1 {
 		return nil, fmt.Errorf("the volume of %s has data of earlier clusters in %s and %s. Keep only one of these folders, "+
@@ -81,8 +82,8 @@ func findData(ctx context.Context, machine renderer.Machine, peer renderer.Peer)
 	return complete, nil
 }
 
-// snapshotTool runs a subcommand of `etcdutl snapshot`. Up to etcd 3.4, etcdctl has these.
-func (f folder) snapshotTool(ctx context.Context, arguments ...string) ([]byte, error) {
+// runSnapshotTool runs a subcommand of `etcdutl snapshot`, and returns its output. It falls back to etcdctl, which has these subcommands up to etcd 3.4.
+func (f dataFolder) runSnapshotTool(ctx context.Context, arguments ...string) ([]byte, error) {
 	uid, gid, err := owner(ctx, f.machine, f.peer.Instance)
 	if err != nil {
 		return nil, err
@@ -102,11 +103,12 @@ func (f folder) snapshotTool(ctx context.Context, arguments ...string) ([]byte, 
 	return result.Stdout, err
 }
 
-func (f folder) revision(ctx context.Context) (int64, error) {
+// revision returns the latest revision in the folder's database.
+func (f dataFolder) revision(ctx context.Context) (int64, error) {
 	var status struct {
 		Revision int64 `json:"revision"`
 	}
-	text, err := f.snapshotTool(ctx, "status", f.database(), "--write-out", "json")
+	text, err := f.runSnapshotTool(ctx, "status", f.database(), "--write-out", "json")
 	if err == nil {
 		err = json.Unmarshal(text, &status)
 	}
@@ -116,15 +118,16 @@ func (f folder) revision(ctx context.Context) (int64, error) {
 	return status.Revision, nil
 }
 
-// revisionBump returns what a restore adds to the revision of its data. Clients cache by revision, so it must be above all that an earlier cluster
-// has reached, even one that was itself restored. The time in microseconds is, because no cluster writes that fast.
+// revisionBump returns the amount that a restore adds to the revision of the data. Clients cache by revision, so the new revision must exceed every
+// revision that an earlier cluster has reached, even a cluster that was itself restored. The Unix time in microseconds does, because no cluster writes that
+// fast.
 func revisionBump(revision int64, now time.Time) int64 {
-	const least = 1_000_000_000 // if the clock is wrong
-	return max(now.UnixMicro()-revision, least)
+	const minBump = 1_000_000_000 // in case the clock is wrong
+	return max(now.UnixMicro()-revision, minBump)
 }
 
-// restore moves the data into the data folder of a new cluster's configuration.
-func (f folder) restore(ctx context.Context, config configuration) error {
+// restore builds the data folder of a new cluster, as config describes it, from the database of f. It then deletes f.
+func (f dataFolder) restore(ctx context.Context, config configuration) error {
 	arguments := []string{
 		"restore", f.database(), "--skip-hash-check", "--data-dir", config.Data, "--name", config.Name,
 		"--initial-cluster", config.Initial, "--initial-cluster-token", config.Token, "--initial-advertise-peer-urls", config.AdvertisePeers,
@@ -134,7 +137,7 @@ func (f folder) restore(ctx context.Context, config configuration) error {
 		return err
 	}
 
-	help, err := f.snapshotTool(ctx, "restore", "--help")
+	help, err := f.runSnapshotTool(ctx, "restore", "--help")
 	if strings.Contains(string(help), "--bump-revision") { // since etcd 3.4.27 and 3.5.10
 		arguments = append(arguments, "--bump-revision", fmt.Sprint(revisionBump(revision, time.Now())), "--mark-compacted")
 	}
@@ -143,28 +146,29 @@ func (f folder) restore(ctx context.Context, config configuration) error {
 		err = f.remove(ctx, config.Data)
 	}
 	if err == nil {
-		_, err = f.snapshotTool(ctx, arguments...)
+		_, err = f.runSnapshotTool(ctx, arguments...)
 	}
 	if err != nil {
 		return fmt.Errorf("could not restore %s in %s: %w", f.database(), f.peer.Instance, err)
 	}
 
+	// Deleting the database is the step that makes the new folder valid.
 	if err := f.remove(ctx, f.database()); err != nil {
 		return err
 	}
 	return f.remove(ctx, f.path)
 }
 
-// deleteData deletes all data of etcd in an instance.
+// deleteData deletes all etcd data folders in an instance.
 func deleteData(ctx context.Context, machine renderer.Machine, peer renderer.Peer) error {
-	all, err := foldersIn(ctx, machine, peer)
+	all, err := listDataFolders(ctx, machine, peer)
 	for _, f := range all {
 		err = errors.Join(err, f.remove(ctx, f.path))
 	}
 	return err
 }
 
-func (f folder) remove(ctx context.Context, file string) error {
+func (f dataFolder) remove(ctx context.Context, file string) error {
 	if err := f.machine.RemoveAll(ctx, f.peer.Instance, file); err != nil {
 		return fmt.Errorf("could not delete %s in %s: %w", file, f.peer.Instance, err)
 	}

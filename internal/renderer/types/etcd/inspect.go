@@ -11,7 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Inspect implements renderer.Inspector.
+// Inspect implements renderer.Inspector. It reports an outage if the cluster has no quorum, and otherwise the condition of each member.
 func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Inspection {
 	s, err := r.connectAsMember(ctx, c)
 	if err != nil {
@@ -30,14 +30,15 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 	members := map[string]renderer.Member{}
 	for _, i := range v.instances {
 		m := v.inspect(i)
-		m.Expendable = true // each acknowledged write is on a majority of the members, and so on one of the quorum
+		m.Expendable = true // each acknowledged write is on a majority of the members, and so on at least one member of the quorum
 		members[i.Instance] = m
 	}
 	return renderer.Inspection{Members: members}
 }
 
+// inspect determines the condition and the role of one instance.
 func (v view) inspect(i *instance) renderer.Member {
-	if errors.Is(i.err, errOtherCluster) { // it may have data that the App's cluster lacks
+	if errors.Is(i.err, errOtherCluster) { // not Broken, because the instance may have data that the App's cluster lacks
 		return renderer.Member{Condition: renderer.Failing, Cause: fmt.Errorf("etcd %w", i.err)}
 	}
 	m := v.find(i.Instance)
@@ -49,7 +50,7 @@ func (v view) inspect(i *instance) renderer.Member {
 	switch why := v.unhealthy(*m); {
 	case i.answer == nil:
 		return renderer.Member{Condition: renderer.Broken, Cause: errors.New("etcd " + why)}
-	case why != "": // etcd runs, but doesn't reach the others
+	case why != "": // etcd is running, but can't reach the other members
 		return renderer.Member{Condition: renderer.Failing, Cause: errors.New("etcd " + why)}
 	case m.learner:
 		found = renderer.Member{Condition: renderer.CatchingUp, Role: "learner"}
@@ -59,8 +60,8 @@ func (v view) inspect(i *instance) renderer.Member {
 	return found
 }
 
-// connectAsMember is connect without Terraform's configuration. It takes the parameters from the instance's keys. If clients need a
-// certificate, it uses that of a member, because only Terraform has the key of the CA.
+// connectAsMember is like connect, but works without the Terraform configuration, which the monitor doesn't have. It reads the App's parameters from the
+// instance's configuration keys. If clients need a certificate, it borrows a member's certificate, because only Terraform has the CA key to issue one.
 func (r Renderer) connectAsMember(ctx context.Context, c renderer.Cluster) (*session, error) {
 	given := map[string]any{}
 	for key, value := range c.App.Config {
@@ -69,7 +70,7 @@ func (r Renderer) connectAsMember(ctx context.Context, c renderer.Cluster) (*ses
 		}
 	}
 	a := c.App
-	a.Params, _ = renderer.CheckParams(r.Type().Params, given) // an apply has checked them
+	a.Params, _ = renderer.CheckParams(r.Type().Params, given) // the apply that stored them has validated them
 
 	s := &session{app: a, dialer: c.Look}
 	if a.Params.Bool("client_tls") {
@@ -87,17 +88,18 @@ func (r Renderer) connectAsMember(ctx context.Context, c renderer.Cluster) (*ses
 	return s, s.connect(c.Peers)
 }
 
+// memberTLS returns a TLS client configuration with the certificate, the key and the CA that it reads from a member.
 func memberTLS(ctx context.Context, machine renderer.Machine, instance string) (*tls.Config, error) {
-	have, err := readConfiguration(ctx, machine, instance)
+	config, err := readConfiguration(ctx, machine, instance)
 	if err != nil {
 		return nil, err
 	}
-	if have == nil || have.Clients == nil {
+	if config == nil || config.Clients == nil {
 		return nil, fmt.Errorf("%s in %s names no certificate", Path, instance)
 	}
 
 	files := map[string][]byte{}
-	for _, path := range []string{have.Clients.Certificate, have.Clients.Key, have.Clients.CA} {
+	for _, path := range []string{config.Clients.Certificate, config.Clients.Key, config.Clients.CA} {
 		text, _, err := machine.ReadFile(ctx, instance, path)
 		if err != nil {
 			return nil, fmt.Errorf("could not read %s in %s: %w", path, instance, err)
@@ -105,11 +107,11 @@ func memberTLS(ctx context.Context, machine renderer.Machine, instance string) (
 		files[path] = []byte(text)
 	}
 
-	pair, err := tls.X509KeyPair(files[have.Clients.Certificate], files[have.Clients.Key])
+	pair, err := tls.X509KeyPair(files[config.Clients.Certificate], files[config.Clients.Key])
 	if err != nil {
 		return nil, fmt.Errorf("could not load the certificate of %s: %w", instance, err)
 	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(files[have.Clients.CA])
+	roots.AppendCertsFromPEM(files[config.Clients.CA])
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{pair}}, nil
 }

@@ -11,17 +11,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/certificate"
 )
 
-// Source implements renderer.Seeder. Its command makes a linearizable read, which a member answers only after it has applied all writes.
+// This file implements backups, and the forming of a cluster on existing data: either the App's own volumes, or a restored backup. One member, the founder,
+// starts a single-member cluster on that data, and the other members join it empty.
+
+// Source implements renderer.Seeder. Its command makes a linearizable read, to which a member responds only after it has applied all committed writes.
 func (Renderer) Source(a renderer.App) renderer.Source {
 	command := []string{"etcdctl", "endpoint", "health", "--endpoints", clientURL(a, "127.0.0.1")}
-	if tls, ok := certificate.Given(a.Params); ok && a.Params.Bool("client_tls") { // the certificate lacks the loopback address
+	if tls, ok := certificate.Given(a.Params); ok && a.Params.Bool("client_tls") { // the server's certificate doesn't cover 127.0.0.1
 		command = append(command, "--insecure-skip-tls-verify", "--cert", tls.CertificatePath(), "--key", tls.KeyPath())
 	}
 	return renderer.Source{Path: DataPath, Logs: "*/member/wal", Command: command}
 }
 
-// Found implements renderer.Seeder. If the volumes have data, the member with the latest revision starts a new cluster alone, and the others
-// join it one after the other. Without data, Join forms the cluster.
+// Found implements renderer.Seeder. If the volumes contain data, the member with the highest revision becomes the founder, and the others join one at a
+// time. Without data, Found does nothing, and Join forms the cluster.
 func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 	founder, err := startFounder(ctx, c)
 	if err != nil || founder == nil {
@@ -45,20 +48,21 @@ func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 	return nil
 }
 
-// startFounder returns the member that has started a cluster on existing data; nil if there is no data.
+// startFounder starts a single-member cluster on existing data, or resumes the founder of an interrupted apply. It returns the founder, or nil if there is
+// no data.
 func startFounder(ctx context.Context, c renderer.Cluster) (*renderer.Peer, error) {
-	begun := false
+	anyConfigured := false
 	for _, peer := range c.Peers {
-		have, err := readConfiguration(ctx, c.Machine, peer.Instance)
+		config, err := readConfiguration(ctx, c.Machine, peer.Instance)
 		if err != nil {
 			return nil, err
 		}
-		if have != nil && have.isRestored() {
+		if config != nil && config.isRestored() {
 			return &peer, start(ctx, c.Machine, peer.Instance)
 		}
-		begun = begun || have != nil
+		anyConfigured = anyConfigured || config != nil
 	}
-	if begun { // an earlier apply has found no data
+	if anyConfigured { // an earlier apply found no data, and has begun to form an empty cluster
 		return nil, nil
 	}
 
@@ -74,9 +78,9 @@ func startFounder(ctx context.Context, c renderer.Cluster) (*renderer.Peer, erro
 	return &latest.peer, latest.startAlone(ctx, c)
 }
 
-// latestData returns the data with the highest revision; nil if no member has any.
-func latestData(ctx context.Context, c renderer.Cluster) (*folder, error) {
-	var all []folder
+// latestData returns the data folder with the highest revision, or nil if no member has data.
+func latestData(ctx context.Context, c renderer.Cluster) (*dataFolder, error) {
+	var all []dataFolder
 	for _, peer := range c.Peers {
 		found, err := findData(ctx, c.Machine, peer)
 		if err != nil {
@@ -99,11 +103,14 @@ func latestData(ctx context.Context, c renderer.Cluster) (*folder, error) {
 	return &all[slices.Index(revisions, slices.Max(revisions))], nil
 }
 
-// startAlone starts a cluster of one member on the data.
+// startAlone starts a single-member cluster on the data in f.
 //
-// An App's own data continues in place, because etcd then replays its log. The database alone lacks the last writes of a member that was killed.
-// Restored data gets new IDs from the random token: with its former ones, a copy would take over the connections of the original.
-func (f folder) startAlone(ctx context.Context, c renderer.Cluster) error {
+// The App's own data is used in place, with force-new-cluster, so that etcd replays its write-ahead log. The database file alone would lack the last writes
+// of a member that was killed.
+//
+// Data from a backup is restored into a new folder, and gets new cluster and member IDs from a random token. With the old IDs, a copy would take over the
+// connections of the original cluster.
+func (f dataFolder) startAlone(ctx context.Context, c renderer.Cluster) error {
 	config := configure(c.App, f.peer.Instance, f.peer.Addresses[0])
 	config = config.form(map[string]string{config.Name: config.AdvertisePeers})
 	config.Token = restoredToken + rand.Text()
@@ -113,20 +120,21 @@ func (f folder) startAlone(ctx context.Context, c renderer.Cluster) error {
 		return write(ctx, c.Machine, c.App, f.peer, config)
 	}
 
-	config.Data = f.successor().path
+	config.Data = f.restoreTarget().path
 	if err := f.restore(ctx, config); err != nil {
 		return err
 	}
 	return write(ctx, c.Machine, c.App, f.peer, config)
 }
 
-// addVoter makes c.Self a voter of a running cluster. It first deletes what the instance has of the former cluster.
+// addVoter adds c.Self to the running cluster as a voting member. Unless the instance has been configured already, it first deletes the instance's data
+// from the former cluster.
 func (r Renderer) addVoter(ctx context.Context, c renderer.Cluster) error {
-	have, err := readConfiguration(ctx, c.Machine, c.Self.Instance)
+	config, err := readConfiguration(ctx, c.Machine, c.Self.Instance)
 	if err != nil {
 		return err
 	}
-	if have == nil {
+	if config == nil {
 		if err := deleteData(ctx, c.Machine, c.Self); err != nil {
 			return err
 		}

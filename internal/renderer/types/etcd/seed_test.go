@@ -14,7 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// withData returns instances whose volumes have databases. A database is a file with its revision, and the key of revisions is REPLICA/FOLDER.
+// withData returns instances whose volumes contain databases. A fake database is a file that contains its revision. The keys of revisions have the form
+// REPLICA/FOLDER.
 func withData(t *testing.T, revisions map[string]int) *stage {
 	t.Helper()
 	s := &stage{fake: newFake(t), app: etcdApp(t, nil)}

@@ -2,7 +2,7 @@ package galera
 
 import "regexp"
 
-// upstreamVersion matches MariaDB's own part of MARIADB_VERSION, such as "1:10.11.14+maria~ubu2204".
+// upstreamVersion matches the MariaDB version within a package version in MARIADB_VERSION, such as "10.11.14" in "1:10.11.14+maria~ubu2204".
 var upstreamVersion = regexp.MustCompile(`\d+\.\d+\.\d+`)
 
 // ImageVersion implements renderer.VersionReader. The official image sets MARIADB_VERSION.

@@ -9,13 +9,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/keepalived"
 )
 
-// With a floating address, keepalived asks HAProxy which servers pass their health checks. It reads HAProxy's statistics, because those also
-// cover a configuration that the user has written.
+// This file lets a floating address move to the HAProxy replica that reaches the most backend servers. keepalived runs a script that counts the servers
+// that are down, and lowers the replica's priority by a corresponding penalty. The script reads HAProxy's statistics, because these also cover a
+// configuration that the user has written.
 
-// statesPort is the port of these statistics. It is below the range of ephemeral ports, and only on the loopback address.
-const statesPort = 29611
+// vrrpStatsPort is the loopback port on which HAProxy serves these statistics. It is below the range of ephemeral ports.
+const vrrpStatsPort = 29611
 
-var statesFrontend = fmt.Sprintf(`
+var vrrpStatsFrontend = fmt.Sprintf(`
 frontend homelab-ops-vrrp
     mode http
     bind 127.0.0.1:%d
@@ -23,10 +24,10 @@ frontend homelab-ops-vrrp
     timeout client 5s
     stats enable
     stats uri /
-`, statesPort)
+`, vrrpStatsPort)
 
-// measureScript computes keepalived's penalty from the share of servers that are down. The status is the 18th column (HAProxy's management
-// guide, 9.1). The script runs every few seconds, so it starts as few programs as it can.
+// measureScript computes keepalived's penalty from the fraction of servers that are down. A server's status is in the 18th column of the CSV (HAProxy
+// management guide, section 9.1). The script runs every few seconds, so it starts as few processes as possible.
 var measureScript = fmt.Sprintf(`#!/bin/sh
 url='http://127.0.0.1:%[1]d/;csv'
 if command -v bash >/dev/null; then
@@ -46,14 +47,15 @@ fetch 2>/dev/null | {
 	done
 	echo $((all ? %[2]d * down / all : 0)) >%[3]s
 }
-`, statesPort, keepalived.MaxPenalty, keepalived.PenaltyPath)
+`, vrrpStatsPort, keepalived.MaxPenalty, keepalived.PenaltyPath)
 
-// configFile returns haproxy.cfg. The hashes leave out statesFrontend, which the instances of earlier releases lack and don't need.
+// configFile returns haproxy.cfg. vrrpStatsFrontend is left out of the file's hash, so that instances from earlier releases, which lack it and don't need it,
+// still count as up to date.
 func configFile(a renderer.App) renderer.File {
 	f := renderer.File{Path: pathOf(a), Content: configuration(a)}
 	if a.Floating != nil {
 		f.HashedAs = renderer.Digest(f.Content)
-		f.Content += statesFrontend
+		f.Content += vrrpStatsFrontend
 	}
 	return f
 }

@@ -11,25 +11,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// A kubelet reports that its Node is Ready even if runc or the network plugin fails for every pod. So each new worker gets a test pod:
-// Join creates it, the health check waits for its address, and Promote or Leave deletes it.
+// This file verifies that a new worker can really run pods. A kubelet reports its Node as Ready even if runc or the network plugin fails for every pod. So
+// each new worker gets a test pod: Join creates the pod, the health check waits for it to get an IP address, and Promote or Leave deletes it.
 
 const (
 	systemNamespace = "/api/v1/namespaces/kube-system/"
 	testPodPrefix   = "homelab-ops-test-"
-	// daemonSetsKey is an annotation of the test pod. It lists the DaemonSets that are ready on the Node that the new one replaces.
+	// daemonSetsKey is an annotation on the test pod. It lists the DaemonSets that were ready on the old Node, and so must become ready on the new Node.
 	daemonSetsKey = "homelab-ops/daemon-sets"
 )
 
-// testPod has an image that doesn't exist. A pod gets its address when its sandbox runs, which is before the kubelet looks for the image.
-// It has no nodeName, because Kubernetes deletes the pods of a Node that hasn't registered yet.
-const testPod = `{"metadata": {"name": %q, "annotations": {%q: %q}}, "spec": {
+// testPodManifest uses an image that doesn't exist. That is enough, because a pod gets its address when its sandbox starts, before the kubelet looks for
+// the image. The pod has a nodeSelector instead of a nodeName, because Kubernetes deletes pods that are bound to a Node that hasn't registered yet.
+const testPodManifest = `{"metadata": {"name": %q, "annotations": {%q: %q}}, "spec": {
 	"nodeSelector": {"kubernetes.io/hostname": %q}, "tolerations": [{"operator": "Exists"}], "automountServiceAccountToken": false,
 	"containers": [{"name": "none", "image": "homelab-ops.invalid/none", "imagePullPolicy": "Never"}]}}`
 
 func testPodName(instance string) string { return testPodPrefix + nodeName(instance) }
 
-// createTestPod replaces the test pod of a candidate. It does nothing if the user's permissions or the cluster's policies forbid the pod.
+// createTestPod creates the test pod for the new instance cluster.Self, and replaces any earlier one. It does nothing if the user's permissions or the
+// cluster's policies forbid the pod.
 func (c *client) createTestPod(ctx context.Context, cluster renderer.Cluster) error {
 	instance := cluster.Self.Instance
 	var daemonSets []string
@@ -47,11 +48,12 @@ func (c *client) createTestPod(ctx context.Context, cluster renderer.Cluster) er
 			}
 		}
 	}
+
 	if err := c.deleteTestPod(ctx, instance); err != nil {
 		return err
 	}
-	body := fmt.Sprintf(testPod, testPodName(instance), daemonSetsKey, strings.Join(daemonSets, " "), nodeName(instance))
-	if err := c.change(ctx, http.MethodPost, systemNamespace+"pods", body); err != nil && !forbidden(err) {
+	body := fmt.Sprintf(testPodManifest, testPodName(instance), daemonSetsKey, strings.Join(daemonSets, " "), nodeName(instance))
+	if err := c.change(ctx, http.MethodPost, systemNamespace+"pods", body); err != nil && !isForbidden(err) {
 		return fmt.Errorf("could not create the pod kube-system/%s: %w", testPodName(instance), err)
 	}
 	return nil
@@ -59,18 +61,19 @@ func (c *client) createTestPod(ctx context.Context, cluster renderer.Cluster) er
 
 func (c *client) deleteTestPod(ctx context.Context, instance string) error {
 	err := c.change(ctx, http.MethodDelete, systemNamespace+"pods/"+testPodName(instance), `{"gracePeriodSeconds":0}`)
-	if err != nil && !forbidden(err) {
+	if err != nil && !isForbidden(err) {
 		return fmt.Errorf("could not delete the pod kube-system/%s: %w", testPodName(instance), err)
 	}
 	return nil
 }
 
-// checkTestPod returns an error if an instance has a test pod without an address. Otherwise it returns the DaemonSets that the pod names.
+// checkTestPod returns an error if the instance's test pod has no address yet. Otherwise, it returns the DaemonSets in the pod's annotation. An instance
+// without a test pod passes.
 func (c *client) checkTestPod(ctx context.Context, instance string) (daemonSets []string, err error) {
-	var pods struct{ Items []pod } // the user's kubeconfig needs no permission to get a pod
+	var pods struct{ Items []pod } // list instead of get, so that the user's kubeconfig needs no permission to get pods
 	err = c.get(ctx, systemNamespace+"pods?fieldSelector=metadata.name%3D"+testPodName(instance), &pods)
 	switch {
-	case err != nil && !forbidden(err):
+	case err != nil && !isForbidden(err):
 		return nil, fmt.Errorf("could not read the pod kube-system/%s: %w", testPodName(instance), err)
 	case len(pods.Items) == 0:
 		return nil, nil
@@ -81,8 +84,8 @@ func (c *client) checkTestPod(ctx context.Context, instance string) (daemonSets 
 	return strings.Fields(pods.Items[0].Metadata.Annotations[daemonSetsKey]), nil
 }
 
-// checkDaemonSets returns an error if an instance has a pod of these DaemonSets that is not ready. Without kube-proxy, for example, neither
-// the App's endpoint nor the Node's pods would reach a Service.
+// checkDaemonSets returns an error if a pod of one of these DaemonSets is not ready on the instance. Without kube-proxy, for example, neither the App's
+// endpoint nor the Node's pods could reach a Service.
 func (c *client) checkDaemonSets(ctx context.Context, instance string, daemonSets []string) error {
 	if len(daemonSets) == 0 {
 		return nil
@@ -96,9 +99,9 @@ func (c *client) checkDaemonSets(ctx context.Context, instance string, daemonSet
 	return err
 }
 
-// lastWarning returns what Kubernetes has last reported about a pod.
+// lastWarning returns the message of the most recent Warning event for a pod.
 func (c *client) lastWarning(ctx context.Context, p pod) string {
-	var events struct{ Items []struct{ Message string } } // sorted by name, which ends with the time
+	var events struct{ Items []struct{ Message string } } // sorted by event name, which ends with a timestamp
 	err := c.get(ctx, "/api/v1/events?fieldSelector=type%3DWarning,involvedObject.uid%3D"+p.Metadata.UID, &events)
 	if err != nil || len(events.Items) == 0 {
 		return "Kubernetes reports no cause"
@@ -106,8 +109,8 @@ func (c *client) lastWarning(ctx context.Context, p pod) string {
 	return events.Items[len(events.Items)-1].Message
 }
 
-// forbidden reports whether the API server has refused a request because of a permission or a policy.
-func forbidden(err error) bool {
+// isForbidden reports whether the API server has rejected a request because of a missing permission or an admission policy.
+func isForbidden(err error) bool {
 	var failed statusError
 	if !errors.As(err, &failed) {
 		return false

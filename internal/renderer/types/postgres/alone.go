@@ -8,22 +8,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// A drill has no etcd, so it starts PostgreSQL without Patroni. The image waits for startPath, which is never written.
+// This file starts PostgreSQL for a drill, which tests a backup by restoring it into an isolated sandbox (see renderer.App.Alone). The sandbox has no etcd,
+// so PostgreSQL runs without Patroni. Patroni never starts, because the image waits for the file startPath, which a drill doesn't write.
 
 const (
-	aloneSocketDir = "/tmp" // the image may create socketDir only for Patroni
+	aloneSocketDir = "/tmp" // the image may create the usual socketDir only when it starts Patroni
 	aloneLog       = "/tmp/postgresql.log"
 )
 
-// startAlone starts a server on restored data, and waits until its recovery has ended.
+// startAlone starts a standalone server on restored data, and waits until it has finished recovery.
 func startAlone(ctx context.Context, a renderer.App, i inside) error {
-	// The data has the configuration of its cluster. The server must neither wait for a standby nor write to an archive.
+	// The restored data includes its cluster's configuration. Override it, so that the server neither waits for a standby nor writes to an archive.
 	options := "-p " + strconv.Itoa(a.Params.Int("port")) + " -k " + aloneSocketDir +
 		" -c listen_addresses= -c synchronous_standby_names= -c archive_mode=off -c logging_collector=off -c dynamic_shared_memory_type=sysv"
-	const day = "86400" // ctx ends the wait
+	const day = "86400" // pg_ctl's timeout in seconds; in practice, ctx limits the wait
 	start := asOwner(a, "pg_ctl", "start", "-D", dataDir(a), "-l", aloneLog, "-t", day, "-o", options)
 
-	// The process ID in that file may belong to another program here.
+	// Delete the restored postmaster.pid, because its process ID may belong to another program in this instance.
 	const script = `rm -f "$1/postmaster.pid"; log=$2; shift 2; "$@" || { tail -n 10 "$log"; exit 1; }`
 	if _, err := i.sh(ctx, "start PostgreSQL", script, append([]string{dataDir(a), aloneLog}, start...)...); err != nil {
 		return fmt.Errorf("could not %w", err)
@@ -31,7 +32,7 @@ func startAlone(ctx context.Context, a renderer.App, i inside) error {
 	return nil
 }
 
-// aloneHealth passes if the server answers a query.
+// aloneHealth returns the health check for a drill, which passes if the server responds to a query.
 func aloneHealth(a renderer.App) renderer.ExecProbe {
 	return renderer.ExecProbe{Command: psql(a, aloneSocketDir, "-c", "select count(*) from pg_database"), Shown: "psql"}
 }

@@ -11,13 +11,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// This file has the parameter database: a database for an application, and a role of the same name that owns it.
+// This file implements the parameter `database`, which creates a database for an application, and a role of the same name that owns the database.
 
-// ownerSecret is the password of that role.
+// ownerSecret is the name of the secret that holds that role's password.
 const ownerSecret = "owner"
 
 var databaseName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
 
+// checkDatabaseName validates the name. A valid name is safe to insert into SQL statements without escaping.
 func checkDatabaseName(v any) error {
 	name := v.(string)
 	reserved := []string{superuser, replicationUser, rewindUser, "template0", "template1", "public", "none"}
@@ -30,7 +31,7 @@ func checkDatabaseName(v any) error {
 	return nil
 }
 
-// validateDatabase returns an error if the parameter would have no effect.
+// validateDatabase returns an error if the parameter is set for a server without Patroni, where it would have no effect.
 func validateDatabase(a renderer.App) error {
 	if !a.Params.Has("database") || !a.Known("upstreams") || managed(a) {
 		return nil
@@ -41,9 +42,9 @@ func validateDatabase(a renderer.App) error {
 	}
 }
 
-// provideDatabase creates the database and its owner unless they exist, and sets the owner's password. It is idempotent, and all members of a new
-// cluster call it at the same time.
-func provideDatabase(ctx context.Context, h renderer.Handover) error {
+// ensureDatabase creates the database and its owner on the primary unless they exist, and sets the owner's password. It is idempotent, and takes an
+// advisory lock because it is called for all members of a new cluster at the same time.
+func ensureDatabase(ctx context.Context, h renderer.Handover) error {
 	name := h.App.Params.String("database")
 	if name == "" {
 		return nil

@@ -9,7 +9,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// anyLag turns off the limit on the lag. Between two applies, a standby that streams is healthy even if it is slow.
+// This file checks a Patroni cluster outside of a rollout, for the plan, `homelabops status` and the monitor. It finds the primary, and then decides for
+// each standby whether it is healthy, will recover by itself, or needs a new instance.
+
+// anyLag disables the limit on replication lag. Outside of a rollout, a streaming standby counts as healthy even if it is slow.
 const anyLag = math.MaxInt
 
 // Inspect implements renderer.Inspector.
@@ -18,7 +21,7 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 		return renderer.Inspection{}
 	}
 	p := patroniOf(c.App, c.Look, renderer.Target{})
-	p.via = &remembering{p.via, map[string]reply{}}
+	p.via = &cachingTransport{p.via, map[string]cachedResponse{}}
 
 	v, primary, err := r.findPrimary(ctx, c, p)
 	if err != nil {
@@ -37,15 +40,15 @@ func (r Renderer) Inspect(ctx context.Context, c renderer.Cluster) renderer.Insp
 	return found
 }
 
-// findPrimary returns the server that leads the cluster and accepts writes, and the cluster as that server sees it. The other servers can't be
-// trusted for that: Patroni 4.0.7 keeps showing its last view of the cluster after it has lost etcd.
+// findPrimary returns the cluster's state as the primary sees it, and the primary, which is the server that leads the cluster and accepts writes. The other
+// servers' views can't be trusted: Patroni 4.0.7 keeps reporting its last view of the cluster after it has lost etcd.
 func (r Renderer) findPrimary(ctx context.Context, c renderer.Cluster, p patroni) (view, member, error) {
 	var causes []string
 	for _, peer := range c.Running() {
 		own := p.forTarget(peer.Target)
-		now, err := own.status(ctx)
-		if err == nil && !now.writer() {
-			err = fmt.Errorf("%s has the role %q and the state %q", peer.Instance, now.Role, now.State)
+		current, err := own.status(ctx)
+		if err == nil && !current.writer() {
+			err = fmt.Errorf("%s has the role %q and the state %q", peer.Instance, current.Role, current.State)
 		}
 		if err != nil {
 			causes = append(causes, err.Error())
@@ -62,6 +65,7 @@ func (r Renderer) findPrimary(ctx context.Context, c renderer.Cluster, p patroni
 	return view{}, member{}, fmt.Errorf("no server is a working primary (%s)", strings.Join(causes, "; "))
 }
 
+// inspectStandby determines the condition of the standby that p is connected to. v is the primary's view of the cluster.
 func (r Renderer) inspectStandby(ctx context.Context, v view, p patroni, leader member) renderer.Member {
 	name := p.target.Instance
 	listed, isListed := v.member(name)
@@ -69,24 +73,24 @@ func (r Renderer) inspectStandby(ctx context.Context, v view, p patroni, leader 
 	if err != nil {
 		return renderer.Member{Condition: renderer.Failing, Cause: err}
 	}
-	own, silence := p.status(ctx)
+	own, statusErr := p.status(ctx)
 
 	m := renderer.Member{Role: "standby", Progress: own.Xlog.Replayed, Cause: r.checkMember(ctx, v, p, anyLag)}
 	if listed.synchronous() {
 		m.Role = "sync standby"
 	}
-	isOnTimeline := silence == nil && own.State == "running" && !own.writer() && own.Timeline == primary.Timeline
+	isOnTimeline := statusErr == nil && own.State == "running" && !own.writer() && own.Timeline == primary.Timeline
 	if isOnTimeline {
 		m.Lag = new(max(primary.Xlog.Location-own.Xlog.Replayed, 0))
 		m.Expendable = max(own.Xlog.Received, own.Xlog.Replayed) <= primary.Xlog.Location
 	}
 
 	isCloning := strings.HasPrefix(listed.State, "creating replica")
-	isCutOff := silence == nil && !isListed // its Patroni runs, but doesn't reach etcd
+	isCutOff := statusErr == nil && !isListed // the standby's Patroni is running, but can't reach etcd
 	switch {
 	case m.Cause == nil:
 		m.Condition = renderer.Healthy
-	case isCutOff, own.Xlog.Paused, v.Paused: // an operator has paused it on purpose
+	case isCutOff, own.Xlog.Paused, v.Paused: // a pause is an operator's decision, which a new instance must not undo
 		m.Condition = renderer.Failing
 	case isCloning, primary.sendsTo(name):
 		m.Condition = renderer.CatchingUp
@@ -96,18 +100,19 @@ func (r Renderer) inspectStandby(ctx context.Context, v view, p patroni, leader 
 	return m
 }
 
-// remembering is a transport that sends each request only once. The checks of the members overlap, and each connection costs the server a process.
-type remembering struct {
+// cachingTransport sends each request only once, and replays the result afterwards. The checks of different members make the same requests, and each
+// connection costs the Incus server a process.
+type cachingTransport struct {
 	transport
-	replies map[string]reply
+	replies map[string]cachedResponse
 }
 
-type reply struct {
+type cachedResponse struct {
 	answer
 	err error
 }
 
-func (r *remembering) send(ctx context.Context, t renderer.Target, q request) (answer, error) {
+func (r *cachingTransport) send(ctx context.Context, t renderer.Target, q request) (answer, error) {
 	key := t.Instance + q.path
 	known, has := r.replies[key]
 	if !has {

@@ -15,7 +15,7 @@ func (f *fakeCluster) answersSlotsQuery(text string) {
 	f.asks = func(string, []string) (incus.ExecResult, bool) { return incus.ExecResult{Stdout: []byte(text)}, true }
 }
 
-// machineWithoutInput hides the SQL from the fake, which takes the input of Python for a request to Patroni.
+// machineWithoutInput hides the SQL from the fake, which would mistake any input to Python for a request to Patroni.
 type machineWithoutInput struct{ *fakeCluster }
 
 func (m machineWithoutInput) Exec(ctx context.Context, instance string, post incus.ExecPost) (incus.ExecResult, error) {

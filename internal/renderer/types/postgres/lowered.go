@@ -6,11 +6,12 @@ import (
 	"fmt"
 )
 
-// A standby can't run with a lower max_connections than its primary, nor with a lower value of most other shared settings. So Patroni 3 and 4
-// start each new instance with the old value, and only mark it with pending_restart.
+// This file finishes a rollout that lowers a setting such as max_connections. A standby can't run with a lower value than its primary, and the same holds
+// for most other settings that the servers share. So Patroni 3 and 4 start each new instance with the old value, and only mark it with pending_restart. The
+// new value takes effect after the primary and then the standbys have been restarted.
 
-// applyLowered restarts the primary and then the standbys, if they wait for that. It ends a rollout, and is idempotent.
-func (s switchover) applyLowered(ctx context.Context) error {
+// applyLoweredSettings restarts the primary and then the standbys, if they have a pending restart. It runs at the end of a rollout, and is idempotent.
+func (s switchover) applyLoweredSettings(ctx context.Context) error {
 	v, _, err := s.look(ctx)
 	if err != nil {
 		return err
@@ -19,12 +20,13 @@ func (s switchover) applyLowered(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	newest, err := s.patroni.status(ctx)
+	newInstance, err := s.patroni.status(ctx)
 	if err != nil {
 		return err
 	}
 
-	if newest.PendingRestart { // otherwise the primary waits for a change that was made by hand, or not at all
+	// If the new instance needs no restart, then any pending restart of the primary comes from a manual change, and is left alone.
+	if newInstance.PendingRestart {
 		if err := s.restartPending(ctx, s.patroni.forMember(leader)); err != nil {
 			return err
 		}
@@ -35,7 +37,7 @@ func (s switchover) applyLowered(ctx context.Context) error {
 	}
 
 	for _, t := range targets(s.Peers, leader.Name) {
-		if t.Instance == s.Blue.Instance {
+		if t.Instance == s.Blue.Instance { // the old instance, which is being replaced
 			continue
 		}
 		if err := s.restartPending(ctx, s.patroni.forTarget(t)); err != nil {
@@ -45,27 +47,27 @@ func (s switchover) applyLowered(ctx context.Context) error {
 	return s.awaitHealthy(ctx, s.patroni)
 }
 
-// restartTries allows for a standby that has not yet stored the new value of its primary.
+// restartTries is how often a server is restarted at most. One restart is not enough if a standby has not yet stored its primary's new value.
 const restartTries = 3
 
-// restartPending restarts a server until all its settings are in effect.
+// restartPending restarts a server until it has no pending restart, that is, until all its settings are in effect.
 func (s switchover) restartPending(ctx context.Context, p patroni) error {
-	var refused error
+	var restartErr error
 	for try := 0; ; try++ {
-		now, err := p.status(ctx)
-		if err != nil || !now.PendingRestart {
+		current, err := p.status(ctx)
+		if err != nil || !current.PendingRestart {
 			return err
 		}
 		if try == restartTries {
-			return errors.Join(fmt.Errorf("%s still has its old settings after a restart", p.target.Instance), refused)
+			return errors.Join(fmt.Errorf("%s still has its old settings after a restart", p.target.Instance), restartErr)
 		}
 
 		if err := s.awaitHealthy(ctx, p); err != nil {
 			return err
 		}
-		refused = p.restart(ctx)
+		restartErr = p.restart(ctx)
 		if err := s.awaitHealthy(ctx, p); err != nil {
-			return errors.Join(refused, err)
+			return errors.Join(restartErr, err)
 		}
 	}
 }

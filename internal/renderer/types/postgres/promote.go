@@ -22,7 +22,7 @@ func (r Renderer) Promote(ctx context.Context, h renderer.Handover) error {
 	if err := r.limitSlots(ctx, h.App, patroniOf(h.App, h.Look, h.Green)); err != nil {
 		return fmt.Errorf("could not set %s: %w", slotLimitSetting, err)
 	}
-	return provideDatabase(ctx, h)
+	return ensureDatabase(ctx, h)
 }
 
 func (r Renderer) promote(ctx context.Context, h renderer.Handover) error {
@@ -36,7 +36,7 @@ func (r Renderer) promote(ctx context.Context, h renderer.Handover) error {
 	if err := s.leaveBlue(ctx); err != nil || !h.Last {
 		return err
 	}
-	if err := s.applyLowered(ctx); err != nil {
+	if err := s.applyLoweredSettings(ctx); err != nil {
 		return fmt.Errorf("could not put the settings into effect: %w", err)
 	}
 	return nil

@@ -11,12 +11,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
+// This file implements backups of a Patroni cluster, and the forming of a new cluster from restored data. One instance starts as the primary on that data,
+// and the other instances clone it.
+
+// sourceProgram is a Python script that exits with status 0 only on the primary.
+//
 //go:embed source.py
 var sourceProgram string
 
-// Source implements renderer.Seeder. Only the primary is a source, because Patroni also calls a standby healthy that lacks acknowledged writes.
+// Source implements renderer.Seeder. Only the primary is backed up, because Patroni reports a standby as healthy even if it lacks acknowledged writes.
 func (Renderer) Source(a renderer.App) renderer.Source {
-	if !managed(a) { // the data has Patroni's settings, with which each commit would wait for a standby
+	// A server without Patroni can't start from a member's data, whose settings would make each commit wait for a standby.
+	if !managed(a) {
 		return renderer.Source{}
 	}
 
@@ -33,8 +39,8 @@ func (Renderer) Source(a renderer.App) renderer.Source {
 	return source
 }
 
-// Found implements renderer.Seeder. Restored data has the passwords and the settings of its time, so Found starts the primary and gives it the
-// configured ones before a standby connects.
+// Found implements renderer.Seeder. Restored data has the passwords and settings from the time of the backup. So Found starts the primary, and applies the
+// configured passwords and settings before any standby connects.
 func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 	switch {
 	case !managed(c.App):
@@ -52,7 +58,7 @@ func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 	if err != nil {
 		return err
 	}
-	if err := r.keepOnly(ctx, c, first); err != nil {
+	if err := r.keepOnlyFirstData(ctx, c, first); err != nil {
 		return err
 	}
 	if c.App.Alone {
@@ -70,10 +76,12 @@ func (r Renderer) Found(ctx context.Context, c renderer.Cluster) error {
 	if err := setPasswords(ctx, c.App, inside{c.Machine, first.Instance}); err != nil {
 		return err
 	}
-	return switchover{Renderer: r}.restartPending(ctx, primary) // Patroni first starts with the higher limits that the data has recorded
+
+	// Patroni first starts the server with any higher limits that are recorded in the data; see lowered.go.
+	return switchover{Renderer: r}.restartPending(ctx, primary)
 }
 
-// checkMajor returns an error if an instance has data of another major version. Patroni would only try to start it again and again.
+// checkMajor returns an error if an instance's data is from a different major version than its image. Patroni would just keep trying to start the server.
 func checkMajor(ctx context.Context, a renderer.App, i inside) error {
 	const script = `if [ -e "$2/PG_VERSION" ]; then cat "$2/PG_VERSION" && "$1/postgres" --version; fi`
 	text, err := i.sh(ctx, "read the version of the data", script, a.Params.String("bin_dir"), dataDir(a))
@@ -81,17 +89,17 @@ func checkMajor(ctx context.Context, a renderer.App, i inside) error {
 		return err
 	}
 
-	var ofData, ofProgram int
-	if _, err := fmt.Sscanf(text, "%d\npostgres (PostgreSQL) %d", &ofData, &ofProgram); err == nil && ofData != ofProgram {
+	var dataVersion, imageVersion int
+	if _, err := fmt.Sscanf(text, "%d\npostgres (PostgreSQL) %d", &dataVersion, &imageVersion); err == nil && dataVersion != imageVersion {
 		return fmt.Errorf("the restored data is from PostgreSQL %d, but the image has PostgreSQL %d. "+
-			"Restore it with an image of version %[1]d, and then update", ofData, ofProgram)
+			"Restore it with an image of version %[1]d, and then update", dataVersion, imageVersion)
 	}
 	return nil
 }
 
-// keepOnly prepares the data of the first server for its start, and empties the others. They have only copies from a restore point, which may be
-// too far behind to catch up. It leaves an instance alone once its Patroni has started.
-func (r Renderer) keepOnly(ctx context.Context, c renderer.Cluster, first renderer.Peer) error {
+// keepOnlyFirstData prepares the data of the first server for its start, and deletes the data of the other servers. Their data is only a copy from a
+// restore point, and may be too far behind to catch up. An instance whose Patroni has already started is left alone.
+func (r Renderer) keepOnlyFirstData(ctx context.Context, c renderer.Cluster, first renderer.Peer) error {
 	found, err := r.data(ctx, c.App, inside{c.Machine, first.Instance})
 	if err != nil {
 		return err
@@ -103,7 +111,7 @@ func (r Renderer) keepOnly(ctx context.Context, c renderer.Cluster, first render
 	for _, peer := range c.Running() {
 		outdated := dataDir(c.App)
 		if peer.Instance == first.Instance {
-			outdated += "/patroni.dynamic.json" // Patroni would prefer it to the configured settings
+			outdated += "/patroni.dynamic.json" // Patroni would prefer this file to the configured settings
 		}
 		_, err := inside{c.Machine, peer.Instance}.sh(ctx, "delete "+outdated, `[ -e "$1" ] || rm -rf -- "$2"`, startPath, outdated)
 		if err != nil {
@@ -116,30 +124,31 @@ func (r Renderer) keepOnly(ctx context.Context, c renderer.Cluster, first render
 // awaitPrimary waits until a server has recovered its data and accepts writes.
 func (r Renderer) awaitPrimary(ctx context.Context, p patroni) error {
 	for {
-		now, err := p.status(ctx)
-		if err == nil && now.writer() {
+		current, err := p.status(ctx)
+		if err == nil && current.writer() {
 			return nil
 		}
 		if err == nil {
-			err = fmt.Errorf("the state of PostgreSQL is %q, and its role is %q", now.State, now.Role)
+			err = fmt.Errorf("the state of PostgreSQL is %q, and its role is %q", current.State, current.Role)
 		}
 
-		if late := r.wait(ctx, checkInterval); late != nil {
+		if waitErr := r.wait(ctx, checkInterval); waitErr != nil {
 			return fmt.Errorf("%s has not become the primary: %w", p.target.Instance, errors.Join(context.Cause(ctx), err))
 		}
 	}
 }
 
-// provideRoles creates the roles that Patroni creates only in an empty database. The data of a server without Patroni lacks them.
-const provideRoles = `select 'create role ` + replicationUser + ` login replication' where to_regrole('` + replicationUser + `') is null \gexec
+// createRolesSQL creates the roles that Patroni itself creates only in a new database. Data that comes from a server without Patroni lacks them.
+const createRolesSQL = `select 'create role ` + replicationUser + ` login replication' where to_regrole('` + replicationUser + `') is null \gexec
 select 'create role ` + rewindUser + ` login' where to_regrole('` + rewindUser + `') is null \gexec
 grant execute on function pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), pg_read_binary_file(text),
 	pg_read_binary_file(text, bigint, bigint, boolean) to ` + rewindUser + ";\n"
 
+// setPasswords creates any missing roles of Patroni on the primary, and sets their passwords to the configured secrets.
 func setPasswords(ctx context.Context, a renderer.App, primary inside) error {
 	var statements strings.Builder
-	statements.WriteString(provideRoles)
-	for _, login := range [][2]string{{superuser, "superuser"}, {replicationUser, "replication"}, {rewindUser, "replication"}} {
+	statements.WriteString(createRolesSQL)
+	for _, login := range [][2]string{{superuser, "superuser"}, {replicationUser, "replication"}, {rewindUser, "replication"}} { // role, secret
 		verifier, err := scramVerifier(a.Secrets[login[1]])
 		if err != nil {
 			return err
