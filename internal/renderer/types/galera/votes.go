@@ -16,7 +16,7 @@ import (
 // noVotePath is a file that exists in a member that has no vote yet. It contains the wsrep_provider_options with which member.sh starts that member.
 const noVotePath = "/etc/homelab-ops/galera/no-vote"
 
-var configuredWeight = regexp.MustCompile(`pc\.weight=(\d+);?`)
+var configuredWeight = regexp.MustCompile(`pc\.weight\s*=\s*(\d+)\s*;?`)
 
 // providerOptions splits the user's wsrep_provider_options into pc.weight, which defaults to "1", and the other options.
 func providerOptions(a renderer.App) (options, weight string) {
