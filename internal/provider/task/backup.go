@@ -30,7 +30,7 @@ type Backup struct {
 }
 
 func (b Backup) String() string {
-	return fmt.Sprintf("Backup %s of %s is in %s: %s, of which %s are new.", b.ID, b.Name, b.To,
+	return fmt.Sprintf("Backup %s of %s is in %s: %s of files. It added %s to the repository.", b.ID, b.Name, b.To,
 		humanize.IBytes(uint64(b.Size)), humanize.IBytes(uint64(b.Added)))
 }
 
