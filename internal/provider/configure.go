@@ -51,7 +51,8 @@ func (p *Provider) Configure(ctx context.Context, req provider.ConfigureRequest,
 	if resp.Diagnostics.HasError() {
 		return
 	}
-	resp.ResourceData, resp.DataSourceData, resp.ActionData = c, c, c
+	resp.ResourceData, resp.DataSourceData = c, c
+	resp.ActionData = c
 }
 
 // connect creates the client and the engine that all resources share. It sends no requests.

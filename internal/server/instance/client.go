@@ -148,7 +148,7 @@ func (c *Client) hasConfiguration(ctx context.Context, name string, put incus.In
 	}
 	for key := range now.Config {
 		_, kept := put.Config[key]
-		same = same && (kept || !app.IsReservedKey(key) && !app.IsLimit(key) && key != inventory.BootKey && key != inventory.NoStartKey)
+		same = same && (kept || (!app.IsReservedKey(key) && !app.IsLimit(key) && key != inventory.BootKey && key != inventory.NoStartKey))
 	}
 	for device, options := range put.Devices {
 		same = same && maps.Equal(now.Devices[device], options)

@@ -85,7 +85,7 @@ func CheckWriters(s DesiredState, class app.Class) []error {
 		device := s.App.Devices[disk.Device]
 		switch {
 		case device["type"] != "disk", s.SharesSafely:
-		case len(s.ReplicaList()) > 1 && (!s.Replicas.PerNode || !app.IsHostPath(device) && device["pool"] == ""):
+		case len(s.ReplicaList()) > 1 && (!s.Replicas.PerNode || (!app.IsHostPath(device) && device["pool"] == "")):
 			all = append(all, SeveralWriters(s, disk))
 		case !class.Atomic() && class != app.ExclusiveHolder:
 			all = append(all, fmt.Errorf("device %q of App %q (%s) would be written by two instances at once during an update: "+
