@@ -16,6 +16,9 @@ import (
 
 // This file implements the argument adopt_folders. A folder of the server that a service bind-mounts is not restored by a rollback. "Adopting" the
 // folder replaces it with an Incus volume that starts as a copy of it. The original folder stays in place, but receives no new data.
+//
+// Three lists are involved. r.Adopted is the argument as the user wrote it, whose entries may be parents of the mounted folders. r.replacedFolders holds the
+// folders that are volumes, including those that an earlier apply copied. r.adoptableFolders holds the folders that would be volumes in a new stack.
 
 // serverPath returns the server path that a mount refers to, either directly or through a named volume with the bind option. It returns "" for other
 // mounts.
@@ -55,22 +58,23 @@ func (r *reader) writtenFolders() (written []string) {
 	return written
 }
 
-// findAdopted decides which folders are volumes, and sets r.adopted and r.adoptable. The parent of an already copied folder is never adopted, because
-// a copy of the parent would contain stale data for that folder.
+// findAdopted decides which folders are volumes, and sets r.replacedFolders and r.adoptableFolders. The parent of an already copied folder is never
+// adopted, because a copy of the parent would contain stale data for that folder.
 func (r *reader) findAdopted() {
 	copied := slices.DeleteFunc(slices.Clone(r.Copied), func(folder string) bool { return containingFolder(folder, r.Adopted) == "" })
-	fresh := slices.DeleteFunc(r.writtenFolders(), func(source string) bool {
+	notYetCopied := slices.DeleteFunc(r.writtenFolders(), func(source string) bool {
 		return slices.ContainsFunc(copied, func(folder string) bool { return app.Within(folder, source) })
 	})
-	r.adoptable = outermost(r.writtenFolders())
-	r.adopted = outermost(slices.Concat(copied, fresh))
+	r.adoptableFolders = outermost(r.writtenFolders())
+	r.replacedFolders = outermost(slices.Concat(copied, notYetCopied))
 
-	if len(r.adoptable)+len(r.project.Volumes) == 0 && len(r.adopted) > 0 {
+	// The stack has volumes only because of earlier copies, so the configuration alone would create none on a new server.
+	if len(r.adoptableFolders)+len(r.project.Volumes) == 0 && len(r.replacedFolders) > 0 {
 		r.notes.Addf("A new server would not restore a folder", "%s stays a volume, but no service mounts it for writing any more. "+
-			"If the stack has no other volume, undo that edit before you restore a lost server.", r.adopted[0])
+			"If the stack has no other volume, undo that edit before you restore a lost server.", r.replacedFolders[0])
 	}
 	for _, folder := range r.Adopted {
-		if !slices.ContainsFunc(r.adopted, func(source string) bool { return app.Within(source, folder) }) {
+		if !slices.ContainsFunc(r.replacedFolders, func(source string) bool { return app.Within(source, folder) }) {
 			r.notes.Addf("Argument has no effect", "adopt_folders has %s, but no service mounts a folder at or below it for writing.", folder)
 		}
 	}
@@ -94,7 +98,7 @@ func containingFolder(source string, folders []string) string {
 // addAdopted mounts the volume that replaces the adopted folder. If source is below folder, only that subpath is mounted.
 func (c *converter) addAdopted(m mount, source, folder string) {
 	if err := renderer.CheckPath(m.Target); err != nil {
-		c.reject(m.key, "%s", err)
+		c.reject(m.composeKey, "%s", err)
 	}
 
 	key := VolumeKey(folder)
@@ -103,10 +107,11 @@ func (c *converter) addAdopted(m mount, source, folder string) {
 	c.addVolume(m, key, "the server's "+folder, renderer.CommonVolume{Empty: true, Folder: folder})
 }
 
-// addAdoptedBelow handles a mount of source, a server folder that is not adopted but may contain adopted folders, whose originals are stale. If
-// adopt_folders covers source, the volumes are mounted over those originals. Otherwise the user only gets a warning.
+// addAdoptedBelow handles a mount of source, a server folder that is not a volume, but may contain folders that are. Through this mount, the service
+// would see the stale originals of those folders. If source was only left out because of them (see findAdopted), their volumes are mounted over the
+// originals. Otherwise the user only gets a warning.
 func (c *converter) addAdoptedBelow(m mount, source string) {
-	for _, folder := range c.adopted {
+	for _, folder := range c.replacedFolders {
 		inner := m
 		inner.Target = path.Join(m.Target, strings.TrimPrefix(folder, source))
 		// Another mount of the service may already cover the place where the stale folder would appear.
@@ -118,9 +123,9 @@ func (c *converter) addAdoptedBelow(m mount, source string) {
 			continue
 		}
 
-		if containingFolder(source, c.adoptable) != "" {
+		if containingFolder(source, c.adoptableFolders) != "" {
 			c.addAdopted(inner, folder, folder)
-			c.note(NotRestored, "%s is not adopted, because %s in it is a volume already. Service %s gets that volume at %s.",
+			c.noteOnce(NotRestored, "%s is not adopted, because %s in it is a volume already. Service %s gets that volume at %s.",
 				source, folder, c.config.Name, inner.Target)
 			continue
 		}
@@ -140,18 +145,18 @@ var databaseFolder = regexp.MustCompile(`^/(var/lib/(postgresql|mysql|rabbitmq)|
 // noteDatabase detects whether the service is a database whose data a rollback can't restore. It warns about data on a network share, and records
 // data in a server folder for noteUnprotectedDatabases.
 func (c *converter) noteDatabase() {
-	hasData := func(at string) bool {
+	isDataPath := func(at string) bool {
 		return c.Database && (databaseFolder.MatchString(at) || app.Within(c.App.Environment["PGDATA"], at))
 	}
 
 	for _, device := range c.App.Devices {
-		folder, isData := app.ServerData(device)
-		if isData && device["readonly"] == "" && hasData(device["path"]) && SeemsFolder(folder) {
-			c.unprotected = append(c.unprotected, Database{Service: c.config.Name, Folder: folder})
+		folder, isServerData := app.ServerData(device)
+		if isServerData && device["readonly"] == "" && isDataPath(device["path"]) && SeemsFolder(folder) {
+			c.unprotectedDatabases = append(c.unprotectedDatabases, Database{Service: c.config.Name, Folder: folder})
 		}
 	}
 	for _, share := range c.App.Container.Options.Shares {
-		if !share.ReadOnly && hasData(share.Path) {
+		if !share.ReadOnly && isDataPath(share.Path) {
 			c.notes.Addf(Unprotected, "service %s keeps its data on the share %s. No rollback restores it, and it can be damaged if the share goes away. "+
 				"Move it into a volume.", c.config.Name, share)
 		}
@@ -163,13 +168,13 @@ type Database struct{ Service, Folder string }
 
 // noteUnprotectedDatabases warns about all databases in server folders, and suggests the adopt_folders line that would protect them.
 func (r *reader) noteUnprotectedDatabases() {
-	if len(r.unprotected) == 0 {
+	if len(r.unprotectedDatabases) == 0 {
 		return
 	}
 
 	var places []string
 	folders := slices.Clone(r.Adopted)
-	for _, d := range r.unprotected {
+	for _, d := range r.unprotectedDatabases {
 		places = append(places, fmt.Sprintf("service %s keeps its data in %s", d.Service, d.Folder))
 		folders = append(folders, d.Folder)
 	}

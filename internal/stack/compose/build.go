@@ -28,13 +28,15 @@ func BuildAdvice(in Input, service, image string) string {
 	}
 
 	build := []string{"docker", "compose", "--project-name", in.Name}
-	for _, file := range slices.DeleteFunc(slices.Clone(in.Files), func(name string) bool { return slices.Contains(files.inlineNames, name) }) {
-		build = append(build, "--file", files.displayPath(absPath(files.root, file)))
+	isInline := func(name string) bool { return slices.Contains(files.inlineNames, name) } // an entry of Input.Contents has no file that Docker could read
+	for _, file := range slices.DeleteFunc(slices.Clone(in.Files), isInline) {
+		build = append(build, "--file", files.displayPath(absPath(files.terraformRoot, file)))
 	}
 	for _, file := range in.EnvFiles {
-		build = append(build, "--env-file", files.displayPath(absPath(files.root, file)))
+		build = append(build, "--env-file", files.displayPath(absPath(files.terraformRoot, file)))
 	}
 
+	// If the files name no image, Compose names the built one PROJECT-SERVICE.
 	pushed := ExampleImage(in.Name, service)
 	return strings.Join([]string{
 		"Build it and push it, with your registry in place of registry.example.net:",

@@ -10,41 +10,42 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// buildProject converts the model into a validated project, and rejects dependency cycles.
+// buildProject converts the merged Compose files, a tree of plain maps, into a validated project, and rejects dependency cycles.
 //
 // compose-go 2.16 searches for cycles by following every path through the dependencies, and 50 services can have billions of paths. To avoid that,
 // buildProject lets compose-go validate a copy without the dependencies between enabled services. It then checks those dependencies with findCycle,
 // and adds them back.
 func (r *reader) buildProject(details types.ConfigDetails) (*types.Project, error) {
-	copyOfModel := func() map[string]any { return asMap(mapStrings(r.model, strings.Clone)) } // ModelToProject changes its argument
+	copyOfModel := func() map[string]any { return asMap(mapStrings(r.rawProject, strings.Clone)) } // ModelToProject changes its argument
 	options := loader.ToOptions(&details, []func(*loader.Options){r.configureLoader})
 	options.SkipConsistencyCheck = true
-	whole, err := loader.ModelToProject(copyOfModel(), options, details)
+	unvalidated, err := loader.ModelToProject(copyOfModel(), options, details)
 	if err != nil {
 		return nil, err
 	}
 
+	isEnabled := func(name string, _ any) bool { return unvalidated.Services[name].Name != "" }
 	model := copyOfModel()
 	for _, service := range asMap(model["services"]) {
-		maps.DeleteFunc(asMap(asMap(service)["depends_on"]), func(name string, _ any) bool { return whole.Services[name].Name != "" })
+		maps.DeleteFunc(asMap(asMap(service)["depends_on"]), isEnabled)
 	}
 	options.SkipConsistencyCheck = false
-	checked, err := loader.ModelToProject(model, options, details)
+	validated, err := loader.ModelToProject(model, options, details)
 	if err != nil {
 		return nil, err
 	}
 
 	visited := map[string]bool{}
-	for _, name := range checked.ServiceNames() {
-		if cycle := findCycle(whole.Services, nil, name, visited); cycle != nil {
+	for _, name := range validated.ServiceNames() {
+		if cycle := findCycle(unvalidated.Services, nil, name, visited); cycle != nil {
 			return nil, fmt.Errorf("dependency cycle detected: %s", strings.Join(cycle, " -> "))
 		}
 
-		service := checked.Services[name]
-		service.DependsOn = whole.Services[name].DependsOn
-		checked.Services[name] = service
+		service := validated.Services[name]
+		service.DependsOn = unvalidated.Services[name].DependsOn
+		validated.Services[name] = service
 	}
-	return checked, nil
+	return validated, nil
 }
 
 // findCycle returns a dependency cycle that is reachable from the named service, or nil if there is none. chain lists the services through which the

@@ -50,7 +50,7 @@ var Differences = []Difference{
 	},
 	{
 		"setuid", "With cap_drop and a user other than root, a setuid program can still get SETUID, SETGID and SETPCAP, unless you set no-new-privileges.",
-		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Dropped != 0 },
+		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Dropped != 0 }, // it drops any capability
 	},
 	{
 		"unmapped", "In the server's /, /dev, /proc and /sys, files may belong to user 65534, and mounts below them are missing.",
@@ -63,6 +63,7 @@ var Differences = []Difference{
 	{
 		"tmpfs", "A tmpfs allows programs to run, and its mode defaults to 1777.",
 		func(s Service, _ types.ServiceConfig) bool {
+			// Skip the tmpfs mounts that stand in for shm_size, or for the mount point of a network share.
 			return slices.ContainsFunc(s.App.Tmpfs, func(t renderer.Tmpfs) bool { return t.Path != renderer.SharedMemoryPath && !isShareAt(s.App, t.Path) })
 		},
 	},
@@ -98,8 +99,8 @@ var Differences = []Difference{
 	},
 }
 
-// hasSystemPath reports whether the service mounts the server's /, or a path in /dev, /proc or /sys. addHostPath leaves these mounts out of
-// App.HostPaths.
+// hasSystemPath reports whether the service mounts the server's /, or a path in /dev, /proc or /sys. These are the only mounts of server paths
+// that addHostPath leaves out of App.HostPaths, which is how they are recognized.
 func hasSystemPath(s Service, _ types.ServiceConfig) bool {
 	for name, device := range s.App.Devices {
 		if _, isListed := s.App.HostPaths[name]; app.IsHostPath(device) && !isListed {

@@ -92,21 +92,21 @@ func IncompatibilityOf(image string) Misfit {
 	return Misfit{}
 }
 
-// addSocket provides the read-only Docker socket at the container path at, or rejects the service if that isn't possible. key and entry are passed to
-// rejectKey.
+// addSocket provides the read-only Docker socket at the container path at, or rejects the service if that isn't possible. key is the Compose key at which
+// errors are reported, and entry is what the user would list under ignore in the overrides to run the service without the socket.
 func (c *converter) addSocket(key, entry, at string) {
 	switch misfit := IncompatibilityOf(c.config.Image); {
 	case misfit.Does != "":
-		c.rejectKey(key, entry, fmt.Sprintf("it %s, which Docker's socket can't do on Incus. Set skip = true in its overrides. Instead, %s",
+		c.rejectIgnorable(key, entry, fmt.Sprintf("it %s, which Docker's socket can't do on Incus. Set skip = true in its overrides. Instead, %s",
 			misfit.Does, misfit.Instead))
 	case c.DockerSocket == "":
-		c.rejectKey(key, entry, `it needs Docker's socket. To let it read about all workloads, add resource "homelabops_docker_socket" "home" `+
+		c.rejectIgnorable(key, entry, `it needs Docker's socket. To let it read about all workloads, add resource "homelabops_docker_socket" "home" `+
 			`{ name = "home" }, and set docker_socket = homelabops_docker_socket.home.id in this stack`)
 	case !path.IsAbs(at) || at == "/" || hasControlChar(at):
 		c.reject(key, "Docker's socket can't be at %q. Write an absolute path, such as /var/run/docker.sock", at)
 	default:
 		d := &c.App.Container.Options.Docker
-		d.Server = listing.ServerFile(c.DockerSocket)
+		d.Server = listing.ServerFile(c.DockerSocket) // which homelabops_docker_socket answers
 		d.Paths = appendUnique(d.Paths, at)
 	}
 }
@@ -127,12 +127,14 @@ func (c *converter) checkDockerHost() {
 func (r *reader) composeProjectName() string {
 	name := ""
 	for _, v := range r.scalars {
-		isGiven := func(file string) bool { return strings.HasPrefix(v.where, r.displayPath(absPath(r.root, file))+":") }
-		if slices.Equal(v.path, []string{"name"}) && slices.ContainsFunc(r.Files, isGiven) {
+		isInFile := func(file string) bool {
+			return strings.HasPrefix(v.location, r.displayPath(absPath(r.terraformRoot, file))+":")
+		}
+		if slices.Equal(v.keyPath, []string{"name"}) && slices.ContainsFunc(r.Files, isInFile) {
 			name = r.substitute(v.text)
 		}
 	}
-	return cmp.Or(r.env.project, name)
+	return cmp.Or(r.env.projectName, name)
 }
 
 // dockerFolder returns the folder in which Docker stores the named volume with the given key. Docker's default volume names start with the project

@@ -26,12 +26,14 @@ import (
 func (c *converter) readFile(local string, f renderer.File) (renderer.File, error) {
 	content, err := c.read(local, MaxTotalSize)
 	info, _ := os.Stat(local)
-	isExecutable := err == nil && info != nil && (info.Mode()&0o100 != 0 || (c.levelAtLeast(OptionsLevel) && isScript(runtime.GOOS, content)))
+	const ownerMayExecute = 0o100
+	isExecutable := err == nil && info != nil && (info.Mode()&ownerMayExecute != 0 || (c.levelAtLeast(OptionsLevel) && looksExecutable(runtime.GOOS, content)))
 	if isExecutable {
 		f.Mode = cmp.Or(f.Mode, 0o755)
 	}
 
-	f.Content, f.Secret = string(content), true // Secret keeps the content out of the hashes, where app.KeyContent represents it
+	// Secret keeps the content out of the App's hashes. Changes are still detected, because readMounts puts a digest of all files into the App's Config.
+	f.Content, f.Secret = string(content), true
 	c.Sources["file "+c.displayPath(local)] = digest(content, f.Mode)
 	return f, err
 }
@@ -79,7 +81,7 @@ func (c *converter) addConfigOrSecret(key, folder string, ref types.FileReferenc
 			"In a further Compose file, give it a file or an environment variable", ref.Source)
 	case definition.File != "":
 		f.ReadOnly = true // Compose mounts a file read-only, whereas it copies content from other sources
-		c.addFile(key, absPath(c.folder, definition.File), f)
+		c.addFile(key, absPath(c.projectFolder, definition.File), f)
 	// For an included file, compose-go has already put the value of the variable into Content.
 	case definition.Environment != "" && !set && definition.Content == "":
 		c.reject(key, "%s needs the variable %s. Set it in `secrets_wo`, `variables` or .env", ref.Source, definition.Environment)
@@ -91,20 +93,20 @@ func (c *converter) addConfigOrSecret(key, folder string, ref types.FileReferenc
 
 	// If a secret was added, hide its content in messages.
 	if n := len(c.App.Files); key == "secrets" && n > 0 && c.App.Files[n-1].Path == f.Path {
-		c.privateValues = append(c.privateValues, privateValue{name: ref.Source, text: c.App.Files[n-1].Content, secret: true})
+		c.privateValues = append(c.privateValues, privateValue{name: ref.Source, value: c.App.Files[n-1].Content, isSecret: true})
 	}
 }
 
-// isScript reports whether a file should be treated as executable on Windows, which has no executable bit. That is the case for scripts with a "#!"
+// looksExecutable reports whether a file should be treated as executable on Windows, which has no executable bit. That is the case for scripts with a "#!"
 // line and for ELF binaries. system is a value of runtime.GOOS.
-func isScript(system string, content []byte) bool {
+func looksExecutable(system string, content []byte) bool {
 	return system == "windows" && (bytes.HasPrefix(content, []byte("#!")) || bytes.HasPrefix(content, []byte("\x7fELF")))
 }
 
 // stageFiles handles files whose destination would be hidden by a tmpfs, a network share or a mounted server folder. It moves them to a staging
 // folder, from which the launcher puts them in place at startup.
 func stageFiles(a *renderer.App) {
-	var hiding []string
+	var hiding []string // the paths of those mounts; a network share has an entry in Tmpfs too
 	for _, t := range a.Tmpfs {
 		hiding = append(hiding, t.Path)
 	}
@@ -115,6 +117,7 @@ func stageFiles(a *renderer.App) {
 	}
 
 	for n, f := range a.Files {
+		// If the file is in a volume, only a mount that is deeper than that volume hides it.
 		v, _ := a.VolumeAt(f.Path)
 		if slices.ContainsFunc(hiding, func(at string) bool { return strings.HasPrefix(f.Path, at+"/") && len(at) > len(v.Path) }) {
 			a.Container.Options.Staged = append(a.Container.Options.Staged, f.Path)
@@ -130,11 +133,11 @@ func ContentDigest(content map[string]string) string { return digest(content) }
 func ContentOf(a renderer.App) map[string]string {
 	all := map[string]string{}
 	for _, v := range a.Volumes {
-		if v.Common == nil {
+		if v.Common == nil { // only the stack's own volumes have copied files
 			continue
 		}
 		for _, f := range v.Common.Files {
-			if v.IsFile() {
+			if v.IsFile() { // the volume holds this one file, which is mounted at v.Path itself
 				f.Path = ""
 			}
 			all[v.Path+f.Path] = f.Digest()

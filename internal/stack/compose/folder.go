@@ -41,12 +41,12 @@ func KeyOf(name string) string {
 }
 
 // addRelative mounts a file or folder whose path is relative to the Compose file. A missing folder, or a path that starts with ~, becomes an empty
-// volume.
+// volume. So does a folder whose data is imported from elsewhere.
 func (c *converter) addRelative(m mount) {
 	name, volume := path.Clean(filepath.ToSlash(m.Source)), renderer.CommonVolume{Empty: true}
-	key, written := relativeKey("dir-", name), explicitPath(name)
+	key, displayName := relativeKey("dir-", name), explicitPath(name)
 	if !strings.HasPrefix(name, "~") && !slices.Contains(c.Imported, key) {
-		local := absPath(c.folder, name)
+		local := absPath(c.projectFolder, name)
 		info, err := os.Stat(local)
 		switch outsideErr := c.checkAllowed(local); {
 		case outsideErr != nil:
@@ -54,10 +54,11 @@ func (c *converter) addRelative(m mount) {
 		case errors.Is(err, fs.ErrNotExist) && fileNamePattern.MatchString("/"+name):
 			c.hasMissingFile = true
 			err = missingError{c.displayPath(local)}
-		case errors.Is(err, fs.ErrNotExist):
+		case errors.Is(err, fs.ErrNotExist): // a missing folder
 			err = nil
 			if m.Bind != nil && !bool(m.Bind.CreateHostPath) {
-				c.missingFolders[key] = &Error{c.locate("services." + c.config.Name + "." + m.key), fmt.Sprintf("service %q: the folder %s does not exist, "+
+				where := c.locate("services." + c.config.Name + "." + m.composeKey)
+				c.missingFolders[key] = &Error{where, fmt.Sprintf("service %q: the folder %s does not exist, "+
 					"and create_host_path is false. Create the folder, or import its data with `volumes`", c.config.Name, c.displayPath(local))}
 			}
 		case err == nil && !info.IsDir():
@@ -66,27 +67,29 @@ func (c *converter) addRelative(m mount) {
 		case err == nil:
 			if err = c.readFolder(local, &volume); err != nil {
 				err = fmt.Errorf("could not copy the folder: %w. To bring its data in once, at any size, set "+
-					`volumes = { %q = { import_from = "/its/path/on/the/server" } }, or name a tar file there`, err, written)
+					`volumes = { %q = { import_from = "/its/path/on/the/server" } }, or name a tar file there`, err, displayName)
 			}
 		}
 		if err != nil {
-			c.reject(m.key, "%s", err)
+			c.reject(m.composeKey, "%s", err)
 		}
 	}
 
-	c.volumeFolders[key] = written
+	c.volumeFolders[key] = displayName
 	c.addVolume(m, key, folderPrefix+name, volume)
 }
 
-// readFolder adds the files and permissions of a local folder to the volume v.
+// readFolder adds the files and permissions of a local folder to the volume v. It skips the names in neverCopied, saved Terraform plans, and the logs
+// that the scheduled command `homelabops nightly` writes.
 func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
+	const maxEntries = 2 * MaxFiles // includes subfolders and symbolic links, which reading a file doesn't count against MaxFiles
 	v.Modes = map[string]renderer.Mode{}
 	err := fs.WalkDir(os.DirFS(folder), ".", func(name string, entry fs.DirEntry, err error) error {
 		local := filepath.Join(folder, name)
 		switch {
 		case err != nil:
 			return err
-		case len(v.Modes) > 2*MaxFiles:
+		case len(v.Modes) > maxEntries:
 			return fmt.Errorf("%s exceeds the limit of %d files", c.displayPath(folder), MaxFiles)
 		case entry.IsDir() && (neverCopied.MatchString(entry.Name()) || app.IsNightlyFolder(local)):
 			return fs.SkipDir
@@ -96,13 +99,13 @@ func (c *converter) readFolder(folder string, v *renderer.CommonVolume) error {
 		return c.readEntry(folder, name, v)
 	})
 
-	// A folder that is empty except for files such as .gitkeep only exists for the service to fill. Unless it is private, drop its mode, so that
-	// the volume is writable for everyone, as it is for a missing folder.
+	// A folder that is empty except for files such as .gitkeep only exists for the service to fill. Unless other users may not read it, drop its mode,
+	// so that the volume is writable for everyone, as it is for a missing folder.
 	isContent := func(f renderer.File) bool { return !strings.HasPrefix(path.Base(f.Path), ".git") }
 	if !v.Modes["/"].Private() && !slices.ContainsFunc(v.Files, isContent) {
 		delete(v.Modes, "/")
 	}
-	if !c.levelAtLeast(OptionsLevel) {
+	if !c.levelAtLeast(OptionsLevel) { // earlier releases copied no permissions
 		v.Modes = nil
 	}
 	return err
@@ -146,11 +149,12 @@ func (c *converter) readEntry(folder, name string, v *renderer.CommonVolume) err
 func (c *converter) copiesLinkTarget(folder, name, target string) bool {
 	local := filepath.Join(folder, name)
 	info, err := os.Stat(local)
-	leaves := filepath.IsAbs(target) || !filepath.IsLocal(filepath.Join(filepath.Dir(name), target))
-	return leaves && err == nil && info.Mode().IsRegular() && c.checkAllowed(local) == nil
+	leavesFolder := filepath.IsAbs(target) || !filepath.IsLocal(filepath.Join(filepath.Dir(name), target))
+	return leavesFolder && err == nil && info.Mode().IsRegular() && c.checkAllowed(local) == nil
 }
 
-// withExecutableBit makes mode executable if f is executable. The two can differ on Windows; see isScript.
+// withExecutableBit makes mode executable if f is executable. The two can differ on Windows, which has no executable bit, so that f
+// counts as executable because of its content.
 func withExecutableBit(mode renderer.Mode, f renderer.File) renderer.Mode {
 	if f.Mode&0o100 != 0 && mode.FileMode&0o100 == 0 {
 		mode.FileMode |= 0o111
@@ -167,9 +171,10 @@ func PrivatePaths(v *renderer.CommonVolume) []string {
 }
 
 // checkNestedFolders rejects a mounted relative folder that is inside another one. They would become two volumes, which don't share their files. A
-// writable file inside a mounted folder has the same problem, but only causes a note. So does a folder inside "..", which earlier releases accepted.
+// writable file inside a mounted folder has the same problem, but only causes a note. So does a folder that is only inside another because
+// that one is a parent such as "..", which earlier releases accepted.
 func (r *reader) checkNestedFolders() (errs []error) {
-	all := slices.Sorted(maps.Values(r.volumeOrigins))
+	all := slices.Sorted(maps.Values(r.volumeOrigins)) // one description per volume, such as "the folder config" or "the file a.yml"
 	for _, outer := range all {
 		outerPath, isFolder := strings.CutPrefix(outer, folderPrefix)
 		if !isFolder {
@@ -185,12 +190,13 @@ func (r *reader) checkNestedFolders() (errs []error) {
 				continue
 			}
 
-			if isFile || (outerPath != "." && !strings.HasPrefix(innerPath, outerPath+"/")) {
+			isInsideParent := outerPath != "." && !strings.HasPrefix(innerPath, outerPath+"/") // such as "config" inside ".."
+			if isFile || isInsideParent {
 				r.notes.Add(noEffectNote(Ignored, "%s is inside %s, and both are mounted. "+
 					"They are two volumes, so a service's changes to one don't show in the other.", inner, outer))
 				continue
 			}
-			errs = append(errs, &Error{r.displayPath(absPath(r.root, r.Files[0])), fmt.Sprintf("%s is inside %s, and both are mounted. "+
+			errs = append(errs, &Error{r.displayPath(absPath(r.terraformRoot, r.Files[0])), fmt.Sprintf("%s is inside %s, and both are mounted. "+
 				"As two volumes, they would not share their files. In a further Compose file, mount a named volume in place of one of them", inner, outer)})
 		}
 	}
@@ -202,6 +208,6 @@ func (r *reader) isInside(inner, outer string) bool {
 	if strings.HasPrefix(inner, "~") != strings.HasPrefix(outer, "~") {
 		return false
 	}
-	relative, err := filepath.Rel(absPath(r.folder, outer), absPath(r.folder, inner))
+	relative, err := filepath.Rel(absPath(r.projectFolder, outer), absPath(r.projectFolder, inner))
 	return err == nil && relative != "." && filepath.IsLocal(relative)
 }

@@ -68,7 +68,8 @@ func TestOnlyModesThatMatterChangeThePlan(t *testing.T) {
 
 func TestScriptFromWindowsIsExecutable(t *testing.T) {
 	script := []byte("#!/bin/sh\n")
-	equal(t, "scripts", []bool{isScript("windows", script), isScript("windows", []byte("a: b")), isScript("linux", script)}, []bool{true, false, false})
+	got := []bool{looksExecutable("windows", script), looksExecutable("windows", []byte("a: b")), looksExecutable("linux", script)}
+	equal(t, "scripts", got, []bool{true, false, false})
 }
 
 // Compose 2.26 can't run this project, so it is tested here instead of in the comparison with Docker.

@@ -14,19 +14,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// addHostPath converts a bind mount of source, an absolute path on the server, into an Incus disk device. If the path is in an adopted folder (see
-// adopt.go), it mounts the volume that replaces that folder instead.
+// addHostPath converts a bind mount of source, an absolute path on the server, into an Incus disk device. If the argument adopt_folders has replaced
+// the folder with a volume, it mounts that volume instead.
 func (c *converter) addHostPath(m mount, source string) {
 	if hasControlChar(source+m.Target) || !path.IsAbs(m.Target) || m.Target == "/" {
-		c.reject(m.key, "%q can't be mounted at %q", source, m.Target)
+		c.reject(m.composeKey, "%q can't be mounted at %q", source, m.Target)
 	}
 
 	source = path.Clean(source)
-	// Use adoptable rather than adopted, so that the digest depends only on the configuration, and not on which folders were copied earlier.
-	if folder := containingFolder(source, c.adoptable); folder != "" {
+	// c.replacedFolders lists the folders that are volumes, which depends on what earlier applies have copied. The digest must depend only on the
+	// configuration, so it uses c.adoptableFolders: the folders that would be volumes in a new stack.
+	if folder := containingFolder(source, c.adoptableFolders); folder != "" {
 		c.Keys["adopt_folders"] = digest(c.Keys["adopt_folders"], folder)
 	}
-	if folder := containingFolder(source, c.adopted); folder != "" {
+	if folder := containingFolder(source, c.replacedFolders); folder != "" {
 		c.addAdopted(m, source, folder)
 		return
 	}
@@ -43,18 +44,19 @@ func (c *converter) addHostPath(m mount, source string) {
 		device["shift"] = "true" // map user IDs, or root in the container couldn't write
 	}
 
+	// Only the propagations (r)slave and (r)shared need a setting. Stacks from before OptionsLevel ignore them.
 	if propagation := options.Propagation; propagation != "" && !strings.HasSuffix(propagation, "private") && c.levelAtLeast(OptionsLevel) {
 		// Never use rslave: Incus 7.0.2 would then mount recursively, which makes LXC fail.
 		device["propagation"] = "slave"
 		if strings.HasSuffix(propagation, "shared") {
-			c.ignore("the propagation "+propagation, "mounts of the server reach the service, but those of the service stay inside")
+			c.noteIgnored("the propagation "+propagation, "mounts of the server reach the service, but those of the service stay inside")
 		}
 		if m.ReadOnly {
-			c.ignore(":ro at "+m.Target, "with "+propagation+", it doesn't hold for what the server mounts there later")
+			c.noteIgnored(":ro at "+m.Target, "with "+propagation+", it doesn't hold for what the server mounts there later")
 		}
 	}
 	if options.Recursive != "" && options.Recursive != "enabled" && options.Recursive != "readonly" {
-		c.ignore("bind.recursive", "")
+		c.noteIgnored("bind.recursive", "")
 	}
 
 	if isKernelPath(source) {
@@ -91,7 +93,7 @@ func (r *reader) restoreTilde(source string) string {
 
 	result := source
 	for _, v := range r.scalars {
-		if len(v.path) < 4 || v.path[2] != "volumes" {
+		if len(v.keyPath) < 4 || v.keyPath[2] != "volumes" { // only look at services.NAME.volumes.N
 			continue
 		}
 		written, _, _ := strings.Cut(r.substitute(v.text), ":")
@@ -100,7 +102,9 @@ func (r *reader) restoreTilde(source string) string {
 		case expanded == source:
 			result = written
 		case strings.HasPrefix(expanded, source+"/"), strings.HasPrefix(source, expanded+"/"):
-			return source // nested folders can't be volumes, so keep mounting them as server paths, as release 4a513180 did
+			// Another mount with ~ is above or below this one. A path with ~ becomes a volume, and two volumes would not share their files, so keep
+			// mounting it as a server path, as release 4a513180 did.
+			return source
 		}
 	}
 	return result

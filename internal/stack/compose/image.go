@@ -17,7 +17,7 @@ import (
 // This file completes a service with the facts from its image, which Load can't know because it doesn't contact registries. Above all, it chooses the
 // health check that a new instance must pass (its health gate) before an update counts as successful.
 
-// Image holds the facts about a service's image that a stack needs. Its JSON names are part of app.Format.
+// Image holds the facts about a service's image that a stack needs. It is stored, so its JSON names must not change; see app.Format.
 type Image struct {
 	Digest  string   `json:"digest"`
 	Volumes []string `json:"volumes,omitempty"`
@@ -89,28 +89,29 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 			continue
 		}
 		v := renderer.Volume{Name: freeDeviceName(a, anonymousKey(s.Name, folder)), Path: folder}
-		if a.Replicas == 1 { // otherwise each replica has its own
-			v.Common = &renderer.CommonVolume{Owner: s.stack, Key: anonymousKey(s.Name, folder)}
+		if a.Replicas == 1 { // make it a volume of the stack; otherwise each replica has its own
+			v.Common = &renderer.CommonVolume{Owner: s.stackName, Key: anonymousKey(s.Name, folder)}
 		}
 		a.Volumes = append(a.Volumes, v)
 	}
 
-	// As in Compose, changing the check replaces the instance. That way, no check is stored before it has passed.
-	if a.Health != nil || s.checkDisabled {
+	// A change of app.KeyContent replaces the instance. As in Compose, changing the check does that too, so that a new check has to pass on a new
+	// instance before it is stored.
+	if a.Health != nil || s.isCheckDisabled {
 		a.Config[app.KeyContent] = digest(a.Config[app.KeyContent], a.Health)
 	}
 
 	switch {
-	case s.Ends == app.MustEnd:
+	case s.Ends == app.MustEnd: // a job that another service waits for
 		a.Health = nil
 		a.IgnoresImageCheck = true
 		gate.Text = "it ends with status 0"
-	case a.Health != nil && a.Health.Exec != nil && s.usesDefaultPort(image, socketInitPorts...):
+	case a.Health != nil && a.Health.Exec != nil && s.usesDefaultPort(image, socketInitPorts...): // its check would pass too early; see socketInitPorts
 		a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: a.Health.Exec.Command, Listens: image.Port}}
 		gate.Text = fmt.Sprintf("its health check passes, and it listens on port %d", image.Port)
 	case a.Health != nil:
 		gate.Text = "its health check passes"
-	case s.checkDisabled:
+	case s.isCheckDisabled:
 		a.IgnoresImageCheck = true
 		gate.Text = "it keeps running"
 	case image.Checked:
@@ -119,9 +120,9 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.firstTCPPort}}
 		a.HealthGuessed = !s.Listens(image)
 		gate = Gate{fmt.Sprintf("it listens on port %d", s.firstTCPPort), OnlyPort}
-	case image.Port != 0 && !a.Container.ChangesCommand():
+	case image.Port != 0 && !a.Container.ChangesCommand(): // a.Health stays nil, so the App tests the image's port
 		gate = Gate{fmt.Sprintf("it listens on the image's port %d", image.Port), OnlyPort}
-	case s.usesDefaultPort(image, databasePorts...):
+	case s.usesDefaultPort(image, databasePorts...): // a database keeps its port even though its command is changed
 		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: image.Port}}
 		gate = Gate{fmt.Sprintf("it listens on the image's port %d", image.Port), OnlyPort}
 	default:
@@ -138,7 +139,7 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 var (
 	// mayChangePort matches arguments and variable names that suggest that a database doesn't listen on its default port.
 	mayChangePort = regexp.MustCompile(`(?i)port| -p\b|skip.networking|listen_addresses|\.co?nf\b`)
-	databasePorts = []int{3306, 5432, 6379, 27017}
+	databasePorts = []int{3306, 5432, 6379, 27017} // MySQL, PostgreSQL, Redis and MongoDB
 	// socketInitPorts lists the ports of MySQL and PostgreSQL. To initialize the database, their images first start a temporary server without TCP,
 	// which already passes checks such as pg_isready. Docker would restart the clients until the real server is up, whereas WithImage makes the check
 	// wait for the port.
@@ -155,8 +156,8 @@ func (s Service) Listens(image Image) bool {
 // below /etc counts as such a sign, because it may be a configuration file.
 func (s Service) usesDefaultPort(image Image, ports ...int) bool {
 	a := s.App
-	configured := slices.ContainsFunc(mountPaths(a), func(at string) bool { return strings.HasPrefix(at, "/etc/") })
-	return s.Database && slices.Contains(ports, image.Port) && !configured &&
+	mayHaveConfigFile := slices.ContainsFunc(mountPaths(a), func(at string) bool { return strings.HasPrefix(at, "/etc/") })
+	return s.Database && slices.Contains(ports, image.Port) && !mayHaveConfigFile &&
 		!mayChangePort.MatchString(fmt.Sprint(a.Container.Command, a.Container.Args, slices.Collect(maps.Keys(a.Environment))))
 }
 

@@ -86,11 +86,11 @@ func Inspect(ctx context.Context, in Input) Inspection {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		s.Services = append(s.Services, r.inspectService(all[name]))
 		for _, file := range all[name].EnvFiles {
-			s.EnvFiles = appendUnique(s.EnvFiles, absPath(r.folder, file.Path))
-			_, _ = r.readText(absPath(r.folder, file.Path)) // read the file, so that r.mentions searches it too
+			s.EnvFiles = appendUnique(s.EnvFiles, absPath(r.projectFolder, file.Path))
+			_, _ = r.readText(absPath(r.projectFolder, file.Path)) // read the file, so that r.anyFileContains searches it too
 		}
 	}
-	s.UsesName = r.mentions("${COMPOSE_PROJECT_NAME") || r.mentions("$COMPOSE_PROJECT_NAME")
+	s.UsesName = r.anyFileContains("${COMPOSE_PROJECT_NAME") || r.anyFileContains("$COMPOSE_PROJECT_NAME")
 	return s
 }
 
@@ -106,20 +106,22 @@ var requiredVariable = regexp.MustCompile(`\$\{(\w+):?\?[^}]*\}`)
 
 // inspectScalars returns the parts of an Inspection that only need the scanned text of the files, and not a valid project.
 func (r *reader) inspectScalars() Inspection {
-	s := Inspection{Name: r.composeProjectName(), Files: slices.Sorted(maps.Keys(r.scanned)), Extended: r.extended, Profiles: r.activeProfiles()}
+	s := Inspection{Name: r.composeProjectName(), Files: slices.Sorted(maps.Keys(r.scannedFiles)), Extended: r.extendedFiles, Profiles: r.activeProfiles()}
 	s.Declared = r.declaredNames("services")
 	s.Unset = r.unsetInEnv
 	s.Exposed = map[string]string{}
 	for _, v := range r.scalars {
-		s.Unset = append(s.Unset, r.unsetVariables(requiredVariable.ReplaceAllString(v.text, "$${$1}"))...)
+		plainText := requiredVariable.ReplaceAllString(v.text, "$${$1}") // ${NAME:?message} becomes ${NAME}, which unsetVariables recognizes
+		s.Unset = append(s.Unset, r.unsetVariables(plainText)...)
 		for _, m := range plainVariable.FindAllStringSubmatch(v.text, -1) {
-			if text, isSet := r.lookUp(m[1] + m[2]); isSet && text == "" {
-				s.Empty = appendUnique(s.Empty, m[1]+m[2])
+			name := m[1] + m[2] // from $NAME or from ${NAME}
+			if text, isSet := r.lookUp(name); isSet && text == "" {
+				s.Empty = appendUnique(s.Empty, name)
 			}
 		}
 
-		isInVolumes := len(v.path) > 3 && v.path[0] == "services" && v.path[2] == "volumes"
-		if isInVolumes && (len(v.path) == 4 || v.path[4] == "source") {
+		isInVolumes := len(v.keyPath) > 3 && v.keyPath[0] == "services" && v.keyPath[2] == "volumes"
+		if isInVolumes && (len(v.keyPath) == 4 || v.keyPath[4] == "source") { // the short syntax, or source in the long syntax
 			s.WrittenMounts = appendUnique(s.WrittenMounts, v.text)
 			maps.Copy(s.Exposed, r.secretsIn(v.text))
 		}
@@ -127,13 +129,14 @@ func (r *reader) inspectScalars() Inspection {
 	return s
 }
 
-// secretsIn returns the private variables in a text that seem to be secrets: their name suggests a secret, and they don't look like a path.
+// secretsIn returns the variables from env files or secrets that a text uses and that seem to be secrets: their name suggests a secret, and they
+// don't look like a path.
 func (r *reader) secretsIn(written string) map[string]string {
 	all := map[string]string{}
 	for _, s := range r.privateSubstitutions[written] {
 		for _, v := range s.variables {
-			if secretVariable.MatchString(v.name) && !pathLikeVariable.MatchString(v.name+"="+v.text) {
-				all[v.name] = v.text
+			if secretVariable.MatchString(v.name) && !pathLikeVariable.MatchString(v.name+"="+v.value) {
+				all[v.name] = v.value
 			}
 		}
 	}
@@ -156,7 +159,7 @@ func (r *reader) inspectService(config types.ServiceConfig) InspectedService {
 	}
 
 	for _, v := range config.Volumes {
-		if v.Type != types.VolumeTypeTmpfs && !isTimeZone(v.Target) {
+		if v.Type != types.VolumeTypeTmpfs && !isTimeZone(v.Target) { // Load ignores the mounts of time zone files
 			s.Mounts = append(s.Mounts, r.inspectMount(v))
 		}
 	}
@@ -175,7 +178,7 @@ func (r *reader) inspectMount(v types.ServiceVolumeConfig) Mount {
 		m.Source = explicitPath(r.restoreTilde(v.Source))
 	case isBindVolume(volume.DriverOpts):
 		m.Source = explicitPath(volume.DriverOpts["device"] + subpath)
-	case v.Type != types.VolumeTypeVolume, len(volume.DriverOpts) > 0, cmp.Or(volume.Driver, "local") != "local":
+	case v.Type != types.VolumeTypeVolume, len(volume.DriverOpts) > 0, cmp.Or(volume.Driver, "local") != "local": // not a plain local volume
 		m.Kind = OtherMount
 	default:
 		m.Kind = VolumeMount
@@ -207,7 +210,7 @@ func ListedFiles(envFile string) (all []string) {
 	separator := cmp.Or(r.variables["COMPOSE_PATH_SEPARATOR"], string(filepath.ListSeparator))
 	for name := range strings.SplitSeq(r.variables["COMPOSE_FILE"], separator) {
 		if name != "" {
-			all = append(all, absPath(r.folder, name))
+			all = append(all, absPath(r.projectFolder, name))
 		}
 	}
 	return all

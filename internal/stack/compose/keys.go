@@ -22,7 +22,7 @@ const (
 	Refused  Treatment = "refused"
 )
 
-// honoured lists the service keys that take effect, in addition to optionKeys.
+// honoured lists the service keys that take effect, in addition to optionKeys, which the launcher applies inside the container.
 var honoured = []string{
 	"command", "configs", "container_name", "cpu_count", "cpus", "cpuset", "depends_on", "deploy", "devices", "dns", "dns_search", "domainname", "entrypoint",
 	"env_file", "environment", "expose", "extends", "extra_hosts", "healthcheck", "hostname", "image", "init", "links", "mem_limit", "network_mode", "networks",
@@ -30,8 +30,8 @@ var honoured = []string{
 	"ulimits", "user", "volumes", "volumes_from", "working_dir", "labels", "mac_address", "use_api_socket", "gpus",
 }
 
-// keysWithoutDigest lists the honoured keys that get no entry in Service.Keys. They affect an instance either not at all, or only through something
-// else, such as the variables from an env_file.
+// keysWithoutDigest lists the honoured keys that get no digest in Service.Keys, by which a plan detects changes. They affect an instance either not at
+// all, or only through something else, such as the variables from an env_file.
 var keysWithoutDigest = []string{"env_file", "labels", "use_api_socket", "gpus"}
 
 // refusals maps each rejected key to the rest of its error message. These keys can't just be ignored, because the application would not work.
@@ -75,28 +75,28 @@ func (c *converter) checkKeys() {
 		case key == "use_api_socket":
 			c.addSocket(key, key, "/var/run/docker.sock")
 		case TreatmentOf(key) == Refused:
-			c.rejectKey(key, key, key+" "+refusals[key])
+			c.rejectIgnorable(key, key, key+" "+refusals[key])
 		case TreatmentOf(key) == Warned:
-			c.ignore(key, hints[key])
+			c.noteIgnored(key, hints[key])
 		}
 	}
 }
 
-// ignoreExcept records all keys of the map v as ignored, except for the honoured keys, extensions (x-) and keys with a zero value. prefix is put
+// noteIgnoredExcept records all keys of the map v as ignored, except for the honoured keys, extensions (x-) and keys with a zero value. prefix is put
 // before each key in the note.
-func (r *reader) ignoreExcept(owner, prefix string, v any, honoured ...string) {
+func (r *reader) noteIgnoredExcept(owner, prefix string, v any, honoured ...string) {
 	for _, key := range slices.Sorted(maps.Keys(asMap(v))) {
 		value := reflect.ValueOf(asMap(v)[key])
 		isSet := value.IsValid() && !value.IsZero()
 		if !slices.Contains(honoured, key) && !strings.HasPrefix(key, "x-") && isSet {
-			r.ignoreFor(owner, prefix+key, "")
+			r.noteIgnoredFor(owner, prefix+key, "")
 		}
 	}
 }
 
-// ignoreFor records that key has no effect. owner names the service, network or volume that uses the key. The optional hint is stored as part of the
-// map key, after a NUL character.
-func (r *reader) ignoreFor(owner, key, hint string) {
+// noteIgnoredFor records that key has no effect. owner names the service, network or volume that uses the key. The optional hint is stored as part of the
+// map key, after a NUL character, so that only owners with the same key and the same hint share a note.
+func (r *reader) noteIgnoredFor(owner, key, hint string) {
 	if hint != "" {
 		key += "\x00" + hint
 	}
@@ -107,8 +107,8 @@ func (r *reader) ignoreFor(owner, key, hint string) {
 
 // checkProjectKeys rejects or notes the top-level keys that the provider doesn't honour. It only checks the networks that a service uses.
 func (r *reader) checkProjectKeys() error {
-	if len(asMap(r.model["jobs"])) > 0 {
-		r.ignoreFor("the project", "jobs", "they never run. See "+app.Manual+"guides/stack-commands.md#run-a-scheduled-job")
+	if len(asMap(r.rawProject["jobs"])) > 0 {
+		r.noteIgnoredFor("the project", "jobs", "they never run. See "+app.Manual+"guides/stack-commands.md#run-a-scheduled-job")
 	}
 
 	used := map[string]bool{}
@@ -118,14 +118,14 @@ func (r *reader) checkProjectKeys() error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(used)) {
-		network := asMap(r.model["networks"])[name]
+		network := asMap(r.rawProject["networks"])[name]
 		switch driver := r.project.Networks[name].Driver; driver {
 		case "", "bridge", "overlay":
-			r.ignoreExcept("network "+name, "", network, "name", "driver", "driver_opts", "external", "internal", "ipam", "attachable")
-			r.ignoreExcept("network "+name, "driver_opts.", asMap(network)["driver_opts"], "encrypted")
+			r.noteIgnoredExcept("network "+name, "", network, "name", "driver", "driver_opts", "external", "internal", "ipam", "attachable")
+			r.noteIgnoredExcept("network "+name, "driver_opts.", asMap(network)["driver_opts"], "encrypted")
 		case "macvlan":
-			r.ignoreExcept("network "+name, "", network, "name", "driver", "driver_opts", "ipam", "attachable")
-			r.ignoreExcept("network "+name, "driver_opts.", asMap(network)["driver_opts"], "parent")
+			r.noteIgnoredExcept("network "+name, "", network, "name", "driver", "driver_opts", "ipam", "attachable")
+			r.noteIgnoredExcept("network "+name, "driver_opts.", asMap(network)["driver_opts"], "parent")
 		default:
 			return &Error{r.locate("networks." + name + ".driver"), fmt.Sprintf("network %q has the driver %s. In a further Compose file, "+
 				"set its driver to macvlan for an address on your home network, or else to bridge", name, driver)}

@@ -42,13 +42,13 @@ func (r *reader) privateLabels() map[string]privateLabel {
 	}
 
 	for _, v := range r.scalars {
-		isLabel := len(v.path) >= 4 && v.path[0] == "services" &&
-			slices.Contains([]string{"labels", "deploy.labels"}, strings.Join(v.path[2:len(v.path)-1], "."))
+		isLabel := len(v.keyPath) >= 4 && v.keyPath[0] == "services" &&
+			slices.Contains([]string{"labels", "deploy.labels"}, strings.Join(v.keyPath[2:len(v.keyPath)-1], "."))
 		if !isLabel {
 			continue
 		}
 
-		key := v.path[len(v.path)-1]
+		key := v.keyPath[len(v.keyPath)-1] // the label's name in a map, or its index in a list
 		for _, s := range r.privateSubstitutions[v.text] {
 			add(key+"="+s.result, key, s)
 			if _, err := strconv.Atoi(key); err != nil { // the labels are written as a map
@@ -59,7 +59,7 @@ func (r *reader) privateLabels() map[string]privateLabel {
 			name, value, _ := strings.Cut(s.result, "=")
 			shown, _, _ := strings.Cut(v.text, "=")
 			if public, _ := template.SubstituteWithOptions(shown, r.lookUpPublic, template.WithoutLogging); public == name {
-				shown = name
+				shown = name // the name uses only public variables, so it may be shown expanded
 			}
 			add(name+"="+value, shown, s)
 		}
@@ -75,9 +75,9 @@ var secretVariable = regexp.MustCompile(`(?i)pass(word|wd|phrase)|secret|token|c
 func (r *reader) mayBeSecret(v privateValue) bool {
 	const shortest = 8 // a shorter value could occur in other values by chance
 	isPart := func(other privateValue) bool {
-		return secretVariable.MatchString(other.name) && len(other.text) >= shortest && strings.Contains(v.text, other.text)
+		return secretVariable.MatchString(other.name) && len(other.value) >= shortest && strings.Contains(v.value, other.value)
 	}
-	return renderer.HasPlaceholder(v.text) || secretVariable.MatchString(v.name) || slices.ContainsFunc(r.privateValues, isPart)
+	return renderer.HasPlaceholder(v.value) || secretVariable.MatchString(v.name) || slices.ContainsFunc(r.privateValues, isPart)
 }
 
 // perReplicaLabel matches the Traefik labels that only work if Traefik knows each replica as a separate server.
@@ -93,22 +93,23 @@ func (c *converter) allLabels() map[string]string {
 	return written
 }
 
-// readLabels sets the fields that a reverse proxy needs: Labels, FormerLabels and Exposed.
+// readLabels sets the fields that a reverse proxy needs: Labels, FormerLabels and Exposed. A nil value means that the label exists, but is withheld.
+// FormerLabels is Labels as an earlier release computed it, which withheld every label with a private variable.
 func (c *converter) readLabels() {
 	c.Labels = map[string]*string{}
 	c.FormerLabels = map[string]*string{}
 	private := c.privateLabels()
 	for name, value := range c.allLabels() {
 		if (c.App.Replicas > 1 || c.Deploy.Global) && perReplicaLabel.MatchString(name) {
-			c.ignore("the label "+name, "Traefik gets one name for all replicas, which routes to those that are ready")
+			c.noteIgnored("the label "+name, "Traefik gets one name for all replicas, which routes to those that are ready")
 		}
 
-		isWithheld := func(v privateValue) bool { return c.mayBeSecret(v) || !traefik.OnlyRoutes(name, value, v.text) }
+		isWithheld := func(v privateValue) bool { return c.mayBeSecret(v) || !traefik.OnlyRoutes(name, value, v.value) }
 		switch label, isPrivate := private[name+"="+value]; {
 		case !isPrivate:
 			c.Labels[name] = &value
 			c.FormerLabels[name] = &value
-		case !slices.ContainsFunc(label.variables, isWithheld):
+		case !slices.ContainsFunc(label.variables, isWithheld): // its private variables are no secrets, and only serve Traefik's routing
 			c.Labels[name] = &value
 			c.FormerLabels[label.publicName] = nil
 		default:
@@ -116,7 +117,7 @@ func (c *converter) readLabels() {
 			c.FormerLabels[label.publicName] = nil
 		}
 	}
-	if len(c.config.LabelFiles) > 0 {
+	if len(c.config.LabelFiles) > 0 { // label_file is not read, so one withheld label represents its content
 		c.Labels[listing.LabelFile] = nil
 		c.FormerLabels[listing.LabelFile] = nil
 	}
@@ -125,7 +126,7 @@ func (c *converter) readLabels() {
 		c.Exposed = lowerPort(c.Exposed, int(port.Target))
 	}
 	for _, text := range c.config.Expose {
-		first, _, _ := strings.Cut(strings.ReplaceAll(text, "/", "-"), "-")
+		first, _, _ := strings.Cut(strings.ReplaceAll(text, "/", "-"), "-") // "80/tcp" and "80-90" both give 80
 		port, _ := strconv.Atoi(first)
 		c.Exposed = lowerPort(c.Exposed, port)
 	}

@@ -60,23 +60,23 @@ func (c *converter) readLAN() {
 		iface.gateway = cmp.Or(c.HostNetwork.Gateway, iface.gateway)
 	}
 
-	parent := interfaceName.FindStringSubmatch(iface.parent)
+	parentParts := interfaceName.FindStringSubmatch(iface.parent) // the whole name, the interface and the VLAN ID
 	switch {
 	case len(networks) > 1:
 		c.reject(key, `it has several macvlan networks. Keep one, and add devices of type "nic" in overrides for the others`)
 	case c.Overlay:
-		c.rejectKey(key, key, "a stack on an overlay can't join the home network. Remove uplink")
+		c.rejectIgnorable(key, key, "a stack on an overlay can't join the home network. Remove uplink")
 	case c.App.Replicas > 1:
 		c.reject(key, "several replicas can't have one address on the home network. Run one replica")
 	case iface.parent == "":
-		c.rejectKey(key, key, "it needs an address of its own on your home network. Name the server's network card, as in "+
+		c.rejectIgnorable(key, key, "it needs an address of its own on your home network. Name the server's network card, as in "+
 			`host_network = { parent = "enp3s0" }`)
-	case parent == nil:
+	case parentParts == nil:
 		c.reject(key, "%q is not the name of a network interface", iface.parent)
 	case iface.gateway.IsValid() && !iface.address.Contains(iface.gateway):
 		c.reject(key, "the gateway %s is outside its subnet %s. Correct one of the two in host_network", iface.gateway, iface.address)
 	default:
-		c.addLANDevice(iface, parent[1], parent[2])
+		c.addLANDevice(iface, parentParts[1], parentParts[2])
 	}
 }
 
@@ -92,7 +92,7 @@ type lanInterface struct {
 func (c *converter) applyMacvlanSettings(network string, iface lanInterface) lanInterface {
 	iface.parent = cmp.Or(iface.parent, c.project.Networks[network].DriverOpts["parent"])
 	if own := c.project.Networks[network].DriverOpts["parent"]; own != "" && own != iface.parent {
-		c.ignoreFor("network "+network, "driver_opts.parent", "host_network overrides it")
+		c.noteIgnoredFor("network "+network, "driver_opts.parent", "host_network overrides it")
 	}
 	config := c.config.Networks[network]
 	if config == nil {
@@ -127,7 +127,8 @@ func (c *converter) addLANDevice(iface lanInterface, parent, vlan string) {
 	// Derive the default MAC address from the configuration, so that it stays the same on a rebuilt server. The fixed IP address is included to
 	// distinguish a copy of the same stack on a second server.
 	sum := sha256.Sum256([]byte(cmp.Or(c.Project, "default") + "/" + c.App.Name + "/" + lan.Address))
-	derived := net.HardwareAddr(append([]byte{0x02}, sum[:5]...)).String()
+	const locallyAdministered = 0x02
+	derived := net.HardwareAddr(append([]byte{locallyAdministered}, sum[:5]...)).String()
 	device := map[string]string{"type": "nic", "nictype": "macvlan", "parent": parent, "name": launcher.LANDevice}
 	device["hwaddr"] = cmp.Or(c.parseMAC(iface.mac), derived)
 	if vlan != "" {
@@ -159,6 +160,7 @@ func (c *converter) readMAC() {
 		written = cmp.Or(written, c.config.MacAddress)
 		delete(c.Keys, "mac_address")
 	}
+	// c.Keys holds the digests by which a plan detects changes. honours is false for stacks from before mac_address had an effect.
 	if mac := c.parseMAC(written); mac != "" && c.honours(SwarmLevel, c.config.Name, "mac_address") {
 		c.NIC["hwaddr"] = mac
 		c.Keys["mac_address"] = digest(mac, c.Keys["mac_address"])
@@ -171,10 +173,10 @@ func (c *converter) parseMAC(text string) string {
 	mac, err := net.ParseMAC(text)
 	switch {
 	case text == "":
-	case err != nil || len(mac) != 6 || mac[0]&1 != 0:
-		c.ignore("mac_address", "write a unicast address such as 02:42:ac:11:00:02")
+	case err != nil || len(mac) != 6 || mac[0]&1 != 0: // the lowest bit of the first byte means multicast
+		c.noteIgnored("mac_address", "write a unicast address such as 02:42:ac:11:00:02")
 	case c.App.Replicas > 1:
-		c.ignore("mac_address", "several replicas can't share it")
+		c.noteIgnored("mac_address", "several replicas can't share it")
 	default:
 		return mac.String()
 	}
@@ -184,7 +186,7 @@ func (c *converter) parseMAC(text string) string {
 // connectLAN lets services with network_mode: host reach the published ports of the other services on localhost, as they would in Docker. It also
 // checks the fixed addresses on the home network.
 func (r *reader) connectLAN(services []Service) (errs []error) {
-	owners := map[string]string{}
+	owners := map[string]string{} // the service that has each address on the home network; "" is the address of those with DHCP
 	for n, s := range services {
 		network := &services[n].App.Container.Options.Network
 		if network.LAN == nil {

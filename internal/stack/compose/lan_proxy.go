@@ -57,10 +57,10 @@ func (c *converter) hasProxyInStack() bool {
 // published ports.
 func (c *converter) noteUnpublishedRoute() {
 	labels := c.allLabels()
-	hasRoute, port := false, 0
+	hasRoute, port := false, 0 // port stays 0 if no label names it, and then any published port counts
 	for _, name := range slices.Sorted(maps.Keys(labels)) {
 		hasRoute = hasRoute || strings.HasPrefix(name, "traefik.")
-		if traefikURLLabel.MatchString(name) {
+		if traefikURLLabel.MatchString(name) { // the route names its own target, which need not be a port of this service
 			return
 		}
 		if traefikPortLabel.MatchString(name) {
@@ -76,7 +76,7 @@ func (c *converter) noteUnpublishedRoute() {
 	}
 
 	written := "PORT"
-	if port = cmp.Or(port, c.Exposed); port != 0 {
+	if port = cmp.Or(port, c.Exposed); port != 0 { // fall back to the lowest exposed port
 		written = strconv.Itoa(port)
 	}
 	c.notes.Addf(noRouteTitle, "service %[1]s has network_mode: host, so a Traefik in another stack reaches only the ports that it publishes. "+

@@ -54,15 +54,15 @@ func (in Input) levelAtLeast(level Level) bool { return cmp.Or(in.Level, Latest)
 // honours reports whether a setting that was introduced at level since takes effect. It also records the setting in Project.Settings, so that a plan
 // can list the settings that are not yet in effect.
 func (r *reader) honours(since Level, service, setting string) bool {
-	if s := (Setting{setting + " of " + service, since}); !slices.Contains(r.settings, s) {
-		r.settings = append(r.settings, s)
+	if s := (Setting{setting + " of " + service, since}); !slices.Contains(r.levelSettings, s) {
+		r.levelSettings = append(r.levelSettings, s)
 	}
 	return r.levelAtLeast(since)
 }
 
-// dropLaterKeys removes the keys in keyLevels that are ignored at the stack's level, from both the raw and the typed form of the service. It must run
+// dropKeysAboveLevel removes the keys in keyLevels that are ignored at the stack's level, from both the raw and the typed form of the service. It must run
 // before anything else reads the service.
-func (c *converter) dropLaterKeys() {
+func (c *converter) dropKeysAboveLevel() {
 	for _, key := range slices.Sorted(maps.Keys(keyLevels)) {
 		if c.rawKeys[key] == nil || c.honours(keyLevels[key], c.config.Name, key) {
 			continue

@@ -22,6 +22,7 @@ func (c *converter) readListing() {
 	maps.Copy(l.Labels, c.config.Labels) // these take precedence, because Docker's containers have them and not the labels under deploy
 	l.Exposed = slices.Clone(c.config.Expose)
 
+	// A label is private if it uses a secret or a variable from an env file. l.Secret collects the names of the labels to withhold.
 	private := c.privateLabels()
 	for name, value := range l.Labels {
 		label, isPrivate := private[name+"="+value]
@@ -30,7 +31,7 @@ func (c *converter) readListing() {
 			l.Secret = append(l.Secret, label.publicName)
 		}
 	}
-	if len(c.config.LabelFiles) > 0 {
+	if len(c.config.LabelFiles) > 0 { // label_file is not read, so one withheld label represents its content
 		l.Secret = append(l.Secret, listing.LabelFile)
 	}
 	slices.Sort(l.Secret)
@@ -38,8 +39,8 @@ func (c *converter) readListing() {
 	c.listing = withoutSecrets(l)
 }
 
-// withoutSecrets removes the labels in l.Secret. If such a label is for a dashboard, the other labels of its group are removed with it. Any other
-// secret label may configure the authentication of a route, so the whole service is hidden rather than exposed without a login.
+// withoutSecrets removes the labels in l.Secret. If such a label is for a dashboard, all labels with that dashboard's prefix are removed with it.
+// Any other secret label may configure the authentication of a route, so the whole service is hidden rather than exposed without a login.
 func withoutSecrets(l listing.Listing) listing.Listing {
 	for _, secret := range l.Secret {
 		at := slices.IndexFunc(listing.DashboardPrefixes, func(prefix string) bool { return strings.HasPrefix(secret, prefix) })
@@ -54,7 +55,7 @@ func withoutSecrets(l listing.Listing) listing.Listing {
 // Listing returns the information that the Docker socket reports about the service.
 func (s Service) Listing() listing.Listing {
 	l := s.listing
-	l.Joins = s.App.Container.Options.Network.Joins
+	l.Joins = s.App.Container.Options.Network.Joins // the App whose network namespace the service shares, if any
 	l.Networks = maps.Clone(s.Segment.Networks)
 	return l
 }

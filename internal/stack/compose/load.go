@@ -31,19 +31,19 @@ import (
 type reader struct {
 	Input
 	*scanner
-	hasIncludes    bool // the project uses include
-	project        *types.Project
-	model          map[string]any      // the merged Compose files, with variables substituted
-	volumeOrigins  map[string]string   // by volume key: a description such as "the volume data" or "the folder config"
-	ignoredKeys    map[string][]string // by ignored key and its hint: the services, networks or volumes that use the key
-	volumeFolders  map[string]string   // see Project.Folders
-	dockerFolders  map[string]string   // see Project.InDocker
-	adopted        []string            // folders of the server that become volumes
-	adoptable      []string            // folders that would become volumes if Input.Copied were empty
-	unprotected    []Database          // databases whose data a rollback can't restore
-	env            Env
-	settings       []Setting
-	missingFolders map[string]error // see Project.Absent
+	hasIncludes          bool // the project uses include
+	project              *types.Project
+	rawProject           map[string]any      // the merged Compose files, with variables substituted
+	volumeOrigins        map[string]string   // by volume key: a description such as "the volume data" or "the folder config"
+	ignoredKeys          map[string][]string // by ignored key and its hint: the services, networks or volumes that use the key
+	volumeFolders        map[string]string   // by volume key: the relative path or adopted folder that the volume replaces
+	dockerFolders        map[string]string   // by volume key: the folder in which Docker stores the named volume
+	replacedFolders      []string            // folders of the server that become volumes
+	adoptableFolders     []string            // folders that would become volumes in a new stack, where none has been copied yet
+	unprotectedDatabases []Database          // databases whose data a rollback can't restore
+	env                  Env
+	levelSettings        []Setting
+	missingFolders       map[string]error // by volume key: the error for a mounted folder that is missing and must not be created
 	// privateSubstitutions records each use of a variable that plans must not show, keyed by the text before substitution.
 	privateSubstitutions map[string][]substitution
 	guesses              guessState
@@ -61,7 +61,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	if err != nil {
 		return nil, r.wrapIfUnsure(err)
 	}
-	r.markUndecided(project)
+	r.assumeChangeOfUnknown(project)
 	return project, nil
 }
 
@@ -81,10 +81,11 @@ func newReader(in Input) (*reader, error) {
 		volumeFolders: map[string]string{}, dockerFolders: map[string]string{}, missingFolders: map[string]error{},
 		privateSubstitutions: map[string][]substitution{},
 		scanner: &scanner{
-			source: files, folder: filepath.Dir(absPath(files.root, in.Files[0])), locations: map[string]string{}, scanned: map[string]bool{},
+			source: files, projectFolder: filepath.Dir(absPath(files.terraformRoot, in.Files[0])),
+			locations: map[string]string{}, scannedFiles: map[string]bool{},
 		},
 	}
-	r.markUnknown()
+	r.setUnknownMarkers()
 	return r, nil
 }
 
@@ -108,12 +109,12 @@ func (r *reader) load(ctx context.Context) (*Project, error) {
 	}
 
 	r.noteOverrideFile()
-	hasNestedFiles := len(r.scanned) > len(r.Files)
+	hasNestedFiles := len(r.scannedFiles) > len(r.Files) // through include or extends
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
 	return &Project{
-		Services: services, Digest: projectDigest(services), Notes: notes, Folders: r.volumeFolders, Env: r.env, Settings: r.settings, Absent: r.missingFolders,
-		Overlays: r.overlays(), Inactive: r.inactiveProfiles(), InDocker: r.dockerFolders,
-		NestsPWD: hasNestedFiles && (r.mentions("$PWD") || r.mentions("${PWD")),
+		Services: services, Digest: projectDigest(services), Notes: notes, Folders: r.volumeFolders, Env: r.env, Settings: r.levelSettings,
+		Absent: r.missingFolders, Overlays: r.overlayNetworks(), Inactive: r.inactiveProfiles(), InDocker: r.dockerFolders,
+		NestsPWD: hasNestedFiles && (r.anyFileContains("$PWD") || r.anyFileContains("${PWD")),
 	}, nil
 }
 
@@ -125,8 +126,8 @@ func projectDigest(services []Service) string {
 	return digest(all...)
 }
 
-// note adds a warning for the plan.
-func (s *scanner) note(title, format string, args ...any) {
+// noteOnce adds a warning that plans stop showing after the next apply.
+func (s *scanner) noteOnce(title, format string, args ...any) {
 	s.notes.Add(app.Warning{Title: title, Text: fmt.Sprintf(format, args...), Kind: app.Once})
 }
 
@@ -146,23 +147,23 @@ var OverrideNames = []string{"compose.override.yml", "compose.override.yaml", "d
 // noteOverrideFile warns about an override file that Docker would read, but that is not among the stack's files.
 func (r *reader) noteOverrideFile() {
 	for _, name := range OverrideNames {
-		file := filepath.Join(r.folder, name)
-		if _, err := os.Stat(file); err == nil && !r.scanned[file] {
+		file := filepath.Join(r.projectFolder, name)
+		if _, err := os.Stat(file); err == nil && !r.scannedFiles[file] {
 			r.notes.Add(noEffectNote(NotRead, "`docker compose` would also read %[1]s. To use it, add %[1]q to the end of `files`.", r.displayPath(file)))
 		}
 	}
 }
 
-// parse reads the variables and the Compose files, applies the overrides, and sets r.model and r.project.
+// parse reads the variables and the Compose files, applies the overrides, and sets r.rawProject and r.project.
 func (r *reader) parse(ctx context.Context) (err error) {
 	if err := r.readVariables(); err != nil {
 		return err
 	}
 
-	details := types.ConfigDetails{WorkingDir: r.folder, Environment: r.markedVariables}
+	details := types.ConfigDetails{WorkingDir: r.projectFolder, Environment: r.markedVariables}
 	for _, name := range r.Files {
-		file := absPath(r.root, name)
-		content, err := r.scan(file, r.folder)
+		file := absPath(r.terraformRoot, name)
+		content, err := r.scan(file, r.projectFolder)
 		if err != nil {
 			return withLocation("", err)
 		}
@@ -179,26 +180,29 @@ func (r *reader) parse(ctx context.Context) (err error) {
 			err = &Error{r.Files[0], fmt.Sprintf("a key has a value of the wrong type: %v", cause)}
 		}
 	}()
-	r.model, err = loader.LoadModelWithContext(ctx, details, r.configureLoader)
+	// While compose-go reads the files, ${PWD} is a fake absolute path (pwdMark), which is changed to "." afterwards.
+	r.rawProject, err = loader.LoadModelWithContext(ctx, details, r.configureLoader)
 	r.variables = unmarkPWDInValues(r.markedVariables) // compose-go has added COMPOSE_PROJECT_NAME
 	if err != nil {
 		if strings.Contains(err.Error(), "invalid spec") { // such as ":/data", for which an unset variable is the likely cause
-			return cmp.Or(r.checkUnset(func(string) bool { return true }), r.explainError(err))
+			everyService := func(string) bool { return true }
+			return cmp.Or(r.checkUnset(everyService), r.explainError(err))
 		}
 		return r.explainError(err)
 	}
 
-	r.model = asMap(mapStrings(r.model, unmarkPWD))
+	r.rawProject = asMap(mapStrings(r.rawProject, unmarkPWD))
 	if err := r.applyOverrides(); err != nil {
 		return err
 	}
-	r.resolveContainers()
+	r.resolveContainerNetworkModes()
 
 	r.project, err = r.buildProject(details)
 	if err != nil {
 		return r.explainError(err)
 	}
-	return r.checkUnset(func(name string) bool { return r.project.Services[name].Name != "" })
+	isEnabled := func(name string) bool { return r.project.Services[name].Name != "" }
+	return r.checkUnset(isEnabled)
 }
 
 // checkCount returns an error if there are more than limit services. what describes them in the message.
@@ -214,19 +218,20 @@ var errDollar = errors.New("it has a dollar sign that begins no valid variable. 
 // configureLoader sets the options of compose-go. It also replaces the variable substitution, in order to handle unknown variables, record the use of
 // private and unset variables, and limit the total size of the values.
 func (r *reader) configureLoader(o *loader.Options) {
-	o.SetProjectName(r.Name, true)
+	const overridesFiles = true // the stack's name takes precedence over a top-level name
+	o.SetProjectName(r.Name, overridesFiles)
 	o.ResolvePaths = false
 	o.SkipResolveEnvironment = true
 	o.SkipResolveLabels = true
 	o.Profiles = r.activeProfiles()
 
-	size := 0
+	size := 0 // bytes in all substituted values so far
 	o.Interpolate.Substitute = func(written string, lookUp template.Mapping) (string, error) {
 		var private []privateValue
 		text, err := r.substituteUnknown(written, func(name string) (string, bool) {
 			value, set := lookUp(name)
-			if public, _ := r.lookUpPublic(name); value != public {
-				private = append(private, privateValue{name: name, text: unmarkPWD(value)})
+			if public, _ := r.lookUpPublic(name); value != public { // the value comes from a secret or an env file
+				private = append(private, privateValue{name: name, value: unmarkPWD(value)})
 			}
 			if !set && !slices.Contains(r.env.Unset, name) {
 				r.env.Unset = append(r.env.Unset, name)
@@ -281,7 +286,7 @@ var (
 
 // explainError adds the file and line to an error from compose-go, and rewords some common messages.
 func (r *reader) explainError(err error) error {
-	text := strings.TrimSuffix(strings.ReplaceAll(unmarkPWD(err.Error()), r.root+string(filepath.Separator), ""), ": invalid compose project")
+	text := strings.TrimSuffix(strings.ReplaceAll(unmarkPWD(err.Error()), r.terraformRoot+string(filepath.Separator), ""), ": invalid compose project")
 	key := toKeyPath.Replace(errorPath.FindString(text))
 	if m := errorKey.FindStringSubmatch(text); m != nil {
 		key = strings.TrimPrefix(key+"."+m[1], ".")
@@ -292,11 +297,11 @@ func (r *reader) explainError(err error) error {
 		if n := slices.IndexFunc(r.scalars, func(v scalar) bool {
 			return strings.Contains(strings.ToLower(r.substitute(v.text)), strings.ToLower(m[1]))
 		}); n >= 0 {
-			where = r.scalars[n].where
+			where = r.scalars[n].location
 		}
 	}
 	if where == "" {
-		where = r.displayPath(absPath(r.root, r.Files[0]))
+		where = r.displayPath(absPath(r.terraformRoot, r.Files[0]))
 	}
 
 	switch inactive := r.explainInactive(text); {
@@ -304,7 +309,7 @@ func (r *reader) explainError(err error) error {
 		text = inactive
 	case renderer.HasPlaceholder(text):
 		text = renderer.NamePlaceholders(text) + ". " + secretAdvice
-	case strings.HasSuffix(text, " false schema"):
+	case strings.HasSuffix(text, " false schema"): // compose-go's message for an unknown key
 		text = "Compose has no key " + key + ". Check its spelling and its indentation"
 	case strings.Contains(text, "required variable"):
 		text += ". Set it in `variables`, `secrets_wo` or .env"
@@ -323,7 +328,7 @@ func asMap(v any) map[string]any {
 
 // applyOverrides changes the model according to Input.Overrides: it replaces images, and removes ignored keys, ignored mounts and skipped services.
 func (r *reader) applyOverrides() error {
-	services := asMap(r.model["services"])
+	services := asMap(r.rawProject["services"])
 	names := slices.Sorted(maps.Keys(services))
 	for _, name := range slices.Sorted(maps.Keys(r.Overrides)) {
 		service := asMap(services[name])
@@ -341,7 +346,7 @@ func (r *reader) applyOverrides() error {
 			switch _, has := service[key]; {
 			case n >= 0:
 				service["volumes"] = slices.Delete(mounts, n, n+1)
-			case has, key == "healthcheck":
+			case has, key == "healthcheck": // healthcheck is always accepted, because ignoring it also disables the image's check
 				delete(service, key)
 			default:
 				return &Error{r.locate("services." + name),
@@ -364,6 +369,7 @@ func (r *reader) applyOverrides() error {
 // checkUnused returns an error for a secret that no service uses, because a service would then run with a default password. An unused variable only
 // causes a note.
 func (r *reader) checkUnused(services []Service) error {
+	// A secret is in use if its placeholder appears anywhere in the converted services, or in the labels that the Docker socket reports.
 	text, err := json.Marshal(services)
 	if err != nil {
 		return err
@@ -385,7 +391,7 @@ func (r *reader) checkUnused(services []Service) error {
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(r.Variables)) {
-		if name != "COMPOSE_PROFILES" && !r.mentions(name) {
+		if name != "COMPOSE_PROFILES" && !r.anyFileContains(name) {
 			r.notes.Addf(Variables, "no file uses the variable %[1]s. To pass it to a service, list it under `environment` in a further Compose file.", name)
 		}
 	}

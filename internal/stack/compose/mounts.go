@@ -22,8 +22,8 @@ import (
 // mount is an entry of a service's volumes.
 type mount struct {
 	types.ServiceVolumeConfig
-	service string // service that declares the mount; with volumes_from, this is another service
-	key     string // Compose key for error messages, such as "volumes.0"
+	service    string // service that declares the mount; with volumes_from, this is another service
+	composeKey string // Compose key for error messages, such as "volumes.0"
 }
 
 // subpath returns the mounted part of the volume with a leading slash, or "" if the whole volume is mounted.
@@ -44,14 +44,14 @@ func (c *converter) mountsOf(config types.ServiceConfig) []mount {
 		name, mode, _ := strings.Cut(from, ":")
 		other, known := c.project.Services[name]
 		if !known {
-			c.rejectKey("volumes_from", "volumes_from", fmt.Sprintf("volumes_from has %q, which is not a service of the stack. "+
+			c.rejectIgnorable("volumes_from", "volumes_from", fmt.Sprintf("volumes_from has %q, which is not a service of the stack. "+
 				"Mount an absolute path of the server in both", from))
 		}
 		for _, m := range c.mountsOf(other) {
-			m.ReadOnly, m.key = m.ReadOnly || mode == "ro", "volumes_from"
+			m.ReadOnly, m.composeKey = m.ReadOnly || mode == "ro", "volumes_from"
 			add(m)
 		}
-		c.ignore("volumes_from", "it shares only the volumes in the file, not those that an image declares")
+		c.noteIgnored("volumes_from", "it shares only the volumes in the file, not those that an image declares")
 	}
 	for n, v := range config.Volumes {
 		add(mount{v, config.Name, fmt.Sprint("volumes.", n)})
@@ -73,11 +73,11 @@ func (c *converter) readMounts() {
 		isServerPath := m.Type == types.VolumeTypeBind && path.IsAbs(m.Source)
 		switch err := renderer.CheckPath(m.Target); {
 		case isSocketMount(m.ServiceVolumeConfig):
-			c.addSocket(m.key, written, path.Clean(written))
+			c.addSocket(m.composeKey, written, path.Clean(written))
 		case isServerPath && needsDockerDaemon(m.Source):
-			c.rejectKey(m.key, written, "it mounts "+m.Source+", which Incus doesn't have")
+			c.rejectIgnorable(m.composeKey, written, "it mounts "+m.Source+", which Incus doesn't have")
 		case isTimeZone(m.Target):
-			c.ignore("the mount at "+m.Target, "set the variable TZ")
+			c.noteIgnored("the mount at "+m.Target, "set the variable TZ")
 		case m.Type == types.VolumeTypeTmpfs:
 			t := renderer.Tmpfs{Path: m.Target, Options: map[string]string{}}
 			if o := m.Tmpfs; o != nil {
@@ -86,21 +86,22 @@ func (c *converter) readMounts() {
 					t.Options["mode"] = fmt.Sprintf("%04o", o.Mode)
 				}
 			}
-			c.addTmpfs(m.key, t)
+			c.addTmpfs(m.composeKey, t)
 			if m.ReadOnly {
 				c.makeTmpfsReadOnly(t)
 			}
 		case isServerPath:
 			c.addHostPath(m, m.Source)
-		case err != nil:
-			c.reject(m.key, "%s", err)
+		case err != nil: // the target is not a valid path for a volume
+			c.reject(m.composeKey, "%s", err)
 		case m.Type == types.VolumeTypeBind:
 			c.addRelative(m)
 		case m.Type != types.VolumeTypeVolume:
-			c.rejectKey(m.key, written, "the provider mounts only volumes, folders, files and tmpfs. Copy the files into a volume with a service that ends")
+			c.rejectIgnorable(m.composeKey, written,
+				"the provider mounts only volumes, folders, files and tmpfs. Copy the files into a volume with a service that ends")
 		case m.Volume != nil && m.Volume.Subpath != "" && (!filepath.IsLocal(m.Volume.Subpath) || hasControlChar(m.Volume.Subpath)):
-			c.reject(m.key, "subpath is %q. Write a relative path inside the volume", m.Volume.Subpath)
-		case m.Source == "":
+			c.reject(m.composeKey, "subpath is %q. Write a relative path inside the volume", m.Volume.Subpath)
+		case m.Source == "": // an anonymous volume
 			c.addVolume(m, anonymousKey(m.service, m.Target), "the volume of "+m.service+" at "+m.Target, renderer.CommonVolume{})
 		default:
 			c.addNamed(m)
@@ -117,6 +118,7 @@ func (c *converter) readMounts() {
 	c.Keys["files"] = ContentDigest(ContentOf(c.App))
 	// A change of app.KeyContent replaces the instance. It includes ulimits because, unlike other limits, they only take effect at startup.
 	c.App.Config[app.KeyContent] = digest(c.Keys["files"], c.Keys["ulimits"])
+	// Making a copied file unreadable for other users, or readable again, replaces the instance too.
 	for _, v := range c.App.Volumes {
 		if paths := PrivatePaths(v.Common); len(paths) > 0 {
 			c.Keys["modes"] = digest(c.Keys["modes"], v.Path, paths)
@@ -124,7 +126,7 @@ func (c *converter) readMounts() {
 		}
 	}
 
-	c.readSharedMounts()
+	c.checkReplicaWrites()
 }
 
 // VolumeKey converts a key under `volumes` to the volume key, which is the part of the Incus volume's name after the name of the stack.
@@ -147,20 +149,20 @@ func (c *converter) addNamed(m mount) {
 		c.App.Volumes = append(c.App.Volumes, renderer.Volume{
 			Name: freeDeviceName(c.App, shortSlug(m.Source)), Path: m.Target, Existing: v.Name, Shared: true, ReadOnly: m.ReadOnly, Subpath: m.subpath(),
 		})
-		c.note(NotRestored, "rollbacks don't restore the external volume %s. It is the Incus volume of that name.", v.Name)
+		c.noteOnce(NotRestored, "rollbacks don't restore the external volume %s. It is the Incus volume of that name.", v.Name)
 	case isBindVolume(options) && path.IsAbs(options["device"]):
 		c.addHostPath(m, options["device"]+m.subpath())
 	case isBindVolume(options) && strings.HasPrefix(options["device"], "."):
 		m.Source = options["device"]
 		c.addRelative(m)
-	case isShare(options) && cmp.Or(v.Driver, "local") == "local":
+	case isNetworkShare(options) && cmp.Or(v.Driver, "local") == "local":
 		c.addShare(m, options)
 	case len(options) > 0 || (v.Driver != "" && v.Driver != "local"):
-		c.reject(m.key, "volume %q has a driver or options other than those for NFS and SMB. "+
+		c.reject(m.composeKey, "volume %q has a driver or options other than those for NFS and SMB. "+
 			"Mount the storage on the Incus server, and write its absolute path", m.Source)
 	default:
-		c.ignoreExcept("volume "+m.Source, "", asMap(c.model["volumes"])[m.Source], "name", "driver")
-		if !strings.HasPrefix(v.Name, c.Input.Name+"_") {
+		c.noteIgnoredExcept("volume "+m.Source, "", asMap(c.rawProject["volumes"])[m.Source], "name", "driver")
+		if !strings.HasPrefix(v.Name, c.Input.Name+"_") { // the file sets a name instead of the default, STACK_KEY
 			c.notes.Add(noEffectNote(Ignored, "the name of volume %s counts only in this stack. Another stack gets its own volume for that name.", m.Source))
 		}
 		c.dockerFolders[VolumeKey(m.Source)] = c.dockerFolder(m.Source)
@@ -173,15 +175,15 @@ func (c *converter) addNamed(m mount) {
 func (c *converter) addVolume(m mount, key, origin string, v renderer.CommonVolume) {
 	c.volumeOrigins[key] = cmp.Or(c.volumeOrigins[key], origin)
 	if c.volumeOrigins[key] != origin {
-		c.reject(m.key, "%s and %s would both be the Incus volume %s-%s. Rename one of the two", c.volumeOrigins[key], origin, c.stack, key)
+		c.reject(m.composeKey, "%s and %s would both be the Incus volume %s-%s. Rename one of the two", c.volumeOrigins[key], origin, c.stackName, key)
 	}
 
-	v.Owner = c.stack
+	v.Owner = c.stackName
 	v.Key = key
-	v.Empty = v.Empty || m.subpath() != ""
+	v.Empty = v.Empty || m.subpath() != "" // Empty: a new volume doesn't start with the files that the image has at the target
 	mode := ""
 	if strings.HasPrefix(origin, folderPrefix) {
-		mode = "0777" // the image doesn't determine the owner of a bind-mounted folder
+		mode = "0777" // writable for any user, because a relative folder doesn't take its owner from the image
 	}
 	c.App.Volumes = append(c.App.Volumes, renderer.Volume{
 		Name: freeDeviceName(c.App, key), Path: m.Target, ReadOnly: m.ReadOnly, Subpath: m.subpath(), Common: &v, Mode: mode,
@@ -217,7 +219,7 @@ func (c *converter) readTmpfs() {
 			case tmpfsOption.MatchString(option):
 				t.Options[name] = value
 			case !slices.Contains([]string{"", "rw", "exec"}, option):
-				c.ignore("the tmpfs option "+name, "")
+				c.noteIgnored("the tmpfs option "+name, "")
 			}
 		}
 		c.addTmpfs("tmpfs", t)
@@ -249,8 +251,8 @@ func (c *converter) makeTmpfsReadOnly(t renderer.Tmpfs) {
 	}
 }
 
-// canonicalPath returns the form of a mount's target that is used in hashes; see resolveVarRun. It also records the path as written, so that a new
-// instance can resolve that path against the actual links in its image.
+// canonicalPath returns a mount's target with /var/run changed to /run, which is the form used in hashes. It also records the path as written, so that
+// a new instance can resolve that path against the actual links in its image.
 func (c *converter) canonicalPath(written string) string {
 	canonical := resolveVarRun(written)
 	if canonical != written {

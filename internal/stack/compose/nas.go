@@ -33,13 +33,13 @@ var (
 	smbLongNames = map[string]string{"user": "username", "pass": "password"}
 )
 
-func isShare(options map[string]string) bool {
+func isNetworkShare(options map[string]string) bool {
 	return launcher.IsShareKind(options["type"])
 }
 
 // addShare validates the driver_opts of a network share, and mounts the share.
 func (c *converter) addShare(m mount, options map[string]string) {
-	written := launcher.Share{Options: strings.Split(options["o"], ",")}
+	written := launcher.Share{Options: strings.Split(options["o"], ",")} // only for looking up the options as written; share is the result
 	share := launcher.Share{Kind: options["type"], Device: options["device"], Path: m.Target}
 	share.ReadOnly = m.ReadOnly || slices.Contains(written.Options, "ro")
 	share.Host = strings.Trim(cmp.Or(written.Option("addr"), written.Option("ip"), hostInDevice(share)), "[]")
@@ -49,7 +49,7 @@ func (c *converter) addShare(m mount, options map[string]string) {
 	}
 
 	if c.hasCommaInLogin(options["o"]) {
-		c.reject(m.key, "the login of volume %q has a comma, which mount can't pass on. Choose another one on the NAS. "+
+		c.reject(m.composeKey, "the login of volume %q has a comma, which mount can't pass on. Choose another one on the NAS. "+
 			"Or mount the share on the server, and write its absolute path", m.Source)
 		return
 	}
@@ -59,9 +59,10 @@ func (c *converter) addShare(m mount, options map[string]string) {
 		switch {
 		case slices.Contains(skippedShareOptions, name):
 		case !shareOption.MatchString(option) || hasControlChar(option): // don't quote the option, which may be part of a password
-			c.reject(m.key, "o of volume %q has an invalid option. Write NAME or NAME=VALUE, without commas and double quotes in a value", m.Source)
+			c.reject(m.composeKey, "o of volume %q has an invalid option. Write NAME or NAME=VALUE, without commas and double quotes in a value", m.Source)
 		case slices.Contains(mountProgramOptions, name):
-			c.reject(m.key, "o of volume %q has %s, which Docker can't use either. Remove it. For a login, write username=…,password=${NAME}", m.Source, name)
+			c.reject(m.composeKey, "o of volume %q has %s, which Docker can't use either. Remove it. For a login, write username=…,password=${NAME}",
+				m.Source, name)
 		default:
 			share.Options = append(share.Options, option)
 		}
@@ -70,7 +71,7 @@ func (c *converter) addShare(m mount, options map[string]string) {
 
 	mountShare(&c.App, share)
 	c.Keys["shares"] = digest(c.App.Container.Options.Shares)
-	c.privateValues = append(c.privateValues, privateValue{name: "the password of " + m.Source, text: share.Option("password"), secret: true})
+	c.privateValues = append(c.privateValues, privateValue{name: "the password of " + m.Source, value: share.Option("password"), isSecret: true})
 }
 
 // mountShare adds a share to an App. A small tmpfs occupies the mount point until the server has mounted the share.
@@ -82,6 +83,7 @@ func mountShare(a *renderer.App, share launcher.Share) {
 }
 
 var (
+	// escapedComma matches a password with a doubled comma, and captures the text after it.
 	escapedComma = regexp.MustCompile(`\bpass(?:word)?2?=[^,]+,,([^,=]+)(?:,|$)`)
 	// knownMountOption matches text that starts with a common mount option, and so is unlikely to be the rest of a password.
 	knownMountOption = regexp.MustCompile(`^\s*((pass(word)?|user(name)?|dom(ain)?|vers|[ug]id|(file|dir)_mode|iocharset|sec|cache|port|addr|ip|[rw]size)=|` +
@@ -138,13 +140,13 @@ func (c *converter) checkShare(m mount, share launcher.Share) {
 
 	switch {
 	case renderer.HasPlaceholder(share.Host + share.Device):
-		c.reject(m.key, "the address of volume %q has a secret, but plans show it. Move that value to `variables`", m.Source)
+		c.reject(m.composeKey, "the address of volume %q has a secret, but plans show it. Move that value to `variables`", m.Source)
 	case !hasDevice || hasControlChar(share.Device):
-		c.reject(m.key, "the device of volume %q is %q. Write one such as %q", m.Source, share.Device, example)
+		c.reject(m.composeKey, "the device of volume %q is %q. Write one such as %q", m.Source, share.Device, example)
 	case !shareHost.MatchString(share.Host):
-		c.reject(m.key, "volume %q needs the address of its NAS. Add one such as addr=192.168.1.20 to its o", m.Source)
+		c.reject(m.composeKey, "volume %q needs the address of its NAS. Add one such as addr=192.168.1.20 to its o", m.Source)
 	case !shareOwner.MatchString(share.Option("uid")) || !shareOwner.MatchString(share.Option("gid")):
-		c.reject(m.key, "uid and gid of volume %q must be numbers", m.Source)
+		c.reject(m.composeKey, "uid and gid of volume %q must be numbers", m.Source)
 	}
 }
 
@@ -153,7 +155,7 @@ func isShareAt(a renderer.App, at string) bool {
 }
 
 // HiddenBy returns the path of a mount that would be hidden by the share at sharePath, or "" if there is none. Shares are mounted after the other
-// mounts, so they hide those below them. Nested shares and staged files (see stageFiles) are put in place later still, and stay visible.
+// mounts, so they hide those below them. Nested shares, and the files that the launcher copies at startup, come later still and stay visible.
 func HiddenBy(a renderer.App, sharePath string) string {
 	for _, at := range slices.Sorted(slices.Values(mountPaths(a))) {
 		if isShareAt(a, sharePath) && strings.HasPrefix(at, sharePath+"/") && !isShareAt(a, path.Clean(at)) {

@@ -35,8 +35,8 @@ func (s Service) Hosts() map[string]bool {
 }
 
 var (
-	// edgeProxies matches dedicated reverse proxies, which find their backends in container labels or in their own data.
-	edgeProxies = regexp.MustCompile(`^(traefik|nginx-proxy(-manager)?|npmplus|swag|caddy-docker-proxy|zoraxy)$`)
+	// dedicatedProxies matches dedicated reverse proxies, which find their backends in container labels or in their own data.
+	dedicatedProxies = regexp.MustCompile(`^(traefik|nginx-proxy(-manager)?|npmplus|swag|caddy-docker-proxy|zoraxy)$`)
 	// webServers matches general web servers, which may be a proxy for other stacks or the front end of their own stack.
 	webServers = regexp.MustCompile(`^(nginx(-unprivileged)?|openresty|caddy|haproxy|httpd|envoy)$`)
 	portInText = regexp.MustCompile(`:(\d{2,5})\b`)
@@ -44,10 +44,10 @@ var (
 
 // Backends holds the evidence for deciding whether a service forwards requests to services in other stacks.
 type Backends struct {
-	isEdge      bool // the image matches edgeProxies
-	isWebServer bool // the image matches webServers
-	isFront     bool // the service uses another service of its own stack, so it may be that stack's front end
-	hasData     bool // the service mounts a volume
+	isDedicatedProxy bool // the image matches dedicatedProxies
+	isWebServer      bool // the image matches webServers
+	usesOwnStack     bool // the service uses another service of its own stack, so it may be that stack's front end
+	hasVolume        bool // the service mounts a volume
 
 	hosts, ports map[string]bool // hosts and ports that appear in the service's environment, command and files
 }
@@ -56,9 +56,9 @@ type Backends struct {
 func (s Service) Backends() Backends {
 	name := imageBaseName(s.App.Image)
 	b := Backends{
-		isEdge: edgeProxies.MatchString(name), isWebServer: webServers.MatchString(name), hasData: len(s.App.Volumes) > 0,
-		isFront: slices.ContainsFunc(s.Reaches, func(other string) bool { return other != s.Name }),
-		hosts:   hostsIn(s.App), ports: map[string]bool{},
+		isDedicatedProxy: dedicatedProxies.MatchString(name), isWebServer: webServers.MatchString(name), hasVolume: len(s.App.Volumes) > 0,
+		usesOwnStack: slices.ContainsFunc(s.Reaches, func(other string) bool { return other != s.Name }),
+		hosts:        hostsIn(s.App), ports: map[string]bool{},
 	}
 	for _, text := range configTexts(s.App, maxConfigFileSize) {
 		for _, match := range portInText.FindAllStringSubmatch(text, -1) {
@@ -71,10 +71,10 @@ func (s Service) Backends() Backends {
 // Alone classifies the service without regard to other stacks, which may not have been deployed yet. page.Relay means that the service only forwards
 // requests, and page.Gateway that it may forward some.
 func (b Backends) Alone() page.Proxy {
-	if b.isEdge {
+	if b.isDedicatedProxy {
 		return page.Relay
 	}
-	if b.isWebServer && !b.isFront {
+	if b.isWebServer && !b.usesOwnStack {
 		return page.Gateway
 	}
 	return page.NoProxy
@@ -87,12 +87,13 @@ func (b Backends) For(names []string, ports []app.Published) page.Proxy {
 	hasPort := slices.ContainsFunc(ports, func(p app.Published) bool { return b.ports[strconv.Itoa(p.Listen)] })
 	mentionsBackend := hasName || hasPort
 	isReachable := len(names)+len(ports) > 0
-	isStandaloneServer := b.isWebServer && !b.isFront
-	isStandaloneStateless := !b.isFront && !b.hasData
+	isStandaloneServer := b.isWebServer && !b.usesOwnStack
+	isStandaloneStateless := !b.usesOwnStack && !b.hasVolume
 
 	switch {
-	case b.isEdge && isReachable, isStandaloneServer && mentionsBackend:
+	case b.isDedicatedProxy && isReachable, isStandaloneServer && mentionsBackend: // it only forwards requests
 		return page.Relay
+	// It may forward some requests. If names is not empty, the two services share a network.
 	case b.isWebServer && mentionsBackend, isStandaloneServer && len(names) > 0, hasName && isStandaloneStateless:
 		return page.Gateway
 	}

@@ -26,17 +26,18 @@ func (c *converter) readNetwork() {
 	switch mode := config.NetworkMode; {
 	case slices.Contains([]string{"", "bridge", "default", "host"}, mode), strings.HasPrefix(mode, types.ServicePrefix):
 	case strings.HasPrefix(mode, types.ContainerPrefix):
-		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but the stack has no such container. "+
+		c.rejectIgnorable("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but the stack has no such container. "+
 			"Add the Compose file with that container to the stack's `files`", mode))
 	case mode == "none":
 		if c.Overlay {
-			c.rejectKey("network_mode", "network_mode", `network_mode is "none", but on an overlay each service reaches the others. Remove uplink`)
+			c.rejectIgnorable("network_mode", "network_mode", `network_mode is "none", but on an overlay each service reaches the others. Remove uplink`)
 		}
 	default:
-		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q. To join a network, name it in networks", mode))
+		c.rejectIgnorable("network_mode", "network_mode", fmt.Sprintf("network_mode is %q. To join a network, name it in networks", mode))
 	}
 
-	c.addAliases("", config.Name)
+	const serviceItself = "" // as a key, it reports errors at the service's name
+	c.addAliases(serviceItself, config.Name)
 	c.addAliases("container_name", config.ContainerName)
 	if name := config.Hostname; app.HasTemplate(name) {
 		c.readHostnameTemplate()
@@ -45,24 +46,24 @@ func (c *converter) readNetwork() {
 			name += "." + config.DomainName
 		}
 		c.addAliases("hostname", config.Hostname, name)
-		c.lxc = append(c.lxc, "lxc.uts.name = "+name)
+		c.rawLXCLines = append(c.rawLXCLines, "lxc.uts.name = "+name)
 		if strings.Contains(name, ".") { // otherwise `hostname -f` would find the name of the instance
 			c.App.Container.Hosts = append(c.App.Container.Hosts, renderer.Host{Name: name, Address: "127.0.1.1"})
 		}
 	} else if config.DomainName != "" {
-		c.ignore("domainname", "it needs hostname")
+		c.noteIgnored("domainname", "it needs hostname")
 	}
 
 	for name, network := range config.Networks {
 		if network != nil {
 			c.addAliases("networks", network.Aliases...)
-			c.ignoreExcept(config.Name, "networks.*.", asMap(c.rawKeys["networks"])[name], "aliases", "ipv4_address", "mac_address")
+			c.noteIgnoredExcept(config.Name, "networks.*.", asMap(c.rawKeys["networks"])[name], "aliases", "ipv4_address", "mac_address")
 		}
 	}
 	for _, other := range c.project.Services {
 		for _, link := range other.Links {
 			if service, name, _ := strings.Cut(link, ":"); service == config.Name {
-				c.addAliases("", name)
+				c.addAliases(serviceItself, name)
 			}
 		}
 	}
@@ -76,6 +77,7 @@ func (c *converter) readNetwork() {
 // an alias of the service.
 func (c *converter) readHostnameTemplate() {
 	name := strings.TrimSuffix(c.config.Hostname+"."+c.config.DomainName, ".")
+	// Validate the name with sample values in place of its templates.
 	if example := (app.Identity{App: "a", Replica: "0", Node: "a", Instance: "a"}); !hostName.MatchString(example.FillTemplates(name, "a")) {
 		c.reject("hostname", "%q is not a host name. Use letters, digits, dashes, underscores, dots, and templates such as {{.Node.Hostname}}", name)
 	}
@@ -93,11 +95,11 @@ func (c *converter) addAliases(key string, names ...string) {
 	}
 }
 
-// containerNames returns the value of Service.Containers: the names that Docker generates for the service's container. It omits names that are
+// containerNames returns the additional host names that Docker generates for the service's container, such as shop-web-1. It omits names that are
 // invalid, or that are already the App name or an alias of any service.
 func (r *reader) containerNames(s Service, byName map[string]Service) (names []string) {
 	config := r.project.Services[s.Name]
-	if s.App.Replicas == 1 && !s.Deploy.Global && config.ContainerName == "" { // with several replicas, the instances already have such names
+	if s.App.Replicas == 1 && !s.Deploy.Global && config.ContainerName == "" { // with several replicas, that name would be an instance's own
 		names = append(names, strings.ToLower(r.Name+"-"+s.Name+"-1"))
 	}
 	if r.isForSwarm() && r.levelAtLeast(SwarmLevel) {
@@ -114,8 +116,8 @@ func (r *reader) containerNames(s Service, byName map[string]Service) (names []s
 	})
 }
 
-// readResolver converts extra_hosts, dns and dns_search. The last two are ignored if the service has other services to resolve, because only the DNS
-// server of the stack's network knows their names.
+// readResolver converts extra_hosts, dns and dns_search. The last two are ignored if the service has to resolve other services, of its own stack or
+// on a network shared with other stacks, because only the DNS server of the stack's network knows their names.
 func (c *converter) readResolver() {
 	config := c.config
 	for _, name := range slices.Sorted(maps.Keys(config.ExtraHosts)) {
@@ -133,7 +135,7 @@ func (c *converter) readResolver() {
 	if needsStackDNS {
 		for key, values := range map[string][]string{"dns": config.DNS, "dns_search": config.DNSSearch} {
 			if len(values) > 0 {
-				c.ignore(key, "the service asks the stack's network, which knows the other services")
+				c.noteIgnored(key, "the service asks the stack's network, which knows the other services")
 			}
 		}
 		return
@@ -156,17 +158,18 @@ func (c *converter) readResolver() {
 // readPorts converts the published ports.
 func (c *converter) readPorts() {
 	if c.config.NetworkMode == "none" && len(c.config.Ports) > 0 {
-		c.ignore("ports", "as in Docker, network_mode: none publishes nothing")
+		c.noteIgnored("ports", "as in Docker, network_mode: none publishes nothing")
 		return
 	}
 
 	for _, port := range c.config.Ports {
 		listen, _, _ := strings.Cut(port.Published, "-") // Docker picks a free port from a range; we take the first
 		if listen == "" || listen == "0" {
-			c.ignore("ports", "the provider publishes no random port. Write HOST:CONTAINER")
+			c.noteIgnored("ports", "the provider publishes no random port. Write HOST:CONTAINER")
 			continue
 		}
 
+		// Without an address, the port is published on IPv4 and IPv6. So "::" is dropped, and so is "0.0.0.0" if another entry covers IPv6.
 		text := fmt.Sprintf("%s:%d/%s", listen, port.Target, cmp.Or(port.Protocol, "tcp"))
 		if ip, err := netip.ParseAddr(port.HostIP); err == nil && ip.Is6() && !ip.IsUnspecified() {
 			text = "[" + port.HostIP + "]:" + text
@@ -229,7 +232,7 @@ func (r *reader) checkConflicts(services []Service) (errs []error) {
 		services[n].Aliases = slices.DeleteFunc(s.Aliases, func(name string) bool {
 			owners[name] = cmp.Or(owners[name], s.Name)
 			if owners[name] != s.Name {
-				r.ignoreFor(s.Name, "the name "+name, "it resolves only to "+owners[name])
+				r.noteIgnoredFor(s.Name, "the name "+name, "it resolves only to "+owners[name])
 			}
 			return owners[name] != s.Name
 		})

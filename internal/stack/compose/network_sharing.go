@@ -17,10 +17,10 @@ import (
 // service that owns the namespace is called the lender. The joining services have no network device of their own, and must restart when the lender
 // does.
 
-// resolveContainers rewrites network_mode: container:NAME to service:NAME if the container belongs to a service of the stack, and adds a dependency
+// resolveContainerNetworkModes rewrites network_mode: container:NAME to service:NAME if the container belongs to a service of the stack, and adds a dependency
 // on that service.
-func (r *reader) resolveContainers() {
-	services := asMap(r.model["services"])
+func (r *reader) resolveContainerNetworkModes() {
+	services := asMap(r.rawProject["services"])
 	for _, value := range services {
 		service := asMap(value)
 		mode, _ := service["network_mode"].(string)
@@ -92,17 +92,18 @@ func (c *converter) readNetworkSharing() {
 		c.reject("network_mode", "services on an overlay can't share a network. Remove uplink")
 	case c.App.Replicas > 1, c.Deploy.Global:
 		c.reject("network_mode", "several replicas can't share a network with another service. Run one replica")
-	case c.project.Services[lender].Name == "":
-		c.rejectKey("network_mode", "network_mode", "it needs the network of "+lender+", which doesn't run. Enable that service")
+	case c.project.Services[lender].Name == "": // the lender is not among the running services
+		c.rejectIgnorable("network_mode", "network_mode", "it needs the network of "+lender+", which doesn't run. Enable that service")
 	}
 
 	network := &c.App.Container.Options.Network
-	serverSocket := "unix:@homelabops/" + digest(cmp.Or(c.Project, "default"), AppName(c.stack, lender))
+	serverSocket := "unix:@homelabops/" + digest(cmp.Or(c.Project, "default"), AppName(c.stackName, lender))
 	if lender == name {
 		network.Lends = c.sharingMode(name)
 		c.App.Devices[sharingDevice] = map[string]string{"type": "proxy", "listen": serverSocket, "connect": "unix:" + launcher.LenderSocket}
 		c.Keys["shared network"] = digest(network.Lends)
-		c.firstTCPPort = 0 // don't check this port: it may belong to a joining service, which waits for the lender
+		// Don't use the published port as the health check: it may belong to a joining service, which only starts after the lender.
+		c.firstTCPPort = 0
 		return
 	}
 
@@ -114,16 +115,16 @@ func (c *converter) readNetworkSharing() {
 	}
 	for key := range c.App.Config {
 		if setting, is := strings.CutPrefix(key, "linux.sysctl.net."); is {
-			c.ignore("sysctls net."+setting, "move it to "+lender)
+			c.noteIgnored("sysctls net."+setting, "move it to "+lender)
 			delete(c.App.Config, key)
 		}
 	}
 	if mayBeVPN(c.config) {
-		c.ignore("NET_ADMIN", "only "+lender+" can change the shared network")
+		c.noteIgnored("NET_ADMIN", "only "+lender+" can change the shared network")
 	}
 
-	network.Joins = AppName(c.stack, lender)
-	network.Return = "@homelabops/lender/" + c.App.Name
+	network.Joins = AppName(c.stackName, lender)
+	network.Return = "@homelabops/lender/" + c.App.Name // the socket inside this instance at which its launcher reaches the lender's
 	c.App.Devices[sharingDevice] = map[string]string{"type": "proxy", "bind": "instance", "listen": "unix:" + network.Return, "connect": serverSocket}
 	c.App.Devices["eth0"] = map[string]string{"type": "none"}
 }
@@ -132,7 +133,7 @@ func (c *converter) readNetworkSharing() {
 // when the network is ready.
 func (s Service) Unguarded(image Image) bool {
 	ownCheck := s.App.Health != nil && s.App.Health.Exec != nil
-	return s.App.Container.Options.Network.Lends == launcher.LendsWhenHealthy && !ownCheck && (s.checkDisabled || !image.Checked)
+	return s.App.Container.Options.Network.Lends == launcher.LendsWhenHealthy && !ownCheck && (s.isCheckDisabled || !image.Checked)
 }
 
 // noteGluetunFirewall warns if the firewall of the VPN client Gluetun would block traffic to services on other bridges, and suggests the setting that
@@ -144,7 +145,7 @@ func (r *reader) noteGluetunFirewall(services []Service) {
 			continue
 		}
 
-		isElsewhere := func(other Service) bool { return other.Segment.Index != s.Segment.Index }
+		isElsewhere := func(other Service) bool { return other.Segment.Index != s.Segment.Index } // on another bridge
 		if slices.ContainsFunc(r.networksOf(s.Name), r.isSharedNetwork) || slices.ContainsFunc(services, isElsewhere) {
 			r.notes.Add(differenceNote([]string{s.Name}, "its firewall lets only its own subnet bypass the tunnel, but its neighbours are in several. "+
 				"To reach them, set %s: %q in its environment.",

@@ -41,7 +41,7 @@ func (c *converter) readOptions() {
 		switch _, set := c.App.Environment[name]; {
 		case set:
 		case slices.Contains([]string{"PATH", "HOME", "HOSTNAME"}, name):
-			c.ignore("the variable "+name, "it has no value, and Terraform's environment is not read")
+			c.noteIgnored("the variable "+name, "it has no value, and Terraform's environment is not read")
 		default:
 			options.Unset = append(options.Unset, name)
 		}
@@ -55,13 +55,13 @@ func (c *converter) readOptions() {
 		if on, err := strconv.ParseBool(cmp.Or(value, "true")); name == "no-new-privileges" && err == nil {
 			options.NoNewPrivileges = on
 		} else {
-			c.ignore("security_opt "+name, "Incus has its own profiles")
+			c.noteIgnored("security_opt "+name, "Incus has its own profiles")
 		}
 	}
 
 	// Without cap_drop, the container keeps all capabilities. With it, the container keeps Docker's defaults, minus cap_drop, plus cap_add.
 	switch add, drop := c.capabilityMask("cap_add", config.CapAdd), c.capabilityMask("cap_drop", config.CapDrop); {
-	case drop == 0 || config.Privileged || (add == allCapabilities && drop == allCapabilities):
+	case drop == 0 || config.Privileged || (add == allCapabilities && drop == allCapabilities): // nothing is dropped
 	case add == allCapabilities:
 		options.Dropped = drop
 	default:
@@ -76,7 +76,7 @@ func (c *converter) capabilityMask(key string, names []string) (bits uint64) {
 		case strings.EqualFold(name, "ALL"):
 			return allCapabilities
 		case n < 0:
-			c.ignore(key+" "+name, "Linux has no such capability")
+			c.noteIgnored(key+" "+name, "Linux has no such capability")
 		default:
 			bits |= 1 << n
 		}
@@ -94,7 +94,7 @@ func (c *converter) convertHooks(key string, written []types.ServiceHook) (all [
 			c.reject(key, "%s has a secret in user or working_dir. %s", key, secretAdvice)
 		}
 		if h.Privileged && len(c.config.CapDrop) > 0 {
-			c.ignore(key+".privileged", "cap_drop also applies to hooks")
+			c.noteIgnored(key+".privileged", "cap_drop also applies to hooks")
 		}
 		variables := h.Environment.Resolve(c.lookUp).RemoveEmpty().ToMapping()
 		all = append(all, launcher.Hook{Command: h.Command, User: h.User, Dir: h.WorkingDir, Variables: variables})
@@ -102,15 +102,15 @@ func (c *converter) convertHooks(key string, written []types.ServiceHook) (all [
 	return all
 }
 
-// WithoutOptions returns a copy of the project as the releases before the launcher (FirstLevel) read it. waiting lists the settings that the copy
-// lacks, such as "cap_drop of web".
+// WithoutOptions returns a copy of the project as the releases before the launcher (FirstLevel) read it, so that the instances of such a stack need not
+// be replaced. waiting lists the settings that the copy lacks and that therefore have no effect yet, such as "cap_drop of web".
 func (p *Project) WithoutOptions() (former *Project, waiting []string) {
 	former = new(*p)
 	former.Services = nil
 	for _, s := range p.Services {
 		s.Keys = maps.Clone(s.Keys)
 		for _, key := range optionKeys {
-			if s.Keys[key] != "" && !slices.Contains([]string{"cap_add", "stdin_open", "tty"}, key) { // omitting these made no difference
+			if s.Keys[key] != "" && !slices.Contains([]string{"cap_add", "stdin_open", "tty"}, key) { // services work the same without these
 				waiting = append(waiting, key+" of "+s.Name)
 			}
 			delete(s.Keys, key)

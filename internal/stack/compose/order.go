@@ -33,11 +33,11 @@ func (r *reader) convertServices() ([]Service, error) {
 		byName[name], errs = s, append(errs, found...)
 	}
 	if len(names) == 0 {
-		return nil, &Error{r.displayPath(absPath(r.root, r.Files[0])),
+		return nil, &Error{r.displayPath(absPath(r.terraformRoot, r.Files[0])),
 			"the project has no service to run. If its services have profiles, set the variable COMPOSE_PROFILES"}
 	}
 
-	after := r.startOrder(byName)
+	startsAfter := r.startOrder(byName)
 	var all []Service
 	added := map[string]bool{}
 	// add appends a service to all, after the services that start before it, and fills in the fields that relate it to other services.
@@ -49,17 +49,19 @@ func (r *reader) convertServices() ([]Service, error) {
 		added[name] = true
 		s := byName[name]
 		s.App.Upstreams = map[string]renderer.Upstream{}
-		for _, other := range slices.Sorted(slices.Values(after[name])) {
+		for _, other := range slices.Sorted(slices.Values(startsAfter[name])) {
 			add(other)
 			s.App.Upstreams[slug(other)] = renderer.Upstream{App: byName[other].App.Name}
-			awaited := r.project.Services[name].DependsOn[other].Condition == types.ServiceConditionHealthy
-			awaited = awaited || slices.Contains(r.networkPeers(name), other) // a shared network must exist before the service can start
-			if upstream := byName[other]; !awaited && !upstream.Database && upstream.Ends != app.MustEnd && s.Ends != app.MustEnd {
+			// Unless there is a reason to wait until other is healthy, list it in s.Loose: it may only become healthy once s runs.
+			isAwaited := r.project.Services[name].DependsOn[other].Condition == types.ServiceConditionHealthy
+			isAwaited = isAwaited || slices.Contains(r.networkPeers(name), other) // a shared network must exist before the service can start
+			if upstream := byName[other]; !isAwaited && !upstream.Database && upstream.Ends != app.MustEnd && s.Ends != app.MustEnd {
 				s.Loose = append(s.Loose, upstream.App.Name)
 			}
 		}
 
 		s.Reaches, s.Containers = r.servicesUsedBy(s, byName), r.containerNames(s, byName)
+		// A dependent restarts after its dependency is updated if depends_on has restart: true, or if it shares that service's network.
 		s.Followed = slices.ContainsFunc(names, func(other string) bool { return r.project.Services[other].DependsOn[name].Restart })
 		s.Followed = s.Followed || s.App.Container.Options.Network.Lends != ""
 		s.Follows = slices.ContainsFunc(names, func(other string) bool { return r.project.Services[name].DependsOn[other].Restart })
@@ -83,32 +85,33 @@ func (r *reader) convertServices() ([]Service, error) {
 // would create a cycle.
 func (r *reader) startOrder(byName map[string]Service) map[string][]string {
 	names := slices.Sorted(maps.Keys(byName))
-	after, hosts := map[string][]string{}, map[string]map[string]bool{}
+	startsAfter, hosts := map[string][]string{}, map[string]map[string]bool{}
 	for _, name := range names {
 		hosts[name] = hostsIn(byName[name].App)
 		for other := range r.project.Services[name].DependsOn {
 			if _, runs := byName[other]; runs {
-				after[name] = append(after[name], other)
+				startsAfter[name] = append(startsAfter[name], other)
 			}
 		}
 	}
 
-	calls := func(s, other Service) bool {
+	mentionsHost := func(s, other Service) bool {
 		return slices.ContainsFunc(other.Aliases, func(alias string) bool { return hosts[s.Name][strings.ToLower(alias)] })
 	}
+	// The rule for databases comes first, so that it wins if the two rules together would form a cycle.
 	for _, waits := range []func(s, other Service) bool{
 		func(s, other Service) bool { return other.Database && !s.Database },
-		func(s, other Service) bool { return calls(s, other) && !calls(other, s) },
+		func(s, other Service) bool { return mentionsHost(s, other) && !mentionsHost(other, s) },
 	} {
 		for _, name := range names {
 			for _, other := range names {
-				if waits(byName[name], byName[other]) && !slices.Contains(after[name], other) && !hasPath(after, other, name, map[string]bool{}) {
-					after[name] = append(after[name], other)
+				if waits(byName[name], byName[other]) && !slices.Contains(startsAfter[name], other) && !hasPath(startsAfter, other, name, map[string]bool{}) {
+					startsAfter[name] = append(startsAfter[name], other)
 				}
 			}
 		}
 	}
-	return after
+	return startsAfter
 }
 
 // hasPath reports whether the directed graph edges has a path between from and to. seen holds the nodes that were already visited.
@@ -124,14 +127,14 @@ func hasPath(edges map[string][]string, from, to string, seen map[string]bool) b
 var hostReference = regexp.MustCompile(`(?i)://(?:[^/\s]*@)?([\w.-]+)|` +
 	`(?:host|hostname|server|addr|address)["']?[ \t]*[=: ][ \t]*["']?([\w.-]+)(?:[\s"';,]|$)|([\w.-]+):\d`)
 
-// servicesUsedBy returns the value of Service.Reaches: the services that s depends on or may connect to. In doubt, it includes a service. Any mention
+// servicesUsedBy returns the services that s depends on or may connect to. In doubt, it includes a service. Any mention
 // of a name counts, and if s uses a secret, all services count, because the secret could contain any name.
 func (r *reader) servicesUsedBy(s Service, byName map[string]Service) (all []string) {
 	text := strings.Join(configTexts(s.App, MaxTotalSize), "\n") + fmt.Sprint(" ", s.App.Container.Options)
 	words := map[string]bool{}
 	for word := range strings.FieldsFuncSeq(strings.ToLower(text), func(c rune) bool { return !isHostNameChar(c) }) {
 		words[word] = true
-		if len(word) > 2 && word[0] == '-' { // as in ${HOST:-db} and mysql -hdb
+		if len(word) > 2 && word[0] == '-' { // "-db" in ${HOST:-db} and "-hdb" in mysql -hdb both name db
 			words[word[1:]], words[word[2:]] = true, true
 		}
 	}
@@ -182,7 +185,7 @@ func hostsIn(a renderer.App) map[string]bool {
 	hosts := map[string]bool{}
 	for _, text := range configTexts(a, maxConfigFileSize) {
 		for _, m := range hostReference.FindAllStringSubmatch(text, -1) {
-			hosts[strings.ToLower(m[1]+m[2]+m[3])] = true
+			hosts[strings.ToLower(m[1]+m[2]+m[3])] = true // only one of the three groups matches
 		}
 	}
 	return hosts

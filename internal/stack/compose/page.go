@@ -27,8 +27,9 @@ var (
 // readPage enables the page check, except for databases, jobs and services whose health check is disabled. It also collects the host name and the
 // ports from proxy routes and expose, which are tried in addition to the published ports and the image's ports.
 func (c *converter) readPage() {
-	hasNoPage := c.Database && !strings.Contains(c.App.Image, "/rabbitmq") // RabbitMQ is the only one of these that may serve pages
-	if !c.checkDisabled && !hasNoPage && c.Ends != app.MustEnd {
+	hasNoPage := c.Database && !strings.Contains(c.App.Image, "/rabbitmq") // of the known databases, caches and queues, only RabbitMQ may serve pages
+	isJob := c.Ends == app.MustEnd
+	if !c.isCheckDisabled && !hasNoPage && !isJob {
 		c.Page.Mode = page.Automatic
 	}
 

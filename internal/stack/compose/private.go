@@ -12,10 +12,13 @@ import (
 // This file keeps secrets out of errors and logs. It registers private values with a mask.Mask, which hides them in messages. It also registers the
 // names that plans show anyway, so that the Mask doesn't hide a variable's value that is merely part of such a name.
 
+// hideAnyLongValue tells mask.Mask.Variable to hide a long value even if the variable's name doesn't suggest a secret.
+const hideAnyLongValue = true
+
 // privateValue is a value that messages must not show: a secret, or a variable from an env file.
 type privateValue struct {
-	name, text string
-	secret     bool // the value is known to be a secret, so it is hidden regardless of its name
+	name, value string
+	isSecret    bool // the value is known to be a secret, so it is hidden regardless of its name
 }
 
 // substitution records the result of expanding a text, and the private variables that it used.
@@ -32,13 +35,14 @@ func (r *reader) includedVariables() (all []privateValue) {
 			all = append(all, s.variables...)
 		}
 	}
-	return slices.DeleteFunc(all, func(v privateValue) bool { return r.variables[v.name] == v.text })
+	// A variable that has the same value in the stack itself doesn't come from an included project.
+	return slices.DeleteFunc(all, func(v privateValue) bool { return r.variables[v.name] == v.value })
 }
 
 // hideSecrets registers with m the public names and private values that have been read so far.
 func (r *reader) hideSecrets(m *mask.Mask, services []Service) {
 	m.Public(r.Name, r.declaredNames("services"), r.declaredNames("volumes"), r.declaredNames("networks"))
-	for file := range r.scanned {
+	for file := range r.scannedFiles {
 		m.Public(r.displayPath(file))
 	}
 	for _, s := range services {
@@ -46,10 +50,10 @@ func (r *reader) hideSecrets(m *mask.Mask, services []Service) {
 	}
 
 	for _, v := range slices.Concat(r.privateValues, r.includedVariables()) {
-		if v.secret {
-			m.Secret(v.name, v.text)
+		if v.isSecret {
+			m.Secret(v.name, v.value)
 		} else {
-			m.Variable(v.name, v.text, true)
+			m.Variable(v.name, v.value, hideAnyLongValue)
 		}
 	}
 	for _, s := range services {
@@ -62,7 +66,7 @@ func (r *reader) hideSecrets(m *mask.Mask, services []Service) {
 func HideVariables(m *mask.Mask, a renderer.App) {
 	m.Variables(a.Environment)
 	for _, share := range a.Container.Options.Shares {
-		m.Variable("PASSWORD", share.Option("password"), true)
+		m.Variable("PASSWORD", share.Option("password"), hideAnyLongValue)
 	}
 	for _, hook := range slices.Concat(a.Container.Options.PostStart, a.Container.Options.PreStop) {
 		m.Variables(hook.Variables)
@@ -77,7 +81,7 @@ func ShowNames(m *mask.Mask, a renderer.App) {
 	}
 	for _, v := range a.Volumes {
 		m.Public(v.Name, v.Existing, v.Path)
-		if v.Common != nil {
+		if v.Common != nil { // a volume of the stack
 			m.Public(v.Common.Name(), v.Common.Folder)
 		}
 	}

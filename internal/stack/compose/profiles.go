@@ -33,8 +33,8 @@ func (r *reader) explainInactive(text string) string {
 		return ""
 	}
 
-	name := cmp.Or(m[2], m[3])
-	profiles, _ := asMap(asMap(r.model["services"])[name])["profiles"].([]any)
+	name := cmp.Or(m[2], m[3]) // the missing service; m[1] is the service that needs it, if the message names that
+	profiles, _ := asMap(asMap(r.rawProject["services"])[name])["profiles"].([]any)
 	if len(profiles) == 0 {
 		return ""
 	}

@@ -7,6 +7,9 @@
 //
 // Some terms recur. "The server" is the Incus host. "Overrides" are the stack's per-service arguments in Terraform. "The launcher" is the provider's
 // program that starts a service's main process inside its container. Commit hashes such as 4a513180 identify earlier releases of the provider.
+//
+// A stack's "level" (see [Level]) is the release whose reading of Compose files it still follows, so that upgrading the provider replaces no instance.
+// A "volume key" is the part of an Incus volume's name that follows the name of the stack.
 package compose
 
 import (
@@ -56,8 +59,8 @@ type Input struct {
 	Copied []string
 	// Imported lists the keys (see KeyOf) of the volumes whose data is imported from elsewhere. Their local folders are not read.
 	Imported    []string
-	Subnet      netip.Prefix // subnet of the main bridge, as returned by ParseSubnet; overrides the files
-	Overlay     bool         // the stack uses an overlay network instead of bridges
+	Subnet      netip.Prefix // subnet of the main bridge, as returned by ParseSubnet; takes precedence over the files
+	Overlay     bool         // the stack has the argument uplink, and so uses one overlay network instead of bridges
 	HostNetwork HostNetwork
 	Project     string // Incus project
 	// DockerSocket is the ID of the homelabops_docker_socket that serves mounts of Docker's socket. If it is empty, such mounts are rejected.
@@ -66,8 +69,8 @@ type Input struct {
 	SharesSecretLabels bool
 	// Level is the compatibility level at which the files are read. Zero means Latest.
 	Level Level
-	// PWDOfFile expands ${PWD} in an included or extended file to the folder of that file, as release 27526c9d did. It is not a Level because a stack
-	// keeps it permanently: different paths would refer to different data.
+	// PWDOfFile expands ${PWD} in an included or extended file to the folder of that file, as release 27526c9d did. It is not a Level, because an update
+	// raises a stack's Level, whereas this setting must stay: different paths would refer to different data.
 	PWDOfFile bool
 }
 
@@ -118,7 +121,7 @@ type Env struct {
 	Sets    []string // variables that get their value from the file
 	Unset   []string // variables that the Compose files use but that are not set, even if they have a default
 
-	project string // COMPOSE_PROJECT_NAME
+	projectName string // COMPOSE_PROJECT_NAME
 }
 
 // Volume returns the volume with the given key. If no service mounts it, as for a volume that only an image declares, only Key is set.
@@ -162,7 +165,7 @@ type Service struct {
 	// Containers lists the additional host names that the container would have in Docker, such as shop-web-1 and web.shop_default. They are not part
 	// of any hash.
 	Containers []string
-	Loose      []string // Apps that start before this service, but may only become healthy once it runs
+	Loose      []string // Apps that start earlier, but are not waited for, because they may only become healthy once this service runs
 	Retry      bool     // the main process is expected to exit, and is started again if it fails
 	Reaches    []string // services that this service depends on or may connect to
 	Followed   bool     // another service must be restarted after this one is updated
@@ -182,10 +185,10 @@ type Service struct {
 	// Undecided is set if the service may change because of a variable that is unknown at plan time; see Input.Unknown.
 	Undecided bool
 
-	stack         string
-	listing       listing.Listing
-	checkDisabled bool // the file or the overrides disable the health check
-	firstTCPPort  int  // container side of the first published TCP port
+	stackName       string
+	listing         listing.Listing
+	isCheckDisabled bool // the file or the overrides disable the health check
+	firstTCPPort    int  // container side of the first published TCP port
 }
 
 // The titles of notes.

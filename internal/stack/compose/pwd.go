@@ -21,9 +21,9 @@ func unmarkPWD(text string) string { return strings.ReplaceAll(text, pwdMark, ".
 // shellVariables returns the variables that Compose would inherit from a shell, which is only PWD.
 func (r *reader) shellVariables() types.Mapping {
 	switch {
-	case !r.levelAtLeast(OptionsLevel):
+	case !r.levelAtLeast(OptionsLevel): // the stack's first release didn't set PWD
 		return nil
-	case r.PWDOfFile:
+	case r.PWDOfFile: // the stack keeps an earlier meaning: in an included or extended file, "." is that file's own folder
 		return types.Mapping{"PWD": "."}
 	}
 	return types.Mapping{"PWD": pwdMark}
@@ -45,8 +45,8 @@ func (r *reader) resolvePWD(written, text string) string {
 		return text
 	}
 
-	if slices.ContainsFunc(r.scalars, func(v scalar) bool { return v.text == written && v.namesFile() }) {
-		return strings.ReplaceAll(text, pwdMark, r.folder)
+	if slices.ContainsFunc(r.scalars, func(v scalar) bool { return v.text == written && v.isIncludeOrExtends() }) {
+		return strings.ReplaceAll(text, pwdMark, r.projectFolder)
 	}
 	return text
 }

@@ -30,8 +30,8 @@ func (c *converter) readResources() {
 	resources := types.Resource{NanoCPUs: types.NanoCPUs(config.CPUS), MemoryBytes: config.MemLimit, Pids: config.PidsLimit}
 	if d := config.Deploy; d != nil {
 		deploy := asMap(c.rawKeys["deploy"])
-		c.ignoreExcept(config.Name, "deploy.restart_policy.", deploy["restart_policy"], "condition")
-		c.ignoreExcept(config.Name, "deploy.resources.reservations.", asMap(deploy["resources"])["reservations"], "devices")
+		c.noteIgnoredExcept(config.Name, "deploy.restart_policy.", deploy["restart_policy"], "condition")
+		c.noteIgnoredExcept(config.Name, "deploy.resources.reservations.", asMap(deploy["resources"])["reservations"], "devices")
 		if l := d.Resources.Limits; l != nil {
 			resources = types.Resource{
 				NanoCPUs:    cmp.Or(l.NanoCPUs, resources.NanoCPUs),
@@ -42,6 +42,7 @@ func (c *converter) readResources() {
 	}
 
 	if resources.NanoCPUs > 0 {
+		// Despite its name, NanoCPUs is a number of CPUs, so 1.5 becomes 150ms of CPU time per 100ms.
 		limits["limits.cpu.allowance"] = fmt.Sprintf("%.0fms/100ms", max(math.Round(float64(resources.NanoCPUs)*100), 1))
 	}
 	if resources.MemoryBytes > 0 {
@@ -71,7 +72,7 @@ func (c *converter) readResources() {
 // readKernel converts read_only, sysctls and ulimits.
 func (c *converter) readKernel() {
 	if c.config.ReadOnly {
-		c.lxc = append(c.lxc, renderer.ReadOnlyRoot)
+		c.rawLXCLines = append(c.rawLXCLines, renderer.ReadOnlyRoot)
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.config.Sysctls)) {
 		value := c.config.Sysctls[name]
@@ -87,7 +88,7 @@ func (c *converter) readKernel() {
 		}
 		u := c.config.Ulimits[name]
 		text := func(n int) string {
-			if n = cmp.Or(u.Single, n); n < 0 {
+			if n = cmp.Or(u.Single, n); n < 0 { // a single number is both the soft and the hard limit
 				return "unlimited"
 			}
 			return strconv.Itoa(n)
@@ -107,10 +108,10 @@ func (c *converter) readDevices() {
 		source := path.Clean(d.Source)
 		device := map[string]string{"type": "unix-char", "source": source, "path": path.Clean(cmp.Or(d.Target, source)), "mode": "0666"}
 		switch {
-		case isCDI(d.Source): // see checkGPU
+		case isCDI(d.Source): // a GPU such as nvidia.com/gpu=all, which the user must add in the overrides; see checkGPU
 			continue
 		case !strings.HasPrefix(source, "/dev/") || !strings.HasPrefix(device["path"], "/") || hasControlChar(source+d.Target):
-			c.rejectKey("devices", "devices", fmt.Sprintf("the device %q is not a path in /dev. Add an Incus device to devices in overrides", d.Source))
+			c.rejectIgnorable("devices", "devices", fmt.Sprintf("the device %q is not a path in /dev. Add an Incus device to devices in overrides", d.Source))
 		case source == "/dev/net/tun", source == "/dev/fuse": // every Incus container already has these
 			continue
 		case source == "/dev/dri":

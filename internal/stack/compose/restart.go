@@ -16,8 +16,8 @@ import (
 // readRestart converts the restart policy, and sets Service.Ends. A service must exit if another service waits for its completion. It may exit if its
 // policy is "no" or "on-failure" and it doesn't look like a server.
 //
-// Incus ignores the exit status when it restarts instances, so its automatic restart is turned off for a service that exits. Retries after a failure
-// are requested through Service.Retry and the launcher's option OnFailure instead.
+// Incus ignores the exit status when it restarts instances, so its automatic restart is turned off for a service that exits. Instead, a failed process
+// is started again by the provider during an apply (Service.Retry), and later by the launcher (OnFailure), unless the service is a job that must exit.
 func (c *converter) readRestart() {
 	for _, other := range c.project.Services {
 		if other.DependsOn[c.config.Name].Condition == types.ServiceConditionCompletedSuccessfully {
@@ -34,21 +34,21 @@ func (c *converter) readRestart() {
 		policy = c.defaultPolicy()
 	}
 
-	never := forbidsRestart(policy)
+	neverRestarts := forbidsRestart(policy)
 	isServer := c.App.Health != nil || len(c.config.Ports) > 0 || c.Database || c.App.Container.Options.Network.Lends != "" || c.Heals
 	switch {
-	case !never && !slices.Contains([]string{"always", "unless-stopped", "any", "on-failure"}, policy):
+	case !neverRestarts && !slices.Contains([]string{"always", "unless-stopped", "any", "on-failure"}, policy):
 		c.reject("restart", "restart is %q. Write no, always, on-failure or unless-stopped", policy)
-	case c.Ends == "" && (never || policy == "on-failure") && !isServer:
+	case c.Ends == "" && (neverRestarts || policy == "on-failure") && !isServer:
 		c.Ends = app.MayEnd
 	}
 
-	if c.Ends != "" {
-		c.App.Config[app.KeyEnds], c.lxc = c.Ends, append(c.lxc, renderer.LogExitStatus)
+	if c.Ends != "" { // the main process may or must exit
+		c.App.Config[app.KeyEnds], c.rawLXCLines = c.Ends, append(c.rawLXCLines, renderer.LogExitStatus)
 		c.Keys["restart"] = digest(policy, c.Ends)
-		c.Retry, c.App.Container.Options.OnFailure = !never, !never && c.Ends == app.MayEnd
+		c.Retry, c.App.Container.Options.OnFailure = !neverRestarts, !neverRestarts && c.Ends == app.MayEnd
 	}
-	if never || c.Ends != "" {
+	if neverRestarts || c.Ends != "" {
 		c.App.Lifecycle.Restart = new(false)
 	}
 }
@@ -90,8 +90,8 @@ func (c *converter) restartsWhenUnhealthy(never bool) bool {
 	case !strings.EqualFold(c.config.Labels["autoheal"], "true"):
 		return false
 	case obstacle != "":
-		c.ignore("the label autoheal", obstacle)
+		c.noteIgnored("the label autoheal", obstacle)
 		return false
 	}
-	return c.honours(RestartsLevel, name, "the label autoheal")
+	return c.honours(RestartsLevel, name, "the label autoheal") // false for a stack from before the label had an effect
 }

@@ -22,27 +22,28 @@ import (
 // no line numbers. The scanner also records every scalar value as it was written, and the location of every key.
 type scanner struct {
 	*source
-	folder          string // folder of the first Compose file, which is the base for relative paths
+	projectFolder   string // folder of the first Compose file, which is the base for relative paths
 	variables       map[string]string
-	markedVariables map[string]string // the same variables, but with pwdMark as the value of ${PWD}
+	markedVariables map[string]string // the same variables, but ${PWD} is pwdMark, a fake absolute path that compose-go leaves alone
 	unsetInEnv      []string          // variables that env files use, but that are not set
 	locations       map[string]string // "FILE:LINE" for each key path, such as "services.web.ports"
 	scalars         []scalar
-	scanned         map[string]bool // absolute paths of the Compose files that were scanned
-	extended        []string        // files that are only referenced by extends
+	scannedFiles    map[string]bool // absolute paths of the Compose files that were scanned
+	extendedFiles   []string        // files that are only referenced by extends
 	notes           app.Warnings
 }
 
 // scalar is a scalar YAML value in a Compose file, before variables are substituted.
 type scalar struct {
-	path  []string // the keys and list indexes that lead to the value
-	text  string
-	where string // "FILE:LINE"
+	keyPath  []string // the keys and list indexes that lead to the value
+	text     string
+	location string // "FILE:LINE"
 }
 
-// namesFile reports whether the value is a path under include or extends.
-func (v scalar) namesFile() bool {
-	p := v.path
+// isIncludeOrExtends reports whether the value is a path under include or extends.
+func (v scalar) isIncludeOrExtends() bool {
+	p := v.keyPath
+	// include.N and anything below it, or services.NAME.extends.file
 	return (len(p) >= 2 && p[0] == "include") || (len(p) == 4 && p[0] == "services" && p[2] == "extends" && p[3] == "file")
 }
 
@@ -76,11 +77,11 @@ func invalidYAML(file string, content []byte, err error) error {
 // scan checks a Compose file and the files that it includes or extends, and returns the file's content. folder is the base for its relative paths.
 func (s *scanner) scan(file, folder string) ([]byte, error) {
 	content, err := s.readText(file)
-	if err != nil || s.scanned[file] {
+	if err != nil || s.scannedFiles[file] {
 		return content, err
 	}
 
-	s.scanned[file] = true
+	s.scannedFiles[file] = true
 	w := yamlWalker{scanner: s, file: s.displayPath(file)}
 	for decoder := yaml.NewDecoder(bytes.NewReader(content)); ; {
 		var document yaml.Node
@@ -99,7 +100,7 @@ func (s *scanner) scan(file, folder string) ([]byte, error) {
 	s.scalars = append(s.scalars, w.fileScalars...)
 	for _, v := range w.fileScalars {
 		if err := s.followReference(v, folder, w.fileScalars); err != nil {
-			return nil, withLocation(v.where, err)
+			return nil, withLocation(v.location, err)
 		}
 	}
 	return content, nil
@@ -115,8 +116,8 @@ func withLocation(where string, err error) error {
 
 // followReference checks the file or folder that v refers to, if v is a path under include or extends. siblings holds all scalars of v's file.
 func (s *scanner) followReference(v scalar, folder string, siblings []scalar) error {
-	p := v.path
-	if !v.namesFile() {
+	p := v.keyPath
+	if !v.isIncludeOrExtends() {
 		return nil
 	}
 	name := s.substituteFileName(v.text)
@@ -127,9 +128,9 @@ func (s *scanner) followReference(v scalar, folder string, siblings []scalar) er
 	file := absPath(folder, name)
 	base := filepath.Dir(file)
 	switch {
-	case p[0] != "include":
-		if !s.scanned[file] {
-			s.extended = append(s.extended, file)
+	case p[0] != "include": // extends
+		if !s.scannedFiles[file] {
+			s.extendedFiles = append(s.extendedFiles, file)
 		}
 		_, err := s.scan(file, base)
 		return err
@@ -141,13 +142,14 @@ func (s *scanner) followReference(v scalar, folder string, siblings []scalar) er
 	}
 
 	// v names an included Compose file. Its relative paths and its optional .env are based on project_directory, if that is set.
-	if n := slices.IndexFunc(siblings, func(o scalar) bool { return slices.Equal(o.path, []string{"include", p[1], "project_directory"}) }); n >= 0 {
+	if n := slices.IndexFunc(siblings, func(o scalar) bool { return slices.Equal(o.keyPath, []string{"include", p[1], "project_directory"}) }); n >= 0 {
 		base = absPath(folder, s.substituteFileName(siblings[n].text))
 	}
-	s.extended = slices.DeleteFunc(s.extended, func(other string) bool { return other == file })
+	s.extendedFiles = slices.DeleteFunc(s.extendedFiles, func(other string) bool { return other == file })
 	if _, err := s.scan(file, base); err != nil {
 		return err
 	}
+	// Read the .env only to enforce the limits and the allowed folders before compose-go opens it.
 	if _, err := s.readText(filepath.Join(base, ".env")); !errors.As(err, new(missingError)) {
 		return err
 	}
@@ -168,15 +170,15 @@ func (s *scanner) substitute(text string) string {
 // substituteFileName is like substitute, but expands ${PWD} to the absolute path of the project's folder.
 func (s *scanner) substituteFileName(text string) string {
 	text, _ = template.SubstituteWithOptions(text, types.Mapping(s.markedVariables).Resolve, template.WithoutLogging) // compose-go reports the error
-	return strings.ReplaceAll(text, pwdMark, s.folder)
+	return strings.ReplaceAll(text, pwdMark, s.projectFolder)
 }
 
 // declaredNames returns the sorted keys that any file declares in a top-level section, such as "services".
 func (s *scanner) declaredNames(section string) []string {
 	names := map[string]bool{}
 	for _, v := range s.scalars {
-		if len(v.path) > 1 && v.path[0] == section {
-			names[v.path[1]] = true
+		if len(v.keyPath) > 1 && v.keyPath[0] == section {
+			names[v.keyPath[1]] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(names))
@@ -244,10 +246,10 @@ func (w *yamlWalker) visitMapping(n *yaml.Node, path []string, depth int) error 
 			return &Error{w.location(key), "a key must be a name. If this is a value with { or [, put it in quotes"}
 		case twice:
 			return &Error{w.location(key), fmt.Sprintf("the key %q is already in line %d. Remove one of the two", key.Value, first)}
-		case key.Tag != "!!merge":
+		case key.Tag != "!!merge": // an ordinary key
 			here = append(slices.Clip(path), key.Value)
 			w.locations[strings.Join(here, ".")] = w.location(key)
-		case pair[1].Kind == yaml.SequenceNode:
+		case pair[1].Kind == yaml.SequenceNode: // a merge key with a list of mappings
 			items = pair[1].Content
 		}
 		keys[key.Value], w.size = key.Line, w.size+len(key.Value)

@@ -24,8 +24,8 @@ type Segment struct {
 	Address  netip.Addr          // the service's fixed address, if any
 }
 
-// segmentKey is the entry in Service.Keys for the network layout. It is absent if the stack only needs the default: a single bridge that is not
-// internal, has no fixed subnet, and is not shared with other stacks.
+// segmentKey is the entry for the network layout in Service.Keys, the digests by which a plan detects changes. It is absent if the stack only needs the
+// default: a single bridge that is not internal, has no fixed subnet, and is not shared with other stacks.
 const segmentKey = "networks (top level)"
 
 // ParseSubnet parses an IPv4 subnet, and returns its first host address together with the prefix length.
@@ -66,12 +66,12 @@ func (r *reader) networksOf(name string) []string {
 	if lacksNetworks || slices.Contains(r.Overrides[name].Ignore, "networks") {
 		keys = nil
 		for _, other := range r.project.Services {
-			own := slices.DeleteFunc(bridged(other), r.isSharedNetwork)
-			if keys = append(keys, own...); len(own) == 0 {
+			unshared := slices.DeleteFunc(bridged(other), r.isSharedNetwork)
+			if keys = append(keys, unshared...); len(unshared) == 0 {
 				keys = append(keys, bridged(other)...)
 			}
 		}
-		if r.allInternal(keys) {
+		if r.allInternal(keys) { // internal networks alone would give it no way out
 			keys = append(keys, "default")
 		}
 		if keys = slices.Compact(slices.Sorted(slices.Values(keys))); len(keys) > 1 || slices.ContainsFunc(keys, r.isSharedNetwork) {
@@ -102,12 +102,12 @@ func (r *reader) allInternal(keys []string) bool {
 func (r *reader) namesOn(s Service, key string) []string {
 	config := r.project.Services[s.Name]
 	return slices.DeleteFunc(slices.Concat(s.Aliases, s.Containers), func(name string) bool {
-		is := func(alias string) bool { return strings.EqualFold(alias, name) }
-		on := func(key string) bool {
-			return config.Networks[key] != nil && slices.ContainsFunc(config.Networks[key].Aliases, is)
+		isName := func(alias string) bool { return strings.EqualFold(alias, name) }
+		isAliasOn := func(key string) bool {
+			return config.Networks[key] != nil && slices.ContainsFunc(config.Networks[key].Aliases, isName)
 		}
-		everywhere := is(s.Name) || is(config.ContainerName) || is(config.Hostname)
-		return !everywhere && !on(key) && slices.ContainsFunc(slices.Collect(maps.Keys(config.Networks)), on)
+		isOnAllNetworks := isName(s.Name) || isName(config.ContainerName) || isName(config.Hostname)
+		return !isOnAllNetworks && !isAliasOn(key) && slices.ContainsFunc(slices.Collect(maps.Keys(config.Networks)), isAliasOn)
 	})
 }
 
@@ -119,7 +119,7 @@ func (r *reader) gatewayOf(key string) (gateway netip.Prefix) {
 		}
 		first, err := ParseSubnet(pool.Subnet)
 		if err != nil || gateway.IsValid() {
-			r.ignoreFor("network "+key, "ipam", "only the first IPv4 subnet from /8 to /29 counts")
+			r.noteIgnoredFor("network "+key, "ipam", "only the first IPv4 subnet from /8 to /29 counts")
 			continue
 		}
 		gateway = first
@@ -127,7 +127,7 @@ func (r *reader) gatewayOf(key string) (gateway netip.Prefix) {
 			gateway = netip.PrefixFrom(address, first.Bits())
 		}
 		if pool.IPRange != "" || len(pool.AuxiliaryAddresses) > 0 {
-			r.ignoreFor("network "+key, "ip_range and aux_addresses", "")
+			r.noteIgnoredFor("network "+key, "ip_range and aux_addresses", "")
 		}
 	}
 	return gateway
@@ -135,10 +135,10 @@ func (r *reader) gatewayOf(key string) (gateway netip.Prefix) {
 
 // bridge is a group of services that join exactly the same networks.
 type bridge struct {
-	networks []string
-	services []*Service
-	fixed    map[string]int // by network key: the number of services with a fixed address on that network
-	gateway  netip.Prefix
+	networks           []string
+	services           []*Service
+	fixedAddressCounts map[string]int // by network key: the number of services with a fixed address on that network
+	gateway            netip.Prefix
 }
 
 // groupByBridge groups the services by their networks. The first result is the main bridge, which is the first bridge with a fixed subnet, or else
@@ -148,12 +148,12 @@ func (r *reader) groupByBridge(services []Service) (all []*bridge) {
 		keys := r.networksOf(s.Name)
 		index := slices.IndexFunc(all, func(b *bridge) bool { return slices.Equal(b.networks, keys) })
 		if index < 0 {
-			index, all = len(all), append(all, &bridge{networks: keys, fixed: map[string]int{}})
+			index, all = len(all), append(all, &bridge{networks: keys, fixedAddressCounts: map[string]int{}})
 		}
 		all[index].services = append(all[index].services, &services[n])
 		for key, config := range r.project.Services[s.Name].Networks {
 			if config != nil && config.Ipv4Address != "" {
-				all[index].fixed[key]++
+				all[index].fixedAddressCounts[key]++
 			}
 		}
 	}
@@ -164,14 +164,14 @@ func (r *reader) groupByBridge(services []Service) (all []*bridge) {
 
 	// A network may span several bridges, but only one of them can have its subnet. Choose the bridge with the most fixed addresses in it.
 	for _, key := range slices.Sorted(maps.Keys(r.project.Networks)) {
-		on := slices.DeleteFunc(slices.Clone(all), func(b *bridge) bool { return !slices.Contains(b.networks, key) })
-		if len(on) == 0 || !r.gatewayOf(key).IsValid() {
+		spanned := slices.DeleteFunc(slices.Clone(all), func(b *bridge) bool { return !slices.Contains(b.networks, key) })
+		if len(spanned) == 0 || !r.gatewayOf(key).IsValid() {
 			continue
 		}
-		best := slices.MaxFunc(on, func(a, b *bridge) int { return a.fixed[key] - b.fixed[key] })
+		best := slices.MaxFunc(spanned, func(a, b *bridge) int { return a.fixedAddressCounts[key] - b.fixedAddressCounts[key] })
 		best.gateway = cmp.Or(best.gateway, r.gatewayOf(key))
-		if len(on) > 1 || best.gateway != r.gatewayOf(key) {
-			r.note(Differs, "network %s: some of its services have further networks, and so an address outside its subnet.", key)
+		if len(spanned) > 1 || best.gateway != r.gatewayOf(key) {
+			r.noteOnce(Differs, "network %s: some of its services have further networks, and so an address outside its subnet.", key)
 		}
 	}
 
@@ -195,26 +195,28 @@ func (r *reader) assignSegments(services []Service) {
 				s.Keys["encrypted"] = digest(false)
 			}
 
-			needsOwnSetup := len(bridges) > 1 || segment.Internal || segment.Gateway.IsValid()
+			// Anything but the default layout gets a digest under segmentKey, and is impossible on an overlay, which is one network for all services.
+			isCustomLayout := len(bridges) > 1 || segment.Internal || segment.Gateway.IsValid()
 			for _, key := range b.networks {
 				name := cmp.Or(r.project.Networks[key].Name, r.Name+"_"+key)
-				segment.Networks[name], needsOwnSetup = r.namesOn(*s, key), needsOwnSetup || name != r.Name+"_"+key
+				segment.Networks[name], isCustomLayout = r.namesOn(*s, key), isCustomLayout || name != r.Name+"_"+key
 				config := r.project.Services[s.Name].Networks[key]
 				if config == nil || config.Ipv4Address == "" {
 					continue
 				}
-				single := s.App.Replicas == 1 && !s.Deploy.Global
-				if ip, _ := netip.ParseAddr(config.Ipv4Address); isHostInSubnet(b.gateway, ip) && !taken[ip] && !segment.Address.IsValid() && single {
+				hasOneReplica := s.App.Replicas == 1 && !s.Deploy.Global
+				// A service with one replica gets the first of its fixed addresses that is in the bridge's subnet and still free.
+				if ip, _ := netip.ParseAddr(config.Ipv4Address); isHostInSubnet(b.gateway, ip) && !taken[ip] && !segment.Address.IsValid() && hasOneReplica {
 					segment.Address, taken[ip] = ip, true
 				} else {
-					r.ignoreFor(s.Name, "ipv4_address "+config.Ipv4Address, "an instance has one address, which must be free in the subnet of its bridge")
+					r.noteIgnoredFor(s.Name, "ipv4_address "+config.Ipv4Address, "an instance has one address, which must be free in the subnet of its bridge")
 				}
 			}
 
 			switch {
-			case r.Overlay && needsOwnSetup:
-				r.ignoreFor(s.Name, "networks", "an overlay is one network with a way out, which no other stack can join")
-			case needsOwnSetup:
+			case r.Overlay && isCustomLayout:
+				r.noteIgnoredFor(s.Name, "networks", "an overlay is one network with a way out, which no other stack can join")
+			case isCustomLayout:
 				s.Segment, s.Keys[segmentKey] = segment, digest(segment.Networks, segment.Internal, segment.Gateway.String())
 			case !r.Overlay:
 				s.Segment = segment

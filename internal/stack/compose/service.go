@@ -25,10 +25,10 @@ const AppType = "generic-stateful"
 type converter struct {
 	*reader
 	Service
-	config  types.ServiceConfig // the service as compose-go parsed it
-	rawKeys map[string]any      // the same service in untyped form, which shows the keys that the files set
-	lxc     []string            // lines for the Incus option raw.lxc
-	errs    []error
+	config      types.ServiceConfig // the service as compose-go parsed it
+	rawKeys     map[string]any      // the same service in untyped form, which shows the keys that the files set
+	rawLXCLines []string            // lines for the Incus option raw.lxc
+	errs        []error
 }
 
 // reject records an error at the file and line of key, which is a path below the service such as "volumes.0".
@@ -40,25 +40,26 @@ func (c *converter) reject(key, format string, args ...any) {
 	c.errs = append(c.errs, &Error{c.locate("services." + c.config.Name + "." + key), fmt.Sprintf("service %q: %s", c.config.Name, text)})
 }
 
-// rejectKey is like reject, but adds advice on how to run the service without the setting. entry is the value to list under ignore in the overrides.
-func (c *converter) rejectKey(key, entry, why string) {
+// rejectIgnorable is like reject, but adds advice on how to run the service without the setting. entry is the value to list under ignore in the overrides.
+func (c *converter) rejectIgnorable(key, entry, why string) {
 	c.reject(key, "%s. To run the service without it, set overrides = { %q = { ignore = [%q] } }", why, c.config.Name, entry)
 }
 
-// ignore records that a setting of the service has no effect. hint is optional advice for the user.
-func (c *converter) ignore(key, hint string) { c.ignoreFor(c.config.Name, key, hint) }
+// noteIgnored records that a setting of the service has no effect. hint is optional advice for the user.
+func (c *converter) noteIgnored(key, hint string) { c.noteIgnoredFor(c.config.Name, key, hint) }
 
 // convert converts one service, and returns all errors that it finds. The order of the steps matters, because later steps use earlier results.
 func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
-	c := &converter{reader: r, config: config, rawKeys: asMap(asMap(r.model["services"])[config.Name])}
-	c.Service = Service{Name: config.Name, stack: r.Name, Keys: map[string]string{}, NIC: map[string]string{}, App: renderer.App{AppSpec: renderer.AppSpec{
+	c := &converter{reader: r, config: config, rawKeys: asMap(asMap(r.rawProject["services"])[config.Name])}
+	c.Service = Service{Name: config.Name, stackName: r.Name, Keys: map[string]string{}, NIC: map[string]string{}, App: renderer.App{AppSpec: renderer.AppSpec{
 		Name: AppName(r.Name, config.Name), Type: AppType, Replicas: config.GetScale(),
 		Owner: r.Name, Config: map[string]string{app.KeyStack: r.Name, app.KeyService: config.Name},
 		Limits: map[string]string{}, Devices: map[string]map[string]string{}, HostPaths: map[string]renderer.HostPath{},
 	}}}
 	c.Sources = map[string]string{}
 
-	c.dropLaterKeys()
+	c.dropKeysAboveLevel()
+	// c.Keys gets a digest of each key that takes effect, by which a plan detects and names the changes.
 	for key, value := range c.rawKeys {
 		if TreatmentOf(key) == Honoured && !slices.Contains(keysWithoutDigest, key) {
 			c.Keys[key] = digest(value)
@@ -160,7 +161,7 @@ func (c *converter) readProcess() {
 		}
 	}
 	if grace := config.StopGracePeriod; grace != nil {
-		c.App.Lifecycle.StopTimeout = max((time.Duration(*grace) + time.Second - 1).Truncate(time.Second), time.Second)
+		c.App.Lifecycle.StopTimeout = max((time.Duration(*grace) + time.Second - 1).Truncate(time.Second), time.Second) // rounded up to seconds
 		if time.Duration(*grace) > time.Hour {
 			c.reject("stop_grace_period", "stop_grace_period can be at most 1h")
 		}
@@ -193,8 +194,8 @@ const (
 func (c *converter) readHealth() {
 	check := c.config.HealthCheck
 	disabledInFile := check != nil && (check.Disable || (len(check.Test) > 0 && check.Test[0] == "NONE"))
-	c.checkDisabled = slices.Contains(c.Overrides[c.config.Name].Ignore, "healthcheck") || disabledInFile
-	if check == nil || c.checkDisabled {
+	c.isCheckDisabled = slices.Contains(c.Overrides[c.config.Name].Ignore, "healthcheck") || disabledInFile
+	if check == nil || c.isCheckDisabled {
 		return
 	}
 
@@ -209,6 +210,7 @@ func (c *converter) readHealth() {
 		retries = min(*check.Retries, 1000)
 	}
 
+	// Both times say when Compose would call the service unhealthy. Deadline is capped and always set; GivesUp only if the file sets retries.
 	c.Deadline = min(duration(check.StartPeriod, 0)+time.Duration(retries)*duration(check.Interval, defaultInterval), time.Hour/2)
 	if check.Retries != nil && retries > 0 {
 		c.GivesUp = duration(check.StartPeriod, 0) + time.Duration(retries)*duration(check.Interval, defaultInterval)
@@ -234,25 +236,27 @@ func (c *converter) readHealth() {
 // checkApp completes the App and runs the validation that applies to all Apps. It also rejects secrets in keys whose values appear in plans.
 func (c *converter) checkApp() {
 	a := &c.App
-	if len(c.lxc) > 0 {
-		a.Config[renderer.SignalKey] = strings.Join(c.lxc, "\n")
+	if len(c.rawLXCLines) > 0 {
+		a.Config[renderer.SignalKey] = strings.Join(c.rawLXCLines, "\n") // the Incus option raw.lxc
 	}
 
-	plain := *a
-	plain.Config, plain.Environment = nil, map[string]string{}
+	// Validate a copy without Config, which comes from the converter and not from the user.
+	toValidate := *a
+	toValidate.Config, toValidate.Environment = nil, map[string]string{}
 	for name, text := range a.Environment {
-		plain.Environment[name] = strings.NewReplacer("\n", "", "\r", "").Replace(text) // line breaks are allowed here; see renderer.Spec.Reveal
+		toValidate.Environment[name] = strings.NewReplacer("\n", "", "\r", "").Replace(text) // unlike a plain App, a service may have line breaks in values
 	}
-	for _, p := range renderer.CheckApp(plain) {
+	for _, p := range renderer.CheckApp(toValidate) {
+		// Translate the path of the App's attribute into the Compose key that it came from.
 		key, _, _ := strings.Cut(strings.NewReplacer("files[", "volumes.", "health", "healthcheck").Replace(p.Path), ".")
 		c.reject(key, "%s", strings.TrimSuffix(p.Detail, "."))
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(c.rawKeys)) {
 		text, _ := json.Marshal(c.rawKeys[key]) // a value that JSON can't encode is not a string, so it is no secret
-		allowed := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "labels", "post_start", "pre_stop"}, key) ||
+		mayHaveSecret := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "labels", "post_start", "pre_stop"}, key) ||
 			TreatmentOf(key) != Honoured
-		if !allowed && renderer.HasPlaceholder(string(text)) && len(c.errs) == 0 {
+		if !mayHaveSecret && renderer.HasPlaceholder(string(text)) && len(c.errs) == 0 {
 			c.reject(key, "%s has a secret. %s", key, secretAdvice)
 		}
 	}

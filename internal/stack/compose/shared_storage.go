@@ -32,6 +32,7 @@ func WithShared(a renderer.App, folders map[string]string) renderer.App {
 		}
 	}
 
+	// The new mounts may hide copied files, which the launcher then has to put in place at startup.
 	a.Files = slices.Clone(a.Files)
 	a.Container.Options.Staged = slices.Clone(a.Container.Options.Staged)
 	stageFiles(&a)

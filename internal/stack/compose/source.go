@@ -21,7 +21,7 @@ import (
 // source reads and caches the files of a project. It only reads from the project's own folders, and enforces the limits on the number and size of
 // files.
 type source struct {
-	root          string            // absolute path of the folder of the Terraform configuration
+	terraformRoot string            // absolute path of the folder of the Terraform configuration
 	allowedPaths  []string          // folders and env files that may be read, with symbolic links resolved
 	inlineNames   []string          // made-up file names for the entries of Input.Contents
 	contents      map[string][]byte // files read so far, by absolute path
@@ -36,7 +36,7 @@ func newSource(in Input) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{root: root, allowedPaths: []string{Resolved(root)}, contents: map[string][]byte{}}
+	s := &source{terraformRoot: root, allowedPaths: []string{Resolved(root)}, contents: map[string][]byte{}}
 	for _, file := range in.Files {
 		s.allowedPaths = append(s.allowedPaths, filepath.Dir(Resolved(absPath(root, file))))
 	}
@@ -76,7 +76,7 @@ func Resolved(path string) string {
 
 // displayPath formats a path for messages, relative to the folder of the Terraform configuration.
 func (s *source) displayPath(path string) string {
-	if relative, err := filepath.Rel(s.root, path); err == nil {
+	if relative, err := filepath.Rel(s.terraformRoot, path); err == nil {
 		return filepath.ToSlash(relative)
 	}
 	return path
@@ -156,8 +156,8 @@ func (s *source) readText(path string) ([]byte, error) {
 	return content, nil
 }
 
-// mentions reports whether any file read so far contains text.
-func (s *source) mentions(text string) bool {
+// anyFileContains reports whether any file read so far contains text.
+func (s *source) anyFileContains(text string) bool {
 	for _, content := range s.contents {
 		if bytes.Contains(bytes.ReplaceAll(content, []byte{0}, nil), []byte(text)) { // remove NUL bytes, so that UTF-16 files match too
 			return true

@@ -36,16 +36,16 @@ var swarmKeys = []string{"mode", "placement", "update_config", "endpoint_mode"}
 // isForSwarm guesses whether the files were written for Docker Swarm. Swarm's variable templates and DNS names only apply if they were.
 func (r *reader) isForSwarm() bool {
 	for name, config := range r.project.Services {
-		deploy := asMap(asMap(asMap(r.model["services"])[name])["deploy"])
+		deploy := asMap(asMap(asMap(r.rawProject["services"])[name])["deploy"])
 		if config.GetScale() > 1 || slices.ContainsFunc(swarmKeys, func(key string) bool { return deploy[key] != nil }) {
 			return true
 		}
 	}
-	return len(r.overlays()) > 0
+	return len(r.overlayNetworks()) > 0
 }
 
-// overlays returns the keys of the networks with the driver overlay.
-func (r *reader) overlays() []string {
+// overlayNetworks returns the keys of the networks with the driver overlay.
+func (r *reader) overlayNetworks() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.project.Networks)), func(key string) bool { return r.project.Networks[key].Driver != "overlay" })
 }
 
@@ -56,7 +56,8 @@ func (r *reader) allUnencrypted(keys []string) bool {
 	})
 }
 
-// readDeploy converts the key deploy, except for resources, restart_policy and labels, which are read elsewhere.
+// readDeploy converts the key deploy, except for resources, restart_policy and labels, which are read elsewhere. Here and below, c.honours returns true
+// unless the stack still follows a release that ignored the setting.
 func (c *converter) readDeploy() {
 	name := c.config.Name
 	if c.App.Replicas > 1 {
@@ -68,7 +69,7 @@ func (c *converter) readDeploy() {
 		return
 	}
 	written := asMap(c.rawKeys["deploy"])
-	c.ignoreExcept(name, "deploy.", written, append([]string{"replicas", "resources", "restart_policy", "rollback_config", "labels"}, swarmKeys...)...)
+	c.noteIgnoredExcept(name, "deploy.", written, append([]string{"replicas", "resources", "restart_policy", "rollback_config", "labels"}, swarmKeys...)...)
 	switch d.Mode {
 	case "", "replicated":
 	case "global":
@@ -77,25 +78,25 @@ func (c *converter) readDeploy() {
 		}
 		c.Deploy.Global = c.honours(SwarmLevel, name, "deploy.mode")
 	default:
-		c.ignore("deploy.mode", "a job is a service that another one awaits with service_completed_successfully")
+		c.noteIgnored("deploy.mode", "a job is a service that another one awaits with service_completed_successfully")
 	}
 	if d.EndpointMode != "" && d.EndpointMode != "dnsrr" {
-		c.ignore("deploy.endpoint_mode", "there is no virtual address, so its name has the addresses of all replicas")
+		c.noteIgnored("deploy.endpoint_mode", "there is no virtual address, so its name has the addresses of all replicas")
 	}
 	if d.RollbackConfig != nil {
-		c.ignore("deploy.rollback_config", "a rollback returns one replica after the other")
+		c.noteIgnored("deploy.rollback_config", "a rollback returns one replica after the other")
 	}
 
 	c.readPlacement(d.Placement, written["placement"])
 	if d.UpdateConfig != nil {
 		c.readUpdateConfig(*d.UpdateConfig, written["update_config"])
 	}
-	c.Deploy.Pooled = c.Deploy.Pooled || c.Deploy.Global || c.Deploy.StartsFirst
+	c.Deploy.Pooled = c.Deploy.Pooled || c.Deploy.Global || c.Deploy.StartsFirst // these can have several instances at once too
 }
 
 // readPlacement converts deploy.placement. written is the same section in untyped form.
 func (c *converter) readPlacement(p types.Placement, written any) {
-	c.ignoreExcept(c.config.Name, "deploy.placement.", written, "constraints", "max_replicas_per_node")
+	c.noteIgnoredExcept(c.config.Name, "deploy.placement.", written, "constraints", "max_replicas_per_node")
 	c.Deploy.MaxPerNode = int(min(p.MaxReplicas, MaxReplicas))
 	for _, text := range p.Constraints {
 		constraint, err := placement.ParseConstraint(text)
@@ -110,16 +111,16 @@ func (c *converter) readPlacement(p types.Placement, written any) {
 // readUpdateConfig converts deploy.update_config, which only has an effect with order: start-first.
 func (c *converter) readUpdateConfig(u types.UpdateConfig, written any) {
 	if u.Order != "start-first" {
-		c.ignore("deploy.update_config", "only order: start-first replaces the replicas one by one")
+		c.noteIgnored("deploy.update_config", "only order: start-first replaces the replicas one by one")
 		return
 	}
 	if c.Overlay {
-		c.ignore("deploy.update_config", "with uplink, a service has one address")
+		c.noteIgnored("deploy.update_config", "with uplink, a service has one address")
 		return
 	}
-	c.ignoreExcept(c.config.Name, "deploy.update_config.", written, "order", "parallelism", "delay", "monitor", "failure_action")
+	c.noteIgnoredExcept(c.config.Name, "deploy.update_config.", written, "order", "parallelism", "delay", "monitor", "failure_action")
 	if u.FailureAction != "" && u.FailureAction != "rollback" {
-		c.ignore("deploy.update_config.failure_action", "a failure always rolls back")
+		c.noteIgnored("deploy.update_config.failure_action", "a failure always rolls back")
 	}
 
 	c.Deploy.StartsFirst = c.honours(SwarmLevel, c.config.Name, "deploy.update_config")
@@ -137,22 +138,24 @@ func (c *converter) readTemplates() {
 	}
 }
 
-// readSharedMounts rejects a service whose replicas would write to the same volume or folder, unless the user has allowed that with share_safe.
-func (c *converter) readSharedMounts() {
+// checkReplicaWrites rejects a service whose replicas would write to the same volume or folder, unless the user has allowed that with share_safe.
+func (c *converter) checkReplicaWrites() {
 	const advice = "Run one replica, or say why the software allows that: "
 	name := c.config.Name
 	serviceReason := c.Overrides[name].ShareSafe
-	isExternal := func(v renderer.Volume) bool { return !v.ReadOnly && v.Common == nil }
-	writesOutside := app.HasDataDisk(c.App.Devices) || len(c.App.Container.Options.WrittenShares()) > 0 || slices.ContainsFunc(c.App.Volumes, isExternal)
-	unsafe := slices.IndexFunc(c.App.Volumes, func(v renderer.Volume) bool {
+	isWritableExternal := func(v renderer.Volume) bool { return !v.ReadOnly && v.Common == nil } // only the stack's own volumes have Common
+	writesOutside := app.HasDataDisk(c.App.Devices) || len(c.App.Container.Options.WrittenShares()) > 0 ||
+		slices.ContainsFunc(c.App.Volumes, isWritableExternal)
+	// The first volume of the stack that the service writes to without share_safe, or -1.
+	unsafeIndex := slices.IndexFunc(c.App.Volumes, func(v renderer.Volume) bool {
 		return !v.ReadOnly && v.Common != nil && c.WhyShareSafe(name, v.Common.Key) == ""
 	})
 
-	c.Deploy.SharesSafely = unsafe < 0 && (!writesOutside || serviceReason != "")
+	c.Deploy.SharesSafely = unsafeIndex < 0 && (!writesOutside || serviceReason != "")
 	switch {
 	case c.App.Replicas <= 1, c.Deploy.SharesSafely:
-	case unsafe >= 0:
-		key := c.App.Volumes[unsafe].Common.Key
+	case unsafeIndex >= 0:
+		key := c.App.Volumes[unsafeIndex].Common.Key
 		c.reject("volumes", "several replicas would write to the volume %s. "+advice+`volumes = { %[1]q = { share_safe = "…" } }`,
 			cmp.Or(c.volumeFolders[key], key))
 	default:

@@ -43,19 +43,19 @@ func (e UnsureError) Unwrap() error { return e.error }
 // guessState is the reader's state for unknown variables.
 type guessState struct {
 	Guesses
-	previous map[string]string // the original Input.Variables, with the previous values of unknown variables
-	affected []string          // services in which a value was guessed
+	previousValues   map[string]string // the original Input.Variables, with the previous values of unknown variables
+	affectedServices []string          // services in which a value was guessed
 }
 
-// markUnknown sets each unknown variable to its marker.
-func (r *reader) markUnknown() {
-	r.guesses.previous = r.Variables
+// setUnknownMarkers sets each unknown variable to its marker.
+func (r *reader) setUnknownMarkers() {
+	r.guesses.previousValues = r.Variables
 	if len(r.Unknown) == 0 {
 		return
 	}
 
 	r.Variables = map[string]string{}
-	maps.Copy(r.Variables, r.guesses.previous)
+	maps.Copy(r.Variables, r.guesses.previousValues)
 	for _, name := range r.Unknown {
 		r.Variables[name] = unknownMarker(name)
 	}
@@ -81,29 +81,29 @@ func acceptsAnyText(path []string) bool {
 // substituteUnknown expands the variables in written. Unknown variables expand to their markers, or to guessed values if the text is used by a key
 // that needs a valid value.
 func (r *reader) substituteUnknown(written string, lookUp template.Mapping) (string, error) {
-	marked := ""
+	marker := "" // the marker of an unknown variable that written uses, if any
 	text, err := template.SubstituteWithOptions(written, func(name string) (string, bool) {
 		value, set := lookUp(name)
 		if len(r.Unknown) > 0 && anyMarker.MatchString(value) {
-			marked = anyMarker.FindString(value)
+			marker = anyMarker.FindString(value)
 		}
 		return value, set
 	}, template.WithoutLogging)
 
 	switch {
-	case marked == "":
+	case marker == "":
 		return text, err
-	case r.noteGuesses(written):
+	case r.recordGuesses(written):
 		return template.SubstituteWithOptions(written, func(name string) (string, bool) { return r.guess(written, name, lookUp) }, template.WithoutLogging)
-	case !strings.Contains(text, marked): // as in ${NAME:+text}; append the marker to show that the result is unknown
-		return text + marked, err
+	case !strings.Contains(text, marker): // as in ${NAME:+text}; append the marker to show that the result is unknown
+		return text + marker, err
 	}
 	return text, err
 }
 
-// noteGuesses reports whether the text written is used by any key that needs a valid value. If so, it records those keys and the affected services.
+// recordGuesses reports whether the text written is used by any key that needs a valid value. If so, it records those keys and the affected services.
 // compose-go doesn't pass the key along with the text, so all scalars with the same text are considered.
-func (r *reader) noteGuesses(written string) (needed bool) {
+func (r *reader) recordGuesses(written string) (needed bool) {
 	places := slices.DeleteFunc(slices.Clone(r.scalars), func(v scalar) bool { return v.text != written })
 	if len(places) == 0 {
 		places = []scalar{{}} // treat an unknown location as a key outside the services
@@ -111,10 +111,10 @@ func (r *reader) noteGuesses(written string) (needed bool) {
 
 	for _, v := range places {
 		switch {
-		case acceptsAnyText(v.path):
+		case acceptsAnyText(v.keyPath):
 			continue
-		case len(v.path) > 2 && v.path[0] == "services":
-			r.guesses.Keys = append(r.guesses.Keys, v.path[2])
+		case len(v.keyPath) > 2 && v.keyPath[0] == "services":
+			r.guesses.Keys = append(r.guesses.Keys, v.keyPath[2])
 		default:
 			r.guesses.Keys = append(r.guesses.Keys, "")
 		}
@@ -122,8 +122,8 @@ func (r *reader) noteGuesses(written string) (needed bool) {
 	}
 
 	for _, v := range places {
-		if needed && len(v.path) > 1 && v.path[0] == "services" {
-			r.guesses.affected = append(r.guesses.affected, v.path[1])
+		if needed && len(v.keyPath) > 1 && v.keyPath[0] == "services" {
+			r.guesses.affectedServices = append(r.guesses.affectedServices, v.keyPath[1])
 		}
 	}
 	return needed
@@ -133,7 +133,7 @@ func (r *reader) noteGuesses(written string) (needed bool) {
 // counts as unset if the text has a default for it.
 func (r *reader) guess(written, name string, lookUp template.Mapping) (string, bool) {
 	value, set := lookUp(name)
-	_, hadValue := r.guesses.previous[name]
+	_, hadValue := r.guesses.previousValues[name]
 	hasDefault := strings.Contains(written, "${"+name+":-") || strings.Contains(written, "${"+name+"-")
 	if value == unknownMarker(name) && !hadValue && hasDefault {
 		return "", false
@@ -145,7 +145,7 @@ func (r *reader) guess(written, name string, lookUp template.Mapping) (string, b
 // withoutMarkers replaces each marker in text with the previous value of its variable, or with a made-up value.
 func (r *reader) withoutMarkers(text string) string {
 	return anyMarker.ReplaceAllStringFunc(text, func(found string) string {
-		if former, there := r.guesses.previous[strings.Trim(strings.TrimPrefix(found, markerPrefix), ".")]; there {
+		if former, there := r.guesses.previousValues[strings.Trim(strings.TrimPrefix(found, markerPrefix), ".")]; there {
 			return former
 		}
 		r.guesses.Invented = true
@@ -161,7 +161,7 @@ func (r *reader) profilesVariable() string {
 	}
 
 	r.guesses.Keys = append(r.guesses.Keys, "profiles")
-	return r.guesses.previous["COMPOSE_PROFILES"]
+	return r.guesses.previousValues["COMPOSE_PROFILES"]
 }
 
 // wrapIfUnsure wraps err in an UnsureError if a guessed value or a missing file may have caused it.
@@ -172,8 +172,8 @@ func (r *reader) wrapIfUnsure(err error) error {
 	return err
 }
 
-// markUndecided marks the services that use unknown variables as changed. It marks all services if the set of services itself is uncertain.
-func (r *reader) markUndecided(p *Project) {
+// assumeChangeOfUnknown marks the services that use unknown variables as changed. It marks all services if the set of services itself is uncertain.
+func (r *reader) assumeChangeOfUnknown(p *Project) {
 	if len(r.Unknown) == 0 {
 		return
 	}
@@ -184,7 +184,7 @@ func (r *reader) markUndecided(p *Project) {
 		return
 	}
 	for n, s := range p.Services {
-		usesUnknown := slices.Contains(r.guesses.affected, s.Name) ||
+		usesUnknown := slices.Contains(r.guesses.affectedServices, s.Name) ||
 			anyMarker.MatchString(fmt.Sprint(s.App.Environment, s.App.Container, s.App.Files, s.checkCommand()))
 		if usesUnknown {
 			p.Services[n].assumeChange()
@@ -207,6 +207,7 @@ func (p *Project) AssumeChange() {
 	}
 }
 
+// assumeChange flags the service, and alters its tag app.KeyContent, because a change of that tag replaces the instance.
 func (s *Service) assumeChange() {
 	s.Undecided = true
 	s.App.Config[app.KeyContent] = digest(s.App.Config[app.KeyContent], markerPrefix)

@@ -44,42 +44,45 @@ func (r *reader) readVariables() error {
 	}
 	defaults := r.shellVariables()
 
-	all := types.Mapping{}
+	fromEnvFiles := types.Mapping{}
 	for _, file := range r.envFiles() {
-		read, err := r.readEnv(file, "", types.Mapping(r.variables).Clone().Merge(all).Merge(defaults).Resolve)
+		const defaultFormat = ""
+		read, err := r.readEnv(file, defaultFormat, types.Mapping(r.variables).Clone().Merge(fromEnvFiles).Merge(defaults).Resolve)
 		r.env.File = r.displayPath(file)
 		r.env.Missing = len(r.EnvFiles) == 0 && errors.As(err, new(missingError))
 		if err != nil && !r.env.Missing {
 			return err
 		}
-		maps.Copy(all, read)
+		maps.Copy(fromEnvFiles, read)
 	}
 
-	r.env.Sets = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { _, set := r.variables[name]; return set })
-	r.markedVariables = types.Mapping(r.variables).Merge(all).Merge(defaults)
+	r.env.Sets = slices.DeleteFunc(slices.Sorted(maps.Keys(fromEnvFiles)), func(name string) bool { _, set := r.variables[name]; return set })
+	// Merge keeps the values that are already set. In markedVariables, ${PWD} is a fake absolute path for compose-go; in variables, it is ".".
+	r.markedVariables = types.Mapping(r.variables).Merge(fromEnvFiles).Merge(defaults)
 	r.variables = unmarkPWDInValues(r.markedVariables)
-	r.env.project = r.variables["COMPOSE_PROJECT_NAME"]
+	r.env.projectName = r.variables["COMPOSE_PROJECT_NAME"]
 	return nil
 }
 
 // envFiles returns the absolute paths of the files with the stack's variables: Input.EnvFiles, or else the project's .env.
 func (r *reader) envFiles() (all []string) {
 	for _, name := range r.EnvFiles {
-		all = append(all, absPath(r.root, name))
+		all = append(all, absPath(r.terraformRoot, name))
 	}
 	if len(all) == 0 {
-		return []string{filepath.Join(r.folder, ".env")}
+		return []string{filepath.Join(r.projectFolder, ".env")}
 	}
 	return all
 }
 
+// envEntry matches a line of an env file, unless its value is in single quotes, which prevent substitution.
 var envEntry = regexp.MustCompile(`^\s*(?:export\s+)?([\w.-]+)\s*[=:]\s*([^'\s].*)`)
 
 // noteStrayDollars warns about lines of an env file that refer to an unset variable. That often means that a value contains a literal $ and loses the
 // text after it. The warning doesn't name the unset variable, which may be part of a password.
 func (s *scanner) noteStrayDollars(file string, content []byte, unset map[string]bool) {
 	for n, line := range strings.Split(string(content), "\n") {
-		entry := envEntry.FindStringSubmatch(line)
+		entry := envEntry.FindStringSubmatch(line) // the line, the name and the value
 		if entry != nil && slices.ContainsFunc(plainVariable.FindAllStringSubmatch(entry[2], -1), func(m []string) bool { return unset[m[1]+m[2]] }) {
 			s.notes.Addf(Variables, "%s:%d: in %s, a $ begins a variable that is not set, so that part is left out, as in Docker. "+
 				"To keep it, put the value in single quotes.", s.displayPath(file), n+1, entry[1])
@@ -87,11 +90,12 @@ func (s *scanner) noteStrayDollars(file string, content []byte, unset map[string
 	}
 }
 
-// readEnv parses an env file, and records its values as private. Values may refer to earlier lines, and to the variables that lookUp knows.
+// readEnv parses an env file, and records its values as private, so that messages hide them. Values may refer to earlier lines, and to the
+// variables that lookUp knows.
 func (s *scanner) readEnv(file, format string, lookUp dotenv.LookupFn) (map[string]string, error) {
 	all, err := s.parseEnv(file, format, lookUp)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		s.privateValues = append(s.privateValues, privateValue{name: name, text: unmarkPWD(all[name])})
+		s.privateValues = append(s.privateValues, privateValue{name: name, value: unmarkPWD(all[name])})
 	}
 	return all, err
 }
@@ -158,11 +162,11 @@ func (r *reader) environment(config types.ServiceConfig) (map[string]string, err
 	}
 
 	for _, file := range config.EnvFiles {
-		read, err := r.readEnv(absPath(r.folder, file.Path), file.Format, lookUp)
+		read, err := r.readEnv(absPath(r.projectFolder, file.Path), file.Format, lookUp)
 		if err != nil && (bool(file.Required) || !errors.As(err, new(missingError))) {
 			return nil, err
 		}
-		r.overrideEnv(absPath(r.folder, file.Path), read)
+		r.overrideEnv(absPath(r.projectFolder, file.Path), read)
 		maps.Copy(all, read)
 		for _, name := range r.bareNames(file) {
 			if text, set := lookUp(name); set && r.honours(SwarmLevel, config.Name, "the variable "+name) {
@@ -179,7 +183,7 @@ func (r *reader) bareNames(file types.EnvFile) (names []string) {
 	if file.Format != "raw" {
 		return nil
 	}
-	content, _ := r.readText(absPath(r.folder, file.Path)) // an optional file may be missing
+	content, _ := r.readText(absPath(r.projectFolder, file.Path)) // an optional file may be missing
 	for line := range strings.Lines(string(content)) {
 		if name := strings.TrimSpace(line); name != "" && !strings.ContainsAny(name, "=#") {
 			names = append(names, name)
@@ -207,16 +211,18 @@ func (r *reader) overrideEnv(file string, read map[string]string) {
 
 // unsetVariables returns the variables that text uses, and that have neither a value nor a default.
 func (s *scanner) unsetVariables(text string) []string {
-	asked := map[string]bool{}
+	isUnset := map[string]bool{}
 	_, _ = template.SubstituteWithOptions(text, func(name string) (string, bool) { // compose-go reports the error
 		_, set := s.variables[name]
-		asked[name] = !set
+		isUnset[name] = !set
 		return s.variables[name], set
 	}, template.WithoutLogging)
 
 	var names []string
 	for _, m := range plainVariable.FindAllStringSubmatch(text, -1) {
-		if name := m[1] + m[2]; asked[name] && !strings.Contains(text, "${"+name+":") && !strings.Contains(text, "${"+name+"+") {
+		name := m[1] + m[2] // from $NAME or from ${NAME}
+		// Skip a variable that the text also uses with an operator, as in ${NAME:+--flag=$NAME}.
+		if isUnset[name] && !strings.Contains(text, "${"+name+":") && !strings.Contains(text, "${"+name+"+") {
 			names = append(names, name)
 		}
 	}
@@ -228,18 +234,18 @@ func (s *scanner) unsetVariables(text string) []string {
 func (r *reader) checkUnset(runs func(service string) bool) error {
 	empty := map[string]bool{}
 	for _, v := range r.scalars {
-		inRunningService := len(v.path) >= 3 && v.path[0] == "services" && runs(v.path[1])
-		if !inRunningService || slices.Contains(r.Overrides[v.path[1]].Ignore, v.path[2]) {
+		inRunningService := len(v.keyPath) >= 3 && v.keyPath[0] == "services" && runs(v.keyPath[1])
+		if !inRunningService || slices.Contains(r.Overrides[v.keyPath[1]].Ignore, v.keyPath[2]) {
 			continue
 		}
-		if v.path[2] == "image" && r.Overrides[v.path[1]].Image != "" {
+		if v.keyPath[2] == "image" && r.Overrides[v.keyPath[1]].Image != "" {
 			continue
 		}
 		for _, name := range r.unsetVariables(v.text) {
-			if !slices.Contains([]string{"image", "ports", "volumes"}, v.path[2]) {
+			if !slices.Contains([]string{"image", "ports", "volumes"}, v.keyPath[2]) {
 				empty[name] = true
 			} else if !r.hasIncludes || !r.definedInEnvFile(name) {
-				return &Error{v.where, fmt.Sprintf("the variable %s is not set. Set it in `variables` or in .env", name)}
+				return &Error{v.location, fmt.Sprintf("the variable %s is not set. Set it in `variables` or in .env", name)}
 			}
 		}
 	}
@@ -257,4 +263,4 @@ func (r *reader) checkUnset(runs func(service string) bool) error {
 
 // definedInEnvFile reports whether any file read so far seems to set the variable. This covers included projects, whose own .env files are not part
 // of r.variables.
-func (r *reader) definedInEnvFile(name string) bool { return r.mentions(name + "=") }
+func (r *reader) definedInEnvFile(name string) bool { return r.anyFileContains(name + "=") }

@@ -37,19 +37,21 @@ func (r *reader) isWritableFile(name string) bool {
 // addMountedFile mounts a single local file, either as a copy or from its own volume. name is its path relative to the Compose file, and local is its
 // absolute path.
 func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mode) {
+	// Stacks from before OptionsLevel always get copies.
 	isPlainCopy := !c.levelAtLeast(OptionsLevel) || c.App.Replicas > 1 || !c.isWritableFile(name)
 	if isPlainCopy {
-		f := renderer.File{Path: m.Target, ForUser: !m.ReadOnly, ReadOnly: m.ReadOnly}
-		if mode.Private() && c.levelAtLeast(OptionsLevel) {
+		f := renderer.File{Path: m.Target, ForUser: !m.ReadOnly, ReadOnly: m.ReadOnly} // ForUser: the service's user owns the copy
+		if mode.Private() && c.levelAtLeast(OptionsLevel) {                            // other users may not read the local file
 			f.Mode = int(mode.Perm())
 			f.ForUser = true
 			if c.config.User == "" { // keep the local owner, as for the files of a mounted folder
 				f.UID, f.GID = mode.UID, mode.GID
 			}
 		}
-		c.addFile(m.key, local, f)
+		c.addFile(m.composeKey, local, f)
 		if !m.ReadOnly && MayBeData(m.Target) && c.App.Replicas > 1 {
 			text := fmt.Sprintf("each replica of service %s gets a copy of %s. If it changes its copy, the next update undoes that.", c.config.Name, m.Source)
+			// Limits makes each plan that replaces this service show the warning again.
 			c.notes.Add(app.Warning{Title: NotRestored, Text: text, Kind: app.Once, Limits: c.config.Name})
 		}
 		return
@@ -57,7 +59,7 @@ func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mo
 
 	f, err := c.readFile(local, renderer.File{Path: renderer.OnlyFile})
 	if err != nil {
-		c.reject(m.key, "%s", err)
+		c.reject(m.composeKey, "%s", err)
 	}
 	c.addVolume(m, relativeKey("file-", name), filePrefix+name, renderer.CommonVolume{
 		Empty: true, File: true, Files: []renderer.File{f}, Modes: map[string]renderer.Mode{f.Path: withExecutableBit(mode, f)},
