@@ -38,20 +38,22 @@ func (s Stack) assignAddresses(ctx context.Context, e *rollout.Engine) (services
 			return nil, err
 		}
 
-		want.Spots = maps.Clone(want.Spots)
-		for key, spot := range want.Spots {
+		want.Spots = maps.Clone(want.Spots) // the node and address of each replica
+		for key, placement := range want.Spots {
 			name := app.StableName(want.App.Name, want.Replicas.Single(), key)
 			current := cmp.Or(observed.Replicas[key], &inventory.Replica{}).Active
-			if !inventory.FixedAddress(want.App.Devices).IsValid() {
-				spot.Address = chooseAddress(bridges[want.App.Network].Slots[name], current, want.StartsFirst())
+			if !inventory.FixedAddress(want.App.Devices).IsValid() { // the configuration sets no address itself
+				placement.Address = chooseAddress(bridges[want.App.Network].Slots[name], current, want.StartsFirst())
 			}
-			want.Spots[key] = spot
+			want.Spots[key] = placement
 
-			if current == nil || current.Suspended {
+			if current == nil || current.Suspended { // Suspended: an update has stopped it in order to replace it
 				continue
 			}
-			slot := bridges[current.Devices["eth0"]["network"]].Slots[name]
-			if err := s.ensureAddressAndFence(ctx, e, project, current, chooseAddress(slot, current, false)); err != nil {
+			slot := bridges[current.Devices["eth0"]["network"]].Slots[name] // on the instance's present bridge, which the update may change
+			const startsAlongside = false
+			address := chooseAddress(slot, current, startsAlongside)
+			if err := s.ensureAddressAndFence(ctx, e, project, current, address); err != nil {
 				return nil, fmt.Errorf("could not give %s a fixed address: %w", current.Name, err)
 			}
 		}
@@ -68,7 +70,7 @@ func chooseAddress(slot network.Slot, current *inventory.Instance, startsAlongsi
 	}
 	index := 0
 	if current != nil {
-		index = slices.Index(slot.Addresses, inventory.FixedAddress(current.Devices))
+		index = slices.Index(slot.Addresses, inventory.FixedAddress(current.Devices)) // -1 if it has none of them
 	}
 	if current != nil && startsAlongside {
 		return slot.Addresses[(max(index, 0)+1)%len(slot.Addresses)]

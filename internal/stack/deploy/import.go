@@ -42,8 +42,8 @@ type Import struct {
 	Inside string
 	// Needs lists the folders of the volume that must contain files after the import.
 	Needs []Folder
-	// Top is the entry of adopt_folders that From belongs to, if any. As long as Top contains a file, From may be empty or missing, which is normal for
-	// the folder of a new service.
+	// Top is the entry of adopt_folders that From belongs to, if any. As long as Top contains a file, which shows that its disk is mounted, From may be
+	// empty or missing. That is normal for the folder of a new service.
 	Top string
 	// Stopped is set if the copy must wait until the services have stopped. Exists is set in addition if a failed update already created the volume.
 	Stopped, Exists bool
@@ -70,6 +70,7 @@ func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.W
 		if imp.Exists {
 			continue
 		}
+		// Volume.Common describes a volume of the stack. Without a pool of its own, it goes into the pool of the root disk.
 		p := e.Volumes(nil).PartialOf(imp.Volume, inventory.Location{Pool: cmp.Or(imp.Volume.Common.Pool, host.Root()["pool"]), Node: host.Node})
 		p.Config[app.KeyImported] = s.originOf(e, p.Final)
 		if imp.Stopped {
@@ -142,11 +143,11 @@ func (c *importJob) warnings() (all app.Warnings) {
 	if n := c.progress.Devices; n > 0 {
 		all = append(all, app.Warningf("Check the import", "%d device files of %s were left out.", n, c.From))
 	}
-	if n := c.progress.Unlinked; n > 0 {
+	if n := c.progress.Unlinked; n > 0 { // files that lose a hard link
 		all = append(all, app.Warningf("Hard links became copies", "%d files of %s have a hard link outside that folder. "+
 			"In volume %s, they are copies, which take %s.", n, c.From, c.Volume.Common.Name(), humanize.IBytes(uint64(c.progress.UnlinkedBytes))))
 	}
-	if n := c.progress.Beyond; n > 0 {
+	if n := c.progress.Beyond; n > 0 { // files whose owner no container can have
 		all = append(all, app.Warningf("Owners were not imported", "%d files and folders of %s, such as %q, have a user or "+
 			"a group beyond the IDs that a container has. In volume %s, 65534 takes the place of such an owner, and an ACL with such an ID is left out. "+
 			"Set their owners and rights inside the service.", n, c.From, c.progress.BeyondNames, c.Volume.Common.Name()))
@@ -234,7 +235,7 @@ func (i Import) checkNeeds(ctx context.Context, tools *toolbox.Toolbox) error {
 		if err != nil {
 			return err
 		}
-		if answer == launcher.Empty {
+		if answer == launcher.Empty { // the tool prints its own name for "yes"
 			return folder.Refusal
 		}
 	}
@@ -252,7 +253,8 @@ func (i Import) startEmpty(ctx context.Context, tools *toolbox.Toolbox) error {
 	return err
 }
 
-// checkEmptyAllowed returns an error unless the source is allowed to be empty or missing; see Import.Top.
+// checkEmptyAllowed returns an error unless the source is allowed to be empty or missing. That is only the case below an entry of adopt_folders
+// that contains files.
 func (i Import) checkEmptyAllowed(ctx context.Context, tools *toolbox.Toolbox) error {
 	if i.Top == "" {
 		return errors.New("it is empty. If it is a dataset or a share, mount it. To start without data, remove import_from")
@@ -280,7 +282,7 @@ func (i Import) mountSource(ctx context.Context, tools *toolbox.Toolbox) error {
 
 	for _, f := range found.FileSystems {
 		source := path.Join(i.From, f.Path)
-		if !f.Maps {
+		if !f.Maps { // the file system has no ID-mapped mounts, which "shift" needs
 			return fmt.Errorf("the owners in %s can't be read, because Incus can't map its file system (%s) here. "+
 				"Run `tar -C %s --xattrs -cf data.tar .` as root, and import that file", source, f.Kind, shellquote.Join(i.From))
 		}

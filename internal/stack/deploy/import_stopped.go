@@ -57,7 +57,8 @@ func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings a
 // tagUnfinished sets tags on the import's volume, and returns the volume. It returns an error unless the volume still has app.KeyImporting.
 func (i Import) tagUnfinished(ctx context.Context, store *volume.Store, tags map[string]string) (volume.Stored, error) {
 	name := i.Volume.Common.Name()
-	found, err := store.Where(ctx, nil, incus.Named(name), func(v volume.Stored) bool { return v.Config[app.KeyImporting] != "" })
+	var noExtraPools []string
+	found, err := store.Where(ctx, noExtraPools, incus.Named(name), func(v volume.Stored) bool { return v.Config[app.KeyImporting] != "" })
 	if err != nil {
 		return volume.Stored{}, err
 	}
@@ -68,7 +69,7 @@ func (i Import) tagUnfinished(ctx context.Context, store *volume.Store, tags map
 }
 
 // FinishImports removes the tag app.KeyImporting from the volumes that active instances mount. The tag can be left over if an apply was killed. Once the
-// instances are destroyed, nothing else would show that the volume holds newer data than the import.
+// instances are destroyed, nothing else would show that the volume is in use, and the next apply would overwrite its data with another import.
 func FinishImports(ctx context.Context, e *rollout.Engine, stack string, services []inventory.App) error {
 	var pools []string
 	used := map[string]bool{}
@@ -87,6 +88,7 @@ func FinishImports(ctx context.Context, e *rollout.Engine, stack string, service
 	volumes, err := Volumes(ctx, e, stack, pools)
 	for name, v := range volumes {
 		if used[name] {
+			// An empty value removes the tag.
 			err = errors.Join(err, e.Volumes(pools).Tag(ctx, v, map[string]string{app.KeyImporting: ""}))
 		}
 	}

@@ -22,15 +22,15 @@ import (
 // linkCandidate is a combination of bridge and node that may need a link.
 type linkCandidate struct {
 	*links.Placement
-	isUsed bool // the stack has a replica on the node
-	isKept bool // the link exists, and must be kept even if it isn't needed
+	hasReplica bool // the stack has a replica on the node
+	mustBeKept bool // the link exists, and must be kept even if it isn't needed
 }
 
-// selectNeededLinks returns the candidates that need a link. All candidates belong to the same bridge. isOpen means that clients on any node may use the
-// bridge, so that nodes without a replica need a link too.
-func selectNeededLinks(candidates []*linkCandidate, isOpen bool) []*linkCandidate {
+// selectNeededLinks returns the candidates that need a link. All candidates belong to the same bridge. servesAllNodes means that clients on any node may
+// use the bridge, so that nodes without a replica need a link too.
+func selectNeededLinks(candidates []*linkCandidate, servesAllNodes bool) []*linkCandidate {
 	settings := candidates[0].Bridge.Link
-	if settings == nil {
+	if settings == nil { // the bridge has no names for several replicas, and doesn't span nodes
 		return nil
 	}
 	if !candidates[0].Clustered {
@@ -39,15 +39,15 @@ func selectNeededLinks(candidates []*linkCandidate, isOpen bool) []*linkCandidat
 
 	needed := slices.DeleteFunc(slices.Clone(candidates), func(s *linkCandidate) bool {
 		_, inTunnel := settings.Nodes[s.Node.Name]
-		if len(settings.Nodes) == 0 {
-			return !s.isUsed
+		if len(settings.Nodes) == 0 { // there is no tunnel, so a link only serves the replicas on its own node
+			return !s.hasReplica
 		}
-		return !inTunnel || (!isOpen && !s.isUsed && !s.isKept)
+		return !inTunnel || (!servesAllNodes && !s.hasReplica && !s.mustBeKept)
 	})
 
 	// A single link has no peer to tunnel to, so it is only useful for resolving names.
 	hasNames := len(candidates[0].Bridge.LinkedNames()) > 0
-	if len(needed) == 1 && !hasNames && !needed[0].isKept {
+	if len(needed) == 1 && !hasNames && !needed[0].mustBeKept {
 		return nil
 	}
 	return needed
@@ -93,13 +93,14 @@ func Reach(ctx context.Context, e *rollout.Engine, client plan.Request) error {
 	}
 
 	stacks := map[string]bool{}
-	for _, raw := range project.OfApp(client.App.Named()...) {
+	upstreams := client.App.Named()
+	for _, raw := range project.OfApp(upstreams...) {
 		if stack := raw.Config[app.KeyStack]; stack != "" {
 			stacks[stack] = true
 		}
 	}
 	for _, stack := range slices.Sorted(maps.Keys(stacks)) {
-		reached := &Links{Engine: e, Network: network.Network{Project: cmp.Or(e.Incus.Project(), "default"), Owner: stack}, onAllNodes: true}
+		reached := &Links{Engine: e, Network: network.Network{Project: cmp.Or(e.Incus.Project(), "default"), Owner: stack}, needsAllNodes: true}
 		if err := reached.createMissing(ctx, client); err != nil {
 			return fmt.Errorf("stack %s: %w", stack, err)
 		}
@@ -109,10 +110,11 @@ func Reach(ctx context.Context, e *rollout.Engine, client plan.Request) error {
 
 // createMissing takes the stack's lock and creates the missing links, if there are any. New links use the same storage pool as the client's root disk.
 func (l *Links) createMissing(ctx context.Context, client plan.Request) error {
-	if err := l.read(ctx, nil, false); err != nil {
+	if err := l.Load(ctx); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(l.set.Sites, func(s *links.Placement) bool { return len(s.Instances) == 0 }) {
+	onlineLinks := l.set.Sites
+	if !slices.ContainsFunc(onlineLinks, func(s *links.Placement) bool { return len(s.Instances) == 0 }) {
 		return nil
 	}
 
@@ -121,7 +123,7 @@ func (l *Links) createMissing(ctx context.Context, client plan.Request) error {
 		return links.CauseOf(err)
 	}
 	defer release()
-	if err := l.Provide(ctx, []plan.Request{client}, false); err != nil {
+	if err := l.Provide(ctx, []plan.Request{client}, existingOnly); err != nil {
 		return err
 	}
 	return l.Await(ctx)

@@ -33,8 +33,8 @@ func TestWhichNodesNeedALink(t *testing.T) {
 		var sites []*linkCandidate
 		for _, name := range []string{"m1", "m2", "m3", "joined"} {
 			s := &linkCandidate{Placement: &links.Placement{Bridge: bridge, Node: fleet.Node{Name: name}, Clustered: true}}
-			s.isUsed = strings.Contains(c.used, name)
-			s.isKept = strings.Contains(c.kept, name)
+			s.hasReplica = strings.Contains(c.used, name)
+			s.mustBeKept = strings.Contains(c.kept, name)
 			sites = append(sites, s)
 		}
 

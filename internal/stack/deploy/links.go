@@ -25,12 +25,18 @@ type Links struct {
 	Engine  *rollout.Engine
 	Network network.Network
 
-	onAllNodes bool // an outside App is about to use the stack, so every node needs a link
-	set        links.Set
+	needsAllNodes bool // an outside App is about to use the stack, so every node needs a link
+	set           links.Set
 
-	mu      sync.Mutex
-	serving map[netip.Addr]bool // the addresses that names currently resolve to
+	mu               sync.Mutex
+	servingAddresses map[netip.Addr]bool // the addresses that names currently resolve to
 }
+
+// The values for the last argument of Links.Provide.
+const (
+	includePlanned = true  // also provide links for the replicas that a rollout is about to create
+	existingOnly   = false // provide links only for the instances that exist
+)
 
 // read determines which links the existing instances and the planned replicas need, and stores them in l.set. Existing links that are no longer needed
 // stay in the set, unless removeUnneeded is set and their node is online.
@@ -50,30 +56,30 @@ func (l *Links) read(ctx context.Context, planned []plan.Request, removeUnneeded
 
 	services := project.OfOwner(l.Network.Owner)
 	used := usedNodes(services, planned)
-	isOpen := l.onAllNodes || hasClients(project, l.Network.Owner)
+	servesAllNodes := l.needsAllNodes || hasClients(project, l.Network.Owner)
 	var needed []*links.Placement
 	for _, name := range slices.Sorted(maps.Keys(bridges)) {
 		var candidates []*linkCandidate
-		for _, site := range links.PlacementsOf(bridges[name], nodes, project) {
-			s := &linkCandidate{Placement: site, isUsed: slices.Contains(used, site.Node.Name)}
-			s.isKept = s.exists(project) && (!removeUnneeded || !s.Node.Online())
+		for _, placement := range links.PlacementsOf(bridges[name], nodes, project) {
+			s := &linkCandidate{Placement: placement, hasReplica: slices.Contains(used, placement.Node.Name)}
+			s.mustBeKept = s.exists(project) && (!removeUnneeded || !s.Node.Online())
 			candidates = append(candidates, s)
 		}
-		for _, s := range selectNeededLinks(candidates, isOpen || bridges[name].IsShared) {
+		for _, s := range selectNeededLinks(candidates, servesAllNodes || bridges[name].IsShared) {
 			needed = append(needed, s.Placement)
 		}
 	}
 
-	l.serving = servingAddresses(services)
+	l.servingAddresses = servingAddresses(services)
 	owner := links.Owner{Tag: l.Network.Owner, Text: "stack " + l.Network.Owner}
 	l.set = links.NewSet(l.Engine, owner, project, needed, l.configFor)
 	return l.dropAbandoned(ctx)
 }
 
-// dropAbandoned removes the links on nodes that the stack has abandoned from the set. Such a node may only have been disconnected, and its copy of the
-// stack must not rejoin the network.
+// dropAbandoned forgets the links on the offline nodes that the stack has abandoned, by starting elsewhere without them. Such a node may only have been
+// disconnected, and its copy of the stack must not rejoin the network.
 func (l *Links) dropAbandoned(ctx context.Context) error {
-	if len(l.set.Away) == 0 {
+	if len(l.set.Away) == 0 { // no link is on an offline or evacuated node
 		return nil
 	}
 	abandoned, err := inventory.ReadAbandoned(ctx, l.Engine.Incus)
@@ -89,16 +95,17 @@ func (l *Links) dropAbandoned(ctx context.Context) error {
 
 // configFor returns the addresses and names for the links of a bridge. Each name resolves only to those of its addresses that are serving.
 func (l *Links) configFor(bridge network.Addressed) link.Config {
-	c := link.Config{Addresses: bridge.AddressesOf(""), Names: map[string][]netip.Addr{}}
+	const allApps = ""
+	c := link.Config{Addresses: bridge.AddressesOf(allApps), Names: map[string][]netip.Addr{}}
 	for name, all := range bridge.LinkedNames() {
-		c.Names[strings.ToLower(name)] = slices.DeleteFunc(slices.Clone(all), func(address netip.Addr) bool { return !l.serving[address] })
+		c.Names[strings.ToLower(name)] = slices.DeleteFunc(slices.Clone(all), func(address netip.Addr) bool { return !l.servingAddresses[address] })
 	}
 	return c
 }
 
 // servingAddresses returns the address of the newest promoted instance of each replica.
 func servingAddresses(services []incus.Instance) map[netip.Addr]bool {
-	newest := map[[2]string]app.Tags{}
+	newest := map[[2]string]app.Tags{} // keyed by App and replica
 	addresses := map[[2]string]netip.Addr{}
 	for _, raw := range services {
 		tags, _, _ := app.ParseTags(raw.Config)
@@ -118,7 +125,10 @@ func servingAddresses(services []incus.Instance) map[netip.Addr]bool {
 }
 
 // Load reads the current state without changing any link. It prepares l for Switch.
-func (l *Links) Load(ctx context.Context) error { return l.read(ctx, nil, false) }
+func (l *Links) Load(ctx context.Context) error {
+	const removeUnneeded = false
+	return l.read(ctx, nil, removeUnneeded)
+}
 
 // Match reports whether all links are running this provider's version, with a configuration that matches the existing instances. It changes nothing.
 func (l *Links) Match(ctx context.Context) (bool, error) {
@@ -128,14 +138,15 @@ func (l *Links) Match(ctx context.Context) (bool, error) {
 	return l.set.Match(), nil
 }
 
-// Provide creates and configures the links that the stack's instances need. If planned is set, it is preparing a rollout, and also covers the planned
-// replicas of services. Otherwise it deletes the links that are no longer needed, unless an outside App is about to use the stack.
-func (l *Links) Provide(ctx context.Context, services []plan.Request, planned bool) error {
+// Provide creates and configures the links that the stack's instances need. If isBeforeRollout is set, it also covers the planned replicas of
+// services. Otherwise it deletes the links that are no longer needed, unless an outside App is about to use the stack.
+func (l *Links) Provide(ctx context.Context, services []plan.Request, isBeforeRollout bool) error {
 	var plannedServices []plan.Request
-	if planned {
+	if isBeforeRollout {
 		plannedServices = services
 	}
-	if err := l.read(ctx, plannedServices, !planned && !l.onAllNodes); err != nil {
+	removeUnneeded := !isBeforeRollout && !l.needsAllNodes
+	if err := l.read(ctx, plannedServices, removeUnneeded); err != nil {
 		return err
 	}
 
@@ -143,7 +154,7 @@ func (l *Links) Provide(ctx context.Context, services []plan.Request, planned bo
 	// instance still serves, so the new address has to wait for Switch.
 	for _, want := range plannedServices {
 		for _, spot := range want.Spots {
-			l.serving[spot.Address] = l.serving[spot.Address] || !want.StartsFirst()
+			l.servingAddresses[spot.Address] = l.servingAddresses[spot.Address] || !want.StartsFirst()
 		}
 	}
 	return l.set.Provide(ctx, services)
@@ -157,10 +168,10 @@ func (l *Links) Switch(ctx context.Context, from, to *inventory.Instance) error 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if from != nil {
-		delete(l.serving, inventory.FixedAddress(from.Devices))
+		delete(l.servingAddresses, inventory.FixedAddress(from.Devices))
 	}
 	if to != nil {
-		l.serving[inventory.FixedAddress(to.Devices)] = true
+		l.servingAddresses[inventory.FixedAddress(to.Devices)] = true
 	}
 	return l.set.Update(ctx)
 }

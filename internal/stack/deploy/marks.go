@@ -30,7 +30,7 @@ type SharedVolume struct {
 	Written     string // the volume's key in the `volumes` argument
 	Service, At string // a service that mounts the volume, and the mount path
 
-	found dataloss.Mark // the mark that compareMarks found in Folder
+	foundMark dataloss.Mark // the mark that compareMarks found in Folder
 }
 
 // folderReader is the read-only part of toolbox.Storage.
@@ -47,7 +47,7 @@ func compareMarks(ctx context.Context, storage folderReader, volumes []SharedVol
 		if err != nil {
 			return nil, nil, err
 		}
-		v.found = found.Mark
+		v.foundMark = found.Mark
 		if err := v.checkName(ctx, storage, found); err != nil {
 			return nil, nil, err
 		}
@@ -68,8 +68,9 @@ func compareMarks(ctx context.Context, storage folderReader, volumes []SharedVol
 	return checked, warnings, nil
 }
 
-// checkName rejects a new, empty folder if the folder ByName contains files, which suggests that the volume used to have another key. On a new cluster
-// that uses the old storage, this is the only evidence of the earlier data.
+// checkName rejects a new, empty folder if there are files in the folder that the volume's Docker name would map to. That suggests that the volume had
+// another key in the Compose file, and so another folder. On a new cluster that uses the old storage, this is the only
+// evidence of the earlier data.
 func (v SharedVolume) checkName(ctx context.Context, storage folderReader, found dataloss.Found) error {
 	if v.ByName == "" || v.Start.WasUsed || v.Start.MayBeEmpty || found.Content != dataloss.Empty {
 		return nil
@@ -91,7 +92,7 @@ const ExistingData = "Existing data is used"
 
 // refusalMessage explains why the stack can't start on the folder, and what the user can do about it.
 func (v SharedVolume) refusalMessage(refusal dataloss.Verdict) string {
-	accept := fmt.Sprintf("To use the folder as it is, set volumes = { %q = { accept_data = %q } }", v.Written, v.found)
+	accept := fmt.Sprintf("To use the folder as it is, set volumes = { %q = { accept_data = %q } }", v.Written, v.foundMark)
 	switch refusal {
 	case dataloss.RefuseForeign:
 		return fmt.Sprintf("%s has the mark of another volume, perhaps of a stack with this name on another cluster. "+
@@ -107,7 +108,8 @@ func (v SharedVolume) refusalMessage(refusal dataloss.Verdict) string {
 	}
 }
 
-func (v SharedVolume) needsMark() bool { return !v.Start.WasMarked || v.found != v.Start.Mark }
+// needsMark reports whether the stack has yet to mark the folder, or has found a different mark there than it expected.
+func (v SharedVolume) needsMark() bool { return !v.Start.WasMarked || v.foundMark != v.Start.Mark }
 
 // MarkShared writes the marks of the folders that the services now run on, and returns the folders for the stack's history. checked is the result of
 // ProvideShared. It must be called after the rollout, because some programs only initialize a folder that is completely empty.
@@ -123,7 +125,7 @@ func (s Stack) MarkShared(ctx context.Context, e *rollout.Engine, checked []Shar
 		return folders, nil
 	}
 
-	err = s.withSharedStorage(ctx, e, s.Shared.Nodes[0], func(storage toolbox.Storage) (failed error) {
+	err = s.withSharedStorage(ctx, e, s.Shared.Nodes[0], func(storage toolbox.Storage) (failed error) { // all nodes see the same files
 		for _, v := range toMark {
 			found, err := storage.Inspect(ctx, v.Folder, v.Start.Mark) // read again, because a restore may have changed the marks
 			if err != nil || found.Content == dataloss.Unreadable {
@@ -131,7 +133,7 @@ func (s Stack) MarkShared(ctx context.Context, e *rollout.Engine, checked []Shar
 				continue
 			}
 
-			mark := v.Start.Mark.Next(found.Mark)
+			mark := v.Start.Mark.Next(found.Mark) // a newer mark, which makes all other copies of the volume outdated
 			if err := storage.Mark(ctx, v.Folder, mark); err != nil {
 				failed = errors.Join(failed, err)
 				continue

@@ -29,8 +29,8 @@ type Shared struct {
 	Starts  bool     // the apply starts an instance; otherwise it can't do harm, and problems are only warnings
 }
 
-// ProvideShared checks that the folders in shared storage hold the expected data (see compareMarks), and creates the new folders. It returns the volumes
-// that passed the check.
+// ProvideShared checks that the folders in shared storage hold the expected data, and creates the new folders. It returns the volumes that passed the
+// check. If the apply starts no instance, it returns a problem as a warning instead of an error.
 //
 // Before it creates folders, it verifies that all nodes see the same storage, by creating a probe folder on one node and looking for it on the others. The
 // folders thus never exist on a node that lacks the mount, and Incus can't start an instance there.

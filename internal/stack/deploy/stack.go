@@ -45,7 +45,13 @@ func Volumes(ctx context.Context, e *rollout.Engine, stack string, pools []strin
 	return e.Volumes(pools).OfOwner(ctx, stack)
 }
 
-// connect calls network.Network.Connect, and retries after temporary errors. If final is set, bridges that are not in the layout are deleted.
+// The values for the last argument of connect.
+const (
+	deleteOtherBridges = true
+	keepOtherBridges   = false
+)
+
+// connect creates and configures the bridges of a layout, and retries after temporary errors. If final is set, it deletes the stack's other bridges.
 func connect(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout, final bool) error {
 	return retry.WhileTemporary(ctx, e.Clock, func() error { return n.Connect(ctx, e.Incus, e.LockNetworks, l, final) })
 }
@@ -58,7 +64,7 @@ func (s Stack) hasAddresses() bool {
 // Connect prepares the network for the rollout, during which both the old and the new instances must be able to run. It returns a copy of the stack whose
 // services have the fixed addresses of their new instances.
 func (s Stack) Connect(ctx context.Context, e *rollout.Engine, stackLinks *Links) (Stack, error) {
-	err := connect(ctx, e, s.Network, slices.Concat(s.Layout, s.Former), false)
+	err := connect(ctx, e, s.Network, slices.Concat(s.Layout, s.Former), keepOtherBridges)
 	if err != nil || !s.hasAddresses() {
 		return s, err
 	}
@@ -72,7 +78,7 @@ func (s Stack) Connect(ctx context.Context, e *rollout.Engine, stackLinks *Links
 	}
 	s.Services = addressed
 
-	if err := stackLinks.Provide(ctx, s.Services, true); err != nil {
+	if err := stackLinks.Provide(ctx, s.Services, includePlanned); err != nil {
 		return s, err
 	}
 	return s, stackLinks.Await(ctx)
@@ -83,7 +89,7 @@ func (s Stack) Connect(ctx context.Context, e *rollout.Engine, stackLinks *Links
 func (s Stack) AfterMove(strategy plan.StackStrategy) Stack {
 	s.Services = slices.Clone(s.Services)
 	for n, want := range s.Services {
-		if !want.StartsFirst() {
+		if !want.StartsFirst() { // it was not part of the rolling update
 			continue
 		}
 		s.Services[n].Stack = strategy
@@ -102,6 +108,7 @@ func applyFinalLayout(ctx context.Context, e *rollout.Engine, n network.Network,
 		return err
 	}
 
+	// A link's tag app.KeyLink holds the name of its bridge.
 	stays := func(raw incus.Instance) bool {
 		return slices.ContainsFunc(l.Bridges(), func(b network.Bridge) bool { return n.On(b).Name() == raw.Config[app.KeyLink] })
 	}
@@ -109,16 +116,16 @@ func applyFinalLayout(ctx context.Context, e *rollout.Engine, n network.Network,
 		return err
 	}
 
-	return connect(ctx, e, n, l, true)
+	return connect(ctx, e, n, l, deleteOtherBridges)
 }
 
 // finishNetwork adjusts the bridges, their links and the fences to a layout.
 func (s Stack) finishNetwork(ctx context.Context, e *rollout.Engine, l network.Layout) error {
 	if !s.hasAddresses() {
-		return connect(ctx, e, s.Network, l, true)
+		return connect(ctx, e, s.Network, l, deleteOtherBridges)
 	}
 
-	errs := []error{applyFinalLayout(ctx, e, s.Network, l), (&Links{Engine: e, Network: s.Network}).Provide(ctx, s.Services, false)}
+	errs := []error{applyFinalLayout(ctx, e, s.Network, l), (&Links{Engine: e, Network: s.Network}).Provide(ctx, s.Services, existingOnly)}
 	if s.OnCluster {
 		errs = append(errs, move.DeleteUnusedFences(ctx, e, s.Network))
 	}
@@ -126,9 +133,9 @@ func (s Stack) finishNetwork(ctx context.Context, e *rollout.Engine, l network.L
 }
 
 // Finish cleans up after a rollout, even if ctx is cancelled. It adjusts the network to the remaining instances. It then tags the volumes if the rollout
-// succeeded, and deletes the unused ones if it failed. outcome is the error of the apply. results has one element per service, or is empty if the rollout
+// succeeded, and deletes the unused ones if it failed. applyErr is the error of the apply. results has one element per service, or is empty if the rollout
 // has not begun.
-func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.Result, outcome error) error {
+func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.Result, applyErr error) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 
@@ -136,18 +143,18 @@ func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.
 	pools := slices.Clone(s.Pools)
 	for n, result := range results {
 		pools = append(pools, result.App.MountedPools()...)
-		if want := s.Services[n]; outcome == nil && len(want.ReplicaList()) == 0 {
+		if want := s.Services[n]; applyErr == nil && len(want.ReplicaList()) == 0 {
 			_, err := e.Destroy(ctx, want.App.Name, result.App) // deletes the image of the removed service
 			errs = append(errs, err)
 		}
 	}
 
-	errs = append(errs, s.finishNetwork(ctx, e, s.layoutAfter(results, outcome)))
+	errs = append(errs, s.finishNetwork(ctx, e, s.layoutAfter(results, applyErr)))
 
 	store := e.Volumes(pools)
 	volumes, err := store.OfOwner(ctx, s.Network.Owner)
 	for name, v := range volumes {
-		if outcome != nil {
+		if applyErr != nil {
 			errs = append(errs, store.DeleteUnused(ctx, v))
 		} else {
 			errs = append(errs, store.Tag(ctx, v, s.Tags[name]))
@@ -157,19 +164,19 @@ func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.
 }
 
 // layoutAfter returns the network layout that the remaining instances need after an apply, or nil if the network is to be deleted.
-func (s Stack) layoutAfter(results []rollout.Result, outcome error) network.Layout {
+func (s Stack) layoutAfter(results []rollout.Result, applyErr error) network.Layout {
 	hasInstances := slices.ContainsFunc(results, func(r rollout.Result) bool { return !r.App.Empty() })
 	begun := slices.ContainsFunc(results, func(r rollout.Result) bool { return r.Begun })
 	isNew := len(s.Former) == 0
 
 	switch {
-	case s.Partial:
+	case s.Partial: // Former is incomplete, so the network can't return to it
 		return s.Layout
 	case isNew && !hasInstances:
 		return nil
-	case isNew, outcome == nil:
+	case isNew, applyErr == nil:
 		return s.Layout
-	case !begun, errors.Is(outcome, rollout.ErrRolledBack):
+	case !begun, errors.Is(applyErr, rollout.ErrRolledBack):
 		return s.Former
 	}
 	return slices.Concat(s.Layout, s.Former) // the rollout failed without a rollback, so instances of both versions may remain
