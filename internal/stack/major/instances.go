@@ -29,22 +29,23 @@ const volumePath = "/homelab-ops-volume"
 // conversion is the state of a running Upgrade.
 type conversion struct {
 	Upgrade
-	instances *instance.Client
-	holder    string // the owner of the volumes to convert; see Upgrade.Run
+	instances   *instance.Client
+	volumeOwner string // the name with which the volumes to convert begin: the stack's, or that of its copy in a rehearsal
 
-	old   *incus.Instance // the service's current instance
-	image string          // the fingerprint of the new image
-	node  string          // empty on a standalone server
+	oldInstance *incus.Instance // the service's current instance
+	newImage    string          // the fingerprint of the new image
+	node        string          // empty on a standalone server
 }
 
 // prepare looks up the old instance, its node and the new image. It reports false if there is nothing to do, because the repair of an interrupted apply
 // has already completed the upgrade.
 func (c *conversion) prepare(ctx context.Context, e *rollout.Engine, wants []plan.Request) (needed bool, err error) {
-	seen, err := e.Observe(ctx, c.App, inventory.App{})
+	var noPriorState inventory.App
+	observed, err := e.Observe(ctx, c.App, noPriorState)
 	if err != nil {
 		return false, err
 	}
-	replica := cmp.Or(seen.Replicas["0"], &inventory.Replica{})
+	replica := cmp.Or(observed.Replicas["0"], &inventory.Replica{}) // the service's only replica
 	if replica.Active == nil {
 		return false, errors.New("the instance of the old version is gone")
 	}
@@ -52,14 +53,15 @@ func (c *conversion) prepare(ctx context.Context, e *rollout.Engine, wants []pla
 		return false, nil
 	}
 
-	c.image = wants[slices.IndexFunc(wants, func(want plan.Request) bool { return want.App.Name == c.App })].Expected.Fingerprint
+	// Use the image that the plan showed, or that of the new instance if the rollout has already created it.
+	c.newImage = wants[slices.IndexFunc(wants, func(want plan.Request) bool { return want.App.Name == c.App })].Expected.Fingerprint
 	if replica.Candidate != nil {
-		c.image = replica.Candidate.Tags.Image
+		c.newImage = replica.Candidate.Tags.Image
 	}
-	if len(seen.Nodes) > 0 {
+	if len(observed.Nodes) > 0 { // on a cluster
 		c.node = replica.Active.Node
 	}
-	c.old, _, err = e.Incus.GetInstance(ctx, replica.Active.Name)
+	c.oldInstance, _, err = e.Incus.GetInstance(ctx, replica.Active.Name)
 	return true, err
 }
 
@@ -67,41 +69,42 @@ func (c *conversion) prepare(ctx context.Context, e *rollout.Engine, wants []pla
 // volume. All other devices are disabled.
 func (c *conversion) baseRequest(role string) incus.InstancesPost {
 	post := incus.InstancesPost{Name: temporary.SandboxName(c.Volume.Owner) + "-upgrade-" + role, Type: "container"}
-	post.Profiles = c.old.Profiles
+	post.Profiles = c.oldInstance.Profiles
+	// The instance doesn't start with the server, may be deleted, and sleeps as root (for a year) instead of running the image's command.
 	post.Config = map[string]string{
 		inventory.BootKey: inventory.NoBoot, "security.protection.delete": "false",
 		renderer.CommandKey: "sleep 31536000", "oci.uid": "0", "oci.gid": "0", "oci.cwd": "/",
 	}
-	for key, value := range c.old.Config {
+	for key, value := range c.oldInstance.Config {
 		if app.IsLimit(key) || key == "raw.idmap" || key == "security.privileged" || strings.HasPrefix(key, "security.idmap.") {
 			post.Config[key] = value
 		}
 	}
 
 	post.Devices = map[string]map[string]string{}
-	for name, device := range c.old.ExpandedDevices {
+	for name, device := range c.oldInstance.ExpandedDevices {
 		post.Devices[name] = map[string]string{"type": "none"}
 		if device["type"] == "disk" && device["path"] == "/" {
 			post.Devices[name] = device
 		}
 	}
-	for _, m := range inventory.MountsOf(c.old.Devices) {
+	for _, m := range inventory.MountsOf(c.oldInstance.Devices) {
 		if m.Volume == c.Volume.Name() {
-			post.Devices["homelab-ops.volume"] = map[string]string{"type": "disk", "pool": m.Pool, "source": c.holderSource(m.Volume), "path": volumePath}
+			post.Devices["homelab-ops.volume"] = map[string]string{"type": "disk", "pool": m.Pool, "source": c.sourceToConvert(m.Volume), "path": volumePath}
 		}
 	}
 	return post
 }
 
-// holderSource translates the source of a disk device from a volume of the stack to the corresponding volume of c.holder.
-func (c *conversion) holderSource(source string) string {
-	return c.holder + strings.TrimPrefix(source, c.Volume.Owner)
+// sourceToConvert translates the source of a disk device from a volume of the stack to the corresponding volume of c.volumeOwner.
+func (c *conversion) sourceToConvert(source string) string {
+	return c.volumeOwner + strings.TrimPrefix(source, c.Volume.Owner)
 }
 
 // loadInstanceRequest returns the request that creates an instance of the new image.
 func (c *conversion) loadInstanceRequest() incus.InstancesPost {
 	post := c.baseRequest(Load)
-	post.Source = incus.InstanceSource{Type: "image", Fingerprint: c.image}
+	post.Source = incus.InstanceSource{Type: "image", Fingerprint: c.newImage}
 	return post
 }
 
@@ -109,20 +112,20 @@ func (c *conversion) loadInstanceRequest() incus.InstancesPost {
 // from the root disk and from the other mounts.
 func (c *conversion) dumpInstanceRequest() incus.InstancesPost {
 	post := c.baseRequest(Dump)
-	post.Source = incus.InstanceSource{Type: "copy", Source: c.old.Name, InstanceOnly: true, AllowInconsistent: true}
-	for key := range c.old.Config { // Incus copies every key that the request omits, so clear the unwanted ones
+	post.Source = incus.InstanceSource{Type: "copy", Source: c.oldInstance.Name, InstanceOnly: true, AllowInconsistent: true}
+	for key := range c.oldInstance.Config { // Incus copies every key that the request omits, so clear the unwanted ones
 		if strings.HasPrefix(key, app.TagPrefix) || key == renderer.SignalKey || key == inventory.NoStartKey || strings.HasPrefix(key, "linux.sysctl.") {
 			post.Config[key] = ""
 		}
 	}
-	const ociKey = "volatile.container.oci"
-	post.Config[ociKey] = c.old.Config[ociKey]
+	const ociKey = "volatile.container.oci" // marks an application container
+	post.Config[ociKey] = c.oldInstance.Config[ociKey]
 
-	for name, device := range c.old.Devices {
+	for name, device := range c.oldInstance.Devices {
 		switch {
-		case device["type"] != "disk", device["path"] == "/", name == app.LogDevice:
-		case device["pool"] != "" && strings.HasPrefix(device["source"], c.Volume.Owner+"-"):
-			post.Devices[name] = inventory.Patched(device, map[string]string{"source": c.holderSource(device["source"])})
+		case device["type"] != "disk", device["path"] == "/", name == app.LogDevice: // keep what baseRequest has set
+		case device["pool"] != "" && strings.HasPrefix(device["source"], c.Volume.Owner+"-"): // a volume of the stack
+			post.Devices[name] = inventory.Patched(device, map[string]string{"source": c.sourceToConvert(device["source"])})
 		case device["pool"] != "", app.IsHostPath(device): // read-only, because the restore point doesn't cover these
 			post.Devices[name] = inventory.Patched(device, map[string]string{"readonly": "true", "recursive": ""})
 		}
@@ -152,7 +155,7 @@ func (c *conversion) withInstance(ctx context.Context, post incus.InstancesPost,
 func (c *conversion) runScript(ctx context.Context, instance, name, script string) (string, error) {
 	c.instances.Log(ctx, name+" the databases of "+c.App, app.IsStep())
 	result, err := c.instances.Exec(ctx, instance, incus.ExecPost{
-		Command: []string{"bash", "-c", common + script, name}, Cwd: "/",
+		Command: []string{"bash", "-c", commonScript + script, name}, Cwd: "/",
 		Environment: map[string]string{"VOLUME": volumePath, "TARGET": path.Join(volumePath, c.Folder)},
 	})
 	if err == nil && result.ExitCode != 0 {

@@ -21,11 +21,11 @@ import (
 
 var (
 	//go:embed common.sh
-	common string
+	commonScript string
 	//go:embed dump.sh
-	dump string
+	dumpScript string
 	//go:embed load.sh
-	load string
+	loadScript string
 )
 
 // The names of the two steps. Each is passed to its script as $0.
@@ -46,12 +46,12 @@ type Upgrade struct {
 // String describes the upgrade for messages.
 func (u Upgrade) String() string { return fmt.Sprintf("upgrade PostgreSQL %s to %s", u.From, u.To) }
 
-// Run converts the data. Nothing else may use the volume meanwhile. wants must include the request of the service. holder is the owner of the volumes to
-// convert: normally the stack itself, or else the owner of copies of the stack's volumes.
+// Run converts the data. Nothing else may use the volume meanwhile. wants must include the request of the service. volumeOwner is the owner of the
+// volumes to convert, with which their names begin. That is the stack itself, unless the update is rehearsed on copies of the stack's volumes.
 //
 // Each line that the scripts print is returned as a warning.
-func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Request, holder string) (warnings app.Warnings, err error) {
-	c := conversion{Upgrade: u, instances: e.Instances(), holder: holder}
+func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Request, volumeOwner string) (warnings app.Warnings, err error) {
+	c := conversion{Upgrade: u, instances: e.Instances(), volumeOwner: volumeOwner}
 	if needed, err := c.prepare(ctx, e, wants); err != nil || !needed {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Reques
 	dumping.Go(func() error {
 		defer close(dumped)
 		return c.withInstance(ctx, c.dumpInstanceRequest(), func(name string) (err error) {
-			dumpNotes, err = c.runScript(ctx, name, Dump, dump)
+			dumpNotes, err = c.runScript(ctx, name, Dump, dumpScript)
 			dumped <- err == nil
 			return err
 		})
@@ -74,7 +74,7 @@ func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Reques
 		if !<-dumped {
 			return nil
 		}
-		loadNotes, err = c.runScript(ctx, name, Load, load)
+		loadNotes, err = c.runScript(ctx, name, Load, loadScript)
 		return err
 	})
 	if err := errors.Join(dumping.Wait(), err); err != nil {
