@@ -19,7 +19,7 @@ import (
 // This file checks at plan time whether the volumes can move, and produces the plan's warning about the move.
 
 // Check returns a warning that describes the move of the stack's volumes to node to, or nil if they are all there already. It returns inventory.ErrRefused
-// if they can't move. It changes nothing.
+// if they can't move. offline lists the nodes that are offline. It changes nothing.
 func (m Move) Check(ctx context.Context, e *rollout.Engine, to string, offline []string) (*app.Warning, error) {
 	store := e.Volumes(m.Pools)
 	all, err := store.OfStack(ctx, m.Stack, m.Apps)
@@ -44,7 +44,7 @@ func (m Move) Check(ctx context.Context, e *rollout.Engine, to string, offline [
 		}
 
 		name := v.Name
-		if used := store.Usage(ctx, v.Location, v.Name); used >= 0 {
+		if used := store.Usage(ctx, v.Location, v.Name); used >= 0 { // negative if unknown
 			sizes[v.Pool] += uint64(used)
 			name += " (" + humanize.IBytes(uint64(used)) + ")"
 		}
@@ -79,7 +79,7 @@ func (m Move) obstacle(v volume.Stored, instances []incus.Instance, offline []st
 }
 
 // mayLoseVolumes reports whether a volume may move even though this instance mounts it. That is the case if the instance moves with the stack, or mounts
-// the volume only temporarily, as helper instances and agents do.
+// the volume only temporarily, as the provider's temporary containers and agents do.
 func (m Move) mayLoseVolumes(raw incus.Instance) bool {
 	return app.OwnerOf(raw.Config) == m.Stack || temporary.IsInstanceOf(m.Stack, raw.Name) || raw.Config[app.KeyAgent] != ""
 }

@@ -19,7 +19,7 @@ import (
 // When the stack is started elsewhere because the node is offline, the fence is closed: it keeps the old instances from running when the node returns, and
 // records them and their volumes as an abandoned copy. See app.FenceName and inventory.Abandoned.
 
-// Retire deletes the instances and the fence of each abandoned copy in m.Retires. It keeps the volumes under different names.
+// Retire deletes the instances and the fence of each abandoned copy whose node is back or has left the cluster. It keeps the volumes under different names.
 func (m Move) Retire(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	store := storeWithWarnings(e, m.Pools, &warnings)
 	for _, a := range m.Retires {
@@ -64,7 +64,8 @@ func behindFence(a inventory.Abandoned, abandoned []incus.Instance) (own []incus
 
 // stopAndDelete deletes an instance. It shuts the instance down cleanly first, because its volumes are kept.
 func stopAndDelete(ctx context.Context, e *rollout.Engine, raw incus.Instance) error {
-	if err := e.Instances().Stop(ctx, raw.Name, false); err != nil {
+	const isVM = false
+	if err := e.Instances().Stop(ctx, raw.Name, isVM); err != nil {
 		return fmt.Errorf("could not stop %s on node %s: %w", raw.Name, raw.Location, err)
 	}
 	return e.Instances().Discard(ctx, raw.Name)
@@ -78,8 +79,8 @@ func (m Move) Abandon(ctx context.Context, e *rollout.Engine) error {
 			return err
 		}
 		a.Since = e.Clock.Now().UTC()
-		fence := a.Fence()
-		if !server.HasExtension("instance_protection_start") {
+		fence := a.Fence()                                     // the closed fence
+		if !server.HasExtension("instance_protection_start") { // this Incus lacks the key that forbids starting an instance
 			delete(fence.Config, inventory.NoStartKey)
 		}
 

@@ -10,7 +10,7 @@
 //	End       cleans up after any other interrupted move
 //	Begin     copies the volumes while the stack runs
 //	Complete  copies the remaining changes while the stack is stopped; the copies become its data when the rollout commits
-//	End       deletes the source volumes, or sets the copies aside after a rollback
+//	End       deletes the source volumes, or after a rollback keeps the copies under other names
 //	Reclaim   undoes Abandon if the stack could not start elsewhere
 //
 // The states of a moving volume, and what may be deleted in each state, are defined in server/volume/move_states.go, because all code that reads volumes
@@ -78,7 +78,7 @@ func mountsShadow(raw incus.Instance, all []volume.Classified) bool {
 	return slices.ContainsFunc(all, func(v volume.Classified) bool { return !v.HasData() && v.IsMountedBy(raw) })
 }
 
-// End deletes or sets aside the volumes that a move has left on the node that the stack doesn't use.
+// End cleans up the volumes that a move has left on the node that the stack doesn't use. It deletes them, or keeps them under other names.
 func (m Move) End(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	nodes, err := fleet.Read(ctx, e.Incus)
 	if err != nil {
@@ -102,7 +102,7 @@ func mustWait(v volume.Classified, offline []string) bool {
 		return true
 	}
 
-	// Instances may keep running on an uncommitted copy until a rollback has deleted them.
+	// A Diverged volume is the copy of a move that never committed. Instances may keep running on it until a rollback has deleted them.
 	return v.State == volume.Diverged && len(v.UsedBy) > 0
 }
 
@@ -132,7 +132,7 @@ func (m Move) Begin(ctx context.Context, e *rollout.Engine) (*Copies, error) {
 	return c, c.transfer.CopyAhead(ctx)
 }
 
-// leavingFor returns the volumes that a move to the given node has to copy.
+// leavingFor returns the volumes that a move to the given node has to copy: those on other nodes that hold the current data, except log volumes.
 func leavingFor(node string, all []volume.Classified) (leaving []volume.Stored) {
 	for _, v := range all {
 		if v.HasData() && !v.IsLog() && v.Node != node {
@@ -149,8 +149,8 @@ func (c *Copies) Complete(ctx context.Context, rollout string) error {
 
 // EndForDestroy cleans up unfinished moves and abandoned copies before a stack is destroyed. It must run first, because the instances are needed to
 // determine which volumes hold the data.
-func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []inventory.App) (app.Warnings, error) {
-	onCluster := slices.ContainsFunc(seen, func(a inventory.App) bool { return len(a.Nodes) > 0 })
+func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, observed []inventory.App) (app.Warnings, error) {
+	onCluster := slices.ContainsFunc(observed, func(a inventory.App) bool { return len(a.Nodes) > 0 })
 	if !onCluster {
 		return nil, nil
 	}
@@ -160,7 +160,7 @@ func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []
 		return nil, err
 	}
 	m := Move{Stack: stack, Retires: slices.DeleteFunc(copies, func(a inventory.Abandoned) bool { return a.Stack != stack })}
-	for _, a := range seen {
+	for _, a := range observed {
 		m.Apps = append(m.Apps, a.Name)
 		m.Pools = append(m.Pools, a.MountedPools()...)
 	}
@@ -174,12 +174,13 @@ func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []
 }
 
 // WithVolumeHelper returns an engine that can write to a volume even while two nodes have a volume of that name, as they do during a move or while an
-// abandoned copy exists. See incus.VolumeHelper.
+// abandoned copy exists. The engine then writes through a temporary container that mounts the volume; see incus.VolumeHelper.
 func WithVolumeHelper(e *rollout.Engine, services []plan.Request) *rollout.Engine {
 	host := func(ctx context.Context) (toolbox.Host, error) { return e.HostLike(ctx, services) }
 
+	const noTargetNode = ""
 	copied := *e
-	copied.Incus = e.Incus.UseTarget("").WithVolumeHelper(toolbox.VolumeHelper(e.Instances(), host))
+	copied.Incus = e.Incus.UseTarget(noTargetNode).WithVolumeHelper(toolbox.VolumeHelper(e.Instances(), host))
 	return &copied
 }
 
