@@ -11,6 +11,8 @@ import (
 
 // This file places services that must run on the same node because they share something there, such as local data. Each such reason is called a tie; see
 // Service.Ties.
+//
+// The user drains a node to move replicas off it. A lost node is offline, and is avoided in the same way.
 
 // group is a set of services that must all run on one node, because ties connect them directly or indirectly.
 type group struct {
@@ -46,9 +48,9 @@ func groupsOf(services []Service) (all []group) {
 //   - any other drained node that is online
 func (s Stack) chooseNode(g group) (string, error) {
 	var (
-		rules   Rules
-		members []string
-		choices []string
+		rules        Rules
+		serviceNames []string
+		choices      []string
 	)
 	if slices.Contains(g.ties, Local) {
 		choices = []string{s.Data}
@@ -61,32 +63,32 @@ func (s Stack) chooseNode(g group) (string, error) {
 				"or a folder of each node, or leave the mount out with ignore in overrides", service.Name, ties)
 		}
 		rules.Constraints = append(rules.Constraints, service.Constraints...)
-		members = append(members, service.Name)
+		serviceNames = append(serviceNames, service.Name)
 		choices = append(choices, slices.Sorted(maps.Values(service.Present))...)
 	}
 
-	leaves := func(name string) bool { return s.canLeave(g, name) }
-	leaving := slices.DeleteFunc(slices.Clone(choices), func(name string) bool { return !leaves(name) })
-	choices = slices.DeleteFunc(choices, leaves)
+	canLeave := func(name string) bool { return s.canLeave(g, name) }
+	leavable := slices.DeleteFunc(slices.Clone(choices), func(name string) bool { return !canLeave(name) })
+	choices = slices.DeleteFunc(choices, canLeave)
 	var drained []string
 	for _, n := range s.preferredNodes(s.Data) {
-		if s.avoids(n.Name) {
+		if s.isDrainedOrLost(n.Name) {
 			drained = append(drained, n.Name)
 		} else {
 			choices = append(choices, n.Name)
 		}
 	}
 
-	for _, name := range slices.Concat(choices, leaving, drained) {
+	for _, name := range slices.Concat(choices, leavable, drained) {
 		if slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == name && rules.Allows(n) }) {
 			return name, nil
 		}
 	}
 
-	if ties == Local {
+	if ties == Local { // explain that term in the error
 		ties += " (volumes, also those that an image declares, and folders of the server)"
 	}
-	return "", fmt.Errorf("%s needs one node for %s, but %s", ties, strings.Join(members, ", "), s.explainNoNode(rules.Constraints))
+	return "", fmt.Errorf("%s needs one node for %s, but %s", ties, strings.Join(serviceNames, ", "), s.explainNoNode(rules.Constraints))
 }
 
 // canLeave reports whether the named node is drained and the group is able to run without it.
@@ -97,13 +99,13 @@ func (s Stack) canLeave(g group, name string) bool {
 	}
 
 	switch node := s.Nodes[at]; {
-	case !slices.Contains(g.ties, Local):
+	case !slices.Contains(g.ties, Local): // the group has no data on the node
 		return true
-	case node.Online():
+	case node.Online(): // the volumes can be moved, unless a service uses a folder or a device of the node
 		return !slices.ContainsFunc(g.services, func(service Service) bool { return service.Bound })
 	case node.Evacuated: // the node is only under maintenance, and its data is newer than any backup
 		return false
-	default:
+	default: // the data can't be read, so it has to come from a backup
 		return node.Status == app.NodeOffline && s.Restores
 	}
 }

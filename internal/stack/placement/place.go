@@ -40,12 +40,12 @@ type Stack struct {
 	Data     string // the node that currently holds the local volumes; empty if there is none
 
 	Drained  []string // nodes that get a replica only if it can't run anywhere else
-	Lost     []string // offline nodes that are avoided like Drained; see Placement.Waiting
+	Lost     []string // offline nodes that are avoided like Drained; a replica that fits nowhere else waits for its node
 	Restores bool     // local data on an offline, drained node can be restored elsewhere from a backup
 }
 
-// avoids reports whether a node is drained or lost, so that replicas should leave it.
-func (s Stack) avoids(node string) bool {
+// isDrainedOrLost reports whether a node is drained or lost, so that replicas should leave it.
+func (s Stack) isDrainedOrLost(node string) bool {
 	return slices.Contains(s.Drained, node) || slices.Contains(s.Lost, node)
 }
 
@@ -110,13 +110,14 @@ func (s Stack) Place() (Placement, error) {
 	}
 
 	for _, service := range s.Services {
-		if p.Replicas[service.Name] != nil {
+		if p.Replicas[service.Name] != nil { // already placed with its group
 			continue
 		}
 		nodes, err := s.spread(service, p.Data)
 		if err != nil {
 			return p, fmt.Errorf("service %q %w", service.Name, err)
 		}
+		// Split the result: replicas on lost nodes go into Waiting, and the others into Replicas.
 		p.Replicas[service.Name] = nodes
 		p.Waiting[service.Name] = maps.Clone(nodes)
 		maps.DeleteFunc(p.Replicas[service.Name], func(_, node string) bool { return slices.Contains(s.Lost, node) })
@@ -138,11 +139,11 @@ func (s Service) allOn(node string) map[string]string {
 }
 
 // preferredNodes returns the online nodes in order of preference. The node with the data comes first, so that a small stack depends on only one node.
-// Managers come next, and drained nodes last.
+// Nodes with Swarm's role manager come next, and drained or lost nodes last.
 func (s Stack) preferredNodes(data string) []Node {
 	rank := func(n Node) int {
 		switch {
-		case s.avoids(n.Name):
+		case s.isDrainedOrLost(n.Name):
 			return 3
 		case n.Name == data:
 			return 0

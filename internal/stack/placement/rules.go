@@ -17,8 +17,8 @@ type Node struct {
 	Status       app.NodeStatus    `json:"status"`
 	Evacuated    bool              `json:"evacuated,omitempty"` // stays set if the node also goes offline
 	Architecture string            `json:"architecture"`
-	Manager      bool              `json:"manager,omitempty"`
-	Labels       map[string]string `json:"labels,omitempty"` // the node's user.* config keys, without that prefix
+	Manager      bool              `json:"manager,omitempty"` // the node is in the provider's manager_group, and so has Swarm's role manager
+	Labels       map[string]string `json:"labels,omitempty"`  // the node's user.* config keys, without that prefix
 }
 
 // Online reports whether a node can get new instances.

@@ -8,7 +8,8 @@ import (
 	"strconv"
 )
 
-// spreader distributes the replicas of one service that doesn't have to share a node with others (see Service.Ties).
+// spreader distributes the replicas of one service that doesn't have to share a node with others. It avoids the nodes that the user has drained,
+// and the offline nodes that count as lost.
 type spreader struct {
 	Stack
 	service  Service
@@ -21,19 +22,21 @@ type spreader struct {
 func (s Stack) spread(service Service, data string) (map[string]string, error) {
 	r := spreader{Stack: s, service: service, placed: map[string]string{}, counts: map[string]int{}}
 	allowed := slices.DeleteFunc(s.preferredNodes(data), func(n Node) bool { return !service.Allows(n) })
-	r.eligible = slices.DeleteFunc(slices.Clone(allowed), func(n Node) bool { return s.avoids(n.Name) })
+	r.eligible = slices.DeleteFunc(slices.Clone(allowed), func(n Node) bool { return s.isDrainedOrLost(n.Name) })
 	lost := slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return !slices.Contains(s.Lost, n.Name) || !service.Allows(n) })
 
 	// Replicas stay on an offline node unless it is drained or lost, and stay on a drained or lost node if they are bound to it.
-	r.keep(func(n Node) bool { return (!n.Online() && !s.avoids(n.Name)) || (service.Bound && s.avoids(n.Name)) })
+	r.keepInPlace(func(n Node) bool {
+		return (!n.Online() && !s.isDrainedOrLost(n.Name)) || (service.Bound && s.isDrainedOrLost(n.Name))
+	})
 	r.keepOnEligible()
-	if !service.KeepsNodes || len(r.placed) == 0 {
+	if !service.KeepsNodes || len(r.placed) == 0 { // a global service that can't expand only gets new nodes if it has none
 		r.fill(r.eligible)
 	}
 
 	// As a last resort, use drained and lost nodes for the replicas that fit nowhere else.
 	if !service.Global || len(r.placed) == 0 {
-		r.keep(func(n Node) bool { return s.avoids(n.Name) })
+		r.keepInPlace(func(n Node) bool { return s.isDrainedOrLost(n.Name) })
 		r.fill(allowed)
 		r.fill(lost)
 	}
@@ -64,11 +67,11 @@ func (r spreader) isFull(n Node) bool {
 	return r.service.MaxPerNode > 0 && r.counts[n.Name] >= r.service.MaxPerNode
 }
 
-// keep places replicas on their current node, if the function on selects that node and the service's rules still allow it.
-func (r spreader) keep(on func(Node) bool) {
+// keepInPlace places replicas on their current node, if isSelected accepts that node and the service's rules still allow it.
+func (r spreader) keepInPlace(isSelected func(Node) bool) {
 	for _, n := range r.Nodes {
 		for _, key := range r.unplacedOn(n.Name) {
-			if on(n) && r.service.Allows(n) && (!n.Online() || !r.isFull(n)) {
+			if isSelected(n) && r.service.Allows(n) && (!n.Online() || !r.isFull(n)) {
 				r.put(key, n.Name)
 			}
 		}
@@ -85,9 +88,9 @@ func (r spreader) keepOnEligible() {
 
 	for _, n := range r.eligible {
 		for _, key := range r.unplacedOn(n.Name) {
-			switch limited := r.service.Rebalances && !r.service.Global; {
+			switch keepsOnlyShare := r.service.Rebalances && !r.service.Global; {
 			case r.isFull(n):
-			case !limited || r.counts[n.Name] < share:
+			case !keepsOnlyShare || r.counts[n.Name] < share:
 				r.put(key, n.Name)
 			case r.counts[n.Name] == share && remainder > 0:
 				r.put(key, n.Name)
