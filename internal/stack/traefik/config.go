@@ -15,13 +15,13 @@ import (
 // Config returns the content of the configuration file, as JSON, which is also valid YAML. It fails if any label can't be translated, because a route must
 // never lose a middleware. If exposedByDefault is set, a service that has Traefik labels doesn't need traefik.enable.
 func Config(services []Service, exposedByDefault bool) (string, error) {
-	all := mergedConfig{root: &node{option: options()}, owners: map[string]string{}}
+	all := mergedConfig{root: &node{schema: options()}, owners: map[string]string{}}
 	var errs []error
-	unknown := false
+	hasUnknownPort := false // an image has yet to be read; any other error takes precedence
 	for _, s := range services {
 		for _, err := range all.add(s, exposedByDefault) {
 			if errors.Is(err, ErrUnknown) {
-				unknown = true
+				hasUnknownPort = true
 			} else {
 				errs = append(errs, fmt.Errorf("%s: %w", s, err))
 			}
@@ -31,7 +31,7 @@ func Config(services []Service, exposedByDefault bool) (string, error) {
 	switch err := errors.Join(append(errs, all.checkNameCollisions())...); {
 	case err != nil:
 		return "", err
-	case unknown:
+	case hasUnknownPort:
 		return "", ErrUnknown
 	case len(all.root.children) == 0:
 		return "{}\n", nil
@@ -46,14 +46,14 @@ func (s Service) String() string { return fmt.Sprintf("service %q of stack %q", 
 
 // mergedConfig combines the configurations of several services. A "part" of it is one of Traefik's routers, middlewares or services.
 type mergedConfig struct {
-	root     *node
-	owners   map[string]string // the Compose service that defines each part, keyed by a path such as "http.routers.web"
-	fromFile []string          // the paths of the parts that labels refer to with @file, which other files must define
+	root           *node
+	owners         map[string]string // the Compose service that defines each part, keyed by a path such as "http.routers.web"
+	fileReferences []string          // the paths of the parts that labels refer to with @file, which other files must define
 }
 
 // add translates the labels of a service and merges the result into m. It ignores a service that is not enabled for Traefik.
 func (m *mergedConfig) add(s Service, exposedByDefault bool) []error {
-	enabled, err := s.enabled(exposedByDefault)
+	enabled, err := s.isEnabled(exposedByDefault)
 	if err != nil {
 		return []error{err}
 	}
@@ -65,15 +65,15 @@ func (m *mergedConfig) add(s Service, exposedByDefault bool) []error {
 	if len(errs) > 0 {
 		return errs
 	}
-	m.fromFile = append(m.fromFile, fileReferences(s.Labels)...)
+	m.fileReferences = append(m.fileReferences, fileReferences(s.Labels)...)
 	if errs := s.addDefaults(own); len(errs) > 0 {
 		return errs
 	}
 
 	for _, protocol := range slices.Sorted(maps.Keys(own.children)) {
-		for _, kind := range slices.Sorted(maps.Keys(own.get(protocol))) {
-			section := m.root.child(protocol).child(kind)
-			parts := own.get(protocol, kind)
+		for _, kind := range slices.Sorted(maps.Keys(own.childrenAt(protocol))) {
+			section := m.root.ensureChild(protocol).ensureChild(kind)
+			parts := own.childrenAt(protocol, kind)
 			for _, name := range slices.Sorted(maps.Keys(parts)) {
 				path := protocol + "." + kind + "." + name
 				if !section.merge(name, parts[name]) {
@@ -98,9 +98,10 @@ func (n *node) merge(name string, part *node) bool {
 		return true
 	}
 
-	if servers := have.get("loadBalancer", "servers"); servers != nil {
-		servers[fmt.Sprintf("[%d]", len(servers))] = part.get("loadBalancer", "servers")["[0]"]
-		part.get("loadBalancer")["servers"] = have.get("loadBalancer")["servers"]
+	// Append the new part's only server to the existing list, and give both parts that list, so that the comparison ignores the servers.
+	if servers := have.childrenAt("loadBalancer", "servers"); servers != nil {
+		servers[fmt.Sprintf("[%d]", len(servers))] = part.childrenAt("loadBalancer", "servers")["[0]"]
+		part.childrenAt("loadBalancer")["servers"] = have.childrenAt("loadBalancer")["servers"]
 	}
 	return reflect.DeepEqual(have.toJSON(), part.toJSON())
 }
@@ -109,6 +110,7 @@ func (n *node) merge(name string, part *node) bool {
 func fileReferences(labels map[string]*string) (paths []string) {
 	for label, value := range labels {
 		parts := strings.Split(strings.ToLower(label), ".")
+		// In traefik.PROTOCOL.routers.NAME.service, the last element tells which kind of part the value names.
 		kind := map[string]string{"middlewares": "middlewares", "service": "services"}[parts[len(parts)-1]]
 		if kind == "" || value == nil || len(parts) < 3 || !mayBeTraefikLabel(label) {
 			continue
@@ -126,7 +128,7 @@ func fileReferences(labels map[string]*string) (paths []string) {
 // now both belong to the file provider, and one would replace the other.
 func (m *mergedConfig) checkNameCollisions() error {
 	var errs []error
-	for _, path := range slices.Compact(slices.Sorted(slices.Values(m.fromFile))) {
+	for _, path := range slices.Compact(slices.Sorted(slices.Values(m.fileReferences))) {
 		if owner := m.owners[path]; owner != "" {
 			errs = append(errs, fmt.Errorf("%s: traefik.%s has the same name as one that a label names with @file. Rename one of the two", owner, path))
 		}

@@ -15,13 +15,13 @@ import (
 
 // node is an element of the configuration tree. All values stay strings, which works because Traefik uses the same parser for labels and files.
 type node struct {
-	option   *option // the schema of this node
+	schema   *option // the schema of this node
 	value    string
 	children map[string]*node
 }
 
-// child returns the child with the given name, and creates it if necessary. As in Traefik, names are case-insensitive and the first spelling wins.
-func (n *node) child(name string) *node {
+// ensureChild returns the child with the given name, and creates it if necessary. As in Traefik, names are case-insensitive and the first spelling wins.
+func (n *node) ensureChild(name string) *node {
 	for other, found := range n.children {
 		if strings.EqualFold(other, name) {
 			return found
@@ -30,13 +30,13 @@ func (n *node) child(name string) *node {
 	if n.children == nil {
 		n.children = map[string]*node{}
 	}
-	o, _ := n.option.find(name)
-	n.children[name] = &node{option: o}
+	o, _ := n.schema.find(name)
+	n.children[name] = &node{schema: o}
 	return n.children[name]
 }
 
-// get returns the children of the node at the given path below n, or nil if there is no such node.
-func (n *node) get(path ...string) map[string]*node {
+// childrenAt returns the children of the node at the given path below n, or nil if there is no such node.
+func (n *node) childrenAt(path ...string) map[string]*node {
 	for _, name := range path {
 		n = n.children[name]
 		if n == nil {
@@ -47,33 +47,34 @@ func (n *node) get(path ...string) map[string]*node {
 }
 
 // set stores the value of a label in the tree. label must not include the prefix "traefik.". References to NAME@docker and NAME@swarm are changed to
-// NAME@file.
+// NAME@file, because the file provider now defines them.
 func (n *node) set(label, value string) error {
 	for part := range strings.SplitSeq(strings.ReplaceAll(label, "[", ".["), ".") {
-		o, name := n.option.find(part)
+		o, name := n.schema.find(part)
 		if o == nil {
 			return fmt.Errorf("is not one of Traefik 3.7, which has no %q there. Correct it, or remove it", part)
 		}
-		n = n.child(name)
+		n = n.ensureChild(name)
 	}
 	n.value = value
 	if n.isReference() {
 		n.value = dockerReference.ReplaceAllString(value, "@file")
 	}
-	return n.option.check(value)
+	return n.schema.check(value)
 }
 
 var dockerReference = regexp.MustCompile(`@(docker|swarm)\b`)
 
 // isReference reports whether the node's value refers to middlewares or a service by name.
 func (n *node) isReference() bool {
-	return slices.Contains([]string{"middlewares", "service"}, n.option.name)
+	return slices.Contains([]string{"middlewares", "service"}, n.schema.name)
 }
 
 // toJSON converts the node to the strings, slices and maps that encode it in JSON.
 func (n *node) toJSON() any {
 	names := slices.Sorted(maps.Keys(n.children))
-	switch isSwitch := n.option.kind == "switch"; {
+	// A switch, such as tls, is turned off with "false", and turned on with an object that holds its options, if it has any.
+	switch isSwitch := n.schema.kind == "switch"; {
 	case isSwitch && n.value != "" && !strings.EqualFold(n.value, "true"):
 		return "false"
 	case len(names) == 0 && !isSwitch:
@@ -98,7 +99,7 @@ const prefix = "traefik."
 var dockerProviderLabel = regexp.MustCompile(`(?i)^traefik\.(enable|(docker|swarm)\.(network|allownonrunning|lbswarm))$`)
 
 // mayBeTraefikLabel reports whether a label may be meant for Traefik. The name may contain an unexpanded variable ("$"), which could expand to anything.
-// listing.LabelFile counts too, because the file may contain Traefik labels.
+// listing.LabelFile, the placeholder for the unread content of a label_file, counts too.
 func mayBeTraefikLabel(label string) bool {
 	known, _, hasVariable := strings.Cut(strings.ToLower(label), "$")
 	return strings.HasPrefix(known, prefix) || (hasVariable && strings.HasPrefix(prefix, known)) || label == listing.LabelFile
@@ -134,7 +135,7 @@ var errWithheld = errors.New("has a value from secrets_wo or an env file, which 
 
 // parse builds the configuration tree from the labels of one service. It returns an error for each label that can't be translated.
 func parse(labels map[string]*string) (*node, []error) {
-	root := &node{option: options()}
+	root := &node{schema: options()}
 	var errs []error
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
 		var err error
@@ -142,7 +143,7 @@ func parse(labels map[string]*string) (*node, []error) {
 		case !mayBeTraefikLabel(label), dockerProviderLabel.MatchString(label):
 		case label == listing.LabelFile:
 			err = errors.New("is not read, and may have a middleware. Move its lines to labels")
-		case value == nil:
+		case value == nil: // the value may be secret
 			err = errWithheld
 		case strings.HasPrefix(strings.ToLower(label), prefix):
 			err = root.set(label[len(prefix):], *value)

@@ -28,8 +28,8 @@ const UnknownPort = -1
 // ErrUnknown means that the configuration depends on an UnknownPort.
 var ErrUnknown = errors.New("the port is not known yet")
 
-// enabled reports whether Traefik would route to the service.
-func (s Service) enabled(byDefault bool) (bool, error) {
+// isEnabled reports whether Traefik would route to the service.
+func (s Service) isEnabled(byDefault bool) (bool, error) {
 	for label, value := range s.Labels {
 		if !strings.EqualFold(label, prefix+"enable") {
 			continue
@@ -54,32 +54,33 @@ func (s Service) defaultName() string {
 
 // addDefaults completes the parsed labels as the Docker provider would: it adds the servers, and a default service, router and rule if they are missing.
 func (s Service) addDefaults(root *node) (errs []error) {
+	// TCP and UDP get defaults only if the labels use them. HTTP also gets them if the labels use no protocol at all.
 	var protocols []string
 	for _, protocol := range []string{"tcp", "udp"} {
-		if len(root.get(protocol, "routers"))+len(root.get(protocol, "services")) > 0 {
+		if len(root.childrenAt(protocol, "routers"))+len(root.childrenAt(protocol, "services")) > 0 {
 			protocols = append(protocols, protocol)
 		}
 	}
-	if len(protocols) == 0 || len(root.get("http")) > 0 {
+	if len(protocols) == 0 || len(root.childrenAt("http")) > 0 {
 		protocols = append(protocols, "http")
 	}
 
 	for _, protocol := range protocols {
-		services := root.child(protocol).child("services")
+		services := root.ensureChild(protocol).ensureChild("services")
 		if len(services.children) == 0 {
-			services.child(s.defaultName())
+			services.ensureChild(s.defaultName())
 		}
 		names := slices.Sorted(maps.Keys(services.children))
 		for _, name := range names {
-			if err := s.addServer(protocol, services.children[name].child("loadBalancer")); err != nil {
+			if err := s.addServer(protocol, services.children[name].ensureChild("loadBalancer")); err != nil {
 				errs = append(errs, fmt.Errorf("traefik.%s.services.%s.loadbalancer.server.port %w", protocol, name, err))
 			}
 		}
 
-		if protocol == "http" && len(root.get(protocol, "routers")) == 0 && len(names) == 1 {
-			root.child(protocol).child("routers").child(s.defaultName())
+		if protocol == "http" && len(root.childrenAt(protocol, "routers")) == 0 && len(names) == 1 {
+			root.ensureChild(protocol).ensureChild("routers").ensureChild(s.defaultName())
 		}
-		routers := root.get(protocol, "routers")
+		routers := root.childrenAt(protocol, "routers")
 		for _, name := range slices.Sorted(maps.Keys(routers)) {
 			if err := s.completeRouter(protocol, routers[name], names); err != nil {
 				errs = append(errs, fmt.Errorf("traefik.%s.routers.%s.%w", protocol, name, err))
@@ -91,14 +92,14 @@ func (s Service) addDefaults(root *node) (errs []error) {
 
 // completeRouter gives a router its default rule and service. services holds the names of the Traefik services that the same labels define.
 func (s Service) completeRouter(protocol string, router *node, services []string) error {
-	if protocol == "tcp" && router.child("rule").value == "" {
+	if protocol == "tcp" && router.ensureChild("rule").value == "" {
 		return errors.New("rule is missing. Add it")
 	}
-	if protocol == "http" && router.child("rule").value == "" {
-		router.child("rule").value = "Host(`" + s.defaultName() + "`)"
+	if protocol == "http" && router.ensureChild("rule").value == "" {
+		router.ensureChild("rule").value = "Host(`" + s.defaultName() + "`)"
 	}
 
-	service := router.child("service")
+	service := router.ensureChild("service")
 	if service.value == "" && len(services) > 1 {
 		return fmt.Errorf("service is missing. Set it to one of %s", strings.Join(services, ", "))
 	}
@@ -109,9 +110,9 @@ func (s Service) completeRouter(protocol string, router *node, services []string
 // addServer replaces a load balancer's "server" (the form in labels, with a port and a scheme) with "servers" (the form in files, a list of URLs or
 // addresses). The caller prefixes an error with the name of the port label.
 func (s Service) addServer(protocol string, balancer *node) error {
-	server := balancer.child("server")
+	server := balancer.ensureChild("server")
 	delete(balancer.children, "server")
-	balancer.children["servers"] = &node{option: &option{}, children: map[string]*node{"[0]": server}}
+	balancer.children["servers"] = &node{schema: &option{}, children: map[string]*node{"[0]": server}}
 
 	take := func(name string) string {
 		found := cmp.Or(server.children[name], &node{})
@@ -139,12 +140,12 @@ func (s Service) addServer(protocol string, balancer *node) error {
 
 	address := net.JoinHostPort(s.Host, port)
 	if protocol == "http" {
-		server.child("url").value = cmp.Or(scheme, "http") + "://" + address
+		server.ensureChild("url").value = cmp.Or(scheme, "http") + "://" + address
 		return nil
 	}
 	if server.children == nil {
 		server.children = map[string]*node{}
 	}
-	server.children["address"] = &node{option: &option{}, value: address}
+	server.children["address"] = &node{schema: &option{}, value: address}
 	return nil
 }
