@@ -10,7 +10,8 @@ import (
 
 // This file describes the fixed IP addresses of a bridge. They are stored in the bridge's tags, and allocate.go assigns them.
 
-// Addressing holds the fixed addresses on a bridge; see Access.Addressed. Its JSON names are part of app.Format.
+// Addressing holds the fixed addresses on a bridge, with which DNS names and firewall rules stay valid when an instance is replaced or moved.
+// Its JSON names are part of app.Format.
 type Addressing struct {
 	// Slots holds the addresses of each replica, keyed by replica name.
 	Slots map[string]Slot `json:"slots,omitempty"`
@@ -22,7 +23,7 @@ type Addressing struct {
 	Reserved []string `json:"reserved,omitempty"`
 }
 
-// Slot holds the fixed addresses of one replica: one address, or two with Access.Spare.
+// Slot holds the fixed addresses of one replica: one address, or two if a new instance has to run alongside the old one during an update.
 type Slot struct {
 	App       string       `json:"app"`
 	Addresses []netip.Addr `json:"addresses"`
@@ -34,7 +35,7 @@ type Link struct {
 	Port    uint16              `json:"port,omitempty"`
 	Plain   bool                `json:"plain,omitempty"`  // the tunnel is not encrypted
 	MAC     string              `json:"mac,omitempty"`    // empty if any MAC address will do
-	Learns  bool                `json:"learns,omitempty"` // see link.Settings
+	Learns  bool                `json:"learns,omitempty"` // the link answers DNS queries from the hosts that it has learned, not from a configured list
 	Nodes   map[string]LinkNode `json:"nodes,omitempty"`
 }
 
@@ -56,10 +57,13 @@ func Spans(bridge incus.Network) bool {
 	return link != nil && len(link.Nodes) > 0
 }
 
+// allApps is the name for which AddressesOf returns the addresses of all Apps.
+const allApps = ""
+
 // AddressesOf returns all addresses of an App, or of all Apps if name is empty.
 func (a Addressing) AddressesOf(name string) (all []netip.Addr) {
 	for _, slot := range a.Slots {
-		if name == "" || slot.App == name {
+		if name == allApps || slot.App == name {
 			all = append(all, slot.Addresses...)
 		}
 	}
@@ -67,7 +71,8 @@ func (a Addressing) AddressesOf(name string) (all []netip.Addr) {
 	return slices.Compact(all)
 }
 
-// LinkedNames returns the DNS names that the link resolves, each with the addresses that the name can resolve to.
+// LinkedNames returns the DNS names that the link resolves, each with the addresses that the name can resolve to. These are the names that
+// have more than one possible address: the pooled names of Apps, and the names of replicas with two addresses.
 func (a Addressing) LinkedNames() map[string][]netip.Addr {
 	if a.Link == nil {
 		return nil
@@ -86,7 +91,7 @@ func (a Addressing) LinkedNames() map[string][]netip.Addr {
 
 // assignedAddresses returns the addresses of all replicas and links. DHCP must not give them to other instances.
 func (a Addressing) assignedAddresses() []netip.Addr {
-	all := a.AddressesOf("")
+	all := a.AddressesOf(allApps)
 	if a.Link != nil {
 		all = append(all, a.Link.Address)
 		for _, node := range a.Link.Nodes {
@@ -103,7 +108,7 @@ func (a Addressing) reservedAddresses(gateway netip.Prefix) (all []netip.Addr) {
 		return nil
 	}
 
-	const maxBits = 9
+	const maxBits = 9                                     // reserve at most 512 addresses
 	count := 1 << min(max(31-gateway.Bits(), 0), maxBits) // the lower half of the subnet
 	for address := gateway.Masked().Addr(); len(all) < count; address = address.Next() {
 		all = append(all, address)
@@ -127,7 +132,7 @@ func (n Network) ReadAddressed(ctx context.Context, server Incus) (map[string]Ad
 	}
 
 	all := map[string]Addressed{}
-	for _, s := range found.present {
+	for _, s := range found.existingBridges {
 		if len(s.Slots) > 0 {
 			all[s.Name] = Addressed{s.Name, gatewayOf(s.Network), AnyIsShared(n.Owner, s.Networks), s.Addressing}
 		}

@@ -20,13 +20,13 @@ import (
 
 // allocator assigns the fixed addresses of one bridge. Its methods don't return errors, but record them in err.
 type allocator struct {
-	bridge incus.Network
-	before Addressing // the assignments that the bridge has now
-	nodes  fleet.Fleet
-	ports  []uint16     // tunnel ports that other bridges use
-	used   []netip.Addr // addresses that are not available
-	start  netip.Addr   // takeFreeAddress prefers addresses after this one; zero for no preference
-	err    error
+	bridge        incus.Network
+	previous      Addressing // the assignments that the bridge has now
+	nodes         fleet.Fleet
+	usedPorts     []uint16     // tunnel ports that other bridges use
+	usedAddresses []netip.Addr // addresses that are not available
+	searchAfter   netip.Addr   // takeFreeAddress prefers addresses after this one; zero for no preference
+	err           error
 }
 
 // allocate returns the fixed addresses for the members of a bridge. It returns the zero value if no member needs any.
@@ -35,24 +35,25 @@ func (v stackView) allocate(ctx context.Context, current bridgeState, members La
 		return Addressing{}, nil
 	}
 
-	a := &allocator{bridge: current.Network, before: current.Addressing, nodes: v.nodes, used: current.assignedAddresses()}
+	a := &allocator{bridge: current.Network, previous: current.Addressing, nodes: v.nodes, usedAddresses: current.assignedAddresses()}
 	for _, raw := range v.instances.Where(current.isAttached) {
-		a.used = append(a.used, inventory.FixedAddress(raw.ExpandedDevices))
-		a.used = append(a.used, runningAddresses(raw)...)
+		a.usedAddresses = append(a.usedAddresses, inventory.FixedAddress(raw.ExpandedDevices))
+		a.usedAddresses = append(a.usedAddresses, runningAddresses(raw)...)
 	}
 	for _, m := range members {
-		a.used = append(a.used, m.Address)
+		a.usedAddresses = append(a.usedAddresses, m.Address)
 	}
 
-	hasOwnSubnet := members[0].Bridge.Gateway.IsValid() && !slices.ContainsFunc(members, func(m Member) bool { return len(m.Reserved) > 0 })
-	// In a subnet that the user chose, start in the upper half. Users pick low addresses when they add an ipv4_address later.
-	if hasOwnSubnet {
-		a.start = middleOf(gatewayOf(current.Network))
+	// In a subnet that the user chose, start in the upper half, because users pick low addresses when they add an ipv4_address later. The exception is
+	// a bridge with names reserved for future replicas: its lower half is already excluded from DHCP for them.
+	prefersUpperHalf := members[0].Bridge.Gateway.IsValid() && !slices.ContainsFunc(members, func(m Member) bool { return len(m.Reserved) > 0 })
+	if prefersUpperHalf {
+		a.searchAfter = middleOf(gatewayOf(current.Network))
 	}
 
 	hasPort := current.Link != nil && current.Link.Port != 0
 	if !hasPort && slices.ContainsFunc(members, func(m Member) bool { return m.Spans }) {
-		a.ports, a.err = readTunnelPorts(ctx, v.server, v.own)
+		a.usedPorts, a.err = readTunnelPorts(ctx, v.server, v.desiredBridges)
 	}
 
 	next := Addressing{Slots: a.assignSlots(members), Pools: pooledNames(members), Link: a.assignLink(members)}
@@ -62,14 +63,14 @@ func (v stackView) allocate(ctx context.Context, current bridgeState, members La
 	return next, a.err
 }
 
-// readTunnelPorts returns the tunnel ports in use in all projects. It includes the ports of the bridges in own, which may not be stored yet.
-func readTunnelPorts(ctx context.Context, server Incus, own []bridgeState) (ports []uint16, err error) {
+// readTunnelPorts returns the tunnel ports in use in all projects. It includes the ports of the bridges in planned, which may not be stored yet.
+func readTunnelPorts(ctx context.Context, server Incus, planned []bridgeState) (ports []uint16, err error) {
 	networks, err := server.GetNetworks(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("could not list the networks: %w", err)
 	}
 
-	others := slices.Clone(own)
+	others := slices.Clone(planned)
 	for _, other := range networks {
 		others = append(others, parseBridge(other))
 	}
@@ -81,8 +82,8 @@ func readTunnelPorts(ctx context.Context, server Incus, own []bridgeState) (port
 	return ports, nil
 }
 
-// pooledNames returns the value of Addressing.Pools. During an update, the layout lists the new members before the previous ones, so iterating
-// backward lets the new members take precedence.
+// pooledNames maps each DNS name that resolves to all replicas of an App to that App. During an update, the layout lists the new members before the
+// previous ones, so iterating backward lets the new members take precedence.
 func pooledNames(members Layout) map[string]string {
 	pools := map[string]string{}
 	for _, m := range slices.Backward(members) {
@@ -98,12 +99,12 @@ func pooledNames(members Layout) map[string]string {
 
 // assignSlots returns the slot of each replica. A replica loses its previous slot if another service now asks for one of the slot's addresses.
 func (a *allocator) assignSlots(members Layout) map[string]Slot {
-	a.before.Slots = maps.Clone(a.before.Slots)
-	maps.DeleteFunc(a.before.Slots, func(_ string, previous Slot) bool { return members.claimsSlot(previous) })
+	a.previous.Slots = maps.Clone(a.previous.Slots)
+	maps.DeleteFunc(a.previous.Slots, func(_ string, previous Slot) bool { return members.claimsSlot(previous) })
 
 	all := map[string]Slot{}
 	if len(a.nodes.Offline()) > 0 { // Incus can't change the bridge while a node is offline, and a surplus slot does no harm
-		maps.Copy(all, a.before.Slots)
+		maps.Copy(all, a.previous.Slots)
 	}
 	for _, m := range members {
 		for _, name := range slices.Sorted(maps.Keys(m.Replicas)) {
@@ -118,7 +119,7 @@ func (a *allocator) assignSlots(members Layout) map[string]Slot {
 		}
 	}
 
-	for name, previous := range a.before.Slots {
+	for name, previous := range a.previous.Slots {
 		if _, isUsed := all[name]; !isUsed && a.keepsVacantSlot(members, name, previous) {
 			all[name] = previous
 		}
@@ -130,6 +131,7 @@ func (a *allocator) assignSlots(members Layout) map[string]Slot {
 // cluster, because otherwise draining a node would restart dnsmasq on all nodes.
 func (a *allocator) keepsVacantSlot(members Layout, name string, previous Slot) bool {
 	isGlobal := slices.ContainsFunc(members, func(m Member) bool { return m.App == previous.App && m.PerNode })
+	// The replica of a global service is named APP-NODE. The argument false means that the App is not a single replica, which would be named APP.
 	hasNode := slices.ContainsFunc(a.nodes.Nodes, func(n fleet.Node) bool { return name == app.StableName(previous.App, false, n.Name) })
 	return isGlobal && hasNode
 }
@@ -142,24 +144,25 @@ func (l Layout) claimsSlot(previous Slot) bool {
 // initialAddresses returns the addresses that a replica's slot starts with. It prefers the configured ipv4_address, then the previous slot or the
 // address that the instance has now, and otherwise takes a free address.
 func (a *allocator) initialAddresses(m Member, name string) []netip.Addr {
-	previous, present := a.before.Slots[name].Addresses, m.Replicas[name]
+	previous, instanceAddress := a.previous.Slots[name].Addresses, m.Replicas[name]
 	switch {
 	case m.Address.IsValid():
 		return []netip.Addr{m.Address}
-	case m.Spare && len(previous) > 0:
+	case m.Spare && len(previous) > 0: // the replica needs two addresses, so it keeps its whole slot
 		return slices.Clone(previous)
-	case len(previous) > 0 && !slices.Contains(previous, present):
+	case len(previous) > 0 && !slices.Contains(previous, instanceAddress): // it needs one address, and its instance uses none from the slot
 		return []netip.Addr{previous[0]}
-	case gatewayOf(a.bridge).Contains(present):
-		return []netip.Addr{present}
+	case gatewayOf(a.bridge).Contains(instanceAddress): // its instance has an address on this bridge
+		return []netip.Addr{instanceAddress}
 	}
 	return []netip.Addr{a.takeFreeAddress()}
 }
 
-// spareAddress returns a replica's second address, reusing one from its previous slot if possible.
-func (a *allocator) spareAddress(name string, beside netip.Addr) netip.Addr {
-	for _, previous := range a.before.Slots[name].Addresses {
-		if previous != beside {
+// spareAddress returns a replica's second address, for a new instance that runs alongside the old one. It reuses an address from the replica's
+// previous slot if possible.
+func (a *allocator) spareAddress(name string, firstAddress netip.Addr) netip.Addr {
+	for _, previous := range a.previous.Slots[name].Addresses {
+		if previous != firstAddress {
 			return previous
 		}
 	}
@@ -169,10 +172,10 @@ func (a *allocator) spareAddress(name string, beside netip.Addr) netip.Addr {
 // takeFreeAddress returns an unused address, other than the gateway and broadcast addresses, and marks it as used.
 func (a *allocator) takeFreeAddress() netip.Addr {
 	subnet := gatewayOf(a.bridge)
-	for _, start := range []netip.Addr{a.start, subnet.Masked().Addr()} {
+	for _, start := range []netip.Addr{a.searchAfter, subnet.Masked().Addr()} {
 		for address := start.Next(); subnet.Contains(address.Next()); address = address.Next() {
-			if address != subnet.Addr() && !slices.Contains(a.used, address) {
-				a.used = append(a.used, address)
+			if address != subnet.Addr() && !slices.Contains(a.usedAddresses, address) {
+				a.usedAddresses = append(a.usedAddresses, address)
 				return address
 			}
 		}
@@ -207,7 +210,7 @@ func (a *allocator) assignLink(members Layout) *Link {
 	if spanning < 0 && !slices.ContainsFunc(members, func(m Member) bool { return m.Pooled }) {
 		return nil
 	}
-	previous := cmp.Or(a.before.Link, &Link{})
+	previous := cmp.Or(a.previous.Link, &Link{})
 	link := &Link{Address: a.keepOrTakeFree(previous.Address)}
 	if spanning >= 0 {
 		link.Plain = members[spanning].Plain
@@ -238,7 +241,7 @@ func (a *allocator) freePort() uint16 {
 	const count = LastPort - FirstPort + 1
 	start := int(sha256.Sum256([]byte(a.bridge.Name))[0])
 	for try := range count {
-		if port := uint16(FirstPort + (start+try)%count); !slices.Contains(a.ports, port) {
+		if port := uint16(FirstPort + (start+try)%count); !slices.Contains(a.usedPorts, port) {
 			return port
 		}
 	}

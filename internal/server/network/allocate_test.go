@@ -39,9 +39,9 @@ func TestWhichReplicaKeepsItsAddress(t *testing.T) {
 	} {
 		name := app.StableName("shop-agent", false, c.node)
 		a := allocator{
-			bridge: incus.Network{Config: map[string]string{"ipv4.address": "172.30.5.1/24"}},
-			before: Addressing{Slots: map[string]Slot{name: {"shop-agent", []netip.Addr{had}}}},
-			nodes:  fleet.Fleet{Nodes: []fleet.Node{{Name: "m1", Status: app.NodeOnline}}},
+			bridge:   incus.Network{Config: map[string]string{"ipv4.address": "172.30.5.1/24"}},
+			previous: Addressing{Slots: map[string]Slot{name: {"shop-agent", []netip.Addr{had}}}},
+			nodes:    fleet.Fleet{Nodes: []fleet.Node{{Name: "m1", Status: app.NodeOnline}}},
 		}
 		if keeps := slices.Contains(a.assignSlots(c.on)[name].Addresses, had); keeps != c.keeps {
 			t.Errorf("%s: it keeps the address: %t", c.what, keeps)
@@ -55,7 +55,7 @@ func TestASubnetOfTheUserKeepsItsLowAddressesFree(t *testing.T) {
 		"172.30.0.1/16": {"172.30.128.1"},
 		"172.30.5.9/29": {"172.30.5.13", "172.30.5.14", "172.30.5.10", "172.30.5.11", "172.30.5.12"},
 	} {
-		a := allocator{bridge: incus.Network{Config: map[string]string{"ipv4.address": gateway}}, start: middleOf(netip.MustParsePrefix(gateway))}
+		a := allocator{bridge: incus.Network{Config: map[string]string{"ipv4.address": gateway}}, searchAfter: middleOf(netip.MustParsePrefix(gateway))}
 		for _, address := range want {
 			if got := a.takeFreeAddress(); got.String() != address {
 				t.Errorf("%s: got %s, want %s", gateway, got, address)

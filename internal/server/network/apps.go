@@ -33,7 +33,7 @@ type ForApps struct {
 type AppBridge struct {
 	ForApps
 	Addressed Addressed
-	UsedBy    []string // see incus.Network
+	UsedBy    []string // the API paths of the instances and profiles that use the bridge
 
 	config map[string]string
 }
@@ -100,7 +100,7 @@ func (a ForApps) ChooseSubnet(ctx context.Context, server Incus) (addresses.Subn
 	}
 
 	// The network itself and its predecessor are deleted before the bridge is created, so their subnets count as free.
-	used = slices.DeleteFunc(used, func(u usedSubnet) bool { return u.by == "network "+a.Name || u.by == "network "+a.Former })
+	used = slices.DeleteFunc(used, func(u usedSubnet) bool { return u.usedBy == "network "+a.Name || u.usedBy == "network "+a.Former })
 
 	if !a.Subnet.IsValid() {
 		gateway, err := n.freeSubnet(used)
@@ -146,7 +146,8 @@ func (a ForApps) Changes(ctx context.Context, server Incus, nodes fleet.Fleet, c
 // different MAC address.
 const linkMAC = "02:68:6c:00:00:02"
 
-// desiredConfig returns the config keys that the provider keeps up to date. previous holds the link settings that the bridge has now.
+// desiredConfig returns the config keys that the provider keeps up to date. In a cluster, they make dnsmasq forward the names of instances to the
+// link, because an instance may be on another node. previous holds the link settings that the bridge has now.
 func (a ForApps) desiredConfig(ctx context.Context, server Incus, nodes fleet.Fleet, previous *Link) (map[string]string, error) {
 	config := map[string]string{
 		app.KeyFormat: app.FormatTag, app.KeyProject: a.Project, app.KeyNetwork: a.Name,
@@ -176,9 +177,9 @@ func (a ForApps) addTunnel(ctx context.Context, server Incus, nodes fleet.Fleet,
 		used = append(used, previous.Nodes[node.Name].Own)
 	}
 
-	ends := &allocator{bridge: bridge, nodes: nodes, used: used}
+	ends := &allocator{bridge: bridge, nodes: nodes, usedAddresses: used}
 	if previous.Port == 0 {
-		ends.ports, ends.err = readTunnelPorts(ctx, server, nil)
+		ends.usedPorts, ends.err = readTunnelPorts(ctx, server, nil) // nil: no other bridges are about to be created
 	}
 	ends.addTunnel(link, previous)
 	return ends.err

@@ -19,9 +19,9 @@ const keyMembers = app.TagPrefix + "members"
 
 // memberSummary merges all Members of one bridge. Its JSON names are part of app.Format.
 type memberSummary struct {
-	Generation int                 `json:"generation"`
+	Generation int                 `json:"generation"` // a stack gets a new generation of bridges when its services are regrouped
 	Apps       []string            `json:"apps"`
-	Names      map[string]string   `json:"names"`           // see Member.Names
+	Names      map[string]string   `json:"names"`           // maps each DNS name to the instance name that it resolves to
 	Networks   map[string][]string `json:"networks"`        // the DNS names on each Compose network
 	Fixed      []netip.Addr        `json:"fixed,omitempty"` // the ipv4_address of each service that has one
 	Internal   bool                `json:"internal,omitempty"`
@@ -45,7 +45,8 @@ func (l Layout) summarize(b Bridge) memberSummary {
 		all.Sealed = m.Sealed
 		maps.Copy(all.Names, m.Names)
 		for network, names := range m.Networks {
-			all.Networks[network] = sortedUnion(all.Networks[network], names, m.Reserved, slices.Collect(maps.Values(m.Names)))
+			instanceNames := slices.Collect(maps.Values(m.Names))
+			all.Networks[network] = sortedUnion(all.Networks[network], names, m.Reserved, instanceNames)
 		}
 		if m.Address.IsValid() && !slices.Contains(all.Fixed, m.Address) {
 			all.Fixed = append(all.Fixed, m.Address)
@@ -70,6 +71,7 @@ func parseBridge(current incus.Network) bridgeState {
 	return s
 }
 
+// owner returns the name of the bridge's stack.
 func (s bridgeState) owner() string { return app.OwnerOf(s.Config) }
 
 // isLegacy reports whether the bridge was last written by a release without hubs, and so lists its peers in other stacks itself.
@@ -120,18 +122,19 @@ type neighbours struct {
 
 // desiredConfig returns the config keys that the provider keeps up to date. Any change makes Incus set the bridge up again, so no value depends on
 // the current instances.
-func (s bridgeState) desiredConfig(known neighbours) map[string]string {
+func (s bridgeState) desiredConfig(related neighbours) map[string]string {
 	config := map[string]string{
-		"raw.dnsmasq":      s.dnsmasqConfig(known),
+		"raw.dnsmasq":      s.dnsmasqConfig(related),
 		"ipv4.dhcp.expiry": "8760h", // firewall rules contain the leased addresses, so leases must outlast a long shutdown
-		"security.acls":    s.Name, "security.acls.default.ingress.action": "reject", "security.acls.default.egress.action": "allow", keyMembers: "",
+		// Each bridge has an ACL of the same name. The empty value removes the tag from a bridge that no longer has members.
+		"security.acls": s.Name, "security.acls.default.ingress.action": "reject", "security.acls.default.egress.action": "allow", keyMembers: "",
 	}
-	if len(s.Networks)+len(s.Slots) > 0 {
+	if len(s.Networks)+len(s.Slots) > 0 { // the bridge has members
 		text, _ := json.Marshal(s.memberSummary) // can't fail for strings and addresses
 		config[keyMembers] = string(text)
 	}
-	if known.hub.Name != "" {
-		config["security.acls"] += "," + known.hub.Name
+	if related.hub.Name != "" {
+		config["security.acls"] += "," + related.hub.Name
 	}
 	if s.Internal {
 		config["security.acls.default.egress.action"] = "reject"

@@ -26,10 +26,10 @@ type hubBridges map[string]incus.Network
 // legacy bridge.
 func (v stackView) neighboursOf(s bridgeState, hubs hubBridges) neighbours {
 	if s.isLegacy() {
-		return neighbours{peers: s.peers(v.next.bridges())}
+		return neighbours{peers: s.peers(v.desiredRoster.bridges())}
 	}
-	ofItsStack := v.next.where(func(e rosterEntry) bool { return e.Stack == s.owner() })
-	return neighbours{peers: s.peers(ofItsStack.bridges()), hub: hubs[v.next[s.Name].hub(v.Project).name()]}
+	ofItsStack := v.desiredRoster.where(func(e rosterEntry) bool { return e.Stack == s.owner() })
+	return neighbours{peers: s.peers(ofItsStack.bridges()), hub: hubs[v.desiredRoster[s.Name].hub(v.Project).name()]}
 }
 
 // configChanges returns the config keys of a bridge that differ from the desired state, with their new values.
@@ -46,26 +46,26 @@ func (v stackView) configChanges(s bridgeState, hubs hubBridges) map[string]stri
 // bridges' own ACLs.
 func (v stackView) isUpToDate(ctx context.Context) (bool, error) {
 	isOwn := func(e rosterEntry) bool { return e.Stack == v.Owner }
-	own, stored := v.next.where(isOwn), v.stored.where(isOwn)
+	own, stored := v.desiredRoster.where(isOwn), v.storedRoster.where(isOwn)
 	for name, e := range own {
-		if e.isLegacy {
+		if e.isLegacy { // an earlier release may change such a bridge without updating the roster
 			delete(own, name)
 			delete(stored, name)
 		}
 	}
-	if len(v.missing) > 0 || own.encode() != stored.encode() {
+	if len(v.bridgesToCreate) > 0 || own.encode() != stored.encode() {
 		return false, nil
 	}
 
 	hubs := hubBridges{}
 	for name, h := range own.hubs(v.Project) {
 		current, err := h.read(ctx, v.server)
-		if all := v.next.bridges(); err != nil || !current.hasCurrentNames(all) || !current.hasCurrentRules(all) {
+		if all := v.desiredRoster.bridges(); err != nil || !current.hasCurrentDNS(all) || !current.hasCurrentRules(all) {
 			return false, err
 		}
 		hubs[name] = *current.bridge
 	}
-	return !slices.ContainsFunc(v.own, func(s bridgeState) bool { return len(v.configChanges(s, hubs)) > 0 }), nil
+	return !slices.ContainsFunc(v.desiredBridges, func(s bridgeState) bool { return len(v.configChanges(s, hubs)) > 0 }), nil
 }
 
 // Matches reports whether all bridges of a layout exist, with up-to-date DNS names and firewall rules.
@@ -74,13 +74,14 @@ func (n Network) Matches(ctx context.Context, server Incus, l Layout) (bool, err
 	if err != nil || len(l) == 0 {
 		return false, err
 	}
-	if upToDate, err := v.isUpToDate(ctx); !upToDate || n.Uplink != "" {
+	if upToDate, err := v.isUpToDate(ctx); !upToDate || n.Uplink != "" { // a network with an uplink is an OVN overlay, which has no ACL
 		return upToDate, err
 	}
 
-	for _, s := range v.own {
-		acl, _, err := firewall{s, server, v.instances}.updatedACL(ctx, v.aclEdit(s, false))
-		if err != nil || acl != nil {
+	for _, s := range v.desiredBridges {
+		const addAntiSpoofing = false // an ACL from an earlier release counts as up to date without that rule
+		changedACL, _, err := firewall{s, server, v.instances}.updatedACL(ctx, v.aclEdit(s, addAntiSpoofing))
+		if err != nil || changedACL != nil {
 			return false, err
 		}
 	}
@@ -89,9 +90,9 @@ func (n Network) Matches(ctx context.Context, server Incus, l Layout) (bool, err
 
 // Peers returns the other stacks that share a Compose network with this stack, either now or once the layout is applied.
 func (n Network) Peers(ctx context.Context, server Incus, l Layout) (stacks []string, err error) {
-	v, err := n.readView(ctx, server, l, viewOptions{purpose: toChangeAll})
-	others := v.next.where(func(e rosterEntry) bool { return e.Stack != n.Owner }).bridges()
-	for _, s := range slices.Concat(v.present, v.own) {
+	v, err := n.readView(ctx, server, l, viewOptions{purpose: toChangeAll}) // writes nothing, but also finds bridges that the roster lacks
+	others := v.desiredRoster.where(func(e rosterEntry) bool { return e.Stack != n.Owner }).bridges()
+	for _, s := range slices.Concat(v.existingBridges, v.desiredBridges) {
 		for _, peer := range s.peers(others) {
 			stacks = append(stacks, peer.owner())
 		}
@@ -102,14 +103,14 @@ func (n Network) Peers(ctx context.Context, server Incus, l Layout) (stacks []st
 // Exists reports whether a destroy still has something to delete: a bridge or roster entry of the stack, or an unused hub.
 func (n Network) Exists(ctx context.Context, server Incus) (bool, error) {
 	s, err := n.readStackBridges(ctx, server)
-	entries := s.stored.where(func(e rosterEntry) bool { return e.Stack == n.Owner })
-	return len(s.present)+len(entries)+len(s.unusedHubs(s.stored)) > 0, err
+	entries := s.storedRoster.where(func(e rosterEntry) bool { return e.Stack == n.Owner })
+	return len(s.existingBridges)+len(entries)+len(s.unusedHubs(s.storedRoster)) > 0, err
 }
 
-// Connect creates the missing bridges of a layout, and updates their DNS names, firewalls and hubs. If final is set, it also deletes the stack's
-// bridges that are not in the layout.
-func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout, final bool) error {
-	v, err := n.readView(ctx, server, l, viewOptions{purpose: toChangeOwn, final: final})
+// Connect creates the missing bridges of a layout, and updates their DNS names, firewalls and hubs. If removeSurplus is set, it also deletes the
+// stack's bridges that are not in the layout.
+func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout, removeSurplus bool) error {
+	v, err := n.readView(ctx, server, l, viewOptions{purpose: toChangeOwn, removeSurplus: removeSurplus})
 	if err != nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 	// withLock reads the state again under the lock, because another apply may have changed it in the meantime.
 	withLock := func(p viewPurpose, write func(stackView, context.Context) error) error {
 		return lock(ctx, func(ctx context.Context) error {
-			v, err := n.readView(ctx, server, l, viewOptions{purpose: p, final: final})
+			v, err := n.readView(ctx, server, l, viewOptions{purpose: p, removeSurplus: removeSurplus})
 			if err != nil {
 				return err
 			}
@@ -127,7 +128,7 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 
 	// The lock is released after this step. Other stacks that wait for it can then create their bridges too, and a single write adds all of them to
 	// the hub.
-	if len(v.missing) > 0 {
+	if len(v.bridgesToCreate) > 0 {
 		if err := withLock(toChangeOwn, stackView.createMissing); err != nil {
 			return err
 		}
@@ -137,7 +138,7 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 	if err != nil {
 		return err
 	}
-	noHubsToDelete := len(v.unusedHubs(v.stored)) == 0 || len(v.nodes.Offline()) > 0
+	noHubsToDelete := len(v.unusedHubs(v.storedRoster)) == 0 || len(v.nodes.Offline()) > 0 // unused hubs wait until all nodes are online
 	if upToDate && noHubsToDelete {
 		return v.writeOwnRules(ctx)
 	}
@@ -146,7 +147,7 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 
 // writeOwnRules updates the ACLs of the stack's bridges and deletes its unused bridges. It doesn't need the Lock.
 func (v stackView) writeOwnRules(ctx context.Context) error {
-	for _, s := range v.own {
+	for _, s := range v.desiredBridges {
 		if err := v.writeRules(ctx, s); err != nil {
 			return err
 		}
@@ -168,19 +169,19 @@ func (v stackView) writeAll(ctx context.Context) error {
 		return err
 	}
 
-	for _, s := range slices.Concat(others, v.own) {
+	for _, s := range slices.Concat(others, v.desiredBridges) {
 		if err := v.writeBridge(ctx, s, hubs); err != nil {
 			return err
 		}
 	}
-	if err := v.next.write(ctx, v.server, v.Project, v.stored); err != nil {
+	if err := v.desiredRoster.write(ctx, v.server, v.Project, v.storedRoster); err != nil {
 		return err
 	}
 
 	if err := v.deleteUnused(ctx); err != nil {
 		return err
 	}
-	for _, name := range v.unusedHubs(v.next) {
+	for _, name := range v.unusedHubs(v.desiredRoster) {
 		if err := v.deleteHub(ctx, name); err != nil {
 			return err
 		}
@@ -189,11 +190,12 @@ func (v stackView) writeAll(ctx context.Context) error {
 }
 
 // readBridgesChangingHub reads the bridges outside the layout that must switch to a different hub. Typically, such a bridge was alone on a Compose
-// network that this stack now joins.
+// network that this stack now joins. It also loads the runtime state of their instances into v, because their firewall rules need the addresses.
 func (v *stackView) readBridgesChangingHub(ctx context.Context) ([]bridgeState, error) {
 	all, err := v.readWhere(ctx, func(name string) bool {
-		isOwn := slices.ContainsFunc(v.own, func(s bridgeState) bool { return s.Name == name })
-		return !isOwn && len(v.next[name].Shared) > 0 && !slices.Equal(v.next[name].Shared, v.before[name].Shared)
+		isOwn := slices.ContainsFunc(v.desiredBridges, func(s bridgeState) bool { return s.Name == name })
+		hubNetworks := v.desiredRoster[name].Shared // the Compose networks that determine the bridge's hub
+		return !isOwn && len(hubNetworks) > 0 && !slices.Equal(hubNetworks, v.validRoster[name].Shared)
 	})
 	if err != nil {
 		return nil, err
@@ -212,12 +214,12 @@ func (v *stackView) readBridgesChangingHub(ctx context.Context) ([]bridgeState, 
 // these hubs.
 func (v stackView) writeHubs(ctx context.Context, others []bridgeState) (hubBridges, error) {
 	isNeeded := map[string]bool{}
-	for _, s := range slices.Concat(others, v.own) {
-		isNeeded[v.next[s.Name].hub(v.Project).name()] = true
+	for _, s := range slices.Concat(others, v.desiredBridges) {
+		isNeeded[v.desiredRoster[s.Name].hub(v.Project).name()] = true
 	}
 	var (
-		all          = v.next.hubs(v.Project)
-		before, next = v.stored.bridges(), v.next.bridges()
+		all          = v.desiredRoster.hubs(v.Project)
+		before, next = v.storedRoster.bridges(), v.desiredRoster.bridges()
 		written      = hubBridges{}
 	)
 
@@ -260,7 +262,7 @@ func (v stackView) writeBridge(ctx context.Context, s bridgeState, hubs hubBridg
 	return v.writeRules(ctx, s)
 }
 
-// writeRules updates the rules in a bridge's own ACL.
+// writeRules updates the rules in a bridge's own ACL. An OVN overlay has none.
 func (v stackView) writeRules(ctx context.Context, s bridgeState) error {
 	if s.Type != "bridge" {
 		return nil
@@ -278,7 +280,7 @@ func (v stackView) writeRules(ctx context.Context, s bridgeState) error {
 // anti-spoofing rule, and gets one only if addAntiSpoofing is set.
 func (v stackView) aclEdit(s bridgeState, addAntiSpoofing bool) func(*incus.NetworkACL) {
 	return func(acl *incus.NetworkACL) {
-		s.allowPeers(v.neighboursOf(s, nil).peers)(acl)
+		s.allowPeers(v.neighboursOf(s, nil).peers)(acl) // nil, because only the peers are needed, and not the hub
 		if addAntiSpoofing || slices.ContainsFunc(acl.Egress, isAntiSpoofingRule) {
 			s.setAntiSpoofingRule(acl)
 		}
@@ -287,10 +289,10 @@ func (v stackView) aclEdit(s bridgeState, addAntiSpoofing bool) func(*incus.Netw
 
 // deleteUnused deletes the stack's unused bridges and their ACLs, including ACLs that an interrupted apply left without a bridge.
 func (v stackView) deleteUnused(ctx context.Context) error {
-	if len(v.unused) == 0 && len(v.layout) > 0 {
+	if isDestroy := len(v.layout) == 0; len(v.bridgesToDelete) == 0 && !isDestroy {
 		return nil
 	}
-	for _, name := range v.unused {
+	for _, name := range v.bridgesToDelete {
 		if err := v.server.DeleteNetwork(ctx, name); err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return fmt.Errorf("could not delete network %s: %w", name, err)
 		}

@@ -14,29 +14,29 @@ import (
 // This file creates the bridges that a stack's layout needs and the server lacks. Each write to a bridge takes Incus about a second, so a new bridge
 // is created with its complete configuration: addresses, peers, hub and firewall rules.
 
-// hubsOfMissing returns the hubs that the missing bridges will use, keyed by name.
-func (v stackView) hubsOfMissing() map[string]hub {
-	v.own = slices.Clone(v.own)
-	for _, b := range v.missing {
-		v.own = append(v.own, v.newBridge(b, netip.Prefix{}))
+// hubsForNewBridges returns the hubs that the missing bridges will use, keyed by name.
+func (v stackView) hubsForNewBridges() map[string]hub {
+	v.desiredBridges = slices.Clone(v.desiredBridges)
+	for _, b := range v.bridgesToCreate {
+		v.desiredBridges = append(v.desiredBridges, v.newBridge(b, netip.Prefix{}))
 	}
 
 	// The placeholders that were just added are the stack's only bridges without a subnet.
 	isMissing := func(e rosterEntry) bool { return e.Stack == v.Owner && !e.Gateway.IsValid() }
-	return v.withOwn(v.next).where(isMissing).hubs(v.Project)
+	return v.withDesiredBridges(v.desiredRoster).where(isMissing).hubs(v.Project)
 }
 
 // ensureHubs returns the hubs for the missing bridges, and creates those that don't exist. The subnets of the new bridges are added to the hubs
 // later, once the bridges exist.
 func (v stackView) ensureHubs(ctx context.Context) (hubBridges, error) {
 	hubs := hubBridges{}
-	needed := v.hubsOfMissing()
+	needed := v.hubsForNewBridges()
 	for _, name := range slices.Sorted(maps.Keys(needed)) {
 		current, err := needed[name].read(ctx, v.server)
 		if err != nil {
 			return nil, err
 		}
-		if current.hasBridge() && current.rules != nil {
+		if current.hasBridge() && current.currentACL != nil {
 			hubs[name] = *current.bridge
 			continue
 		}
@@ -52,8 +52,9 @@ func (v stackView) ensureHubs(ctx context.Context) (hubBridges, error) {
 // createMissing creates the missing bridges and their hubs. The caller must hold the Lock.
 func (v stackView) createMissing(ctx context.Context) error {
 	// Another stack may already be on a shared Compose network without being in the roster yet, so look for bridges that the roster lacks.
-	if len(v.hubsOfMissing()) == 0 && v.layout.IsShared(v.Owner) {
-		if err := v.computeRosters(ctx, true); err != nil {
+	if len(v.hubsForNewBridges()) == 0 && v.layout.IsShared(v.Owner) {
+		const readUnlisted = true
+		if err := v.computeRosters(ctx, readUnlisted); err != nil {
 			return err
 		}
 	}
@@ -62,32 +63,34 @@ func (v stackView) createMissing(ctx context.Context) error {
 		return err
 	}
 
-	for _, b := range v.missing {
+	for _, b := range v.bridgesToCreate {
 		if err := v.deleteIncomplete(ctx, v.server, v.On(b).Name()); err != nil {
 			return fmt.Errorf("could not set up network %s: %w", v.On(b).Name(), err)
 		}
 	}
 
 	return v.createWithRetry(ctx, func(used usedSubnets) (incus.Network, error) {
-		planned, err := v.withMissing(ctx, used)
+		planned, err := v.withPlannedBridges(ctx, used)
 		if err != nil {
 			return incus.Network{}, err
 		}
 
-		for _, s := range planned.own[len(v.own):] {
+		// Record each created bridge in v, so that a retry with new subnets continues with the remaining bridges.
+		newBridges := planned.desiredBridges[len(v.desiredBridges):]
+		for _, s := range newBridges {
 			if err := planned.createBridge(ctx, s, hubs); err != nil {
 				return s.Network, fmt.Errorf("could not set up network %s: %w", s.Name, err)
 			}
-			v.own = append(slices.Clip(v.own), s)
-			v.missing = v.missing[1:]
+			v.desiredBridges = append(slices.Clip(v.desiredBridges), s)
+			v.bridgesToCreate = v.bridgesToCreate[1:]
 		}
 		return incus.Network{}, nil
 	})
 }
 
-// withMissing returns a copy of the view that includes the missing bridges, each with a subnet and its fixed addresses. It writes nothing.
-func (v stackView) withMissing(ctx context.Context, used usedSubnets) (stackView, error) {
-	for _, b := range v.missing {
+// withPlannedBridges returns a copy of the view that includes the missing bridges, each with a subnet and its fixed addresses. It writes nothing.
+func (v stackView) withPlannedBridges(ctx context.Context, used usedSubnets) (stackView, error) {
+	for _, b := range v.bridgesToCreate {
 		subnet, err := v.On(b).chooseSubnet(used, v.layout)
 		if err != nil {
 			return v, fmt.Errorf("could not set up network %s: %w", v.On(b).Name(), err)
@@ -99,10 +102,10 @@ func (v stackView) withMissing(ctx context.Context, used usedSubnets) (stackView
 		if err != nil {
 			return v, err
 		}
-		v.own = append(slices.Clip(v.own), s)
+		v.desiredBridges = append(slices.Clip(v.desiredBridges), s)
 	}
 
-	v.next = v.withOwn(v.next)
+	v.desiredRoster = v.withDesiredBridges(v.desiredRoster)
 	return v, nil
 }
 
@@ -144,7 +147,8 @@ func (v stackView) ensureACL(ctx context.Context, s bridgeState) error {
 	}
 
 	acl := incus.NetworkACL{Name: s.Name, Config: owner.tags()}
-	v.aclEdit(s, s.owner() == v.Owner)(&acl)
+	addAntiSpoofing := s.owner() == v.Owner // not for the bridge of another stack
+	v.aclEdit(s, addAntiSpoofing)(&acl)
 	acl.Ingress, err = firewall{s, v.server, v.instances}.ingressRules(ctx, acl.Ingress)
 	if err == nil {
 		err = v.server.CreateNetworkACL(ctx, acl)

@@ -19,13 +19,13 @@ const (
 
 // dnsmasqConfig returns the value of raw.dnsmasq. It defines the names of the bridge's own services, forwards the names of each peer to that peer's
 // name server, and forwards all other names to the hub if there is one.
-func (s bridgeState) dnsmasqConfig(known neighbours) string {
+func (s bridgeState) dnsmasqConfig(related neighbours) string {
 	var lines []string
 	subdomainServer := defaultServers
-	switch hub := gatewayOf(known.hub).Addr(); {
-	case known.hub.Name != "": // fast-dns-retry repeats a query every second, which covers a restart of the hub
+	switch hub := gatewayOf(related.hub).Addr(); {
+	case related.hub.Name != "": // fast-dns-retry repeats a query every second, which covers a restart of the hub
 		lines = []string{"no-resolv", "fast-dns-retry", fmt.Sprint("server=", hub), fmt.Sprint("server=/incus/", hub)}
-	case s.Internal:
+	case s.Internal: // an internal bridge resolves no public names
 		lines = []string{"no-resolv"}
 		subdomainServer = noServer
 	}
@@ -38,6 +38,7 @@ func (s bridgeState) dnsmasqConfig(known neighbours) string {
 		lines = append(lines, fmt.Sprintf("server=/%[1]s/%[1]s.incus/%[2]s\nserver=/*.%[1]s/%[3]s", name, server, subdomainServer))
 	}
 
+	// s.Names maps each DNS name of a service to an instance name. A name that differs from its instance's name is an alias, and gets a CNAME record.
 	for _, name := range slices.Sorted(maps.Keys(s.Names)) {
 		isTaken[name] = true
 		if name != s.Names[name] {
@@ -57,7 +58,7 @@ func (s bridgeState) dnsmasqConfig(known neighbours) string {
 	}
 
 	// The bridge's own names take precedence over those of its peers, and an earlier peer takes precedence over a later one.
-	for _, peer := range known.peers {
+	for _, peer := range related.peers {
 		for _, name := range peer.namesVisibleTo(s) {
 			if !isTaken[name] {
 				forward(name, gatewayOf(peer.Network).Addr().String())
@@ -67,7 +68,7 @@ func (s bridgeState) dnsmasqConfig(known neighbours) string {
 	}
 
 	// Never forward the bridge's own names to the hub. For a stopped service, the hub would send the query straight back.
-	if known.hub.Name != "" {
+	if related.hub.Name != "" {
 		for _, name := range slices.Sorted(maps.Keys(s.Names)) {
 			if !slices.Contains(linked, name) {
 				forward(name, noServer)
@@ -77,7 +78,8 @@ func (s bridgeState) dnsmasqConfig(known neighbours) string {
 	return strings.Join(lines, "\n")
 }
 
-// namesForLink returns the sorted names that dnsmasq forwards to the link. It leaves out a reserved name that another service uses as an alias.
+// namesForLink returns the sorted names that dnsmasq forwards to the link: those that can have several addresses, and those that are reserved for
+// future replicas. It leaves out a reserved name that another service uses as an alias.
 func (s bridgeState) namesForLink() []string {
 	if s.Link == nil {
 		return nil

@@ -47,18 +47,22 @@ func subnetOf(network incus.Network) string {
 }
 
 // allowPeers returns a function that replaces the peer and tunnel rules in the bridge's ACL. An internal bridge rejects outgoing traffic by default,
-// so it also gets egress rules. These cover the peers' instances, but not the server's address on their bridges.
+// so it also gets egress rules. These cover the peers' instances, but not the server's address on their bridges. The new ingress rules
+// have no action yet; ingressRules sets it.
 func (s bridgeState) allowPeers(peers []bridgeState) func(*incus.NetworkACL) {
+	var noFixedAddresses []netip.Addr // makes rangesWithout leave out only the gateway
 	return func(acl *incus.NetworkACL) {
 		acl.Ingress, acl.Egress = slices.DeleteFunc(acl.Ingress, isPeerOrTunnelRule), slices.DeleteFunc(acl.Egress, isPeerOrTunnelRule)
 		s.allowTunnel(acl)
-		if s.Sealed { // with br_netfilter, the firewall also sees the traffic within a bridge
-			acl.Egress = append(acl.Egress, allow(incus.NetworkACLRule{Description: peerRule, Destination: rangesWithout(gatewayOf(s.Network), nil)}))
+		if s.Sealed { // let the bridge's own instances reach each other: with br_netfilter, the firewall also sees the traffic within a bridge
+			ownInstances := rangesWithout(gatewayOf(s.Network), noFixedAddresses)
+			acl.Egress = append(acl.Egress, allow(incus.NetworkACLRule{Description: peerRule, Destination: ownInstances}))
 		}
 		for _, peer := range peers {
 			acl.Ingress = append(acl.Ingress, incus.NetworkACLRule{Description: peerRule, Source: subnetOf(peer.Network)})
 			if s.Internal {
-				acl.Egress = append(acl.Egress, allow(incus.NetworkACLRule{Description: peerRule, Destination: rangesWithout(gatewayOf(peer.Network), nil)}))
+				peerInstances := rangesWithout(gatewayOf(peer.Network), noFixedAddresses)
+				acl.Egress = append(acl.Egress, allow(incus.NetworkACLRule{Description: peerRule, Destination: peerInstances}))
 			}
 		}
 	}
@@ -125,7 +129,7 @@ func (f firewall) appDestination(name string) string {
 }
 
 // mayHaveOfflineInstance reports whether one of the bridge's services may have an instance on an offline node. Incus doesn't show the tags of such an
-// instance, so its rules can't be computed.
+// instance, so its rules can't be computed, and only its name shows which App it belongs to.
 func (f firewall) mayHaveOfflineInstance() bool {
 	return slices.ContainsFunc(slices.Concat(f.instances.Instances, f.instances.Abandoned), func(raw incus.Instance) bool {
 		return raw.Unreachable() && slices.ContainsFunc(f.Apps, func(name string) bool { return strings.HasPrefix(raw.Name+"-", name+"-") })
@@ -173,7 +177,7 @@ func (f firewall) ingressRules(ctx context.Context, present []incus.NetworkACLRu
 	// Collect the upstream rules of client Apps, and add the rules for published ports.
 	for _, raw := range f.instances.Instances {
 		name := raw.Config[app.KeyApp]
-		if app.OwnerOf(raw.Config) == "" { // within a stack, upstreams only determine the start order
+		if app.OwnerOf(raw.Config) == "" { // an App outside stacks; within a stack, upstreams only determine the start order
 			found, err := f.upstreamRules(ctx, name, inventory.ManagedNetwork(raw.ExpandedDevices), slices.Sorted(maps.Values(app.Uses(raw.Config))))
 			if err != nil {
 				return nil, err
@@ -271,21 +275,24 @@ func AdmitPorts(ctx context.Context, server Incus, project string, services []st
 	if err != nil {
 		return err
 	}
-	return Admit(ctx, server, list, project, "", "", nil, services)
+	// Passing the services as the previous upstreams of no App makes Admit recompute the firewalls of their bridges, without adding upstream rules.
+	const noApp, noNetwork = "", ""
+	return Admit(ctx, server, list, project, noApp, noNetwork, nil, services)
 }
 
-// Admit updates the firewalls of stacks so that the App name, which is on the given network, can reach the services in upstreams. former lists the
-// App's previous upstreams. Their rules are removed, unless an instance of the App still uses them.
-func Admit(ctx context.Context, server Incus, seen inventory.Project, project, name, network string, upstreams, former []string) error {
+// Admit updates the firewalls of stacks so that the App name, which is on the given network, can reach the services in upstreams. previousUpstreams
+// lists the services that the App used before. Their rules are removed, unless an instance of the App still uses them.
+func Admit(ctx context.Context, server Incus, instances inventory.Project, project, name, network string, upstreams, previousUpstreams []string) error {
 	owners := map[string]string{} // the stack of each bridge that has one of the upstreams
-	for _, other := range slices.Concat(upstreams, former) {
-		for _, raw := range seen.OfApp(other) {
+	for _, other := range slices.Concat(upstreams, previousUpstreams) {
+		for _, raw := range instances.OfApp(other) {
 			if owner := app.OwnerOf(raw.Config); owner != "" {
 				owners[raw.ExpandedDevices["eth0"]["network"]] = owner
 			}
 		}
 	}
-	if delete(owners, ""); len(owners) == 0 {
+	delete(owners, "") // from instances that are on no managed network
+	if len(owners) == 0 {
 		return nil
 	}
 
@@ -305,7 +312,8 @@ func Admit(ctx context.Context, server Incus, seen inventory.Project, project, n
 		if err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return fmt.Errorf("could not read network %s: %w", bridge, err)
 		}
-		if err != nil || current.Type != "bridge" || !(Network{Project: project, Owner: owner}).owns(current.Config) {
+		isStackBridge := err == nil && current.Type == "bridge" && (Network{Project: project, Owner: owner}).owns(current.Config)
+		if !isStackBridge {
 			continue
 		}
 		if err := app.CheckFormatTag("network "+bridge, current.Config); err != nil {
@@ -317,9 +325,10 @@ func Admit(ctx context.Context, server Incus, seen inventory.Project, project, n
 		if err != nil {
 			return err
 		}
+		appRulePrefix := fmt.Sprintf(upstreamRule, name, "") // matches the App's rules for any upstream
 		err = f.update(ctx, func(acl *incus.NetworkACL) {
 			acl.Ingress = append(slices.DeleteFunc(acl.Ingress, func(rule incus.NetworkACLRule) bool {
-				return strings.HasPrefix(rule.Description, fmt.Sprintf(upstreamRule, name, ""))
+				return strings.HasPrefix(rule.Description, appRulePrefix)
 			}), added...)
 		})
 		if err != nil {

@@ -66,18 +66,18 @@ func (otherNetworks) GetNetwork(_ context.Context, name string) (*incus.Network,
 
 // viewOf returns the view of a server with some bridges.
 func viewOf(all ...bridgeState) stackView {
-	v := stackView{next: roster{}}
+	v := stackView{desiredRoster: roster{}}
 	for _, s := range all {
-		v.next[s.Name] = newRosterEntry("", s)
+		v.desiredRoster[s.Name] = newRosterEntry("", s)
 	}
-	v.next.assignHubs(nil)
+	v.desiredRoster.assignHubs(nil)
 	return v
 }
 
 // hubsOf gives each hub a bridge with the address 10.9.9.1.
 func hubsOf(v stackView) hubBridges {
 	all := hubBridges{}
-	for name := range v.next.hubs("") {
+	for name := range v.desiredRoster.hubs("") {
 		all[name] = incus.Network{Name: name, Config: map[string]string{"ipv4.address": "10.9.9.1/24"}}
 	}
 	return all
@@ -99,12 +99,12 @@ func aclOf(t *testing.T, s bridgeState, others []bridgeState, instances []incus.
 	}
 
 	for _, name := range strings.Split(s.desiredConfig(known)["security.acls"], ",")[1:] {
-		h, exists := v.next.hubs("")[name]
+		h, exists := v.desiredRoster.hubs("")[name]
 		if !exists {
 			t.Fatalf("the bridge has the ACL %q", name)
 		}
-		acl.Ingress = append(acl.Ingress, h.acl(v.next.bridges()).Ingress...)
-		acl.Egress = append(acl.Egress, h.acl(v.next.bridges()).Egress...)
+		acl.Ingress = append(acl.Ingress, h.acl(v.desiredRoster.bridges()).Ingress...)
+		acl.Egress = append(acl.Egress, h.acl(v.desiredRoster.bridges()).Egress...)
 	}
 	return acl
 }
@@ -380,7 +380,7 @@ func TestWhoReachesAService(t *testing.T) {
 }
 
 func TestSandboxKeepsNoRosterAlive(t *testing.T) {
-	if text := viewOf(bridge(1, "sandbox", "db", Access{Internal: true, Sealed: true})).next.encode(); text != "" {
+	if text := viewOf(bridge(1, "sandbox", "db", Access{Internal: true, Sealed: true})).desiredRoster.encode(); text != "" {
 		t.Errorf("the roster is %s", text)
 	}
 }
@@ -414,7 +414,7 @@ func TestWhichNetworksGetAHub(t *testing.T) {
 			"[x] [x y] [y z] [edge z] [edge]",
 		},
 	} {
-		r := viewOf(c.bridges...).next
+		r := viewOf(c.bridges...).desiredRoster
 		r.assignHubs(roster{"hl-1": {Shared: c.before}})
 		var got []string
 		for _, s := range c.bridges {

@@ -32,7 +32,7 @@ const keyHub = app.TagPrefix + "hub"
 type hub struct {
 	project  string
 	networks []string // the shared Compose networks; empty means that there is no hub
-	internal bool     // the hub serves internal bridges; see Access.Internal
+	internal bool     // the hub serves internal bridges, which can reach only their peers
 }
 
 // hubPrefix returns the prefix of the names of a project's hubs. It can't match a stack's bridge, because a stack's name never begins with a dash.
@@ -86,7 +86,7 @@ func (h hub) acl(all []bridgeState) incus.NetworkACL {
 	var subnets, instances []string
 	for _, peer := range h.asBridge().peers(all) {
 		subnets = append(subnets, subnetOf(peer.Network))
-		instances = append(instances, rangesWithout(gatewayOf(peer.Network), nil))
+		instances = append(instances, rangesWithout(gatewayOf(peer.Network), nil)) // the whole subnet except the gateway
 	}
 
 	acl := incus.NetworkACL{Name: h.name(), Config: h.tags()}
@@ -103,10 +103,11 @@ func (h hub) acl(all []bridgeState) incus.NetworkACL {
 // hubState is a hub as read from the server.
 type hubState struct {
 	hub
-	bridge *incus.Network    // nil if the bridge is missing
-	rules  *incus.NetworkACL // nil if the ACL is missing
+	bridge     *incus.Network    // nil if the bridge is missing
+	currentACL *incus.NetworkACL // nil if the ACL is missing
 }
 
+// read returns the hub's bridge and ACL as they are on the server. It returns an error if an unrelated network or ACL has the hub's name.
 func (h hub) read(ctx context.Context, server Incus) (current hubState, err error) {
 	current.hub = h
 	current.bridge, err = server.GetNetwork(ctx, h.name())
@@ -117,9 +118,9 @@ func (h hub) read(ctx context.Context, server Incus) (current hubState, err erro
 		return current, fmt.Errorf("could not read network %s: %w", h.name(), err)
 	}
 
-	current.rules, _, err = server.GetNetworkACL(ctx, h.name())
+	current.currentACL, _, err = server.GetNetworkACL(ctx, h.name())
 	if err == nil {
-		err = h.checkOwnership("ACL "+h.name(), current.rules.Config)
+		err = h.checkOwnership("ACL "+h.name(), current.currentACL.Config)
 	}
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return current, fmt.Errorf("could not read ACL %s: %w", h.name(), err)
@@ -129,13 +130,14 @@ func (h hub) read(ctx context.Context, server Incus) (current hubState, err erro
 
 func (h hubState) hasBridge() bool { return h.bridge != nil && !isIncomplete(*h.bridge) }
 
-func (h hubState) hasCurrentNames(all []bridgeState) bool {
+// hasCurrentDNS reports whether the hub's name server is up to date for all, the bridges of the project.
+func (h hubState) hasCurrentDNS(all []bridgeState) bool {
 	return h.hasBridge() && h.bridge.Config["raw.dnsmasq"] == h.dnsmasqConfig(all)
 }
 
 func (h hubState) hasCurrentRules(all []bridgeState) bool {
 	want := h.acl(all)
-	return h.rules != nil && slices.Equal(h.rules.Ingress, want.Ingress) && slices.Equal(h.rules.Egress, want.Egress)
+	return h.currentACL != nil && slices.Equal(h.currentACL.Ingress, want.Ingress) && slices.Equal(h.currentACL.Egress, want.Egress)
 }
 
 // writeHub creates or updates a hub, and returns its bridge. The bridge is created before the ACL and deleted after it, so that an interrupted apply
@@ -149,13 +151,13 @@ func (v stackView) writeHub(ctx context.Context, h hubState) (_ incus.Network, e
 	}
 
 	var writes errgroup.Group // in a large installation, each write takes seconds
-	writes.Go(func() error { return h.writeNames(ctx, v.server, v.next.bridges()) })
-	writes.Go(func() error { return h.writeRules(ctx, v.server, v.next.bridges()) })
+	writes.Go(func() error { return h.writeDNS(ctx, v.server, v.desiredRoster.bridges()) })
+	writes.Go(func() error { return h.writeRules(ctx, v.server, v.desiredRoster.bridges()) })
 	return *h.bridge, writes.Wait()
 }
 
-func (h hubState) writeNames(ctx context.Context, server Incus, all []bridgeState) error {
-	if h.hasCurrentNames(all) {
+func (h hubState) writeDNS(ctx context.Context, server Incus, all []bridgeState) error {
+	if h.hasCurrentDNS(all) {
 		return nil
 	}
 	if err := server.PatchNetwork(ctx, h.name(), map[string]string{"raw.dnsmasq": h.dnsmasqConfig(all)}); err != nil {
@@ -166,10 +168,10 @@ func (h hubState) writeNames(ctx context.Context, server Incus, all []bridgeStat
 
 func (h hubState) writeRules(ctx context.Context, server Incus, all []bridgeState) (err error) {
 	switch {
-	case h.rules == nil:
+	case h.currentACL == nil:
 		err = server.CreateNetworkACL(ctx, h.acl(all))
 	case !h.hasCurrentRules(all):
-		err = nftables.UpdateACL(ctx, server, h.acl(all), "")
+		err = nftables.UpdateACL(ctx, server, h.acl(all), "") // no ETag, so the write is unconditional
 	}
 	if err != nil {
 		return fmt.Errorf("could not change ACL %s: %w", h.name(), err)
@@ -185,9 +187,10 @@ func (v stackView) createHub(ctx context.Context, h hubState) (*incus.Network, e
 		}
 	}
 
-	config := map[string]string{"ipv4.dhcp": "false", "ipv6.address": "none", "raw.dnsmasq": h.dnsmasqConfig(v.next.bridges())}
+	config := map[string]string{"ipv4.dhcp": "false", "ipv6.address": "none", "raw.dnsmasq": h.dnsmasqConfig(v.desiredRoster.bridges())}
 	maps.Copy(config, h.tags())
 	err := v.createWithRetry(ctx, func(used usedSubnets) (incus.Network, error) {
+		// The search for a free subnet starts at a hash of Owner, so the hub's name stands in for a stack's name.
 		subnet, err := Network{Project: h.project, Owner: h.name()}.chooseSubnet(used, v.layout)
 		if err != nil {
 			return incus.Network{}, err
@@ -204,7 +207,7 @@ func (v stackView) createHub(ctx context.Context, h hubState) (*incus.Network, e
 // deleteHub deletes a hub, unless a bridge still uses the hub's ACL. In that case, the next apply of that bridge's stack deletes the hub.
 func (v stackView) deleteHub(ctx context.Context, name string) error {
 	current, err := v.server.GetNetwork(ctx, name)
-	if err == nil && !isIncomplete(*current) && !isHubOf(v.Project, current.Config) {
+	if err == nil && !isIncomplete(*current) && !isHubOf(v.Project, current.Config) { // an unrelated network has a hub's name
 		return nil
 	}
 	if err == nil {

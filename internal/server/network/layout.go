@@ -27,7 +27,8 @@ type Access struct {
 	Networks map[string][]string `json:"networks,omitempty"`
 	// Internal restricts the service to those networks.
 	Internal bool `json:"internal,omitempty"`
-	// Sealed, together with Internal, also cuts off the name servers of other bridges, which Incus exempts from an ACL.
+	// Sealed, together with Internal, removes the route out of the bridge. An ACL is not enough for a sandbox, because Incus always lets DNS queries
+	// to the name servers of other bridges pass.
 	Sealed bool `json:"-"`
 	// Address is the service's ipv4_address, if it has one.
 	Address netip.Addr `json:"address,omitzero"`
@@ -51,7 +52,7 @@ type Member struct {
 	Names map[string]string
 	// Replicas maps the name of each replica that needs a fixed address to the current address of its instance, or to the zero value.
 	Replicas map[string]netip.Addr
-	Reserved []string // see Addressing.Reserved
+	Reserved []string // the names that future replicas may get, which DNS is prepared for in advance
 	PerNode  bool     // there is one replica per node, named after the node
 	Access
 }
@@ -81,13 +82,13 @@ type Group struct {
 	Gateway netip.Prefix
 }
 
-// Assign returns the bridge for each App, keyed by App name. former holds the current bridges of the Apps that already exist.
+// Assign returns the bridge for each App, keyed by App name. current holds the bridges of the Apps that already exist.
 //
-// If any App has to move to another bridge, all Apps move to a new generation of bridges. The former bridges then stay unchanged for a rollback, and
+// If any App has to move to another bridge, all Apps move to a new generation of bridges. The current bridges then stay unchanged for a rollback, and
 // no name server keeps a stale DHCP lease for an instance that has moved.
-func Assign(groups []Group, former map[string]Bridge) map[string]Bridge {
+func Assign(groups []Group, current map[string]Bridge) map[string]Bridge {
 	var old []Bridge
-	for _, b := range former {
+	for _, b := range current {
 		old = append(old, b)
 	}
 	slices.SortFunc(old, Bridge.Compare)
@@ -105,7 +106,7 @@ func Assign(groups []Group, former map[string]Bridge) map[string]Bridge {
 	mustMove := len(old) == 0 || old[len(old)-1].Generation != next.Generation
 	for n, g := range groups {
 		for _, name := range g.Apps {
-			if b, exists := former[name]; exists {
+			if b, exists := current[name]; exists {
 				owner, taken := groupByBridge[b]
 				other, has := kept[n]
 				bridgeIsContested := taken && owner != n

@@ -9,7 +9,8 @@
 //   - The roster is an index of the project's bridges, stored in a profile because Incus is slow to read many bridges (roster.go).
 //   - A link is a small container on each node that answers DNS queries for replicas and tunnels packets to the other nodes (package link).
 //   - A legacy bridge was last written by a release without hubs, and lists its peers in other stacks itself.
-//   - Tags are the config keys in which the provider stores its own metadata on Incus objects.
+//   - An internal bridge can reach only its peers, like an internal Compose network. A sealed bridge, which sandboxes use, has no route out at all.
+//   - Tags are the config keys in which the provider stores its own metadata on Incus objects. app.Format is the version of all stored data.
 package network
 
 import (
@@ -51,7 +52,7 @@ type Incus interface {
 	DeleteProfile(ctx context.Context, name string) error
 }
 
-// Network identifies one Incus network of a stack. Owner is the name of the stack; see app.OwnerOf.
+// Network identifies one Incus network of a stack. Owner is the name of the stack.
 type Network struct {
 	Project, Owner string
 	Uplink         string // the uplink network of an OVN overlay; empty for a bridge
@@ -64,6 +65,7 @@ func (n Network) On(b Bridge) Network {
 	return n
 }
 
+// hash identifies the network. Its first three bytes end the network's name, and the next two choose its subnet.
 func (n Network) hash() [sha256.Size]byte {
 	id := []byte(n.Project + "/" + n.Owner)
 	if n.Bridge != (Bridge{}) {
@@ -79,7 +81,7 @@ const Prefix = app.BridgePrefix
 // limits interface names to 15 characters.
 func (n Network) Name() string {
 	name := n.Owner
-	if n.Bridge != (Bridge{}) {
+	if n.Bridge != (Bridge{}) { // the zero Bridge is an OVN overlay or the single bridge of an early release, whose names have no prefix
 		name = Prefix + name
 	}
 	return fmt.Sprintf("%s-%.3x", strings.TrimRight(name[:min(len(name), 8)], "-"), n.hash())
@@ -88,11 +90,12 @@ func (n Network) Name() string {
 // hashSuffix matches the hash at the end of a network's name.
 var hashSuffix = regexp.MustCompile(`-[0-9a-f]{6}$`)
 
-// mayOwn reports whether a network or ACL with this name could belong to the stack. The name contains only the first characters of the stack's name,
+// hasOwnNamePattern reports whether a network or ACL with this name could belong to the stack. The name contains only the first characters of the stack's name,
 // so the caller must still check the tags.
-func (n Network) mayOwn(name string) bool {
+func (n Network) hasOwnNamePattern(name string) bool {
 	stem := func(name string) string { return hashSuffix.ReplaceAllString(name, "") }
-	return name == n.On(Bridge{}).Name() || stem(name) == stem(n.On(Bridge{Generation: 1}).Name())
+	anyBridge := Bridge{Generation: 1} // the names of all non-zero Bridges differ only in their hashes
+	return name == n.On(Bridge{}).Name() || stem(name) == stem(n.On(anyBridge).Name())
 }
 
 // Subnet returns the subnet of an OVN overlay. The overlay's router hides this subnet from the outside, so it only has to differ from the subnets
@@ -105,7 +108,7 @@ func (n Network) Subnet() netip.Prefix {
 // Addresses returns the address of each service on an OVN overlay. The address is derived from the service's name, so adding or removing other
 // services changes it only if two names collide.
 func (n Network) Addresses(services []string) map[string]string {
-	all, taken := map[string]string{}, map[byte]bool{0: true, 1: true, 255: true}
+	all, taken := map[string]string{}, map[byte]bool{0: true, 1: true, 255: true} // the network, gateway and broadcast addresses
 	for _, name := range slices.Sorted(slices.Values(services)) {
 		address := n.Subnet().Addr().As4()
 		for address[3] = sha256.Sum256([]byte(name))[0]; taken[address[3]]; {

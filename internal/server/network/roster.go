@@ -29,13 +29,14 @@ type rosterEntry struct {
 	Stack      string              `json:"stack,omitempty"`
 	Generation int                 `json:"generation,omitempty"`
 	Gateway    netip.Prefix        `json:"gateway,omitzero"`
-	Networks   map[string][]string `json:"networks,omitempty"`
+	Networks   map[string][]string `json:"networks,omitempty"` // the bridge's DNS names on each of its Compose networks
 	Internal   bool                `json:"internal,omitempty"`
-	Shared     []string            `json:"shared,omitempty"` // the subset of Networks that its hub serves
+	Shared     []string            `json:"shared,omitempty"` // the subset of Networks that its hub serves; empty if it uses no hub
 
-	isLegacy bool // not stored; see bridgeState.isLegacy
+	isLegacy bool // the bridge was last written by a release without hubs; not stored
 }
 
+// newRosterEntry returns the entry for a bridge. It is empty for a bridge of another project, an OVN overlay, and a bridge without services.
 func newRosterEntry(project string, s bridgeState) rosterEntry {
 	if s.Config[app.KeyProject] != project || s.Type != "bridge" || len(s.Networks) == 0 {
 		return rosterEntry{}
@@ -167,7 +168,7 @@ func (r roster) write(ctx context.Context, server Incus, project string, stored 
 	}
 
 	switch text := r.encode(); {
-	case text == "" && stored != nil:
+	case text == "" && stored != nil: // the profile exists, and is no longer needed
 		err = server.DeleteProfile(ctx, profile.Name)
 	case text == stored.encode(): // nothing has changed
 	case stored == nil:

@@ -20,23 +20,23 @@ import (
 // usedSubnet is a subnet or a single address that is in use on the server.
 type usedSubnet struct {
 	netip.Prefix
-	by string // describes the user of the subnet, for error messages
+	usedBy string // describes the user of the subnet, for error messages
 }
 
 type usedSubnets []usedSubnet
 
 // readUsedSubnets returns the subnets that a new network must avoid. Incus needs seconds to list many networks in full, so it takes the subnets from
 // the roster and from the server's interfaces where it can, and reads only the remaining networks.
-func (n Network) readUsedSubnets(ctx context.Context, server Incus, known roster) (all usedSubnets, err error) {
+func (n Network) readUsedSubnets(ctx context.Context, server Incus, knownBridges roster) (all usedSubnets, err error) {
 	names, err := server.GetNetworkNames(ctx)
 	if err != nil {
 		return nil, err
 	}
-	known = known.where(func(e rosterEntry) bool { return e.Gateway.IsValid() && e.Stack != n.Owner })
+	knownBridges = knownBridges.where(func(e rosterEntry) bool { return e.Gateway.IsValid() && e.Stack != n.Owner })
 
 	isKnown := map[string]bool{}
 	for _, name := range names {
-		if e, found := known[name]; found {
+		if e, found := knownBridges[name]; found {
 			isKnown[name] = true
 			all = append(all, usedSubnet{e.Gateway, "network " + name})
 		}
@@ -47,27 +47,28 @@ func (n Network) readUsedSubnets(ctx context.Context, server Incus, known roster
 	if err != nil { // retry once: an interface may just have been removed, or the client may not be allowed to see them
 		addresses, _ = server.GetHostAddresses(ctx, Prefix, except...)
 	}
+	isOverlay := n.Uplink != "" // an OVN overlay is behind its own router, so it may overlap the server's addresses and other overlays
 	for _, a := range addresses {
-		if !a.Managed && n.Uplink == "" {
+		if !a.Managed && !isOverlay {
 			all = append(all, usedSubnet{a.Subnet, "the server's address " + a.Subnet.String()})
 		}
-		if a.Managed && !n.mayOwn(a.Interface) {
+		if a.Managed && !n.hasOwnNamePattern(a.Interface) { // the stack's own bridges are read below, because their message is different
 			isKnown[a.Interface] = true
 			all = append(all, usedSubnet{a.Subnet, "network " + a.Interface})
 		}
 	}
 
-	others, err := stackBridges{server: server, names: names}.readWhere(ctx, func(name string) bool { return !isKnown[name] })
+	others, err := stackBridges{server: server, networkNames: names}.readWhere(ctx, func(name string) bool { return !isKnown[name] })
 	for _, other := range others {
 		by := "network " + other.Name
 		if n.owns(other.Config) {
 			by = "the stack's present bridge " + other.Name + ", which a rollback needs. Destroy the stack first, which keeps its volumes"
 		}
-		if n.Uplink == "" || other.Type != "ovn" {
+		if !isOverlay || other.Type != "ovn" {
 			all = append(all, usedSubnet{gatewayOf(other.Network), by})
 		}
 	}
-	if err != nil || n.Uplink != "" {
+	if err != nil || isOverlay {
 		return all, err
 	}
 
@@ -90,7 +91,7 @@ func (all usedSubnets) withAPIAddresses(listening []string) usedSubnets {
 
 		// Skip an address that looks like the gateway of a bridge, which another apply may just have created or deleted.
 		bytes := address.As4()
-		mayBeGateway := bytes[2] != 0 && bytes[3] == 1
+		mayBeGateway := bytes[2] != 0 && bytes[3] == 1 // x.y.z.1, but not x.y.0.1
 		if single := netip.PrefixFrom(address, address.BitLen()); !mayBeGateway && all.conflict(single) == nil {
 			all = append(all, usedSubnet{single, "the server's address " + address.String()})
 		}
@@ -101,7 +102,7 @@ func (all usedSubnets) withAPIAddresses(listening []string) usedSubnets {
 // conflict returns an error if subnet overlaps a subnet that is in use.
 func (all usedSubnets) conflict(subnet netip.Prefix) error {
 	if at := slices.IndexFunc(all, func(u usedSubnet) bool { return u.Overlaps(subnet) }); at >= 0 {
-		return fmt.Errorf("the subnet %s overlaps %s", subnet.Masked(), all[at].by)
+		return fmt.Errorf("the subnet %s overlaps %s", subnet.Masked(), all[at].usedBy)
 	}
 	return nil
 }
@@ -116,7 +117,7 @@ func (n Network) freeSubnet(used usedSubnets) (netip.Prefix, error) {
 		}
 		for try := range 256 {
 			address := within.Addr().As4()
-			address[2], address[3] = n.hash()[4]+byte(try), 1
+			address[2], address[3] = n.hash()[4]+byte(try), 1 // each network starts its search at a different /24
 			if subnet := netip.PrefixFrom(netip.AddrFrom4(address), 24); used.conflict(subnet) == nil {
 				return subnet, nil
 			}
@@ -125,7 +126,7 @@ func (n Network) freeSubnet(used usedSubnets) (netip.Prefix, error) {
 	return netip.Prefix{}, errors.New("found no free subnet. Set the argument subnet")
 }
 
-// needsExactSubnet reports whether a service on bridge b needs the subnet that the user chose; see Access.Exact.
+// needsExactSubnet reports whether a service on bridge b needs the subnet that the user chose, so that no other subnet can replace it.
 func (l Layout) needsExactSubnet(b Bridge) bool {
 	return slices.ContainsFunc(l, func(m Member) bool { return m.Bridge == b && m.Exact })
 }
@@ -143,9 +144,10 @@ func (n Network) Check(ctx context.Context, server Incus, l Layout) (conflicts [
 	for _, b := range l.Bridges() {
 		switch current, err := server.GetNetwork(ctx, n.On(b).Name()); {
 		case err == nil && l.needsExactSubnet(b) && gatewayOf(*current).IsValid() && gatewayOf(*current) != b.Gateway:
+			// The requested subnet was in use when the bridge was created, so the bridge got another one.
 			return nil, fmt.Errorf("%w: bridge %s has got %s, because %s was in use. To get that subnet, destroy the stack, which keeps its volumes, "+
 				"and apply again. %s", inventory.ErrRefused, current.Name, gatewayOf(*current).Masked(), b.Gateway.Masked(), subnetAdvice)
-		case n.Uplink != "" || !errors.Is(err, incus.ErrNotFound):
+		case n.Uplink != "" || !errors.Is(err, incus.ErrNotFound): // an OVN overlay, or a bridge that exists or can't be read
 			continue
 		}
 
@@ -187,7 +189,7 @@ func (n Network) chooseSubnet(used usedSubnets, l Layout) (netip.Prefix, error) 
 	case !subnet.IsValid(): // no subnet was requested
 	case err == nil:
 		return subnet, nil
-	case n.Uplink != "":
+	case n.Uplink != "": // the subnet of an OVN overlay is derived from the stack's name
 		return subnet, fmt.Errorf("%w. Choose another name for the stack", err)
 	case l.needsExactSubnet(n.Bridge):
 		return subnet, fmt.Errorf("%w: %w. %s", inventory.ErrRefused, err, subnetAdvice)
@@ -206,7 +208,7 @@ func (n Network) chooseSubnet(used usedSubnets, l Layout) (netip.Prefix, error) 
 // Another apply can take the same subnet at the same moment, and the name server of the second bridge then fails to start. In that case,
 // createWithRetry reads the subnets again and repeats the call.
 func (s stackBridges) createWithRetry(ctx context.Context, create func(used usedSubnets) (failed incus.Network, err error)) error {
-	used, err := s.readUsedSubnets(ctx, s.server, s.stored)
+	used, err := s.readUsedSubnets(ctx, s.server, s.storedRoster)
 	if err != nil {
 		return fmt.Errorf("could not find a subnet: %w", err)
 	}
@@ -222,8 +224,8 @@ func (s stackBridges) createWithRetry(ctx context.Context, create func(used used
 		}
 
 		incus.Forget(ctx)
-		used, err = s.readUsedSubnets(ctx, s.server, nil)
-		if err != nil || used.conflict(gatewayOf(failed)) == nil {
+		used, err = s.readUsedSubnets(ctx, s.server, nil)          // without the roster that was read earlier
+		if err != nil || used.conflict(gatewayOf(failed)) == nil { // the subnet is free, so the failure has another cause
 			return failure
 		}
 	}

@@ -18,10 +18,10 @@ const (
 	deleteBridge
 )
 
-// surplusActionFor decides what to do with a surplus bridge. users are the instances attached to it. Unless final is set, the bridge stays unchanged;
-// see Connect.
-func (n Network) surplusActionFor(users []incus.Instance, l Layout, final bool) surplusAction {
-	if !final {
+// surplusActionFor decides what to do with a surplus bridge. users are the instances attached to it. The bridge stays unchanged unless the
+// caller of Connect has set removeSurplus.
+func (n Network) surplusActionFor(users []incus.Instance, l Layout, removeSurplus bool) surplusAction {
+	if !removeSurplus {
 		return keepUnchanged
 	}
 
@@ -43,6 +43,6 @@ func (v stackView) isOrphanedACL(acl incus.NetworkACL) bool {
 		return false
 	}
 
-	hadBridge := slices.ContainsFunc(v.present, func(s bridgeState) bool { return s.Name == acl.Name })
-	return !hadBridge || slices.Contains(v.unused, acl.Name)
+	hadBridge := slices.ContainsFunc(v.existingBridges, func(s bridgeState) bool { return s.Name == acl.Name })
+	return !hadBridge || slices.Contains(v.bridgesToDelete, acl.Name)
 }

@@ -33,8 +33,8 @@ func TestWhichBridgeIsDeleted(t *testing.T) {
 }
 
 func TestWhichACLIsDeleted(t *testing.T) {
-	v := stackView{stackBridges: stackBridges{Network: Network{Project: "default", Owner: "shop"}}, unused: []string{"hl-2"}}
-	v.present = []bridgeState{bridge(1, "shop", "web", Access{}), bridge(2, "shop", "db", Access{})}
+	v := stackView{stackBridges: stackBridges{Network: Network{Project: "default", Owner: "shop"}}, bridgesToDelete: []string{"hl-2"}}
+	v.existingBridges = []bridgeState{bridge(1, "shop", "web", Access{}), bridge(2, "shop", "db", Access{})}
 	for _, c := range []struct {
 		what, name, stack string
 		deleted           bool

@@ -20,39 +20,39 @@ import (
 // stackBridges holds the existing bridges of one stack, and the information on other bridges that is available without reading each of them.
 type stackBridges struct {
 	Network
-	server  Incus
-	names   []string      // the names of all networks on the server
-	stored  roster        // the roster as read from the server
-	present []bridgeState // the stack's own bridges as read from the server
+	server          Incus
+	networkNames    []string      // the names of all networks on the server
+	storedRoster    roster        // the roster as read from the server
+	existingBridges []bridgeState // the stack's own bridges as read from the server
 }
 
 func (n Network) readStackBridges(ctx context.Context, server Incus) (s stackBridges, err error) {
 	s = stackBridges{Network: n, server: server}
 
 	// Read the roster before the names. Otherwise, a bridge that was just created could be in the roster but not among the names, and look deleted.
-	s.stored, err = readRoster(ctx, server, n.Project)
+	s.storedRoster, err = readRoster(ctx, server, n.Project)
 	if err != nil {
 		return s, err
 	}
-	s.names, err = server.GetNetworkNames(ctx)
+	s.networkNames, err = server.GetNetworkNames(ctx)
 	if err != nil {
 		return s, fmt.Errorf("could not list the networks: %w", err)
 	}
 
 	candidates, err := s.readWhere(ctx, s.mayBeOwn)
-	s.present = slices.DeleteFunc(candidates, func(current bridgeState) bool { return !n.owns(current.Config) })
+	s.existingBridges = slices.DeleteFunc(candidates, func(current bridgeState) bool { return !n.owns(current.Config) })
 	return s, err
 }
 
 // mayBeOwn reports whether a network could belong to the stack, judging by its name and the roster.
 func (s stackBridges) mayBeOwn(name string) bool {
-	stack := s.stored[name].Stack
-	return s.mayOwn(name) && (stack == "" || stack == s.Owner)
+	stack := s.storedRoster[name].Stack
+	return s.hasOwnNamePattern(name) && (stack == "" || stack == s.Owner)
 }
 
 // readWhere reads the networks whose names match. It skips networks that were deleted after the names were listed.
 func (s stackBridges) readWhere(ctx context.Context, matches func(name string) bool) (all []bridgeState, err error) {
-	for _, name := range s.names {
+	for _, name := range s.networkNames {
 		if !matches(name) {
 			continue
 		}
@@ -71,7 +71,7 @@ func (s stackBridges) readWhere(ctx context.Context, matches func(name string) b
 // unusedHubs returns the names of the project's existing hubs that no bridge in r uses.
 func (s stackBridges) unusedHubs(r roster) []string {
 	used := r.hubs(s.Project)
-	return slices.DeleteFunc(slices.Clone(s.names), func(name string) bool {
+	return slices.DeleteFunc(slices.Clone(s.networkNames), func(name string) bool {
 		_, isUsed := used[name]
 		return isUsed || !strings.HasPrefix(name, hubPrefix(s.Project))
 	})
@@ -88,26 +88,26 @@ const (
 
 // viewOptions holds the options of readView.
 type viewOptions struct {
-	purpose viewPurpose
-	final   bool // bridges that are not in the layout may be deleted; see Connect
+	purpose       viewPurpose
+	removeSurplus bool // bridges that are not in the layout may be deleted
 }
 
 // stackView is the current state of a stack's bridges together with their desired state for a layout.
 type stackView struct {
 	stackBridges
-	layout    Layout
-	instances inventory.Project // all instances; those on the stack's bridges include their runtime state
-	nodes     fleet.Fleet       // read only if there are fixed addresses or legacy bridges
-	own       []bridgeState     // existing bridges with their desired members, including those that are kept only for other instances
-	missing   []Bridge          // bridges to create
-	unused    []string          // names of the bridges to delete
-	before    roster            // the entries of the stored roster that are still valid
-	next      roster            // the desired roster
+	layout          Layout
+	instances       inventory.Project // all instances; those on the stack's bridges include their runtime state
+	nodes           fleet.Fleet       // read only if there are fixed addresses or legacy bridges
+	desiredBridges  []bridgeState     // existing bridges with their desired members, including those that are kept only for other instances
+	bridgesToCreate []Bridge          // bridges to create
+	bridgesToDelete []string          // names of the bridges to delete
+	validRoster     roster            // the entries of the stored roster that are still valid
+	desiredRoster   roster            // the desired roster
 }
 
 // readView reads the stack's bridges and instances, and computes the desired state for a layout.
 func (n Network) readView(ctx context.Context, server Incus, l Layout, options viewOptions) (v stackView, err error) {
-	v = stackView{layout: l, missing: l.Bridges()}
+	v = stackView{layout: l, bridgesToCreate: l.Bridges()} // classifyBridge removes the bridges that already exist
 	v.stackBridges, err = n.readStackBridges(ctx, server)
 	if err != nil {
 		return v, err
@@ -116,7 +116,7 @@ func (n Network) readView(ctx context.Context, server Incus, l Layout, options v
 		return v, err
 	}
 
-	hasLegacyBridge := slices.ContainsFunc(v.present, bridgeState.isLegacy)
+	hasLegacyBridge := slices.ContainsFunc(v.existingBridges, bridgeState.isLegacy)
 	if hasLegacyBridge || slices.ContainsFunc(l, func(m Member) bool { return m.Addressed }) {
 		v.nodes, err = fleet.Read(ctx, server)
 		if err != nil {
@@ -125,12 +125,13 @@ func (n Network) readView(ctx context.Context, server Incus, l Layout, options v
 	}
 
 	switchToHubs := options.purpose != toCompare && len(v.nodes.Offline()) == 0 // Incus can't change a bridge while a node is offline
-	for _, current := range v.present {
-		if err := v.classifyBridge(ctx, current, options.final, switchToHubs); err != nil {
+	for _, current := range v.existingBridges {
+		if err := v.classifyBridge(ctx, current, options.removeSurplus, switchToHubs); err != nil {
 			return v, err
 		}
 	}
-	return v, v.computeRosters(ctx, options.purpose == toChangeAll || slices.ContainsFunc(v.own, bridgeState.isLegacy))
+	readUnlisted := options.purpose == toChangeAll || slices.ContainsFunc(v.desiredBridges, bridgeState.isLegacy) // the roster may lack a legacy bridge's peers
+	return v, v.computeRosters(ctx, readUnlisted)
 }
 
 func (v *stackView) readInstances(ctx context.Context) (err error) {
@@ -140,25 +141,25 @@ func (v *stackView) readInstances(ctx context.Context) (err error) {
 	}
 
 	v.instances, err = v.instances.WithStates(ctx, v.server, func(raw incus.Instance) bool {
-		return slices.ContainsFunc(v.present, func(s bridgeState) bool { return s.isAttached(raw) })
+		return slices.ContainsFunc(v.existingBridges, func(s bridgeState) bool { return s.isAttached(raw) })
 	})
 	return err
 }
 
-// classifyBridge compares an existing bridge with the layout, and updates own, missing and unused accordingly. If switchToHubs is set, a legacy
-// bridge starts to use hubs.
-func (v *stackView) classifyBridge(ctx context.Context, current bridgeState, final, switchToHubs bool) (err error) {
+// classifyBridge compares an existing bridge with the layout, and updates the view's lists of bridges to keep, create and delete. If
+// switchToHubs is set, a legacy bridge starts to use hubs.
+func (v *stackView) classifyBridge(ctx context.Context, current bridgeState, removeSurplus, switchToHubs bool) (err error) {
 	if err := app.CheckFormatTag("network "+current.Name, current.Config); err != nil {
 		return err
 	}
 
-	at := slices.IndexFunc(v.missing, func(b Bridge) bool { return v.On(b).Name() == current.Name })
-	if at < 0 {
-		switch v.surplusActionFor(v.instances.Where(current.isAttached), v.layout, final) {
+	at := slices.IndexFunc(v.bridgesToCreate, func(b Bridge) bool { return v.On(b).Name() == current.Name })
+	if at < 0 { // the bridge is not in the layout
+		switch v.surplusActionFor(v.instances.Where(current.isAttached), v.layout, removeSurplus) {
 		case deleteBridge:
-			v.unused = append(v.unused, current.Name)
-		case keepForOthers:
-			v.own = append(v.own, bridgeState{Network: current.Network})
+			v.bridgesToDelete = append(v.bridgesToDelete, current.Name)
+		case keepForOthers: // other instances still use the bridge, so it stays, but without members
+			v.desiredBridges = append(v.desiredBridges, bridgeState{Network: current.Network})
 		case keepUnchanged:
 		}
 		return nil
@@ -168,27 +169,27 @@ func (v *stackView) classifyBridge(ctx context.Context, current bridgeState, fin
 		return fmt.Errorf("%w: network %s has the uplink %q. To change uplink, destroy the stack first",
 			inventory.ErrRefused, current.Name, current.Config["network"])
 	}
-	if isIncomplete(current.Network) { // it stays in missing, and is created again
+	if isIncomplete(current.Network) { // it stays in bridgesToCreate, and is created again
 		return nil
 	}
 
-	s := bridgeState{current.Network, v.layout.summarize(v.missing[at])}
+	s := bridgeState{current.Network, v.layout.summarize(v.bridgesToCreate[at])}
 	s.UsesHubs = switchToHubs || !current.isLegacy()
-	s.Addressing, err = v.allocate(ctx, current, v.layout.membersOn(v.missing[at]))
-	v.own = append(v.own, s)
-	v.missing = slices.Delete(v.missing, at, at+1)
+	s.Addressing, err = v.allocate(ctx, current, v.layout.membersOn(v.bridgesToCreate[at]))
+	v.desiredBridges = append(v.desiredBridges, s)
+	v.bridgesToCreate = slices.Delete(v.bridgesToCreate, at, at+1)
 	return err
 }
 
-// computeRosters sets v.before and v.next. If readUnlisted is set, it also reads the bridges of other stacks that the stored roster lacks.
+// computeRosters sets v.validRoster and v.desiredRoster. If readUnlisted is set, it also reads the bridges of other stacks that the stored roster lacks.
 func (v *stackView) computeRosters(ctx context.Context, readUnlisted bool) error {
-	v.before = roster{}
-	for _, name := range v.names {
-		if e, found := v.stored[name]; found {
-			v.before[name] = e
+	v.validRoster = roster{}
+	for _, name := range v.networkNames {
+		if e, found := v.storedRoster[name]; found {
+			v.validRoster[name] = e
 		}
 	}
-	v.next = v.withOwn(v.before)
+	v.desiredRoster = v.withDesiredBridges(v.validRoster)
 	if !readUnlisted {
 		return nil
 	}
@@ -198,34 +199,35 @@ func (v *stackView) computeRosters(ctx context.Context, readUnlisted bool) error
 		return err
 	}
 	if isOutdated {
-		v.before = roster{}
+		v.validRoster = roster{}
 	}
 	found, err := v.readWhere(ctx, func(name string) bool {
-		_, isKnown := v.before[name]
-		isOwn := slices.ContainsFunc(v.present, func(s bridgeState) bool { return s.Name == name })
-		return !isKnown && !isOwn && hashSuffix.MatchString(name) && !strings.HasPrefix(name, Prefix+"-")
+		_, isKnown := v.validRoster[name]
+		isOwn := slices.ContainsFunc(v.existingBridges, func(s bridgeState) bool { return s.Name == name })
+		hubNamePrefix := Prefix + "-" // the names of hubs end in a hash too
+		return !isKnown && !isOwn && hashSuffix.MatchString(name) && !strings.HasPrefix(name, hubNamePrefix)
 	})
 
-	known := maps.Clone(v.before)
+	known := maps.Clone(v.validRoster)
 	for _, s := range found {
 		if !isIncomplete(s.Network) {
 			known[s.Name] = newRosterEntry(v.Project, s)
 		}
 	}
-	v.next = v.withOwn(known)
+	v.desiredRoster = v.withDesiredBridges(known)
 	return err
 }
 
-// withOwn returns a copy of a roster in which the stack's own bridges have their desired state, and all bridges are assigned to their hubs.
-func (v stackView) withOwn(others roster) roster {
+// withDesiredBridges returns a copy of a roster in which the stack's own bridges have their desired state, and all bridges are assigned to their hubs.
+func (v stackView) withDesiredBridges(others roster) roster {
 	next := maps.Clone(others)
-	for _, s := range slices.Concat(v.present, v.own) {
+	for _, s := range slices.Concat(v.existingBridges, v.desiredBridges) {
 		next[s.Name] = newRosterEntry(v.Project, s)
-		if slices.Contains(v.unused, s.Name) || len(s.Networks) == 0 {
+		if slices.Contains(v.bridgesToDelete, s.Name) || len(s.Networks) == 0 {
 			delete(next, s.Name)
 		}
 	}
-	next.assignHubs(v.before)
+	next.assignHubs(v.validRoster)
 	return next
 }
 
@@ -233,8 +235,8 @@ func (v stackView) withOwn(others roster) roster {
 // shared Compose network, so it is enough to check one peer on each network.
 func (v stackView) rosterIsOutdated(ctx context.Context) (bool, error) {
 	samples := map[string]string{} // one peer for each Compose network
-	for _, s := range slices.Concat(v.present, v.own) {
-		for _, peer := range s.peers(v.before.where(func(e rosterEntry) bool { return e.Stack != v.Owner }).bridges()) {
+	for _, s := range slices.Concat(v.existingBridges, v.desiredBridges) {
+		for _, peer := range s.peers(v.validRoster.where(func(e rosterEntry) bool { return e.Stack != v.Owner }).bridges()) {
 			for network := range s.Networks {
 				if _, isOn := peer.Networks[network]; isOn {
 					samples[network] = peer.Name
@@ -245,7 +247,7 @@ func (v stackView) rosterIsOutdated(ctx context.Context) (bool, error) {
 
 	names := slices.Collect(maps.Values(samples))
 	found, err := v.readWhere(ctx, func(name string) bool { return slices.Contains(names, name) })
-	return slices.ContainsFunc(slices.Concat(found, v.present), func(s bridgeState) bool {
-		return v.before[s.Name].Stack != "" && s.isLegacy()
+	return slices.ContainsFunc(slices.Concat(found, v.existingBridges), func(s bridgeState) bool {
+		return v.validRoster[s.Name].Stack != "" && s.isLegacy()
 	}), err
 }
