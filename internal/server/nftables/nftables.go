@@ -19,7 +19,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// LogFolder is the argument with which an LXC hook tells the launcher in which directory to write the list of chains.
+// LogFolder is the argument with which an LXC hook tells the launcher in which directory to write the list of chains. The hook is part of the
+// instance's raw.lxc config key, so an instance reports the chains if that key contains LogFolder.
 const LogFolder = `"${LXC_CONSOLE_LOGPATH%/*}"`
 
 // Incus is the part of the client that Find needs.
@@ -87,7 +88,8 @@ const maxLogReads = 3
 // most recently started instance first, because that instance's list is the least likely to be outdated.
 func readChains(ctx context.Context, server Incus, instances []incus.Instance) (chains []string, isKnown bool, err error) {
 	reporters := slices.DeleteFunc(slices.Clone(instances), func(raw incus.Instance) bool {
-		return !raw.Running() || !strings.Contains(raw.Config[renderer.SignalKey], LogFolder)
+		rawLXC := raw.Config[renderer.SignalKey]
+		return !raw.Running() || !strings.Contains(rawLXC, LogFolder)
 	})
 	if len(reporters) == 0 {
 		return nil, false, nil
@@ -115,7 +117,8 @@ func nodeOf(raw incus.Instance) string {
 	return raw.Location
 }
 
-// lostPorts returns the NAT proxy devices of running instances whose chain is missing.
+// lostPorts returns the NAT proxy devices of running instances whose chain is missing. Incus names such a chain after the project (unless it is the
+// default project), the instance and the device.
 func lostPorts(project string, instances []incus.Instance, chains []string) (all Losses) {
 	prefix := launcher.PortChain
 	if project != "default" {
@@ -123,6 +126,7 @@ func lostPorts(project string, instances []incus.Instance, chains []string) (all
 	}
 
 	for _, raw := range instances {
+		// The owner is the instance's stack, or the stack or network that it serves as a link (a DNS and tunnel container), or else its App.
 		owner := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyLinkOf], raw.Config[app.KeyApp])
 		for _, name := range slices.Sorted(maps.Keys(raw.Devices)) {
 			usesNAT := raw.Devices[name]["type"] == "proxy" && app.IsTrue(raw.Devices[name]["nat"])
@@ -163,6 +167,7 @@ func shouldHaveChain(network incus.Network) bool {
 	return network.Type == "bridge" && address != "" && address != "none" && app.IsTrue(cmp.Or(network.Config[firewallKey], "true"))
 }
 
+// ownerOf returns the homelabops_network or the stack that a bridge belongs to, or "" if the provider doesn't manage the bridge.
 func ownerOf(network incus.Network) string {
 	if network.Config[app.KeyNetwork] != "" {
 		return app.NetworkOwner(network.Name)

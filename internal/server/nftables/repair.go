@@ -100,7 +100,8 @@ func (all Losses) Describe() string {
 	for _, l := range all {
 		nodes = append(nodes, l.Node)
 		if l.Owner != "" {
-			owners = append(owners, strings.Replace(l.Owner, app.NetworkOwner(""), "network ", 1))
+			networkPrefix := app.NetworkOwner("") // the owner "network.NAME" is shown as "network NAME"
+			owners = append(owners, strings.Replace(l.Owner, networkPrefix, "network ", 1))
 		} else {
 			commands = append(commands, fmt.Sprintf("`incus network set %s %s=%s`", l.Bridge.Name, firewallKey, nextFirewallValue(*l.Bridge)))
 		}
