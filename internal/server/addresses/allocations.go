@@ -24,7 +24,7 @@ type Allocations struct {
 
 // InUse holds the addresses that instances actually have, as found by Observe.
 type InUse struct {
-	Holders map[netip.Addr]string // as in Allocations
+	Holders map[netip.Addr]string // the App that uses each address, or the name of an unmanaged instance
 	Hidden  map[string]string     // maps each instance on an offline node, whose addresses are unknown, to that node
 }
 
@@ -85,13 +85,15 @@ func (a *Allocations) Allocate(app string, count int, inUse InUse) ([]netip.Addr
 
 func adviceIfFull(inUse InUse) string {
 	if len(inUse.Hidden) > 0 {
+		const anyInstance = "" // every name has this prefix
 		return fmt.Sprintf("No address becomes free while a node is offline. Bring %s back, or remove it from the cluster",
-			inventory.Joined(inUse.offlineNodes("")))
+			inventory.Joined(inUse.offlineNodes(anyInstance)))
 	}
 	return "An update needs addresses beside those of the old instances. Run fewer replicas, or move Apps to another network with a larger subnet"
 }
 
-// Claim records an address that the user has chosen for an App, or returns an error if the address is not available. See Reconcile for idle.
+// Claim records an address that the user has chosen for an App, or returns an error if the address is not available. idle lists the holders for which
+// no apply is running, so that an unused address of theirs can be taken over.
 //
 // Unlike Allocate, Claim can't fall back to another address. While a node is offline, it therefore judges by the names of that node's instances
 // whether the previous holder may still use the address. This allows an App to be replaced or renamed during the outage.

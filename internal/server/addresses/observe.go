@@ -32,9 +32,9 @@ func (a Allocations) Observe(instances []incus.Instance) InUse {
 	return inUse
 }
 
-// devicesOf returns the devices of an instance. For an old instance that is suspended during an update, it includes the devices that a rollback would
-// give back to it.
+// devicesOf returns the devices of an instance. For an old instance that an update has suspended (stopped, with its addresses released for the new
+// instance), it includes the devices that a rollback would give back to it.
 func devicesOf(raw incus.Instance) []map[string]string {
-	held, _, _ := inventory.SuspensionOf(&raw) // if the record is unreadable, no rollback can use it either
-	return slices.AppendSeq(slices.Collect(maps.Values(raw.ExpandedDevices)), maps.Values(held.Devices))
+	suspension, _, _ := inventory.SuspensionOf(&raw) // if the record is unreadable, no rollback can use it either
+	return slices.AppendSeq(slices.Collect(maps.Values(raw.ExpandedDevices)), maps.Values(suspension.Devices))
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// This file stores the allocation table as JSON in an Incus profile, because Incus can change a profile even while a node is offline. Only the holder
-// of a network.Lock may write the table.
+// This file stores the allocation table as JSON in an Incus profile, because Incus can change a profile even while a node is offline. A writer must hold
+// a lock (network.Lock), because the profile is overwritten without a check for concurrent changes.
 
 const keyAllocations = app.TagPrefix + "addresses"
 
@@ -43,7 +43,8 @@ func In(profile incus.Profile) *Allocations {
 	return &table
 }
 
-// Read returns the allocation table of a network, or nil if the table is missing or damaged.
+// Read returns the allocation table of a network, or nil if the table is missing or damaged. If the profile has an unsupported storage format, it
+// returns an error, possibly together with the table.
 func Read(ctx context.Context, server Reader, network string) (*Allocations, error) {
 	profile, _, err := server.GetProfile(ctx, ProfileName(network))
 	if errors.Is(err, incus.ErrNotFound) {
@@ -73,7 +74,7 @@ func Find(ctx context.Context, server Reader, project string, network incus.Netw
 		owner = table.Project
 	}
 	switch {
-	case table == nil && isHidden:
+	case table == nil && isHidden: // with neither tags nor a table, nothing marks the network as a homelabops_network
 		return nil, nil
 	case owner != project:
 		return nil, inventory.Refusal("network %s belongs to project %s. Give this project a homelabops_network of its own", network.Name, owner).Err

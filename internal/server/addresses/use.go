@@ -36,7 +36,7 @@ func ReadUses(ctx context.Context, server *incus.Client, instances []incus.Insta
 			continue
 		}
 		inUse := table.Observe(instances)
-		current := table.Reconcile(inUse, table.Unseen(inUse)) // don't count allocations that no instance uses
+		current := table.Reconcile(inUse, table.Unseen(inUse)) // drops the allocations that no instance uses, in memory only
 		all = append(all, Use{table.Network, table.Subnet, len(current.Holders), len(table.Subnet.Pool())})
 	}
 	return all, nil
