@@ -10,12 +10,14 @@ import (
 // This file determines which fixed IP address a replica keeps when its instance is replaced.
 
 // InheritsAddress reports whether the new instance can take over the address of the old one. Incus doesn't give the same address to two instances on
-// a node, so the old instance must release the address first.
+// a node, so the old instance must release the address first. That is the case in a recreate update: it suspends the old instance, which
+// releases its addresses, and gives the new instance the old one's name.
 func (t Task) InheritsAddress() bool { return t.Steps.Has(SuspendOld) && t.Steps.Has(RenameNew) }
 
 // KeptAddress returns the address on a network that the new instance already has or inherits from the old one. It returns the zero value if the
 // instance needs a new address.
 func (t Task) KeptAddress(network string) netip.Addr {
+	// t.Candidate is a new instance that an interrupted apply has left, or nil.
 	if address := addressOn(network, t.Candidate); address.IsValid() || !t.InheritsAddress() {
 		return address
 	}

@@ -16,54 +16,55 @@ import (
 func (p Plan) Reforms() bool { return len(p.Former) > 0 }
 
 // planClusterRestore fills in p with the tasks that form the new cluster, or marks p as Refused if that is not possible now.
-func (p *Plan) planClusterRestore(kind renderer.Renderer, want Request, seen inventory.App) {
+func (p *Plan) planClusterRestore(kind renderer.Renderer, want Request, observed inventory.App) {
 	p.Forming = true
 	p.Strategy = BlueGreen
 	p.Downtime = "the time to stop the old cluster and to switch traffic"
 	p.Change = version.Same
-	for _, key := range seen.Keys() {
-		p.Former = append(p.Former, seen.Replicas[key].Retired...)
-		if i := seen.Replicas[key].Active; i != nil {
+	for _, key := range observed.Keys() {
+		p.Former = append(p.Former, observed.Replicas[key].Retired...) // replaced by an earlier apply, but not deleted yet
+		if i := observed.Replicas[key].Active; i != nil {
 			p.Former = append(p.Former, i)
 		}
 	}
 
-	generation := seen.NewestGeneration() + 1 // all new members get the same generation, which tells the two clusters apart
-	for _, known := range want.Prior.Generations {
+	generation := observed.NewestGeneration() + 1  // all new members get the same generation, which tells the two clusters apart
+	for _, known := range want.Prior.Generations { // Terraform's state also knows the generations of deleted instances
 		generation = max(generation, known+1)
 	}
+	var noPredecessor *inventory.Instance // a new member doesn't take over the name of an old one
 	for _, replica := range want.ReplicaList() {
 		p.Tasks = append(p.Tasks, Task{
-			Replica: replica, Action: Create, Generation: generation, Instance: want.instanceName(p.Class, replica.Key, generation, nil),
+			Replica: replica, Action: Create, Generation: generation, Instance: want.instanceName(p.Class, replica.Key, generation, noPredecessor),
 			Steps: formation, Reasons: []string{"returns to restore point " + p.RestorePoint},
 		})
 	}
 
-	if why := whyCannotRestoreCluster(kind, want, seen); why != "" {
+	if why := whyCannotRestoreCluster(kind, want, observed); why != "" {
 		p.Strategy, p.Reason = Refused, why
 	}
 }
 
 // whyCannotRestoreCluster returns the reason why a cluster can't go back to a restore point now, or "" if it can.
-func whyCannotRestoreCluster(kind renderer.Renderer, want Request, seen inventory.App) string {
+func whyCannotRestoreCluster(kind renderer.Renderer, want Request, observed inventory.App) string {
 	const allStop = "a return stops all members of the cluster, but %s. Bring the node back, or remove it from the Incus cluster"
-	for _, key := range seen.Keys() {
-		if why := seen.Replicas[key].Offline; why != "" {
+	for _, key := range observed.Keys() {
+		if why := observed.Replicas[key].Offline; why != "" {
 			return fmt.Sprintf(allStop, why)
 		}
 	}
 	for _, replica := range want.ReplicaList() {
-		if why := nodeOffline(seen, replica.Node); why != "" {
+		if why := nodeOffline(observed, replica.Node); why != "" {
 			return fmt.Sprintf(allStop, why)
 		}
 	}
 
 	switch class, _ := ClassOf(kind, want.App); {
-	case len(seen.Hidden) > 0:
-		return fmt.Sprintf(allStop, "the node of "+inventory.Joined(seen.Hidden)+" is offline")
-	case seen.Upgrading():
+	case len(observed.Hidden) > 0:
+		return fmt.Sprintf(allStop, "the node of "+inventory.Joined(observed.Hidden)+" is offline")
+	case observed.Upgrading():
 		return "a major upgrade is unfinished. First apply without restore_point"
-	case !class.Rolls():
+	case !class.Rolls(): // with the desired number of replicas, the App is no longer a cluster
 		return "an apply can't both return to a restore point and reduce a cluster to one replica. Apply these changes separately"
 	}
 	return ""

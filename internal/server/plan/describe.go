@@ -21,13 +21,13 @@ func (p Plan) Steps() []string {
 		}
 		switch t.Action {
 		case Create, Replace:
-			if !p.Joint { // a joint rollout is described as a whole, below
+			if !p.Joint { // a joint rollout, which stops all instances for one restore point, is described as a whole below
 				all = append(all, p.describeTask(t)...)
 			}
 		case Update:
 			all = append(all, fmt.Sprintf("update %s in place", t.Instance))
 		case Start:
-			if t.Restores() {
+			if t.Restores() { // the task rolls back an interrupted update
 				newer := "a snapshot keeps newer data"
 				if len(t.Discard) == 0 { // the candidate of the interrupted update no longer exists
 					newer = "data written since then is lost"
@@ -48,9 +48,11 @@ func (p Plan) Steps() []string {
 	return all
 }
 
-// TakesPoint reports whether the update takes a restore point, which records the current images and data.
+// TakesPoint reports whether the update takes a restore point, which records the current images and data. A joint rollout, which stops all
+// instances together, always takes one.
 func (p Plan) TakesPoint() bool {
-	return p.Joint || (p.volumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) }))
+	hasVolumes := p.volumes
+	return p.Joint || (hasVolumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) }))
 }
 
 // describeTask describes the creation or replacement of one instance: step by step for an update with downtime, and otherwise in one line.
@@ -65,7 +67,8 @@ func (p Plan) describeTask(t Task) []string {
 	var all []string
 	for _, s := range t.Steps.All() {
 		switch {
-		case s.detail, s == SnapshotOld && !p.volumes, s == CopyOld && len(t.Data) == 0: // too detailed for a plan, or nothing to do
+		case s.detail: // too detailed for a plan
+		case s == SnapshotOld && !p.volumes, s == CopyOld && len(t.Data) == 0: // the App has no volumes to snapshot, or none that moves
 		case s == CopyOld:
 			for _, data := range t.Data {
 				all = append(all, "copy "+data.String())

@@ -9,7 +9,8 @@ import (
 // hasImage reports whether an instance runs the image digest that Terraform's plan promised. Any image matches if no digest was promised. If the
 // instance has no recorded digest, the Incus image fingerprints are compared instead.
 func (e Expected) hasImage(i *inventory.Instance) bool {
-	return e.Digest == "" || i.Tags.Digest == e.Digest || (i.Tags.Digest == "" && i.Tags.Image == e.Fingerprint)
+	digest, fingerprint := i.Tags.Digest, i.Tags.Image
+	return e.Digest == "" || digest == e.Digest || (digest == "" && fingerprint == e.Fingerprint)
 }
 
 // ChangesDigest reports whether the plan replaces an instance that doesn't run the expected digest.

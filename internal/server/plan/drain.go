@@ -19,14 +19,14 @@ const StaysOnDrained = "Stays on a drained node"
 const removeNodeAdvice = "If the node is lost for good, run `incus cluster remove --force` with its name, and apply"
 
 // replicasToMove returns the reason for each replica that must leave its node, keyed by replica key. It also returns a warning for each replica that
-// can't leave a drained node. exclusive lists the volumes and devices that only one instance can use at a time; see ClassOf.
-func (r Request) replicasToMove(seen inventory.App, class app.Class, exclusive []string) (reasons map[string]string, staying app.Warnings) {
-	counts := r.replicasOnEligibleNodes(seen)
+// can't leave a drained node. exclusive lists the volumes and devices that only one instance can use at a time.
+func (r Request) replicasToMove(observed inventory.App, class app.Class, exclusive []string) (reasons map[string]string, staying app.Warnings) {
+	counts := r.replicasOnEligibleNodes(observed)
 	reasons = map[string]string{}
 	var movable []*inventory.Instance
 	for _, replica := range r.ReplicaList() {
-		current := seen.Replicas[replica.Key]
-		if current == nil || current.Active == nil || len(seen.Nodes) == 0 {
+		current := observed.Replicas[replica.Key]
+		if current == nil || current.Active == nil || len(observed.Nodes) == 0 { // seen.Nodes is empty on a standalone server
 			continue
 		}
 		instance := current.Active
@@ -38,17 +38,19 @@ func (r Request) replicasToMove(seen inventory.App, class app.Class, exclusive [
 		switch isDrained := slices.Contains(r.Drained, instance.Node); {
 		case isDrained && why != "":
 			staying = append(staying, app.Warningf(StaysOnDrained, "%s stays on node %s, because %s.", instance.Name, instance.Node, why))
-		case isDrained && current.Offline != "" && seen.Nodes[instance.Node] == app.NodeOnline: // the move has to wait for another node, which is offline
+		case isDrained && current.Offline != "" && observed.Nodes[instance.Node] == app.NodeOnline:
+			// The active instance's node is online, but another instance of the replica is on an offline node. The move has to wait for that node.
 		case isDrained:
 			reasons[replica.Key] = "node " + instance.Node + " is drained"
-		case why == "" && class != app.ExclusiveHolder && current.Offline == "":
+		case why == "" && class != app.ExclusiveHolder && current.Offline == "": // an ExclusiveHolder is not rebalanced, as a move would stop it
 			movable = append(movable, instance)
 		}
 	}
 
-	waitsForNode := class.Peers() && slices.ContainsFunc(seen.Keys(), func(key string) bool { return seen.Replicas[key].Offline != "" })
+	isCluster := class.Peers() // the replicas replicate data among themselves, as in PostgreSQL or etcd
+	waitsForNode := isCluster && slices.ContainsFunc(observed.Keys(), func(key string) bool { return observed.Replicas[key].Offline != "" })
 	if !waitsForNode { // a cluster accepts a new member only while all other members are available
-		maps.Copy(reasons, rebalance(movable, counts, class.Peers(), len(r.ReplicaList())))
+		maps.Copy(reasons, rebalance(movable, counts, isCluster, len(r.ReplicaList())))
 	}
 	return reasons, staying
 }
@@ -67,17 +69,18 @@ func rebalance(movable []*inventory.Instance, counts map[string]int, isCluster b
 	}
 
 	for _, i := range movable {
-		if back := emptierNode(i, counts, i.Avoids); back != "" {
+		drainedAtCreation := i.Avoids
+		if back := emptierNode(i, counts, drainedAtCreation); back != "" {
 			move(i, back, "node "+back+" is no longer drained")
 		}
 	}
 	for _, i := range movable {
 		to := emptierNode(i, counts, slices.Sorted(maps.Keys(counts)))
 		switch {
-		case to == "" || reasons[i.Tags.Replica] != "":
+		case to == "" || reasons[i.Tags.Replica] != "": // no node is emptier, or the instance already moves
 		case isCluster && inventory.Crowded(counts, replicas) == i.Node:
 			move(i, to, "node "+i.Node+" has most of its members")
-		case slices.Contains(i.Avoids, app.AnyNode):
+		case slices.Contains(i.Avoids, app.AnyNode): // this entry marks an instance for which no empty node was available
 			move(i, to, "node "+to+" has room for a replica")
 		}
 	}
@@ -85,14 +88,15 @@ func rebalance(movable []*inventory.Instance, counts map[string]int, isCluster b
 }
 
 // replicasOnEligibleNodes returns the number of replicas on each node that can take new ones: online, not drained, and allowed for the App.
-func (r Request) replicasOnEligibleNodes(seen inventory.App) map[string]int {
+func (r Request) replicasOnEligibleNodes(observed inventory.App) map[string]int {
+	const notPinned = ""
 	counts := map[string]int{}
-	for node, status := range seen.Nodes {
-		if status == app.NodeOnline && !slices.Contains(r.Drained, node) && r.Allows(seen, "", node) {
+	for node, status := range observed.Nodes {
+		if status == app.NodeOnline && !slices.Contains(r.Drained, node) && r.Allows(observed, notPinned, node) {
 			counts[node] = 0
 		}
 	}
-	for _, replica := range seen.Replicas {
+	for _, replica := range observed.Replicas {
 		if replica.Active == nil {
 			continue
 		}
@@ -124,7 +128,7 @@ func (r Request) whyCannotMove(replica app.Replica, current *inventory.Replica, 
 	switch {
 	case replica.Node != "":
 		return "the configuration pins it there"
-	case r.FixedName:
+	case r.FixedName: // a homelabops_instance
 		return "a new instance would lose its root disk. To move it with that disk, run `incus move`"
 	case usesHost:
 		return "it uses a folder or a device of that node"

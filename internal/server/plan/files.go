@@ -14,7 +14,7 @@ func (r Rendered) leftoverFileWarnings() app.Warnings {
 		return nil
 	}
 	var all app.Warnings
-	for _, f := range r.Previous.spec.AllFiles() {
+	for _, f := range r.Previous.spec.AllFiles() { // the files of the previous apply; r.app is the new configuration
 		configured := slices.ContainsFunc(r.app.Files, func(now renderer.File) bool { return now.Path == f.Path })
 		if v, inside := r.app.VolumeAt(f.Path); inside && v.Name == f.Volume && !configured {
 			all = append(all, app.Warningf("File stays in volume", "%s is no longer in files, but stays in volume %q. "+

@@ -22,9 +22,9 @@ type Build struct {
 	Fingerprint string `json:"fingerprint"`
 	Digest      string `json:"digest,omitempty"`
 	Version     string `json:"version,omitempty"`
-	Downloaded  bool   `json:"downloaded,omitempty"`
-	Pages       string `json:"pages,omitempty"`    // the last HTTP responses of the instance; see app.KeyPages
-	Rejected    string `json:"rejected,omitempty"` // the digest that was left behind by going back to a restore point; see app.KeyRejected
+	Downloaded  bool   `json:"downloaded,omitempty"` // the server downloaded the image for this workload
+	Pages       string `json:"pages,omitempty"`      // the instance's last HTTP responses, which a new instance is compared with
+	Rejected    string `json:"rejected,omitempty"`   // the digest of the image that the user left by going back to a restore point
 	// Mounts maps the mount path of each writable volume to its source, such as "shop-db" or "shop-db/sub".
 	Mounts map[string]string `json:"mounts,omitempty"`
 	// Shared lists the volumes that are folders in shared storage.
@@ -73,7 +73,7 @@ type History struct {
 // SharedFolder is the last known location of a volume in shared storage. Its JSON names are part of app.Format.
 type SharedFolder struct {
 	Path  string   `json:"path"`
-	Mark  string   `json:"mark"`            // identifies the owner of the folder's data; see dataloss.Mark
+	Mark  string   `json:"mark"`            // identifies the owner of the folder's data
 	Named string   `json:"named,omitempty"` // the name of the volume in Docker
 	Left  []string `json:"left,omitempty"`  // the volume's earlier folders, which may have no mark
 }
@@ -121,8 +121,12 @@ func (h History) OwnBuild(service string) (Build, bool) {
 	return h.findBuild(func(b Build) bool { return b.Service == service })
 }
 
-// FollowedBuild returns the predecessor of a service that is configured with image. That is normally the service's own build. To support renaming,
-// the build of another service with the same image is used if the own build is missing, was removed or has a different image.
+// FollowedBuild returns the build that a service with this image name succeeds. That is normally the service's own build. Because a service may have
+// been renamed, it uses the first of these that exists:
+//  1. The own build, if it has the same image name and was not removed.
+//  2. Another service's build that has the same image name and was not removed.
+//  3. A removed build with the same image name, preferably the own one.
+//  4. The own build with a different image name.
 func (h History) FollowedBuild(service, image string) (Build, bool) {
 	own, has := h.OwnBuild(service)
 	if has && own.Image == image && !own.Removed {
@@ -197,7 +201,8 @@ func (h History) AllRemoved() History {
 	return h
 }
 
-// OrNewer returns the newer of two histories of a workload. The histories on its volumes and for its other data share one sequence of serial numbers.
+// OrNewer returns the newer of two histories of a workload. A history can be stored on a volume or, for data outside volumes, in a profile. Both kinds
+// share one sequence of serial numbers, so they can be compared.
 func (h History) OrNewer(other History) History {
 	if other.Serial > h.Serial {
 		return other

@@ -12,28 +12,28 @@ import (
 // GoesBackTo returns the restore point that this apply must restore, or "" if there is none. The restore_point argument takes effect only once, when
 // its value changes. It also has no effect if all active instances already started from that restore point, which happens if an earlier apply
 // restored it but could not save Terraform's state.
-func (r Request) GoesBackTo(seen inventory.App) string {
+func (r Request) GoesBackTo(observed inventory.App) string {
 	if r.RestorePoint == "" || r.Prior.New || r.RestorePoint == r.Prior.RestorePoint {
 		return ""
 	}
-	for _, replica := range seen.Replicas {
-		// Skip a replica that existed only in the cluster that the restore has replaced.
-		if replica.Active == nil && len(replica.Retired) > 0 && seen.First() != nil {
+	for _, replica := range observed.Replicas {
+		// Skip a replica that existed only in the cluster that the restore has replaced: it has only old instances, while another replica is active.
+		if replica.Active == nil && len(replica.Retired) > 0 && observed.First() != nil {
 			continue
 		}
 		if replica.Active == nil || replica.Active.Tags.Restored != r.RestorePoint {
 			return r.RestorePoint
 		}
 	}
-	if len(seen.Replicas) == 0 {
+	if len(observed.Replicas) == 0 { // no instance shows that the restore has happened
 		return r.RestorePoint
 	}
 	return ""
 }
 
-// isJoint reports whether the request replaces instances in a joint rollout.
-func (r Request) isJoint(seen inventory.App) bool {
-	return !r.StartsFirst() && (r.App.SharesRestorePoints() || r.GoesBackTo(seen) != "")
+// isJoint reports whether the request replaces instances in a joint rollout. It doesn't if the new instances start while the old ones still run.
+func (r Request) isJoint(observed inventory.App) bool {
+	return !r.StartsFirst() && (r.App.SharesRestorePoints() || r.GoesBackTo(observed) != "")
 }
 
 // forJointRollout adapts a replica's steps to a joint rollout. It removes the steps that protect the replica's own data, because the joint rollout
@@ -56,7 +56,7 @@ func (p Plan) describeJointRollout() []string {
 			after = append(after, p.describeTask(t)...)
 		case Replace:
 			steps := t.Steps.All()
-			at := slices.Index(steps, SuspendOld)
+			at := slices.Index(steps, SuspendOld) // the first step after the old instance has stopped
 			t.Steps = Steps{Forward: steps[:at]}
 			before = append(before, p.describeTask(t)...)
 			t.Steps = Steps{Forward: steps[at:]}

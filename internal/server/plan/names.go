@@ -10,7 +10,7 @@ func (p Plan) InitialName(t Task) string {
 	switch {
 	case !p.StableNames:
 		return t.Instance
-	case t.Candidate != nil:
+	case t.Candidate != nil: // the task reuses the new instance of an interrupted apply
 		return t.Candidate.Name
 	case t.Action == Replace:
 		return app.WithGeneration(t.Instance, t.Generation)
@@ -32,8 +32,8 @@ func (p Plan) NewNames(t Task) []string {
 	}
 	if p.StableNames && t.Current != nil {
 		names = append(names, t.Instance)
-		if aside := app.WithGeneration(t.Instance, t.Current.Tags.Generation); aside != t.Current.Name {
-			names = append(names, aside)
+		if oldInstanceName := app.WithGeneration(t.Instance, t.Current.Tags.Generation); oldInstanceName != t.Current.Name {
+			names = append(names, oldInstanceName)
 		}
 	}
 	return names

@@ -12,8 +12,8 @@ import (
 var blockDevice = regexp.MustCompile(`^/dev/(sd|vd|md|nvme|disk/|mapper/|zvol/)`)
 
 // OutsideRestorePoints lists the data that the App's instances can write but a rollback doesn't restore, such as host folders, block devices and
-// external volumes. The entries are phrases for messages to the user. joint is Plan.Joint: only a joint rollout restores the shared volumes of an App
-// outside a stack.
+// external volumes. The entries are phrases for messages to the user. joint reports whether all replicas stop together for one restore point.
+// Only then are the shared volumes of an App outside a stack restored.
 func (s DesiredState) OutsideRestorePoints(joint bool) []string {
 	// Ignore host paths that are neither data folders nor block devices.
 	devices := maps.Clone(s.App.Devices)

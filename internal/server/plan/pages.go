@@ -25,8 +25,9 @@ func (s DesiredState) NamedPorts() (all sockets.Ports) {
 		all.UDP = append(all.UDP, p.Target)
 	}
 
-	all.TCP = append(all.TCP, s.Page.Named.TCP...)
-	all.UDP = append(all.UDP, s.Page.Named.UDP...)
+	exposed := s.Page.Named // exposed or routed to, but not necessarily published
+	all.TCP = append(all.TCP, exposed.TCP...)
+	all.UDP = append(all.UDP, exposed.UDP...)
 	return all
 }
 
@@ -55,6 +56,7 @@ func (s DesiredState) FollowPorts(pages page.Pages, old *inventory.Instance) pag
 	for _, oldPort := range expandPortRanges(app.PortsOf(old.Config)) {
 		moved := pages.On(oldPort.Target)
 		at := slices.IndexFunc(s.publishedPorts("tcp"), func(now app.Port) bool { return now.Listen == oldPort.Listen })
+		// The page stays if its host port is no longer published, if it didn't work before, or if the configuration still mentions its port.
 		if at < 0 || !moved.Works() || slices.Contains(s.NamedPorts().TCP, oldPort.Target) {
 			continue
 		}
@@ -73,7 +75,9 @@ func (r Request) Backends() []string {
 	if r.App.IsService() {
 		return r.Neighbours.Backends
 	}
-	return slices.DeleteFunc(r.App.Named(), func(name string) bool { return r.App.Restore[name] })
+	upstreams := r.App.Named()
+	isRestoredWithApp := func(name string) bool { return r.App.Restore[name] } // the App's restore points include this upstream's data
+	return slices.DeleteFunc(upstreams, isRestoredWithApp)
 }
 
 // Proxy returns how likely the App is to be a reverse proxy, whose error responses may be caused by its Backends. An App outside a stack is assumed
@@ -82,7 +86,7 @@ func (r Request) Proxy() page.Proxy {
 	if !r.App.IsService() && len(r.App.Volumes) == 0 && len(r.Backends()) > 0 {
 		return page.Gateway
 	}
-	return max(r.Page.Proxy, r.Neighbours.Proxy)
+	return max(r.Page.Proxy, r.Neighbours.Proxy) // a higher value is more certain
 }
 
 // UsesOutsideData reports whether the configuration refers to a database or other data that the App's restore points don't include.
@@ -90,5 +94,6 @@ func (r Request) UsesOutsideData() bool {
 	if r.App.IsService() {
 		return len(r.Neighbours.Stores) > 0 || r.Neighbours.NamesDatabase
 	}
+	// A database address in the environment counts only if the App restores no upstream, which could be that database.
 	return len(r.Backends()) > 0 || (len(r.App.Owned()) == 0 && len(app.DatabaseHosts(r.App.Environment)) > 0)
 }

@@ -20,7 +20,8 @@ type Placement struct {
 	Reserved []string
 }
 
-// usualOrSubstitute returns the stable name usual, or a substitute that includes the node's name if the replica has Reserved names.
+// usualOrSubstitute returns usual, the name without a generation for the instance of the replica with this key. If abandoned instances on an offline
+// node may still have that name, it returns a substitute of the form "USUAL-on-NODE".
 func (s DesiredState) usualOrSubstitute(key, usual string) string {
 	if placement := s.Spots[key]; len(placement.Reserved) > 0 {
 		return app.SubstituteName(usual, placement.Node)
@@ -35,6 +36,7 @@ func (s DesiredState) hasStableName(i *inventory.Instance, wanted string) bool {
 
 // mustChangeNode reports whether an instance must be replaced because its replica is assigned to a different node.
 func (r Request) mustChangeNode(i *inventory.Instance, replica app.Replica) bool {
-	forced := r.Relocates() || r.Spots[replica.Key].Node != ""
-	return forced && i != nil && replica.Node != "" && i.Node != replica.Node
+	// An instance that was moved by hand stays where it is, unless the user has changed the node argument or a stack has chosen the node.
+	isNodeEnforced := r.Relocates() || r.Spots[replica.Key].Node != ""
+	return isNodeEnforced && i != nil && replica.Node != "" && i.Node != replica.Node
 }

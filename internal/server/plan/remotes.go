@@ -14,8 +14,8 @@ import (
 // This file resolves image names. A name can use Incus's syntax ("REMOTE:ALIAS", where a remote is a named image server) or Docker's ("nginx:1.28",
 // "ghcr.io/org/app:1").
 
-// withPort matches a name that begins with a registry's host and port.
-var withPort = regexp.MustCompile(`^(localhost|[^:]+\.[^:]+):[0-9]+/`)
+// registryWithPort matches a name that begins with a registry's host and port.
+var registryWithPort = regexp.MustCompile(`^(localhost|[^:]+\.[^:]+):[0-9]+/`)
 
 // ResolveImage returns the parsed name of an image and the remote to download it from. The remote is empty for an image that is stored on the Incus server.
 //
@@ -31,7 +31,7 @@ func ResolveImage(name string, remotes map[string]ImageRemote) (version.Image, I
 	}
 
 	docker, err := version.ParseDockerImage(name)
-	if err != nil && !withPort.MatchString(name) {
+	if err != nil && !registryWithPort.MatchString(name) {
 		err = fmt.Errorf("image %q uses the unknown remote %q. Known remotes: %s. Add others to image_remotes in the provider configuration",
 			name, ref.Remote, strings.Join(slices.Sorted(maps.Keys(remotes)), ", "))
 	}

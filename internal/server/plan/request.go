@@ -15,7 +15,7 @@ type Request struct {
 	Prior    Prior
 	Expected Expected
 	Others   Others
-	// Ended is set if the main processes have exited and are allowed to (see app.KeyEnds). The instances then stay stopped.
+	// Ended is set if the main processes have exited and are allowed to, as those of a one-time job are. The instances then stay stopped.
 	Ended bool
 	// Stopped is set for a service with running = false, and requires Ended. No instance is created or started, even if the rest of the group is.
 	Stopped bool
@@ -39,7 +39,8 @@ type Startup struct {
 	Loose []string
 	// Retry is set if a program that fails should be started again, even though Incus doesn't restart its instance.
 	Retry bool
-	// Tries is the number of start attempts on data that was taken from another instance, or 0 if there is no such instance. See TriesAfter.
+	// Tries is the number of start attempts on data that was taken from another instance, or 0 if there is no such instance.
+	// TriesAfter computes it.
 	Tries int
 	// Listens is set if the instance must listen on the image's port. Otherwise, that port is only a guess, and the health gate can pass without it.
 	Listens bool
@@ -49,14 +50,15 @@ type Startup struct {
 	Empty []string
 	// Accepts is the database version that the user has accepted with accept_data.
 	Accepts string
-	// Pages is the baseline for the HTTP responses of the first replica in a sandbox: the responses of the instance whose data it starts on.
+	// Pages is used in a sandbox, where an isolated instance starts on a copy of another instance's data. It holds the HTTP responses of that other
+	// instance, with which the responses of the first replica are compared.
 	Pages page.Pages
 	// IsSandboxed is set if the instances can't reach anything outside their group.
 	IsSandboxed bool
 }
 
 // TriesAfter returns the number of start attempts that a program gets on existing data. Normally it gets one, because a failed migration may look
-// complete at the second start. retried reports whether the previous instance on that data also needed several; see app.KeyRetried.
+// complete at the second start. retried reports whether the previous instance on that data also exited at least once before it became healthy.
 func TriesAfter(retried bool) int {
 	if retried {
 		return 3
@@ -111,20 +113,21 @@ type Others struct {
 	Networks []string
 }
 
-// Relocates reports whether Node has changed, which forces the replicas to move there. Otherwise a replica that was moved by hand stays on
-// its node until it is replaced.
+// Relocates reports whether the node argument of a homelabops_instance has changed, which forces the instance to move there. Otherwise an instance
+// that was moved by hand stays on its node until it is replaced.
 func (r Request) Relocates() bool {
 	return !r.Prior.New && r.FixedName && r.Node != "" && r.Node != r.Prior.Node
 }
 
-// OldApp returns the App for the replica with this key, with the previous settings if they are known.
+// OldApp returns the settings of the old instance of the replica with this key. They are the desired settings, overlaid with those of the previous
+// apply if these are known. Secrets are write-only, so their old values are unknown.
 func (r Request) OldApp(key string) renderer.App {
 	a := r.AppOf(key)
 	if r.Prior.Config != nil {
 		previous := r.Prior.Config.AppOf(key)
 		a.Params = previous.Params
 		a.Environment = previous.Environment
-		a.Health = previous.Health // secrets are write-only, so their old values are unknown
+		a.Health = previous.Health
 		a.Config = previous.Config
 		a.IgnoresImageCheck = previous.IgnoresImageCheck
 		a.HealthGuessed = previous.HealthGuessed

@@ -39,7 +39,7 @@ func repositoryOf(name string, remotes map[string]ImageRemote) (version.Image, s
 	}
 	repository := dockerPrefix(ref.Remote, remote) + "/" + ref.Alias
 	if strings.HasPrefix(repository, version.DockerHub+"/") {
-		_, path := version.SplitRegistry(repository)
+		_, path := version.SplitRegistry(repository) // adds "library/" to the name of an official image
 		repository = version.DockerHub + "/" + path
 	}
 	return ref, repository
@@ -93,13 +93,14 @@ func Recognize(a inventory.App, rendered map[string]Rendered) {
 
 		known := []Rendered{want}
 		if want.Previous != nil {
-			known = append(known, want.Previous.variants[:]...)
+			known = append(known, want.Previous.variants[:]...) // the previous state, and its mixes with the new image or configuration
 		}
 		for _, i := range replica.Instances() {
 			for _, r := range known {
 				r.recognizeFormat0(i)
 			}
 			for _, r := range known {
+				// Try other spellings only while the instance's hash (Tags.Spec) equals none of the known hashes.
 				if !slices.ContainsFunc(known, func(r Rendered) bool { return r.Cold == i.Tags.Spec }) {
 					r.recognizeSpelling(i)
 				}
@@ -110,7 +111,8 @@ func Recognize(a inventory.App, rendered map[string]Rendered) {
 
 // recognizeSpelling gives an instance the hash of r if its configuration differs from r only in the spelling of the image.
 func (r Rendered) recognizeSpelling(i *inventory.Instance) {
-	if slices.ContainsFunc(r.spellings, func(name string) bool { return r.Spec.ColdHash(name, "") == i.Tags.Spec }) {
+	const noVersion = "" // the hashes on instances never include the version
+	if slices.ContainsFunc(r.spellings, func(name string) bool { return r.Spec.ColdHash(name, noVersion) == i.Tags.Spec }) {
 		i.Tags.Spec = r.Cold
 	}
 }

@@ -112,12 +112,12 @@ const (
 
 func orderOf(class app.Class) Order {
 	switch {
-	case class.Rolls():
+	case class.Rolls(): // the replicas form a cluster, which each new instance joins
 		return Members
-	case class.Atomic():
+	case class.Atomic(): // old and new instances can run side by side, and one failure rolls back all replicas
 		return Together
 	}
-	return OneAtATime
+	return OneAtATime // the old instance must stop before the new one starts
 }
 
 // stepsOf returns the steps for a task. They are empty if the task neither creates, replaces, updates nor starts an instance.
@@ -141,6 +141,7 @@ func (p Plan) stepsOf(t Task) Steps {
 	return p.replacementSteps()
 }
 
+// creationSteps returns the steps for a replica that has no instance. forming reports whether its cluster has yet to be formed.
 func (p Plan) creationSteps(forming bool) Steps {
 	switch {
 	case p.Order == Members && forming:
@@ -155,13 +156,13 @@ func (p Plan) creationSteps(forming bool) Steps {
 
 func (p Plan) replacementSteps() Steps {
 	switch {
-	case p.Class == app.Asymmetric:
+	case p.Class == app.Asymmetric: // a cluster with a leader
 		return switchover
 	case p.Order == Members:
 		return rolling
 	case p.Order == OneAtATime:
 		return recreate
-	case p.StableNames:
+	case p.StableNames: // the new instance takes over the old one's name
 		return blueGreenRenamed
 	case p.startsFirst:
 		return startFirst
@@ -188,8 +189,9 @@ func (p Plan) UndoSteps(old *inventory.Instance, disposition Disposition) []Step
 	case old == nil:
 		// If no candidate is reused, a half-formed cluster is deleted as a whole, and no instance has to leave it.
 		steps = p.creationSteps(p.Forming && !slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Candidate != nil }))
-	case old.Suspended:
+	case old.Suspended: // only a recreate update suspends the old instance
 		steps = recreate
 	}
-	return slices.DeleteFunc(slices.Clone(steps.Back), func(s Step) bool { return disposition > s.upTo })
+	isUnnecessary := func(s Step) bool { return disposition > s.upTo } // upTo is the last disposition that needs the step
+	return slices.DeleteFunc(slices.Clone(steps.Back), isUnnecessary)
 }

@@ -14,7 +14,8 @@ import (
 // maxListed is the maximum number of items in a list within a summary.
 const maxListed = 6
 
-// WithDowntime is the placeholder in a summary for the duration of the downtime, which can't be estimated without the server.
+// WithDowntime is the placeholder in a summary for the duration of the downtime. An estimate needs requests to the server, which this package
+// doesn't send.
 const WithDowntime = "with downtime"
 
 // Summary describes the update in one line, such as "1.28.0 → 1.28.1 (patch), blue-green, no downtime; changed: image". edits lists the names of the
@@ -29,9 +30,9 @@ func (p Plan) Summary(edits []string) string {
 		downtime = WithDowntime
 	case p.Strategy == Switchover:
 		downtime = "writes pause for a few seconds"
-	case p.votesTwice && p.Has(Replace):
+	case p.votesTwice && p.Has(Replace): // a new cluster member briefly shares a node with the member that it replaces
 		downtime = "no downtime unless a node fails while an old and a new member both vote on it"
-	case p.floats && p.Has(Replace):
+	case p.floats && p.Has(Replace): // the App has a floating (VRRP) address, which one instance holds at a time
 		downtime = "open connections break when the address moves"
 	}
 	return fmt.Sprintf("%s, %s, %s", versions, p.describeMethod(), downtime) + CauseText(edits, p.ReasonsBeside(edits))
@@ -64,7 +65,8 @@ func (p Plan) describeMethod() string {
 	return strings.Join(parts, ", ")
 }
 
-// FollowsEdit reports whether the plan changes an existing instance because the user changed its configuration.
+// FollowsEdit reports whether the plan changes an existing instance because the user changed its configuration. Task.edits counts the
+// task's reasons that are such changes.
 func (p Plan) FollowsEdit() bool {
 	return slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.edits > 0 })
 }
@@ -74,7 +76,7 @@ func (p Plan) FollowsEdit() bool {
 func (p Plan) ReasonsBeside(edits []string) (all []string) {
 	for _, t := range p.Tasks {
 		if len(edits) > 0 {
-			t.Reasons = t.Reasons[t.edits:]
+			t.Reasons = t.Reasons[t.edits:] // the first t.edits reasons are configuration changes
 		}
 		for _, reason := range t.Reasons {
 			if !slices.Contains(all, reason) {

@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// udpAdvice is keyed by whether stable_name would change the App's strategy to Recreate.
+// udpAdvice is keyed by whether the App is updated blue-green. Only then would stable_name change its strategy to Recreate.
 var udpAdvice = map[bool]string{
 	true:  "To keep such clients, set stable_name = true. The strategy is then recreate, which keeps the address.",
 	false: "Restart such clients after the update.",
@@ -17,10 +17,12 @@ var udpAdvice = map[bool]string{
 // Warnings returns the warnings that accompany a plan. They cover replicas that stay on a drained node or are skipped because their node is offline,
 // UDP clients that the update cuts off, files that stay in a volume, candidates with old secrets, and cluster members that are rebuilt.
 func (p Plan) Warnings() app.Warnings {
-	all := slices.Clone(p.staying)
-	if p.udp && slices.ContainsFunc(p.Tasks, Task.leavesStaleNAT) && !p.StableNames {
+	all := slices.Clone(p.staying) // the warnings about replicas that stay on a drained node
+	forwardsUDP := p.udp
+	if forwardsUDP && slices.ContainsFunc(p.Tasks, Task.leavesStaleNAT) && !p.StableNames {
+		isBlueGreen := p.Class.Atomic()
 		all = append(all, app.Warning{Title: "UDP clients are cut off", Text: "the new instances get new addresses. A UDP client that keeps its socket " +
-			"gets no more answers, until it opens a new socket or is silent for two minutes. " + udpAdvice[p.Class.Atomic()]})
+			"gets no more answers, until it opens a new socket or is silent for two minutes. " + udpAdvice[isBlueGreen]})
 	}
 
 	for _, t := range p.Tasks {
@@ -29,7 +31,7 @@ func (p Plan) Warnings() app.Warnings {
 			all = append(all, app.Warningf("Secrets kept", "instance %s was created by an earlier apply that did not finish, "+
 				"and still has the secrets from that apply. If the secrets have changed since, increase secrets_wo_version.", t.Candidate.Name))
 		}
-		if t.Fault != nil {
+		if t.Fault != nil { // the task replaces a broken cluster member
 			all = append(all, t.rebuildWarning())
 		}
 		if t.Action != Skip {
@@ -52,13 +54,14 @@ func (p Plan) ManualChanges() app.Warnings {
 		if t.Current == nil || (t.Action != Replace && t.Action != Update && t.Action != Start) {
 			continue
 		}
-		if t.Current.Interrupted {
+		if t.Current.Interrupted { // the drift may come from an unfinished apply, not from the user
 			all = append(all, app.Warningf("Interrupted update", "%s: an apply has not ended. This one resets what differs: %s.",
 				t.Current.Name, strings.Join(t.Current.Drift, ", ")))
 		} else if len(t.Current.Drift) > 0 {
 			all = append(all, app.Warningf(title, "%s: changes outside Terraform will be reset: %s.",
 				t.Current.Name, strings.Join(t.Current.Drift, ", ")))
 		}
+		// Of the settings that were added by hand, a replacement loses those that the desired configuration doesn't set.
 		if lost := p.Rendered[t.Replica.Key].without(t.Current.Added); t.Action == Replace && len(lost) > 0 {
 			all = append(all, app.Warningf(title, "%s has settings that were added outside Terraform: %s. "+
 				"This update removes them unless you add them to the configuration.", t.Current.Name, strings.Join(lost, ", ")))
@@ -68,7 +71,8 @@ func (p Plan) ManualChanges() app.Warnings {
 }
 
 // leavesStaleNAT reports whether the server's NAT may keep sending the packets of existing UDP flows to the replaced instance. This doesn't happen
-// for an instance with Watched set, because its replacement runs a launcher.NATCleaner.
+// for an instance that is watched by the launcher (the provider's wrapper around a container's program), because the launcher of its replacement
+// deletes the stale NAT entries.
 func (t Task) leavesStaleNAT() bool {
 	return t.Action == Replace && t.Current != nil && !t.Current.Watched
 }
