@@ -26,10 +26,10 @@ type Abandoned struct {
 	Node      string   `json:"node"`
 	Instances []string `json:"instances"`
 	Volumes   []string `json:"volumes"`
-	// Idles is set if the launcher in every instance obeys the fence by idling instead of running the program. The fence can then let Incus start the
-	// instances, which `incus cluster restore` requires.
+	// Idles is set if the launcher (the provider's wrapper around a container's program) in every instance obeys the fence by idling instead of running
+	// the program. The fence can then let Incus start the instances, which `incus cluster restore` requires.
 	Idles bool      `json:"idles,omitempty"`
-	Since time.Time `json:"since,omitzero"`
+	Since time.Time `json:"since,omitzero"` // when the copy was abandoned
 }
 
 // Profiles lists the profiles of a project.
@@ -72,7 +72,7 @@ func (a Abandoned) FenceKey() string {
 
 // StillServes reports whether an instance of the copy is still running its program, which happens if its node was only disconnected.
 func (a Abandoned) StillServes(raw incus.Instance) bool {
-	idles := a.Idles && raw.LastUsedAt.After(a.Since)
+	idles := a.Idles && raw.LastUsedAt.After(a.Since) // the launcher sees the fence only if it started after the fence was closed
 	return raw.Running() && slices.Contains(a.Instances, raw.Name) && !idles
 }
 
@@ -89,11 +89,11 @@ func (a Abandoned) HasVolume(name, node string) bool {
 	return a.Node == node && slices.Contains(a.Volumes, name)
 }
 
-// splitAbandoned separates the abandoned instances from the others. The config of an instance shows whether its fence is closed, so the profiles are
-// read only if a node is offline.
+// splitAbandoned separates the abandoned instances from the others. The expanded config of a reachable instance shows whether its fence is closed.
+// An instance on an offline node shows no config, so the profiles are read only if there is such an instance.
 func splitAbandoned(ctx context.Context, server Profiles, instances []incus.Instance) (p Project, err error) {
 	var copies []Abandoned
-	if slices.ContainsFunc(instances, func(raw incus.Instance) bool { return raw.Unreachable() && raw.Location != "none" }) {
+	if slices.ContainsFunc(instances, func(raw incus.Instance) bool { return raw.Unreachable() && raw.Location != "none" }) { // "none": no cluster
 		copies, err = ReadAbandoned(ctx, server)
 	}
 

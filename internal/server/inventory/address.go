@@ -45,7 +45,7 @@ func expectsAddress(nic map[string]string) bool {
 // isOff reports whether a boolean setting that defaults to true is turned off.
 func isOff(value string) bool { return value != "" && !app.IsTrue(value) }
 
-// detectDHCPFailures sets Instance.Unaddressed on the App's active instances.
+// detectDHCPFailures marks the App's active instances that have received no address from DHCP.
 func (r Reader) detectDHCPFailures(ctx context.Context, a App) {
 	for _, replica := range a.Replicas {
 		if i := replica.Active; i != nil {
@@ -60,8 +60,8 @@ func FixedAddress(devices map[string]map[string]string) netip.Addr {
 	return address
 }
 
-// WithAddress returns a copy of devices in which eth0 has a fixed address. The address is marked as added by the provider, so that it doesn't count
-// as drift from the configuration.
+// WithAddress returns a copy of devices in which eth0 has a fixed address. app.Adapted marks the address as added by the provider, so that it
+// doesn't count as drift from the configuration. app.AsWritten undoes such additions.
 func WithAddress(devices map[string]map[string]string, address netip.Addr) map[string]map[string]string {
 	devices = maps.Clone(devices)
 	devices["eth0"] = app.Adapted(app.AsWritten(devices["eth0"]), map[string]string{"ipv4.address": address.String()})

@@ -44,7 +44,7 @@ func ResumeRestarts(config map[string]string) (keys map[string]string) {
 		if keys == nil {
 			keys = map[string]string{}
 		}
-		keys[tag], keys[key] = "", config[tag]
+		keys[tag], keys[key] = "", config[tag] // remove the tag, and restore the value that it saved
 		if config[tag] == unset {
 			keys[key] = ""
 		}
@@ -64,8 +64,8 @@ func Patched(config, keys map[string]string) map[string]string {
 	return config
 }
 
-// SpecFor adapts a spec to the instance with the given config. If the instance is tagged with app.KeyRestartable and the spec sets automatic restarts
-// at all, they are turned on.
+// SpecFor adapts a spec to the instance with the given config. The tag app.KeyRestartable marks an instance that Incus may restart even though its
+// program is allowed to exit. For such an instance, automatic restarts are turned on if the spec has a value for them, whether true or false.
 func SpecFor(spec renderer.Spec, config map[string]string) renderer.Spec {
 	if config[app.KeyRestartable] != "" && spec.InPlace.Config[renderer.RestartKey] != "" {
 		spec.InPlace.Config = Patched(spec.InPlace.Config, map[string]string{renderer.RestartKey: "true"})

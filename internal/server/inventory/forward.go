@@ -51,7 +51,8 @@ func (f Forward) Serves(a App) bool {
 
 // Forwards lists the endpoints of an App on a network.
 func (r Reader) Forwards(ctx context.Context, network, name string) ([]Forward, error) {
-	return r.endpoints(ctx, network, name, true)
+	const mayUseOVN = true // also look for load balancers
+	return r.endpoints(ctx, network, name, mayUseOVN)
 }
 
 // mayUseOVN reports whether the App's network may be an OVN network. Only OVN has load balancers, so false saves a request in each plan. Incus 6.0

@@ -13,7 +13,7 @@ import (
 // instance carries the ID of the rollout in the tag app.KeyPending. The rollout counts as committed as soon as any instance has that ID in
 // app.KeyCommitted. Until then, the new instances are undecided, and other applies treat them as candidates even if they were promoted.
 
-// GroupTag returns the ID of a rollout. first is the name of the instance on which the commit will be recorded first.
+// GroupTag returns the ID of a rollout. run is the ID of the apply, and first is the name of the instance on which the commit will be recorded first.
 func GroupTag(run, first string, generation int) string {
 	return fmt.Sprintf("%s/%d/%s", first, generation, run)
 }
@@ -24,7 +24,7 @@ func CommitTags(group string) map[string]string {
 }
 
 // readCommitState sets Instance.Undecided on the given instances, and App.Pending to the instances that have yet to record a commit. It also records
-// the names of all instances on offline nodes.
+// the names of all instances on offline nodes in App.unreadable.
 func (l List) readCommitState(a *App, instances []*Instance) {
 	for _, i := range instances {
 		pending, group := i.Config[app.KeyPending], i.Config[app.KeyCommitted]
@@ -62,7 +62,7 @@ func (a *App) demoteUndecided() {
 				break
 			}
 			i.Tags.Phase = app.Candidate
-			*r = *Arrange(r.Instances())
+			*r = *Arrange(r.Instances()) // assign the roles active, candidate and retired again
 		}
 	}
 }
@@ -74,7 +74,7 @@ func (a App) WithoutCommit(r *Replica) *Replica {
 	switch {
 	case r.Offline == "" || slices.ContainsFunc(r.Instances(), isOffline):
 		return r
-	case r.Candidate != nil:
+	case r.Candidate != nil: // the undecided instance is a candidate already
 		return Arrange(r.Instances())
 	}
 
@@ -83,13 +83,14 @@ func (a App) WithoutCommit(r *Replica) *Replica {
 	return Arrange(append(slices.Clone(r.Retired), &demoted))
 }
 
-// Returning returns the members of the new cluster while a clustered App is going back to a restore point; see app.KeyReturn.
+// Returning returns the members of the new cluster while a clustered App is going back to a restore point. Such a restore forms a new cluster
+// beside the old one, and its members have the tag app.KeyReturn until it is finished.
 func (a App) Returning() []*Instance {
 	return slices.DeleteFunc(a.Instances(), func(i *Instance) bool { return i.Config[app.KeyReturn] == "" })
 }
 
-// retireOldCluster treats all members of the old cluster as retired once going back to a restore point is committed. This includes the replicas that
-// have no counterpart in the new cluster.
+// retireOldCluster treats all members of the old cluster as retired (replaced, and to be deleted) once going back to a restore point is committed.
+// This includes the replicas that have no counterpart in the new cluster.
 func (a *App) retireOldCluster() {
 	members := a.Returning()
 	if len(members) == 0 || members[0].Undecided {

@@ -38,12 +38,13 @@ func invalidTags(raw *incus.Instance) []app.InvalidTag {
 		return nil // imported, and not tagged yet
 	}
 	all := app.InvalidTags(raw.Config)
-	if _, _, err := SuspensionOf(raw); err != nil {
+	if _, _, err := SuspensionOf(raw); err != nil { // parses app.KeyHeld, in which an update saves the settings of the old instance
 		all = append(all, app.InvalidTag{Key: app.KeyHeld, Value: raw.Config[app.KeyHeld]})
 	}
 	return all
 }
 
+// hashPattern matches a configuration hash, such as Tags.Spec. The optional prefix is the number of a storage format.
 var hashPattern = regexp.MustCompile(`^([0-9]+:)?[0-9a-f]{32}$`)
 
 // restoreTags finds tags that can be parsed but differ from prior, the App in Terraform's state. It reports them in Instance.Invalid and continues
@@ -90,7 +91,8 @@ func (a *App) restoreTags(prior App) {
 	}
 }
 
-// mayBeCandidate reports whether the provider itself may have set the phase Candidate on an instance that was last seen active.
+// mayBeCandidate reports whether the provider itself may have set the phase Candidate on an instance that was last seen active: a rollback has
+// demoted the instance, or the creation of its App is unfinished.
 func (i *Instance) mayBeCandidate() bool {
 	return i.Config[app.KeyDemoted] == "true" || i.Config[app.KeyCreating] == "true"
 }
@@ -109,17 +111,21 @@ func (i *Instance) restoreTags(previous app.Tags) {
 	restore(app.KeyReplica, &i.Tags.Replica, previous.Replica)
 	i.Tags.Generation = previous.Generation
 
-	// Restore the type only if the hash and the lock term are unchanged. Otherwise, another resource may have created the instance. A hash of format
-	// 0 counts as unchanged, because previous may hold its converted form.
+	// Restore the App type only if the configuration hash and the term (the number of the lock under which the instance was created) are unchanged.
+	// Otherwise, another resource may have created the instance. A hash in the old storage format 0 counts as unchanged, because previous may hold
+	// its converted form.
 	sameSpec := i.Tags.Spec == previous.Spec || strings.HasPrefix(i.Tags.Spec, app.Format0Hash)
 	if sameSpec && i.Tags.Term == previous.Term && previous.Term != 0 {
 		restore(app.KeyType, &i.Tags.Type, previous.Type)
 	}
 
+	// A different hash may be legitimate, so only a malformed one is restored.
 	if hashPattern.MatchString(previous.Spec) && !hashPattern.MatchString(i.Tags.Spec) {
 		i.Tags.Spec = strings.TrimPrefix(i.Tags.Spec, app.Format0Hash) // report the value as the server shows it
 		restore(app.KeySpec, &i.Tags.Spec, previous.Spec)
 	}
+
+	// An unparsable phase is in i.Invalid already. Add the right value to that entry.
 	if n := slices.IndexFunc(i.Invalid, func(t app.InvalidTag) bool { return t.Key == app.KeyPhase }); n >= 0 && previous.Phase != "" {
 		i.Tags.Phase, i.Invalid[n].Right = previous.Phase, string(previous.Phase)
 	}

@@ -57,10 +57,12 @@ func withExchangedVolumes(raw *incus.Instance, devices map[string]map[string]str
 // WasInterrupted reports whether the App shows traces of an apply that did not finish. The App must come from the server, not from Terraform's state.
 func (a App) WasInterrupted() bool {
 	for _, r := range a.Replicas {
+		// An update turns off the automatic restarts of an old instance before it stops and suspends that instance.
 		stopping := r.Active != nil && (r.Active.Suspended || r.Active.RestartsPaused)
 		if stopping || r.Candidate != nil || len(r.Retired) > 0 {
 			return true
 		}
 	}
-	return a.Journal != nil || len(a.Pending) > 0 || len(a.Returning()) > 0
+	hasUnfinishedCommit := len(a.Pending) > 0
+	return a.Journal != nil || hasUnfinishedCommit || len(a.Returning()) > 0
 }

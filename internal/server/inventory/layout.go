@@ -30,7 +30,8 @@ func (a App) Layout() app.Layout {
 // earlierClusterTypes are the App types whose replicas formed a cluster in the releases that did not write app.KeyLayout.
 var earlierClusterTypes = []string{"etcd", "galera", "postgres", "k8s-control-plane"}
 
-// layoutFromArguments derives a layout from the packed resource arguments; see App.Arguments. It returns the zero value if they are unreadable.
+// layoutFromArguments derives a layout from the Terraform resource's arguments, which are saved on the instances as packed JSON for imports. It
+// returns the zero value if they are unreadable.
 func layoutFromArguments(arguments string) (l app.Layout) {
 	var packed struct {
 		Value struct {
@@ -47,6 +48,7 @@ func layoutFromArguments(arguments string) (l app.Layout) {
 	}
 
 	written := packed.Value
+	// The keys of the replicas are either node names or ordinals.
 	l = app.Layout{Replicas: written.Nodes, Group: written.Group, Pinned: len(written.Nodes) > 0 || written.Mode == "standalone"}
 	l.IsCluster = slices.Contains(earlierClusterTypes, written.Type)
 	count, _ := strconv.Atoi(written.Replicas) // 0 for "per-node"

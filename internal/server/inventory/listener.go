@@ -166,7 +166,7 @@ func (l Listener) With(owner Owner, rules []Rule) Listener {
 		return next
 	}
 
-	if first := next.Rules[0].Owner; len(next.Of(first)) == len(next.Rules) {
+	if first := next.Rules[0].Owner; len(next.Of(first)) == len(next.Rules) { // one App owns all rules
 		project, name := first.Split()
 		next.Description = "endpoint of App " + name
 		if !l.Balanced { // a load balancer can have reserved ports, which only KeyOwners can list

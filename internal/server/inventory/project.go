@@ -77,12 +77,12 @@ func (p Project) OfApp(names ...string) []incus.Instance {
 	return p.Where(func(raw incus.Instance) bool { return slices.Contains(names, raw.Config[app.KeyApp]) })
 }
 
-// OfOwner returns the instances of a stack, or of another group of Apps with a common owner; see app.OwnerOf. It returns none if owner is empty.
+// OfOwner returns the instances of the stack named owner. It returns none if owner is empty.
 func (p Project) OfOwner(owner string) []incus.Instance {
 	return p.Where(func(raw incus.Instance) bool { return owner != "" && app.OwnerOf(raw.Config) == owner })
 }
 
-// OfGroup returns the instances that share their restore points. name is either an owner, as for OfOwner, or an App, in which case the result
+// OfGroup returns the instances that share their restore points. name is the name of either a stack or an App, in which case the result
 // includes the upstream Apps whose data that App restores.
 func (p Project) OfGroup(name string) []incus.Instance {
 	apps := []string{name}
@@ -93,11 +93,13 @@ func (p Project) OfGroup(name string) []incus.Instance {
 }
 
 // Down checks the replicas to which the given instances belong, and returns the sorted names of the stacks and Apps that have a replica down. A
-// replica is down if it has no running active instance, or if that instance started after since. Jobs that are meant to exit are ignored.
+// replica is down if it has no running active instance, or if that instance started after since and so may still be starting up. Jobs that
+// are meant to exit are ignored.
 func (p Project) Down(instances []incus.Instance, since time.Time) (names []string) {
 	for _, member := range instances {
 		serves := func(current incus.Instance) bool {
 			isSame := current.Config[app.KeyApp] == member.Config[app.KeyApp] && current.Config[app.KeyReplica] == member.Config[app.KeyReplica]
+			// app.KeyPaused is set while an instance is being stopped, or until its rollout is committed.
 			isCommitted := current.Config[app.KeyPhase] == string(app.Active) && current.Config[app.KeyPaused] == ""
 			return isSame && isCommitted && current.Running() && !current.LastUsedAt.After(since)
 		}

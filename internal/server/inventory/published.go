@@ -37,8 +37,8 @@ func WithoutRelays(devices map[string]map[string]string) map[string]map[string]s
 // HasPorts reports whether an instance has any device that publishes ports.
 func (i *Instance) HasPorts() bool { return len(i.PortDevices()) > 0 }
 
-// SharesPorts reports whether the instance's launcher passes connections on to other replicas while the instance is not ready. Several such replicas
-// on a node may have NAT devices for the same ports.
+// SharesPorts reports whether the instance's launcher (the provider's wrapper around a container's program) passes connections on to other replicas
+// while the instance is not ready. Several such replicas on a node may have NAT devices for the same ports.
 func (i *Instance) SharesPorts() bool {
 	return len(launcher.ParseWatch(i.Config[launcher.WatchKey]).Ports) > 0
 }
@@ -56,13 +56,13 @@ func (i *Instance) hasOnlySharedPorts() bool {
 // RelayTarget returns the address to which a relay should connect. It prefers the instance's own address to 127.0.0.1, because a lot of software asks
 // for no password if the client is 127.0.0.1. An instance that has no address, as during a restart, keeps its current target.
 func (i *Instance) RelayTarget() string {
-	present := ""
+	currentTarget := ""
 	for _, device := range i.PortDevices() {
 		if _, target, _ := app.ProxyAddress(device["connect"]); !app.IsTrue(device["nat"]) && target.IsValid() && !target.IsLoopback() {
-			present = target.String()
+			currentTarget = target.String()
 		}
 	}
-	return cmp.Or(i.IPv4, i.IPv6, present, "127.0.0.1")
+	return cmp.Or(i.IPv4, i.IPv6, currentTarget, "127.0.0.1")
 }
 
 // WithWrongPorts returns one active instance for each node on which the App's ports are not published correctly. That is the case if no replica
@@ -80,11 +80,11 @@ func (a App) WithWrongPorts() []*Instance {
 		publishers := slices.DeleteFunc(slices.Clone(all), func(i *Instance) bool { return !i.HasPorts() })
 		exclusive := slices.DeleteFunc(slices.Clone(publishers), (*Instance).hasOnlySharedPorts)
 		switch {
-		case len(publishers) == 0 && all[0].Config[app.KeyPorts] != "":
+		case len(publishers) == 0 && all[0].Config[app.KeyPorts] != "": // ports are configured, but no replica has devices for them
 			wrong = append(wrong, all[0])
-		case len(exclusive) > 1, len(exclusive) == 1 && !exclusive[0].publishesItsPorts():
+		case len(exclusive) > 1, len(exclusive) == 1 && !exclusive[0].publishesItsPorts(): // several claim the ports, or the only one has wrong devices
 			wrong = append(wrong, exclusive[0])
-		case len(publishers) > 0 && !slices.ContainsFunc(publishers, (*Instance).publishesItsPorts):
+		case len(publishers) > 0 && !slices.ContainsFunc(publishers, (*Instance).publishesItsPorts): // all replicas have wrong devices
 			wrong = append(wrong, publishers[0])
 		}
 	}
@@ -109,15 +109,16 @@ func (i *Instance) publishesItsPorts() bool {
 
 	// Every configured port needs its devices: a relay for loopback clients, and a NAT device for other clients.
 	for _, p := range ports {
-		hasDevice := func(onLoopback bool) bool {
+		hasDevice := func(isRelay bool) bool {
 			return slices.ContainsFunc(listeners, func(l app.Published) bool {
-				return serves(l, p) && (l.Address.IsLoopback() || !l.Address.IsValid()) == onLoopback // only a relay listens on all addresses
+				return serves(l, p) && (l.Address.IsLoopback() || !l.Address.IsValid()) == isRelay // only a relay listens on all addresses
 			})
 		}
 		_, relayed := p.Loopback()
 		needsRelay := relayed && !i.VM
 		needsNAT := !p.Address.IsLoopback()
-		if (needsRelay && !hasDevice(true)) || (needsNAT && !hasDevice(false)) {
+		const relay, nat = true, false
+		if (needsRelay && !hasDevice(relay)) || (needsNAT && !hasDevice(nat)) {
 			return false
 		}
 	}

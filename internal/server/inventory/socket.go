@@ -29,6 +29,7 @@ func (p Project) LacksSocket(raw incus.Instance) bool {
 		if device["listen"] != "unix:"+launcher.DockerSocket {
 			continue
 		}
+		// The instance's proxy device connects to a socket on the node, on which a proxy device of the agent must listen.
 		return !slices.ContainsFunc(p.Instances, func(agent incus.Instance) bool {
 			return agent.Location == raw.Location && agent.Devices[listing.AgentDevice]["listen"] == device["connect"]
 		})

@@ -2,8 +2,8 @@ package inventory
 
 import "github.com/homelabops/terraform-provider-homelabops/internal/incus"
 
-// State is the current run state of an instance. The reason for a stop is recorded separately in Instance.Suspended and Instance.Halted, which stay
-// set even if a user starts the instance by hand.
+// State is the current run state of an instance. The reason for a stop is recorded separately, in Instance.Suspended (by an update) and
+// Instance.Halted (by running = false). These stay set even if a user starts the instance by hand.
 type State int
 
 // The states.
