@@ -15,15 +15,15 @@ import (
 // Note is a persistent record about an App. It is stored in the same project as the locks, because that project remains when the App's own project is
 // emptied or deleted.
 type Note struct {
-	Name        string // see NameOf
+	Name        string // the name of the profile, from NameOf
 	Description string
-	Text        string
+	Text        string // stored in the config key app.KeyHistory
 }
 
 // lockProjectsOf returns the projects in which the locks and notes of a project's Apps may be stored, in order of preference. A restricted client
-// can't access DefaultProject, and falls back to the App's own project, as Leases.open does.
+// can't access DefaultProject, and falls back to the App's own project.
 func (l *Leases) lockProjectsOf(project string) []string {
-	if l.Project != "" {
+	if l.Project != "" { // the user has configured a project for locks
 		return []string{l.Project}
 	}
 	return []string{DefaultProject, project}
@@ -74,15 +74,16 @@ type Stored struct {
 // those of other projects.
 func (l *Leases) List(ctx context.Context, project string) (lockProject string, all []Stored, err error) {
 	for _, lockProject := range l.lockProjectsOf(project) {
-		profiles, now, err := l.Profiles(lockProject).GetProfilesAt(ctx)
+		profiles, now, err := l.Profiles(lockProject).GetProfilesAt(ctx) // now is the server's time
 		if isMissingOrForbidden(err) {
 			continue
 		}
 
 		for _, p := range profiles {
 			expires, _ := time.Parse(time.RFC3339, p.Config[keyExpires]) // a note has no expiry time
-			if p.Config[keyHolder] != "" || p.Config[app.KeyHistory] != "" {
-				all = append(all, Stored{p, p.Config[keyReleased] != "true" && now.Before(expires)})
+			isLock, isNote := p.Config[keyHolder] != "", p.Config[app.KeyHistory] != ""
+			if isLock || isNote {
+				all = append(all, Stored{Profile: p, Held: p.Config[keyReleased] != "true" && now.Before(expires)})
 			}
 		}
 		return lockProject, all, err

@@ -28,15 +28,15 @@ func (l *Leases) WithShortLock(ctx context.Context, project, kind, id string, wr
 
 	short := *l
 	short.Duration, short.Wait = min(cmp.Or(l.Duration, DefaultDuration), shortLockDuration), max(l.Wait, shortLockWait)
-	name, run := NameOf(kind, id), rand.Text()
+	name, runID := NameOf(kind, id), rand.Text()
 
-	// A client without access to DefaultProject stores the lock in the project that is passed to Take. Try "default" first, because most networks are
-	// in that project.
-	held, err := short.Take(ctx, "default", name, run)
+	// Locks are normally stored in l.Project or in DefaultProject. A client without access to DefaultProject stores the lock in the project that is
+	// passed to Take instead. Try Incus's project "default" first, because most networks are in that project, and then the caller's project.
+	held, err := short.Take(ctx, "default", name, runID)
 	if errors.Is(err, incus.ErrForbidden) && l.Project == "" {
-		held, err = short.Take(ctx, project, name, run)
+		held, err = short.Take(ctx, project, name, runID)
 	}
-	var refused *Error
+	var refused *Error // Take returns every failure as an *Error
 	switch {
 	case errors.As(err, &refused) && errors.Is(err, ErrHeld):
 		return fmt.Errorf("another apply is changing the %s %s: %s", kind, id, refused.Cause.Error())
@@ -47,6 +47,6 @@ func (l *Leases) WithShortLock(ctx context.Context, project, kind, id string, wr
 	locked, cancel := context.WithCancel(ctx)
 	defer cancel()
 	held.Keep(ctx, func(error) { cancel() }) // renew the lock, and cancel write if the lock is lost
-	defer func() { _ = held.Forget(ctx) }()  // if the release fails, the lock expires by itself
+	defer func() { _ = held.Forget(ctx) }()  // release and delete the lock; if that fails, the lock expires by itself
 	return write(locked)
 }
