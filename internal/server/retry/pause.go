@@ -28,8 +28,8 @@ func WithPausableTimeout(ctx context.Context, limit time.Duration, cause error) 
 	}
 }
 
-// PauseTimeout pauses the timeout that WithPausableTimeout has set on ctx until resume is called, but at most for DownloadTimeout. It has no effect
-// on other timeouts. Pauses may overlap.
+// PauseTimeout pauses the timeout that WithPausableTimeout has set on ctx until resume is called, so that the time for a download doesn't count. A
+// pause lasts at most DownloadTimeout. It has no effect on other timeouts. Pauses may overlap.
 func PauseTimeout(ctx context.Context) (resume func()) {
 	p, ok := ctx.Value(pausableKey{}).(*pausableTimeout)
 	if !ok {
