@@ -13,7 +13,7 @@ import (
 // This file chooses the cluster node of each replica. A plan has one task (plan.Task) per replica, in which Current is the existing instance and
 // Candidate is a new instance that has already been created but is not promoted yet.
 
-// Candidates returns the nodes in a cluster group that the project is allowed to use. An empty group means all nodes.
+// Candidates returns the nodes in a cluster group that the project is allowed to use, whether online or not. An empty group means all nodes.
 func (s Site) Candidates(group string) []fleet.Node {
 	nodes := s.Nodes
 	if group != "" {
@@ -37,7 +37,7 @@ func (s Site) NodeOf(t plan.Task) string {
 	case t.Current != nil && !t.Creates():
 		return t.Current.Node
 	}
-	return t.Replica.Node
+	return t.Replica.Node // empty unless the configuration pins the replica to a node
 }
 
 // needsPlacement reports whether a task creates an instance whose node is not determined yet.

@@ -54,7 +54,7 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, cur
 			return Site{}, err
 		}
 	}
-	if want.Endpoint != nil && s.Network != "" && s.Attached == nil {
+	if want.Endpoint != nil && s.Network != "" && s.Attached == nil { // the network comes from a profile, and has not been read yet
 		s.Attached, err = server.GetNetwork(ctx, s.Network)
 		if err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return Site{}, err
@@ -62,6 +62,7 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, cur
 	}
 
 	setsStopTimeout := needsBootKeys && a.Lifecycle.StopTimeout != 0
+	// The project's restrictions can forbid a stop timeout, the settings of a new instance, or the devices that publish ports.
 	needsRules := setsStopTimeout || ((creates || len(a.Ports) > 0) && len(s.Missing) == 0)
 	if needsRules {
 		read, err := server.GetProject(ctx, s.Project)
@@ -72,6 +73,7 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, cur
 	}
 
 	if needsBootKeys {
+		// Record which boot.* config keys the provider may set. In a restricted project, the shutdown timeout counts as a low-level setting.
 		s.Boot = boot.Defaults{
 			Restarts:        s.Server.HasExtension("instance_auto_restart"),
 			ShutdownTimeout: setsStopTimeout && (!s.Rules.Restricted() || s.Rules.Config[project.LowLevelKey(a.VM)] == "allow"),
@@ -168,7 +170,7 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 	s.KnownPools = append(s.KnownPools, s.DefaultPool)
 	for _, v := range a.Volumes {
 		s.KnownPools = append(s.KnownPools, v.Pool)
-		if v.Common != nil {
+		if v.Common != nil { // the volume belongs to the App's stack
 			s.KnownPools = append(s.KnownPools, v.Common.Pool)
 		}
 	}

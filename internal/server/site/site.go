@@ -21,15 +21,15 @@ type Site struct {
 	Node          string   // name of a standalone server; empty for a cluster
 	Version       string   // Incus version
 	Architectures []string // architectures of all nodes, starting with those of the node that serves the API requests
-	Drained       []string // nodes that replicas must leave; see plan.DesiredState
+	Drained       []string // nodes that the user has marked as drained, which replicas must leave
 
 	StartsOnCreate      bool // the server can create and start an instance in one request
 	RunsContainerImages bool
 	ProtectsStart       bool // the server supports security.protection.start
 
 	Project string
-	Rules   project.Rules // read if the plan creates instances or applies a stop timeout, or the App has ports
-	Boot    boot.Defaults // read if the plan creates, updates or starts instances
+	Rules   project.Rules // the project's restrictions; read if the plan creates instances or applies a stop timeout, or the App has ports
+	Boot    boot.Defaults // which boot.* config keys the provider may set; read if the plan creates, updates or starts instances
 
 	// Attaches is set if the plan creates instances, or the App has an endpoint, volumes or ports. The following fields are only read in that case.
 	Attaches    bool
@@ -66,8 +66,8 @@ func (s Site) Expand(spec renderer.Spec) (config map[string]string, devices map[
 		maps.Copy(config, profile.Config)
 		maps.Copy(devices, profile.Devices)
 	}
-	maps.Copy(config, spec.Config)
-	maps.Copy(config, spec.InPlace.Config)
+	maps.Copy(config, spec.Config)         // the keys whose change needs a new instance
+	maps.Copy(config, spec.InPlace.Config) // the keys that can change on an existing instance
 	maps.Copy(devices, spec.Devices)
 	return config, devices
 }
