@@ -15,44 +15,46 @@ import (
 
 // findings collects the results of the checks, which Inspect copies into Work. Checks only add to it, so no check depends on another.
 type findings struct {
-	warnings app.Warnings
-	folders  []deploy.Folder
-	shared   []deploy.Folder
-	move     *move.Move
+	warnings              app.Warnings
+	foldersToVerify       []deploy.Folder // server folders in which the apply must find files
+	sharedFoldersToVerify []deploy.Folder // the same, in shared storage
+	move                  *move.Move      // the move of the stack's volumes to another node; nil on a standalone server
 }
 
 // check validates the requests before anything is modified. It returns an error if the change is unsafe, for example because a service would lose
 // access to its data. It also collects warnings, the folders that the apply must verify, and any move of data to another node.
-func check(ctx context.Context, e *rollout.Engine, files fileReader, known facts, wanted requests) (found findings, err error) {
+func check(ctx context.Context, e *rollout.Engine, files fileReader, serverFacts facts, wanted requests) (found findings, err error) {
 	deployment := wanted.deployment
-	nodes := nodeChecker{change: known.change, resolved: known.resolved, deployed: known.deployed, deployment: deployment, engine: e, found: &found}
-	if known.resolved.cluster != nil {
+	nodes := nodeChecker{
+		change: serverFacts.change, builder: serverFacts.builder, deployed: serverFacts.deployed, deployment: deployment, engine: e, findings: &found,
+	}
+	if serverFacts.builder.cluster != nil {
 		if err := nodes.checkMove(ctx); err != nil {
 			return found, err
 		}
 	}
 
-	adoptionWarnings, adoptionErr := checkAdoptions(ctx, e, known.change, known.deployed, deployment.Pools)
+	adoptionWarnings, adoptionErr := checkAdoptions(ctx, e, serverFacts.change, serverFacts.deployed, deployment.Pools)
 	found.warnings.Add(slices.Concat(adoptionWarnings, wanted.storage.warnings)...)
-	err = cmp.Or(known.checkEnv(), adoptionErr, wanted.storage.refusal, nodes.checkImportNodes(), nodes.checkOfflineNodes(ctx, known.nodes),
-		checkVolumeNames(known.resolved, known.deployed.volumes, deployment.Services), known.change.checkFixedAddresses())
+	err = cmp.Or(serverFacts.checkEnv(), adoptionErr, wanted.storage.refusal, nodes.checkImportNodes(), nodes.checkOfflineNodes(ctx, serverFacts.nodes),
+		checkVolumeNames(serverFacts.builder, serverFacts.deployed.volumes, deployment.Services), serverFacts.change.checkFixedAddresses())
 	if err != nil {
 		return found, err
 	}
 
-	socketWarnings, err := known.checkSecretLabels(ctx, e)
+	socketWarnings, err := serverFacts.checkSecretLabels(ctx, e)
 	if err != nil {
 		return found, err
 	}
 	found.warnings.Add(socketWarnings...)
 
-	mounts := mountChecker{facts: known, imports: deployment.Imports, files: files, found: &found}
+	mounts := mountChecker{facts: serverFacts, imports: deployment.Imports, files: files, findings: &found}
 	if err := mounts.checkRemounts(ctx, wanted.remounts); err != nil {
 		return found, err
 	}
-	found.warnings.Add(unmountedFolderWarnings(known.deployed, known.change.Services, deployment.Imports)...)
-	found.warnings.Add(removedReplicaWarnings(known.deployed, known.change.Services)...)
-	found.warnings.Add(known.leftoverVolumeWarnings()...)
+	found.warnings.Add(unmountedFolderWarnings(serverFacts.deployed, serverFacts.change.Services, deployment.Imports)...)
+	found.warnings.Add(removedReplicaWarnings(serverFacts.deployed, serverFacts.change.Services)...)
+	found.warnings.Add(serverFacts.leftoverVolumeWarnings()...)
 	err = mounts.checkSubpaths(ctx)
 	return found, err
 }
@@ -60,19 +62,20 @@ func check(ctx context.Context, e *rollout.Engine, files fileReader, known facts
 // checkEnv rejects new instances if the .env file is missing and the running stack uses variables from it that are now unset. The file is often
 // ignored by Git, so another clone of the configuration may lack it.
 func (f facts) checkEnv() error {
-	env := f.resolved.Project.Env
+	env := f.builder.Project.Env
 	if !env.Missing || !f.change.GetsInstances() {
 		return nil
 	}
 
-	for _, s := range f.deployed.now.Sorted() {
+	for _, s := range f.deployed.services.Sorted() {
 		if s.record == nil {
 			continue
 		}
-		lost := slices.DeleteFunc(slices.Clone(s.record.Env), func(name string) bool { return !slices.Contains(env.Unset, name) })
-		if len(lost) > 0 {
+		fromEnvFile := slices.Clone(s.record.Env) // as of the last apply, which stored this record on the service's instances
+		nowUnset := slices.DeleteFunc(fromEnvFile, func(name string) bool { return !slices.Contains(env.Unset, name) })
+		if len(nowUnset) > 0 {
 			return fmt.Errorf("%w: %s is missing here, but the running stack has %s from it. Copy the file here, also to apply a saved plan. "+
-				"To go on without these variables, create an empty one", inventory.ErrRefused, env.File, inventory.Joined(lost))
+				"To go on without these variables, create an empty one", inventory.ErrRefused, env.File, inventory.Joined(nowUnset))
 		}
 	}
 	return nil

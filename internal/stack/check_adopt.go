@@ -44,7 +44,7 @@ func (c Change) FolderUses() (all []app.FolderUse) {
 		}
 		all = append(all, app.FolderUses(c.Input.Name, s.Want.App.Devices)...)
 		for _, v := range s.Want.App.Volumes {
-			if v.Common != nil && v.Common.Folder != "" && !c.keys.exists[v.Common.Name()] {
+			if v.Common != nil && v.Common.Folder != "" && !c.volumeKeys.exists[v.Common.Name()] {
 				all = append(all, app.FolderUse{Owner: c.Input.Name, Path: v.Common.Folder, Adopted: true})
 			}
 		}
@@ -63,12 +63,12 @@ func CheckFolders(own, others []app.FolderUse) (warnings app.Warnings, err error
 			}
 
 			switch {
-			case !adopted.Adopted || !app.Overlap(a.Path, b.Path):
-			case other.Adopted || app.Within(other.Path, adopted.Path):
+			case !adopted.Adopted || !app.Overlap(a.Path, b.Path): // neither adopts its folder, or the folders are unrelated
+			case other.Adopted || app.Within(other.Path, adopted.Path): // both adopt, or the other owner mounts the adopted folder or a part of it
 				return nil, refuse("%s is a volume of stack %s, but %s uses %s, so they would no longer share their files. Name only other folders in "+
 					"adopt_folders. Or let the second one mount that volume with `external: true` and `name: %[2]s-%[5]s`",
 					adopted.Path, adopted.Owner, other.Owner, other.Path, compose.VolumeKey(adopted.Path))
-			case other.Path != "/":
+			case other.Path != "/": // the other owner mounts a parent of the adopted folder
 				warnings.Addf(compose.StaleFolder, "%s mounts %s, and finds no new data in %s, which is a volume of stack %s. If it backs that data up, "+
 					"give the stack the argument backup.", other.Owner, other.Path, adopted.Path, adopted.Owner)
 			}
@@ -108,8 +108,8 @@ func usesOfOthers(project inventory.Project, stack string) (all []app.FolderUse)
 }
 
 // usesAlready reports whether an existing service already uses the folder in the same way.
-func (p deployed) usesAlready(use app.FolderUse) bool {
-	return p.now.any(func(s *Service) bool {
+func (d deployed) usesAlready(use app.FolderUse) bool {
+	return d.services.any(func(s *Service) bool {
 		config, _ := s.Config()
 		return slices.Contains(app.FolderUses(use.Owner, config.App.Devices), use)
 	})
@@ -117,18 +117,18 @@ func (p deployed) usesAlready(use app.FolderUse) bool {
 
 // checkStale returns an error if one of uses would mount or copy a folder whose newer data is in a volume. That includes volumes that another stack
 // has left behind.
-func (p deployed) checkStale(ctx context.Context, store *volume.Store, uses []app.FolderUse) error {
-	volumes, err := store.Named(ctx, nil, func(name string) bool {
+func (d deployed) checkStale(ctx context.Context, store *volume.Store, uses []app.FolderUse) error {
+	volumes, err := store.Named(ctx, nil /* no extra pools */, func(name string) bool {
 		return slices.ContainsFunc(uses, func(use app.FolderUse) bool { return mayHaveAdopted(name, use) })
 	})
 	if err != nil {
 		return err
 	}
 
-	for _, have := range volumes {
+	for _, stored := range volumes {
 		for _, use := range uses {
-			if p.isStale(use, have) {
-				return refuseStale(use, have)
+			if d.isStale(use, stored) {
+				return refuseStale(use, stored)
 			}
 		}
 	}
@@ -136,23 +136,24 @@ func (p deployed) checkStale(ctx context.Context, store *volume.Store, uses []ap
 }
 
 // mayHaveAdopted reports whether the name of a volume suggests that it has adopted a folder which overlaps use.Path. It serves as a filter, because
-// reading all volumes is slow.
+// reading all volumes is slow. The name of such a volume ends with a key that is derived from the folder's path.
 func mayHaveAdopted(volume string, use app.FolderUse) bool {
 	for folder := use.Path; folder != "/"; folder = path.Dir(folder) {
 		if strings.HasSuffix(volume, "-"+compose.VolumeKey(folder)) {
 			return true
 		}
 	}
+	// If use adopts the folder, a volume that has adopted one of its subfolders matters too.
 	return use.Adopted && strings.Contains(volume, "-"+compose.KeyPrefix(use.Path))
 }
 
 // isStale reports whether the volume holds newer data than use would get from its folder.
-func (p deployed) isStale(use app.FolderUse, have volume.Stored) bool {
-	if !p.hasAdopted(have) {
+func (d deployed) isStale(use app.FolderUse, stored volume.Stored) bool {
+	if !d.hasAdoptedFolder(stored) {
 		return false
 	}
 
-	folder, owner := have.Config[app.KeyAdopted], have.Config[app.KeyStack]
+	folder, owner := stored.Config[app.KeyAdopted], stored.Config[app.KeyStack]
 	if !use.Adopted {
 		return app.Within(use.Path, folder)
 	}
@@ -160,10 +161,11 @@ func (p deployed) isStale(use app.FolderUse, have volume.Stored) bool {
 	return app.Overlap(use.Path, folder) && !getsThatVolume
 }
 
-func refuseStale(use app.FolderUse, have volume.Stored) error {
+// refuseStale returns the error for a folder whose newer data is in a volume.
+func refuseStale(use app.FolderUse, stored volume.Stored) error {
 	return refuse("a service would get the stale data in %s, because volume %s has taken the place of %s. Undo the change of adopt_folders or "+
 		"of the mounts. Or write the volume back (%s), and run `incus storage volume unset %s %[2]s %[6]s`",
-		use.Path, have.Name, have.Config[app.KeyAdopted], app.Manual+"guides/move-from-docker.md#the-way-back", have.Pool, app.KeyAdopted)
+		use.Path, stored.Name, stored.Config[app.KeyAdopted], app.Manual+"guides/move-from-docker.md#the-way-back", stored.Pool, app.KeyAdopted)
 }
 
 // WrittenFolders warns about adopted folders that were modified after they were copied into their volume, because no service sees those
@@ -195,11 +197,11 @@ func (all Services) WrittenFolders(ctx context.Context, server *incus.Client) (w
 // findModifiedFile returns a file in the adopted folder of mount m that was modified after the copy. The path is relative to the folder and begins with a
 // slash. The result is "" if there is no such file or the folder cannot be read.
 func findModifiedFile(ctx context.Context, server *incus.Client, i *inventory.Instance, m inventory.Mount) string {
-	have, _, err := server.GetStoragePoolVolume(ctx, m.Pool, m.Volume)
+	stored, _, err := server.GetStoragePoolVolume(ctx, m.Pool, m.Volume)
 	if err != nil {
 		return ""
 	}
-	seconds, err := strconv.ParseInt(have.Config[app.KeyLastWrite], 10, 64)
+	seconds, err := strconv.ParseInt(stored.Config[app.KeyLastWrite], 10, 64) // files modified after this Unix time are newer than the copy
 	if err != nil {
 		return ""
 	}

@@ -24,7 +24,7 @@ func TestWhichUsesOfAnAdoptedFolderGetStaleData(t *testing.T) {
 	copied.Name = "old-" + copied.Name
 
 	var p deployed
-	p.now = Services{"shop-web": {summary: summary{Volumes: []string{"shop-srv-mounted"}}}}
+	p.services = Services{"shop-web": {summary: summary{Volumes: []string{"shop-srv-mounted"}}}}
 	for _, c := range []struct {
 		what    string
 		have    volume.Stored

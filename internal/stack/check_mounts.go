@@ -13,8 +13,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// This file checks whether a changed mount (type remount) would cut a service off from its data. It describes each remount to package dataloss, which
-// decides whether to accept it, warn or reject it. check_mounts_text.go turns that verdict into a message.
+// This file checks whether a remount would cut a service off from its data. A remount is a path in the container whose storage differs before (from)
+// and after (to) the change. The checker describes each remount to package dataloss, which decides whether to accept it, warn or reject it.
+// check_mounts_text.go turns that verdict into a message.
 
 // mountChecker looks for data that the services would no longer see with their new mounts.
 type mountChecker struct {
@@ -22,7 +23,7 @@ type mountChecker struct {
 	imports []deploy.Import
 	files   fileReader
 
-	found *findings
+	findings *findings
 }
 
 func (c mountChecker) checkRemounts(ctx context.Context, remounts []remount) error {
@@ -40,7 +41,8 @@ func (c mountChecker) checkRemount(ctx context.Context, m remount) error {
 		From: m.from.kind(), To: m.to.kind(), WasReadOnly: m.from.volume.ReadOnly, Import: c.importOf(m), Target: c.facts.deployed.targetOf(m),
 	}
 	if m.to.inStackVolume() && change.Import == dataloss.NoImport {
-		if err := c.facts.resolved.checkTilde(m.service, m.before, m.to.volume); err != nil {
+		// An earlier release mounted a path with ~ from the server. Such a path is now a volume, which would start empty.
+		if err := c.facts.builder.checkTilde(m.service, m.oldApp, m.to.volume); err != nil {
 			return err
 		}
 	}
@@ -75,17 +77,17 @@ func contentOf(file string, err error) (dataloss.Content, error) {
 }
 
 // kind classifies the location for package dataloss.
-func (p location) kind() dataloss.Kind {
+func (l location) kind() dataloss.Kind {
 	switch {
-	case p.folder == "":
+	case l.folder == "":
 		return dataloss.RootDisk
-	case p.shared:
+	case l.inSharedStorage:
 		return dataloss.Shared
-	case p.inStackVolume():
+	case l.inStackVolume():
 		return dataloss.Volume
-	case p.onServer():
+	case l.isServerFolder():
 		return dataloss.Folder
-	case p.share != "":
+	case l.networkShare != "":
 		return dataloss.Share
 	}
 	return dataloss.External
@@ -99,7 +101,8 @@ func (c mountChecker) importOf(m remount) dataloss.Import {
 	}
 
 	source := c.facts.storageOf(m.to.volume).From
-	copiesOldFolder := m.from.onServer() && app.Overlap(source, m.from.folder)
+	copiesOldFolder := m.from.isServerFolder() && app.Overlap(source, m.from.folder)
+	// The import copies source to the root of the volume, so the new mount shows the files of source/m.to.folder.
 	if copiesOldFolder && path.Join(source, m.to.folder) != m.from.folder {
 		return dataloss.Misplaced
 	}
@@ -108,23 +111,23 @@ func (c mountChecker) importOf(m remount) dataloss.Import {
 
 // targetOf classifies the new mount of m by whether it may hold stale data. For example, if a service switches from a folder or a network share to an
 // existing volume that no service mounts, that volume counts as outdated.
-func (p deployed) targetOf(m remount) dataloss.Target {
-	staleFolder := p.volumes[m.from.storageName()].Config[keyLeftShared] // the folder in shared storage that the old volume has replaced
-	have, exists := p.stored(m.to.storageName())
-	isOfReplica := p.volumes[have.Name].Name == ""
+func (d deployed) targetOf(m remount) dataloss.Target {
+	staleFolder := d.volumes[m.from.storageName()].Config[keyLeftShared] // the folder in shared storage that the old volume has replaced
+	stored, exists := d.findVolume(m.to.storageName())
+	isPerReplicaVolume := d.volumes[stored.Name].Name == "" // p.volumes omits the per-replica volumes
 
 	switch {
-	case m.to.shared && app.Within(m.to.source(), staleFolder):
+	case m.to.inSharedStorage && app.Within(m.to.sharedPath(), staleFolder): // the service returns to that folder
 		return dataloss.Outdated
-	case !m.to.inStackVolume(), !exists:
+	case !m.to.inStackVolume(), !exists: // no existing volume of the stack, so no old data is known
 		return dataloss.InUse
-	case m.from.inStackVolume() && len(have.UsedBy) == 0:
+	case m.from.inStackVolume() && len(stored.UsedBy) == 0: // from one volume to another that no instance uses
 		return dataloss.Unused
-	case m.from.inStackVolume(), isOfReplica:
+	case m.from.inStackVolume(), isPerReplicaVolume:
 		return dataloss.InUse
-	case p.isUnfinished(have):
+	case d.isUnfinishedImport(stored):
 		return dataloss.Unfinished
-	case !p.isMounted(have.Name):
+	case !d.isMounted(stored.Name):
 		return dataloss.Outdated
 	}
 	return dataloss.InUse

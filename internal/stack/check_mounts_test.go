@@ -26,12 +26,12 @@ func inFolder(folder string) location {
 }
 
 func onNAS(share string) location {
-	return location{volume: renderer.Volume{Path: "/opt"}, folder: "/", share: share}
+	return location{volume: renderer.Volume{Path: "/opt"}, folder: "/", networkShare: share}
 }
 
 func inSharedStorage(folder string) location {
 	p := inFolder(folder)
-	p.shared = true
+	p.inSharedStorage = true
 	return p
 }
 
@@ -66,16 +66,16 @@ func serverWithInstances(t *testing.T) *incus.Client {
 
 // remountOf returns the remount of /opt. The instance "idle" has the folder /empty, none has /destroyed, and "writer" has all others.
 func remountOf(from, to location) remount {
-	m := remount{service: "web", at: "/opt", from: from, to: to, dropped: to.folder == ""}
+	m := remount{service: "web", mountPath: "/opt", from: from, to: to, isDroppedVolume: to.folder == ""}
 	old := &inventory.Instance{Name: "writer", State: inventory.Running}
 	if from.folder == "/empty" {
 		old.Name = "idle"
 	}
-	if from.onServer() {
-		m.before.Devices = map[string]map[string]string{"data": {"type": "disk", "source": from.folder, "path": m.at}}
+	if from.isServerFolder() {
+		m.oldApp.Devices = map[string]map[string]string{"data": {"type": "disk", "source": from.folder, "path": m.mountPath}}
 	}
 	if from.folder != "/destroyed" {
-		m.old.Replicas = map[string]*inventory.Replica{"0": {Active: old}}
+		m.oldInstances.Replicas = map[string]*inventory.Replica{"0": {Active: old}}
 	}
 	return m
 }
@@ -87,11 +87,11 @@ func checkerWithVolumes(t *testing.T) mountChecker {
 	var w mountChecker
 	w.facts.deployed.volumes = map[string]volume.Stored{}
 	w.facts.composeKeys = map[string]string{"shop-imported": "imported"}
-	w.facts.resolved.Input.Name = "shop"
-	w.facts.resolved.Project = &compose.Project{Folders: map[string]string{"home": "~/data", "imported": "~/imported"}}
-	w.facts.resolved.Storage = map[string]Storage{"imported": {From: "/srv"}}
+	w.facts.builder.Input.Name = "shop"
+	w.facts.builder.Project = &compose.Project{Folders: map[string]string{"home": "~/data", "imported": "~/imported"}}
+	w.facts.builder.Storage = map[string]Storage{"imported": {From: "/srv"}}
 	w.imports = []deploy.Import{{Volume: inVolume("imported").volume}}
-	w.facts.deployed.now = Services{"shop-web": {summary: summary{Volumes: []string{"shop-used", "shop-used-empty"}}}}
+	w.facts.deployed.services = Services{"shop-web": {summary: summary{Volumes: []string{"shop-used", "shop-used-empty"}}}}
 
 	importing := map[string]string{app.KeyImporting: "true"}
 	copied := map[string]string{app.KeyCopied: fmt.Sprintf(`{"/rows": %q}`, rowsFile("local").Digest())}
@@ -121,7 +121,7 @@ func checkerWithVolumes(t *testing.T) mountChecker {
 }
 
 func titlesOf(all app.Warnings) string {
-	return strings.Join(each(all, func(one app.Warning) string { return one.Title }), ", ")
+	return strings.Join(mapSlice(all, func(one app.Warning) string { return one.Title }), ", ")
 }
 
 func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
@@ -188,16 +188,16 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		{"an empty shared volume, to the root disk", inSharedStorage("/empty"), location{}, "", ""},
 	} {
 		w := ready
-		w.found = &findings{}
+		w.findings = &findings{}
 		err := w.checkRemount(t.Context(), remountOf(c.from, c.to))
 
-		if warns := titlesOf(w.found.warnings); !says(err, c.refuses) || warns != c.warns {
+		if warns := titlesOf(w.findings.warnings); !says(err, c.refuses) || warns != c.warns {
 			t.Errorf("%s: it warns %q, and refuses with %v", c.what, warns, err)
 		}
-		if looks := len(w.found.shared) > 0; looks != (c.warns == toFolder && c.to.shared) {
+		if looks := len(w.findings.sharedFoldersToVerify) > 0; looks != (c.warns == toFolder && c.to.inSharedStorage) {
 			t.Errorf("%s: the apply looks into shared storage: %t", c.what, looks)
 		}
-		if looks := len(w.found.folders) > 0; looks != (c.warns == toFolder && c.to.onServer() && !c.to.shared) {
+		if looks := len(w.findings.foldersToVerify) > 0; looks != (c.warns == toFolder && c.to.isServerFolder() && !c.to.inSharedStorage) {
 			t.Errorf("%s: the apply looks into the folder: %t", c.what, looks)
 		}
 	}
@@ -208,7 +208,7 @@ func TestWhoHasLastUsedTheNewMount(t *testing.T) {
 		return volume.Stored{StorageVolume: incus.StorageVolume{Name: name, UsedBy: usedBy, Config: map[string]string{keyLeftShared: "/mnt"}}}
 	}
 	p := deployed{volumes: map[string]volume.Stored{"shop-full": stored("shop-full"), "shop-theirs": stored("shop-theirs", "/1.0/instances/other")}}
-	p.past.Volumes = []volume.Stored{stored("shop-0"), stored("photos")}
+	p.dataHistory.Volumes = []volume.Stored{stored("shop-0"), stored("photos")}
 
 	for _, c := range []struct {
 		what     string

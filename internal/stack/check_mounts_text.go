@@ -22,7 +22,7 @@ import (
 func (c mountChecker) recordVerdict(verdict dataloss.Verdict, m remount) {
 	const notCopied, becomes = "Data is not copied to the folder", "in service %s, %s becomes %s, and has the data of %s now. "
 	const copyFirst = becomes + "Copy that data there before the apply, while the service is stopped."
-	warnings := &c.found.warnings
+	warnings := &c.findings.warnings
 	mustHaveFiles := func(folder string, name any, steps string) deploy.Folder {
 		refusal := m.refusal(fmt.Sprintf("has the data of %s now, but %s has no files", m.from, name), steps)
 		return deploy.Folder{Path: folder, Refusal: fmt.Errorf("service %q: %w", m.service, refusal)}
@@ -30,21 +30,22 @@ func (c mountChecker) recordVerdict(verdict dataloss.Verdict, m remount) {
 
 	switch {
 	case verdict == dataloss.WarnFolderLeft:
-		warnings.Addf("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.", m.service, m.at, m.to, m.from)
+		warnings.Addf("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.", m.service, m.mountPath, m.to, m.from)
 	case verdict == dataloss.WarnOtherFiles:
 		warnings.Addf("Data is not copied to the volume", "in service %s, %s gets the files that %s has now, and no longer those of %s. "+
-			"If it is not a current copy, copy the data first.", m.service, m.at, m.to, m.from)
+			"If it is not a current copy, copy the data first.", m.service, m.mountPath, m.to, m.from)
 	case verdict == dataloss.WarnToCopy:
-		warnings.Addf(notCopied, copyFirst, m.service, m.at, m.to, m.from)
-	case verdict == dataloss.CheckInApply && m.to.shared:
+		warnings.Addf(notCopied, copyFirst, m.service, m.mountPath, m.to, m.from)
+	case verdict == dataloss.CheckInApply && m.to.inSharedStorage:
 		steps := c.facts.stepsToShare(m)
 		warnings.Addf(notCopied, becomes+"The apply refuses a folder that is empty, foreign, or one that the stack has left, "+
 			"but can't tell how old a copy is. Before it, %s.",
-			m.service, m.at, m.to.source(), m.from, steps)
-		c.found.shared = append(c.found.shared, mustHaveFiles(m.to.source(), m.to.source(), steps))
+			m.service, m.mountPath, m.to.sharedPath(), m.from, steps)
+		c.findings.sharedFoldersToVerify = append(c.findings.sharedFoldersToVerify, mustHaveFiles(m.to.sharedPath(), m.to.sharedPath(), steps))
 	case verdict == dataloss.CheckInApply:
-		warnings.Addf(notCopied, copyFirst+" The apply refuses an empty folder.", m.service, m.at, m.to, m.from)
-		c.found.folders = append(c.found.folders, mustHaveFiles(m.to.folder, m.to, "stop the service, copy the data there, and apply again"))
+		warnings.Addf(notCopied, copyFirst+" The apply refuses an empty folder.", m.service, m.mountPath, m.to, m.from)
+		c.findings.foldersToVerify = append(c.findings.foldersToVerify,
+			mustHaveFiles(m.to.folder, m.to, "stop the service, copy the data there, and apply again"))
 	}
 }
 
@@ -61,30 +62,30 @@ func (f facts) refusalOf(verdict dataloss.Verdict, m remount, oldFile string) er
 		arrives := path.Join(f.storageOf(m.to.volume).From, m.to.folder)
 		return m.refusal(fmt.Sprintf("would get %s, but has %s now", arrives, m.from.folder), f.importSteps(m))
 	case verdict == dataloss.RefuseDropped:
-		return f.resolved.droppedError(m, oldFile)
+		return f.builder.droppedError(m, oldFile)
 	}
 	return nil
 }
 
 // outdatedError returns the error for a new mount that holds older data than the current mount.
 func (f facts) outdatedError(m remount) error {
-	if !m.to.shared {
-		have := f.deployed.volumes[m.to.storageName()]
-		return m.refusal(fmt.Sprintf("would get the earlier data of volume %s, but has the data of %s now", have.Name, m.from),
-			fmt.Sprintf("run `incus storage volume rename %s %s old-%[2]s`, and fill the new volume with import_from", have.Pool, have.Name))
+	if !m.to.inSharedStorage {
+		stored := f.deployed.volumes[m.to.storageName()]
+		return m.refusal(fmt.Sprintf("would get the earlier data of volume %s, but has the data of %s now", stored.Name, m.from),
+			fmt.Sprintf("run `incus storage volume rename %s %s old-%[2]s`, and fill the new volume with import_from", stored.Pool, stored.Name))
 	}
 
 	local := f.deployed.volumes[m.from.storageName()]
-	return m.refusal(fmt.Sprintf("would get the earlier data of %s, but has the data of %s now", m.to.source(), m.from),
+	return m.refusal(fmt.Sprintf("would get the earlier data of %s, but has the data of %s now", m.to.sharedPath(), m.from),
 		fmt.Sprintf("move that folder away, run `incus storage volume unset --project %s %s %s %s`, and %s",
-			f.resolved.Network.Project, local.Pool, local.Name, keyLeftShared, f.stepsToShare(m)))
+			f.builder.Network.Project, local.Pool, local.Name, keyLeftShared, f.stepsToShare(m)))
 }
 
 // droppedError returns the error for a path with data that the old image declares as a VOLUME and the new image does not.
 func (b appBuilder) droppedError(m remount, oldFile string) error {
-	if m.from.shared {
-		return m.refusal("is no VOLUME of the new image, but has the data of "+m.from.source(),
-			fmt.Sprintf("mount a volume with the key %s where the new image has its data", path.Base(m.from.source())))
+	if m.from.inSharedStorage {
+		return m.refusal("is no VOLUME of the new image, but has the data of "+m.from.sharedPath(),
+			fmt.Sprintf("mount a volume with the key %s where the new image has its data", path.Base(m.from.sharedPath())))
 	}
 	if b.isInReplicaVolume(m.from) {
 		return emptiedError(m, oldFile, "keep the previous image, because the new one has no VOLUME there")
@@ -95,25 +96,25 @@ func (b appBuilder) droppedError(m remount, oldFile string) error {
 // refusal returns an error that states the problem with the mount, the steps to keep the data, and how to start without the data.
 func (m remount) refusal(problem, steps string) error {
 	return fmt.Errorf("%w: %s %s. To keep using the data, %s. To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the data is kept",
-		inventory.ErrRefused, m.at, problem, steps, m.service)
+		inventory.ErrRefused, m.mountPath, problem, steps, m.service)
 }
 
 // emptiedError returns the error for a mount that would be empty although its current volume contains files. data is one of those files.
 func emptiedError(m remount, data, steps string) error {
 	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in %s. To keep using the data, %s. "+
 		"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the old volume is kept",
-		inventory.ErrRefused, m.at, data, m.from, steps, m.service)
+		inventory.ErrRefused, m.mountPath, data, m.from, steps, m.service)
 }
 
 // stepsToKeep returns the instructions for getting the data of the old volume into the new mount.
 func (f facts) stepsToKeep(m remount) string {
-	whole := m.from.folder == "/" && m.to.folder == "/"
+	areWholeVolumes := m.from.folder == "/" && m.to.folder == "/" // both mounts show a whole volume, not a subpath
 	switch {
 	case m.from.volume.IsFile(), m.to.volume.IsFile():
 		return "copy the file from the running service to its new place beside the Compose file, with `homelabops cp`"
-	case whole && (f.resolved.isInReplicaVolume(m.from) || f.resolved.isInReplicaVolume(m.to)):
+	case areWholeVolumes && (f.builder.isInReplicaVolume(m.from) || f.builder.isInReplicaVolume(m.to)):
 		return f.stepsToCopyVolume(m)
-	case whole:
+	case areWholeVolumes:
 		return stepsToNameVolume(m)
 	case m.from.storageName() != m.to.storageName():
 		return fmt.Sprintf("first mount %s at another path, copy the files there inside the running service, and then apply this change", m.to)
@@ -124,15 +125,16 @@ func (f facts) stepsToKeep(m remount) string {
 // stepsToNameVolume returns the instructions for keeping the old volume by referring to its name in the Compose file.
 func stepsToNameVolume(m remount) string {
 	old := m.from.volume.Common
-	return fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", m.at, old.Owner, old.Key)
+	return fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", m.mountPath, old.Owner, old.Key)
 }
 
 // stepsToCopyVolume returns the instructions for copying a per-replica volume to a volume of the whole stack, or the reverse.
 func (f facts) stepsToCopyVolume(m remount) string {
-	from, _ := f.deployed.stored(m.from.storageName())
+	from, _ := f.deployed.findVolume(m.from.storageName())
 	to := m.to.volume.Common
+	// The copy needs the tags of its new owner, which is the stack or a replica. An empty value removes a tag.
 	tags := map[string]string{app.KeyStack: to.Owner, app.KeyVolume: to.Key, app.KeyApp: "", app.KeyReplica: ""}
-	if f.resolved.isInReplicaVolume(m.to) {
+	if f.builder.isInReplicaVolume(m.to) {
 		tags = map[string]string{app.KeyStack: "", app.KeyVolume: m.to.volume.Name, app.KeyApp: to.Owner, app.KeyReplica: m.replica}
 	}
 	var pairs []string
@@ -141,12 +143,12 @@ func (f facts) stepsToCopyVolume(m remount) string {
 	}
 
 	target, copyTarget := "", ""
-	if from.Node != "" && f.resolved.OnCluster() {
+	if from.Node != "" && f.builder.OnCluster() {
 		target = " --target " + from.Node
 		copyTarget = target + " --destination-target " + from.Node
 	}
 	first := ""
-	if _, exists := f.deployed.stored(to.Name()); exists {
+	if _, exists := f.deployed.findVolume(to.Name()); exists {
 		first = "delete the empty volume " + to.Name() + ", "
 	}
 	return fmt.Sprintf("undo the change of the replicas or the name. With several replicas, each has its own volume for a VOLUME of the image. "+
@@ -158,34 +160,35 @@ func (f facts) stepsToCopyVolume(m remount) string {
 // importSteps returns the instructions for importing the data of a server folder or a network share into the new volume.
 func (f facts) importSteps(m remount) string {
 	key := f.composeKeys[m.to.storageName()]
-	source, fits := strings.CutSuffix(m.from.folder, strings.TrimSuffix(m.to.folder, "/"))
-	have, exists := f.deployed.volumes[m.to.storageName()]
+	// source is the server folder to import as the volume's root, so that the old folder ends up at the subpath that the new mount uses.
+	source, hasSuffix := strings.CutSuffix(m.from.folder, strings.TrimSuffix(m.to.folder, "/"))
+	stored, exists := f.deployed.volumes[m.to.storageName()]
 	switch {
 	case m.to.volume.IsFile():
 		return "copy the file from the running service to its new place beside the Compose file, with `homelabops cp`"
-	case !m.from.onServer():
+	case !m.from.isServerFolder():
 		return "stop the service, pack that data into a tar file, and set import_from in `volumes` to that file"
-	case !fits, source == "", exists && !f.deployed.isUnfinished(have):
-		return fmt.Sprintf("mount a new volume at %s, and set its import_from in `volumes` to %q", m.at, m.from.folder)
+	case !hasSuffix, source == "", exists && !f.deployed.isUnfinishedImport(stored): // no such folder exists, or the volume already has data
+		return fmt.Sprintf("mount a new volume at %s, and set its import_from in `volumes` to %q", m.mountPath, m.from.folder)
 	}
 	return fmt.Sprintf("set volumes = { %q = { import_from = %q } }. The apply then stops the stack, and copies the folder",
-		f.resolved.asWritten(key), source)
+		f.builder.userVolumeName(key), source)
 }
 
 // stepsToShare returns the instructions for copying the data into shared storage.
 func (f facts) stepsToShare(m remount) string {
 	steps := "keep its clients away until the apply has ended, and copy the data there"
-	if views := f.deployed.now.viewsOf(m.from); len(views) > 0 && m.to.onServer() {
-		pack := shellquote.Join("incus", "exec", "--project", f.resolved.Network.Project, views[0].instance, "--", "tar", "-c", "-C", views[0].path, ".")
+	// If a running instance can see the old data, suggest a command that copies the data from that instance.
+	if views := f.deployed.services.viewsOf(m.from); len(views) > 0 && m.to.isServerFolder() {
+		pack := shellquote.Join("incus", "exec", "--project", f.builder.Network.Project, views[0].instance, "--", "tar", "-c", "-C", views[0].path, ".")
 		steps += fmt.Sprintf(", such as with `mkdir -p %s && %s | tar -x --numeric-owner -C %[1]s` on a node", shellquote.Join(m.to.folder), pack)
 	}
 
-	if key := f.composeKeys[m.from.storageName()]; f.resolved.storageChoices[key].shared {
-		steps += ". Or leave it where it is, with " + f.resolved.localVolumeSnippet(key)
+	if key := f.composeKeys[m.from.storageName()]; f.builder.storageChoices[key].isShared {
+		steps += ". Or leave it where it is, with " + f.builder.localVolumeSnippet(key)
 	}
 	return steps
 }
 
-// isInReplicaVolume reports whether the location is in a per-replica volume. Such a volume is owned by the service's App instead of the stack; see
-// withReplicaVolumes.
-func (b appBuilder) isInReplicaVolume(p location) bool { return p.volume.Common.Owner != b.Input.Name }
+// isInReplicaVolume reports whether the location is in a per-replica volume. Such a volume is owned by the service's App instead of the stack.
+func (b appBuilder) isInReplicaVolume(l location) bool { return l.volume.Common.Owner != b.Input.Name }

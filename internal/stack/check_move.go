@@ -23,45 +23,46 @@ import (
 // nodeChecker checks what a change requires of the nodes of a cluster.
 type nodeChecker struct {
 	change     Change
-	resolved   appBuilder // see facts.resolved
-	deployed   deployed
-	deployment deploy.Stack
+	builder    appBuilder   // the arguments and the placement of the replicas, based on the new images
+	deployed   deployed     // the stack as it is on the server now
+	deployment deploy.Stack // the stack as the apply will deploy it
 	engine     *rollout.Engine
 
-	found *findings
+	findings *findings
 }
 
-// checkMove determines whether the stack's volumes must move to another node, checks that they can, and stores the result in c.found.move.
+// checkMove determines whether the stack's volumes must move to another node, checks that they can, and stores the result in c.findings.move.
 func (c nodeChecker) checkMove(ctx context.Context) error {
 	d := c.deployment
 	for _, want := range d.Services {
 		c.checkServerPaths(want)
 	}
 
-	c.found.move = &move.Move{
-		Stack: c.resolved.Input.Name, Pools: d.Pools, Apps: each(d.Services, func(want plan.Request) string { return want.App.Name }),
-		Abandons: recordsOf(c.change.abandons), Retires: recordsOf(c.change.retires),
+	c.findings.move = &move.Move{
+		Stack: c.builder.Input.Name, Pools: d.Pools, Apps: mapSlice(d.Services, func(want plan.Request) string { return want.App.Name }),
+		Abandons: recordsOf(c.change.copiesToAbandon), Retires: recordsOf(c.change.copiesToRetire),
 	}
 
 	// Volumes only move when the stack is created or recreated.
 	kind := c.change.Strategy.Kind
-	if c.change.prior != nil && !c.change.GetsInstances() {
+	if c.change.priorState != nil && !c.change.GetsInstances() {
 		return nil
 	}
 	if err := c.warnOfClients(ctx); err != nil || kind == plan.StackRolling || kind == plan.StackReplace {
 		return err
 	}
 
-	warning, err := c.found.move.Check(ctx, c.engine, c.resolved.placed.Data, c.resolved.cluster.Offline())
+	// Check returns a warning exactly if volumes have to move to the node that the placement has chosen for the data.
+	warning, err := c.findings.move.Check(ctx, c.engine, c.builder.placement.Data, c.builder.cluster.Offline())
 	if warning != nil {
-		c.found.move.To = c.resolved.placed.Data
-		c.found.warnings.Add(*warning)
+		c.findings.move.To = c.builder.placement.Data
+		c.findings.warnings.Add(*warning)
 	}
 	return err
 }
 
 // abandonsNode reports whether this change or an earlier one abandons an offline node, that is, continues without the instances there.
-func (c Change) abandonsNode() bool { return len(c.abandons)+len(c.reserved) > 0 }
+func (c Change) abandonsNode() bool { return len(c.copiesToAbandon)+len(c.abandonedNames) > 0 }
 
 // Nodes returns the nodes of the service's active instances, sorted. The result is empty on a standalone server.
 func (s *Service) Nodes() (nodes []string) {
@@ -76,34 +77,34 @@ func (s *Service) Nodes() (nodes []string) {
 // checkServerPaths handles a service that moves to another node and uses folders or devices of the server. It adds a warning, and makes the apply
 // verify that the folders have files on the new node, so that the service doesn't start on an empty folder.
 func (c nodeChecker) checkServerPaths(want plan.Request) {
-	former := c.resolved.formerNodes(want.App.Name)
+	former := c.builder.formerNodes(want.App.Name)
 	if len(former) == 0 || want.Replicas.PerNode {
 		return
 	}
 	from, service := former[0], want.App.Config[app.KeyService]
-	for _, to := range c.resolved.placed.NodesOf(service) {
+	for _, to := range c.builder.placement.NodesOf(service) {
 		if slices.Contains(former, to) || len(nodeResources(want.App.Devices)) == 0 {
 			continue
 		}
-		c.found.warnings.Addf("Folders and devices don't move", "service %s gets what node %s has as %s. Put them there before the apply.",
+		c.findings.warnings.Addf("Folders and devices don't move", "service %s gets what node %s has as %s. Put them there before the apply.",
 			service, to, strings.Join(nodeResources(want.App.Devices), ", "))
 		for _, device := range want.App.Devices {
 			source, isData := app.ServerData(device)
-			isData = isData && device[app.KeyShared] == ""
+			isData = isData && device[app.KeyShared] == "" // all nodes see the same files in shared storage
 			if !isData {
 				continue
 			}
-			comesFromBackup := c.change.losesData(c.deployed) && c.resolved.RestoresBackup && c.resolved.Backup.FolderOf(source) != ""
+			comesFromBackup := c.change.losesData(c.deployed) && c.builder.RestoresBackup && c.builder.Backup.FolderOf(source) != ""
 			if comesFromBackup {
 				continue
 			}
 
 			folder := deploy.Folder{Path: source, Node: to, From: from, Refusal: refuse("service %s uses %s of node %s, but on node %s that is missing or "+
 				"empty. Copy or mount it there. To start without its files, put any file into it", service, source, from, to)}
-			if c.resolved.cluster.IsOffline(from) {
-				folder.From = ""
+			if c.builder.cluster.IsOffline(from) {
+				folder.From = "" // the apply can't check whether the folder is empty on the old node too
 			}
-			c.found.folders = append(c.found.folders, folder)
+			c.findings.foldersToVerify = append(c.findings.foldersToVerify, folder)
 		}
 	}
 }
@@ -113,18 +114,20 @@ func (c nodeChecker) checkServerPaths(want plan.Request) {
 func (c nodeChecker) checkImportNodes() error {
 	for _, one := range c.deployment.Imports {
 		var nodes []string
-		for _, s := range c.deployed.now.Sorted() {
+		for _, s := range c.deployed.services.Sorted() {
 			config, _ := s.Config()
 			usesIt := func(use app.FolderUse) bool { return !use.Adopted && app.Within(use.Path, path.Clean(one.From)) }
-			isEverywhere := slices.Contains(s.Shared, path.Clean(one.From))
-			if !isEverywhere && slices.ContainsFunc(app.FolderUses(c.resolved.Input.Name, config.App.Devices), usesIt) {
+			isOnAllNodes := slices.Contains(s.Shared, path.Clean(one.From)) // the folder is in shared storage
+			if !isOnAllNodes && slices.ContainsFunc(app.FolderUses(c.builder.Input.Name, config.App.Devices), usesIt) {
 				nodes = append(nodes, s.Nodes()...)
 			}
 		}
 
-		if len(nodes) > 0 && !slices.Contains(nodes, c.resolved.placed.Data) && !c.resolved.cluster.IsOffline(nodes[0]) {
+		// Imports run on the node with the stack's data.
+		if len(nodes) > 0 && !slices.Contains(nodes, c.builder.placement.Data) && !c.builder.cluster.IsOffline(nodes[0]) {
 			return refuse("a service uses %s of node %s, but that folder would be copied on node %s. "+
-				"First apply the copy while node and drain_nodes leave the stack on %[2]s, and then move the stack", one.From, nodes[0], c.resolved.placed.Data)
+				"First apply the copy while node and drain_nodes leave the stack on %[2]s, and then move the stack",
+				one.From, nodes[0], c.builder.placement.Data)
 		}
 	}
 	return nil
@@ -133,10 +136,10 @@ func (c nodeChecker) checkImportNodes() error {
 // formerNodes returns the nodes on which the named App has run. If the App has no instances, it falls back to the instances on offline nodes, because
 // an interrupted apply may have abandoned all of them.
 func (b appBuilder) formerNodes(name string) []string {
-	nodes := cmp.Or(b.formerServices[name], &Service{}).Nodes()
-	for _, found := range b.cluster.Copies {
-		if len(nodes) == 0 && slices.ContainsFunc(found.Instances, func(instance string) bool { return mayBelongTo(name, instance) }) {
-			nodes = []string{found.Node}
+	nodes := cmp.Or(b.existingServices[name], &Service{}).Nodes()
+	for _, nodeCopy := range b.cluster.Copies {
+		if len(nodes) == 0 && slices.ContainsFunc(nodeCopy.Instances, func(instance string) bool { return mayBelongTo(name, instance) }) {
+			nodes = []string{nodeCopy.Node}
 		}
 	}
 	return nodes
@@ -149,14 +152,14 @@ func mayBelongTo(app, instance string) bool { return strings.HasPrefix(instance+
 // warnOfClients warns about Apps and stacks that use a service of this stack but could not reach it from their node. This concerns stacks that are
 // pinned to a node, because without an overlay network a bridge is local to its node.
 func (c nodeChecker) warnOfClients(ctx context.Context) error {
-	if c.resolved.spans || c.resolved.Network.Uplink != "" {
+	if c.builder.spansCluster || c.builder.Network.Uplink != "" { // all nodes can reach the stack
 		return nil
 	}
 	project, err := inventory.ReadProject(ctx, c.engine.Incus, inventory.NoStates)
 	if err != nil {
 		return err
 	}
-	peers, err := c.resolved.Network.Peers(ctx, c.engine.Incus, c.deployment.Layout)
+	peers, err := c.builder.Network.Peers(ctx, c.engine.Incus, c.deployment.Layout) // the stacks that share a network with this one
 	if err != nil {
 		return err
 	}
@@ -166,7 +169,7 @@ func (c nodeChecker) warnOfClients(ctx context.Context) error {
 			return slices.Contains(slices.Collect(maps.Values(app.Uses(raw.Config))), s.Want.App.Name)
 		})
 		switch owner := app.OwnerOf(raw.Config); {
-		case raw.Location == c.resolved.Node || owner == c.resolved.Input.Name:
+		case raw.Location == c.builder.Node || owner == c.builder.Input.Name:
 		case slices.Contains(peers, owner):
 			clients = append(clients, fmt.Sprintf("stack %s on %s", owner, raw.Location))
 		case uses:
@@ -174,10 +177,10 @@ func (c nodeChecker) warnOfClients(ctx context.Context) error {
 		}
 	}
 	if len(clients) > 0 {
-		c.found.warnings.Addf("Clients can't follow", "a stack with the argument node is reached only from that node, here %s. "+
+		c.findings.warnings.Addf("Clients can't follow", "a stack with the argument node is reached only from that node, here %s. "+
 			"That leaves out %s. Move them there too. Or choose the node with a constraint in the Compose file, and remove the argument: "+
 			"all nodes then reach the stack.",
-			c.resolved.Node, inventory.Joined(slices.Compact(slices.Sorted(slices.Values(clients)))))
+			c.builder.Node, inventory.Joined(slices.Compact(slices.Sorted(slices.Values(clients)))))
 	}
 	return nil
 }

@@ -16,25 +16,25 @@ import (
 )
 
 // This file holds the checks for a stack in a cluster with offline nodes. The stack can "abandon" its instances on such a node and start new ones
-// elsewhere, but only if the old and the new instances cannot interfere with each other. A fence (see app.FenceName) keeps the old instances from
-// starting when their node returns.
+// elsewhere, but only if the old and the new instances cannot interfere with each other. A Copy describes the instances and volumes on such a
+// node. A fence is an Incus profile that keeps the old instances from starting when their node returns.
 
 // Outage describes an offline or evacuated node that prevents the stack from being changed.
 type Outage struct {
 	Node     string
-	Offline  bool // false if the node is evacuated
-	Services []string
-	Pinned   bool // the argument `node` pins the stack to this node
-	Drained  bool
-	HasData  bool   // the node has the volumes of the stack
-	Obstacle string // why the stack can't leave the node, although it is in drain_nodes
+	Offline  bool     // false if the node is evacuated
+	Services []string // the services that are placed on the node
+	Pinned   bool     // the argument `node` pins the stack to this node
+	Drained  bool     // the node is in the provider's drain_nodes
+	HasData  bool     // the node has the volumes of the stack
+	Obstacle string   // why the stack can't leave the node, although it is in drain_nodes
 }
 
-// evacuation returns an Outage if a replica is on a node that is evacuated or unreachable, and nil otherwise.
-func (all Services) evacuation() *Outage {
+// findOutage returns an Outage if a replica is on a node that is evacuated or unreachable, and nil otherwise.
+func (all Services) findOutage() *Outage {
 	for _, s := range all.Sorted() {
 		for _, r := range s.Seen.Replicas {
-			if i := cmp.Or(r.Active, r.Candidate); r.Offline != "" && i != nil {
+			if i := cmp.Or(r.Active, r.Candidate); r.Offline != "" && i != nil { // r.Offline is set in both cases
 				return &Outage{Node: i.Node, Offline: i.Unreachable(), Pinned: true}
 			}
 		}
@@ -77,17 +77,17 @@ func (o Outage) String() string {
 // checkNodes returns an error if a node that should run replicas is not online, or if a relevant node has changed its status since the plan was made.
 func (b appBuilder) checkNodes(now fleet.Fleet) error {
 	for _, n := range now.Nodes {
-		hasReplicas := len(b.placed.ServicesOn(n.Name)) > 0
-		switch then := b.cluster.node(n.Name); {
-		case hasReplicas && !n.Online() && then.Status == n.Status:
+		hasReplicas := len(b.placement.ServicesOn(n.Name)) > 0
+		switch atPlanTime := b.cluster.node(n.Name); {
+		case hasReplicas && !n.Online() && atPlanTime.Status == n.Status:
 			return refuse("its node %s is %s. Bring it back, and apply again", n.Name, n.Status)
-		case then.Status != n.Status && (b.spans || hasReplicas || len(b.cluster.Copies) > 0):
-			return refuse("node %s was %s when the plan was made, and is %s now. Run `terraform plan` again", n.Name, then.Status, n.Status)
+		case atPlanTime.Status != n.Status && (b.spansCluster || hasReplicas || len(b.cluster.Copies) > 0):
+			return refuse("node %s was %s when the plan was made, and is %s now. Run `terraform plan` again", n.Name, atPlanTime.Status, n.Status)
 		}
 	}
-	for _, then := range b.cluster.Nodes {
-		if _, exists := now.Node(then.Name); !exists && len(b.placed.ServicesOn(then.Name)) > 0 {
-			return refuse("node %s has left the cluster since the plan was made. Run `terraform plan` again", then.Name)
+	for _, atPlanTime := range b.cluster.Nodes {
+		if _, exists := now.Node(atPlanTime.Name); !exists && len(b.placement.ServicesOn(atPlanTime.Name)) > 0 {
+			return refuse("node %s has left the cluster since the plan was made. Run `terraform plan` again", atPlanTime.Name)
 		}
 	}
 	return nil
@@ -95,37 +95,37 @@ func (b appBuilder) checkNodes(now fleet.Fleet) error {
 
 // checkAbandons returns an error if the change abandons instances on an offline node, and starting new ones elsewhere is unsafe.
 func (c Change) checkAbandons() error {
-	for _, found := range c.abandons {
-		if why := c.whyCannotAbandon(found); why != "" && c.cluster.IsOffline(found.Node) {
-			return refuse("it can't start elsewhere while node %s is offline: %s. %s", found.Node, why, move.RemovalAdvice(found.Node))
+	for _, nodeCopy := range c.copiesToAbandon {
+		if why := c.whyCannotAbandon(nodeCopy); why != "" && c.cluster.IsOffline(nodeCopy.Node) {
+			return refuse("it can't start elsewhere while node %s is offline: %s. %s", nodeCopy.Node, why, move.RemovalAdvice(nodeCopy.Node))
 		}
 	}
 	return nil
 }
 
-// whyCannotDrain returns the reason why drain_nodes cannot take the stack off the node of found. It returns "" if the stack only needs a restore or
-// another node to go to.
-func (b appBuilder) whyCannotDrain(found Copy) string {
-	if found.Node == b.placed.Data && b.cluster.node(found.Node).Evacuated {
+// whyCannotDrain returns the reason why drain_nodes cannot take the stack off the node of nodeCopy. It returns "" if the stack only needs a restore
+// or another node to go to.
+func (b appBuilder) whyCannotDrain(nodeCopy Copy) string {
+	if nodeCopy.Node == b.placement.Data && b.cluster.node(nodeCopy.Node).Evacuated {
 		return "the data of an evacuated node is not given up"
 	}
-	return b.whyCannotAbandon(found)
+	return b.whyCannotAbandon(nodeCopy)
 }
 
-// whyCannotAbandon returns the reason why new instances must not start while the instances of found still exist, or "" if they may.
-func (b appBuilder) whyCannotAbandon(found Copy) string {
+// whyCannotAbandon returns the reason why new instances must not start while the instances of nodeCopy still exist, or "" if they may.
+func (b appBuilder) whyCannotAbandon(nodeCopy Copy) string {
 	joinsNetwork := func(s compose.Service) bool { return s.App.Container.Options.Network.Joins != "" }
 	switch {
-	case b.Network.Uplink != "":
+	case b.Network.Uplink != "": // the stack is on an OVN overlay network
 		return "OVN gives no address to a second instance"
-	case !found.Fenced:
+	case !nodeCopy.Fenced:
 		return "an earlier provider has created its instances, so nothing would keep them from starting when that node returns"
 	case slices.ContainsFunc(b.Project.Services, joinsNetwork):
 		return "its services share a network by the name of an instance, which that node still has"
 	}
 
-	for _, s := range b.formerServices.Sorted() {
-		if why := s.whyCannotStartElsewhere(found.Node); why != "" {
+	for _, s := range b.existingServices.Sorted() {
+		if why := s.whyCannotStartElsewhere(nodeCopy.Node); why != "" {
 			return why
 		}
 	}
@@ -150,38 +150,39 @@ func (s *Service) whyCannotStartElsewhere(node string) string {
 
 // lostVolumes returns the names of the volumes whose service has lost its instances, and which are missing from the available nodes or are only
 // partly restored.
-func (c Change) lostVolumes(p deployed) (names []string) {
-	for name, s := range c.formerServices {
-		if now := p.now[name]; now == nil || now.Seen.First() == nil {
+func (c Change) lostVolumes(current deployed) (names []string) {
+	for name, s := range c.existingServices {
+		if now := current.services[name]; now == nil || now.Seen.First() == nil {
 			names = append(names, s.Volumes...)
 		}
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
-		have, exists := p.volumes[name]
-		return exists && have.Config[app.KeyRestoring] == ""
+		stored, exists := current.volumes[name]
+		return exists && stored.Config[app.KeyRestoring] == "" // a restore sets this tag, and the next successful apply removes it
 	})
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
 // losesData reports whether the stack has lost volumes together with a node. It is the value of Work.LostData.
-func (c Change) losesData(p deployed) bool {
-	return len(c.lostVolumes(p)) > 0 && (c.abandonsNode() || c.spans)
+func (c Change) losesData(current deployed) bool {
+	return len(c.lostVolumes(current)) > 0 && (c.abandonsNode() || c.spansCluster)
 }
 
 // checkLostData returns an error if services would start on empty volumes because their node is lost, unless the user has chosen to restore a backup
 // or to start empty.
-func (c Change) checkLostData(p deployed, dataNode string) error {
-	lost := c.lostVolumes(p)
-	gaveUp := c.abandonsNode()
-	for _, found := range c.retires {
-		returns := found.Recorded && found.Node == dataNode
-		if len(lost) > 0 && !gaveUp && returns {
-			return p.returnedNodeError(found)
+func (c Change) checkLostData(current deployed, dataNode string) error {
+	lost := c.lostVolumes(current)
+	hasAbandonedNode := c.abandonsNode()
+	for _, nodeCopy := range c.copiesToRetire {
+		// An earlier apply abandoned this node, and the placement now puts the data there again.
+		dataReturnsThere := nodeCopy.Recorded && nodeCopy.Node == dataNode
+		if len(lost) > 0 && !hasAbandonedNode && dataReturnsThere {
+			return current.returnedNodeError(nodeCopy)
 		}
 	}
 
 	switch {
-	case !c.losesData(p) || c.RestoresBackup || c.StartsEmpty:
+	case !c.losesData(current) || c.RestoresBackup || c.StartsEmpty:
 		return nil
 	case c.Backup.To != "":
 		return refuse("no node that it can use has the volumes %s. Set backup.restore = \"latest\" to start from its backup, or \"none\" to start empty",
@@ -193,25 +194,27 @@ func (c Change) checkLostData(p deployed, dataNode string) error {
 
 // returnedNodeError returns the error for a node that came back after an interrupted apply had abandoned it. The message lists the commands that put the
 // old instances back into use.
-func (p deployed) returnedNodeError(found Copy) error {
+func (d deployed) returnedNodeError(nodeCopy Copy) error {
 	var substitutes []string
-	for _, s := range p.now.Sorted() {
+	for _, s := range d.services.Sorted() {
 		for _, i := range s.Seen.Instances() {
-			if strings.Contains(i.Name, app.SubstituteName("", i.Node)) {
+			substituteSuffix := app.SubstituteName("", i.Node) // "-on-NODE", added because an abandoned instance had the usual name
+			if strings.Contains(i.Name, substituteSuffix) {
 				substitutes = append(substitutes, i.Name)
 			}
 		}
 	}
+	// Clearing these keys of the fence lets the old instances start again.
 	commands := fmt.Sprintf("`incus profile set --project %s %s %s= %s= %s=`",
-		found.Project, found.Fence().Name, app.KeyAbandoned, inventory.BootKey, found.FenceKey())
-	if found.Idles {
+		nodeCopy.Project, nodeCopy.Fence().Name, app.KeyAbandoned, inventory.BootKey, nodeCopy.FenceKey())
+	if nodeCopy.Idles { // the fence let the instances start, but without running their program
 		commands += ". Stop those that run"
 	}
 	if len(substitutes) > 0 {
-		commands = fmt.Sprintf("`incus delete --force --project %s %s`, and then %s", found.Project, strings.Join(substitutes, " "), commands)
+		commands = fmt.Sprintf("`incus delete --force --project %s %s`, and then %s", nodeCopy.Project, strings.Join(substitutes, " "), commands)
 	}
 	return refuse("an interrupted apply has given up its instances on node %s, which is back. To use them and their data again, run %s. "+
-		"To go on from the backup, choose another node", found.Node, commands)
+		"To go on from the backup, choose another node", nodeCopy.Node, commands)
 }
 
 // checkOfflineNodes returns an error if the change modifies the stack's network or firewall while any node is offline, because Incus does not allow that.
@@ -219,7 +222,7 @@ func (c nodeChecker) checkOfflineNodes(ctx context.Context, nodes fleet.Fleet) e
 	if len(nodes.Offline()) == 0 {
 		return nil
 	}
-	same, err := c.resolved.Network.Matches(ctx, c.engine.Incus, c.deployment.Layout)
+	same, err := c.builder.Network.Matches(ctx, c.engine.Incus, c.deployment.Layout)
 	if err != nil || (same && !slices.ContainsFunc(c.deployment.Services, c.changesFirewall)) {
 		return err
 	}
@@ -229,9 +232,9 @@ func (c nodeChecker) checkOfflineNodes(ctx context.Context, nodes fleet.Fleet) e
 // changesFirewall reports whether the request changes which ports of the service are open to other machines.
 func (c nodeChecker) changesFirewall(want plan.Request) bool {
 	var present []string
-	if now := c.deployed.now[want.App.Name]; now != nil && now.Seen.First() != nil {
+	if now := c.deployed.services[want.App.Name]; now != nil && now.Seen.First() != nil {
 		present = openPorts(app.PortsOf(now.Seen.First().Config))
-	} else if before := c.change.known.Services[want.App.Name]; before != nil {
+	} else if before := c.change.privateState.Services[want.App.Name]; before != nil { // no instance can be read, so use the last refresh
 		present = before.Open
 	}
 	return !slices.Equal(present, openPorts(want.App.Ports))

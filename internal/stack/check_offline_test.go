@@ -33,7 +33,7 @@ func copyOn(node string) []Copy {
 func TestWhenAStackMayRunBesideItsCopyOnAnOfflineNode(t *testing.T) {
 	joins := compose.Service{}
 	joins.App.Container.Options.Network.Joins = "shop-vpn"
-	ownsShare := func(w *reader) { w.change.formerServices["shop-db"].OwnsShare = true }
+	ownsShare := func(w *reader) { w.change.existingServices["shop-db"].OwnsShare = true }
 	for _, c := range []struct {
 		what string
 		edit func(*reader)
@@ -41,26 +41,26 @@ func TestWhenAStackMayRunBesideItsCopyOnAnOfflineNode(t *testing.T) {
 	}{
 		{"with local volumes", func(*reader) {}, ""},
 		{"on an overlay", func(w *reader) { w.change.Network.Uplink = "uplink" }, "OVN"},
-		{"without a fence", func(w *reader) { w.change.abandons[0].Fenced = false }, "nothing would keep them from starting"},
+		{"without a fence", func(w *reader) { w.change.copiesToAbandon[0].Fenced = false }, "nothing would keep them from starting"},
 		{"with the network of a service", func(w *reader) { w.change.Project.Services = []compose.Service{joins} }, "share a network"},
-		{"with a volume that the copy still reaches", func(w *reader) { w.change.formerServices = withData(false) }, "may still write to volume shop-db"},
+		{"with a volume that the copy still reaches", func(w *reader) { w.change.existingServices = withData(false) }, "may still write to volume shop-db"},
 		{"with such a volume on a node that runs", func(w *reader) {
-			w.change.formerServices = withData(false)
-			w.change.abandons = copyOn("m3")
+			w.change.existingServices = withData(false)
+			w.change.copiesToAbandon = copyOn("m3")
 		}, ""},
 		{"with such a volume, if the node is only evacuated", func(w *reader) {
-			w.change.formerServices = withData(false)
+			w.change.existingServices = withData(false)
 			w.change.cluster.Nodes[0].Status = app.NodeEvacuated
 		}, ""},
 		{"with a share that only one instance may write to", ownsShare, "may still write to its share"},
 		{"with such a share on a node that runs", func(w *reader) {
 			ownsShare(w)
-			w.change.abandons = copyOn("m3")
+			w.change.copiesToAbandon = copyOn("m3")
 		}, ""},
 	} {
-		w := &reader{change: Change{abandons: copyOn("m2")}}
+		w := &reader{change: Change{copiesToAbandon: copyOn("m2")}}
 		w.change.Project = &compose.Project{Services: []compose.Service{{}}}
-		w.change.formerServices = withData(true)
+		w.change.existingServices = withData(true)
 		w.change.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline}, {Name: "m3", Status: app.NodeOffline}}}
 		c.edit(w)
 
@@ -76,11 +76,11 @@ func TestWhenAStackStartsWithoutTheDataOfItsNode(t *testing.T) {
 			w.deployed.volumes = map[string]volume.Stored{"shop-db": {StorageVolume: incus.StorageVolume{Config: tags}}}
 		}
 	}
-	keepsNodes := func(w *reader) { w.change.abandons = nil }
+	keepsNodes := func(w *reader) { w.change.copiesToAbandon = nil }
 	returned := func(node string) func(*reader) {
 		return func(w *reader) {
-			w.change.retires = copyOn(node)
-			w.change.retires[0].Recorded = true
+			w.change.copiesToRetire = copyOn(node)
+			w.change.copiesToRetire[0].Recorded = true
 		}
 	}
 	for _, c := range []struct {
@@ -95,23 +95,24 @@ func TestWhenAStackStartsWithoutTheDataOfItsNode(t *testing.T) {
 		{"empty, as the user has said", []func(*reader){func(w *reader) { w.change.StartsEmpty = true }}, true, ""},
 		{"if a node that runs has the volume", []func(*reader){has(nil)}, false, ""},
 		{"if a restore has only begun", []func(*reader){has(map[string]string{app.KeyRestoring: "a1"})}, true, "it has no backup"},
-		{"if the service still has an instance", []func(*reader){func(w *reader) { w.deployed.now = withData(true) }}, false, ""},
-		{"if only its record is left", []func(*reader){func(w *reader) { w.deployed.now = Services{"shop-db": {}} }}, true, "it has no backup"},
+		{"if the service still has an instance", []func(*reader){func(w *reader) { w.deployed.services = withData(true) }}, false, ""},
+		{"if only its record is left", []func(*reader){func(w *reader) { w.deployed.services = Services{"shop-db": {}} }}, true, "it has no backup"},
 		{"if its volume was deleted by hand", []func(*reader){keepsNodes}, false, ""},
-		{"if its node was removed, and any other may do", []func(*reader){keepsNodes, func(w *reader) { w.change.spans = true }}, true, "it has no backup"},
+		{"if its node was removed, and any other may do", []func(*reader){keepsNodes, func(w *reader) { w.change.spansCluster = true }},
+			true, "it has no backup"},
 		{"if its node is back after an interrupted start", []func(*reader){keepsNodes, returned("m1")}, false, "To use them and their data again"},
 		{"if another node is back", []func(*reader){keepsNodes, returned("m3")}, false, ""},
 		{"if its node is back, and it has its data", []func(*reader){keepsNodes, returned("m1"), has(nil)}, false, ""},
 		{"if it gives up one node for another that is back", []func(*reader){returned("m1")}, true, "it has no backup"},
 	} {
-		w := &reader{change: Change{abandons: copyOn("m2")}}
-		w.change.formerServices = withData(true)
-		w.change.placed.Data = "m1"
+		w := &reader{change: Change{copiesToAbandon: copyOn("m2")}}
+		w.change.existingServices = withData(true)
+		w.change.placement.Data = "m1"
 		for _, edit := range c.edits {
 			edit(w)
 		}
 
-		if err := w.change.checkLostData(w.deployed, w.change.placed.Data); !says(err, c.want) || w.change.losesData(w.deployed) != c.lost {
+		if err := w.change.checkLostData(w.deployed, w.change.placement.Data); !says(err, c.want) || w.change.losesData(w.deployed) != c.lost {
 			t.Errorf("%s: its data is lost: %t (%v)", c.what, w.change.losesData(w.deployed), err)
 		}
 	}
@@ -139,12 +140,12 @@ func TestOnWhichNodeAFolderIsCopied(t *testing.T) {
 		var want plan.DesiredState
 		want.App.Devices = map[string]map[string]string{"db": c.device}
 		var w nodeChecker
-		w.deployed.now = withData(true)
-		w.deployed.now["shop-db"].Seen.Nodes = map[string]app.NodeStatus{"m2": c.status}
-		w.deployed.now["shop-db"].Shared = []string{"/mnt/db"}
-		w.deployed.now["shop-db"].record = &record{Config: storeConfig(want)}
-		w.resolved.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: c.status}}}
-		w.resolved.placed.Data = c.to
+		w.deployed.services = withData(true)
+		w.deployed.services["shop-db"].Seen.Nodes = map[string]app.NodeStatus{"m2": c.status}
+		w.deployed.services["shop-db"].Shared = []string{"/mnt/db"}
+		w.deployed.services["shop-db"].record = &record{Config: storeConfig(want)}
+		w.builder.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: c.status}}}
+		w.builder.placement.Data = c.to
 		w.deployment.Imports = []deploy.Import{{From: c.from}}
 
 		if err := w.checkImportNodes(); !says(err, c.want) {

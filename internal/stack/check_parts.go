@@ -16,7 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file checks new mounts of a subpath (called part in the code) of an adopted folder. The folder was copied into a volume when it was adopted,
+// This file checks new mounts of a subpath of an adopted folder. The folder was copied into a volume when it was adopted,
 // so a file or subfolder that was added on the server afterwards is missing from the volume.
 
 // checkSubpaths verifies that each newly mounted subpath of an adopted folder exists in its volume. Incus 7.0.2 would create an empty folder in place of
@@ -36,48 +36,50 @@ func (c mountChecker) checkSubpaths(ctx context.Context) error {
 }
 
 // isNewSubpath reports whether v mounts a subpath of an adopted folder that no existing service mounts.
-func (p deployed) isNewSubpath(v renderer.Volume) bool {
-	if v.Common == nil || v.Subpath == "" || !p.hasAdopted(p.volumes[v.Common.Name()]) {
+func (d deployed) isNewSubpath(v renderer.Volume) bool {
+	if v.Common == nil || v.Subpath == "" || !d.hasAdoptedFolder(d.volumes[v.Common.Name()]) {
 		return false
 	}
-	return !p.now.any(func(s *Service) bool {
+	return !d.services.any(func(s *Service) bool {
 		config, _ := s.Config()
-		return slices.ContainsFunc(mountsOf(config.App), func(top location) bool { return top.storageName() == v.Common.Name() && top.folder == v.Subpath })
+		return slices.ContainsFunc(mountsOf(config.App), func(mount location) bool {
+			return mount.storageName() == v.Common.Name() && mount.folder == v.Subpath
+		})
 	})
 }
 
 // checkSubpath returns an error if the subpath of v is missing from its volume. It only warns if the subpath appears to be a folder and no files were
 // found in that folder on the server.
 func (c mountChecker) checkSubpath(ctx context.Context, v renderer.Volume) error {
-	part := location{volume: v, folder: v.Subpath}
-	missing, err := c.files.firstMissing(ctx, part)
+	subpath := location{volume: v, folder: v.Subpath}
+	missing, err := c.files.firstMissing(ctx, subpath)
 	if err != nil || missing.folder == "" {
 		return err
 	}
 
-	source := v.Common.Folder + v.Subpath
-	seemsFolder := compose.SeemsFolder(source) || slices.Contains(c.facts.resolved.Input.Adopted, source)
-	if seemsFolder && !c.files.folderHasFiles(ctx, part) {
-		c.found.warnings.Addf(folderTitle, "%s is not in %s, so it starts as an empty folder. If the server has files there, first %s.",
-			source, part, c.facts.stepsToCopySubpath(missing))
+	source := v.Common.Folder + v.Subpath // the path on the server
+	seemsFolder := compose.SeemsFolder(source) || slices.Contains(c.facts.builder.Input.Adopted, source)
+	if seemsFolder && !c.files.folderHasFiles(ctx, subpath) {
+		c.findings.warnings.Addf(folderTitle, "%s is not in %s, so it starts as an empty folder. If the server has files there, first %s.",
+			source, subpath, c.facts.stepsToCopySubpath(missing))
 		return nil
 	}
 	return refuse("%s would be an empty folder, because %s is not in %s, which has taken the place of %s. First %s",
-		v.Path, source, part, v.Common.Folder, c.facts.stepsToCopySubpath(missing))
+		v.Path, source, subpath, v.Common.Folder, c.facts.stepsToCopySubpath(missing))
 }
 
 // stepsToCopySubpath returns the instructions for copying a missing subpath from the server into its volume. The parent of the subpath must exist in
 // the volume.
-func (f facts) stepsToCopySubpath(part location) string {
-	views := slices.DeleteFunc(f.deployed.now.viewsOf(part), func(v mountView) bool { return v.readOnly })
+func (f facts) stepsToCopySubpath(subpath location) string {
+	views := slices.DeleteFunc(f.deployed.services.viewsOf(subpath), func(v mountView) bool { return v.readOnly })
 	if len(views) == 0 {
-		return "move it out of " + part.volume.Common.Folder + ", and write its new path"
+		return "move it out of " + subpath.volume.Common.Folder + ", and write its new path"
 	}
 
 	// Use tar, because `incus file push -p -r` makes root the owner of the files (Incus 7.0.2).
-	folder, name := path.Split(part.volume.Common.Folder + part.folder)
+	folder, name := path.Split(subpath.volume.Common.Folder + subpath.folder)
 	pack := shellquote.Join("tar", "-c", "--numeric-owner", "-C", folder, "./"+name)
-	unpack := shellquote.Join("incus", "exec", "--project", f.resolved.Network.Project, views[0].instance, "--", "tar", "-x", "-C", path.Dir(views[0].path))
+	unpack := shellquote.Join("incus", "exec", "--project", f.builder.Network.Project, views[0].instance, "--", "tar", "-x", "-C", path.Dir(views[0].path))
 	return "run `" + pack + " | " + unpack + "` on the server"
 }
 
@@ -88,13 +90,13 @@ type mountView struct {
 }
 
 // viewsOf returns the paths at which running services can see the location.
-func (all Services) viewsOf(p location) (views []mountView) {
+func (all Services) viewsOf(target location) (views []mountView) {
 	for _, s := range all.Sorted() {
 		config, _ := s.Config()
-		for _, top := range mountsOf(config.App) {
-			if s.hasReadableMounts() && top.storageName() == p.storageName() && app.Within(p.folder, top.folder) {
-				at := path.Join(top.volume.Path, strings.TrimPrefix(p.folder, top.folder))
-				views = append(views, mountView{s.Seen.First().Name, at, top.volume.ReadOnly})
+		for _, mount := range mountsOf(config.App) {
+			if s.hasReadableMounts() && mount.storageName() == target.storageName() && app.Within(target.folder, mount.folder) {
+				at := path.Join(mount.volume.Path, strings.TrimPrefix(target.folder, mount.folder))
+				views = append(views, mountView{s.Seen.First().Name, at, mount.volume.ReadOnly})
 			}
 		}
 	}

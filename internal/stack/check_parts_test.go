@@ -39,7 +39,7 @@ func checkerWithAdoption(t *testing.T) mountChecker {
 func TestWhichNewPartOfAnAdoptedFolderWouldBeEmpty(t *testing.T) {
 	const refused = "would be an empty folder"
 	ready := checkerWithAdoption(t)
-	ready.facts.resolved.Input.Adopted = []string{"/srv/data/sites.d.conf"}
+	ready.facts.builder.Input.Adopted = []string{"/srv/data/sites.d.conf"}
 	for _, c := range []struct {
 		what           string
 		before, after  renderer.Volume
@@ -72,14 +72,14 @@ func TestWhichNewPartOfAnAdoptedFolderWouldBeEmpty(t *testing.T) {
 		}
 
 		w := ready
-		w.found = &findings{}
-		w.facts.deployed.now = Services{"shop-web": web}
+		w.findings = &findings{}
+		w.facts.deployed.services = Services{"shop-web": web}
 		w.files.deployed = w.facts.deployed
 		w.facts.change.Services = make([]ServiceChange, 1)
 		w.facts.change.Services[0].Want.App.Volumes = []renderer.Volume{c.after}
 
-		if err := w.checkSubpaths(t.Context()); !says(err, c.refuses) || titlesOf(w.found.warnings) != c.warns {
-			t.Errorf("%s: it warns %q, and refuses with %v", c.what, w.found.warnings, err)
+		if err := w.checkSubpaths(t.Context()); !says(err, c.refuses) || titlesOf(w.findings.warnings) != c.warns {
+			t.Errorf("%s: it warns %q, and refuses with %v", c.what, w.findings.warnings, err)
 		}
 	}
 }

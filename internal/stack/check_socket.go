@@ -18,20 +18,20 @@ import (
 // checkSecretLabels returns an error if labels with secrets would newly hide a service from the Docker socket, and warns about the labels that the
 // socket withholds. It does nothing unless the Incus project has a socket or the stack refers to one.
 func (f facts) checkSecretLabels(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
-	services := f.resolved.Project.Services
-	if !slices.ContainsFunc(services, func(s compose.Service) bool { return len(s.Listing().Secret) > 0 }) {
+	services := f.builder.Project.Services
+	if !slices.ContainsFunc(services, func(s compose.Service) bool { return len(s.Listing().Secret) > 0 }) { // no label contains a secret
 		return nil, nil
 	}
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	hasSocket := len(socketsIn(project)) > 0
-	if err != nil || (f.resolved.Input.DockerSocket == "" && !hasSocket) {
+	if err != nil || (f.builder.Input.DockerSocket == "" && !hasSocket) {
 		return nil, err
 	}
 
-	isRestore := f.change.restores() || (f.resolved.RestoresBackup && f.deployed.now.Empty())
+	isRestore := f.change.usesRestorePoint() || (f.builder.RestoresBackup && f.deployed.services.Empty())
 	for _, s := range services {
-		l := s.Listing()
-		wasHidden := hasSocket && f.deployed.now[s.App.Name].isHidden()
+		l := s.Listing() // the entry that the socket serves for the service
+		wasHidden := hasSocket && f.deployed.services[s.App.Name].isHiddenFromSocket()
 		if l.Hidden && !wasHidden && !isRestore && !temporary.IsInstance(s.App.Name) {
 			return nil, refuse("%s", l.WhyHidden("service "+s.Name))
 		}
@@ -40,8 +40,8 @@ func (f facts) checkSecretLabels(ctx context.Context, e *rollout.Engine) (warnin
 	return warnings, nil
 }
 
-// isHidden reports whether the service exists and the Docker socket lists none of its instances. s may be nil.
-func (s *Service) isHidden() bool {
+// isHiddenFromSocket reports whether the service exists and the Docker socket lists none of its instances. s may be nil.
+func (s *Service) isHiddenFromSocket() bool {
 	return s != nil && !slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool {
 		l, isKnown := listing.Of(i.Config)
 		return isKnown && !l.Hidden

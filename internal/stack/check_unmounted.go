@@ -15,22 +15,22 @@ import (
 
 // unmountedFolderWarnings warns about each server folder that a service can currently write to, and that the change neither mounts nor imports.
 func unmountedFolderWarnings(before deployed, services []ServiceChange, imports []deploy.Import) (warnings app.Warnings) {
-	left := map[string]bool{}
-	for _, folder := range before.writtenFolders() {
-		left[folder] = true
+	writable := map[string]bool{}
+	for _, folder := range before.writableServerFolders() {
+		writable[folder] = true
 	}
 	var used []string
 	for _, i := range imports {
 		used = append(used, path.Clean(i.From))
 	}
 	for _, s := range services {
-		for _, top := range mountsOf(s.Want.App) {
-			if top.onServer() {
-				used = append(used, top.folder)
+		for _, mount := range mountsOf(s.Want.App) {
+			if mount.isServerFolder() {
+				used = append(used, mount.folder)
 			}
 		}
 	}
-	for _, folder := range slices.Sorted(maps.Keys(left)) {
+	for _, folder := range slices.Sorted(maps.Keys(writable)) {
 		if !slices.ContainsFunc(used, func(other string) bool { return app.Within(folder, other) }) {
 			warnings.Addf("Folder is no longer mounted",
 				"no service mounts %s any more. Its files stay on the server, and the stack doesn't get them.", folder)
@@ -44,10 +44,10 @@ func unmountedFolderWarnings(before deployed, services []ServiceChange, imports 
 func removedReplicaWarnings(before deployed, services []ServiceChange) (warnings app.Warnings) {
 	for _, s := range services {
 		var names []string
-		for _, have := range before.past.Volumes {
-			key := have.Config[app.KeyReplica]
-			if have.Config[app.KeyApp] == s.Want.App.Name && key != "" && before.losesReplica(s, key) {
-				names = append(names, have.Name)
+		for _, stored := range before.dataHistory.Volumes {
+			key := stored.Config[app.KeyReplica] // empty unless the volume belongs to one replica
+			if stored.Config[app.KeyApp] == s.Want.App.Name && key != "" && before.losesReplica(s, key) {
+				names = append(names, stored.Name)
 			}
 		}
 		if len(names) > 0 {
@@ -60,18 +60,18 @@ func removedReplicaWarnings(before deployed, services []ServiceChange) (warnings
 
 // losesReplica reports whether the change removes the replica with the given key. The replica's instance may be gone already, for example after an
 // interrupted destroy.
-func (p deployed) losesReplica(s ServiceChange, key string) bool {
-	isIt := func(replica app.Replica) bool { return replica.Key == key }
-	if slices.ContainsFunc(s.Want.ReplicaList(), isIt) {
+func (d deployed) losesReplica(s ServiceChange, key string) bool {
+	hasKey := func(replica app.Replica) bool { return replica.Key == key }
+	if slices.ContainsFunc(s.Want.ReplicaList(), hasKey) {
 		return false
 	}
 
-	now := p.now[s.Want.App.Name]
+	now := d.services[s.Want.App.Name]
 	if now == nil || now.Seen.First() == nil {
 		return true
 	}
 	former, _ := now.Config()
-	return now.Seen.Replicas[key] != nil || slices.ContainsFunc(former.ReplicaList(), isIt)
+	return now.Seen.Replicas[key] != nil || slices.ContainsFunc(former.ReplicaList(), hasKey)
 }
 
 const unusedDataTitle = "Existing data is not used"
@@ -79,15 +79,16 @@ const unusedDataTitle = "Existing data is not used"
 // leftoverVolumeWarnings warns if a new stack does not mount volumes that an earlier stack of the same name left behind. It returns nothing after a
 // restore from a backup, which reports such volumes itself.
 func (f facts) leftoverVolumeWarnings() (warnings app.Warnings) {
-	if f.change.prior != nil || f.change.isRestored || len(f.imageErrors) > 0 {
+	if f.change.priorState != nil || f.change.isRestoredFromBackup || len(f.imageErrors) > 0 { // without the images, their VOLUMEs are unknown
 		return nil
 	}
 
-	left := maps.Clone(f.deployed.volumes)
-	maps.DeleteFunc(left, func(name string, _ volume.Stored) bool { return f.composeKeys[name] != "" })
-	if len(left) > 0 {
+	leftovers := maps.Clone(f.deployed.volumes)
+	isMounted := func(name string, _ volume.Stored) bool { return f.composeKeys[name] != "" }
+	maps.DeleteFunc(leftovers, isMounted)
+	if len(leftovers) > 0 {
 		warnings.Addf(unusedDataTitle, "an earlier stack of this name has left the volumes %s, which no service mounts. "+
-			"Mount them, or delete them if you don't need their data.", inventory.Joined(slices.Sorted(maps.Keys(left))))
+			"Mount them, or delete them if you don't need their data.", inventory.Joined(slices.Sorted(maps.Keys(leftovers))))
 	}
 	return warnings
 }

@@ -11,23 +11,27 @@ import (
 )
 
 // checkVolumeNames returns an error if two different Compose volumes would map to the same Incus volume, or if a new volume should be filled from a
-// local folder that is missing.
+// local folder that is missing. volumes holds the existing volumes by Incus name.
+//
+// Docker identifies a volume by its `name` (Named), whereas the Incus name derives from the volume's key in the Compose file. A volume keeps its
+// Incus name when the user changes that key, so a new volume that takes the former key would collide with it.
 func checkVolumeNames(b appBuilder, volumes map[string]volume.Stored, wants []plan.Request) error {
 	named := map[string]string{}
 	for _, want := range wants {
 		for _, v := range want.App.Volumes {
-			if v.Common == nil || len(want.ReplicaList()) == 0 { // other services may take over the volumes of a removed service
+			// Skip volumes that don't belong to the stack, and removed services (no replicas), whose volumes other services may take over.
+			if v.Common == nil || len(want.ReplicaList()) == 0 {
 				continue
 			}
-			if other, there := named[v.Common.Name()]; there && other != v.Common.Named {
+			if other, isTaken := named[v.Common.Name()]; isTaken && other != v.Common.Named {
 				return refuse("the volumes named %q and %q would both be the Incus volume %s, which has the data of the former key. "+
 					"Give the new volume another key", other, v.Common.Named, v.Common.Name())
 			}
 			named[v.Common.Name()] = v.Common.Named
 
 			_, exists := volumes[v.Common.Name()]
-			if err := b.Project.Absent[v.Common.Key]; err != nil && !exists && !b.RestoresBackup {
-				return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
+			if missingFolderErr := b.Project.Absent[v.Common.Key]; missingFolderErr != nil && !exists && !b.RestoresBackup {
+				return fmt.Errorf("%w: %w", inventory.ErrRefused, missingFolderErr)
 			}
 		}
 	}
@@ -40,7 +44,7 @@ func (b appBuilder) checkSharedNames() error {
 	folders := b.sharedFolders()
 	for _, key := range slices.Sorted(maps.Keys(folders)) {
 		name := b.Project.Volume(key).Named
-		if other, there := named[folders[key]]; there && other != name {
+		if other, isTaken := named[folders[key]]; isTaken && other != name {
 			return refuse("the volumes named %q and %q would both be the folder %s, which has the data of the former key. "+
 				"Give the new volume another key", other, name, folders[key])
 		}

@@ -52,8 +52,8 @@ func TestWhichMissingEnvFileIsRefused(t *testing.T) {
 		{"the variable has another source", compose.Env{Missing: true, Unset: []string{"OTHER"}}, plan.Replace, false},
 	} {
 		var f facts
-		f.resolved.Project = &compose.Project{Env: c.env}
-		f.deployed.now = Services{"shop-db": {record: &record{Env: []string{"DATA"}}}, "shop-old": {}}
+		f.builder.Project = &compose.Project{Env: c.env}
+		f.deployed.services = Services{"shop-db": {record: &record{Env: []string{"DATA"}}}, "shop-old": {}}
 		f.change = changeWith(c.action)
 		if err := f.checkEnv(); (err != nil) != c.refused {
 			t.Errorf("%s: got %v", c.what, err)
@@ -63,7 +63,7 @@ func TestWhichMissingEnvFileIsRefused(t *testing.T) {
 
 // changeWith returns the update of a stack that has one task.
 func changeWith(action plan.Action) Change {
-	return Change{prior: &Prior{}, Services: []ServiceChange{{Plan: plan.Plan{Tasks: []plan.Task{{Action: action}}}}}}
+	return Change{priorState: &Prior{}, Services: []ServiceChange{{Plan: plan.Plan{Tasks: []plan.Task{{Action: action}}}}}}
 }
 
 func TestWhichHomeFolderOfAnEarlierReleaseWouldBeLost(t *testing.T) {
@@ -97,7 +97,9 @@ func TestWhichVolumesWouldShareAFolder(t *testing.T) {
 		}
 		b := sharingBlueprint("uploads", "media")
 		b.Project.Services = []compose.Service{web}
-		b.sharedKeys = volumeKeys{stack: "shop", named: map[string]string{"b": "shop-" + c.formerKey}, exists: map[string]bool{"shop-" + c.formerKey: true}}
+		b.sharedFolderKeys = volumeKeys{
+			stack: "shop", byDockerName: map[string]string{"b": "shop-" + c.formerKey}, exists: map[string]bool{"shop-" + c.formerKey: true},
+		}
 		if err := b.checkSharedNames(); !says(err, c.refuses) {
 			t.Errorf("%s: got %v", c.what, err)
 		}

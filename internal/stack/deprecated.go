@@ -24,8 +24,8 @@ import (
 
 // keepsFilesInInstances reports whether no existing service mounts one of the volumes for writable files, so that the stack may still keep those
 // files in its instances.
-func (d *Draft) keepsFilesInInstances(known Services) bool {
-	return !known.any(func(s *Service) bool {
+func (d *Draft) keepsFilesInInstances(existing Services) bool {
+	return !existing.any(func(s *Service) bool {
 		return slices.ContainsFunc(d.Project.FileVolumes(), func(name string) bool { return slices.Contains(s.Volumes, name) })
 	})
 }
@@ -33,15 +33,17 @@ func (d *Draft) keepsFilesInInstances(known Services) bool {
 // privateFileWarnings warns about files that other users can no longer read once the instances created by version 4a513180 are replaced.
 func (c Change) privateFileWarnings() (all app.Warnings) {
 	for _, s := range c.Services {
-		if s.before == nil || s.before.level() > compose.FirstLevel || c.level == compose.FirstLevel {
+		// FirstLevel is the way in which that version read the Compose files. Only a service that leaves this level is affected.
+		if s.existing == nil || s.existing.level() > compose.FirstLevel || c.compatLevel == compose.FirstLevel {
 			continue
 		}
 		var paths []string
 		for _, v := range s.Want.App.Volumes {
-			paths = append(paths, each(compose.PrivatePaths(v.Common), func(name string) string { return v.Path + name })...)
+			paths = append(paths, mapSlice(compose.PrivatePaths(v.Common), func(name string) string { return v.Path + name })...)
 		}
 		for _, f := range s.Want.App.Files {
-			if f.ForUser && f.Permissions()&0o004 == 0 {
+			const readableByOthers = 0o004
+			if f.ForUser && f.Permissions()&readableByOthers == 0 { // with ForUser, the container's user owns the file
 				paths = append(paths, f.Path)
 			}
 		}
@@ -69,9 +71,9 @@ func (b appBuilder) checkTilde(service string, before renderer.App, v renderer.V
 // movedFile is a writable file that moves from the instances into a volume. Each service has its own copy so far, and one of the copies becomes the
 // file that all services share.
 type movedFile struct {
-	targets map[string]string // by App name: the path in the volume at which the App's copy is saved
-	found   *incus.FoundFile  // the copy that becomes the shared file; nil if it could not be read
-	copied  map[string]string // see renderer.CommonVolume.Copied
+	pathByApp     map[string]string // by App name: the path in the volume at which the App's copy is saved
+	sharedCopy    *incus.FoundFile  // the copy that becomes the shared file; nil if it could not be read
+	copiedDigests map[string]string // by path in the volume: the digest of the shared file as the provider first wrote it
 }
 
 // movedFiles holds all files that the change moves into volumes, and the related warnings.
@@ -85,7 +87,7 @@ type movedFiles struct {
 func (r reader) findMovedFiles(ctx context.Context) movedFiles {
 	all := movedFiles{byVolume: map[string]*movedFile{}}
 	for _, s := range r.change.Services {
-		now := r.deployed.now[s.Want.App.Name]
+		now := r.deployed.services[s.Want.App.Name]
 		hasInstance := now != nil && now.record != nil && now.Seen.First() != nil
 		if !hasInstance || (!s.Removed() && !s.Plan.Has(plan.Replace)) {
 			continue
@@ -101,7 +103,7 @@ func (r reader) findMovedFiles(ctx context.Context) movedFiles {
 		for _, f := range writable {
 			at := slices.IndexFunc(s.Want.App.Volumes, func(v renderer.Volume) bool { return v.IsFile() && v.Path == f.Path })
 			switch {
-			case at >= 0:
+			case at >= 0: // a volume now holds the file
 				all.addCopy(s, s.Want.App.Volumes[at], found[f.Path], pushed[f.Path])
 			case found[f.Path] == nil || !volume.Untouched(*found[f.Path], pushed[f.Path]):
 				all.warnings.Addf("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
@@ -116,27 +118,28 @@ func (r reader) findMovedFiles(ctx context.Context) movedFiles {
 // first modified copy becomes the shared file. All other copies are saved next to it, with the App's name as a suffix.
 func (all *movedFiles) addCopy(s ServiceChange, v renderer.Volume, found *incus.FoundFile, pushed string) {
 	name, self := v.Common.Name(), s.Want.App.Name
-	m := cmp.Or(all.byVolume[name], &movedFile{targets: map[string]string{}})
+	m := cmp.Or(all.byVolume[name], &movedFile{pathByApp: map[string]string{}})
 	all.byVolume[name] = m
 	changed := func(f *incus.FoundFile, digest string) bool { return f == nil || !volume.Untouched(*f, digest) }
-	if len(m.targets) > 0 && (!changed(found, pushed) || changed(m.found, m.copied[renderer.OnlyFile])) {
-		m.targets[self] = renderer.OnlyFile + "." + self
-		if changed(found, pushed) && (found == nil || m.found == nil || *found != *m.found) {
+	// An earlier copy remains the shared file, unless that copy is unmodified and this one is modified. renderer.OnlyFile is the shared file's path.
+	if len(m.pathByApp) > 0 && (!changed(found, pushed) || changed(m.sharedCopy, m.copiedDigests[renderer.OnlyFile])) {
+		m.pathByApp[self] = renderer.OnlyFile + "." + self
+		if changed(found, pushed) && (found == nil || m.sharedCopy == nil || *found != *m.sharedCopy) {
 			all.warnings.Addf(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
-				v.Path, s.Name, m.targets[self], name)
+				v.Path, s.Name, m.pathByApp[self], name)
 		}
 		return
 	}
 
 	// This copy becomes the shared file.
-	for other := range m.targets {
-		m.targets[other] = renderer.OnlyFile + "." + other
+	for other := range m.pathByApp {
+		m.pathByApp[other] = renderer.OnlyFile + "." + other
 	}
-	m.targets[self] = renderer.OnlyFile
-	m.found = found
-	m.copied = map[string]string{}
+	m.pathByApp[self] = renderer.OnlyFile
+	m.sharedCopy = found
+	m.copiedDigests = map[string]string{}
 	if pushed != "" {
-		m.copied[renderer.OnlyFile] = pushed
+		m.copiedDigests[renderer.OnlyFile] = pushed
 	}
 }
 
@@ -145,7 +148,7 @@ func (r reader) filesOf(ctx context.Context, now *Service, before renderer.App) 
 	i, all := now.Seen.First(), map[string]*incus.FoundFile{}
 	for _, f := range before.Files {
 		tree, inside := volume.TreeAt(i, f.Path)
-		if found, _ := r.files.FindFiles(ctx, tree, []string{inside}); found[inside] != nil {
+		if found, _ := r.fileClient.FindFiles(ctx, tree, []string{inside}); found[inside] != nil {
 			all[f.Path] = found[inside]
 		}
 	}
@@ -169,6 +172,7 @@ func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map
 		}
 	}
 
+	// Each guess is a complete map from path to digest. The digests of the files in volumes are recorded, so all guesses begin with them.
 	guesses := []map[string]string{digests}
 	for _, f := range before.Files {
 		digests := []string{local[f.Path]}
@@ -197,9 +201,10 @@ func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map
 }
 
 // withFormerPWD returns the project loaded with compose.Input.PWDOfFile if the existing stack depends on that former meaning of ${PWD}, and nil
-// otherwise. now is the project loaded without the option, or nil if that failed.
-func withFormerPWD(ctx context.Context, in compose.Input, now *compose.Project, known Services) *compose.Project {
-	if len(known) == 0 || (now != nil && !now.NestsPWD) {
+// otherwise. With the option, ${PWD} in an included or extended file is the folder of that file. now is the project loaded without the option, or nil
+// if that failed.
+func withFormerPWD(ctx context.Context, in compose.Input, now *compose.Project, existing Services) *compose.Project {
+	if len(existing) == 0 || (now != nil && !now.NestsPWD) { // the stack is new, or the option makes no difference
 		return nil
 	}
 	in.PWDOfFile = true
@@ -207,7 +212,7 @@ func withFormerPWD(ctx context.Context, in compose.Input, now *compose.Project, 
 	if err != nil {
 		return nil
 	}
-	if now != nil && !known.any(func(s *Service) bool { return s.matchesOnlyFirst(former, now) }) {
+	if now != nil && !existing.any(func(s *Service) bool { return s.matchesOnlyFirst(former, now) }) {
 		return nil
 	}
 

@@ -34,7 +34,7 @@ type Forecast struct {
 
 // Forecast computes the findings for a plan. If it returns an error, the result still contains the warnings collected up to then.
 func (w *Work) Forecast(ctx context.Context) (Forecast, error) {
-	c := &forecaster{facts: w.facts, deployment: w.Deployment, engine: w.engine, files: fileReader{deployed: w.facts.deployed, client: w.files}}
+	c := &forecaster{facts: w.facts, deployment: w.Deployment, engine: w.engine, files: fileReader{deployed: w.facts.deployed, client: w.fileClient}}
 	services, problems, err := c.forecast(ctx)
 	return Forecast{Services: services, Warnings: c.warnings, Problems: problems}, err
 }
@@ -49,13 +49,15 @@ type forecaster struct {
 	warnings app.Warnings
 }
 
+// forecast collects the warnings in c. It returns the services as planned against the current instances, and the problems that the engine's preflight
+// checks find.
 func (c *forecaster) forecast(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
 	c.warnOfConflicts(ctx)
-	c.warnings.Add(app.GoneVolumes(c.facts.goneVolumes())...)
+	c.warnings.Add(app.GoneVolumes(c.facts.deletedVolumes())...)
 	c.warnings.Add(c.facts.placementWarnings()...)
 	c.warnings.Add(c.facts.storageWarnings()...)
 	c.warnings.Add(c.facts.shareSafeWarnings()...)
-	c.warnings.Add(permissionWarnings(c.facts.change.Services, c.facts.deployed.now)...)
+	c.warnings.Add(permissionWarnings(c.facts.change.Services, c.facts.deployed.services)...)
 	c.warnOfImportSizes(ctx)
 	c.warnOfUpgrades(ctx)
 
@@ -75,9 +77,10 @@ func (c *forecaster) forecast(ctx context.Context) ([]rollout.Planned, []invento
 		services[n].Want.App.Upstreams = nil // all upstreams are services of this stack
 	}
 	all, err := c.engine.Preflight(ctx, services...)
-	bringsBridge := slices.ContainsFunc(c.deployment.Services, func(want plan.Request) bool { return c.lacksBridge(want.App) })
+	createsBridge := slices.ContainsFunc(c.deployment.Services, func(want plan.Request) bool { return c.lacksBridge(want.App) })
 	return services, slices.DeleteFunc(all, func(p inventory.Problem) bool {
-		return p.OfImage || (bringsBridge && errors.Is(p.Err, publish.ErrNoNetwork)) // this package reports image problems itself
+		// This package reports image problems itself, and a missing network is no problem if the apply creates the bridge.
+		return p.OfImage || (createsBridge && errors.Is(p.Err, publish.ErrNoNetwork))
 	}), err
 }
 
@@ -117,9 +120,11 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 		return nil
 	}
 
+	// Sort the services by what happens to them. closed keep running with their published ports closed. caches have no volume, so a rollback resets
+	// their root disk.
 	var stopped, running, closed, caches []string
 	for _, s := range c.facts.change.Services {
-		if c.facts.change.StopsService(s) && s.before != nil {
+		if c.facts.change.StopsService(s) && s.existing != nil {
 			stopped = append(stopped, s.Name)
 		} else if s.Want.KeepsRunning && !s.StaysStopped() {
 			running = append(running, s.Name)
@@ -144,7 +149,7 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 	}
 
 	names := strings.Join(stopped, ", ")
-	subject := fmt.Sprintf("A part of stack %q", c.facts.resolved.Input.Name)
+	subject := fmt.Sprintf("A part of stack %q", c.facts.builder.Input.Name)
 	purpose := ""
 	if c.facts.takesRestorePoint() {
 		purpose = app.ForRestorePoint
@@ -161,7 +166,7 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 		}
 		text += "."
 	default:
-		subject = fmt.Sprintf("Stack %q", c.facts.resolved.Input.Name)
+		subject = fmt.Sprintf("Stack %q", c.facts.builder.Input.Name)
 		text = fmt.Sprintf("the update stops all services (%s)%s.", names, purpose)
 	}
 
@@ -173,13 +178,13 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 	return nil
 }
 
-// goneVolumes returns the volumes that were deleted together with their instances, and that the change creates again, empty.
-func (f facts) goneVolumes() []string {
+// deletedVolumes returns the volumes that were deleted together with their instances, and that the change creates again, empty.
+func (f facts) deletedVolumes() []string {
 	if f.change.RestoresBackup {
 		return nil
 	}
 	return slices.DeleteFunc(f.change.lostVolumes(f.deployed), func(name string) bool {
-		_, exists := f.deployed.stored(name)
+		_, exists := f.deployed.findVolume(name)
 		return exists || !slices.Contains(f.mountedVolumes(), name)
 	})
 }
@@ -187,7 +192,7 @@ func (f facts) goneVolumes() []string {
 // takesRestorePoint reports whether the change creates a restore point. A restore point consists of volume snapshots, so at least one volume must exist.
 func (f facts) takesRestorePoint() bool {
 	exists := func(name string) bool {
-		_, found := f.deployed.stored(name)
+		_, found := f.deployed.findVolume(name)
 		return found
 	}
 	return f.change.Strategy.Kind == plan.StackRecreate && slices.ContainsFunc(f.mountedVolumes(), exists)
@@ -195,8 +200,8 @@ func (f facts) takesRestorePoint() bool {
 
 // mountedVolumes returns the names of the volumes that the services mount after the change.
 func (f facts) mountedVolumes() (names []string) {
-	for _, s := range f.resolved.Project.Services {
-		want, _ := f.resolved.desired(s, f.images[s.Name])
+	for _, s := range f.builder.Project.Services {
+		want, _ := f.builder.desiredState(s, f.images[s.Name])
 		for _, replica := range want.ReplicaList() {
 			for _, v := range want.App.Volumes {
 				names = append(names, want.VolumeName(replica.Key, v))
@@ -210,7 +215,7 @@ func (f facts) mountedVolumes() (names []string) {
 func (f facts) rollbackLimits(caches []string) string {
 	var all []string
 	switch {
-	case len(f.resolved.sharedFolders()) == 0:
+	case len(f.builder.sharedFolders()) == 0:
 	case f.hasLocalVolumes():
 		all = append(all, "A rollback restores the local volumes, but not those in shared storage.")
 	default:
@@ -222,22 +227,24 @@ func (f facts) rollbackLimits(caches []string) string {
 	return strings.TrimSpace(strings.Join(all, " ") + f.change.earlyClientsText())
 }
 
+// hasLocalVolumes reports whether any service mounts an Incus volume, as opposed to a folder in shared storage.
 func (f facts) hasLocalVolumes() bool {
-	return slices.ContainsFunc(f.resolved.Project.Services, func(s compose.Service) bool {
-		a, _ := f.resolved.appOf(s, f.images[s.Name])
+	return slices.ContainsFunc(f.builder.Project.Services, func(s compose.Service) bool {
+		a, _ := f.builder.appOf(s, f.images[s.Name])
 		return len(a.Volumes) > 0
 	})
 }
 
 // lacksBridge reports whether the App's bridge may not exist yet, so that the apply has to create it.
 func (c *forecaster) lacksBridge(a renderer.App) bool {
-	usesNetwork := func(m network.Member) bool { return c.facts.resolved.Network.On(m.Bridge).Name() == a.Network }
+	usesNetwork := func(m network.Member) bool { return c.facts.builder.Network.On(m.Bridge).Name() == a.Network }
+	// Former is the network layout before the apply. If it is Partial, it lacks the services on an offline node, so it can't show that a bridge is new.
 	return !c.deployment.Partial && !slices.ContainsFunc(c.deployment.Former, usesNetwork)
 }
 
 // checkBridges warns about subnets of the stack that are already in use.
 func (c *forecaster) checkBridges(ctx context.Context) error {
-	conflicts, err := c.facts.resolved.Network.Check(ctx, c.engine.Incus, c.deployment.Layout)
+	conflicts, err := c.facts.builder.Network.Check(ctx, c.engine.Incus, c.deployment.Layout)
 	for _, text := range conflicts {
 		c.warnings.Addf("Subnet is in use", "%s", text)
 	}
@@ -247,19 +254,20 @@ func (c *forecaster) checkBridges(ctx context.Context) error {
 // warnOfUpgrades describes each major upgrade of PostgreSQL and the space that it needs, and warns if the pool has too little.
 func (c *forecaster) warnOfUpgrades(ctx context.Context) {
 	for _, u := range c.facts.upgrades() {
-		have, need := c.facts.deployed.volumes[u.Volume.Name()], 2*u.size
+		stored := c.facts.deployed.volumes[u.Volume.Name()]
+		need := 2 * u.size // the estimate of the free space is twice the size of the data
 		text := fmt.Sprintf("service %s goes from PostgreSQL %s to %s. After the restore point, the old image dumps all databases and roles, and the new one "+
 			"loads them. Any error restores the old version with its data.", u.service, u.From, u.To)
-		if c.facts.resolved.Policy.Rehearse {
+		if c.facts.builder.Policy.Rehearse {
 			text += " The upgrade first runs on a copy, while the stack serves."
 		}
 		if u.size > 0 {
 			text += fmt.Sprintf(" For %s of data, it needs about %s of free space, in pool %q and in volume %s.",
-				humanize.IBytes(u.size), humanize.IBytes(need), have.Pool, have.Name)
+				humanize.IBytes(u.size), humanize.IBytes(need), stored.Pool, stored.Name)
 		}
-		if free, err := c.engine.Incus.UseTarget(have.Node).GetStoragePoolFreeSpace(ctx, have.Pool); err == nil && free < need {
+		if free, err := c.engine.Incus.UseTarget(stored.Node).GetStoragePoolFreeSpace(ctx, stored.Pool); err == nil && free < need {
 			c.warnings.Addf("Update will fail", "pool %q has only %s free for the upgrade of %s. Free some space first.",
-				have.Pool, humanize.IBytes(free), u.service)
+				stored.Pool, humanize.IBytes(free), u.service)
 		}
 		c.warnings.Addf("Database is upgraded", "%s", text)
 	}
@@ -269,26 +277,26 @@ func (c *forecaster) warnOfUpgrades(ctx context.Context) {
 // placement settings that have no effect.
 func (f facts) placementWarnings() app.Warnings {
 	const title = "Placement"
-	if !f.resolved.spans {
+	if !f.builder.spansCluster {
 		var ignored []string
-		for _, s := range f.resolved.Project.Services {
+		for _, s := range f.builder.Project.Services {
 			if s.Deploy.Global || len(s.Deploy.Constraints) > 0 || s.Deploy.MaxPerNode > 0 {
 				ignored = append(ignored, "the placement of "+s.Name)
 			}
 		}
-		ignored = append(ignored, each(f.resolved.Project.Overlays, func(key string) string { return "the overlay network " + key })...)
+		ignored = append(ignored, mapSlice(f.builder.Project.Overlays, func(key string) string { return "the overlay network " + key })...)
 		if len(ignored) == 0 {
 			return nil
 		}
 		text := fmt.Sprintf("all replicas run on one server. So these have no effect: %s.", strings.Join(ignored, ", "))
-		if f.resolved.cluster != nil {
+		if f.builder.cluster != nil {
 			text += " To use all nodes, remove node."
 		}
 		return app.Warnings{{Title: title, Text: text, Kind: app.Once}}
 	}
 	var lines []string
-	for _, s := range f.resolved.Project.Services {
-		lines = append(lines, s.Name+" on "+cmp.Or(strings.Join(f.resolved.placed.NodesOf(s.Name), ", "), "no node"))
+	for _, s := range f.builder.Project.Services {
+		lines = append(lines, s.Name+" on "+cmp.Or(strings.Join(f.builder.placement.NodesOf(s.Name), ", "), "no node"))
 	}
 	changes := func(s ServiceChange) bool { return s.leavesNode() || s.Plan.Has(plan.Create, plan.Remove) }
 	if !slices.ContainsFunc(f.change.Services, changes) {
@@ -297,7 +305,7 @@ func (f facts) placementWarnings() app.Warnings {
 
 	text := strings.Join(lines, "; ")
 	if f.hasLocalVolumes() {
-		text += ". Local volumes are on " + f.resolved.placed.Data
+		text += ". Local volumes are on " + f.builder.placement.Data
 	}
 	return append(f.singleNodeWarnings(), app.Warningf(title, "%s. A port is published only on the nodes of its service.", text))
 }
@@ -305,13 +313,13 @@ func (f facts) placementWarnings() app.Warnings {
 // singleNodeWarnings warns about services whose replicas all run on one node because the image declares a VOLUME. The user cannot see that cause in the
 // Compose file.
 func (f facts) singleNodeWarnings() (all app.Warnings) {
-	for _, s := range f.resolved.Project.Services {
-		a, _ := f.resolved.appOf(s, f.images[s.Name])
-		ofImage := slices.DeleteFunc(a.Volumes, func(v renderer.Volume) bool { return !isPerReplica(v) })
-		if s.App.Replicas < 2 || len(ofImage) == 0 || len(f.resolved.placed.NodesOf(s.Name)) != 1 {
+	for _, s := range f.builder.Project.Services {
+		a, _ := f.builder.appOf(s, f.images[s.Name])
+		imageVolumes := slices.DeleteFunc(a.Volumes, func(v renderer.Volume) bool { return !isPerReplica(v) })
+		if s.App.Replicas < 2 || len(imageVolumes) == 0 || len(f.builder.placement.NodesOf(s.Name)) != 1 {
 			continue
 		}
-		paths := each(ofImage, func(v renderer.Volume) string { return v.Path })
+		paths := mapSlice(imageVolumes, func(v renderer.Volume) string { return v.Path })
 		all = append(all, app.Warningf("Replicas share one node", "all replicas of %s run on the node with the data, "+
 			"because its image declares a volume at %s. If the service keeps nothing there, give it `tmpfs: [%[2]s]`.", s.Name, strings.Join(paths, ", ")))
 	}

@@ -58,11 +58,12 @@ func (r *record) pathsWithChangedPermissions(a renderer.App) (paths []string) {
 		}
 		name, private := v.Common.Name(), compose.PrivatePaths(v.Common)
 		for _, f := range v.Common.Files {
+			// The record has the digest of each file that the last apply copied, and the paths that other users could not read.
 			copied, existed := r.Copied[name][f.Path]
 			privacyChanged := slices.Contains(private, f.Path) != slices.Contains(r.Private[name], f.Path)
 			// The digest covers the executable bit, so a file that differs only in that bit matches once the bit is inverted.
 			switch {
-			case !existed || (!privacyChanged && copied != toggleExecutable(f).Digest()):
+			case !existed || (!privacyChanged && copied != toggleExecutable(f).Digest()): // a new file, or no change of permissions was detected
 			case v.IsFile():
 				paths = append(paths, v.Path)
 			default:
@@ -84,7 +85,8 @@ func (c *forecaster) warnOfConflicts(ctx context.Context) {
 	seen := map[string]bool{}
 	for _, want := range c.deployment.Services {
 		for _, v := range want.App.Volumes {
-			if v.Common == nil || seen[v.Common.Name()] || len(v.Common.Files)+len(v.Common.Removed) == 0 || c.facts.change.restores() {
+			// Common is set for the volumes of the stack. Its Files are the files to write, and Removed the paths to delete.
+			if v.Common == nil || seen[v.Common.Name()] || len(v.Common.Files)+len(v.Common.Removed) == 0 || c.facts.change.usesRestorePoint() {
 				continue
 			}
 			name, paths := v.Common.Name(), slices.Clone(v.Common.Removed)
@@ -103,15 +105,16 @@ func (c *forecaster) warnOfConflicts(ctx context.Context) {
 }
 
 // findFiles reads the given paths from the named volume. For a file that is about to move from an instance into the volume, it returns the instance's copy.
+// Such a volume holds a single file, at the path renderer.OnlyFile.
 func (c *forecaster) findFiles(ctx context.Context, name string, paths []string) (map[string]*incus.FoundFile, error) {
-	if moved, moves := c.facts.moved.byVolume[name]; moves {
-		return map[string]*incus.FoundFile{renderer.OnlyFile: moved.found}, nil
+	if moved, moves := c.facts.movedFiles.byVolume[name]; moves {
+		return map[string]*incus.FoundFile{renderer.OnlyFile: moved.sharedCopy}, nil
 	}
-	have, exists := c.facts.deployed.volumes[name]
+	stored, exists := c.facts.deployed.volumes[name]
 	if !exists || len(paths) == 0 {
 		return nil, nil
 	}
-	return c.files.client.FindFiles(ctx, incus.FileTree{Pool: have.Pool, Volume: name, Member: have.Node}, paths)
+	return c.files.client.FindFiles(ctx, incus.FileTree{Pool: stored.Pool, Volume: name, Member: stored.Node}, paths)
 }
 
 // conflictWarnings returns the warnings of warnOfConflicts for one volume. found holds the files that are in the volume now.

@@ -22,16 +22,16 @@ import (
 type gatedService struct {
 	ServiceChange
 	gate  compose.Gate // the health check; zero unless the service gets a new instance and its image is known
-	pages page.Pages
+	pages page.Pages   // the responses of the running version, with which those of the new version are compared
 }
 
 // warnOfGates describes the health gates, and warns about gates that prove little. It sends HTTP requests to the running services, but only if a
 // service gets a new instance or has the argument `page`.
 func (c *forecaster) warnOfGates(ctx context.Context, services []rollout.Planned) {
-	isJudged := func(s ServiceChange) bool {
+	hasGate := func(s ServiceChange) bool {
 		return s.Plan.Has(plan.Create, plan.Replace) || s.Want.Page.Mode == page.Requested
 	}
-	if !slices.ContainsFunc(c.facts.change.Services, isJudged) {
+	if !slices.ContainsFunc(c.facts.change.Services, hasGate) {
 		return
 	}
 
@@ -44,7 +44,7 @@ func (c *forecaster) warnOfGates(ctx context.Context, services []rollout.Planned
 
 		one := gatedService{ServiceChange: s, pages: pages[s.Want.App.Name]}
 		if facts := c.facts.images[s.Name]; facts.Digest != "" && s.Plan.Has(plan.Create, plan.Replace) {
-			_, one.gate = c.facts.resolved.appOf(*s.service, facts)
+			_, one.gate = c.facts.builder.appOf(*s.compose, facts)
 		}
 		all = append(all, one)
 	}
@@ -53,8 +53,8 @@ func (c *forecaster) warnOfGates(ctx context.Context, services []rollout.Planned
 
 // gateWarnings lists the conditions that each service must meet for the update to succeed.
 func (c Change) gateWarnings(all []gatedService) app.Warnings {
-	isUpdated := func(s gatedService) bool { return s.gate.Text != "" && !c.onlyMoves(s.ServiceChange) }
-	if c.prior == nil || !slices.ContainsFunc(all, isUpdated) {
+	isUpdated := func(s gatedService) bool { return s.gate.Text != "" && !c.onlyChangesNodes(s.ServiceChange) }
+	if c.priorState == nil || !slices.ContainsFunc(all, isUpdated) {
 		return nil
 	}
 
@@ -83,17 +83,18 @@ func (s gatedService) conditions() []string {
 // prominent and suggests a check for each service.
 func (c Change) weakGateWarnings(all []gatedService) app.Warnings {
 	var names, checks []string
-	shown := app.Once
+	frequency := app.Once // how often the warning is shown
 	for _, s := range all {
-		risksData := c.replaces(s.Name) && !c.onlyMoves(s.ServiceChange) && c.canWriteData(s.ServiceChange, map[string]bool{})
+		risksData := c.replacesService(s.Name) && !c.onlyChangesNodes(s.ServiceChange) && c.canWriteData(s.ServiceChange, map[string]bool{})
+		// The gate is weak if it only proves that the process runs, or, with data at risk, only that a port is open.
 		isWeak := s.gate.Proof == compose.OnlyRuns || (s.gate.Proof == compose.OnlyPort && risksData)
 		if !isWeak || slices.ContainsFunc(all, s.failureBreaksPageOf) {
 			continue
 		}
 
 		names = append(names, s.Name)
-		if c.replaces(s.Name) {
-			shown = app.Routine
+		if c.replacesService(s.Name) {
+			frequency = app.Routine
 		}
 		if risksData {
 			checks = append(checks, fmt.Sprintf("%q = { %s }", s.Name, s.suggestedCheck()))
@@ -106,7 +107,7 @@ func (c Change) weakGateWarnings(all []gatedService) app.Warnings {
 	if len(checks) == 0 {
 		text := "a service without a check counts as healthy if it keeps running. " +
 			"A version that runs but doesn't work is not rolled back. Give it a healthcheck."
-		return app.Warnings{{Title: health.NoCheckTitle, About: names, Text: text, Kind: shown}}
+		return app.Warnings{{Title: health.NoCheckTitle, About: names, Text: text, Kind: frequency}}
 	}
 	text := health.RiskToData + "\n  overrides = { " + strings.Join(checks, ", ") + " }"
 	return app.Warnings{{Title: health.NoCheckTitle, About: names, Text: text}}
@@ -126,18 +127,20 @@ func (s gatedService) failureBreaksPageOf(other gatedService) bool {
 	switch {
 	case !slices.ContainsFunc(other.pages, page.Page.IsAvailable): // a web server returns 400 and 404 even if its backend is broken
 		return false
+	// The page is that of s, or is served from the network namespace that s joins.
 	case other.Name == s.Name, other.Want.App.Name == s.Want.App.Container.Options.Network.Joins:
 		return true
-	case s.before == nil, !slices.Contains(other.service.Reaches, s.Name):
+	case s.existing == nil, !slices.Contains(other.compose.Reaches, s.Name):
 		return false
 	}
-	return s.service.Database || !other.hasData() || s.sharesVolumeWith(other.ServiceChange)
+	// other connects to s. It counts as a web server in front of s if it has no data of its own, or serves files from a volume of s.
+	return s.compose.Database || !other.hasData() || s.sharesVolumeWith(other.ServiceChange)
 }
 
 // missingPageWarnings warns about each service whose argument `page` has no effect because no working page was found.
 func missingPageWarnings(all []gatedService) (warnings app.Warnings) {
 	for _, s := range all {
-		if s.Want.Page.Mode == page.Requested && s.before != nil && len(s.pages.Working()) == 0 {
+		if s.Want.Page.Mode == page.Requested && s.existing != nil && len(s.pages.Working()) == 0 {
 			text := s.Name + " has the argument page, but no working page was found. Check path and host, and name its port in ports or expose."
 			warnings = append(warnings, app.Warning{Title: health.NoPageTitle, Text: text})
 		}

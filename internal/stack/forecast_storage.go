@@ -22,21 +22,21 @@ func (f facts) storageWarnings() app.Warnings {
 // storageText lists where each volume is stored and why. It returns "" if shared_storage is not set.
 func (f facts) storageText() string {
 	switch {
-	case f.resolved.SharedStorage == "":
+	case f.builder.SharedStorage == "":
 		return ""
-	case f.resolved.cluster == nil:
+	case f.builder.cluster == nil:
 		return "all volumes are local, because the server is no cluster."
-	case f.resolved.Node != "":
+	case f.builder.Node != "":
 		return "all volumes are local, because the stack has the argument node."
 	}
 
 	var lines []string
-	folders := f.resolved.sharedFolders()
-	for _, key := range slices.Sorted(maps.Keys(f.resolved.storageChoices)) {
-		lines = append(lines, fmt.Sprintf("  %s: %s (%s)", f.resolved.asWritten(key), cmp.Or(folders[key], "local"), f.resolved.storageChoices[key].why))
+	folders := f.builder.sharedFolders()
+	for _, key := range slices.Sorted(maps.Keys(f.builder.storageChoices)) {
+		lines = append(lines, fmt.Sprintf("  %s: %s (%s)", f.builder.userVolumeName(key), cmp.Or(folders[key], "local"), f.builder.storageChoices[key].why))
 	}
-	for _, s := range f.resolved.Project.Services {
-		a, _ := f.resolved.appOf(s, f.images[s.Name])
+	for _, s := range f.builder.Project.Services {
+		a, _ := f.builder.appOf(s, f.images[s.Name])
 		for _, v := range a.Volumes {
 			if isPerReplica(v) {
 				lines = append(lines, fmt.Sprintf("  %s:%s: local (each replica has its own)", s.Name, v.Path))

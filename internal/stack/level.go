@@ -55,17 +55,18 @@ type projectAtLevel struct {
 
 // readAtStoredLevel loads the Compose files again without the settings that the existing stack ignores. If loading fails, it returns the zero value,
 // and the stack moves to the latest level.
-func (d *Draft) readAtStoredLevel(ctx context.Context, known Services) projectAtLevel {
-	if len(known) == 0 {
+func (d *Draft) readAtStoredLevel(ctx context.Context, existing Services) projectAtLevel {
+	if len(existing) == 0 {
 		return projectAtLevel{}
 	}
 
+	// The candidate levels, of which the first that loads is used.
 	var levels []compose.Level
-	if known.level() == compose.FirstLevel && d.keepsFilesInInstances(known) {
+	if existing.level() == compose.FirstLevel && d.keepsFilesInInstances(existing) {
 		levels = append(levels, compose.FirstLevel)
 	}
-	if ignored := d.Project.Above(known.level()); len(ignored) > 0 {
-		levels = append(levels, ignored[0].Since-1)
+	if ignored := d.Project.Above(existing.level()); len(ignored) > 0 {
+		levels = append(levels, ignored[0].Since-1) // the last level that ignores all of those settings
 	}
 
 	for _, level := range levels {
@@ -80,31 +81,31 @@ func (d *Draft) readAtStoredLevel(ctx context.Context, known Services) projectAt
 
 // planAtStoredLevel plans the stack without the settings that its level ignores. It returns false if the stack moves to the latest level instead,
 // because the level makes no difference or the change creates instances anyway.
-func (d *Draft) planAtStoredLevel(prior *Prior, known Memory) (Change, bool) {
+func (d *Draft) planAtStoredLevel(prior *Prior, state Memory) (Change, bool) {
 	if prior == nil {
 		return Change{}, false
 	}
 
-	project, level := cmp.Or(d.earlier.project, d.Project), d.earlier.level
-	var waiting []string
-	if known.Services.level() == compose.FirstLevel {
-		project, waiting = project.WithoutOptions()
+	project, level := cmp.Or(d.atStoredLevel.project, d.Project), d.atStoredLevel.level
+	var ignoredKeys []string
+	if state.Services.level() == compose.FirstLevel {
+		project, ignoredKeys = project.WithoutOptions() // the project as FirstLevel reads it
 		level = compose.FirstLevel
 	}
-	needsOptions := level == compose.FirstLevel && d.Input.Subnet.IsValid()
+	needsOptions := level == compose.FirstLevel && d.Input.Subnet.IsValid() // the argument subnet needs at least OptionsLevel
 	if project == d.Project || needsOptions {
 		return Change{}, false
 	}
 
-	c := d.planProject(project, level, prior, known)
+	c := d.planProject(project, level, prior, state)
 	if c.GetsInstances() {
 		return Change{}, false
 	}
 
-	for _, setting := range d.Project.Above(known.Services.level()) {
-		waiting = append(waiting, setting.Text)
+	for _, setting := range d.Project.Above(state.Services.level()) {
+		ignoredKeys = append(ignoredKeys, setting.Text)
 	}
-	c.Warnings.Add(d.pendingKeyWarnings(waiting, level)...)
+	c.Warnings.Add(d.pendingKeyWarnings(ignoredKeys, level)...)
 	return c, true
 }
 
@@ -116,7 +117,7 @@ func (d *Draft) pendingKeyWarnings(keys []string, level compose.Level) (all app.
 			"These keys take effect with the next update that replaces a service. To start one, add any variable to a service.", strings.Join(keys, ", "))
 	}
 
-	changesBridge := func(s compose.Service) bool { return s.Segment.Index > 0 || s.Segment.Gateway.IsValid() }
+	changesBridge := func(s compose.Service) bool { return s.Segment.Index > 0 || s.Segment.Gateway.IsValid() } // own bridge, or a fixed subnet
 	if level == compose.FirstLevel && slices.ContainsFunc(d.Project.Services, changesBridge) {
 		all.Addf(title, "that update moves the services to new bridges. If the server has a firewall, allow the bridges %s* now. "+
 			"A subnet with fixed addresses must be free by then.", network.Prefix)

@@ -13,16 +13,17 @@ type Draft struct {
 	Arguments
 	Project *compose.Project
 
-	earlier projectAtLevel
+	atStoredLevel projectAtLevel // the project as the provider release that created the stack reads it; zero if that makes no difference
 }
 
-// Load reads the Compose files of a stack. known holds the existing services. If an earlier release of the provider created them, that affects how
-// the files are interpreted.
-func Load(ctx context.Context, a Arguments, known Services) (*Draft, error) {
+// Load reads the Compose files of a stack. existing holds its current services. If an earlier release of the provider created them, that affects how
+// the files are interpreted. If the overlay check fails, Load returns the Draft together with the error.
+func Load(ctx context.Context, a Arguments, existing Services) (*Draft, error) {
 	a.Input.Project = a.Network.Project
-	a.Input.Copied = known.adoptedFolders()
+	a.Input.Copied = existing.adoptedFolders() // these folders must remain volumes
 	project, err := compose.Load(ctx, a.Input)
-	if former := withFormerPWD(ctx, a.Input, project, known); former != nil {
+	// An earlier release gave ${PWD} another meaning in included files. A stack that depends on it keeps it, even if the load above has failed.
+	if former := withFormerPWD(ctx, a.Input, project, existing); former != nil {
 		a.Input.PWDOfFile = true
 		project, err = former, nil
 	}
@@ -31,13 +32,14 @@ func Load(ctx context.Context, a Arguments, known Services) (*Draft, error) {
 	}
 
 	d := &Draft{Arguments: a, Project: project}
-	d.earlier = d.readAtStoredLevel(ctx, known)
+	d.atStoredLevel = d.readAtStoredLevel(ctx, existing)
 	return d, d.checkOverlay()
 }
 
-// checkOverlay returns an error if a stack on an overlay network (argument uplink) uses features that the overlay does not support.
+// checkOverlay returns an error if a stack on an overlay uses features that the overlay does not support. An overlay is an OVN network, which the stack
+// uses instead of bridges if the argument uplink is set.
 func (d *Draft) checkOverlay() error {
-	if d.Network.Uplink == "" {
+	if d.Network.Uplink == "" { // the stack uses bridges
 		return nil
 	}
 

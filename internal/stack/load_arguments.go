@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// Kind is the App type of all services; see compose.AppType.
+// Kind is the App type of all services: a generic workload that may have data.
 var Kind = generic.Stateful{}
 
 // Arguments holds the arguments of a homelabops_stack.
@@ -32,24 +32,24 @@ type Arguments struct {
 	RestoresBackup bool // new volumes are filled from a backup
 	StartsEmpty    bool // the user has chosen to start with empty volumes instead of a backup
 	Profiles       []string
-	Listen         string // listen_address, on which ports are published if the stack uses an overlay
-	Node           string
+	Listen         string   // listen_address, on which ports are published if the stack uses an overlay
+	Node           string   // pins the whole stack to one node; empty if unset
 	Drained        []string // drain_nodes of the provider
-	Replaced       bool     // see plan.Prior
+	Replaced       bool     // Terraform destroys the previous stack in the same apply
 	StoragePool    string
-	RestorePoint   string
-	FollowTags     bool
-	Follow         follow.Policy
-	Packed         string // all arguments except the secrets, serialized and stored for `terraform import`
+	RestorePoint   string        // changing it returns the stack to the restore point of that name
+	FollowTags     bool          // update the services when their image tags point to new builds
+	Follow         follow.Policy // the rules for such updates
+	Packed         string        // all arguments except the secrets, serialized and stored for `terraform import`
 }
 
 // Override holds the settings of a service for which Compose has no key.
 type Override struct {
 	Version    string
-	UpgradeTo  string // the major version of PostgreSQL to which the data may be upgraded
-	StartEmpty []string
+	UpgradeTo  string   // the major version of PostgreSQL to which the data may be upgraded
+	StartEmpty []string // the paths at which the service may start without its previous data
 	Health     *renderer.Health
-	Page       *page.Settings // nil if unset
+	Page       *page.Settings // the HTTP check of a web page during an update; nil if unset
 	Checks     plan.HealthChecks
 	HasTimeout bool          // the user has set Checks.Timeout
 	Interval   time.Duration // Checks.Interval if the user has set it; otherwise 0
@@ -65,7 +65,7 @@ type Storage struct {
 	Pool    string
 	From    string // import_from
 	Local   string // the user's reason to keep the volume out of shared storage; empty if unset
-	Accepts string // accept_data
+	Accepts string // accept_data: lets the stack start on a folder in shared storage that isn't marked as its latest data
 }
 
 // FromDocker is the value of import_from that imports the volume which Docker has created for the same Compose project.
@@ -79,7 +79,7 @@ type Prior struct {
 	Edited       bool // the arguments or the Compose files have changed since the last apply
 }
 
-// imports reports whether any volume is filled from elsewhere, through import_from or adopt_folders.
-func (a Arguments) imports() bool {
+// hasImports reports whether any volume is filled from elsewhere, through import_from or adopt_folders.
+func (a Arguments) hasImports() bool {
 	return len(a.Input.Imported)+len(a.Input.Adopted) > 0
 }

@@ -22,15 +22,17 @@ import (
 // Service describes an existing service of a stack. It is saved in Terraform's private state, so its JSON names are part of app.Format.
 type Service struct {
 	summary
-	Ended bool `json:"ended,omitempty"` // the service's program has exited normally; see plan.Request.Ended
+	Ended bool `json:"ended,omitempty"` // the service's program has exited normally, so its instances stay stopped
 	// Listings holds the digests of the entries that the Docker socket serves for the instances. It is empty unless the Incus project has a
 	// homelabops_docker_socket.
 	Listings []string `json:"listings,omitempty"`
 
-	Seen     inventory.App            `json:"-"`
+	Seen     inventory.App            `json:"-"` // the instances, as read from the server
 	Rendered map[string]plan.Rendered `json:"-"` // Config, rendered for each replica; nil unless its hashes match the instances
 
-	record *record // nil if the Service comes from private state, or if no instance has a record
+	// record is the description of the service that the provider stores on its instances. It is nil if the Service comes from private state, or if
+	// no instance has one.
+	record *record
 }
 
 // Config returns the configuration that is stored on the service's instances. It returns false if there is none.
@@ -73,7 +75,7 @@ func (all Services) Stored() (Stored, bool) {
 
 // Stored holds the data from which `terraform import` rebuilds the state.
 type Stored struct {
-	Arguments string // see Arguments.Packed
+	Arguments string // the serialized arguments of the resource, without the secrets
 	Digest    string // digest of the Compose project
 }
 
@@ -162,6 +164,8 @@ func (s *Service) readDetails(ctx context.Context, e *rollout.Engine) (err error
 	if s.record != nil {
 		s.summary = s.record.Summary
 		rendered, err := plan.Render(Kind, s.record.Config.load())
+		// Trust the recorded configuration only if it reproduces both hashes on the instance: that of the settings which need a new instance (Cold), and
+		// that of the settings which are updated in place.
 		if now := rendered[first.Tags.Replica]; err == nil && now.Cold == first.Tags.Spec && now.InPlace == first.Tags.InPlace {
 			s.Rendered = rendered
 			plan.FindDrift(s.Seen, rendered)
@@ -172,13 +176,13 @@ func (s *Service) readDetails(ctx context.Context, e *rollout.Engine) (err error
 	stopped := slices.DeleteFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Running() })
 	s.Ended = len(stopped) > 0
 	for _, i := range stopped {
-		failure, known := "", i.Config[app.KeyEnds] == app.MustEnd // such an instance is only promoted after it has exited successfully
+		failure, isExitKnown := "", i.Config[app.KeyEnds] == app.MustEnd // such an instance is only promoted after it has exited successfully
 		if i.Config[app.KeyEnds] == app.MayEnd {
-			var unread error
-			failure, known, unread = e.Incus.GetInstanceExit(ctx, i.Name)
-			known = known && unread == nil // a reboot may delete the log, and the service then runs again
+			var readErr error
+			failure, isExitKnown, readErr = e.Incus.GetInstanceExit(ctx, i.Name)
+			isExitKnown = isExitKnown && readErr == nil // a reboot may delete the log, and the service then runs again
 		}
-		s.Ended = s.Ended && known && failure == "" && !i.Frozen() && !i.Suspended && !i.Halted
+		s.Ended = s.Ended && isExitKnown && failure == "" && !i.Frozen() && !i.Suspended && !i.Halted
 	}
 	return nil
 }
@@ -190,7 +194,7 @@ type Memory struct {
 	Services Services                  `json:"services"`
 	Cluster  *Cluster                  `json:"cluster,omitempty"`
 	Tags     map[string]*follow.Record `json:"tags,omitempty"` // keyed by image, so that its services update together
-	Room     restore.Room              `json:"room,omitzero"`
+	Room     restore.Room              `json:"room,omitzero"`  // which kinds of apply would delete no restore point
 }
 
 // WasCreated reports whether the stack exists and its creation has finished.

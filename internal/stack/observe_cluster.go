@@ -23,8 +23,8 @@ type Cluster struct {
 	Nodes       []placement.Node `json:"nodes"`
 	Pools       map[string]Reach `json:"pools"` // pools that are not listed are local to each node
 	DefaultPool string           `json:"default_pool"`
-	Data        string           `json:"data,omitempty"` // the node that has the local volumes of the stack
-	Copies      []Copy           `json:"copies,omitempty"`
+	Data        string           `json:"data,omitempty"`      // the node that has the local volumes of the stack
+	Copies      []Copy           `json:"copies,omitempty"`    // what the stack has on offline or evacuated nodes
 	Unsettled   bool             `json:"unsettled,omitempty"` // an interrupted move has left volumes on a second node
 }
 
@@ -42,7 +42,7 @@ const (
 type Copy struct {
 	inventory.Abandoned
 	Recorded bool `json:"recorded,omitempty"` // an earlier apply has abandoned it
-	Fenced   bool `json:"fenced,omitempty"`   // all its instances have the profile that can block their start; see app.FenceName
+	Fenced   bool `json:"fenced,omitempty"`   // all its instances have the fence, a profile that can block their start
 	Running  bool `json:"running,omitempty"`  // the node is back online, and the instances never stopped
 }
 
@@ -70,31 +70,31 @@ func (c *Cluster) Offline() (names []string) {
 
 // ClusterSettings has the settings that ReadCluster needs.
 type ClusterSettings struct {
-	Stack, ManagerGroup, StoragePool string
+	Stack, ManagerGroup, StoragePool string // ManagerGroup is the cluster group whose nodes match the constraint node.role == manager
 	Profiles                         []string
 	Apps                             []string // from the Compose files; an earlier stack may have left their per-replica volumes
 }
 
 // ReadCluster reads the nodes and pools of the cluster, and where the stack has its data. It returns nil for a standalone server. services is the
 // result of Observe.
-func ReadCluster(ctx context.Context, e *rollout.Engine, at ClusterSettings, services Services) (*Cluster, error) {
+func ReadCluster(ctx context.Context, e *rollout.Engine, settings ClusterSettings, services Services) (*Cluster, error) {
 	nodes, err := fleet.Read(ctx, e.Incus)
 	if err != nil || nodes.Mode != fleet.Cluster {
 		return nil, err
 	}
 
-	c := &Cluster{Nodes: nodesOf(nodes, at.ManagerGroup), Pools: map[string]Reach{}}
+	c := &Cluster{Nodes: nodesOf(nodes, settings.ManagerGroup), Pools: map[string]Reach{}}
 	profiles, err := e.Incus.GetProfiles(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("could not list the profiles: %w", err)
 	}
-	c.DefaultPool = cmp.Or(at.StoragePool, rootPool(profiles, at.Profiles))
+	c.DefaultPool = cmp.Or(settings.StoragePool, rootPool(profiles, settings.Profiles))
 
-	known := []string{c.DefaultPool}
+	usedPools := []string{c.DefaultPool}
 	for _, s := range services {
-		known = append(known, s.Seen.MountedPools()...)
+		usedPools = append(usedPools, s.Seen.MountedPools()...)
 	}
-	pools, err := fleet.Pools(ctx, e.Incus, known...)
+	pools, err := fleet.Pools(ctx, e.Incus, usedPools...)
 	if err != nil {
 		return nil, err
 	}
@@ -106,13 +106,13 @@ func ReadCluster(ctx context.Context, e *rollout.Engine, at ClusterSettings, ser
 		}
 	}
 
-	volumes, err := e.Volumes(known).OfStack(ctx, at.Stack, slices.AppendSeq(slices.Clone(at.Apps), maps.Keys(services)))
+	volumes, err := e.Volumes(usedPools).OfStack(ctx, settings.Stack, slices.AppendSeq(slices.Clone(settings.Apps), maps.Keys(services)))
 	if err != nil {
 		return nil, err
 	}
 	c.Data = dataNode(volumes)
 	c.Unsettled = volume.MoveIsOpen(slices.DeleteFunc(slices.Clone(volumes), func(v volume.Classified) bool { return c.IsOffline(v.Node) }))
-	return c, c.readCopies(ctx, e, at.Stack, services, volumes, profiles)
+	return c, c.readCopies(ctx, e, settings.Stack, services, volumes, profiles)
 }
 
 // nodesOf converts the nodes for package placement. The "user.*" configuration keys of a node become its labels.

@@ -20,31 +20,34 @@ import (
 // This file determines whether the secrets of an existing instance are known, so that they can be masked in output from that instance, such as logs.
 // Secret values are not recorded, so the current values only help if the instance was created with the same ones.
 
-// LearnSecrets implements mask.Learn for the instance of a service. It reports whether the mask in ctx now covers all secrets of the instance. d is
+// LearnSecrets implements mask.Learn for the instance of a service. It reports whether the mask in ctx, which hides secrets in output, now covers all
+// secrets of the instance. It works from the record, which is the description of the service that the provider stores on the instance. d is
 // nil if the Compose files are not loaded, as during a destroy.
 func LearnSecrets(ctx context.Context, instances *instance.Client, raw *incus.Instance, d *Draft) bool {
 	r, _ := parseRecord(raw.Config[app.KeyArguments])
 	if r == nil {
 		return false
 	}
-	had := r.Config.App.load()
-	now := d.serviceOf(had.Name)
+	recorded := r.Config.App.load()
+	current := d.serviceOf(recorded.Name)
 
 	if !r.embedsSecrets() {
+		// A secret can only be the whole value of a variable, and the record has those values.
 		m := mask.Of(ctx)
-		compose.ShowNames(m, had)
-		compose.HideVariables(m, had)
-		for _, name := range slices.Sorted(maps.Keys(had.Environment)) {
-			changed := now == nil || now.App.Environment[name] != had.Environment[name]
-			m.Variable(name, had.Environment[name], changed) // the value may come from an env file
+		compose.ShowNames(m, recorded)
+		compose.HideVariables(m, recorded)
+		for _, name := range slices.Sorted(maps.Keys(recorded.Environment)) {
+			changed := current == nil || current.App.Environment[name] != recorded.Environment[name]
+			m.Variable(name, recorded.Environment[name], changed) // the value may come from an env file
 		}
 		return true
 	}
 
-	if now == nil || !r.sameSecretSettings(*now) {
+	// The mask only has the current secrets, so they must be the ones that the instance was created with.
+	if current == nil || !r.sameSecretSettings(*current) {
 		return false
 	}
-	a := now.App
+	a := current.App
 	a.Variables = d.Secrets
 	return settingsHaveCurrentSecrets(raw, a) && filesHaveCurrentSecrets(ctx, instances, raw.Name, a)
 }
@@ -65,7 +68,10 @@ func (d *Draft) serviceOf(name string) *compose.Service {
 // embedsSecrets reports whether a secret may be in a file of the service or inside a longer string. In that case, the instance does not reveal which
 // part is the secret.
 func (r *record) embedsSecrets() bool {
-	return r.Summary.Secrets != "" || r.Summary.Keys["secrets"] != "" || len(r.Env) > 0
+	usesSecretsArgument := r.Summary.Secrets != "" // secrets_wo
+	hasComposeSecrets := r.Summary.Keys["secrets"] != ""
+	usesDotEnv := len(r.Env) > 0
+	return usesSecretsArgument || hasComposeSecrets || usesDotEnv
 }
 
 // sameSecretSettings reports whether all settings that can contain a secret are the same in the record and in now. It does not compare the values of
@@ -80,17 +86,19 @@ func (r *record) sameSecretSettings(now compose.Service) bool {
 
 // settingsHaveCurrentSecrets reports whether the environment variables and commands of the instance contain the current values of secrets_wo.
 func settingsHaveCurrentSecrets(raw *incus.Instance, a renderer.App) bool {
+	// The launcher is the provider's program that starts the service inside the container. Its settings hold the command, unless the instance has none.
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	withoutLauncher, _ := shellquote.Split(raw.Config[renderer.CommandKey])
-	has := textsOf(settings.Variables, settings.Options, settings.Command, withoutLauncher)
+	instanceTexts := textsOf(settings.Variables, settings.Options, settings.Command, withoutLauncher)
 	for key, value := range raw.Config {
 		if name, is := strings.CutPrefix(key, "environment."); is {
-			has = append(has, name+"="+value)
+			instanceTexts = append(instanceTexts, name+"="+value)
 		}
 	}
 
 	for _, text := range textsOf(a.Environment, a.Container.Options, a.Container.Command, a.Container.Args) {
-		if renderer.HasPlaceholder(text) && !slices.Contains(has, a.Reveal(text)[0]) {
+		// The configuration has a placeholder for each secret, which Reveal replaces with the current value.
+		if renderer.HasPlaceholder(text) && !slices.Contains(instanceTexts, a.Reveal(text)[0]) {
 			return false
 		}
 	}

@@ -12,25 +12,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// Plan computes the change from the state that the last refresh found (known) to the configuration. prior is nil for a new stack. Plan does no I/O
+// Plan computes the change from the state that the last refresh found to the configuration. prior is nil for a new stack. Plan does no I/O
 // and does not modify its inputs.
-func (d *Draft) Plan(prior *Prior, known Memory) Change {
-	if c, keepsLevel := d.planAtStoredLevel(prior, known); keepsLevel {
+func (d *Draft) Plan(prior *Prior, state Memory) Change {
+	// A stack from an earlier release keeps ignoring the Compose settings which that release ignored, until it gets new instances anyway.
+	if c, keepsLevel := d.planAtStoredLevel(prior, state); keepsLevel {
 		return c
 	}
-	return d.planProject(d.Project, compose.Latest, prior, known)
+	return d.planProject(d.Project, compose.Latest, prior, state)
 }
 
 // planner builds a Change step by step. Other code treats a Change as read-only.
 type planner struct{ Change }
 
-// planProject plans a Compose project that was loaded at the given compatibility level; see level.go.
-func (d *Draft) planProject(project *compose.Project, level compose.Level, prior *Prior, known Memory) Change {
-	p := planner{Change{prior: prior, known: known}}
+// planProject plans a Compose project that was loaded at the given compatibility level, which determines the Compose settings that take effect.
+func (d *Draft) planProject(project *compose.Project, level compose.Level, prior *Prior, state Memory) Change {
+	p := planner{Change{priorState: prior, privateState: state}}
 	p.appBuilder = appBuilder{
-		Arguments: d.Arguments, Project: project, level: level,
-		formerServices: known.Services, cluster: known.Cluster,
-		keys: knownVolumes(d.Input.Name, known.Services), sharedKeys: knownFolders(d.Input.Name, known.Services),
+		Arguments: d.Arguments, Project: project, compatLevel: level,
+		existingServices: state.Services, cluster: state.Cluster,
+		volumeKeys: knownVolumes(d.Input.Name, state.Services), sharedFolderKeys: knownFolders(d.Input.Name, state.Services),
 	}
 
 	p.chooseNodes()
@@ -43,7 +44,7 @@ func (d *Draft) planProject(project *compose.Project, level compose.Level, prior
 	p.followTags()
 	p.warnOfStopped()
 
-	p.findMovers()
+	p.markMovesWithoutDowntime()
 	p.Strategy = p.chooseStrategy()
 	p.passOnStrategy()
 	return p.Change
@@ -52,15 +53,15 @@ func (d *Draft) planProject(project *compose.Project, level compose.Level, prior
 // currentImage returns the metadata of the image that the service currently runs. Planning cannot read a new image, and does not need to: a new image
 // changes the service's hash regardless of its metadata.
 func (p *planner) currentImage(s compose.Service) compose.Image {
-	return cmp.Or(p.formerServices[s.App.Name], &Service{}).Facts
+	return cmp.Or(p.existingServices[s.App.Name], &Service{}).Facts
 }
 
 // chooseNodes assigns the replicas to nodes, and decides what happens to the stack's instances on offline nodes. It sets p.Refusal or p.Outage if
 // planning cannot continue.
 func (p *planner) chooseNodes() {
 	var err error
-	p.lost = p.lostNodes()
-	p.appBuilder, err = p.withNodes(p.currentImage)
+	p.lostNodes = p.findLostNodes()
+	p.appBuilder, err = p.withPlacement(p.currentImage)
 	if err != nil {
 		p.Refusal = fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 		return
@@ -68,25 +69,25 @@ func (p *planner) chooseNodes() {
 
 	if p.cluster != nil {
 		p.classifyCopies()
-		p.warnOfStaying()
+		p.warnOfStuckServices()
 		p.warnOfManagers()
-		p.known.Services = p.known.Services.without(p.abandons)
+		p.privateState.Services = p.privateState.Services.withoutCopies(p.copiesToAbandon)
 	}
-	p.Outage = cmp.Or(p.Outage, p.known.Services.evacuation())
+	p.Outage = cmp.Or(p.Outage, p.privateState.Services.findOutage())
 }
 
 // planServices plans each service independently of the others, including the services that are no longer in the Compose files.
 func (p *planner) planServices() {
-	removed := maps.Clone(p.known.Services)
+	removed := maps.Clone(p.privateState.Services)
 	for _, one := range p.Project.Services {
-		s := ServiceChange{Name: one.Name, service: &one, before: removed[one.App.Name], sharesSafely: p.sharesSafely(one, p.currentImage(one))}
-		s.Want.DesiredState, _ = p.desired(one, p.currentImage(one))
+		s := ServiceChange{Name: one.Name, compose: &one, existing: removed[one.App.Name], canShareMounts: p.canShareMounts(one, p.currentImage(one))}
+		s.Want.DesiredState, _ = p.desiredState(one, p.currentImage(one))
 		p.Services = append(p.Services, s)
 		delete(removed, one.App.Name)
 	}
 
 	for _, before := range removed.Sorted() {
-		s := ServiceChange{Name: before.Name, before: before}
+		s := ServiceChange{Name: before.Name, existing: before}
 		s.Want.App.AppSpec = renderer.AppSpec{Name: before.Seen.Name, Type: compose.AppType, Owner: p.Input.Name}
 		s.Want.Rollout = p.Policy
 		p.Services = append(p.Services, s)
@@ -94,18 +95,18 @@ func (p *planner) planServices() {
 
 	for n, s := range p.Services {
 		s.Want.Expected = p.runningBuild(s)
-		p.Services[n] = p.decide(s)
+		p.Services[n] = p.withPlan(s)
 	}
 }
 
 // runningBuild returns the build that the stack already runs for the image name of s, so that the service keeps that build even if the tag has moved.
 // The build may come from another service with the same image.
 func (c Change) runningBuild(s ServiceChange) plan.Expected {
-	if c.restores() {
+	if c.usesRestorePoint() {
 		return plan.Expected{}
 	}
 
-	for _, other := range append([]*Service{s.before}, c.known.Services.Sorted()...) {
+	for _, other := range append([]*Service{s.existing}, c.privateState.Services.Sorted()...) {
 		if other == nil || other.Image != s.Want.App.Image {
 			continue
 		}
@@ -117,20 +118,20 @@ func (c Change) runningBuild(s ServiceChange) plan.Expected {
 	return plan.Expected{}
 }
 
-// decide computes s.Plan from s.Want and the service's existing instances, and returns the updated s.
-func (c Change) decide(s ServiceChange) ServiceChange {
+// withPlan computes s.Plan from s.Want and the service's existing instances, and returns the updated s.
+func (c Change) withPlan(s ServiceChange) ServiceChange {
 	s.Want.RestorePoint = c.RestorePoint
-	s.Want.Prior = plan.Prior{New: s.seen().First() == nil, Replaced: c.Replaced, App: s.seen(), RestorePoint: c.RestorePoint}
-	if c.applied() {
-		s.Want.Prior.RestorePoint = c.prior.RestorePoint
+	s.Want.Prior = plan.Prior{New: s.observed().First() == nil, Replaced: c.Replaced, App: s.observed(), RestorePoint: c.RestorePoint}
+	if c.wasApplied() {
+		s.Want.Prior.RestorePoint = c.priorState.RestorePoint
 	}
-	if s.before != nil {
-		s.Want.Ended = s.before.Ended
-		s.Want.Prior.Version = s.before.Version
+	if s.existing != nil {
+		s.Want.Ended = s.existing.Ended
+		s.Want.Prior.Version = s.existing.Version
 	}
 
 	rendered, _ := plan.RenderChange(Kind, s.Want) // rendering never fails for the generic App types
-	s.Plan = plan.Decide(Kind, s.Want, s.seen(), rendered)
+	s.Plan = plan.Decide(Kind, s.Want, s.observed(), rendered)
 	return c.applyStopped(s)
 }
 
@@ -140,23 +141,24 @@ func (p *planner) passOnStrategy() {
 	rolls := p.Strategy.Kind == plan.StackRolling
 	for n, s := range p.Services {
 		s.Want.Stack = p.Strategy.Kind
+		// A service is rolled if it has instances to change in a rolling update, or if it only moves to other nodes.
 		if rolls && !s.changesReplicas() {
 			s.Want.Stack = plan.StackInPlace
 		}
-		if s.movesFirst {
+		if s.movesWithoutDowntime {
 			s.Want.Stack = plan.StackRolling
 		}
 		s.Want.KeepsRunning = p.keepsRunning(s)
 		s.Want.StaysOpen = s.Want.KeepsRunning && !p.closesPorts(s)
 		s.Want.RootDisk = p.rootDiskOf(s)
 		if s.Want.StartsFirst() {
-			s = p.decide(s)
+			s = p.withPlan(s)
 		}
 		p.Services[n] = s
 	}
 
-	isRefused := func(s ServiceChange) bool { return s.changesReplicas() && s.asksToRoll() && !p.onlyMoves(s) }
-	if !rolls && p.prior != nil && slices.ContainsFunc(p.Services, isRefused) {
+	isRefused := func(s ServiceChange) bool { return s.changesReplicas() && s.asksToRoll() && !p.onlyChangesNodes(s) }
+	if !rolls && p.priorState != nil && slices.ContainsFunc(p.Services, isRefused) {
 		p.Warnings.Addf("Update doesn't roll", "the replicas are not replaced one by one, because %s.", p.whyNotRolling())
 	}
 }

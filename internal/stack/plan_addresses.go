@@ -11,9 +11,9 @@ import (
 
 // Addresses holds the fixed addresses of a service. A field is empty if the service has no such address.
 type Addresses struct {
-	MAC    string
-	LAN    string
-	Leased bool // LAN comes from DHCP
+	MAC    string // the MAC address of the interface on the home network if there is one, and otherwise of eth0
+	LAN    string // the IPv4 address on the home network
+	Leased bool   // LAN comes from DHCP
 }
 
 // AddressesOf returns the addresses that are configured for the App of a service.
@@ -40,17 +40,18 @@ func (s *Service) Addresses() Addresses {
 	return all
 }
 
-// Labels returns the Compose labels of the service; see compose.Service.Labels.
-func (s ServiceChange) Labels() map[string]*string { return s.service.Labels }
+// Labels returns the Compose labels of the service. A value is nil if a plan must not show it, for example because it uses a secret.
+func (s ServiceChange) Labels() map[string]*string { return s.compose.Labels }
 
 // LowestPort returns the lowest port that the service exposes, or 0 if there is none. known is false if the port depends on an image that has not
 // been read yet. Use Work.LowestPort in that case.
 func (s ServiceChange) LowestPort() (port int, known bool) {
-	if s.before == nil || s.before.Facts.Digest == "" {
+	if s.existing == nil || s.existing.Facts.Digest == "" { // no image metadata is stored
 		return 0, false
 	}
 
-	port = s.service.LowestPort(s.before.Facts)
-	isOfFile := port != 0 && port == s.service.Exposed // if a new image exposes a lower port, the next change picks it up
-	return port, s.keepsImage() || isOfFile
+	port = s.compose.LowestPort(s.existing.Facts)
+	// A port from `expose` or `ports` is known without the image. If a new image exposes a lower port, the next change picks it up.
+	isFromComposeFile := port != 0 && port == s.compose.Exposed
+	return port, s.keepsImage() || isFromComposeFile
 }

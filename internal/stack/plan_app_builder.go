@@ -19,32 +19,32 @@ import (
 // services, and the decisions about storage, networks and nodes that apply to the whole stack.
 type appBuilder struct {
 	Arguments
-	Project *compose.Project
-	level   compose.Level
+	Project     *compose.Project
+	compatLevel compose.Level // determines which Compose settings take effect; lower for a stack from an earlier release
 
-	formerServices Services // as found by the last refresh
-	keys           volumeKeys
-	sharedKeys     volumeKeys               // like keys, for the folders in shared storage
-	storageChoices map[string]storageChoice // by the key of a volume; nil unless the stack uses shared storage
-	bridges        bridges
+	existingServices Services                 // as found by the last refresh
+	volumeKeys       volumeKeys               // finds the existing Incus volume for a Compose volume
+	sharedFolderKeys volumeKeys               // the same, for the folders in shared storage
+	storageChoices   map[string]storageChoice // by the key of a volume; nil unless the stack uses shared storage
+	bridges          bridges
 
-	cluster   *Cluster // nil on a standalone server
-	placed    placement.Placement
-	addressed bool // replicas get fixed addresses; see network.Access.Addressed
-	// spans is set if the stack's network reaches all nodes of the cluster.
-	spans    bool
-	reserved []string // the names of abandoned instances on nodes that are still offline
-	lost     []string // offline nodes that the change doesn't wait for; see placement.Stack.Lost
+	cluster           *Cluster // nil on a standalone server
+	placement         placement.Placement
+	hasFixedAddresses bool // each replica keeps its IP address across instances and nodes
+	// spansCluster is set if the stack's network reaches all nodes of the cluster.
+	spansCluster   bool
+	abandonedNames []string // the names of abandoned instances on nodes that are still offline
+	lostNodes      []string // offline nodes that the change doesn't wait for
 }
 
-// desired returns the complete configuration of a service for the given image, and a description of its health check.
-func (b appBuilder) desired(s compose.Service, image compose.Image) (plan.DesiredState, compose.Gate) {
+// desiredState returns the complete configuration of a service for the given image, and a description of its health check.
+func (b appBuilder) desiredState(s compose.Service, image compose.Image) (plan.DesiredState, compose.Gate) {
 	a, gate := b.appOf(s, image)
 	want := plan.DesiredState{
 		App: a, Replicas: app.Replicas{Count: a.Replicas}, Rollout: b.Policy, OnFailure: cmp.Or(b.OnFailure, plan.Undo),
 		OfflineNodes: plan.FailOffline, FollowTag: b.FollowTags, Page: b.pageOf(s), Proxied: b.isProxied(s),
 	}
-	if len(b.placed.Waiting[s.Name]) > 0 {
+	if len(b.placement.Waiting[s.Name]) > 0 { // some replicas can only run on a lost node
 		want.OfflineNodes = plan.SkipOffline
 	}
 	b.setReplicas(s, &want)
@@ -66,9 +66,9 @@ func (b appBuilder) isProxied(s compose.Service) bool {
 	return !s.Database && (network.AnyIsShared(b.Input.Name, s.Segment.Networks) || slices.ContainsFunc(b.Project.Services, isFront))
 }
 
-// overridden returns s with the overrides that must be applied before the image's metadata is merged in: the health check, the devices, and the
+// withOverrides returns s with the overrides that must be applied before the image's metadata is merged in: the health check, the devices, and the
 // number of replicas of a global service.
-func (b appBuilder) overridden(s compose.Service) compose.Service {
+func (b appBuilder) withOverrides(s compose.Service) compose.Service {
 	o := b.Overrides[s.Name]
 	s.App.Health = cmp.Or(o.Health, s.App.Health)
 
@@ -77,7 +77,7 @@ func (b appBuilder) overridden(s compose.Service) compose.Service {
 	s.App.HostPaths = maps.Clone(s.App.HostPaths)
 	maps.DeleteFunc(s.App.HostPaths, func(name string, _ renderer.HostPath) bool { return o.Devices[name] != nil })
 
-	if s.Deploy.Global && b.spans {
+	if s.Deploy.Global && b.spansCluster {
 		s.App.Replicas = len(b.nodesOfGlobal(s.Name))
 	}
 	return s
@@ -86,8 +86,8 @@ func (b appBuilder) overridden(s compose.Service) compose.Service {
 // appOf converts a service into an App, using the metadata of its image. It also returns a description of the health check.
 func (b appBuilder) appOf(s compose.Service, image compose.Image) (a renderer.App, gate compose.Gate) {
 	o := b.Overrides[s.Name]
-	a, gate = b.overridden(s).WithImage(image)
-	b.dropCovered(&a, len(s.App.Volumes))
+	a, gate = b.withOverrides(s).WithImage(image)
+	b.dropCoveredImageVolumes(&a, len(s.App.Volumes))
 	a = compose.WithShared(a, b.sharedFolders())
 	b.applyVolumeSettings(&a)
 
@@ -96,11 +96,11 @@ func (b appBuilder) appOf(s compose.Service, image compose.Image) (a renderer.Ap
 	}
 	for key, value := range o.Config {
 		if key == renderer.SignalKey && a.Config[key] != "" {
-			value = a.Config[key] + "\n" + value
+			value = a.Config[key] + "\n" + value // this key holds lines of raw settings, so keep those from the Compose file
 		}
 		a.Config[key] = value
 	}
-	b.attach(s, &a)
+	b.attachToBridge(s, &a)
 
 	a.Backup = b.Backup
 	a.Version = b.versionOf(s)
@@ -116,7 +116,7 @@ func (b appBuilder) appOf(s compose.Service, image compose.Image) (a renderer.Ap
 // commit 5d182c05 the override took precedence, so a service that already runs with the override keeps it until its image changes.
 func (b appBuilder) versionOf(s compose.Service) string {
 	written := b.Overrides[s.Name].Version
-	if before := b.formerServices[s.App.Name]; before != nil && before.Image == s.App.Image && before.Version == written {
+	if before := b.existingServices[s.App.Name]; before != nil && before.Image == s.App.Image && before.Version == written {
 		return cmp.Or(written, s.App.Version)
 	}
 	return cmp.Or(s.App.Version, written)
@@ -137,7 +137,7 @@ func usesSecrets(a renderer.App) bool {
 // pageOf returns the settings for the service's HTTP page check. A health check in `overrides` turns the page check off, unless `page` is set as well.
 func (b appBuilder) pageOf(s compose.Service) page.Settings {
 	settings := s.Page
-	settings.Proxy = s.Backends().Alone()
+	settings.Proxy = s.Backends().Alone() // whether the service is a reverse proxy, judging by this stack alone
 	switch o := b.Overrides[s.Name]; {
 	case o.Page != nil:
 		settings.Mode = o.Page.Mode
@@ -160,16 +160,16 @@ func (b appBuilder) setCheckTiming(s compose.Service, want *plan.DesiredState) {
 	if !o.HasTimeout {
 		want.Health.Timeout = cmp.Or(s.CheckTimeout, want.Health.Timeout)
 	}
-	if b.Policy.FollowsWork {
+	if b.Policy.FollowsWork { // the deadline is only a default, so it must leave time for the Compose healthcheck
 		want.Rollout.HealthyDeadline = max(want.Rollout.HealthyDeadline, s.Deadline+want.Rollout.MinHealthyTime)
 	}
 }
 
-// attachToOverlay configures a service for an overlay network. The service gets a fixed address, /etc/hosts entries for all services, and an endpoint for
-// its published ports.
+// attachToOverlay configures a service for an overlay (OVN) network. The service gets a fixed address, /etc/hosts entries for all services, and an
+// endpoint for its published ports.
 func (b appBuilder) attachToOverlay(name string, want *plan.DesiredState) {
 	a := &want.App
-	addresses := b.Network.Addresses(each(b.Project.Services, func(s compose.Service) string { return s.Name }))
+	addresses := b.Network.Addresses(mapSlice(b.Project.Services, func(s compose.Service) string { return s.Name }))
 	a.Devices["eth0"] = map[string]string{"type": "nic", "name": "eth0", "network": a.Network, "ipv4.address": addresses[name]}
 
 	a.Container.Hosts = slices.Clone(a.Container.Hosts)

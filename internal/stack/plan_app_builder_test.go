@@ -18,7 +18,7 @@ func TestVersionInOverridesYieldsToTheTagUnlessAnEarlierReleaseHasStoredIt(t *te
 		s.App.Image = "web"
 		s.App.Version = c.inTag
 		before := &Service{summary: summary{Image: c.imageBefore, Version: c.versionBefore}}
-		b := appBuilder{Arguments: Arguments{Overrides: map[string]Override{"web": {Version: "6"}}}, formerServices: Services{s.App.Name: before}}
+		b := appBuilder{Arguments: Arguments{Overrides: map[string]Override{"web": {Version: "6"}}}, existingServices: Services{s.App.Name: before}}
 
 		if got := b.versionOf(s); got != c.want {
 			t.Errorf("%s: the version is %q, want %q", name, got, c.want)

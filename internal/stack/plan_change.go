@@ -26,33 +26,34 @@ type Change struct {
 	Outage  *Outage
 	Refusal error
 
-	prior      *Prior // nil for a new stack
-	isRestored bool   // all existing volumes were just restored from the backup
-	known      Memory // the private state, without the instances that the change abandons
-	// abandons holds the instances on unavailable nodes that the change gives up. retires holds the abandoned instances that it deletes.
-	abandons, retires []Copy
+	priorState           *Prior // nil for a new stack
+	isRestoredFromBackup bool   // all existing volumes were just restored from the backup
+	privateState         Memory // the private state, without the instances that the change abandons
+	// copiesToAbandon holds the instances on unavailable nodes that the change gives up.
+	// copiesToRetire holds the abandoned instances that it deletes.
+	copiesToAbandon, copiesToRetire []Copy
 }
 
 // ServiceChange is the plan for one service.
 type ServiceChange struct {
 	Name string
-	Want plan.Request
-	Plan plan.Plan
+	Want plan.Request // the desired state, for the rollout engine
+	Plan plan.Plan    // one task for each replica, such as to create or to replace its instance
 
-	service      *compose.Service // nil if the service is removed
-	before       *Service         // nil if the service is new
-	movedTag     *follow.Record   // nil unless the service is updated to the latest build of its tag
-	sharesSafely bool             // a second instance may use all of the service's mounts at the same time
-	stop         stopMode
-	// movesFirst is set if the replicas only move to other nodes. They do so without downtime, before any other service stops.
-	movesFirst bool
+	compose        *compose.Service // nil if the service is removed
+	existing       *Service         // nil if the service is new
+	movedTag       *follow.Record   // nil unless the service is updated to the latest build of its tag
+	canShareMounts bool             // a second instance may use all of the service's mounts at the same time
+	stopMode       stopMode
+	// movesWithoutDowntime is set if the replicas only move to other nodes. They do so without downtime, before any other service stops.
+	movesWithoutDowntime bool
 }
 
 // Removed reports whether the service is no longer in the Compose files.
-func (s ServiceChange) Removed() bool { return s.service == nil }
+func (s ServiceChange) Removed() bool { return s.compose == nil }
 
 // MayEnd reports whether the service's program may exit without that being a failure. It must not be called for a removed service.
-func (s ServiceChange) MayEnd() bool { return s.service.Ends != "" }
+func (s ServiceChange) MayEnd() bool { return s.compose.Ends != "" }
 
 // FirstInstance returns the name of the service's first instance after the change, or "" if all replicas are waiting for an offline node.
 func (s ServiceChange) FirstInstance() string {
@@ -65,9 +66,10 @@ func (s ServiceChange) FirstInstance() string {
 
 // PlannedVersion returns the version of the service after the change, or "" if the version is only known once the new instances exist.
 func (s ServiceChange) PlannedVersion() string {
-	if s.keepsOwnVersion() {
+	if s.keepsDetectedVersion() {
 		return s.currentVersion()
 	}
+	// With ReadsVersion, the version comes from the image instead of the configuration. For a moved tag, the latest build has already declared it.
 	if ref, _ := version.ParseImage(s.Want.App.Image); s.Plan.ReadsVersion && s.movedTag != nil && image.FitsTag(ref, s.movedTag.Latest.Version) {
 		return s.movedTag.Latest.Version
 	}
@@ -77,30 +79,30 @@ func (s ServiceChange) PlannedVersion() string {
 	return s.Want.App.Version
 }
 
-// keepsOwnVersion reports whether the service keeps a version that was read from its instance instead of from the configuration.
-func (s ServiceChange) keepsOwnVersion() bool {
-	i := s.seen().First()
+// keepsDetectedVersion reports whether the service keeps a version that was read from its instance instead of from the configuration.
+func (s ServiceChange) keepsDetectedVersion() bool {
+	i := s.observed().First()
 	readsItAgain := s.Plan.ReadsVersion && s.Plan.RestorePoint == ""
 	return i != nil && i.Tags.OwnVersion && s.keepsImage() && (readsItAgain || !s.Plan.Has(plan.Create, plan.Replace))
 }
 
 // currentVersion returns the current version of the service. It must not be called for a new service.
 func (s ServiceChange) currentVersion() string {
-	if i := s.seen().First(); i != nil && i.Tags.Version != "" {
+	if i := s.observed().First(); i != nil && i.Tags.Version != "" {
 		return i.Tags.Version
 	}
-	return s.before.Version
+	return s.existing.Version
 }
 
 // Waits reports whether the service has no instance after the change because its node is offline.
 func (s ServiceChange) Waits() bool { return s.FirstInstance() == "" }
 
-// seen returns the observed state of the service's App, which is empty for a new service.
-func (s ServiceChange) seen() inventory.App {
-	if s.before == nil {
+// observed returns the observed state of the service's App, which is empty for a new service.
+func (s ServiceChange) observed() inventory.App {
+	if s.existing == nil {
 		return inventory.App{Name: s.Want.App.Name}
 	}
-	return s.before.Seen
+	return s.existing.Seen
 }
 
 // remainingServices returns the services that are in the Compose files, that is, all but the removed ones.
@@ -117,23 +119,23 @@ func (c Change) removedServices(now Services) []*Service {
 	return rest.Sorted()
 }
 
-// restores reports whether the change returns the stack to a restore point.
-func (c Change) restores() bool {
-	return c.applied() && c.RestorePoint != "" && c.RestorePoint != c.prior.RestorePoint
+// usesRestorePoint reports whether the change returns the stack to a restore point.
+func (c Change) usesRestorePoint() bool {
+	return c.wasApplied() && c.RestorePoint != "" && c.RestorePoint != c.priorState.RestorePoint
 }
 
-// applied reports whether the stack has been applied before. It is false for a new or freshly imported stack, whose data must not be rewound by a
+// wasApplied reports whether the stack has been applied before. It is false for a new or freshly imported stack, whose data must not be rewound by a
 // restore_point that was left in the configuration.
-func (c Change) applied() bool { return c.prior != nil && c.prior.Applied }
+func (c Change) wasApplied() bool { return c.priorState != nil && c.priorState.Applied }
 
 // GetsInstances reports whether the change creates or replaces instances of an existing stack. StopsService tells which services are down meanwhile.
 func (c Change) GetsInstances() bool {
-	return c.prior != nil && slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Create, plan.Replace) })
+	return c.priorState != nil && slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Create, plan.Replace) })
 }
 
 // OutdatesBackup reports whether the latest backup may no longer match the stack after the change.
 func (c Change) OutdatesBackup() bool {
-	return c.restores() || (c.GetsInstances() && c.Project.Digest != c.prior.Digest)
+	return c.usesRestorePoint() || (c.GetsInstances() && c.Project.Digest != c.priorState.Digest)
 }
 
 // Repairs reports whether the change starts a stopped service that should be running.

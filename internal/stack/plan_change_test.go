@@ -65,7 +65,7 @@ func foundAfter(c Change) Memory {
 			tags := app.Tags{App: a.Name, Type: a.Type, Replica: key, Version: a.Version, Spec: rendered.Cold, InPlace: rendered.InPlace, Phase: app.Active}
 			seen.Replicas[key] = &inventory.Replica{Active: &inventory.Instance{Name: task.Instance, State: inventory.Running, Tags: tags}}
 		}
-		known.Services[a.Name] = &Service{summary: c.newRecord(*s.service, order, compose.Image{}, s.Want.DesiredState).Summary, Seen: seen}
+		known.Services[a.Name] = &Service{summary: c.newRecord(*s.compose, order, compose.Image{}, s.Want.DesiredState).Summary, Seen: seen}
 	}
 	return known
 }

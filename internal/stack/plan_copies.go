@@ -45,30 +45,33 @@ func (c *Cluster) readCopies(
 			continue
 		}
 
-		found := Copy{Abandoned: inventory.Abandoned{Project: cmp.Or(e.Incus.Project(), "default"), Stack: stack, Node: node}, Fenced: true}
-		found.Idles = true // like Fenced, true until an instance shows otherwise
-		fenced := usersOf(profiles, found.Fence().Name)
+		nodeCopy := Copy{Abandoned: inventory.Abandoned{Project: cmp.Or(e.Incus.Project(), "default"), Stack: stack, Node: node}, Fenced: true}
+		// Idles means that a fenced instance can boot without running its program. Like Fenced, it is true until an instance shows otherwise.
+		nodeCopy.Idles = true
+		fenced := usersOf(profiles, nodeCopy.Fence().Name)
 		for _, raw := range project.Instances {
 			hasFence := slices.Contains(fenced, raw.Name)
-			if raw.Location == node && (hasFence || services.mayHave(raw.Name)) {
-				found.Instances = append(found.Instances, raw.Name)
-				found.Fenced = found.Fenced && hasFence
-				found.Idles = found.Idles && services.obeysFence(raw.Name)
+			if raw.Location == node && (hasFence || services.mayOwnInstance(raw.Name)) {
+				nodeCopy.Instances = append(nodeCopy.Instances, raw.Name)
+				nodeCopy.Fenced = nodeCopy.Fenced && hasFence
+				nodeCopy.Idles = nodeCopy.Idles && services.obeysFence(raw.Name)
 			}
 		}
 
-		matters := len(found.Instances) > 0 || c.Data == node
+		// The node only gets a Copy if the stack has instances or data there.
+		needsCopy := len(nodeCopy.Instances) > 0 || c.Data == node
 		for _, v := range volumes {
 			if v.Node == node && v.State != volume.Abandoned {
-				found.Volumes = append(found.Volumes, v.Name)
-				matters = matters || v.State == volume.Superseded // only the instances show that such a volume is outdated
+				nodeCopy.Volumes = append(nodeCopy.Volumes, v.Name)
+				needsCopy = needsCopy || v.State == volume.Superseded // only the instances show that such a volume is outdated
 			}
 		}
 		if isEvacuated {
-			matters = len(found.Instances) > 0 && found.Fenced && !services.anyUnfencedOn(node, fenced)
+			// An evacuated node can only be abandoned if all instances of the stack there have the fence.
+			needsCopy = len(nodeCopy.Instances) > 0 && nodeCopy.Fenced && !services.anyUnfencedOn(node, fenced)
 		}
-		if matters && !slices.ContainsFunc(c.Copies, func(other Copy) bool { return other.Node == node }) {
-			c.Copies = append(c.Copies, found)
+		if needsCopy && !slices.ContainsFunc(c.Copies, func(other Copy) bool { return other.Node == node }) {
+			c.Copies = append(c.Copies, nodeCopy)
 		}
 	}
 	return nil
@@ -86,12 +89,13 @@ func usersOf(profiles []incus.Profile, name string) (instances []string) {
 	return instances
 }
 
-// mayHave reports whether the named instance on an offline node may belong to one of the services.
-func (all Services) mayHave(instance string) bool {
+// mayOwnInstance reports whether the named instance on an offline node may belong to one of the services.
+func (all Services) mayOwnInstance(instance string) bool {
 	return slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return slices.Contains(s.Seen.Unreachable(), instance) })
 }
 
-// obeysFence reports whether the launcher in the named instance obeys the fence by itself; see inventory.Abandoned.Idles.
+// obeysFence reports whether the named instance obeys the fence by itself. Its launcher, the provider's program that starts the service inside the
+// container, then idles instead of starting the service.
 func (all Services) obeysFence(instance string) bool {
 	return all.any(func(s *Service) bool {
 		_, i := s.Seen.Find(instance)
@@ -106,8 +110,8 @@ func (all Services) anyUnfencedOn(node string, fenced []string) bool {
 	})
 }
 
-// without returns a copy of the services that omits the instances on the nodes of the given copies.
-func (all Services) without(copies []Copy) Services {
+// withoutCopies returns a copy of the services that omits the instances on the nodes of the given copies.
+func (all Services) withoutCopies(copies []Copy) Services {
 	rest := Services{}
 	for name, s := range all {
 		service := *s
@@ -118,11 +122,12 @@ func (all Services) without(copies []Copy) Services {
 			})
 			switch {
 			case len(staying) == len(replica.Instances()) && len(copies) > 0:
+				// An abandoned node may hold the commit of an interrupted rollout, so that rollout counts as not committed.
 				service.Seen.Replicas[key] = s.Seen.WithoutCommit(replica)
 			case len(staying) == len(replica.Instances()):
 				service.Seen.Replicas[key] = replica
 			case len(staying) > 0:
-				service.Seen.Replicas[key] = inventory.Arrange(staying)
+				service.Seen.Replicas[key] = inventory.Arrange(staying) // build the replica from its remaining instances
 			}
 		}
 		rest[name] = &service
@@ -133,39 +138,39 @@ func (all Services) without(copies []Copy) Services {
 // classifyCopies decides for each Copy whether the change abandons it, retires it, or is blocked by it (p.Outage). A node is only abandoned if no replica
 // is placed there.
 func (p *planner) classifyCopies() {
-	for _, found := range p.cluster.Copies {
-		switch needed := p.placed.ServicesOn(found.Node); {
-		case found.Recorded && !p.cluster.IsOffline(found.Node):
-			p.retires = append(p.retires, found)
-		case found.Recorded:
-			p.reserved = append(p.reserved, found.Instances...)
-		case len(needed) > 0 || p.prior == nil:
-			p.Outage = &Outage{Node: found.Node, Offline: p.cluster.IsOffline(found.Node), Services: needed, Pinned: p.Node != ""}
-			p.Outage.Drained = slices.Contains(p.Drained, found.Node)
-			p.Outage.HasData = found.Node == p.placed.Data && p.cluster.Data == found.Node
+	for _, nodeCopy := range p.cluster.Copies {
+		switch needed := p.placement.ServicesOn(nodeCopy.Node); {
+		case nodeCopy.Recorded && !p.cluster.IsOffline(nodeCopy.Node): // abandoned earlier, and the node is back or was removed
+			p.copiesToRetire = append(p.copiesToRetire, nodeCopy)
+		case nodeCopy.Recorded: // abandoned earlier, and still offline
+			p.abandonedNames = append(p.abandonedNames, nodeCopy.Instances...)
+		case len(needed) > 0 || p.priorState == nil: // replicas are placed there, or the stack is new
+			p.Outage = &Outage{Node: nodeCopy.Node, Offline: p.cluster.IsOffline(nodeCopy.Node), Services: needed, Pinned: p.Node != ""}
+			p.Outage.Drained = slices.Contains(p.Drained, nodeCopy.Node)
+			p.Outage.HasData = nodeCopy.Node == p.placement.Data && p.cluster.Data == nodeCopy.Node
 			if p.Outage.Drained {
-				p.Outage.Obstacle = p.whyCannotDrain(found)
+				p.Outage.Obstacle = p.whyCannotDrain(nodeCopy)
 			}
-		case p.cluster.node(found.Node).Status == app.NodeEvacuated: // the instances are stopped, and can be deleted right away
-			p.abandons = append(p.abandons, found)
-			p.retires = append(p.retires, found)
+		case p.cluster.node(nodeCopy.Node).Status == app.NodeEvacuated: // the instances are stopped, and can be deleted right away
+			p.copiesToAbandon = append(p.copiesToAbandon, nodeCopy)
+			p.copiesToRetire = append(p.copiesToRetire, nodeCopy)
 		default:
-			p.abandons = append(p.abandons, found)
-			p.reserved = append(p.reserved, found.Instances...)
+			p.copiesToAbandon = append(p.copiesToAbandon, nodeCopy)
+			p.abandonedNames = append(p.abandonedNames, nodeCopy.Instances...)
 		}
 	}
 }
 
 func recordsOf(copies []Copy) []inventory.Abandoned {
-	return each(copies, func(c Copy) inventory.Abandoned { return c.Abandoned })
+	return mapSlice(copies, func(c Copy) inventory.Abandoned { return c.Abandoned })
 }
 
 // cleanupText describes the leftovers of earlier applies that the change cleans up, or returns "" if there are none.
 func (c Change) cleanupText() string {
 	switch {
-	case len(c.retires) > 0:
-		return "the abandoned copy on " + c.retires[0].Node
-	case c.prior != nil && c.cluster != nil && c.cluster.Unsettled:
+	case len(c.copiesToRetire) > 0:
+		return "the abandoned copy on " + c.copiesToRetire[0].Node
+	case c.priorState != nil && c.cluster != nil && c.cluster.Unsettled:
 		return "the volumes of an interrupted move"
 	}
 	return ""
@@ -173,24 +178,25 @@ func (c Change) cleanupText() string {
 
 // copyWarnings warns about the copies that the change abandons or retires.
 func (c Change) copyWarnings() (all app.Warnings) {
-	for _, found := range c.abandons {
-		if !c.cluster.IsOffline(found.Node) {
+	for _, nodeCopy := range c.copiesToAbandon {
+		if !c.cluster.IsOffline(nodeCopy.Node) {
 			continue
 		}
 		all = append(all, app.Warningf("Node is given up", "node %s is offline, and this apply goes on without what it has: %s. "+
 			"Make sure that the node is really off, or its services keep running beside the new ones. When it boots again, they don't start. "+
-			"The next apply then deletes them, and keeps their volumes under other names.", found.Node, found.contents()))
+			"The next apply then deletes them, and keeps their volumes under other names.", nodeCopy.Node, nodeCopy.contents()))
 	}
-	for _, found := range c.retires {
+	for _, nodeCopy := range c.copiesToRetire {
 		text := fmt.Sprintf("node %s is back. This apply deletes the instances that were given up there, and keeps their volumes under other names.",
-			found.Node)
-		if found.Running {
+			nodeCopy.Node)
+		if nodeCopy.Running {
 			text += " They STILL RUN, because the node was only cut off. Clients that reach them write to the old data, so apply now."
 		}
-		if !found.Idles && c.cluster.node(found.Node).Status == app.NodeEvacuated {
+		if !nodeCopy.Idles && c.cluster.node(nodeCopy.Node).Status == app.NodeEvacuated {
 			text += " Apply before you run `incus cluster restore`, which would fail on them."
 		}
-		if found.Recorded && len(found.Instances)+len(found.Volumes) > 0 && c.cluster.node(found.Node).Architecture != "" {
+		isInCluster := c.cluster.node(nodeCopy.Node).Architecture != "" // a removed node has only a name and a status
+		if nodeCopy.Recorded && len(nodeCopy.Instances)+len(nodeCopy.Volumes) > 0 && isInCluster {
 			all = append(all, app.Warning{Title: "Old copy is deleted", Text: text})
 		}
 	}

@@ -27,14 +27,14 @@ func TestWhichCopyOnAnotherNodeIsGivenUp(t *testing.T) {
 		found := Copy{Abandoned: inventory.Abandoned{Node: "m2", Instances: []string{"shop-db"}}, Recorded: c.recorded}
 		change := &planner{}
 		change.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: app.NodeStatus(c.m2)}}, Copies: []Copy{found}}
-		change.placed.Replicas = map[string]map[string]string{"db": {"0": c.placedOn}}
+		change.placement.Replicas = map[string]map[string]string{"db": {"0": c.placedOn}}
 		if !c.isNew {
-			change.prior = &Prior{}
+			change.priorState = &Prior{}
 		}
 
 		change.classifyCopies()
 
-		got := fmt.Sprint(len(change.abandons), len(change.reserved), len(change.retires), change.Outage != nil && change.Outage.Offline)
+		got := fmt.Sprint(len(change.copiesToAbandon), len(change.abandonedNames), len(change.copiesToRetire), change.Outage != nil && change.Outage.Offline)
 		want := map[string]string{
 			"abandoned": "1 1 0 false", "reserved": "0 1 0 false", "retired": "0 0 1 false", "deleted": "1 0 1 false", "outage": "0 0 0 true",
 		}[c.want]
@@ -55,9 +55,9 @@ func TestWhenAnOutageAdvisesARestore(t *testing.T) {
 		{"a folder keeps the stack there, and it has no volume", "", "m2", false},
 	} {
 		change := &planner{}
-		change.prior = &Prior{}
+		change.priorState = &Prior{}
 		change.cluster = &Cluster{Data: c.volumesOn, Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline}}, Copies: copyOn("m2")}
-		change.placed = placement.Placement{Data: c.dataPlacedOn, Replicas: map[string]map[string]string{"web": {"0": "m2"}}}
+		change.placement = placement.Placement{Data: c.dataPlacedOn, Replicas: map[string]map[string]string{"web": {"0": "m2"}}}
 
 		change.classifyCopies()
 
@@ -70,10 +70,10 @@ func TestWhenAnOutageAdvisesARestore(t *testing.T) {
 func TestOutageSaysWhyADrainLeavesTheStackOnItsNode(t *testing.T) {
 	for drained, want := range map[string]string{"m1": `drain_nodes = ["m2"]`, "m2": "the data of an evacuated node is not given up"} {
 		change := &planner{}
-		change.prior = &Prior{}
+		change.priorState = &Prior{}
 		change.Drained = []string{drained}
 		change.cluster = &Cluster{Data: "m2", Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline, Evacuated: true}}, Copies: copyOn("m2")}
-		change.placed = placement.Placement{Data: "m2", Replicas: map[string]map[string]string{"db": {"0": "m2"}}}
+		change.placement = placement.Placement{Data: "m2", Replicas: map[string]map[string]string{"db": {"0": "m2"}}}
 
 		change.classifyCopies()
 
@@ -98,7 +98,7 @@ func TestWhenTheDataOfAStackMoves(t *testing.T) {
 		{"on a node that is given up", &Cluster{Data: "m2"}, lost("m2"), false},
 		{"while a third node is given up", &Cluster{Data: "m2"}, lost("m3"), true},
 	} {
-		change := Change{appBuilder: appBuilder{cluster: c.cluster, placed: placement.Placement{Data: "m1"}}, abandons: c.abandons}
+		change := Change{appBuilder: appBuilder{cluster: c.cluster, placement: placement.Placement{Data: "m1"}}, copiesToAbandon: c.abandons}
 		if got := change.movesData(); got != c.moves {
 			t.Errorf("%s: the data moves: %t", c.what, got)
 		}

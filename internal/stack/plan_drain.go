@@ -13,28 +13,29 @@ import (
 
 // canLeave reports whether the stack can continue without its instances on the node.
 func (b appBuilder) canLeave(node string) bool {
-	at := slices.IndexFunc(b.cluster.Copies, func(found Copy) bool { return found.Node == node })
-	if at >= 0 {
-		found := b.cluster.Copies[at]
+	index := slices.IndexFunc(b.cluster.Copies, func(found Copy) bool { return found.Node == node })
+	if index >= 0 {
+		found := b.cluster.Copies[index]
+		// found holds the stack's instances on the unavailable node. They were abandoned earlier, the node is only evacuated, or abandoning them is safe.
 		return found.Recorded || !b.cluster.IsOffline(node) || b.whyCannotAbandon(found) == ""
 	}
 
-	hasInstances := b.formerServices.any(func(s *Service) bool { return slices.Contains(s.Nodes(), node) })
+	hasInstances := b.existingServices.any(func(s *Service) bool { return slices.Contains(s.Nodes(), node) })
 	return b.cluster.node(node).Online() || !hasInstances
 }
 
-// lostNodes returns the offline nodes that the change does not wait for. An offline node may just be rebooting, so the stack waits for it until the
+// findLostNodes returns the offline nodes that the change does not wait for. An offline node may just be rebooting, so the stack waits for it until the
 // user edits the stack or drain_nodes moves a replica off the node.
-func (p *planner) lostNodes() (nodes []string) {
-	if p.cluster == nil || p.prior == nil {
+func (p *planner) findLostNodes() (nodes []string) {
+	if p.cluster == nil || p.priorState == nil {
 		return nil
 	}
-	drained, _ := p.withNodes(p.currentImage) // the caller reports the error
+	drained, _ := p.withPlacement(p.currentImage) // the caller reports the error
 
-	for _, found := range p.cluster.Copies {
-		leaves := slices.Contains(p.Drained, found.Node) && drained.takesReplicaOff(found.Node)
-		if p.cluster.IsOffline(found.Node) && p.canLeave(found.Node) && (found.Recorded || p.prior.Edited || leaves) {
-			nodes = append(nodes, found.Node)
+	for _, nodeCopy := range p.cluster.Copies {
+		leaves := slices.Contains(p.Drained, nodeCopy.Node) && drained.takesReplicaOff(nodeCopy.Node)
+		if p.cluster.IsOffline(nodeCopy.Node) && p.canLeave(nodeCopy.Node) && (nodeCopy.Recorded || p.priorState.Edited || leaves) {
+			nodes = append(nodes, nodeCopy.Node)
 		}
 	}
 	return nodes
@@ -42,9 +43,9 @@ func (p *planner) lostNodes() (nodes []string) {
 
 // takesReplicaOff reports whether the placement removes an existing replica from the node.
 func (b appBuilder) takesReplicaOff(node string) bool {
-	return b.formerServices.any(func(s *Service) bool {
+	return b.existingServices.any(func(s *Service) bool {
 		for key, replica := range s.Seen.Replicas {
-			if replica.Active != nil && replica.Active.Node == node && b.placed.Replicas[s.Name][key] != node {
+			if replica.Active != nil && replica.Active.Node == node && b.placement.Replicas[s.Name][key] != node {
 				return true
 			}
 		}
@@ -52,10 +53,10 @@ func (b appBuilder) takesReplicaOff(node string) bool {
 	})
 }
 
-// warnOfStaying warns about services that cannot leave a drained or lost node.
-func (p *planner) warnOfStaying() {
+// warnOfStuckServices warns about services that cannot leave a drained or lost node.
+func (p *planner) warnOfStuckServices() {
 	for _, node := range p.Drained {
-		for _, name := range p.placed.ServicesOn(node) {
+		for _, name := range p.placement.ServicesOn(node) {
 			if p.cluster.node(node).Online() && !p.Overrides[name].Stopped {
 				p.Warnings.Addf(plan.StaysOnDrained, "service %s stays on node %s, because %s. It is down while that node is.", name, node, p.whyStays(name))
 			}
@@ -63,7 +64,7 @@ func (p *planner) warnOfStaying() {
 	}
 
 	for _, s := range p.Project.Services {
-		for _, node := range slices.Compact(slices.Sorted(maps.Values(p.placed.Waiting[s.Name]))) {
+		for _, node := range slices.Compact(slices.Sorted(maps.Values(p.placement.Waiting[s.Name]))) {
 			p.Warnings.Addf("Replica waits for its node", "service %s lacks a replica, which only the offline node %s can take. "+
 				"The first apply after its return creates that replica.", s.Name, node)
 		}
@@ -77,55 +78,55 @@ func (p *planner) whyStays(name string) string {
 	switch {
 	case p.Node != "":
 		return "the stack has the argument node"
-	case placementOf.Bound:
+	case placementOf.Bound: // the replicas can't leave a drained node
 		return "it uses a folder or a device of that node"
 	case len(s.Deploy.Constraints) > 0 || s.Deploy.MaxPerNode > 0:
 		return "its placement allows no other node"
-	case len(placementOf.Ties) > 0:
+	case len(placementOf.Ties) > 0: // a tie, such as a common volume, keeps services on one node
 		return "it shares that node with a service that can't leave"
 	}
 	return "no other node is left"
 }
 
-// waiting returns the existing services that have no instance after the change because their node is lost.
-func (c Change) waiting() Services {
+// waitingServices returns the existing services that have no instance after the change because their node is lost.
+func (c Change) waitingServices() Services {
 	all := Services{}
 	for _, s := range c.Services {
-		if !s.Removed() && s.before != nil && !s.StaysStopped() && s.Waits() {
-			all[s.Want.App.Name] = s.before
+		if !s.Removed() && s.existing != nil && !s.StaysStopped() && s.Waits() {
+			all[s.Want.App.Name] = s.existing
 		}
 	}
 	return all
 }
 
-// onlyMoves reports whether the service gains, loses or replaces instances only because of their placement on nodes, and has no data that ties it to
+// onlyChangesNodes reports whether the service gains, loses or replaces instances only because of their placement on nodes, and has no data that ties it to
 // a node.
-func (c Change) onlyMoves(s ServiceChange) bool {
-	if !c.spans || s.Removed() || s.before == nil || !s.changesReplicas() {
+func (c Change) onlyChangesNodes(s ServiceChange) bool {
+	if !c.spansCluster || s.Removed() || s.existing == nil || !s.changesReplicas() {
 		return false
 	}
 
-	isSame := s.keepsImage() && maps.Equal(s.before.Keys, shortDigests(s.service.Keys)) && s.before.Bridge == c.bridges[s.Want.App.Name]
+	hasSameConfig := s.keepsImage() && maps.Equal(s.existing.Keys, shortDigests(s.compose.Keys)) && s.existing.Bridge == c.bridges[s.Want.App.Name]
 	hasOtherReason := slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Replace && !t.OnlyMoves })
-	isFree := !s.hasData() || s.hasPortableData()
-	return isSame && !hasOtherReason && isFree && !s.restartsDependents() && !s.seen().Halted()
+	isFreeToMove := !s.hasData() || s.hasPortableData()
+	return hasSameConfig && !hasOtherReason && isFreeToMove && !s.restartsDependents() && !s.observed().Halted()
 }
 
-// findMovers sets ServiceChange.movesFirst for the services that can move to other nodes without downtime. It sets nothing if any service is down,
+// markMovesWithoutDowntime marks the services that can move to other nodes without downtime. It marks none if any service is down,
 // because a new instance may depend on the other services.
-func (p *planner) findMovers() {
+func (p *planner) markMovesWithoutDowntime() {
 	isDown := func(s ServiceChange) bool {
-		return s.Plan.Has(plan.Start) || (s.Plan.Has(plan.Create) && !p.onlyMoves(s))
+		return s.Plan.Has(plan.Start) || (s.Plan.Has(plan.Create) && !p.onlyChangesNodes(s))
 	}
 	if slices.ContainsFunc(p.Services, isDown) {
 		return
 	}
 
 	for n, s := range p.Services {
-		if !p.onlyMoves(s) || s.whyCannotRoll() != "" {
+		if !p.onlyChangesNodes(s) || s.whyCannotRoll() != "" {
 			continue
 		}
 		onlyLoses := !s.Plan.Has(plan.Create, plan.Replace)
-		p.Services[n].movesFirst = onlyLoses || (s.Plan.Has(plan.Replace) && p.hasSpareAddresses(*s.service))
+		p.Services[n].movesWithoutDowntime = onlyLoses || (s.Plan.Has(plan.Replace) && p.hasSpareAddresses(*s.compose))
 	}
 }

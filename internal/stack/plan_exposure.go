@@ -13,7 +13,8 @@ import (
 // other stacks. Published ports need no warning, because the plan shows them in the attribute `endpoints`.
 func (c Change) exposureWarnings() (all app.Warnings) {
 	for _, s := range c.remainingServices() {
-		if s.before == nil || s.before.record == nil || s.before.level() < compose.SwarmLevel {
+		// The comparison needs the record (the configuration stored on the instances), from a release that reads the Compose files at SwarmLevel or later.
+		if s.existing == nil || s.existing.record == nil || s.existing.level() < compose.SwarmLevel {
 			continue
 		}
 		add := func(format string, args ...any) {
@@ -22,13 +23,14 @@ func (c Change) exposureWarnings() (all app.Warnings) {
 			all = append(all, w)
 		}
 
-		was := s.before.record
+		was := s.existing.record
 		if was.Config.App.Container.Options.Network.LAN == nil && s.Want.App.Container.Options.Network.LAN != nil {
 			add("it joins the home network, where all its ports are open.")
 		}
-		for _, name := range slices.Sorted(maps.Keys(s.service.Segment.Networks)) {
+		for _, name := range slices.Sorted(maps.Keys(s.compose.Segment.Networks)) {
 			_, wasMember := was.Access.Networks[name]
-			if !wasMember && network.AnyIsShared(c.Input.Name, map[string][]string{name: nil}) {
+			onlyThisNetwork := map[string][]string{name: nil} // the values, which are host names, don't matter
+			if !wasMember && network.AnyIsShared(c.Input.Name, onlyThisNetwork) {
 				add("it joins the network %q, on which other stacks reach all its ports.", name)
 			}
 		}

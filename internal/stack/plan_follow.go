@@ -25,35 +25,37 @@ func (p *planner) followTags() {
 
 	changesAnyway := p.GetsInstances()
 	for _, tag := range p.Follow.Decide(p.followedTags(), p.whyHeld) {
-		p.Warnings.Add(tag.Later...)
+		p.Warnings.Add(tag.Later...) // warnings about builds that are even newer than tag.Latest
 		if !tag.Moved() {
 			continue
 		}
-		if tag.Held != "" {
+		if tag.Held != "" { // the reason why the update is held back
 			p.Warnings.Addf(app.HeldTitle, "%q is not updated to %s: %s.", tag.Image, tag.Latest, strings.TrimSuffix(tag.Held, "."))
 			continue
 		}
 
 		p.Unattended = !changesAnyway
 		for n, s := range p.Services {
-			if s.runs(tag.Image) {
+			if s.runsImage(tag.Image) {
 				s.movedTag = &tag.Record
 				s.Want.Expected = plan.Expected{Digest: tag.Latest.Digest}
-				p.Services[n] = p.decide(s)
+				p.Services[n] = p.withPlan(s)
 			}
 		}
 	}
 	p.keepVersions()
 }
 
-// runs reports whether the service uses the image and is not kept stopped.
-func (s ServiceChange) runs(image string) bool { return s.Want.App.Image == image && !s.StaysStopped() }
+// runsImage reports whether the service uses the image and is not kept stopped.
+func (s ServiceChange) runsImage(image string) bool {
+	return s.Want.App.Image == image && !s.StaysStopped()
+}
 
 // followedTags returns the tag records of the images that are in use, keyed by image.
 func (c Change) followedTags() map[string]follow.Record {
 	all := map[string]follow.Record{}
-	for image, record := range c.known.Tags {
-		if slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.runs(image) }) {
+	for image, record := range c.privateState.Tags {
+		if slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.runsImage(image) }) {
 			all[image] = *record
 		}
 	}
@@ -64,30 +66,32 @@ func (c Change) followedTags() map[string]follow.Record {
 func (p *planner) keepVersions() {
 	p.Overrides = maps.Clone(p.Overrides)
 	for n, s := range p.Services {
-		record := p.known.Tags[s.Want.App.Image]
+		record := p.privateState.Tags[s.Want.App.Image]
 		override := p.Overrides[s.Name]
 		if record == nil || !s.keepsImage() || !record.Awaits(override.Version) {
 			continue
 		}
 
-		override.Version = s.before.Version
+		override.Version = s.existing.Version
 		p.Overrides[s.Name] = override
-		s.Want.App.Version = s.before.Version
-		p.Services[n] = p.decide(s)
+		s.Want.App.Version = s.existing.Version
+		p.Services[n] = p.withPlan(s)
 	}
 }
 
-func (c Change) followsTags() bool { return c.FollowTags && !c.restores() }
+func (c Change) followsTags() bool { return c.FollowTags && !c.usesRestorePoint() }
 
 // whyHeld returns the reason why the services with the tag's image must not be updated to its latest build, or "" if they may.
 func (c Change) whyHeld(tag follow.Tag) string {
 	for _, s := range c.Services {
-		if !s.runs(tag.Image) {
+		if !s.runsImage(tag.Image) {
 			continue
 		}
-		s = c.deciderFor(s)
+		s = c.deciderFor(s) // a database client follows the decision for its server
 		u := c.updateOf(s, &tag.Record)
 		why := u.HoldReason()
+		// If the database can't start on its old data, use the message that is worded for stacks. Only the presence of a refusal matters here, so
+		// its last argument, a hint for the message, is empty.
 		if why != "" && u.Database.Refusal(u.NextDatabase, u.Written, "") != "" {
 			return u.Database.StackRefusal(u.NextDatabase, u.Written, s.Name)
 		}
@@ -101,11 +105,12 @@ func (c Change) whyHeld(tag follow.Tag) string {
 // updateOf describes the update of a service to the latest build of its tag, for package follow. The update counts as affecting data if any service
 // of the stack has data, because a new version can migrate the data of other services too.
 func (c Change) updateOf(s ServiceChange, record *follow.Record) follow.Update {
+	// Present is the running build. Plan and Without are the plans with and without the new build, and Written is the user's `version` override.
 	u := follow.Update{
 		From: record.Present.Version, To: record.Latest.Version, Plan: s.Plan, Without: s.Plan,
 		Database: record.Present.Contains(), NextDatabase: record.Latest.Contains(), Written: c.Overrides[s.Name].Version,
 	}
-	if s.before != nil {
+	if s.existing != nil {
 		u.Database = c.databaseOf(s) // the registry may no longer have the current build
 	}
 	if c.allowsUpgrade(s.Name, u.NextDatabase) && u.Database.Precedes(u.NextDatabase) {
@@ -121,7 +126,7 @@ func (c Change) updateOf(s ServiceChange, record *follow.Record) follow.Update {
 
 // joinsOtherStacks reports whether the service is on a network shared with other stacks. Its database may then be in another stack.
 func (c Change) joinsOtherStacks(s ServiceChange) bool {
-	return !s.Removed() && network.AnyIsShared(c.Input.Name, s.service.Segment.Networks)
+	return !s.Removed() && network.AnyIsShared(c.Input.Name, s.compose.Segment.Networks)
 }
 
 // RecordApply updates the private state after an apply of c. It records the builds that failed, so that they are not installed again, and, if
@@ -131,7 +136,7 @@ func (m *Memory) RecordApply(ctx context.Context, c Change, committed bool, err 
 	for image, record := range m.Tags {
 		m.Tags[image] = new(*record) // copy the record, because c still refers to the original
 		if c.followsTags() {
-			m.Tags[image].Retry(c.Follow.Retry)
+			m.Tags[image].Retry(c.Follow.Retry) // lets the user ask for another attempt with a rejected build
 		}
 	}
 
@@ -150,7 +155,7 @@ func (m *Memory) RecordApply(ctx context.Context, c Change, committed bool, err 
 		}
 	}
 	m.rejectRevertedBuilds(c)
-	m.Services = c.waiting() // all other services can be read from the server
+	m.Services = c.waitingServices() // all other services can be read from the server
 	if !c.FollowTags {
 		m.Tags = nil
 	}
@@ -158,11 +163,11 @@ func (m *Memory) RecordApply(ctx context.Context, c Change, committed bool, err 
 
 // rejectRevertedBuilds marks the builds that ran before a return to a restore point as rejected, so that following the tag does not install them again.
 func (m *Memory) rejectRevertedBuilds(c Change) {
-	if !c.restores() {
+	if !c.usesRestorePoint() {
 		return
 	}
 
-	for _, s := range c.known.Services {
+	for _, s := range c.privateState.Services {
 		record, i := m.Tags[s.Image], s.Seen.First()
 		if record != nil && i != nil && i.Tags.Digest != "" {
 			record.Reject(i.Tags.Digest, c.Follow.Retry)

@@ -109,7 +109,7 @@ func TestWhenAMovedTagUpgradesPostgreSQL(t *testing.T) {
 		change := draft.Plan(&Prior{Applied: true}, known)
 
 		updated := change.Services[0].Want.Expected.Digest == latest.Digest
-		warnings := strings.Join(each(change.Warnings, func(one app.Warning) string { return one.Text }), " ")
+		warnings := strings.Join(mapSlice(change.Warnings, func(one app.Warning) string { return one.Text }), " ")
 		if updated != (c.held == "") || !strings.Contains(warnings, c.held) {
 			t.Errorf("%s: it is updated: %t, and warns %q", c.what, updated, warnings)
 		}

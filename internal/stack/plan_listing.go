@@ -17,6 +17,7 @@ import (
 
 // listingOf returns the listing of a service, as the value for the configuration key listing.Key.
 func (b appBuilder) listingOf(s compose.Service, image compose.Image) string {
+	// Reveal replaces the placeholders in the labels with the values of the secrets.
 	return s.ListingWith(image).Reveal(renderer.App{Variables: b.Secrets}.Reveal).Text()
 }
 
@@ -40,11 +41,11 @@ func listingsOf(seen inventory.App) (digests []string) {
 
 // hasOutdatedListing reports whether the socket serves a listing for the service that differs from the Compose files.
 func (s ServiceChange) hasOutdatedListing() bool {
-	if s.before == nil {
+	if s.existing == nil {
 		return false
 	}
-	wanted := listing.Digest(s.service.ListingWith(s.before.Facts).Text())
-	return slices.ContainsFunc(s.before.Listings, func(digest string) bool { return digest != wanted })
+	wanted := listing.Digest(s.compose.ListingWith(s.existing.Facts).Text())
+	return slices.ContainsFunc(s.existing.Listings, func(digest string) bool { return digest != wanted })
 }
 
 // closeRoutes sets ClosesRoutes in the request of each service that proxies must not route to during the update, so that no version is served under
@@ -56,7 +57,7 @@ func (f facts) closeRoutes(wants []plan.Request) app.Warnings {
 		u := listing.Update{Replaces: s.Plan.Has(plan.Replace)}
 		u.After, _ = listing.Parse(wants[n].Listing)
 		u.KeepsAddress = slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool { return t.Steps.Has(plan.SuspendOld) })
-		if now := f.services[s.Name].now; now != nil && len(now.Listings) > 0 { // the project has a socket
+		if now := f.services[s.Name].current; now != nil && len(now.Listings) > 0 { // the project has a socket
 			for _, i := range now.Seen.Instances() {
 				if l, isKnown := listing.Of(i.Config); isKnown && !l.Hidden {
 					u.Before = append(u.Before, l)
@@ -68,7 +69,8 @@ func (f facts) closeRoutes(wants []plan.Request) app.Warnings {
 
 	var closed []string
 	for n, u := range updates {
-		wants[n].ClosesRoutes = !u.After.Hidden && u.Closes(slices.Delete(slices.Clone(updates), n, n+1))
+		otherUpdates := slices.Delete(slices.Clone(updates), n, n+1)
+		wants[n].ClosesRoutes = !u.After.Hidden && u.Closes(otherUpdates)
 		if wants[n].ClosesRoutes && len(u.Before) > 0 { // a new service has no clients yet
 			closed = append(closed, services[n].Name)
 		}

@@ -19,7 +19,8 @@ import (
 )
 
 // This file assigns the services to network bridges, and describes each service to package network: the names that resolve to it, its addresses, and
-// the networks that it may use.
+// the networks that it may use. A segment is a group of services that share a bridge. A stack with the argument uplink uses an overlay (an OVN network)
+// instead of bridges. A record is the description of a service that the provider stores on its instances.
 
 // bridges maps the App name of each service to its bridge.
 type bridges map[string]network.Bridge
@@ -63,7 +64,7 @@ func (p *planner) assignBridges() {
 		g.Gateway = s.Segment.Gateway
 	}
 
-	former := p.known.Services.bridges()
+	former := p.privateState.Services.bridges()
 	p.bridges = network.Assign(groups, former)
 
 	for name, b := range p.bridges {
@@ -74,8 +75,8 @@ func (p *planner) assignBridges() {
 	}
 }
 
-// attach connects the App of a service to its bridge. It adds an explicit eth0 device only if the service has settings for that device.
-func (b appBuilder) attach(s compose.Service, a *renderer.App) {
+// attachToBridge connects the App of a service to its bridge. It adds an explicit eth0 device only if the service has settings for that device.
+func (b appBuilder) attachToBridge(s compose.Service, a *renderer.App) {
 	a.Network = b.Network.On(b.bridges[a.Name]).Name()
 	own := maps.Clone(s.NIC)
 	if s.Segment.Address.IsValid() {
@@ -87,13 +88,14 @@ func (b appBuilder) attach(s compose.Service, a *renderer.App) {
 	}
 }
 
-// access returns the networks and the addressing mode of a service, for package network.
-func (b appBuilder) access(s compose.Service) network.Access {
-	at := s.Segment
-	exact := at.Address.IsValid() || (at.Index == 0 && b.Input.Subnet.IsValid())
+// networkAccess returns the networks and the addressing mode of a service, for package network.
+func (b appBuilder) networkAccess(s compose.Service) network.Access {
+	segment := s.Segment
+	// If the user has chosen the address, or the subnet of the main bridge (index 0), no other subnet will do.
+	needsExactSubnet := segment.Address.IsValid() || (segment.Index == 0 && b.Input.Subnet.IsValid())
 	return network.Access{
-		Networks: at.Networks, Internal: at.Internal, Address: at.Address, Exact: exact,
-		Addressed: b.addressed, Pooled: s.Deploy.Pooled, Spare: b.hasSpareAddresses(s), Spans: b.spans, Plain: b.spans && at.Plain,
+		Networks: segment.Networks, Internal: segment.Internal, Address: segment.Address, Exact: needsExactSubnet,
+		Addressed: b.hasFixedAddresses, Pooled: s.Deploy.Pooled, Spare: b.hasSpareAddresses(s), Spans: b.spansCluster, Plain: b.spansCluster && segment.Plain,
 	}
 }
 
@@ -103,17 +105,18 @@ func (b appBuilder) hasSpareAddresses(s compose.Service) bool {
 	if s.Deploy.StartsFirst {
 		return true
 	}
-	if !b.spans || !s.Deploy.Pooled || s.Deploy.Global || s.Segment.Gateway.IsValid() { // a user-defined subnet may be too small
+	if !b.spansCluster || !s.Deploy.Pooled || s.Deploy.Global || s.Segment.Gateway.IsValid() { // a user-defined subnet may be too small
 		return false
 	}
-	return !b.hasOfflineNode() || cmp.Or(b.formerServices[s.App.Name], &Service{}).Spare
+	// Incus changes no network while a node is offline, so a service then only keeps the spare addresses that it already has.
+	return !b.hasOfflineNode() || cmp.Or(b.existingServices[s.App.Name], &Service{}).Spare
 }
 
-// member describes the recorded service as a member of its bridge, including its DNS names. first is the name of the service's first instance.
+// networkMember describes the recorded service as a member of its bridge, including its DNS names. first is the name of the service's first instance.
 //
 // The service's aliases resolve to that instance, to the service whose network namespace it joins, or to all of its replicas. If the stack uses fixed
 // addresses, a stable name is used instead of first, so that no name depends on a particular instance.
-func (r *record) member(first string, seen inventory.App) network.Member {
+func (r *record) networkMember(first string, seen inventory.App) network.Member {
 	m := network.Member{App: r.Config.App.Name, Bridge: r.Summary.Bridge, Access: r.Access, Names: map[string]string{}}
 	namespaceOwner := r.Config.App.Container.Options.Network.Joins
 	if want := r.Config.load(); m.Addressed && want.Replicas.PerNode {
@@ -135,7 +138,7 @@ func (r *record) member(first string, seen inventory.App) network.Member {
 	}
 	for _, alias := range append([]string{first, cmp.Or(r.host(), first)}, r.Aliases...) {
 		m.Names[alias] = cmp.Or(namespaceOwner, first)
-		if m.Pooled {
+		if m.Pooled { // the name resolves to all replicas
 			m.Names[alias] = alias
 		}
 	}
@@ -153,7 +156,7 @@ func (r *record) possibleNames() []string {
 	a := r.Config.App
 	names := []string{a.Name}
 	for n := range compose.MaxReplicas {
-		names = append(names, app.StableName(a.Name, false, strconv.Itoa(n)))
+		names = append(names, app.StableName(a.Name, false /* single replica */, strconv.Itoa(n)))
 	}
 
 	return slices.DeleteFunc(names, func(name string) bool {
@@ -161,6 +164,7 @@ func (r *record) possibleNames() []string {
 	})
 }
 
+// host returns the DNS name of the whole service, which only exists with fixed addresses. r may be nil.
 func (r *record) host() string {
 	if r == nil || !r.Access.Addressed {
 		return ""
@@ -173,7 +177,7 @@ func (s *Service) Host() string { return s.record.host() }
 
 // HostOf returns the value that Service.Host will have after the change is applied.
 func (c Change) HostOf(s ServiceChange) string {
-	if !c.addressed {
+	if !c.hasFixedAddresses {
 		return ""
 	}
 	return s.Want.App.Name
@@ -198,7 +202,7 @@ func (r *record) addresses(seen inventory.App) map[string]netip.Addr {
 func (all Services) Layout() (l network.Layout) {
 	for _, s := range all.Sorted() {
 		if i := s.Seen.First(); i != nil && s.record != nil {
-			l = append(l, s.record.member(i.Name, s.Seen))
+			l = append(l, s.record.networkMember(i.Name, s.Seen))
 		}
 	}
 	return l

@@ -14,14 +14,15 @@ import (
 )
 
 // This file assigns replicas to cluster nodes. It prepares the input for package placement, which makes the decision, and applies the result.
-// plan_ties.go finds the services that must share a node.
+// Services with a common "tie", such as a local volume, must share a node. A global service has one replica on each node.
 
-// withNodes returns a copy of b in which the storage of each volume, the addressing mode and the node of each replica are decided. imageOf returns
+// withPlacement returns a copy of b in which the storage of each volume, the addressing mode and the node of each replica are decided. imageOf returns
 // the metadata of a service's image.
-func (b appBuilder) withNodes(imageOf func(compose.Service) compose.Image) (appBuilder, error) {
-	b.addressed = slices.ContainsFunc(b.Project.Services, func(s compose.Service) bool { return s.Deploy.Pooled })
+func (b appBuilder) withPlacement(imageOf func(compose.Service) compose.Image) (appBuilder, error) {
+	// A service whose name resolves to all of its replicas (Pooled) needs fixed addresses.
+	b.hasFixedAddresses = slices.ContainsFunc(b.Project.Services, func(s compose.Service) bool { return s.Deploy.Pooled })
 	if b.cluster == nil {
-		b.addressed = b.addressed || b.usesFixedAddresses()
+		b.hasFixedAddresses = b.hasFixedAddresses || b.prefersFixedAddresses()
 		return b, nil
 	}
 	if b.Network.Uplink != "" && b.Node == "" {
@@ -32,45 +33,45 @@ func (b appBuilder) withNodes(imageOf func(compose.Service) compose.Image) (appB
 	if err != nil {
 		return b, err
 	}
-	b.spans = b.spansNodes()
-	b.addressed = b.addressed || b.spans || b.usesFixedAddresses()
+	b.spansCluster = b.shouldSpanCluster()
+	b.hasFixedAddresses = b.hasFixedAddresses || b.spansCluster || b.prefersFixedAddresses()
 
 	input, err := b.placementInput(imageOf)
 	if err != nil {
 		return b, err
 	}
-	b.placed, err = input.Place()
+	b.placement, err = input.Place()
 	return b, err
 }
 
 // hasOfflineNode reports whether any node of the cluster is offline. Incus then refuses to change a bridge.
 func (b appBuilder) hasOfflineNode() bool { return b.cluster != nil && len(b.cluster.Offline()) > 0 }
 
-// spansNodes reports whether the stack's network reaches all nodes, which is the case unless `node` is set. If the user has just set `node`, the
+// shouldSpanCluster reports whether the stack's network reaches all nodes, which is the case unless `node` is set. If the user has just set `node`, the
 // network keeps spanning the cluster until all nodes are online.
-func (b appBuilder) spansNodes() bool {
+func (b appBuilder) shouldSpanCluster() bool {
 	if b.Node == "" {
 		return true
 	}
-	hasSpanned := b.formerServices.any(func(s *Service) bool { return s.Spans })
+	hasSpanned := b.existingServices.any(func(s *Service) bool { return s.Spans })
 	return hasSpanned && b.hasOfflineNode()
 }
 
-// usesFixedAddresses reports whether a stack on a single node uses fixed addresses. With fixed addresses, DNS names keep resolving while an instance
+// prefersFixedAddresses reports whether a stack on a single node uses fixed addresses. With fixed addresses, DNS names keep resolving while an instance
 // is stopped, and a failover requires them. On a cluster, a stack only switches to them while all nodes are online.
-func (b appBuilder) usesFixedAddresses() bool {
-	if b.formerServices.any(func(s *Service) bool { return s.Addressed }) {
+func (b appBuilder) prefersFixedAddresses() bool {
+	if b.existingServices.any(func(s *Service) bool { return s.Addressed }) {
 		return true
 	}
 
-	isOnOverlay := b.Network.Uplink != ""          // OVN assigns its own addresses
-	staysAsBefore := b.level == compose.FirstLevel // switching would replace instances just because the provider is newer
+	isOnOverlay := b.Network.Uplink != ""                // OVN assigns its own addresses
+	staysAsBefore := b.compatLevel == compose.FirstLevel // switching would replace instances just because the provider is newer
 	return !isOnOverlay && !staysAsBefore && !b.hasOfflineNode()
 }
 
 // placementInput describes the stack for package placement.
 func (b appBuilder) placementInput(imageOf func(compose.Service) compose.Image) (placement.Stack, error) {
-	input := placement.Stack{Nodes: b.cluster.Nodes, Pinned: b.Node, Data: b.cluster.Data, Lost: b.lost}
+	input := placement.Stack{Nodes: b.cluster.Nodes, Pinned: b.Node, Data: b.cluster.Data, Lost: b.lostNodes}
 	input.Drained = slices.DeleteFunc(slices.Clone(b.Drained), func(node string) bool { return !b.canLeave(node) })
 	input.Restores = b.RestoresBackup || b.StartsEmpty
 
@@ -86,8 +87,8 @@ func (b appBuilder) placementInput(imageOf func(compose.Service) compose.Image) 
 // placementOf describes one service for package placement.
 func (b appBuilder) placementOf(s compose.Service, image compose.Image) placement.Service {
 	p := placement.Service{Rules: s.Deploy.Rules, Name: s.Name, Replicas: s.App.Replicas, Ties: b.tiesOf(s, image), Present: map[string]string{}}
-	p.Global = p.Global && b.spans
-	before := b.formerServices[s.App.Name]
+	p.Global = p.Global && b.spansCluster
+	before := b.existingServices[s.App.Name]
 	if before == nil {
 		return p
 	}
@@ -97,7 +98,7 @@ func (b appBuilder) placementOf(s compose.Service, image compose.Image) placemen
 			p.Present[key] = replica.Active.Node
 		}
 	}
-	p.KeepsNodes = p.Global && b.hasOfflineNode()
+	p.KeepsNodes = p.Global && b.hasOfflineNode() // no address could be allocated for another node
 	p.Rebalances = b.mayRebalance(s, before)
 
 	// A bound replica stays on its node even if the node is drained. A stopped service is bound because it starts no instance elsewhere. A service
@@ -117,9 +118,10 @@ func (b appBuilder) mayRebalance(s compose.Service, before *Service) bool {
 		return true
 	}
 
-	keepsRunning := !b.Overrides[s.Name].Stopped && s.Ends == ""
-	startsBesideOld := before.Spare && len(b.nodeResourcesOf(s)) == 0
-	return keepsRunning && startsBesideOld && !s.Followed
+	keepsRunning := !b.Overrides[s.Name].Stopped && s.Ends == ""      // neither stopped nor a job that exits
+	startsBesideOld := before.Spare && len(b.nodeResourcesOf(s)) == 0 // a second instance gets an address, and needs nothing from the old node
+	restartsOthers := s.Followed
+	return keepsRunning && startsBesideOld && !restartsOthers
 }
 
 // warnOfManagers warns if the constraint node.role == manager matches several nodes. Docker allows that, but the user may be relying on the address
@@ -144,30 +146,30 @@ func (p *planner) warnOfManagers() {
 	}
 }
 
-// setReplicas sets the replicas of a service in want. Each replica gets its node, the profile that can fence it off if the node is abandoned (see
-// app.FenceName), and the names that abandoned instances still occupy.
+// setReplicas sets the replicas of a service in want. Each replica gets its node, the fence (a profile that keeps its instance from starting if
+// the node is abandoned), and the names that abandoned instances still occupy.
 func (b appBuilder) setReplicas(s compose.Service, want *plan.DesiredState) {
 	want.SharesSafely = s.Deploy.SharesSafely
-	if s.Deploy.Global && b.spans {
+	if s.Deploy.Global && b.spansCluster {
 		want.Replicas = app.Replicas{PerNode: true}
 		want.Nodes = b.nodesOfGlobal(s.Name)
 	}
-	want.Node = cmp.Or(b.placed.Data, b.Node)
+	want.Node = cmp.Or(b.placement.Data, b.Node)
 
 	want.Spots = map[string]plan.Placement{}
 	for _, replica := range want.ReplicaList() {
-		spot := plan.Placement{Node: b.placed.NodeOf(s.Name, replica.Key)}
-		spot.Reserved = slices.DeleteFunc(slices.Clone(b.reserved), func(name string) bool { return !mayBelongTo(s.App.Name, name) })
-		if b.addressed && spot.Node != "" {
-			spot.Fence = app.FenceName(b.Network.Project, b.Input.Name, spot.Node)
+		replicaPlacement := plan.Placement{Node: b.placement.NodeOf(s.Name, replica.Key)}
+		replicaPlacement.Reserved = slices.DeleteFunc(slices.Clone(b.abandonedNames), func(name string) bool { return !mayBelongTo(s.App.Name, name) })
+		if b.hasFixedAddresses && replicaPlacement.Node != "" {
+			replicaPlacement.Fence = app.FenceName(b.Network.Project, b.Input.Name, replicaPlacement.Node)
 		}
-		want.Spots[replica.Key] = spot
+		want.Spots[replica.Key] = replicaPlacement
 	}
 }
 
 // nodesOfGlobal returns the nodes of a global service (one replica per node), including the offline nodes that it waits for.
 func (b appBuilder) nodesOfGlobal(service string) []string {
-	nodes := slices.AppendSeq(b.placed.NodesOf(service), maps.Values(b.placed.Waiting[service]))
+	nodes := slices.AppendSeq(b.placement.NodesOf(service), maps.Values(b.placement.Waiting[service]))
 	return slices.Sorted(slices.Values(nodes))
 }
 
@@ -187,6 +189,6 @@ func (c Change) movesData() bool {
 		return false
 	}
 
-	isGivenUp := slices.ContainsFunc(c.abandons, func(found Copy) bool { return found.Node == c.cluster.Data })
-	return c.cluster.Data != c.placed.Data && !isGivenUp
+	isGivenUp := slices.ContainsFunc(c.copiesToAbandon, func(found Copy) bool { return found.Node == c.cluster.Data })
+	return c.cluster.Data != c.placement.Data && !isGivenUp
 }

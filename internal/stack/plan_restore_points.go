@@ -22,12 +22,12 @@ func (m *Memory) RecordSpace(points []restore.Point, keep int) {
 // NewPoints returns the number of restore points that the change adds. known is false if the change may also delete one, or if the outcome cannot be
 // predicted.
 func (c Change) NewPoints() (count int, known bool) {
-	room := c.known.Room
+	room := c.privateState.Room // each field is true if that kind of apply deletes no restore point
 	getsImage := func(s ServiceChange) bool { return s.Plan.Has(plan.Replace) && !s.keepsImage() }
 	switch {
-	case c.restores(), c.movesData(), len(c.abandons)+len(c.retires) > 0, !c.keepsVolumes():
+	case c.usesRestorePoint(), c.movesData(), len(c.copiesToAbandon)+len(c.copiesToRetire) > 0, !c.keepsVolumes():
 		return 0, false
-	case c.Strategy.Kind != plan.StackRecreate:
+	case c.Strategy.Kind != plan.StackRecreate: // only a recreate takes a restore point
 		return 0, room.Without
 	case slices.ContainsFunc(c.Services, getsImage):
 		return 1, room.Update
@@ -44,7 +44,7 @@ func (c Change) keepsVolumes() bool {
 				names = append(names, v.Common.Name())
 			}
 		}
-		if s.before != nil && !slices.Equal(names, s.before.Volumes) {
+		if s.existing != nil && !slices.Equal(names, s.existing.Volumes) {
 			return false
 		}
 	}

@@ -21,25 +21,25 @@ func (s ServiceChange) changesReplicas() bool {
 // asksToRoll reports whether the service requests a rolling update, normally with `order: start-first`. Replicas that only move between nodes, and a
 // global service that only gains or loses nodes, are also rolled.
 func (s ServiceChange) asksToRoll() bool {
-	return !s.Removed() && (s.movesFirst || s.service.Deploy.StartsFirst || (s.service.Deploy.Global && !s.Plan.Has(plan.Replace)))
+	return !s.Removed() && (s.movesWithoutDowntime || s.compose.Deploy.StartsFirst || (s.compose.Deploy.Global && !s.Plan.Has(plan.Replace)))
 }
 
 // whyCannotRoll returns the reason why a service that requests a rolling update cannot get one, or "" if it can.
 func (s ServiceChange) whyCannotRoll() string {
 	switch {
-	case s.seen().First() == nil:
+	case s.observed().First() == nil:
 		return "it has no instance yet"
-	case !s.before.Pooled:
+	case !s.existing.Pooled: // its DNS names point to one instance, not to whichever replicas serve
 		return "this update first gives it the names for that"
 	case !s.Plan.Has(plan.Replace):
 		return ""
-	case !s.sharesSafely:
+	case !s.canShareMounts:
 		return "the old and the new instance would write to the same volume or folder. If the software allows that, say why in share_safe"
 	case s.exclusiveDevice() != "":
 		return "only one instance can have " + s.exclusiveDevice()
-	case s.changesMounts(), s.changesIDs():
+	case s.changesMounts(), s.mayChangeIDMapping():
 		return "the update changes its volumes"
-	case s.restartsDependents(), s.Want.App.Container.Options.Network.Special():
+	case s.restartsDependents(), s.Want.App.Container.Options.Network.Special(): // Special: the network is set up inside the container
 		return "other services must start again after it, or share its network"
 	}
 	return ""
@@ -59,7 +59,8 @@ func (s ServiceChange) exclusiveDevice() string {
 // whyNotRolling returns the reason why the change as a whole cannot be a rolling update, or "" if it can.
 func (c Change) whyNotRolling() string {
 	for _, s := range c.Services {
-		suspended := slices.ContainsFunc(s.seen().Instances(), func(i *inventory.Instance) bool { return i.Suspended || i.Halted })
+		// A Suspended instance was stopped by an earlier update, and a Halted one by `running = false`.
+		suspended := slices.ContainsFunc(s.observed().Instances(), func(i *inventory.Instance) bool { return i.Suspended || i.Halted })
 		switch {
 		case suspended && !s.StaysStopped():
 			return "it is stopped"
@@ -68,11 +69,11 @@ func (c Change) whyNotRolling() string {
 			return fmt.Sprintf("service %s changes too, and has no order: start-first", s.Name)
 		case s.whyCannotRoll() != "":
 			return fmt.Sprintf("service %s can't start first: %s", s.Name, s.whyCannotRoll())
-		case s.before.Bridge != c.bridges[s.Want.App.Name]:
+		case s.existing.Bridge != c.bridges[s.Want.App.Name]:
 			return "its networks change"
 		}
 	}
-	if c.restores() || c.movesData() {
+	if c.usesRestorePoint() || c.movesData() {
 		return "its data is restored or moves"
 	}
 	return ""
@@ -85,7 +86,7 @@ func (c Change) wantsRolling() bool {
 
 // applyUpdateConfig copies the parallelism and the delay from the service's update_config into want, if the service gets a rolling update.
 func (s ServiceChange) applyUpdateConfig(want *plan.Request) {
-	if update := s.service.Deploy; want.StartsFirst() {
+	if update := s.compose.Deploy; want.StartsFirst() {
 		want.Rollout.MaxParallel = update.Parallelism
 		want.Rollout.SettleTime = max(want.Rollout.SettleTime, update.Pause)
 	}
@@ -95,7 +96,7 @@ func (s ServiceChange) applyUpdateConfig(want *plan.Request) {
 func (c Change) rollingWarnings() app.Warnings {
 	var names []string
 	for _, s := range c.Services {
-		if s.Want.StartsFirst() && !s.movesFirst {
+		if s.Want.StartsFirst() && !s.movesWithoutDowntime {
 			names = append(names, s.Name)
 		}
 	}

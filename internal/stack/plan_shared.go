@@ -16,8 +16,8 @@ import (
 // This file maps Compose volumes to folders in shared storage (argument shared_storage), which all cluster nodes can reach. plan_storage.go has the
 // rules for which volumes go there.
 
-// sharedFolder returns the stack's top-level folder in shared storage, or "" if the stack does not use shared storage.
-func (b appBuilder) sharedFolder() string {
+// sharedRoot returns the stack's top-level folder in shared storage, or "" if the stack does not use shared storage.
+func (b appBuilder) sharedRoot() string {
 	if b.SharedStorage == "" || b.cluster == nil || b.Node != "" {
 		return ""
 	}
@@ -26,14 +26,14 @@ func (b appBuilder) sharedFolder() string {
 
 // withStorageChoices returns a copy of b in which each volume is assigned to local or shared storage. imageOf returns the metadata of a service's image.
 func (b appBuilder) withStorageChoices(imageOf func(compose.Service) compose.Image) (appBuilder, error) {
-	if b.sharedFolder() == "" {
+	if b.sharedRoot() == "" {
 		return b, nil
 	}
 
-	users := each(b.Project.Services, func(s compose.Service) volumeUser { return b.volumeUser(s, imageOf(s)) })
+	users := mapSlice(b.Project.Services, func(s compose.Service) volumeUser { return b.volumeUser(s, imageOf(s)) })
 	b.storageChoices = chooseStorage(users, b.Storage)
 	if len(b.sharedFolders()) > 0 {
-		b.Backup = b.Backup.WithShared(b.sharedFolder())
+		b.Backup = b.Backup.WithShared(b.sharedRoot())
 	}
 
 	for _, s := range b.Project.Services {
@@ -51,14 +51,14 @@ var otherDatabases = regexp.MustCompile(`/(cassandra|clickhouse(-server)?|cockro
 
 // volumeUser collects the properties of a service that chooseStorage needs.
 func (b appBuilder) volumeUser(s compose.Service, image compose.Image) volumeUser {
-	runsDatabase := image.Software != "" && !s.RunsNoServer(image)
+	runsDatabase := image.Software != "" && !s.RunsNoServer(image) // Software names the database in the image
 	runsDatabase = runsDatabase || otherDatabases.MatchString(repositoryOf(s.App.Image))
-	u := volumeUser{name: s.Name, rules: s.Deploy.Rules, database: s.Database || runsDatabase, nodeResources: b.pinningResources(s)}
+	u := volumeUser{name: s.Name, rules: s.Deploy.Rules, isDatabase: s.Database || runsDatabase, nodeResources: b.pinningResources(s)}
 
 	a := s.App
 	if !s.Deploy.Global { // in a global service, the image's VOLUMEs are per replica and never shared
 		a, _ = s.WithImage(image)
-		b.dropCovered(&a, len(s.App.Volumes))
+		b.dropCoveredImageVolumes(&a, len(s.App.Volumes))
 	}
 	for _, v := range a.Volumes {
 		if v.Common != nil {
@@ -72,8 +72,8 @@ func (b appBuilder) volumeUser(s compose.Service, image compose.Image) volumeUse
 func (b appBuilder) sharedFolders() map[string]string {
 	all := map[string]string{}
 	for key, h := range b.storageChoices {
-		if h.shared {
-			all[key] = path.Join(b.sharedFolder(), b.sharedName(key))
+		if h.isShared {
+			all[key] = path.Join(b.sharedRoot(), b.sharedFolderName(key))
 		}
 	}
 	return all
@@ -86,7 +86,7 @@ func (b appBuilder) checkShared(s compose.Service, image compose.Image) error {
 	a = compose.WithShared(a, b.sharedFolders())
 	if written := b.exclusiveVolumes(s, a); s.Deploy.Global && len(written) > 0 {
 		return fmt.Errorf("its replicas on all nodes would write to the volume %s. If the software allows that, say why: "+
-			`volumes = { %[1]q = { share_safe = "…" } }`, b.asWritten(written[0]))
+			`volumes = { %[1]q = { share_safe = "…" } }`, b.userVolumeName(written[0]))
 	}
 
 	for _, v := range a.Container.Options.Shared {
@@ -121,18 +121,18 @@ func (b appBuilder) keyOfShared(v launcher.SharedVolume) string {
 
 // changesSharedFolders reports whether the service mounts different folders in shared storage after the change.
 func (s ServiceChange) changesSharedFolders() bool {
-	return !slices.Equal(s.before.Shared, s.Want.App.Container.Options.SharedFolders())
+	return !slices.Equal(s.existing.Shared, s.Want.App.Container.Options.SharedFolders())
 }
 
 // hasPortableData reports whether the service can move to another node together with its data: all of the data is in shared storage, and a second
 // instance may use it at the same time.
 func (s ServiceChange) hasPortableData() bool {
-	isElsewhere := func(p location) bool { return !p.shared && !p.volume.ReadOnly }
+	isElsewhere := func(p location) bool { return !p.inSharedStorage && !p.volume.ReadOnly }
 	onlyShared := len(s.Want.App.Volumes) == 0 && !slices.ContainsFunc(mountsOf(s.Want.App), isElsewhere)
-	return onlyShared && len(s.before.Shared) > 0 && s.sharesSafely
+	return onlyShared && len(s.existing.Shared) > 0 && s.canShareMounts
 }
 
 // localVolumeSnippet returns the Terraform snippet that keeps a volume out of shared storage, for use in messages.
 func (b appBuilder) localVolumeSnippet(key string) string {
-	return fmt.Sprintf(`volumes = { %q = { local = "…" } }`, b.asWritten(key))
+	return fmt.Sprintf(`volumes = { %q = { local = "…" } }`, b.userVolumeName(key))
 }

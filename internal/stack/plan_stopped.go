@@ -24,21 +24,22 @@ const (
 )
 
 // IsStopped reports whether the service is stopped after the change.
-func (s ServiceChange) IsStopped() bool { return s.stop != notStopped }
+func (s ServiceChange) IsStopped() bool { return s.stopMode != notStopped }
 
 // StaysStopped reports whether the service is stopped and the change starts none of its instances, not even temporarily.
 func (s ServiceChange) StaysStopped() bool {
-	return s.stop == stoppedUnchanged || s.stop == stoppedWithPendingChanges
+	return s.stopMode == stoppedUnchanged || s.stopMode == stoppedWithPendingChanges
 }
 
 // NeedsStop reports whether an instance of the service is running, or would start after a reboot.
 func (s ServiceChange) NeedsStop() bool {
-	return slices.ContainsFunc(s.seen().Instances(), func(i *inventory.Instance) bool { return i.Running() || (!i.Halted && !s.before.Ended) })
+	// An instance stays down after a reboot if `running = false` has stopped it (Halted), or if its program has exited normally (Ended).
+	return slices.ContainsFunc(s.observed().Instances(), func(i *inventory.Instance) bool { return i.Running() || (!i.Halted && !s.existing.Ended) })
 }
 
 // HasWaiting reports whether any stopped service has deferred changes, so that its instances differ from the Compose files after the apply.
 func (c Change) HasWaiting() bool {
-	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.stop == stoppedWithPendingChanges })
+	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.stopMode == stoppedWithPendingChanges })
 }
 
 // applyStopped adjusts the plan of s if the service has `running = false`. The plan was computed as if the service should run.
@@ -47,32 +48,32 @@ func (c Change) applyStopped(s ServiceChange) ServiceChange {
 	case s.Removed() || !c.Overrides[s.Name].Stopped:
 		return s
 	case c.needsInstances(s):
-		s.stop = stoppedAfterStart
+		s.stopMode = stoppedAfterStart
 		return s
 	}
 
-	s.stop = stoppedUnchanged
-	if s.changesReplicas() || !maps.Equal(s.before.Keys, shortDigests(s.service.Keys)) {
-		s.stop = stoppedWithPendingChanges
+	s.stopMode = stoppedUnchanged
+	if s.changesReplicas() || !maps.Equal(s.existing.Keys, shortDigests(s.compose.Keys)) {
+		s.stopMode = stoppedWithPendingChanges
 	}
 	s.Want.Stopped = true
-	s.Want.Ended = true
-	s.Plan = plan.Unchanged(s.seen())
+	s.Want.Ended = true // the engine requires this together with Stopped
+	s.Plan = plan.Unchanged(s.observed())
 	return s
 }
 
 // needsInstances reports whether a stopped service needs new instances right away, because it would otherwise have none that could be started after
 // the change.
 func (c Change) needsInstances(s ServiceChange) bool {
-	if s.seen().First() == nil || s.before.Image == "" {
+	if s.observed().First() == nil || s.existing.Image == "" { // no instance, or only one from an interrupted creation
 		return true
 	}
-	return c.restores() || s.leavesNode() || s.before.Bridge != c.bridges[s.Want.App.Name]
+	return c.usesRestorePoint() || s.leavesNode() || s.existing.Bridge != c.bridges[s.Want.App.Name]
 }
 
 func (p *planner) warnOfStopped() {
 	for _, s := range p.Services {
-		switch s.stop {
+		switch s.stopMode {
 		case stoppedWithPendingChanges:
 			p.Warnings.Add(app.Warning{Title: "Changes wait for the next start", Kind: app.Once,
 				Text: fmt.Sprintf("service %s has running = false, so it keeps its present instances.", s.Name)})

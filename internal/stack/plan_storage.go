@@ -13,15 +13,15 @@ import (
 
 // storageChoice records whether a volume is in shared storage, and the reason to show to the user.
 type storageChoice struct {
-	shared bool
-	why    string
+	isShared bool
+	why      string
 }
 
 // volumeUser holds the properties of a service that determine where its volumes are stored.
 type volumeUser struct {
 	name          string
 	rules         placement.Rules
-	database      bool
+	isDatabase    bool
 	nodeResources []string // the folders and devices that tie the service to a node
 	volumes       []renderer.CommonVolume
 }
@@ -41,7 +41,7 @@ func chooseStorage(users []volumeUser, storage map[string]Storage) map[string]st
 	choices := map[string]storageChoice{}
 	for _, u := range users {
 		for _, v := range u.volumes {
-			if !choices[v.Key].shared { // one movable service is enough, because pinned services can reach shared storage too
+			if !choices[v.Key].isShared { // one movable service is enough, because pinned services can reach shared storage too
 				choices[v.Key] = u.storageChoice(alwaysLocal)
 			}
 		}
@@ -53,13 +53,13 @@ func chooseStorage(users []volumeUser, storage map[string]Storage) map[string]st
 // whyLocal returns the reason why the volume must be local regardless of where its services run, or "" if it may be shared.
 func (u volumeUser) whyLocal(v renderer.CommonVolume, s Storage) string {
 	switch {
-	case s.Local != "":
+	case s.Local != "": // the user's own reason
 		return s.Local
-	case u.database:
+	case u.isDatabase:
 		return u.name + " is a database"
 	case s.Pool != "", s.Size != "":
 		return "it has a pool or a size"
-	case s.From != "", v.Folder != "":
+	case s.From != "", v.Folder != "": // import_from, or an adopted folder
 		return "it is imported"
 	case len(v.Files) > 0:
 		return "it gets the files beside the Compose file"
@@ -81,5 +81,5 @@ func (u volumeUser) storageChoice(alwaysLocal map[string]storageChoice) storageC
 			return storageChoice{why: fmt.Sprintf("%s has the local volume %s", u.name, v.Key)}
 		}
 	}
-	return storageChoice{shared: true, why: "no constraint pins " + u.name}
+	return storageChoice{isShared: true, why: "no constraint pins " + u.name}
 }

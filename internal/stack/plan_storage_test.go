@@ -24,7 +24,7 @@ func TestWhereAVolumeLives(t *testing.T) {
 		return u
 	}
 	web, onManager := mounting(uploads), placed("node.role == manager", false)
-	db := volumeUser{name: "db", database: true, volumes: web.volumes}
+	db := volumeUser{name: "db", isDatabase: true, volumes: web.volumes}
 	type users = []volumeUser
 	type settings = map[string]Storage
 
@@ -55,7 +55,7 @@ func TestWhereAVolumeLives(t *testing.T) {
 		"adopted":                      {users{mounting(renderer.CommonVolume{Key: "uploads", Folder: "/srv/x"})}, nil, "imported"},
 		"with local files":             {users{mounting(renderer.CommonVolume{Key: "uploads", Files: []renderer.File{{}}})}, nil, "files"},
 	} {
-		if got := chooseStorage(c.users, c.storage)["uploads"]; got.shared != (c.local == "") || !strings.Contains(got.why, c.local) {
+		if got := chooseStorage(c.users, c.storage)["uploads"]; got.isShared != (c.local == "") || !strings.Contains(got.why, c.local) {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}
@@ -91,7 +91,7 @@ func TestWhichVolumeHasItsDataElsewhere(t *testing.T) {
 		a = compose.WithShared(a, map[string]string{"data": c.next})
 		last := sharedFoldersIn("shop", c.local, plan.History{Builds: c.builds}, Services{"shop-web": {summary: c.now}})
 
-		if got := each(storageChanges(a, last), func(m remount) string { return m.from.String() }); strings.Join(got, ", ") != c.from {
+		if got := mapSlice(storageChanges(a, last), func(m remount) string { return m.from.String() }); strings.Join(got, ", ") != c.from {
 			t.Errorf("%s: its data is in %q", what, got)
 		}
 	}

@@ -18,7 +18,7 @@ type Strategy struct {
 
 // chooseStrategy returns the least disruptive strategy that is safe for the change.
 func (c Change) chooseStrategy() Strategy {
-	if c.prior == nil {
+	if c.priorState == nil {
 		return Strategy{plan.StackCreate, "the stack is new"}
 	}
 
@@ -33,7 +33,7 @@ func (c Change) chooseStrategy() Strategy {
 	}
 
 	// Only a restore point can undo changes to data. keepsRunning decides which services stop for it.
-	if c.restores() || c.movesData() {
+	if c.usesRestorePoint() || c.movesData() {
 		return Strategy{plan.StackRecreate, "its data is restored or moves"}
 	}
 	for _, s := range c.Services {
@@ -48,19 +48,19 @@ func (c Change) chooseStrategy() Strategy {
 // if no restore point is needed.
 func (c Change) whyRestorePoint(s ServiceChange) string {
 	switch {
-	case c.onlyMoves(s):
+	case c.onlyChangesNodes(s):
 		return ""
 	case s.Removed(), s.Plan.Has(plan.Create, plan.Remove):
 		return "gains or loses a replica"
-	case s.seen().Halted() && !s.StaysStopped():
+	case s.observed().Halted() && !s.StaysStopped(): // it starts again after `running = false`
 		return "is stopped"
 	case !s.Plan.Has(plan.Replace):
 		return ""
 	case !s.keepsImage():
 		return "gets another image, which may do anything"
-	case s.service.Undecided:
+	case s.compose.Undecided: // it uses a variable that is unknown at plan time
 		return "has a value that the plan lacks"
-	case s.changesMounts(), s.changesIDs():
+	case s.changesMounts(), s.mayChangeIDMapping():
 		return "needs a change of its volumes"
 	case s.restartsDependents():
 		return "makes other services start again"
@@ -74,34 +74,35 @@ func (c Change) whyRestorePoint(s ServiceChange) string {
 func (c Change) keepsRunning(s ServiceChange) bool {
 	switch c.Strategy.Kind {
 	case plan.StackReplace:
-		return s.movesFirst || !s.Plan.Has(plan.Replace)
+		return s.movesWithoutDowntime || !s.Plan.Has(plan.Replace)
 	case plan.StackRecreate:
-		rollsBack := c.known.Services.wasInterrupted() && !c.movesData()
-		return !c.restores() && !rollsBack && c.isUntouched(s) && (!s.hasData() || c.mayBeFrozen(s))
+		rollsBack := c.privateState.Services.wasInterrupted() && !c.movesData() // the apply may have to roll back an interrupted one
+		return !c.usesRestorePoint() && !rollsBack && c.needsNoRestart(s) && (!s.hasData() || c.mayBeFrozen(s))
 	case plan.StackCreate, plan.StackInPlace, plan.StackRolling:
 	}
 	return false
 }
 
-// isUntouched reports whether the service has no reason of its own to be restarted.
-func (c Change) isUntouched(s ServiceChange) bool {
-	if s.Removed() || s.before == nil || s.MayEnd() {
+// needsNoRestart reports whether the service has no reason of its own to be restarted.
+func (c Change) needsNoRestart(s ServiceChange) bool {
+	if s.Removed() || s.existing == nil || s.MayEnd() {
 		return false
 	}
 
-	stays := s.movesFirst || (!s.Plan.Has(plan.Replace, plan.Start) && (c.onlyMoves(s) || !s.changesReplicas()))
-	isSame := maps.Equal(s.before.Keys, shortDigests(s.service.Keys))
-	return stays && isSame && !s.service.Follows && !s.Want.App.Container.Options.Network.Special()
+	keepsServing := s.movesWithoutDowntime || (!s.Plan.Has(plan.Replace, plan.Start) && (c.onlyChangesNodes(s) || !s.changesReplicas()))
+	hasSameConfig := maps.Equal(s.existing.Keys, shortDigests(s.compose.Keys))
+	// A service also restarts if it asks to after the update of another one (Follows), or if its network is set up inside the container (Special).
+	return keepsServing && hasSameConfig && !s.compose.Follows && !s.Want.App.Container.Options.Network.Special()
 }
 
 // mayBeFrozen reports whether it is enough to freeze the service while its volumes are snapshotted, instead of stopping it. Such a snapshot is like a
-// power cut, which PostgreSQL is designed to survive (but see withUnloggedStopped). Other programs may only save their data when they stop. The
-// update must also need nothing else from the volumes.
+// power cut, which PostgreSQL is designed to survive (except for unlogged tables, for which the read step checks later). Other
+// programs may only save their data when they stop. The update must also need nothing else from the volumes.
 func (c Change) mayBeFrozen(s ServiceChange) bool {
-	survivesPowerCut := s.service.Database && s.before.Facts.IsPostgreSQL()
+	survivesPowerCut := s.compose.Database && s.existing.Facts.IsPostgreSQL()
 	sharesVolume := slices.ContainsFunc(c.Services, func(other ServiceChange) bool { return other.Name != s.Name && s.sharesVolumeWith(other) })
-	isSingle := len(s.Plan.Tasks) == 1 && !s.IsStopped()
-	return survivesPowerCut && isSingle && !s.writesOutside() && !sharesVolume && !c.movesData()
+	hasOneRunningReplica := len(s.Plan.Tasks) == 1 && !s.IsStopped()
+	return survivesPowerCut && hasOneRunningReplica && !s.writesOutsideVolumes() && !sharesVolume && !c.movesData()
 }
 
 // rootDiskOf decides whether a rollback also resets the root disk of a service that is not replaced. A service without a writable mount, such as a
@@ -115,10 +116,10 @@ func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 	}
 
 	isClient := func(other ServiceChange) bool {
-		return !other.Removed() && other.Name != s.Name && slices.Contains(other.service.Reaches, s.Name)
+		return !other.Removed() && other.Name != s.Name && slices.Contains(other.compose.Reaches, s.Name)
 	}
 	switch {
-	case s.service.Database:
+	case s.compose.Database:
 		return plan.ResetDisk
 	case len(s.Want.App.Ports) > 0, c.joinsOtherStacks(s): // the disk also holds data from outside the stack, of which no copy would remain
 		return plan.LeaveDisk
@@ -131,8 +132,8 @@ func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 // closesPorts reports whether the published ports of a service that keeps running must be closed during the update. Otherwise, clients could write
 // data that a rollback would discard.
 func (c Change) closesPorts(s ServiceChange) bool {
-	isRestored := c.canWriteData(s, map[string]bool{}) || c.rootDiskOf(s) == plan.ResetDisk
-	return c.Strategy.Kind == plan.StackRecreate && !c.movesData() && isRestored
+	rollbackDiscardsWrites := c.canWriteData(s, map[string]bool{}) || c.rootDiskOf(s) == plan.ResetDisk
+	return c.Strategy.Kind == plan.StackRecreate && !c.movesData() && rollbackDiscardsWrites
 }
 
 // StopsService reports whether the change stops a service.

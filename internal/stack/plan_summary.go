@@ -71,20 +71,20 @@ func (c Change) Summary(edited []string) string {
 		parts = append(parts, strings.TrimSpace(a.verb+" "+strings.Join(sortedUnique(names), ", ")+" "+a.detail))
 	}
 	text := cmp.Or(strings.Join(sortedUnique(parts), "; "), "no service changes")
-	if c.prior == nil {
+	if c.priorState == nil {
 		return text
 	}
 	if len(parts) > 0 {
-		text += fmt.Sprintf("; %s, %s", c.Strategy.Kind, c.downtime())
+		text += fmt.Sprintf("; %s, %s", c.Strategy.Kind, c.downtimeText())
 	}
 	return text + plan.CauseText(sortedUnique(edits), sortedUnique(reasons))
 }
 
-// downtime returns the phrase of the summary that tells whether the change causes downtime.
-func (c Change) downtime() string {
+// downtimeText returns the phrase of the summary that tells whether the change causes downtime.
+func (c Change) downtimeText() string {
 	for _, s := range c.Services {
 		isStopped := s.StaysStopped() && s.NeedsStop()
-		restarts := c.StopsService(s) && s.before != nil
+		restarts := c.StopsService(s) && s.existing != nil
 		isClosed := s.Want.KeepsRunning && !s.Want.StaysOpen && len(s.Want.App.Ports) > 0
 		if isStopped || restarts || isClosed {
 			return plan.WithDowntime
@@ -120,7 +120,7 @@ func (c Change) describe(s ServiceChange, edited []string) description {
 
 // isScaled reports whether the user has changed the number of replicas of an existing service.
 func (s ServiceChange) isScaled() bool {
-	if s.before == nil || s.before.Seen.Empty() || !s.Plan.Has(plan.Create, plan.Remove) {
+	if s.existing == nil || s.existing.Seen.Empty() || !s.Plan.Has(plan.Create, plan.Remove) {
 		return false
 	}
 	keys := s.editedKeys()
@@ -130,7 +130,8 @@ func (s ServiceChange) isScaled() bool {
 // describeUpdate describes a service that is replaced, started or updated in place, with its versions and the cause.
 func (s ServiceChange) describeUpdate(edited []string) description {
 	d := description{from: s.currentVersion(), to: s.Want.App.Version, edits: s.editedKeys()}
-	if s.keepsOwnVersion() || (s.keepsImage() && d.to == "" && s.Plan.RestorePoint == "") {
+	// The configuration doesn't name the version that runs, but the image stays the same, and so does the version.
+	if s.keepsDetectedVersion() || (s.keepsImage() && d.to == "" && s.Plan.RestorePoint == "") {
 		d.to = d.from
 	}
 	switch {
@@ -143,7 +144,7 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 	}
 
 	policy := s.Plan.Versions
-	if s.before.Facts.IsPostgreSQL() {
+	if s.existing.Facts.IsPostgreSQL() {
 		policy = version.PostgreSQL
 	}
 	if tag := s.movedTag; tag != nil {
@@ -156,7 +157,7 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 	}
 
 	d.change, _ = version.Classify(policy, d.from, d.to)
-	if len(d.edits) == 0 && s.Plan.FollowsEdit() {
+	if len(d.edits) == 0 && s.Plan.FollowsEdit() { // no Compose key has changed, so look for the cause in the arguments
 		d.edits = slices.DeleteFunc(slices.Clone(edited), s.ignoresArgument)
 	}
 	d.reasons = s.Plan.ReasonsBeside(d.edits)
@@ -165,15 +166,15 @@ func (s ServiceChange) describeUpdate(edited []string) description {
 
 // editedKeys returns the Compose keys and the mounted files of the service that have changed.
 func (s ServiceChange) editedKeys() []string {
-	keys := differingKeys(s.before.Keys, shortDigests(s.service.Keys))
-	sources := differingKeys(s.before.Sources, shortDigests(s.service.Sources))
-	if len(sources) == 0 || (s.before.Sources == nil && len(sources) > 1) {
+	keys := differingKeys(s.existing.Keys, shortDigests(s.compose.Keys))
+	sources := differingKeys(s.existing.Sources, shortDigests(s.compose.Sources))
+	if len(sources) == 0 || (s.existing.Sources == nil && len(sources) > 1) { // earlier releases stored no digest per file
 		sources = []string{"a mounted file"}
 	}
 	if at := slices.Index(keys, "files"); at >= 0 {
 		keys = slices.Replace(keys, at, at+1, sources...)
 	}
-	if s.Want.App.SecretsVersion != s.before.Secrets {
+	if s.Want.App.SecretsVersion != s.existing.Secrets {
 		keys = append(keys, "secrets_wo_version")
 	}
 	return keys

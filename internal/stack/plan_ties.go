@@ -36,6 +36,7 @@ func (b appBuilder) tiesOf(s compose.Service, image compose.Image) (ties []strin
 		ties = append(ties, placement.Local)
 	}
 
+	// With `network_mode: service:NAME`, one service joins the network namespace that another one lends. Both get a tie with the owner's name.
 	if network := a.Container.Options.Network; network.Joins != "" || network.Lends != "" {
 		ties = append(ties, "the network of "+cmp.Or(network.Joins, a.Name))
 	}
@@ -46,12 +47,12 @@ func (b appBuilder) tiesOf(s compose.Service, image compose.Image) (ties []strin
 // one node at a time can, and placement.Local for a local pool.
 func (b appBuilder) tieOfVolume(a renderer.App, v renderer.Volume) string {
 	pool := b.cluster.DefaultPool
-	name := cmp.Or(v.Existing, a.Name+"-"+v.Name)
-	if v.Common != nil {
+	name := cmp.Or(v.Existing, a.Name+"-"+v.Name) // an external volume, or a per-replica volume
+	if v.Common != nil {                          // a volume of the stack
 		pool = cmp.Or(b.Storage[v.Common.Key].Pool, pool)
 		name = v.Common.Name()
 	}
-	if before := b.formerServices[a.Name]; before != nil && before.Seen.First() != nil { // an existing volume stays in its pool
+	if before := b.existingServices[a.Name]; before != nil && before.Seen.First() != nil { // an existing volume stays in its pool
 		pool = cmp.Or(before.Seen.First().Mounts[v.Name].Pool, pool)
 	}
 

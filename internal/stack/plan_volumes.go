@@ -19,17 +19,17 @@ import (
 
 // volumeKeys holds what is known about a stack's existing volumes, in order to find the Incus volume for a Compose volume.
 type volumeKeys struct {
-	stack  string
-	exists map[string]bool   // keyed by Incus name
-	kept   map[string]bool   // the volumes that exist, but that no service currently mounts
-	named  map[string]string // maps Docker names to Incus names
+	stack        string
+	exists       map[string]bool   // keyed by Incus name
+	isUnmounted  map[string]bool   // the volumes that exist, but that no service currently mounts
+	byDockerName map[string]string // maps Docker names to Incus names
 }
 
 // knownVolumes returns the volumeKeys for the volumes that the existing services mount.
 func knownVolumes(stack string, all Services) volumeKeys {
-	k := volumeKeys{stack: stack, exists: map[string]bool{}, named: map[string]string{}}
+	k := volumeKeys{stack: stack, exists: map[string]bool{}, byDockerName: map[string]string{}}
 	for _, s := range all {
-		maps.Copy(k.named, s.Named)
+		maps.Copy(k.byDockerName, s.Named)
 		for _, name := range s.Volumes {
 			k.exists[name] = true
 		}
@@ -39,10 +39,10 @@ func knownVolumes(stack string, all Services) volumeKeys {
 
 // knownFolders is like knownVolumes, for shared storage. Each folder is treated as an Incus volume whose key is the folder's base name.
 func knownFolders(stack string, all Services) volumeKeys {
-	k := volumeKeys{stack: stack, exists: map[string]bool{}, named: map[string]string{}}
+	k := volumeKeys{stack: stack, exists: map[string]bool{}, byDockerName: map[string]string{}}
 	for _, s := range all {
 		for named, folder := range s.SharedNamed {
-			k.named[named] = k.volumeOf(folder)
+			k.byDockerName[named] = k.volumeOf(folder)
 		}
 		for _, folder := range s.Shared {
 			k.exists[k.volumeOf(folder)] = true
@@ -51,9 +51,10 @@ func knownFolders(stack string, all Services) volumeKeys {
 	return k
 }
 
+// volumeOf returns the name of the Incus volume as which a folder in shared storage is treated.
 func (k volumeKeys) volumeOf(folder string) string { return k.stack + "-" + path.Base(folder) }
 
-// withFolders is like withKept, for the folders in shared storage that the stack's history records.
+// withFolders is like withUnmounted, for the folders in shared storage that the stack's history records.
 func (k volumeKeys) withFolders(h plan.History) volumeKeys {
 	kept := map[string]volume.Stored{}
 	for _, folder := range h.SharedPaths() {
@@ -61,40 +62,40 @@ func (k volumeKeys) withFolders(h plan.History) volumeKeys {
 		v.Config = map[string]string{app.KeyNamed: h.Folders[path.Base(folder)].Named}
 		kept[k.volumeOf(folder)] = v
 	}
-	return k.withKept(kept)
+	return k.withUnmounted(kept)
 }
 
-// sharedName returns the base name of the folder in shared storage for a Compose volume key.
-func (b appBuilder) sharedName(key string) string {
-	return b.sharedKeys.keyOf(b.Project.Volume(key), b.Project)
+// sharedFolderName returns the base name of the folder in shared storage for a Compose volume key.
+func (b appBuilder) sharedFolderName(key string) string {
+	return b.sharedFolderKeys.incusKeyOf(b.Project.Volume(key), b.Project)
 }
 
-// withKept returns a copy of k that also knows the volumes on the server that no service mounts. This cannot change the plan, because a service that
+// withUnmounted returns a copy of k that also knows the volumes on the server that no service mounts. This cannot change the plan, because a service that
 // starts to mount such a volume gets a new instance anyway.
-func (k volumeKeys) withKept(all map[string]volume.Stored) volumeKeys {
-	with := volumeKeys{stack: k.stack, exists: maps.Clone(k.exists), kept: map[string]bool{}, named: maps.Clone(k.named)}
+func (k volumeKeys) withUnmounted(all map[string]volume.Stored) volumeKeys {
+	with := volumeKeys{stack: k.stack, exists: maps.Clone(k.exists), isUnmounted: map[string]bool{}, byDockerName: maps.Clone(k.byDockerName)}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if k.exists[name] {
 			continue
 		}
 
 		with.exists[name] = true
-		with.kept[name] = true
-		if named := all[name].Config[app.KeyNamed]; named != "" && with.named[named] == "" {
-			with.named[named] = name
+		with.isUnmounted[name] = true
+		if named := all[name].Config[app.KeyNamed]; named != "" && with.byDockerName[named] == "" {
+			with.byDockerName[named] = name
 		}
 	}
 	return with
 }
 
-// keyOf returns the KEY part of the Incus name for v. That is the key of the existing volume with the same Docker name if there is one, and otherwise
+// incusKeyOf returns the KEY part of the Incus name for v. That is the key of the existing volume with the same Docker name if there is one, and otherwise
 // v.Key.
-func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) string {
+func (k volumeKeys) incusKeyOf(v renderer.CommonVolume, project *compose.Project) string {
 	if v.Named == "" {
 		return v.Key
 	}
 
-	name := k.named[v.Named]
+	name := k.byDockerName[v.Named]
 	if key, usual := strings.CutPrefix(v.Named, k.stack+"_"); name == "" && usual { // Docker's default name is STACK_KEY
 		name = k.stack + "-" + compose.VolumeKey(key)
 	}
@@ -107,28 +108,29 @@ func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) str
 // keepsFormerVolume reports whether a Compose volume must stay with the Incus volume for its key (own), although its `name` refers to another volume
 // (other). The provider at commit 4a513180 ignored `name`, so each volume from that time has its own data.
 func (k volumeKeys) keepsFormerVolume(own, other string, project *compose.Project) bool {
-	isLegacyVolume := k.exists[own] && !slices.Contains(slices.Collect(maps.Values(k.named)), own)
+	isLegacyVolume := k.exists[own] && !slices.Contains(slices.Collect(maps.Values(k.byDockerName)), own) // exists without a Docker name
 	if !isLegacyVolume {
 		return false
 	}
 
 	// Don't switch if two keys would end up sharing one volume, or if an unmounted volume would replace one that is in use.
-	return project.Mounts(other) || (k.kept[other] && !k.kept[own])
+	return project.Mounts(other) || (k.isUnmounted[other] && !k.isUnmounted[own])
 }
 
 // applyVolumeSettings applies the argument `volumes` to the App's volumes, and gives each the key under which it exists in Incus.
 func (b appBuilder) applyVolumeSettings(a *renderer.App) {
 	for n, v := range a.Volumes {
 		if v.Common != nil {
-			a.Volumes[n] = b.withStorage(v)
+			a.Volumes[n] = b.withVolumeSettings(v)
 		}
 	}
 }
 
-func (b appBuilder) withStorage(v renderer.Volume) renderer.Volume {
+// withVolumeSettings returns v, a volume of the stack, with its Incus key and with the pool and size from the argument `volumes`.
+func (b appBuilder) withVolumeSettings(v renderer.Volume) renderer.Volume {
 	settings := b.Storage[v.Common.Key]
 	common := *v.Common
-	common.Key = b.keys.keyOf(common, b.Project)
+	common.Key = b.volumeKeys.incusKeyOf(common, b.Project)
 	common.Pool = settings.Pool
 
 	v.Common = &common
@@ -136,15 +138,15 @@ func (b appBuilder) withStorage(v renderer.Volume) renderer.Volume {
 	return v
 }
 
-// dropCovered removes those VOLUMEs of the image whose path the Compose files already mount by way of /var/run. The first composeCount elements of
-// a.Volumes come from the Compose files, and the rest from the image. Earlier releases did not detect this overlap, so a volume that is already in
-// use stays.
-func (b appBuilder) dropCovered(a *renderer.App, composeCount int) {
-	ofImage := slices.DeleteFunc(slices.Clone(a.Volumes[composeCount:]), func(v renderer.Volume) bool {
-		if v.Common == nil || (b.keys.exists[v.Common.Name()] && !b.keys.kept[v.Common.Name()]) {
+// dropCoveredImageVolumes removes those VOLUMEs of the image whose path the Compose files already mount by way of /var/run, which is a symbolic link to /run.
+// The first composeCount elements of a.Volumes come from the Compose files, and the rest from the image. Earlier releases did not detect this
+// overlap, so a volume that is already in use stays.
+func (b appBuilder) dropCoveredImageVolumes(a *renderer.App, composeCount int) {
+	imageVolumes := slices.DeleteFunc(slices.Clone(a.Volumes[composeCount:]), func(v renderer.Volume) bool {
+		if v.Common == nil || (b.volumeKeys.exists[v.Common.Name()] && !b.volumeKeys.isUnmounted[v.Common.Name()]) {
 			return false
 		}
 		return slices.Contains(slices.Collect(maps.Values(a.WrittenPaths)), v.Path)
 	})
-	a.Volumes = append(a.Volumes[:composeCount], ofImage...)
+	a.Volumes = append(a.Volumes[:composeCount], imageVolumes...)
 }

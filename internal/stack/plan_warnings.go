@@ -16,7 +16,8 @@ import (
 // AllWarnings returns the warnings to show when the plan contains changes.
 func (c Change) AllWarnings() app.Warnings {
 	all := slices.Concat(c.privateFileWarnings(), c.copyWarnings(), c.warningsOf(c.Project.Notes), c.profileWarnings(), c.exposureWarnings())
-	if !c.applied() && c.RestorePoint != "" && (c.prior == nil || c.RestorePoint != c.prior.RestorePoint) {
+	// restore_point was newly set for a stack that has never been applied.
+	if !c.wasApplied() && c.RestorePoint != "" && (c.priorState == nil || c.RestorePoint != c.priorState.RestorePoint) {
 		all = append(all, app.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
 			"To return to it, remove it and apply. Then set it again."})
 	}
@@ -24,16 +25,16 @@ func (c Change) AllWarnings() app.Warnings {
 	mounted := map[string]bool{}
 	for _, s := range c.Services {
 		for _, v := range s.Want.App.Volumes {
-			mounted[s.Want.VolumeName("0", v)] = true
+			mounted[s.Want.VolumeName("0", v)] = true // a volume of the stack has the same name for every replica key
 		}
 	}
 	for _, s := range c.Services {
-		if s.before == nil {
+		if s.existing == nil {
 			continue
 		}
-		for _, name := range s.before.Volumes {
+		for _, name := range s.existing.Volumes {
 			if !mounted[name] {
-				mounted[name] = true
+				mounted[name] = true // warn only once
 				all = append(all, app.Warningf(volume.Kept, "no service mounts volume %s any more. It is kept with its data. "+
 					"If you have renamed a service, a volume or a folder, the new one starts empty.", name))
 			}
@@ -59,7 +60,7 @@ func (c Change) NameService(err error) {
 // is replaced.
 func (c Change) warningsOf(notes app.Warnings) (all app.Warnings) {
 	for _, note := range notes {
-		if c.replaces(note.Limits) {
+		if c.replacesService(note.Limits) { // Limits names the service whose updates the warning is about
 			note.Kind = app.Always
 		}
 		all = append(all, note)
@@ -69,7 +70,7 @@ func (c Change) warningsOf(notes app.Warnings) (all app.Warnings) {
 
 // WarningsWithoutChange returns the warnings that explain why an edit of the Compose files results in an empty plan.
 func (c Change) WarningsWithoutChange() app.Warnings {
-	if !c.applied() { // after an import, it is unknown which warnings the user has already seen
+	if !c.wasApplied() { // after an import, it is unknown which warnings the user has already seen
 		return nil
 	}
 
@@ -80,17 +81,19 @@ func (c Change) WarningsWithoutChange() app.Warnings {
 
 // profileWarnings warns if the argument `profiles`, which is for Incus profiles, contains the name of an inactive Compose profile.
 func (c Change) profileWarnings() app.Warnings {
-	meant := slices.DeleteFunc(slices.Clone(c.Project.Inactive), func(name string) bool { return name == "default" || !slices.Contains(c.Profiles, name) })
-	if len(meant) == 0 {
+	composeProfiles := slices.DeleteFunc(slices.Clone(c.Project.Inactive), func(name string) bool {
+		return name == "default" || !slices.Contains(c.Profiles, name) // "default" is also the usual Incus profile
+	})
+	if len(composeProfiles) == 0 {
 		return nil
 	}
 
-	names := strings.Join(meant, ",")
+	names := strings.Join(composeProfiles, ",")
 	return app.Warnings{app.Warningf("Compose profile is not active", "the argument profiles names profiles of Incus, so the services "+
 		"of %s don't run. To run them, set variables = { COMPOSE_PROFILES = %[1]q } instead.", names)}
 }
 
-// replaces reports whether the change replaces an instance of the named service.
-func (c Change) replaces(service string) bool {
+// replacesService reports whether the change replaces an instance of the named service.
+func (c Change) replacesService(service string) bool {
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Name == service && s.Plan.Has(plan.Replace) })
 }

@@ -15,13 +15,13 @@ import (
 
 // writtenVolumes returns the volumes of the stack that the service can write to, including those for the VOLUMEs of its image.
 func (b appBuilder) writtenVolumes(s compose.Service, image compose.Image) []renderer.Volume {
-	a, _ := b.overridden(s).WithImage(image)
-	b.dropCovered(&a, len(s.App.Volumes))
+	a, _ := b.withOverrides(s).WithImage(image)
+	b.dropCoveredImageVolumes(&a, len(s.App.Volumes))
 	return slices.DeleteFunc(a.Volumes, func(v renderer.Volume) bool { return v.ReadOnly || v.Existing != "" })
 }
 
-// sharesSafely reports whether a second instance of the service may use all of its mounts at the same time.
-func (b appBuilder) sharesSafely(s compose.Service, image compose.Image) bool {
+// canShareMounts reports whether a second instance of the service may use all of its mounts at the same time.
+func (b appBuilder) canShareMounts(s compose.Service, image compose.Image) bool {
 	lacksReason := func(v renderer.Volume) bool {
 		key := cmp.Or(v.Common, &renderer.CommonVolume{}).Key // a per-replica volume has no key
 		return b.Input.WhyShareSafe(s.Name, key) == ""
@@ -32,14 +32,14 @@ func (b appBuilder) sharesSafely(s compose.Service, image compose.Image) bool {
 // shareSafeWarnings warns about the volumes that are only covered by the share_safe of a whole service, because the user may have had just one of them
 // in mind.
 func (f facts) shareSafeWarnings() (warnings app.Warnings) {
-	for _, s := range f.resolved.Project.Services {
+	for _, s := range f.builder.Project.Services {
 		var covered []string
-		for _, v := range f.resolved.writtenVolumes(s, f.images[s.Name]) {
-			if v.Common != nil && f.resolved.Input.ShareSafe[v.Common.Key] == "" {
-				covered = append(covered, f.resolved.asWritten(v.Common.Key))
+		for _, v := range f.builder.writtenVolumes(s, f.images[s.Name]) {
+			if v.Common != nil && f.builder.Input.ShareSafe[v.Common.Key] == "" {
+				covered = append(covered, f.builder.userVolumeName(v.Common.Key))
 			}
 		}
-		if f.resolved.Input.Overrides[s.Name].ShareSafe == "" || len(covered) == 0 {
+		if f.builder.Input.Overrides[s.Name].ShareSafe == "" || len(covered) == 0 {
 			continue
 		}
 

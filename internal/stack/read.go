@@ -22,19 +22,20 @@ import (
 
 // reader queries the server and the image registries for a change. Its methods return their results instead of storing them.
 type reader struct {
-	change   Change
-	deployed deployed
-	engine   *rollout.Engine
-	files    *incus.Client
+	change     Change
+	deployed   deployed
+	engine     *rollout.Engine
+	fileClient *incus.Client
 }
 
 // newReader reads the stack's instances, volumes and data history from the server, and returns a reader that holds them.
 func newReader(ctx context.Context, c Change, e *rollout.Engine, files *incus.Client) (reader, error) {
-	now, err := Observe(ctx, e, c.Input.Name, nil)
+	now, err := Observe(ctx, e, c.Input.Name, nil /* no prior services */)
 	if err != nil {
 		return reader{}, err
 	}
-	if c.prior == nil {
+	if c.priorState == nil {
+		// A destroyed stack of the same name may have left images on the server.
 		e, err = e.WithKeptImages(ctx, now.Workload(c.Input.Name))
 		if err != nil {
 			return reader{}, err
@@ -50,18 +51,20 @@ func newReader(ctx context.Context, c Change, e *rollout.Engine, files *incus.Cl
 		return reader{}, err
 	}
 
-	p := deployed{now: now, volumes: volumes, past: past, outside: outside}
-	if c.restores() {
+	p := deployed{services: now, volumes: volumes, dataHistory: past, outsideHistory: outside}
+	if c.usesRestorePoint() {
 		p.copiedAtRestorePoint, err = p.readCopiedAt(ctx, e.Incus, c.RestorePoint)
 	}
-	return reader{change: c, deployed: p, engine: e, files: files}, err
+	return reader{change: c, deployed: p, engine: e, fileClient: files}, err
 }
 
-func (r reader) fileReader() fileReader { return fileReader{deployed: r.deployed, client: r.files} }
+func (r reader) fileReader() fileReader {
+	return fileReader{deployed: r.deployed, client: r.fileClient}
+}
 
-// readFacts collects all facts for the change. It returns an error as soon as it finds a reason to reject the change. kept is the result of
-// inheritedBuilds.
-func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts, err error) {
+// readFacts collects all facts for the change. It returns an error as soon as it finds a reason to reject the change. inheritedDigests maps an image
+// name to the digest that services on existing data must use.
+func (r reader) readFacts(ctx context.Context, inheritedDigests map[string]string) (f facts, err error) {
 	if err := r.checkName(); err != nil {
 		return f, err
 	}
@@ -74,7 +77,7 @@ func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts,
 	if err != nil {
 		return f, err
 	}
-	images, unread, err := r.readImages(ctx, kept)
+	images, imageErrors, err := r.readImages(ctx, inheritedDigests)
 	if err != nil {
 		return f, err
 	}
@@ -84,15 +87,16 @@ func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts,
 		return f, err
 	}
 
+	// Repeat the planning decisions that depend on what was read: the names of folders and volumes, and the placement.
 	b := r.change.appBuilder
-	b.sharedKeys = b.sharedKeys.withFolders(r.deployed.past.History)
-	b, err = b.withNodes(func(s compose.Service) compose.Image { return images[s.Name] }) // new images may add volumes
+	b.sharedFolderKeys = b.sharedFolderKeys.withFolders(r.deployed.dataHistory.History)
+	b, err = b.withPlacement(func(s compose.Service) compose.Image { return images[s.Name] }) // new images may add volumes
 	if err != nil {
 		return f, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
-	b.keys = b.keys.withKept(r.deployed.volumes)
+	b.volumeKeys = b.volumeKeys.withUnmounted(r.deployed.volumes)
 	if b.cluster != nil {
-		if err := cmp.Or(b.checkNodes(nodes), r.change.checkAbandons(), r.change.checkLostData(r.deployed, b.placed.Data)); err != nil {
+		if err := cmp.Or(b.checkNodes(nodes), r.change.checkAbandons(), r.change.checkLostData(r.deployed, b.placement.Data)); err != nil {
 			return f, err
 		}
 	}
@@ -102,9 +106,9 @@ func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts,
 		return f, err
 	}
 	return facts{
-		resolved: b, change: r.withUnloggedStopped(ctx).withNeighbours(r.deployed.now), deployed: r.deployed,
-		certificate: server.Environment.CertificateFingerprint, nodes: nodes, images: images, imageErrors: unread, services: services,
-		composeKeys: r.composeKeys(b, images), moved: r.findMovedFiles(ctx), missingArchives: r.missingArchives(),
+		builder: b, change: r.withUnloggedStopped(ctx).withNeighbours(r.deployed.services), deployed: r.deployed,
+		serverFingerprint: server.Environment.CertificateFingerprint, nodes: nodes, images: images, imageErrors: imageErrors, services: services,
+		composeKeys: r.composeKeys(b, images), movedFiles: r.findMovedFiles(ctx), missingArchives: r.missingArchives(),
 	}, r.checkRemovals()
 }
 
@@ -122,19 +126,19 @@ func (r reader) readServices(ctx context.Context, b appBuilder, images map[strin
 // readService reads the current state of one service, and checks that its new image is compatible with its database files.
 func (r reader) readService(ctx context.Context, b appBuilder, s ServiceChange, image compose.Image) (found serviceFacts, err error) {
 	if s.StaysStopped() {
-		found.now = r.deployed.now[s.Want.App.Name]
-		if found.now == nil || found.now.record == nil {
+		found.current = r.deployed.services[s.Want.App.Name]
+		if found.current == nil || found.current.record == nil {
 			return found, refuse("its instances have changed since the plan. Run `terraform plan` again")
 		}
 		return found, nil
 	}
 
-	found.now, err = r.currentService(ctx, s)
+	found.current, err = r.currentService(ctx, s)
 	if err != nil {
 		return found, err
 	}
 
-	a, gate := b.appOf(*s.service, image)
+	a, gate := b.appOf(*s.compose, image)
 	if image.Digest != "" && s.Plan.Has(plan.Create, plan.Replace) {
 		r.engine.Instances().Log(ctx, fmt.Sprintf("%s is healthy if %s", a.Name, gate.Text), nil)
 	}
@@ -148,8 +152,8 @@ func (r reader) readService(ctx context.Context, b appBuilder, s ServiceChange, 
 
 // checkRemovals returns an error if the apply would remove a service that the plan did not know about.
 func (r reader) checkRemovals() error {
-	for _, s := range slices.Backward(r.change.removedServices(r.deployed.now)) {
-		if r.change.prior != nil && r.change.known.Services[s.Seen.Name] == nil {
+	for _, s := range slices.Backward(r.change.removedServices(r.deployed.services)) {
+		if r.change.priorState != nil && r.change.privateState.Services[s.Seen.Name] == nil {
 			return refuse("service %q would be removed, but the plan doesn't show that. Run `terraform plan` again", s.Name)
 		}
 	}
@@ -168,7 +172,7 @@ func (r reader) missingArchives() (names []string) {
 
 // checkName returns an error if the change would create a stack that already exists. An interrupted creation may continue.
 func (r reader) checkName() error {
-	if r.change.prior != nil || !r.deployed.now.WasCreated() {
+	if r.change.priorState != nil || !r.deployed.services.WasCreated() {
 		return nil
 	}
 	return fmt.Errorf("%w: a stack of this name already exists. To manage it, run `terraform import homelabops_stack.<name> %s`. "+
@@ -179,7 +183,7 @@ func (r reader) checkName() error {
 // uses the service's App name.
 func (r reader) currentService(ctx context.Context, s ServiceChange) (*Service, error) {
 	name := s.Want.App.Name
-	if now := r.deployed.now[name]; now != nil {
+	if now := r.deployed.services[name]; now != nil {
 		return now, nil
 	}
 
@@ -197,15 +201,15 @@ func (r reader) currentService(ctx context.Context, s ServiceChange) (*Service, 
 // not know that, because the stack had no services. The plan stays the same, since all services get new instances anyway.
 func (r reader) withAdoptions(ctx context.Context) (Change, error) {
 	c := r.change
-	if r.change.prior != nil {
+	if r.change.priorState != nil {
 		return c, nil
 	}
 
 	input := r.change.Input
-	input.Copied = nil
-	for _, have := range r.deployed.volumes {
-		if r.deployed.hasAdopted(have) {
-			input.Copied = append(input.Copied, have.Config[app.KeyAdopted])
+	input.Copied = nil // the adopted folders that volumes have already replaced
+	for _, stored := range r.deployed.volumes {
+		if r.deployed.hasAdoptedFolder(stored) {
+			input.Copied = append(input.Copied, stored.Config[app.KeyAdopted])
 		}
 	}
 	if len(input.Copied) == 0 {
@@ -217,14 +221,14 @@ func (r reader) withAdoptions(ctx context.Context) (Change, error) {
 	}
 
 	c.Project = project
-	c.Services = each(c.Services, func(s ServiceChange) ServiceChange {
+	c.Services = mapSlice(c.Services, func(s ServiceChange) ServiceChange {
 		at := slices.IndexFunc(project.Services, func(one compose.Service) bool { return one.Name == s.Name })
 		if at < 0 {
 			return s
 		}
 
-		s.service = &project.Services[at]
-		a, _ := c.appOf(*s.service, compose.Image{})
+		s.compose = &project.Services[at]
+		a, _ := c.appOf(*s.compose, compose.Image{})
 		s.Want.App.Volumes = a.Volumes
 		s.Want.App.Devices = a.Devices
 		return s
@@ -238,13 +242,13 @@ func (r reader) composeKeys(b appBuilder, images map[string]compose.Image) map[s
 	for _, s := range r.change.remainingServices() {
 		image := images[s.Name]
 		if s.StaysStopped() {
-			image = r.deployed.now[s.Want.App.Name].Facts
+			image = r.deployed.services[s.Want.App.Name].Facts
 		}
 
-		a, _ := b.overridden(*s.service).WithImage(image)
+		a, _ := b.withOverrides(*s.compose).WithImage(image)
 		for _, v := range a.Volumes {
 			if v.Common != nil {
-				keys[b.withStorage(v).Common.Name()] = v.Common.Key
+				keys[b.withVolumeSettings(v).Common.Name()] = v.Common.Key
 			}
 		}
 	}

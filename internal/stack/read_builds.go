@@ -50,14 +50,14 @@ func (c Change) readDataHistory(ctx context.Context, e *rollout.Engine, now Serv
 
 	past, err := e.ReadDataHistory(ctx, workload)
 	hasVolumes := slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return len(s.Want.App.Volumes) > 0 })
-	backupDecides := c.RestoresBackup && hasVolumes && len(past.Volumes) == 0
+	backupDecides := c.RestoresBackup && hasVolumes && len(past.Volumes) == 0 // the volumes and their history will come from the backup
 	if err != nil || backupDecides {
 		return past, nil, err
 	}
 
 	hasData, err := c.hasDataOutside(ctx, e)
-	hasData = hasData || c.sharedFolder() != ""
-	mayHaveShared := c.cluster != nil && now.Empty()
+	hasData = hasData || c.sharedRoot() != ""
+	mayHaveShared := c.cluster != nil && now.Empty() // a destroyed stack may have left data in shared storage
 	if err != nil || (!hasData && !mayHaveShared) {
 		return past, nil, err
 	}
@@ -76,7 +76,7 @@ func (c Change) formerApps(ctx context.Context, e *rollout.Engine, now Services)
 	if !now.Empty() {
 		return nil, nil
 	}
-	left, err := e.Volumes(c.pools(now)).Where(ctx, nil, volume.NamesOf(c.Input.Name), func(v volume.Stored) bool {
+	left, err := e.Volumes(c.pools(now)).Where(ctx, nil /* no extra pools */, volume.NamesOf(c.Input.Name), func(v volume.Stored) bool {
 		return slices.ContainsFunc(plan.ParseHistory(v.Config).Builds, func(b plan.Build) bool {
 			return b.Service != "" && v.Config[app.KeyApp] == c.Input.Name+"-"+compose.VolumeKey(b.Service)
 		})
@@ -96,22 +96,23 @@ func (c Change) hasDataOutside(ctx context.Context, e *rollout.Engine) (bool, er
 	return follow.ProfilesHoldData(ctx, e, c.Profiles)
 }
 
-// inheritedBuilds decides which build the services that start on existing data get. kept maps an image name to the digest to use, so that services
-// with the same image get the same build. held warns about the images that do not get the latest build of their tag.
-func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, held app.Warnings, err error) {
-	kept = map[string]string{}
-	if len(r.deployed.past.Volumes) == 0 && r.deployed.outside == nil {
-		return kept, held, nil
+// inheritedBuilds decides which build the services that start on existing data get. digests maps an image name to the digest to use, so that
+// services with the same image get the same build. held warns about the images that do not get the latest build of their tag.
+func (r reader) inheritedBuilds(ctx context.Context) (digests map[string]string, held app.Warnings, err error) {
+	digests = map[string]string{}
+	if len(r.deployed.dataHistory.Volumes) == 0 && r.deployed.outsideHistory == nil {
+		return digests, held, nil
 	}
 
 	for _, s := range r.change.Services {
 		name := s.Want.App.Image
-		last, tried, known := r.deployed.past.History.LastBuildOnData(s.Name, name)
-		_, promoted := r.deployed.past.History.FollowedBuild(s.Name, name)
+		// tried means that the build has run on the data, but was never promoted.
+		last, tried, known := r.deployed.dataHistory.History.LastBuildOnData(s.Name, name)
+		_, promoted := r.deployed.dataHistory.History.FollowedBuild(s.Name, name)
 
-		exists := s.before != nil && promoted
-		pinned := exists || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""
-		if !known || pinned || r.change.restores() || kept[name] != "" {
+		exists := s.existing != nil && promoted
+		pinned := exists || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != "" // the build is already decided
+		if !known || pinned || r.change.usesRestorePoint() || digests[name] != "" {
 			continue
 		}
 		if last.Image != name && !follow.WritesOutside(s.Want.App) { // checkVersion has the rules for the data in volumes
@@ -123,38 +124,39 @@ func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, he
 		}
 		inheritor.Read(ctx, r.engine, Kind, name)
 		choice := inheritor.Choose()
-		where := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)
+		versionHint := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)
 		if choice.Refusal != "" {
-			return nil, held, fmt.Errorf("service %q: %w: %s%s", s.Name, inventory.ErrRefused, choice.Refusal, where+r.deployed.howToForget())
+			return nil, held, fmt.Errorf("service %q: %w: %s%s", s.Name, inventory.ErrRefused, choice.Refusal, versionHint+r.deployed.howToForget())
 		}
 
-		kept[name] = choice.Digest
+		digests[name] = choice.Digest
+		// Held is the reason why the latest build is not used. For this reason, the hint about `version` doesn't apply.
 		if choice.Held == follow.AwaitsRunningBuild {
-			where = ""
+			versionHint = ""
 		}
 		if choice.Held != "" {
-			held.Add(inheritor.Warning(name, choice.Held+where))
+			held.Add(inheritor.Warning(name, choice.Held+versionHint))
 		}
 	}
-	return kept, held, nil
+	return digests, held, nil
 }
 
 // howToForget returns a sentence for an error message that tells how to delete the history of the data outside volumes, or "" if no such history is stored.
-func (p deployed) howToForget() string {
-	if p.outside == nil || p.outside.Project == "" {
+func (d deployed) howToForget() string {
+	if d.outsideHistory == nil || d.outsideHistory.Project == "" {
 		return ""
 	}
-	return ". If its data outside volumes is gone, run " + p.outside.HowToForget()
+	return ". If its data outside volumes is gone, run " + d.outsideHistory.HowToForget()
 }
 
 // restoredBuilds returns the digest of each App's image in the restore point that the change returns to, keyed by App name.
 func (r reader) restoredBuilds(ctx context.Context) (map[string]string, error) {
-	if !r.change.restores() || len(r.deployed.now) == 0 {
+	if !r.change.usesRestorePoint() || len(r.deployed.services) == 0 {
 		return nil, nil
 	}
 
 	var apps []string
-	for _, s := range r.deployed.now.Sorted() {
+	for _, s := range r.deployed.services.Sorted() {
 		apps = append(apps, s.Seen.Name)
 	}
 	points, err := r.engine.RestorePoints(ctx, r.change.Input.Name, apps...)
@@ -173,8 +175,8 @@ func (r reader) restoredBuilds(ctx context.Context) (map[string]string, error) {
 // restorePointHint returns a hint for the error about a database downgrade. The hint names the latest restore point that was taken with the requested image.
 // It is "" if there is none.
 func (r reader) restorePointHint(ctx context.Context, s ServiceChange, image compose.Image) string {
-	now := r.deployed.now[s.Want.App.Name]
-	if now == nil || !image.Precedes(now.Facts.Database) {
+	now := r.deployed.services[s.Want.App.Name]
+	if now == nil || !image.Precedes(now.Facts.Database) { // not a downgrade
 		return ""
 	}
 
@@ -187,8 +189,8 @@ func (r reader) restorePointHint(ctx context.Context, s ServiceChange, image com
 	return ""
 }
 
-// readImages returns the metadata of each service's image, keyed by service name. unread holds an error for each image that could not be read.
-func (r reader) readImages(ctx context.Context, kept map[string]string) (images map[string]compose.Image, unread []error, err error) {
+// readImages returns the metadata of each service's image, keyed by service name. imageErrors has one error per image that could not be read.
+func (r reader) readImages(ctx context.Context, inheritedDigests map[string]string) (images map[string]compose.Image, imageErrors []error, err error) {
 	server, err := r.engine.Incus.GetServer(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -201,27 +203,27 @@ func (r reader) readImages(ctx context.Context, kept map[string]string) (images 
 	images = map[string]compose.Image{}
 	for _, s := range r.change.remainingServices() {
 		a := s.Want.App
-		images[s.Name], err = r.imageOf(ctx, s, restored[a.Name], kept[a.Image], server.Environment.Architectures)
+		images[s.Name], err = r.imageOf(ctx, s, restored[a.Name], inheritedDigests[a.Image], server.Environment.Architectures)
 		if err != nil {
-			unread = append(unread, fmt.Errorf("service %q: could not read the configuration of image %q: %w", s.Name, a.Image, err))
+			imageErrors = append(imageErrors, fmt.Errorf("service %q: could not read the configuration of image %q: %w", s.Name, a.Image, err))
 		}
 	}
-	return images, unread, nil
+	return images, imageErrors, nil
 }
 
-// imageOf returns the metadata of the service's image, and only queries the registry if the stored metadata does not apply. restored and kept are the
-// digests from restoredBuilds and inheritedBuilds, and may be empty.
-func (r reader) imageOf(ctx context.Context, s ServiceChange, restored, kept string, architectures []string) (compose.Image, error) {
+// imageOf returns the metadata of the service's image, and only queries the registry if the stored metadata does not apply. restored and inherited are
+// the digests from restoredBuilds and inheritedBuilds, and may be empty.
+func (r reader) imageOf(ctx context.Context, s ServiceChange, restored, inherited string, architectures []string) (compose.Image, error) {
 	name := s.Want.App.Image
 	if restored != "" {
 		if facts, err := r.readImage(ctx, name, restored, architectures); err == nil { // on error, go on: the server still has the image
 			return facts, nil
 		}
 	}
-	if b := s.before; b != nil && b.Image == name && b.Facts.Digest != "" && s.movedTag == nil {
+	if b := s.existing; b != nil && b.Image == name && b.Facts.Digest != "" && s.movedTag == nil {
 		return b.Facts, nil
 	}
-	return r.readImage(ctx, name, cmp.Or(s.Want.Expected.Digest, kept), architectures)
+	return r.readImage(ctx, name, cmp.Or(s.Want.Expected.Digest, inherited), architectures)
 }
 
 // readImage reads the metadata of an image from its registry. If digest is empty, it uses the tag in name.

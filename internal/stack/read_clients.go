@@ -16,12 +16,12 @@ import (
 // isClient reports whether the Compose files show that the service is only a database client. The command alone is no proof, because a script may
 // start the server too. So the server must be elsewhere, and the service must have no writable data folder of its own.
 func (c Change) isClient(s ServiceChange, image compose.Image) bool {
-	if image.Software == "" || !s.service.RunsNoServer(image) || !c.hasServerElsewhere(s, image) {
+	if image.Software == "" || !s.compose.RunsNoServer(image) || !c.hasServerElsewhere(s, image) { // Software names the image's database
 		return false
 	}
 
-	return !slices.ContainsFunc(dataFolders(s.service.App, image), func(folder string) bool {
-		at, mounted := locationOf(s.service.App, folder)
+	return !slices.ContainsFunc(dataFolders(s.compose.App, image), func(folder string) bool {
+		at, mounted := locationOf(s.compose.App, folder)
 		return mounted && !at.volume.ReadOnly && !c.belongsToDatabase(at, folder)
 	})
 }
@@ -31,7 +31,7 @@ var clientProgram = regexp.MustCompile(`\b(pg_dump|pg_dumpall|psql|mariadb-dump|
 
 // hasServerElsewhere reports whether the files show that another service, or another stack, is the database.
 func (c Change) hasServerElsewhere(s ServiceChange, image compose.Image) bool {
-	own := s.service.App
+	own := s.compose.App
 	if slices.ContainsFunc(slices.Concat(own.Container.Command, own.Container.Args), clientProgram.MatchString) {
 		return true
 	}
@@ -61,8 +61,8 @@ func dataFolders(a renderer.App, image compose.Image) []string {
 // belongsToDatabase reports whether a well-known database service mounts the same location at folder, so that the data there belongs to that service.
 func (c Change) belongsToDatabase(at location, folder string) bool {
 	return slices.ContainsFunc(c.Project.Services, func(other compose.Service) bool {
-		its, _ := locationOf(other.App, folder)
-		return other.Database && its.storageName() == at.storageName() && its.folder == at.folder
+		otherLocation, _ := locationOf(other.App, folder)
+		return other.Database && otherLocation.storageName() == at.storageName() && otherLocation.folder == at.folder
 	})
 }
 
@@ -71,7 +71,7 @@ func (r reader) isProvenClient(ctx context.Context, s ServiceChange, image compo
 	if !r.change.isClient(s, image) {
 		return false
 	}
-	now := r.deployed.now[s.service.App.Name]
+	now := r.deployed.services[s.compose.App.Name]
 	if now == nil || now.record == nil {
 		return true
 	}
@@ -87,20 +87,20 @@ func (r reader) isProvenClient(ctx context.Context, s ServiceChange, image compo
 
 // databaseOf returns the database software and version that wrote the data of an existing service. It returns the zero value for a client.
 func (c Change) databaseOf(s ServiceChange) version.Database {
-	if c.isClient(s, s.before.Facts) {
+	if c.isClient(s, s.existing.Facts) {
 		return version.Database{}
 	}
-	return s.before.Facts.Database
+	return s.existing.Facts.Database
 }
 
 // deciderFor returns the service whose settings decide whether s gets a new build. For a client, that is the database server with the same image, and
 // otherwise s itself.
 func (c Change) deciderFor(s ServiceChange) ServiceChange {
 	for _, other := range c.Services {
-		if other.before == nil || other.Removed() || other.Want.App.Image != s.Want.App.Image {
+		if other.existing == nil || other.Removed() || other.Want.App.Image != s.Want.App.Image {
 			continue
 		}
-		if facts := other.before.Facts; c.isClient(s, facts) && !c.isClient(other, facts) {
+		if facts := other.existing.Facts; c.isClient(s, facts) && !c.isClient(other, facts) {
 			return other
 		}
 	}

@@ -15,23 +15,23 @@ import (
 
 // facts holds a Change together with everything that the read step found out about it. Its methods do no I/O.
 type facts struct {
-	resolved appBuilder // the change's appBuilder, updated with the new images and the unmounted volumes
-	deployed deployed
+	builder  appBuilder // the change's appBuilder, updated with the new images and the unmounted volumes
+	deployed deployed   // the stack as it is on the server now
 	change   Change
 
-	certificate     string // the fingerprint of the server's certificate
-	nodes           fleet.Fleet
-	images          map[string]compose.Image // keyed by service name
-	imageErrors     []error                  // one error for each image whose metadata could not be read
-	services        map[string]serviceFacts
-	composeKeys     map[string]string // maps the Incus name of a volume to its key in the Compose files
-	moved           movedFiles
-	missingArchives []string // the archives in import_from that are missing on this machine
+	serverFingerprint string // the fingerprint of the server's certificate
+	nodes             fleet.Fleet
+	images            map[string]compose.Image // keyed by service name
+	imageErrors       []error                  // one error for each image whose metadata could not be read
+	services          map[string]serviceFacts
+	composeKeys       map[string]string // maps the Incus name of a volume to its key in the Compose files
+	movedFiles        movedFiles        // files that an earlier release kept in the instances, and that now move into volumes
+	missingArchives   []string          // the archives in import_from that are missing on this machine
 }
 
 // serviceFacts holds the facts about one service.
 type serviceFacts struct {
-	now      *Service // the current state, without instances if the service is new
+	current  *Service // the current state, without instances if the service is new
 	database database
 }
 
@@ -47,90 +47,90 @@ func (f facts) upgrades() (all []upgrade) {
 
 // deployed is the stack as it currently exists on the server: its services, its volumes, and the history of the builds that have run on its data.
 type deployed struct {
-	now                  Services
-	volumes              map[string]volume.Stored
-	past                 rollout.DataHistory
-	outside              *rollout.OutsideHistory      // nil unless the stack has data outside its volumes
-	copiedAtRestorePoint map[string]map[string]string // see readCopiedAt
+	services             Services
+	volumes              map[string]volume.Stored     // keyed by Incus name; without the per-replica volumes
+	dataHistory          rollout.DataHistory          // also lists the per-replica volumes
+	outsideHistory       *rollout.OutsideHistory      // nil unless the stack has data outside its volumes
+	copiedAtRestorePoint map[string]map[string]string // by volume and path: the digests of the copied files at the restore point to return to
 }
 
-// stored looks up a volume by its Incus name, among both the stack's volumes and the per-replica volumes.
-func (p deployed) stored(name string) (volume.Stored, bool) {
-	if have, exists := p.volumes[name]; exists {
-		return have, true
+// findVolume looks up a volume by its Incus name, among both the stack's volumes and the per-replica volumes.
+func (d deployed) findVolume(name string) (volume.Stored, bool) {
+	if stored, exists := d.volumes[name]; exists {
+		return stored, true
 	}
-	if at := slices.IndexFunc(p.past.Volumes, func(v volume.Stored) bool { return v.Name == name }); at >= 0 {
-		return p.past.Volumes[at], true
+	if at := slices.IndexFunc(d.dataHistory.Volumes, func(v volume.Stored) bool { return v.Name == name }); at >= 0 {
+		return d.dataHistory.Volumes[at], true
 	}
 	return volume.Stored{}, false
 }
 
-// treeOf returns the handle for reading files from the volume of a location.
-func (p deployed) treeOf(at location) incus.FileTree {
-	have, _ := p.stored(at.storageName())
-	return incus.FileTree{Pool: have.Pool, Volume: have.Name, Member: have.Node}
+// fileTreeOf returns the handle for reading files from the volume of a location.
+func (d deployed) fileTreeOf(at location) incus.FileTree {
+	stored, _ := d.findVolume(at.storageName())
+	return incus.FileTree{Pool: stored.Pool, Volume: stored.Name, Member: stored.Node}
 }
 
 // isMounted reports whether an existing service mounts the named volume.
-func (p deployed) isMounted(name string) bool {
-	return slices.ContainsFunc(p.now.Sorted(), func(s *Service) bool { return slices.Contains(s.Volumes, name) })
+func (d deployed) isMounted(name string) bool {
+	return slices.ContainsFunc(d.services.Sorted(), func(s *Service) bool { return slices.Contains(s.Volumes, name) })
 }
 
-// isUnfinished reports whether the volume only contains what an import copied during an update that then failed.
-func (p deployed) isUnfinished(have volume.Stored) bool {
-	return have.Config[app.KeyImporting] != "" && !p.isMounted(have.Name)
+// isUnfinishedImport reports whether the volume only contains what an import copied during an update that then failed.
+func (d deployed) isUnfinishedImport(stored volume.Stored) bool {
+	return stored.Config[app.KeyImporting] != "" && !d.isMounted(stored.Name)
 }
 
-// hasAdopted reports whether the volume has replaced a server folder. The name is checked too, because a copy of such a volume has the same tags.
-func (p deployed) hasAdopted(have volume.Stored) bool {
-	isOriginal := have.Name == have.Config[app.KeyStack]+"-"+compose.VolumeKey(have.Config[app.KeyAdopted])
-	return isOriginal && !p.isUnfinished(have)
+// hasAdoptedFolder reports whether the volume has replaced a server folder. The name is checked too, because a copy of such a volume has the same tags.
+func (d deployed) hasAdoptedFolder(stored volume.Stored) bool {
+	isOriginal := stored.Name == stored.Config[app.KeyStack]+"-"+compose.VolumeKey(stored.Config[app.KeyAdopted])
+	return isOriginal && !d.isUnfinishedImport(stored)
 }
 
-// writtenFolders returns the server folders that the existing services can write to.
-func (p deployed) writtenFolders() (all []string) {
-	for _, s := range p.now.Sorted() {
+// writableServerFolders returns the server folders that the existing services can write to.
+func (d deployed) writableServerFolders() (all []string) {
+	for _, s := range d.services.Sorted() {
 		if s.record == nil {
 			continue
 		}
-		for _, top := range mountsOf(s.record.Config.load().App) {
-			if top.onServer() && !top.volume.ReadOnly {
-				all = append(all, top.folder)
+		for _, mount := range mountsOf(s.record.Config.load().App) {
+			if mount.isServerFolder() && !mount.volume.ReadOnly {
+				all = append(all, mount.folder)
 			}
 		}
 	}
 	return all
 }
 
-// copiedTo returns the digests of the local files that earlier applies have copied into the named volume, keyed by path. If the change returns to a
+// copiedDigests returns the digests of the local files that earlier applies have copied into the named volume, keyed by path. If the change returns to a
 // restore point, it returns the digests as of that point.
-func (p deployed) copiedTo(name string) (copied map[string]string) {
-	have, exists := p.volumes[name]
+func (d deployed) copiedDigests(name string) (copied map[string]string) {
+	stored, exists := d.volumes[name]
 	if !exists {
 		return nil
 	}
-	if then, returns := p.copiedAtRestorePoint[name]; returns {
-		return then
+	if atRestorePoint, hasRestorePoint := d.copiedAtRestorePoint[name]; hasRestorePoint {
+		return atRestorePoint
 	}
 
-	_ = json.Unmarshal([]byte(have.Config[app.KeyCopied]), &copied) // without the tag, nothing was copied
-	for _, other := range p.now.Sorted() {
-		if other.record != nil && other.record.Copied[name] != nil {
+	_ = json.Unmarshal([]byte(stored.Config[app.KeyCopied]), &copied) // without the tag, nothing was copied
+	for _, other := range d.services.Sorted() {
+		if other.record != nil && other.record.Copied[name] != nil { // the record is stored on the service's instances
 			copied = other.record.Copied[name] // prefer the record: the tag is written later and is not rolled back
 		}
 	}
 	return copied
 }
 
-// readCopiedAt returns the result that copiedTo had for each volume at the given restore point. It reads the tags of the volume snapshots.
-func (p deployed) readCopiedAt(ctx context.Context, server rollout.Incus, point string) (map[string]map[string]string, error) {
+// readCopiedAt returns the result that copiedDigests had for each volume at the given restore point. It reads the tags of the volume snapshots.
+func (d deployed) readCopiedAt(ctx context.Context, server rollout.Incus, point string) (map[string]map[string]string, error) {
 	all := map[string]map[string]string{}
-	for name, have := range p.volumes {
-		if p.copiedTo(name) == nil {
+	for name, stored := range d.volumes {
+		if d.copiedDigests(name) == nil {
 			continue
 		}
 
-		snapshots, err := server.UseTarget(have.Node).GetStoragePoolVolumeSnapshots(ctx, have.Pool, name)
+		snapshots, err := server.UseTarget(stored.Node).GetStoragePoolVolumeSnapshots(ctx, stored.Pool, name)
 		if err != nil {
 			return nil, err
 		}

@@ -28,22 +28,23 @@ type fileReader struct {
 // count, unless they were modified since.
 func (r fileReader) findData(ctx context.Context, at location) (string, error) {
 	name := at.volume.Common.Name()
-	if _, exists := r.deployed.stored(name); !exists {
+	if _, exists := r.deployed.findVolume(name); !exists {
 		return "", nil
 	}
 
-	copied := r.deployed.copiedTo(name)
-	var ours []string
-	data, err := r.client.FindAnyFile(ctx, r.deployed.treeOf(at), at.folder, func(path string) bool {
-		ours = append(ours, path)
+	copied := r.deployed.copiedDigests(name)
+	// First look for a file that the provider has not copied. If there is none, compare the copied files with their digests.
+	var copiedPaths []string
+	data, err := r.client.FindAnyFile(ctx, r.deployed.fileTreeOf(at), at.folder, func(path string) bool {
+		copiedPaths = append(copiedPaths, path)
 		return copied[path] == ""
 	})
-	if err != nil || data != "" || len(ours) == 0 {
+	if err != nil || data != "" || len(copiedPaths) == 0 {
 		return data, err
 	}
 
-	found, err := r.client.FindFiles(ctx, r.deployed.treeOf(at), ours)
-	for _, path := range ours {
+	found, err := r.client.FindFiles(ctx, r.deployed.fileTreeOf(at), copiedPaths)
+	for _, path := range copiedPaths {
 		if found[path] != nil && !volume.Untouched(*found[path], strings.TrimPrefix(copied[path], gonePrefix)) {
 			return path, nil
 		}
@@ -54,16 +55,17 @@ func (r fileReader) findData(ctx context.Context, at location) (string, error) {
 // findOutside returns the path of a file in an old mount that is not a volume of the stack, or "" if the mount is empty. Such a mount can only be
 // read through the old instance. If that is not possible, findOutside assumes that there is data and returns the mount path.
 func (r fileReader) findOutside(ctx context.Context, m remount) string {
-	old := m.old.First()
+	old := m.oldInstances.First()
 	if old == nil || !old.Running() || old.Frozen() {
-		return m.at
+		return m.mountPath
 	}
-	found, err := r.client.FindAnyFile(ctx, incus.FileTree{Instance: old.Name}, m.at, func(name string) bool {
-		at, _ := locationOf(m.before, name)
+	found, err := r.client.FindAnyFile(ctx, incus.FileTree{Instance: old.Name}, m.mountPath, func(name string) bool {
+		// Ignore the files of other mounts below this one.
+		at, _ := locationOf(m.oldApp, name)
 		return at.volume.Path == m.from.volume.Path
 	})
 	if err != nil {
-		return m.at
+		return m.mountPath
 	}
 	return found
 }
@@ -79,13 +81,13 @@ func (r fileReader) findOldData(ctx context.Context, m remount) (string, error) 
 // alreadyCopied reports whether the Compose project supplies an identical copy of file for the new mount, which shows that the user has carried the
 // data over.
 func (r fileReader) alreadyCopied(ctx context.Context, m remount, file string) bool {
-	from, folder := r.deployed.treeOf(m.from), m.from.folder
+	from, folder := r.deployed.fileTreeOf(m.from), m.from.folder
 	if !m.from.inStackVolume() {
-		old := m.old.First()
+		old := m.oldInstances.First()
 		if old == nil {
 			return false
 		}
-		from, folder = incus.FileTree{Instance: old.Name}, m.at
+		from, folder = incus.FileTree{Instance: old.Name}, m.mountPath
 	}
 
 	found, _ := r.client.FindFiles(ctx, from, []string{file})
@@ -95,30 +97,31 @@ func (r fileReader) alreadyCopied(ctx context.Context, m remount, file string) b
 	})
 }
 
-// firstMissing returns the topmost element of part's path that does not exist in its volume, or the zero location if the whole path exists.
-func (r fileReader) firstMissing(ctx context.Context, part location) (missing location, err error) {
-	var way []string
-	for at := part.folder; at != "/"; at = path.Dir(at) {
-		way = append(way, at)
+// firstMissing returns the topmost element of the subpath that does not exist in its volume, or the zero location if the whole path exists.
+func (r fileReader) firstMissing(ctx context.Context, subpath location) (missing location, err error) {
+	var ancestors []string
+	for at := subpath.folder; at != "/"; at = path.Dir(at) {
+		ancestors = append(ancestors, at)
 	}
 
-	found, err := r.client.FindFiles(ctx, r.deployed.treeOf(part), way)
-	for _, at := range way {
+	found, err := r.client.FindFiles(ctx, r.deployed.fileTreeOf(subpath), ancestors)
+	for _, at := range ancestors {
 		if found[at] == nil {
-			missing = location{volume: part.volume, folder: at}
+			missing = location{volume: subpath.volume, folder: at}
 		}
 	}
 	return missing, err
 }
 
-// folderHasFiles reports whether the original, adopted folder on the server has files at part's path. It reads that folder through a running service.
-func (r fileReader) folderHasFiles(ctx context.Context, part location) bool {
-	return r.deployed.now.any(func(s *Service) bool {
-		if s.Adopted[part.storageName()] == "" || !s.hasReadableMounts() {
+// folderHasFiles reports whether the original, adopted folder on the server has files at the subpath. It reads that folder through a running service.
+func (r fileReader) folderHasFiles(ctx context.Context, subpath location) bool {
+	return r.deployed.services.any(func(s *Service) bool {
+		if s.Adopted[subpath.storageName()] == "" || !s.hasReadableMounts() {
 			return false
 		}
 
-		at := app.AdoptedPath(part.storageName()) + part.folder
+		// The instance also mounts the original folder, at AdoptedPath.
+		at := app.AdoptedPath(subpath.storageName()) + subpath.folder
 		found, _ := r.client.FindAnyFile(ctx, incus.FileTree{Instance: s.Seen.First().Name}, at, func(string) bool { return true }) // may be unreadable
 		return found != ""
 	})
@@ -131,7 +134,7 @@ const measureTimeout = 5 * time.Second
 // the text tells the user how to measure the folder.
 func (r fileReader) sizeOf(ctx context.Context, folder string) string {
 	unknown := fmt.Sprintf("the space that `du -sh %s` shows on the server", shellquote.Join(folder))
-	views := r.deployed.now.viewsOf(location{folder: path.Clean(folder)})
+	views := r.deployed.services.viewsOf(location{folder: path.Clean(folder)})
 	if len(views) == 0 {
 		return unknown
 	}

@@ -31,7 +31,7 @@ func (c Change) withNeighbours(now Services) Change {
 	}
 
 	others := neighboursIn(now.Sorted()[0].Seen.Project, c.Input.Name)
-	c.Services = each(c.Services, func(s ServiceChange) ServiceChange {
+	c.Services = mapSlice(c.Services, func(s ServiceChange) ServiceChange {
 		if !s.Removed() {
 			s.Want.Neighbours = c.neighboursOf(s, others)
 		}
@@ -61,41 +61,42 @@ func neighboursIn(project inventory.Project, stack string) (all []neighbour) {
 // neighboursOf determines how s is connected to the others. When in doubt it includes a neighbour, because an application may have the address of its
 // database in a secret or a volume, where the provider cannot see it.
 func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Neighbours) {
-	takesWrites := s.service.Database || c.canWriteData(s, map[string]bool{})
-	hosts := s.service.Hosts()
-	isCalled := func(name string) bool { return hosts[strings.ToLower(name)] && !c.hasAlias(name) }
-	backends := s.service.Backends()
-	found.NamesDatabase = slices.ContainsFunc(app.DatabaseHosts(s.service.App.Environment), func(host string) bool { return !c.hasAlias(host) })
+	acceptsWrites := s.compose.Database || c.canWriteData(s, map[string]bool{})
+	hosts := s.compose.Hosts() // the host names that the service's configuration mentions
+	isMentioned := func(name string) bool { return hosts[strings.ToLower(name)] && !c.isOwnHostName(name) }
+	backends := s.compose.Backends()
+	found.NamesDatabase = slices.ContainsFunc(app.DatabaseHosts(s.compose.App.Environment), func(host string) bool { return !c.isOwnHostName(host) })
 
 	for _, other := range others {
-		names := other.namesOn(s.service.Segment.Networks)
-		if proxy := backends.For(slices.DeleteFunc(slices.Clone(names), c.hasAlias), other.ports); proxy != page.NoProxy && !other.isDatabase {
+		names := other.namesOn(s.compose.Segment.Networks)
+		// proxy tells how certain it is that the service forwards requests to the neighbour. Names of this stack's own services don't count.
+		if proxy := backends.For(slices.DeleteFunc(slices.Clone(names), c.isOwnHostName), other.ports); proxy != page.NoProxy && !other.isDatabase {
 			found.Backends = append(found.Backends, other.app)
 			found.Proxy = max(found.Proxy, proxy)
 		}
-		if len(names) == 0 {
+		if len(names) == 0 { // no common network
 			continue
 		}
 
 		stack := fmt.Sprintf("stack %q", other.stack)
 		found.Stacks = append(found.Stacks, stack)
-		if takesWrites {
+		if acceptsWrites {
 			found.Clients = append(found.Clients, stack)
-			found.OfDatabase = s.service.Database
+			found.OfDatabase = s.compose.Database
 		}
-		if other.isDatabase || slices.ContainsFunc(names, isCalled) {
+		if other.isDatabase || slices.ContainsFunc(names, isMentioned) {
 			found.Stores = append(found.Stores, fmt.Sprintf("the data of %s in stack %q", other.service, other.stack))
 		}
 	}
 
-	if takesWrites && s.Want.KeepsRunning && len(s.Want.App.Ports) > 0 {
+	if acceptsWrites && s.Want.KeepsRunning && len(s.Want.App.Ports) > 0 {
 		found.Clients = append(found.Clients, "open connections to the ports of "+s.Name)
 	}
 	return found
 }
 
-// hasAlias reports whether name refers to a service of this stack.
-func (c Change) hasAlias(name string) bool {
+// isOwnHostName reports whether name refers to a service of this stack.
+func (c Change) isOwnHostName(name string) bool {
 	return slices.ContainsFunc(c.Project.Services, func(s compose.Service) bool { return slices.Contains(s.Aliases, name) })
 }
 

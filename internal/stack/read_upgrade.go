@@ -48,18 +48,19 @@ func (b appBuilder) allowsUpgrade(service string, next version.Database) bool {
 
 // planUpgrade returns the major upgrade that the change performs for the service, or nil if there is none. a is the service's App with the new image.
 func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App, image compose.Image) (*upgrade, error) {
-	wanted, now := r.change.Overrides[s.Name].UpgradeTo, r.deployed.now[a.Name]
+	wanted, now := r.change.Overrides[s.Name].UpgradeTo, r.deployed.services[a.Name]
 	if wanted != "" && image.Digest != "" && !image.IsPostgreSQL() {
 		return nil, errors.New("it has upgrade_to, but its image is not one of PostgreSQL with the variables PGDATA and PG_MAJOR. Remove that argument")
 	}
 	hasInstance := now != nil && now.record != nil && now.Seen.First() != nil
-	if !r.change.allowsUpgrade(s.Name, image.Database) || r.change.restores() || !hasInstance {
+	if !r.change.allowsUpgrade(s.Name, image.Database) || r.change.usesRestorePoint() || !hasInstance {
 		return nil, nil
 	}
 
 	from, _ := strconv.Atoi(now.Facts.Version)
 	to, _ := strconv.Atoi(image.Version)
-	if !now.Facts.IsPostgreSQL() || (from >= to && from > 0) { // checkVersion refuses a downgrade
+	// There is nothing to upgrade if the data is not older. from is 0 if its version is unknown. checkVersion refuses a downgrade.
+	if !now.Facts.IsPostgreSQL() || (from >= to && from > 0) {
 		return nil, nil
 	}
 
@@ -75,7 +76,7 @@ func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App
 	u := upgrade{service: s.Name, Upgrade: major.Upgrade{
 		App: a.Name, From: now.Facts.Version, To: image.Version, Volume: *after.volume.Common, Folder: after.folder, Old: old.Tags.Image,
 	}}
-	u.size, _ = r.files.SizeOfFiles(ctx, r.deployed.treeOf(before), path.Join(before.folder, "base"))
+	u.size, _ = r.fileClient.SizeOfFiles(ctx, r.deployed.fileTreeOf(before), path.Join(before.folder, "base")) // PostgreSQL keeps its tables in "base"
 	return &u, nil
 }
 
@@ -91,11 +92,11 @@ func (r reader) checkUpgrade(s ServiceChange, from int, before, after location, 
 	case from < oldestUpgradableMajor:
 		return fmt.Errorf("upgrade_to needs data of PostgreSQL %d or later. Dump the database by hand, and give it a new volume. "+
 			"Then set version in place of upgrade_to, apply, and load the dump", oldestUpgradableMajor)
-	case s.service.App.Replicas > 1 || s.service.Deploy.Global || s.service.Deploy.StartsFirst:
+	case s.compose.App.Replicas > 1 || s.compose.Deploy.Global || s.compose.Deploy.StartsFirst:
 		return errors.New("upgrade_to needs a single instance that stops for its update. Remove its replicas and update_config")
 	case r.change.movesData() || r.change.losesData(r.deployed):
 		return errors.New("its data can't change its node and its major version at once. Apply one after the other")
-	case before.onServer() && before.folder != "":
+	case before.isServerFolder() && before.folder != "":
 		return fmt.Errorf("no rollback could restore its data in %s. First apply the old image with %s, and then upgrade", before,
 			compose.AdoptLine(append(slices.Clone(r.change.Input.Adopted), before.folder)))
 	case !before.inStackVolume():
@@ -104,21 +105,22 @@ func (r reader) checkUpgrade(s ServiceChange, from int, before, after location, 
 		return nil
 	}
 
-	top := folder
+	// The new data directory is not in the old volume. Tell the user at which path to mount that volume.
+	mountPath := folder
 	if app.Within(folder, "/var/lib/postgresql") && !strings.HasSuffix(folder, "/data") { // the layout since PostgreSQL 18
-		top = "/var/lib/postgresql"
+		mountPath = "/var/lib/postgresql"
 	}
 	if before.isAnonymous() {
-		return fmt.Errorf("the new image keeps its data in %s. To upgrade, %s", folder, stepsToNameVolume(remount{at: top, from: before}))
+		return fmt.Errorf("the new image keeps its data in %s. To upgrade, %s", folder, stepsToNameVolume(remount{mountPath: mountPath, from: before}))
 	}
 	return fmt.Errorf("the new image keeps its data in %s, which is not in %s. To upgrade, mount that at %s in place of %s",
-		folder, before, top, before.volume.Path)
+		folder, before, mountPath, before.volume.Path)
 }
 
 // checkInnerMounts returns an error if the App has a mount inside its data directory, because the upgrade could not empty the directory.
 func checkInnerMounts(a renderer.App, folder string) error {
-	for _, top := range mountsOf(a) {
-		if at := top.volume.Path; at != path.Clean(folder) && app.Within(at, path.Clean(folder)) {
+	for _, mount := range mountsOf(a) {
+		if at := mount.volume.Path; at != path.Clean(folder) && app.Within(at, path.Clean(folder)) {
 			return fmt.Errorf("%s is a mount inside its data folder. First apply the old image with those files in the data's own volume, "+
 				"or mounted outside %s", at, folder)
 		}

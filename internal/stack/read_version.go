@@ -31,7 +31,7 @@ func (r reader) withUnloggedStopped(ctx context.Context) Change {
 		return c
 	}
 
-	c.Services = each(c.Services, func(s ServiceChange) ServiceChange {
+	c.Services = mapSlice(c.Services, func(s ServiceChange) ServiceChange {
 		if s.Want.KeepsRunning && r.mayHaveUnloggedTables(ctx, s) {
 			s.Want.KeepsRunning = false
 			s.Want.StaysOpen = false
@@ -45,16 +45,16 @@ func (r reader) withUnloggedStopped(ctx context.Context) Change {
 // and covers all databases and tablespaces.
 func (r reader) mayHaveUnloggedTables(ctx context.Context, s ServiceChange) bool {
 	return slices.ContainsFunc(s.Want.App.Volumes, func(v renderer.Volume) bool {
-		found, err := r.files.FindAnyFile(ctx, incus.FileTree{Instance: s.FirstInstance()}, v.Path, initFork.MatchString)
+		found, err := r.fileClient.FindAnyFile(ctx, incus.FileTree{Instance: s.FirstInstance()}, v.Path, initFork.MatchString)
 		return found != "" || err != nil
 	})
 }
 
 // database describes how a change affects a database service. It is the zero value for other services.
 type database struct {
-	upgrade  *upgrade // nil unless the data is upgraded to a new major version
-	newMajor bool
-	volumes  []string // the volumes that the database writes to
+	upgrade             *upgrade // nil unless the data is upgraded to a new major version
+	changesMajorVersion bool
+	writableVolumes     []string // the volumes that the database writes to
 }
 
 // checkVersion returns an error if the service's database would start on data from an incompatible major version. The version of the data comes from
@@ -68,35 +68,37 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 	if err != nil {
 		return d, err
 	}
-	d.newMajor = d.upgrade != nil
+	d.changesMajorVersion = d.upgrade != nil
 
-	var before []compose.Image
-	last := s.before
-	if now := r.deployed.now[a.Name]; now != nil && now.record != nil {
+	// Collect the database versions that have written the data on which the new image would start.
+	var dataVersions []compose.Image
+	last := s.existing
+	if now := r.deployed.services[a.Name]; now != nil && now.record != nil {
 		last = now // the Terraform state is outdated if an apply was killed
 	}
 	if last != nil && d.upgrade == nil {
-		before = append(before, last.Facts)
+		dataVersions = append(dataVersions, last.Facts)
 	}
 
 	for _, v := range a.Volumes {
 		if v.Common == nil || v.ReadOnly || image.Software == "" {
 			continue
 		}
-		isNew := s.before == nil || !slices.Contains(s.before.Volumes, v.Common.Name())
+		isNew := s.existing == nil || !slices.Contains(s.existing.Volumes, v.Common.Name())
 		if isNew {
 			software, release, _ := strings.Cut(r.deployed.volumes[v.Common.Name()].Config[app.KeyData], " ")
-			before = append(before, compose.Image{Database: version.Database{Software: software, Version: release}})
+			dataVersions = append(dataVersions, compose.Image{Database: version.Database{Software: software, Version: release}})
 		}
-		d.volumes = append(d.volumes, v.Common.Name())
+		d.writableVolumes = append(d.writableVolumes, v.Common.Name())
 	}
 
-	for _, data := range before {
-		d.newMajor = d.newMajor || data.CheckStep(s.Name, image, "") != nil
+	for _, data := range dataVersions {
+		// CheckStep fails for another major version, unless its last argument accepts that version. So "" detects the change itself.
+		d.changesMajorVersion = d.changesMajorVersion || data.CheckStep(s.Name, image, "") != nil
 		err := data.CheckStep(s.Name, image, r.change.Overrides[s.Name].Version)
 		switch {
 		case err == nil:
-		case r.change.restores():
+		case r.change.usesRestorePoint():
 			return d, r.checkAdoptedSince(ctx, a, image)
 		case r.change.allowsUpgrade(s.Name, image.Database) && data.Precedes(image.Database):
 			return d, fmt.Errorf("the data is from PostgreSQL %s, and an upgrade needs its instance. "+
@@ -116,7 +118,7 @@ func (r reader) checkAdoptedSince(ctx context.Context, a renderer.App, image com
 		return nil
 	}
 
-	points, err := r.engine.RestorePoints(ctx, r.change.Input.Name, slices.Sorted(maps.Keys(r.deployed.now))...)
+	points, err := r.engine.RestorePoints(ctx, r.change.Input.Name, slices.Sorted(maps.Keys(r.deployed.services))...)
 	for _, p := range points {
 		hasData := slices.ContainsFunc(p.Volumes, func(v restore.Volume) bool { return v.Name == at.storageName() })
 		if p.Name == r.change.RestorePoint && !hasData {
@@ -128,9 +130,10 @@ func (r reader) checkAdoptedSince(ctx context.Context, a renderer.App, image com
 }
 
 // changesMajorVersion reports whether the image's database is incompatible with the version that the App's volumes are tagged with.
-func (p deployed) changesMajorVersion(a renderer.App, image compose.Image) bool {
+func (d deployed) changesMajorVersion(a renderer.App, image compose.Image) bool {
 	return slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool {
-		software, release, _ := strings.Cut(p.volumes[v.Common.Name()].Config[app.KeyData], " ")
-		return version.Database{Software: software, Version: release}.Refusal(image.Database, "", "") != ""
+		software, release, _ := strings.Cut(d.volumes[v.Common.Name()].Config[app.KeyData], " ")
+		const noAcceptedVersion, noHint = "", ""
+		return version.Database{Software: software, Version: release}.Refusal(image.Database, noAcceptedVersion, noHint) != ""
 	})
 }

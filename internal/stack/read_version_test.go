@@ -46,7 +46,7 @@ func TestWhichDataAnUpgradeStartsFrom(t *testing.T) {
 		{what: "a later version", state: "19", now: runningPostgres("19"), upgradeTo: "18", refuses: "Dump the database"},
 		{what: "data that a killed apply has upgraded", state: "17", now: runningPostgres("18"), upgradeTo: "18"},
 	} {
-		w := reader{files: files, deployed: deployed{now: Services{"shop-db": c.now}}}
+		w := reader{fileClient: files, deployed: deployed{services: Services{"shop-db": c.now}}}
 		w.change.Overrides = map[string]Override{"db": {UpgradeTo: c.upgradeTo}}
 		before := &Service{summary: summary{Facts: postgres(c.state), Volumes: []string{"shop-db"}}}
 		var a renderer.App
@@ -55,7 +55,7 @@ func TestWhichDataAnUpgradeStartsFrom(t *testing.T) {
 		image := postgres("18")
 		image.Data = "/opt"
 
-		d, err := w.checkVersion(t.Context(), ServiceChange{Name: "db", before: before, service: &compose.Service{}}, a, image)
+		d, err := w.checkVersion(t.Context(), ServiceChange{Name: "db", existing: before, compose: &compose.Service{}}, a, image)
 
 		if !says(err, c.refuses) || (d.upgrade != nil) != c.upgrades {
 			t.Errorf("%s: it is upgraded: %t (%v)", c.what, d.upgrade != nil, err)
@@ -73,7 +73,7 @@ func TestWhichDataADatabaseMayStartOn(t *testing.T) {
 	}
 	accepts := func(w *input, _ *renderer.Volume) { w.change.Overrides = map[string]Override{"db": {Version: "18"}} }
 	goesBack := func(w *input, _ *renderer.Volume) {
-		w.change.prior = &Prior{Applied: true}
+		w.change.priorState = &Prior{Applied: true}
 		w.change.RestorePoint = "shop-g0"
 	}
 	onlyDumps := func(w *input, _ *renderer.Volume) {
@@ -109,10 +109,10 @@ func TestWhichDataADatabaseMayStartOn(t *testing.T) {
 			c.edit(w, &a.Volumes[0])
 		}
 
-		d, err := w.checkVersion(t.Context(), ServiceChange{Name: "db", before: c.before, service: &compose.Service{}}, a, w.image)
+		d, err := w.checkVersion(t.Context(), ServiceChange{Name: "db", existing: c.before, compose: &compose.Service{}}, a, w.image)
 
-		if (err != nil) != c.refused || d.newMajor != c.major || (len(d.volumes) > 0) != c.tagged {
-			t.Errorf("%s: it has a new major version: %t; it tags %v (%v)", c.what, d.newMajor, d.volumes, err)
+		if (err != nil) != c.refused || d.changesMajorVersion != c.major || (len(d.writableVolumes) > 0) != c.tagged {
+			t.Errorf("%s: it has a new major version: %t; it tags %v (%v)", c.what, d.changesMajorVersion, d.writableVolumes, err)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 )
 
 // This file builds the requests for the rollout engine, one per service, from the Change and the facts that were read from the server. It does no I/O.
+// Each request includes the service's record, a description of the service that is stored on its instances.
 
 // requests is the result of the request step. deployment is the input for package deploy and the engine, and the other fields are for the checks.
 type requests struct {
@@ -29,18 +30,18 @@ type requests struct {
 
 // serviceRequest is the request for one service, together with its by-products.
 type serviceRequest struct {
-	want     plan.Request
-	record   *record
-	copied   map[string]map[string]string // the digests of the copied files, by volume and path; see record.Copied
-	warnings app.Warnings
+	want          plan.Request
+	record        *record
+	copiedDigests map[string]map[string]string // the digests of the copied files, by volume and path
+	warnings      app.Warnings
 }
 
 // requests builds the requests of the stack. Plans and applies both use it, so they check the same requests.
 func (f facts) requests() requests {
-	d := deploy.Stack{Network: f.resolved.Network, Former: f.deployed.now.Layout(), Pools: f.resolved.pools(f.deployed.now)}
-	if f.resolved.cluster != nil {
+	d := deploy.Stack{Network: f.builder.Network, Former: f.deployed.services.Layout(), Pools: f.builder.pools(f.deployed.services)}
+	if f.builder.cluster != nil {
 		d.OnCluster = true
-		d.Partial = f.change.abandonsNode() || len(f.resolved.lost) > 0
+		d.Partial = f.change.abandonsNode() || len(f.builder.lostNodes) > 0 // d.Former lacks the services on those nodes
 		d.Fenced = f.fencedNodes()
 	}
 
@@ -49,20 +50,20 @@ func (f facts) requests() requests {
 	for order, s := range f.change.remainingServices() {
 		request := f.requestOf(order, s)
 		d.Services = append(d.Services, request.want)
-		d.Layout = append(d.Layout, request.record.member(s.Plan.Tasks[0].Instance, f.services[s.Name].now.Seen))
+		d.Layout = append(d.Layout, request.record.networkMember(s.Plan.Tasks[0].Instance, f.services[s.Name].current.Seen))
 		if s.IsStopped() {
 			d.Stopped = append(d.Stopped, s.Want.App.Name)
 		}
-		maps.Copy(copied, request.copied)
+		maps.Copy(copied, request.copiedDigests)
 		warnings.Add(request.warnings...)
 	}
 	warnings.Add(f.closeRoutes(d.Services)...)
-	for _, s := range slices.Backward(f.change.removedServices(f.deployed.now)) {
+	for _, s := range slices.Backward(f.change.removedServices(f.deployed.services)) {
 		d.Services = slices.Insert(d.Services, firstDependent(d.Services, s.Seen.Name), f.removalOf(s)) // a rollback starts them in this order
 	}
 
-	remounts, shifts := f.findRemounts(d.Services)
-	warnings.Add(shifts...)
+	remounts, pathWarnings := f.findRemounts(d.Services)
+	warnings.Add(pathWarnings...)
 	remounts = f.withStorageChanges(remounts, d.Services)
 	d.Shared = f.planShared(d.Services, remounts)
 	warnings.Add(f.sharedFolderWarnings(d.Shared, remounts)...)
@@ -94,11 +95,11 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 	}
 
 	for _, s := range f.change.remainingServices() {
-		for _, name := range f.services[s.Name].database.volumes {
+		for _, name := range f.services[s.Name].database.writableVolumes {
 			tag(name, app.KeyData, f.images[s.Name].Software+" "+f.images[s.Name].Version)
 		}
 	}
-	for name, folder := range f.leftShared() {
+	for name, folder := range f.staleSharedFolders() {
 		tag(name, keyLeftShared, folder)
 	}
 	for name, digests := range copied {
@@ -107,7 +108,7 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 	}
 
 	for name := range f.deployed.volumes {
-		if f.deployed.isMounted(name) || f.resolved.Project.Mounts(name) { // a killed apply may have left this tag behind
+		if f.deployed.isMounted(name) || f.builder.Project.Mounts(name) { // a killed apply may have left this tag behind
 			tag(name, app.KeyImporting, "")
 		}
 	}
@@ -121,34 +122,35 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 
 // requestOf builds the request for a service that is in the Compose files. order is its position in the start order.
 func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
-	now, image := f.services[s.Name].now, f.images[s.Name]
+	now, image := f.services[s.Name].current, f.images[s.Name]
 	if s.StaysStopped() {
 		return f.requestOfStopped(order, s, now)
 	}
 
 	want := s.Want
-	want.DesiredState, _ = f.resolved.desired(*s.service, image)
+	want.DesiredState, _ = f.builder.desiredState(*s.compose, image)
 	s.applyUpdateConfig(&want)
-	record := f.resolved.newRecord(*s.service, order, image, want.DesiredState)
-	record.Arguments = f.resolved.Packed
+	record := f.builder.newRecord(*s.compose, order, image, want.DesiredState)
+	record.Arguments = f.builder.Packed
 
 	want.Arguments = record.encode()
-	want.Listing = f.resolved.listingOf(*s.service, image)
+	want.Listing = f.builder.listingOf(*s.compose, image) // the service's entry in the emulated Docker socket
 	want.RestorePoint = s.Want.RestorePoint
 	want.Ended = now.Ended
 	want.Prior = f.priorOf(s, now)
 	want.Expected = f.expectedOf(s)
-	want.LastRan = f.deployed.lastRan(s, want)
+	want.LastRan = f.deployed.lastBuildsOnData(s, want)
 	want.Start = plan.Startup{
-		Listens: s.service.Listens(image), Loose: s.service.Loose, Retry: s.service.Retry, Tries: want.Start.Tries,
+		Listens: s.compose.Listens(image), Loose: s.compose.Loose, Retry: s.compose.Retry, Tries: want.Start.Tries,
 		Patience: f.startupTimeout(s, now, want.App),
-		Empty:    f.resolved.Overrides[s.Name].StartEmpty, Accepts: f.resolved.Overrides[s.Name].Version,
+		Empty:    f.builder.Overrides[s.Name].StartEmpty, Accepts: f.builder.Overrides[s.Name].Version,
 	}
-	want.App.Variables = f.resolved.Secrets
+	want.App.Variables = f.builder.Secrets
 
 	request := f.prepareVolumes(want, record.Copied)
 	request.record = record
-	if image.Digest != "" && f.resolved.overridden(*s.service).Unguarded(image) {
+	// Other services use this service's network, but it has no health check that shows when the network is ready.
+	if image.Digest != "" && f.builder.withOverrides(*s.compose).Unguarded(image) {
 		request.warnings.Addf("VPN without a health check", "the services on the network of %s may start before its tunnel is up, and then connect directly. "+
 			"Give it a health check with a command that passes only when the tunnel works.", s.Name)
 	}
@@ -159,9 +161,9 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 func (f facts) priorOf(s ServiceChange, now *Service) plan.Prior {
 	prior := s.Want.Prior
 	prior.New = now.Seen.First() == nil
-	if now.Rendered != nil {
+	if now.Rendered != nil { // the recorded configuration matches the instances
 		prior.Config = new(now.record.Config.load())
-		prior.Config.App = f.resolved.withSecretsForOld(prior.Config.App)
+		prior.Config.App = f.builder.withSecretsForOld(prior.Config.App)
 	}
 	return prior
 }
@@ -169,10 +171,10 @@ func (f facts) priorOf(s ServiceChange, now *Service) plan.Prior {
 // expectedOf returns the image build and the instances that the plan has promised for the service, so that the apply does not deviate from the plan.
 func (f facts) expectedOf(s ServiceChange) plan.Expected {
 	expected := s.Want.Expected
-	if expected.Fingerprint == "" && !f.change.restores() {
+	if expected.Fingerprint == "" && !f.change.usesRestorePoint() {
 		expected.Digest = cmp.Or(expected.Digest, f.images[s.Name].Digest) // pin the build, because the tag may move at any time
 	}
-	if f.change.prior == nil { // an interrupted creation may have left instances that the plan doesn't know
+	if f.change.priorState == nil { // an interrupted creation may have left instances that the plan doesn't know
 		return expected
 	}
 
@@ -188,26 +190,29 @@ func (f facts) expectedOf(s ServiceChange) plan.Expected {
 // healthcheck. It returns 0, which means waiting until the rollout's deadline, if a shorter time could interrupt a data migration, or if the check or
 // the deadline does not come from the Compose file.
 func (f facts) startupTimeout(s ServiceChange, now *Service, a renderer.App) time.Duration {
-	const margin = 5 * time.Second // Docker's interval doesn't include the checks themselves
-	if s.service.GivesUp == 0 || !f.resolved.Policy.FollowsWork || f.mayMigrate() {
+	const margin = 5 * time.Second   // Docker's interval doesn't include the checks themselves
+	retriesTime := s.compose.GivesUp // the time until the retries are used up; 0 if the file sets none
+	hasDefaultDeadline := f.builder.Policy.FollowsWork
+	if retriesTime == 0 || !hasDefaultDeadline || f.mayMigrate() {
 		return 0
 	}
 
 	hasCommand := a.Health != nil && a.Health.Exec != nil
-	if f.resolved.Overrides[s.Name].Health != nil || !hasCommand || a.Health.Exec.Listens != 0 {
+	if f.builder.Overrides[s.Name].Health != nil || !hasCommand || a.Health.Exec.Listens != 0 {
 		return 0
 	}
 
-	last := 0
+	lastStartupSeconds := 0
 	if i := now.Seen.First(); i != nil {
-		last, _ = strconv.Atoi(i.Config[app.KeyStartup])
+		lastStartupSeconds, _ = strconv.Atoi(i.Config[app.KeyStartup])
 	}
-	return max(s.service.GivesUp, 2*time.Duration(last)*time.Second) + margin
+	// Allow at least twice the time that the current instance took to become healthy.
+	return max(retriesTime, 2*time.Duration(lastStartupSeconds)*time.Second) + margin
 }
 
 // mayMigrate reports whether any service starts a new image while the stack has data, which that image might migrate.
 func (f facts) mayMigrate() bool {
-	hasData := f.change.prior != nil || len(f.deployed.volumes) > 0 || f.resolved.imports()
+	hasData := f.change.priorState != nil || len(f.deployed.volumes) > 0 || f.builder.hasImports()
 	return hasData && slices.ContainsFunc(f.change.Services, func(s ServiceChange) bool { return !s.Removed() && !s.keepsImage() })
 }
 
@@ -216,44 +221,44 @@ func (f facts) mayMigrate() bool {
 func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) serviceRequest {
 	want := s.Want
 	want.DesiredState = now.record.Config.load()
-	want.Rollout = f.resolved.Policy
-	want.App.Backup = f.resolved.Backup
+	want.Rollout = f.builder.Policy
+	want.App.Backup = f.builder.Backup
 	want.RestorePoint = s.Want.RestorePoint
 	want.Prior = f.priorOf(s, now)
 	want.Expected = plan.Expected{}
 
-	kept := *now.record
-	kept.Arguments = f.resolved.Packed
-	kept.Digest = f.resolved.Project.Digest
-	kept.Services = each(f.resolved.Project.Services, func(other compose.Service) string { return other.Name })
-	kept.Summary.Order = order
-	kept.Config = storeConfig(want.DesiredState)
-	want.Arguments = kept.encode()
-	want.Listing = f.resolved.listingOf(*s.service, now.Facts)
-	want.App = f.resolved.withSecretsForOld(want.App)
+	updated := *now.record
+	updated.Arguments = f.builder.Packed
+	updated.Digest = f.builder.Project.Digest
+	updated.Services = mapSlice(f.builder.Project.Services, func(other compose.Service) string { return other.Name })
+	updated.Summary.Order = order
+	updated.Config = storeConfig(want.DesiredState)
+	want.Arguments = updated.encode()
+	want.Listing = f.builder.listingOf(*s.compose, now.Facts)
+	want.App = f.builder.withSecretsForOld(want.App)
 
-	q := f.prepareVolumes(want, nil)
-	q.record = &kept
-	return q
+	request := f.prepareVolumes(want, nil /* no local files */)
+	request.record = &updated
+	return request
 }
 
 // removalOf builds the request that removes a service, which is a request for zero replicas.
 func (f facts) removalOf(s *Service) plan.Request {
 	want := plan.Request{Prior: plan.Prior{App: s.Seen}, Ended: s.Ended}
-	want.App = renderer.App{AppSpec: renderer.AppSpec{Name: s.Seen.Name, Type: compose.AppType, Owner: f.resolved.Input.Name}}
-	want.Health = f.resolved.DefaultChecks
+	want.App = renderer.App{AppSpec: renderer.AppSpec{Name: s.Seen.Name, Type: compose.AppType, Owner: f.builder.Input.Name}}
+	want.Health = f.builder.DefaultChecks
 	if s.record != nil {
 		want.DesiredState = s.record.Config.load()
-		want = f.prepareVolumes(want, nil).want
-		want.App = f.resolved.withSecretsForOld(want.App)
+		want = f.prepareVolumes(want, nil /* no local files */).want
+		want.App = f.builder.withSecretsForOld(want.App)
 		want.Prior.Config = new(want.DesiredState)
 	}
 
 	want.Replicas = app.Replicas{}
 	want.Nodes = nil
-	want.Node = cmp.Or(f.resolved.placed.Data, want.Node)
+	want.Node = cmp.Or(f.builder.placement.Data, want.Node)
 	want.App.Replicas = 0
-	want.Rollout = f.resolved.Policy
+	want.Rollout = f.builder.Policy
 	want.Endpoint = nil
 	want.App.Ports = nil
 	want.App.Upstreams = nil
@@ -288,7 +293,7 @@ func (b appBuilder) withSecretsForOld(a renderer.App) renderer.App {
 		return a
 	}
 
-	if probe.Listens != 0 {
+	if probe.Listens != 0 { // the port that the check also requires to be open
 		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: probe.Listens}}
 		return a
 	}
@@ -297,25 +302,25 @@ func (b appBuilder) withSecretsForOld(a renderer.App) renderer.App {
 	return a
 }
 
-// fencedNodes returns the nodes that need a fence profile (see app.FenceName), which are those with instances before or after the change. Only stacks
-// with fixed addresses use fences.
+// fencedNodes returns the nodes that need a fence, which are those with instances before or after the change. A fence is a profile that can keep
+// the instances of an abandoned node from starting. Only stacks with fixed addresses use fences.
 func (f facts) fencedNodes() (nodes []string) {
-	if !f.resolved.addressed {
+	if !f.builder.hasFixedAddresses {
 		return nil
 	}
 
-	for _, n := range f.resolved.cluster.Nodes {
-		hasInstances := f.deployed.now.any(func(s *Service) bool { return slices.Contains(s.Nodes(), n.Name) })
-		if hasInstances || len(f.resolved.placed.ServicesOn(n.Name)) > 0 {
+	for _, n := range f.builder.cluster.Nodes {
+		hasInstances := f.deployed.services.any(func(s *Service) bool { return slices.Contains(s.Nodes(), n.Name) })
+		if hasInstances || len(f.builder.placement.ServicesOn(n.Name)) > 0 {
 			nodes = append(nodes, n.Name)
 		}
 	}
 	return nodes
 }
 
-// lastRan returns the build that last ran on the service's data, keyed by replica, or nil if it is unknown.
-func (p deployed) lastRan(s ServiceChange, want plan.Request) map[string]plan.Build {
-	last, known := p.past.History.FollowedBuild(s.Name, want.App.Image)
+// lastBuildsOnData returns the build that last ran on the service's data, keyed by replica, or nil if it is unknown.
+func (d deployed) lastBuildsOnData(s ServiceChange, want plan.Request) map[string]plan.Build {
+	last, known := d.dataHistory.History.FollowedBuild(s.Name, want.App.Image)
 	if !known {
 		return nil
 	}

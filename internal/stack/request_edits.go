@@ -16,29 +16,29 @@ import (
 
 // findRemounts returns the changed mounts that could cut a service off from its data. It also warns about volumes that are now mounted at a different path.
 func (f facts) findRemounts(wants []plan.Request) (all []remount, warnings app.Warnings) {
-	if f.change.restores() || len(f.imageErrors) > 0 {
+	if f.change.usesRestorePoint() || len(f.imageErrors) > 0 {
 		return nil, nil
 	}
 
 	for _, s := range f.change.remainingServices() {
 		at := slices.IndexFunc(wants, func(want plan.Request) bool { return want.App.Name == s.Want.App.Name })
-		for _, e := range f.editsOf(s, wants[at], wants) {
+		for _, e := range f.mountEditsOf(s, wants[at], wants) {
 			all = append(all, e.remounts()...)
-			for _, top := range e.shifted() {
+			for _, mount := range e.mountsAtNewPath() {
 				if f.services[s.Name].database.upgrade != nil { // a major upgrade moves the data itself
 					continue
 				}
 				warnings.Addf("Data changes its path", "service %s no longer finds the files of %s at %s. They are kept, but it may start without them. "+
-					"Configure it for the new path.", s.Name, top, top.volume.Path)
+					"Configure it for the new path.", s.Name, mount, mount.volume.Path)
 			}
 		}
 	}
 	return all, warnings
 }
 
-// editsOf returns the old and new mounts of the service, once for each previous replica or predecessor whose data it takes over. want is the request
+// mountEditsOf returns the old and new mounts of the service, once for each previous replica or predecessor whose data it takes over. want is the request
 // for s, and wants holds the requests for all services.
-func (f facts) editsOf(s ServiceChange, want plan.Request, wants []plan.Request) (all []mountEdit) {
+func (f facts) mountEditsOf(s ServiceChange, want plan.Request, wants []plan.Request) (all []mountEdit) {
 	var keys []string
 	for _, r := range want.ReplicaList() {
 		keys = append(keys, r.Key)
@@ -48,38 +48,40 @@ func (f facts) editsOf(s ServiceChange, want plan.Request, wants []plan.Request)
 	}
 
 	e := mountEdit{
-		service: s.Name, replica: keys[0], now: withReplicaVolumes(want.App, keys[0]), declaredNow: f.images[s.Name].Volumes,
-		startEmpty: f.resolved.Overrides[s.Name].StartEmpty, newMajor: f.services[s.Name].database.newMajor,
+		service: s.Name, replica: keys[0], newApp: withReplicaVolumes(want.App, keys[0]), newImageVolumes: f.images[s.Name].Volumes,
+		startEmpty: f.builder.Overrides[s.Name].StartEmpty, changesMajorVersion: f.services[s.Name].database.changesMajorVersion,
 	}
 
-	// A service without a record may start on the data of an earlier one.
-	now := f.deployed.now[want.App.Name]
+	// Without a record (the configuration stored on its instances), the service may start on the data of an earlier service.
+	now := f.deployed.services[want.App.Name]
 	if now == nil || now.record == nil {
 		for _, last := range f.predecessors(s) {
-			e.before = f.mountedBy(last, s.Name, wants)
+			e.oldApp = f.mountedBy(last, s.Name, wants)
 			e.replica = replicaKeyOf(last, want.App, keys)
-			e.now = withReplicaVolumes(want.App, e.replica)
-			e.newMajor = f.services[s.Name].database.newMajor || (last.Service == s.Name && f.deployed.changesMajorVersion(e.before, f.images[s.Name]))
+			e.newApp = withReplicaVolumes(want.App, e.replica)
+			e.changesMajorVersion = f.services[s.Name].database.changesMajorVersion ||
+				(last.Service == s.Name && f.deployed.changesMajorVersion(e.oldApp, f.images[s.Name]))
 			all = append(all, e)
 		}
 		return all
 	}
 
-	e.old = now.Seen
-	e.declaredBefore = now.Facts.Volumes
+	e.oldInstances = now.Seen
+	e.oldImageVolumes = now.Facts.Volumes
 	before := now.record.Config.load().App
 
 	// If a replica continues to exist with the same kind of volumes, it is enough to compare that one.
-	stays := slices.IndexFunc(keys, func(key string) bool { return now.Seen.Replicas[key] != nil })
-	if stays >= 0 && hasPerReplicaVolumes(before) == hasPerReplicaVolumes(want.App) {
-		e.replica = keys[stays]
-		e.before = withReplicaVolumes(before, e.replica)
-		e.now = withReplicaVolumes(want.App, e.replica)
+	survivor := slices.IndexFunc(keys, func(key string) bool { return now.Seen.Replicas[key] != nil })
+	if survivor >= 0 && hasPerReplicaVolumes(before) == hasPerReplicaVolumes(want.App) {
+		e.replica = keys[survivor]
+		e.oldApp = withReplicaVolumes(before, e.replica)
+		e.newApp = withReplicaVolumes(want.App, e.replica)
 		return []mountEdit{e}
 	}
 
+	// Otherwise, compare each old replica with the first new one. Without per-replica volumes, all old replicas have the same mounts.
 	for _, key := range now.Seen.Keys() {
-		e.before = withReplicaVolumes(before, key)
+		e.oldApp = withReplicaVolumes(before, key)
 		all = append(all, e)
 		if !hasPerReplicaVolumes(before) {
 			break
@@ -99,7 +101,7 @@ func withReplicaVolumes(a renderer.App, replica string) renderer.App {
 	a.Volumes = slices.Clone(a.Volumes)
 	for n, v := range a.Volumes {
 		if isPerReplica(v) {
-			a.Volumes[n].Common = ownedBy(a.Name, app.VolumeName(a.Name, replica, v.Name, false))
+			a.Volumes[n].Common = ownedBy(a.Name, app.VolumeName(a.Name, replica, v.Name, false /* shared */))
 		}
 	}
 	return a
@@ -114,7 +116,7 @@ func ownedBy(owner, name string) *renderer.CommonVolume {
 func replicaKeyOf(last plan.Build, a renderer.App, keys []string) string {
 	for _, key := range keys {
 		for _, v := range a.Volumes {
-			if last.Mounts[v.Path] == app.VolumeName(a.Name, key, v.Name, false) {
+			if last.Mounts[v.Path] == app.VolumeName(a.Name, key, v.Name, false /* shared */) {
 				return key
 			}
 		}
@@ -125,12 +127,12 @@ func replicaKeyOf(last plan.Build, a renderer.App, keys []string) string {
 // predecessors returns the history entries whose data a service without instances may take over. That is the service's own entry if there is one.
 // Otherwise the service may have been renamed, so it is the entries of vanished services with the same image repository.
 func (f facts) predecessors(s ServiceChange) (all []plan.Build) {
-	if own, known := f.deployed.past.History.OwnBuild(s.Name); known {
+	if own, known := f.deployed.dataHistory.History.OwnBuild(s.Name); known {
 		return []plan.Build{own}
 	}
-	for _, last := range f.deployed.past.History.Builds {
-		stays := slices.ContainsFunc(f.change.Services, func(other ServiceChange) bool { return !other.Removed() && other.Name == last.Service })
-		if !stays && !last.Removed && repositoryOf(last.Image) == repositoryOf(s.Want.App.Image) {
+	for _, last := range f.deployed.dataHistory.History.Builds {
+		stillExists := slices.ContainsFunc(f.change.Services, func(other ServiceChange) bool { return !other.Removed() && other.Name == last.Service })
+		if !stillExists && !last.Removed && repositoryOf(last.Image) == repositoryOf(s.Want.App.Image) {
 			all = append(all, last)
 		}
 	}
@@ -149,25 +151,25 @@ func repositoryOf(image string) string {
 // than successor mounts after the change.
 func (f facts) mountedBy(last plan.Build, successor string, wants []plan.Request) (a renderer.App) {
 	for _, at := range slices.Sorted(maps.Keys(last.Mounts)) {
-		name, part, isPart := strings.Cut(last.Mounts[at], "/")
-		have, exists := f.deployed.stored(name)
+		name, subpath, hasSubpath := strings.Cut(last.Mounts[at], "/") // "VOLUME" or "VOLUME/SUBPATH"
+		stored, exists := f.deployed.findVolume(name)
 		if !exists || isMountedByOther(wants, name, successor) {
 			continue
 		}
 
-		v := renderer.Volume{Name: name, Path: at, Common: ownedBy(have.Identity().Holder(), name)}
-		if isPart {
-			v.Subpath = "/" + part
+		v := renderer.Volume{Name: name, Path: at, Common: ownedBy(stored.Identity().Holder(), name)}
+		if hasSubpath {
+			v.Subpath = "/" + subpath
 		}
 		a.Volumes = append(a.Volumes, v)
 	}
-	return f.withSharedOf(last, a, wants)
+	return f.withSharedMountsOf(last, a, wants)
 }
 
 // isMountedByOther reports whether a service other than the given one mounts the named volume after the change.
 func isMountedByOther(wants []plan.Request, name, service string) bool {
 	return slices.ContainsFunc(wants, func(want plan.Request) bool {
-		mounts := slices.ContainsFunc(mountsOf(want.App), func(top location) bool { return top.storageName() == name })
+		mounts := slices.ContainsFunc(mountsOf(want.App), func(mount location) bool { return mount.storageName() == name })
 		return mounts && len(want.ReplicaList()) > 0 && want.App.Config[app.KeyService] != service
 	})
 }

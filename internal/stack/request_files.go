@@ -23,12 +23,12 @@ import (
 const gonePrefix = "gone:"
 
 // prepareVolumes completes the volumes in want with their pool and with the files to write, delete or chmod. local holds the digests of the current
-// local files, as in record.Copied. It is nil for a service that is removed or stays stopped.
+// local files, keyed by volume and path. It is nil for a service that is removed or stays stopped.
 func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]string) serviceRequest {
-	request := serviceRequest{want: want, copied: map[string]map[string]string{}}
+	request := serviceRequest{want: want, copiedDigests: map[string]map[string]string{}}
 	request.want.App.Volumes = slices.Clone(want.App.Volumes)
 	for n, v := range want.App.Volumes {
-		if v.Common == nil {
+		if v.Common == nil { // not a volume of the stack
 			continue
 		}
 
@@ -36,10 +36,11 @@ func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]str
 		common.Chmod = f.deployed.changedModes(common)
 		common.Pool = cmp.Or(f.deployed.volumes[name].Pool, common.Pool)
 
-		copied := f.deployed.copiedTo(name)
-		moved, moves := f.moved.byVolume[name]
+		copied := f.deployed.copiedDigests(name)
+		// An earlier release kept a writable file in the instance. Adopts is the path in the volume to which the apply copies that file.
+		moved, moves := f.movedFiles.byVolume[name]
 		if moves {
-			copied, common.Adopts = moved.copied, moved.targets[want.App.Name]
+			copied, common.Adopts = moved.copiedDigests, moved.pathByApp[want.App.Name]
 		}
 		wasImported := f.deployed.volumes[name].Config[app.KeyImported] != ""
 		if wasImported && copied == nil && len(common.Files) > 0 {
@@ -53,7 +54,7 @@ func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]str
 		}
 		isCurrent := func(file renderer.File) bool { return common.Copied[file.Path] == file.Digest() && !moves }
 		common.Files = slices.DeleteFunc(slices.Clone(common.Files), isCurrent)
-		if v.ReadOnly && f.change.isWritten(name) {
+		if v.ReadOnly && f.change.isMountedWritable(name) {
 			common.Files, common.Modes = nil, nil // leave the files to the service that writes, which must own them
 		}
 
@@ -62,7 +63,7 @@ func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]str
 			common.Removed = removed
 			request.warnings.Add(warnings...)
 			if len(after) > 0 {
-				request.copied[name] = after
+				request.copiedDigests[name] = after
 			}
 		}
 		request.want.App.Volumes[n].Common = &common
@@ -72,24 +73,24 @@ func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]str
 
 // changedModes returns the paths in the volume that have become private or public since the last apply. It includes the root of a volume that no
 // instance has used yet.
-func (p deployed) changedModes(v renderer.CommonVolume) (paths []string) {
+func (d deployed) changedModes(v renderer.CommonVolume) (paths []string) {
 	var before []string
-	for _, s := range p.now {
+	for _, s := range d.services {
 		if s.record != nil {
 			before = append(before, s.record.Private[v.Name()]...)
 		}
 	}
-	fresh := p.volumes[v.Name()].Config[incus.LastIDMapKey] == ""
+	isUnused := d.volumes[v.Name()].Config[incus.LastIDMapKey] == "" // Incus sets this key when an instance first uses the volume
 	for name, mode := range v.Modes {
-		if mode.Private() != slices.Contains(before, name) || (name == "/" && fresh) {
+		if mode.Private() != slices.Contains(before, name) || (name == "/" && isUnused) {
 			paths = append(paths, name)
 		}
 	}
 	return paths
 }
 
-// isWritten reports whether any service mounts the named volume writable.
-func (c Change) isWritten(name string) bool {
+// isMountedWritable reports whether any service mounts the named volume writable.
+func (c Change) isMountedWritable(name string) bool {
 	writes := func(v renderer.Volume) bool { return v.Common != nil && v.Common.Name() == name && !v.ReadOnly }
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return slices.ContainsFunc(s.Want.App.Volumes, writes) })
 }
@@ -110,7 +111,7 @@ func (c Change) copiedAfter(name string, copied, local map[string]string) (now m
 	case len(gone) == 0:
 	case missing:
 		maps.Copy(now, copied)
-	case !c.isWritten(name):
+	case !c.isMountedWritable(name):
 		removed = gone
 		warnings.Addf(app.DeletedFileTitle, "volume %s loses %s, which its folder no longer has. "+
 			"If that is only missing in this copy of the configuration, bring it here first.", name, strings.Join(gone, ", "))
@@ -119,6 +120,7 @@ func (c Change) copiedAfter(name string, copied, local map[string]string) (now m
 			"Delete them in the instance, or mount the folder with :ro.", name, inventory.Joined(gone))
 	}
 
+	// Keep the digests of the files that stay in the volume although they are gone locally.
 	for path, digest := range copied {
 		if now[path] == "" && !slices.Contains(removed, path) {
 			now[path] = gonePrefix + strings.TrimPrefix(digest, gonePrefix)

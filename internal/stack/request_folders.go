@@ -16,19 +16,19 @@ import (
 )
 
 // This file describes the stack's folders in shared storage for the apply: which ones it may create, and which data it should find in the others.
-// Each folder carries a mark (see dataloss.Mark), from which the apply can tell whether the folder holds the stack's latest data.
+// Each folder carries a mark (an ID and a serial number), from which the apply can tell whether the folder holds the stack's latest data.
 
 // planShared returns the description of shared storage for deploy.Stack.Shared. It is empty if the stack does not use shared storage.
 func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Shared {
-	if f.resolved.sharedFolder() == "" {
+	if f.builder.sharedRoot() == "" {
 		return deploy.Shared{}
 	}
 
-	wants = slices.DeleteFunc(slices.Clone(wants), isIdle)
-	shared := deploy.Shared{Export: f.resolved.SharedStorage, Volumes: f.sharedVolumes(wants, remounts)}
+	wants = slices.DeleteFunc(slices.Clone(wants), isRemovedOrStopped)
+	shared := deploy.Shared{Export: f.builder.SharedStorage, Volumes: f.sharedVolumes(wants, remounts)}
 	shared.New = f.newFolders(wants, shared.Volumes)
-	for _, n := range f.resolved.cluster.Nodes {
-		isUsed := !slices.Contains(f.resolved.Drained, n.Name) || len(f.resolved.placed.ServicesOn(n.Name)) > 0
+	for _, n := range f.builder.cluster.Nodes {
+		isUsed := !slices.Contains(f.builder.Drained, n.Name) || len(f.builder.placement.ServicesOn(n.Name)) > 0
 		if n.Online() && isUsed {
 			shared.Nodes = append(shared.Nodes, n.Name)
 		}
@@ -37,20 +37,20 @@ func (f facts) planShared(wants []plan.Request, remounts []remount) deploy.Share
 	arrives := func(s ServiceChange) bool {
 		return len(s.Want.App.Container.Options.Shared) > 0 && (s.Plan.Has(plan.Create) || s.leavesNode())
 	}
-	shared.Arrives = f.change.prior == nil || slices.ContainsFunc(f.change.Services, arrives)
-	shared.Starts = f.change.prior == nil || f.change.GetsInstances() || f.change.Repairs() || f.change.restores()
+	shared.Arrives = f.change.priorState == nil || slices.ContainsFunc(f.change.Services, arrives)
+	shared.Starts = f.change.priorState == nil || f.change.GetsInstances() || f.change.Repairs() || f.change.usesRestorePoint()
 	return shared
 }
 
 // sharedVolumes returns the volumes in shared storage that the requests mount, sorted by key.
 func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []deploy.SharedVolume) {
-	folders := f.resolved.sharedFolders()
+	folders := f.builder.sharedFolders()
 	for _, key := range slices.Sorted(maps.Keys(folders)) {
-		v := deploy.SharedVolume{Folder: folders[key], Named: f.resolved.Project.Volume(key).Named, Written: f.resolved.asWritten(key)}
-		v.ByName = f.resolved.folderByName(v.Named)
-		v.Left = f.leftFolders(v.Folder)
-		v.Start = f.startOf(v.Folder, remounts)
-		v.Start.Accepts = f.resolved.Storage[key].Accepts
+		v := deploy.SharedVolume{Folder: folders[key], Named: f.builder.Project.Volume(key).Named, Written: f.builder.userVolumeName(key)}
+		v.ByName = f.builder.folderByName(v.Named) // Named is the volume's name in Docker
+		v.Left = f.formerFolders(v.Folder)
+		v.Start = f.expectedDataIn(v.Folder, remounts)
+		v.Start.Accepts = f.builder.Storage[key].Accepts
 
 		for _, want := range wants {
 			for _, mount := range want.App.Container.Options.Shared {
@@ -59,7 +59,7 @@ func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []de
 				}
 				v.Service = want.App.Config[app.KeyService]
 				v.At = mount.Path
-				v.Start.MayBeEmpty = v.Start.MayBeEmpty || slices.Contains(f.resolved.Overrides[v.Service].StartEmpty, v.At)
+				v.Start.MayBeEmpty = v.Start.MayBeEmpty || slices.Contains(f.builder.Overrides[v.Service].StartEmpty, v.At)
 			}
 		}
 		if v.Service != "" {
@@ -69,29 +69,30 @@ func (f facts) sharedVolumes(wants []plan.Request, remounts []remount) (all []de
 	return all
 }
 
-// startOf returns what the stack's history and the change imply about the data in a folder. Package dataloss uses that to decide whether services may
+// expectedDataIn returns what the stack's history and the change imply about the data in a folder. Package dataloss uses that to decide whether services may
 // start on the folder.
-func (f facts) startOf(folder string, remounts []remount) dataloss.Start {
-	isNew := f.deployed.now.Empty()
+func (f facts) expectedDataIn(folder string, remounts []remount) dataloss.Start {
+	isNew := f.deployed.services.Empty()
 	s := dataloss.Start{
-		Mark: dataloss.FirstMark(f.certificate, folder), WasUsed: f.lastSharedFolders()[path.Base(folder)] == folder,
-		MayBeEmpty: isNew && f.resolved.StartsEmpty, Restores: isNew && f.resolved.RestoresBackup,
+		Mark: dataloss.FirstMark(f.serverFingerprint, folder), WasUsed: f.lastSharedFolders()[path.Base(folder)] == folder,
+		MayBeEmpty: isNew && f.builder.StartsEmpty, Restores: isNew && f.builder.RestoresBackup,
 	}
 
-	history := f.deployed.past.History
+	history := f.deployed.dataHistory.History
 	last := history.Folders[path.Base(folder)]
-	s.WasMarked = s.WasUsed && last.Path == folder
-	s.WasLeft = !s.WasUsed && slices.Contains(last.Left, folder)
+	s.WasMarked = s.WasUsed && last.Path == folder               // the stack has written its mark to this folder
+	s.WasLeft = !s.WasUsed && slices.Contains(last.Left, folder) // the stack once used this folder, and then moved to another one
 	for _, m := range remounts {
-		if !m.to.shared || !app.Within(m.to.source(), folder) {
+		if !m.to.inSharedStorage || !app.Within(m.to.sharedPath(), folder) {
 			continue
 		}
-		s.GetsCopy = true
+		s.GetsCopy = true                        // the user is told to copy the data of the old mount here
 		for _, former := range history.Folders { // a copy under a new key inherits the mark of the old folder
+			// Vouches is true for the mark of the same volume with the same or a higher serial number.
 			isLater := last.Mark == "" || dataloss.ParseMark(former.Mark).Vouches(dataloss.ParseMark(last.Mark))
-			if isLater && m.from.shared && app.Within(m.from.source(), former.Path) {
+			if isLater && m.from.inSharedStorage && app.Within(m.from.sharedPath(), former.Path) {
 				last.Mark = former.Mark
-				s.CopyIsMarked = m.from.source() == former.Path && m.to.source() == folder
+				s.CopyIsMarked = m.from.sharedPath() == former.Path && m.to.sharedPath() == folder
 			}
 		}
 	}
@@ -102,10 +103,10 @@ func (f facts) startOf(folder string, remounts []remount) dataloss.Start {
 	return s
 }
 
-// leftFolders returns the folders that the volume used before it moved to folder. It is the value of plan.SharedFolder.Left after the change.
-func (f facts) leftFolders(folder string) []string {
+// formerFolders returns the folders that the volume used before it moved to folder. It is the value of plan.SharedFolder.Left after the change.
+func (f facts) formerFolders(folder string) []string {
 	name := path.Base(folder)
-	all := append(slices.Clone(f.deployed.past.History.Folders[name].Left), f.lastSharedFolders()[name])
+	all := append(slices.Clone(f.deployed.dataHistory.History.Folders[name].Left), f.lastSharedFolders()[name])
 	return slices.DeleteFunc(sortedUnique(all), func(other string) bool { return other == "" || other == folder })
 }
 
@@ -113,7 +114,7 @@ func (f facts) leftFolders(folder string) []string {
 // named does not have that form, or if a volume of the stack uses that folder.
 func (b appBuilder) folderByName(named string) string {
 	key, isUsual := strings.CutPrefix(named, b.Input.Name+"_")
-	folder := path.Join(b.sharedFolder(), compose.VolumeKey(key))
+	folder := path.Join(b.sharedRoot(), compose.VolumeKey(key))
 	if !isUsual || slices.Contains(slices.Collect(maps.Values(b.sharedFolders())), folder) {
 		return ""
 	}
@@ -130,9 +131,9 @@ func (f facts) newFolders(wants []plan.Request, volumes []deploy.SharedVolume) (
 	}
 
 	var present []string
-	for _, s := range f.deployed.now {
+	for _, s := range f.deployed.services {
 		config, _ := s.Config()
-		present = append(present, each(config.App.Container.Options.Shared, launcher.SharedVolume.Source)...)
+		present = append(present, mapSlice(config.App.Container.Options.Shared, launcher.SharedVolume.Source)...)
 	}
 	for _, want := range wants {
 		for _, v := range want.App.Container.Options.Shared {
@@ -146,29 +147,29 @@ func (f facts) newFolders(wants []plan.Request, volumes []deploy.SharedVolume) (
 
 // sharedFolderWarnings warns if a new stack starts on existing data in shared storage, and about folders there that no service mounts any more.
 func (f facts) sharedFolderWarnings(shared deploy.Shared, remounts []remount) (warnings app.Warnings) {
-	if len(f.imageErrors) > 0 || f.change.isRestored {
+	if len(f.imageErrors) > 0 || f.change.isRestoredFromBackup {
 		return nil
 	}
 
 	var used []string
 	for _, v := range shared.Volumes {
 		used = append(used, v.Folder)
-		if f.change.prior == nil && v.Start.WasUsed && !v.Start.Restores {
+		if f.change.priorState == nil && v.Start.WasUsed && !v.Start.Restores {
 			warnings.Addf(deploy.ExistingData, "the new stack starts on %s, which an earlier stack of this name has left. To start empty, "+
 				"first move that folder away, and set overrides = { %q = { start_empty = [%q] } }.", v.Folder, v.Service, v.At)
 		}
 	}
 
 	for _, folder := range slices.Sorted(maps.Values(f.lastSharedFolders())) {
-		isLeft := func(m remount) bool { return m.from.shared && app.Within(m.from.source(), folder) }
+		isLeft := func(m remount) bool { return m.from.inSharedStorage && app.Within(m.from.sharedPath(), folder) }
 		mounts := func(s ServiceChange) bool {
 			return slices.Contains(s.Want.App.Container.Options.SharedFolders(), folder)
 		}
-		wasMounted := f.deployed.now.any(func(s *Service) bool { return slices.Contains(s.Shared, folder) })
+		wasMounted := f.deployed.services.any(func(s *Service) bool { return slices.Contains(s.Shared, folder) })
 		switch {
 		case folder == "", slices.Contains(used, folder), slices.ContainsFunc(f.change.Services, mounts):
 		case slices.ContainsFunc(remounts, isLeft): // the check of the remount reports this folder
-		case f.change.prior == nil:
+		case f.change.priorState == nil:
 			warnings.Addf(unusedDataTitle, "an earlier stack of this name has left %s in shared storage, which no service mounts. "+
 				"Mount it, or delete it if you don't need its data.", folder)
 		case wasMounted:

@@ -17,7 +17,7 @@ func sharingBlueprint(keys ...string) appBuilder {
 	b := appBuilder{Project: &compose.Project{}, cluster: &Cluster{}, storageChoices: map[string]storageChoice{}}
 	b.Input.Name, b.SharedStorage = "shop", "/mnt"
 	for _, key := range keys {
-		b.storageChoices[key] = storageChoice{shared: true}
+		b.storageChoices[key] = storageChoice{isShared: true}
 	}
 	return b
 }
@@ -48,9 +48,9 @@ func TestWhatAnApplyExpectsOfASharedFolder(t *testing.T) {
 			dataloss.Start{Mark: second, WasUsed: true, WasMarked: true, GetsCopy: true}},
 		{"other mounts change", nil, []remount{{to: inSharedStorage(former)}, {to: inFolder(folder)}}, dataloss.Start{Mark: first}},
 	} {
-		f := facts{resolved: sharingBlueprint("uploads")}
-		f.deployed.past.History.Folders = c.history
-		if got := f.startOf(folder, c.remounts); got != c.want {
+		f := facts{builder: sharingBlueprint("uploads")}
+		f.deployed.dataHistory.History.Folders = c.history
+		if got := f.expectedDataIn(folder, c.remounts); got != c.want {
 			t.Errorf("%s: got %+v", c.what, got)
 		}
 	}
@@ -67,11 +67,11 @@ func TestWhatRunsCountsMoreThanTheHistory(t *testing.T) {
 		{"a killed apply has returned to it", plan.SharedFolder{Path: "/nas/uploads", Left: []string{folder}}, folder, dataloss.Start{WasUsed: true}},
 		{"a killed apply has left it", plan.SharedFolder{Path: folder}, "/nas/uploads", dataloss.Start{}},
 	} {
-		f := facts{resolved: sharingBlueprint("uploads")}
-		f.deployed.past.History.Folders = map[string]plan.SharedFolder{"uploads": c.last}
-		f.deployed.now = Services{"shop-web": {summary: summary{Shared: []string{c.mounted}}}}
+		f := facts{builder: sharingBlueprint("uploads")}
+		f.deployed.dataHistory.History.Folders = map[string]plan.SharedFolder{"uploads": c.last}
+		f.deployed.services = Services{"shop-web": {summary: summary{Shared: []string{c.mounted}}}}
 		c.want.Mark = dataloss.FirstMark("", folder)
-		if got := f.startOf(folder, nil); got != c.want {
+		if got := f.expectedDataIn(folder, nil); got != c.want {
 			t.Errorf("%s: got %+v", c.what, got)
 		}
 	}
@@ -80,12 +80,12 @@ func TestWhatRunsCountsMoreThanTheHistory(t *testing.T) {
 func TestOnlyANewStackMayStartEmptyOrRestore(t *testing.T) {
 	for _, isNew := range []bool{true, false} {
 		for _, asks := range []bool{true, false} {
-			f := facts{resolved: sharingBlueprint()}
-			f.resolved.StartsEmpty, f.resolved.RestoresBackup = asks, asks
+			f := facts{builder: sharingBlueprint()}
+			f.builder.StartsEmpty, f.builder.RestoresBackup = asks, asks
 			if !isNew {
-				f.deployed.now = Services{"shop-web": {Seen: inventory.App{Replicas: map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}}}}
+				f.deployed.services = Services{"shop-web": {Seen: inventory.App{Replicas: map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}}}}
 			}
-			if got, want := f.startOf("/mnt", nil), isNew && asks; got.MayBeEmpty != want || got.Restores != want {
+			if got, want := f.expectedDataIn("/mnt", nil), isNew && asks; got.MayBeEmpty != want || got.Restores != want {
 				t.Errorf("new: %t, asks: %t: got %+v", isNew, asks, got)
 			}
 		}
@@ -111,7 +111,7 @@ func TestWhichSharedFolderAnApplyCreates(t *testing.T) {
 			return want
 		}
 		var f facts
-		f.deployed.now = Services{"shop-web": {record: &record{Config: storeConfig(mounting("/old").DesiredState)}}}
+		f.deployed.services = Services{"shop-web": {record: &record{Config: storeConfig(mounting("/old").DesiredState)}}}
 
 		got := f.newFolders([]plan.Request{mounting(c.subpath)}, []deploy.SharedVolume{{Folder: "/mnt/a", Start: c.start}})
 		if !slices.Equal(got, c.want) {

@@ -16,28 +16,29 @@ import (
 // has exactly that path. In a stack, a VOLUME below a mount is simply a folder of that mount. Importing only the mount would therefore miss the data,
 // so the user can import the anonymous volume into that folder, and is warned if such an import is missing.
 
-// dataPath is a path (at) where a service's image keeps data, together with the location that is mounted there.
+// dataPath is a path in a container where a service's image keeps data, together with the location that is mounted there.
 type dataPath struct {
 	location
-	service, at string
+	service, containerPath string
 }
 
 // name returns "SERVICE:PATH", which is how the argument `volumes` refers to the path.
-func (d dataPath) name() string { return d.service + ":" + d.at }
+func (d dataPath) name() string { return d.service + ":" + d.containerPath }
 
+// key returns the key of the path's settings in Arguments.Storage.
 func (d dataPath) key() string { return compose.KeyOf(d.name()) }
 
 // mountedFolder returns the folder that the service mounts, which contains the data path.
 func (d dataPath) mountedFolder() string {
-	return strings.TrimSuffix(d.folder, strings.TrimPrefix(d.at, d.volume.Path))
+	return strings.TrimSuffix(d.folder, strings.TrimPrefix(d.containerPath, d.volume.Path))
 }
 
 // dataPaths calls pick for each service, and returns those of the picked paths that are in a volume of the stack or in a server folder.
 func (f facts) dataPaths(pick func(compose.Service, compose.Image) []string) (all []dataPath) {
-	for _, s := range f.resolved.Project.Services {
-		a, _ := f.resolved.appOf(s, f.images[s.Name])
+	for _, s := range f.builder.Project.Services {
+		a, _ := f.builder.appOf(s, f.images[s.Name])
 		for _, at := range pick(s, f.images[s.Name]) {
-			if p, has := locationOf(a, at); has && (p.inStackVolume() || p.onServer()) {
+			if p, has := locationOf(a, at); has && (p.inStackVolume() || p.isServerFolder()) {
 				all = append(all, dataPath{p, s.Name, at})
 			}
 		}
@@ -45,11 +46,11 @@ func (f facts) dataPaths(pick func(compose.Service, compose.Image) []string) (al
 	return all
 }
 
-// innerVolumes returns the VOLUMEs of the images that lie below a mount, with parents before their children.
-func (f facts) innerVolumes() []dataPath {
+// nestedImageVolumes returns the VOLUMEs of the images that lie below a mount, with parents before their children.
+func (f facts) nestedImageVolumes() []dataPath {
 	all := f.dataPaths(func(_ compose.Service, image compose.Image) []string { return image.Volumes })
 	slices.SortStableFunc(all, func(a, b dataPath) int { return strings.Compare(a.folder, b.folder) })
-	return slices.DeleteFunc(all, func(d dataPath) bool { return d.at == d.volume.Path })
+	return slices.DeleteFunc(all, func(d dataPath) bool { return d.containerPath == d.volume.Path })
 }
 
 // databaseFolders returns the paths that contain files once the service's database has run, or nil if the service is not a database.
@@ -57,29 +58,29 @@ func databaseFolders(s compose.Service, image compose.Image) []string {
 	switch {
 	case !s.Database:
 		return nil
-	case image.Data != "":
+	case image.Data != "": // the image's PGDATA
 		return []string{cmp.Or(s.App.Environment["PGDATA"], image.Data)}
 	}
 	return slices.DeleteFunc(slices.Clone(image.Volumes), func(at string) bool { return at == "/data/configdb" }) // only a sharded MongoDB uses it
 }
 
-// importSource is an element of the argument `volumes`, which applies either to a whole volume or to a folder in it. inside and top are the same as in
-// deploy.Import.
+// importSource is an element of the argument `volumes`, which applies either to a whole volume or to a folder in it.
 type importSource struct {
 	Storage
-	inside, top string
+	targetFolder string // the folder of the volume to fill; empty for the whole volume
+	adoptedRoot  string // the entry of adopt_folders that covers the source; empty if there is none
 }
 
-// sourcesOf returns the settings for the whole volume, followed by the imports into its folders.
-func (f facts) sourcesOf(v renderer.Volume) []importSource {
-	all := []importSource{{Storage: f.storageOf(v), top: f.resolved.adoptedRootOf(v)}}
-	if len(f.resolved.Input.Imported) == 0 {
+// importSourcesOf returns the settings for the whole volume, followed by the imports into its folders.
+func (f facts) importSourcesOf(v renderer.Volume) []importSource {
+	all := []importSource{{Storage: f.storageOf(v), adoptedRoot: f.builder.adoptedRootOf(v)}}
+	if len(f.builder.Input.Imported) == 0 {
 		return all
 	}
 
-	for _, inner := range f.innerVolumes() {
-		if s := f.resolved.Storage[inner.key()]; s.From != "" && inner.storageName() == v.Common.Name() {
-			all = append(all, importSource{Storage: s, inside: inner.folder})
+	for _, inner := range f.nestedImageVolumes() {
+		if s := f.builder.Storage[inner.key()]; s.From != "" && inner.storageName() == v.Common.Name() {
+			all = append(all, importSource{Storage: s, targetFolder: inner.folder})
 		}
 	}
 	return all
@@ -103,20 +104,21 @@ func (f facts) withDataChecks(p storagePlan) storagePlan {
 		return p
 	}
 
-	for _, d := range slices.DeleteFunc(f.innerVolumes(), f.needsNoImport) {
-		if i := p.importOf(d.location); i != nil && i.Inside != d.folder {
+	for _, d := range slices.DeleteFunc(f.nestedImageVolumes(), f.needsNoImport) {
+		if i := p.importOf(d.location); i != nil && i.Inside != d.folder { // only a parent folder is imported
 			p.warnings.Addf(notImportedTitle, "Docker keeps %s of service %s in an anonymous volume, which is not in %s. If that has data, %s.",
-				d.at, d.service, i.From, f.stepsToImport(d))
+				d.containerPath, d.service, i.From, f.stepsToImport(d))
 		}
 	}
 
 	for _, d := range slices.DeleteFunc(f.dataPaths(databaseFolders), f.needsNoImport) {
 		if i := p.importOf(d.location); i != nil {
-			refusal := remount{service: d.service, at: d.at}.refusal("has no files after the import, so the database would start empty", f.stepsToImport(d))
+			refusal := remount{service: d.service, mountPath: d.containerPath}.refusal(
+				"has no files after the import, so the database would start empty", f.stepsToImport(d))
 			i.Needs = append(i.Needs, deploy.Folder{Path: d.folder, Refusal: fmt.Errorf("service %q: %w", d.service, refusal)})
 		} else if _, exists := f.deployed.volumes[d.storageName()]; d.inStackVolume() && !exists {
 			p.warnings.Addf(notImportedTitle, "the database of service %s starts empty, because no import fills %s. If it has data in Docker, %s.",
-				d.service, d.at, f.stepsToImport(d))
+				d.service, d.containerPath, f.stepsToImport(d))
 		}
 	}
 	return p
@@ -124,16 +126,16 @@ func (f facts) withDataChecks(p storagePlan) storagePlan {
 
 // needsNoImport reports whether the service already runs in the stack, and so no longer in Docker, or start_empty allows it to start without the data.
 func (f facts) needsNoImport(d dataPath) bool {
-	exists := f.deployed.now.any(func(s *Service) bool { return s.Name == d.service })
-	return exists || slices.ContainsFunc(f.resolved.Overrides[d.service].StartEmpty, func(at string) bool { return app.Within(d.at, at) })
+	exists := f.deployed.services.any(func(s *Service) bool { return s.Name == d.service })
+	return exists || slices.ContainsFunc(f.builder.Overrides[d.service].StartEmpty, func(at string) bool { return app.Within(d.containerPath, at) })
 }
 
 // stepsToImport returns the instructions for importing the Docker volume that contains the data path.
 func (f facts) stepsToImport(d dataPath) string {
-	name, at := f.resolved.asWritten(f.composeKeys[d.storageName()]), d.volume.Path
-	for _, inner := range f.innerVolumes() {
-		if inner.service == d.service && inner.storageName() == d.storageName() && app.Within(d.at, inner.at) {
-			name, at = inner.name(), inner.at
+	name, at := f.builder.userVolumeName(f.composeKeys[d.storageName()]), d.volume.Path
+	for _, inner := range f.nestedImageVolumes() {
+		if inner.service == d.service && inner.storageName() == d.storageName() && app.Within(d.containerPath, inner.containerPath) {
+			name, at = inner.name(), inner.containerPath
 		}
 	}
 	return fmt.Sprintf("set %q = { import_from = \"FOLDER\" } in `volumes`, with the source that `docker inspect` shows for %s", name, at)

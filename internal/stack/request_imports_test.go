@@ -34,14 +34,14 @@ func TestWhichDataAnImportLeavesOut(t *testing.T) {
 		}},
 		{what: "it is on the server", imports: []deploy.Import{other}, imageVolume: "/srv", isDatabase: true},
 		{what: "it has left Docker", imports: []deploy.Import{top}, imageVolume: "/opt/db", edit: func(f *facts) {
-			f.deployed.now = Services{"shop-db": {summary: summary{Name: "db"}}}
+			f.deployed.services = Services{"shop-db": {summary: summary{Name: "db"}}}
 		}},
 		{what: "that holds only for others", imports: []deploy.Import{top}, imageVolume: "/opt/db", warns: true, edit: func(f *facts) {
-			f.deployed.now = Services{"shop-web": {summary: summary{Name: "web"}}}
-			f.resolved.Overrides = map[string]Override{"db": {StartEmpty: []string{"/tmp"}}}
+			f.deployed.services = Services{"shop-web": {summary: summary{Name: "web"}}}
+			f.builder.Overrides = map[string]Override{"db": {StartEmpty: []string{"/tmp"}}}
 		}},
 		{what: "it may start empty", imports: []deploy.Import{top}, imageVolume: "/opt/db", edit: func(f *facts) {
-			f.resolved.Overrides = map[string]Override{"db": {StartEmpty: []string{"/opt"}}}
+			f.builder.Overrides = map[string]Override{"db": {StartEmpty: []string{"/opt"}}}
 		}},
 	} {
 		db := compose.Service{Name: "db", Database: c.isDatabase}
@@ -49,7 +49,7 @@ func TestWhichDataAnImportLeavesOut(t *testing.T) {
 		db.App.Volumes = []renderer.Volume{top.Volume}
 		db.App.Devices = map[string]map[string]string{"srv": {"type": "disk", "source": "/tank", "path": "/srv"}}
 		f := facts{images: map[string]compose.Image{"db": {Volumes: []string{c.imageVolume}}}}
-		f.resolved.Project = &compose.Project{Services: []compose.Service{db}}
+		f.builder.Project = &compose.Project{Services: []compose.Service{db}}
 		if c.edit != nil {
 			c.edit(&f)
 		}

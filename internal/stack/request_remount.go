@@ -18,30 +18,30 @@ import (
 
 // location is the storage behind a path in a container: a folder or a file in a volume, on a network share, or on the server.
 type location struct {
-	volume renderer.Volume // for a share or a server folder, only Path and ReadOnly are set
-	folder string          // the path within the volume, the share or the server's file system
-	share  string
-	shared bool // the location is in shared storage
+	volume          renderer.Volume // for a share or a server folder, only Path and ReadOnly are set
+	folder          string          // the path within the volume, the share or the server's file system
+	networkShare    string          // empty unless the location is on a network share
+	inSharedStorage bool            // the location is in shared storage
 }
 
 // inStackVolume reports whether the location is in a volume that the stack manages.
-func (p location) inStackVolume() bool { return p.volume.Common != nil }
+func (l location) inStackVolume() bool { return l.volume.Common != nil }
 
-// isAnonymous reports whether the location is in a volume that the Compose files do not name. A volume that replaces a local folder is recognized by
-// its Mode.
-func (p location) isAnonymous() bool {
-	return p.inStackVolume() && p.volume.Common.Named == "" && p.volume.Common.Folder == "" && p.volume.Mode == "" && !p.volume.IsFile()
+// isAnonymous reports whether the location is in a volume that the Compose files do not name. Such a volume has no Docker name, and replaces
+// neither a server folder, nor a local folder (which would give it a Mode), nor a file.
+func (l location) isAnonymous() bool {
+	return l.inStackVolume() && l.volume.Common.Named == "" && l.volume.Common.Folder == "" && l.volume.Mode == "" && !l.volume.IsFile()
 }
 
-// onServer reports whether the location is a folder of the server.
-func (p location) onServer() bool { return p.volume.Name == "" && p.share == "" }
+// isServerFolder reports whether the location is a folder of the server.
+func (l location) isServerFolder() bool { return l.volume.Name == "" && l.networkShare == "" }
 
 // storageName returns the name of the volume or share that contains the location, or "" for a folder of the server.
-func (p location) storageName() string {
-	if p.inStackVolume() {
-		return p.volume.Common.Name()
+func (l location) storageName() string {
+	if l.inStackVolume() {
+		return l.volume.Common.Name()
 	}
-	return cmp.Or(p.volume.Existing, p.share)
+	return cmp.Or(l.volume.Existing, l.networkShare)
 }
 
 // systemPaths matches server paths that hold no application data.
@@ -51,7 +51,7 @@ var systemPaths = regexp.MustCompile(`^/$|^/(dev|proc|sys|run|var/run)(/|$)|\.so
 func mountsOf(a renderer.App) (all []location) {
 	for _, v := range a.Volumes {
 		if v.IsFile() {
-			all = append(all, location{volume: v, folder: renderer.OnlyFile})
+			all = append(all, location{volume: v, folder: renderer.OnlyFile}) // the volume holds a single file, at this path
 		} else if v.Common != nil || v.Existing != "" {
 			all = append(all, location{volume: v, folder: path.Join("/", v.Subpath)})
 		}
@@ -62,10 +62,10 @@ func mountsOf(a renderer.App) (all []location) {
 		}
 	}
 	for _, share := range a.Container.Options.Shares {
-		all = append(all, location{volume: renderer.Volume{Path: share.Path, ReadOnly: share.ReadOnly}, folder: "/", share: share.String()})
+		all = append(all, location{volume: renderer.Volume{Path: share.Path, ReadOnly: share.ReadOnly}, folder: "/", networkShare: share.String()})
 	}
-	for n, top := range all {
-		all[n].shared = slices.ContainsFunc(a.Container.Options.Shared, func(v launcher.SharedVolume) bool { return v.Path == top.volume.Path })
+	for n, mount := range all {
+		all[n].inSharedStorage = slices.ContainsFunc(a.Container.Options.Shared, func(v launcher.SharedVolume) bool { return v.Path == mount.volume.Path })
 	}
 	slices.SortFunc(all, func(a, b location) int { return strings.Compare(a.volume.Path, b.volume.Path) })
 	return all
@@ -73,54 +73,54 @@ func mountsOf(a renderer.App) (all []location) {
 
 // locationOf returns the location behind the container path at. It returns false if the path is not in any mount.
 func locationOf(a renderer.App, at string) (location, bool) {
-	for _, top := range slices.Backward(mountsOf(a)) { // backwards, so that the innermost mount wins
-		if app.Within(at, top.volume.Path) {
-			return location{top.volume, path.Join(top.folder, strings.TrimPrefix(at, top.volume.Path)), top.share, top.shared}, true
+	for _, mount := range slices.Backward(mountsOf(a)) { // backwards, so that the innermost mount wins
+		if app.Within(at, mount.volume.Path) {
+			return location{mount.volume, path.Join(mount.folder, strings.TrimPrefix(at, mount.volume.Path)), mount.networkShare, mount.inSharedStorage}, true
 		}
 	}
 	return location{}, false
 }
 
-// remount is a path in a service's container (at) whose location differs before and after the change.
+// remount is a path in a service's container (mountPath) whose location differs before and after the change.
 type remount struct {
-	service  string
-	at       string
-	from, to location
-	// before is the service's previous configuration, and old its observed instances.
-	before  renderer.App
-	old     inventory.App
-	replica string // the key of the replica that mounts the new location
-	dropped bool   // the new image no longer declares this VOLUME, and nothing is mounted there
+	service   string
+	mountPath string
+	from, to  location
+	// oldApp is the service's previous configuration, and oldInstances its observed instances.
+	oldApp          renderer.App
+	oldInstances    inventory.App
+	replica         string // the key of the replica that mounts the new location
+	isDroppedVolume bool   // the new image no longer declares this VOLUME, and nothing is mounted there
 }
 
 // mountEdit holds the mounts of a service before and after a change.
 type mountEdit struct {
-	service     string
-	replica     string       // the key of the replica whose new mounts are compared
-	before, now renderer.App // see withReplicaVolumes
-	old         inventory.App
+	service        string
+	replica        string       // the key of the replica whose new mounts are compared
+	oldApp, newApp renderer.App // with the per-replica volumes described like volumes of the stack
+	oldInstances   inventory.App
 	// The VOLUME paths that the old and the new image declare.
-	declaredBefore, declaredNow []string
-	startEmpty                  []string
-	newMajor                    bool // the database gets a new major version, which may need an empty folder
+	oldImageVolumes, newImageVolumes []string
+	startEmpty                       []string
+	changesMajorVersion              bool // the database gets a new major version, which may need an empty folder
 }
 
 // remounts returns the remounts that could cut the service off from its data. Paths listed in start_empty are skipped.
 func (e mountEdit) remounts() (all []remount) {
 	var dropped []remount // they come last, because a new mount below such a path is the more precise cause
 	checked := slices.Clone(e.startEmpty)
-	for _, top := range slices.Concat(mountsOf(e.before), mountsOf(e.now)) {
-		at := top.volume.Path
+	for _, mount := range slices.Concat(mountsOf(e.oldApp), mountsOf(e.newApp)) {
+		at := mount.volume.Path
 		if slices.Contains(checked, at) {
 			continue
 		}
 		checked = append(checked, at)
 
 		m, changes := e.remountAt(at)
-		leavesFolder := m.from.onServer() && !m.to.onServer()
+		leavesFolder := m.from.isServerFolder() && !m.to.isServerFolder()
 		switch {
-		case !changes, e.newMajor && !leavesFolder:
-		case m.dropped:
+		case !changes, e.changesMajorVersion && !leavesFolder: // a new major version may start on new storage, unless the old data is in a server folder
+		case m.isDroppedVolume:
 			dropped = append(dropped, m)
 		default:
 			all = append(all, m)
@@ -132,31 +132,33 @@ func (e mountEdit) remounts() (all []remount) {
 // remountAt returns the remount for the path of an old or a new mount. It returns false if the path needs no check, in particular if the service
 // finds the same files there as before.
 func (e mountEdit) remountAt(at string) (remount, bool) {
-	from, had := locationOf(e.before, at)
-	to, has := locationOf(e.now, at)
-	if !had && slices.Contains(e.declaredNow, at) {
-		from, had = e.formerVolume(at)
+	from, wasMounted := locationOf(e.oldApp, at)
+	to, isMounted := locationOf(e.newApp, at)
+	// The path is a new VOLUME of the image, which may replace an old VOLUME at another path.
+	if !wasMounted && slices.Contains(e.newImageVolumes, at) {
+		from, wasMounted = e.formerVolume(at)
 	}
 
-	m := remount{service: e.service, at: at, from: from, to: to, before: e.before, old: e.old, replica: e.replica}
-	if !has {
-		isLeft := from.isAnonymous() && !e.stillMounts(from)
-		m.dropped = e.isDropped(at) && (isLeft || from.shared)
-		return m, m.dropped
+	m := remount{service: e.service, mountPath: at, from: from, to: to, oldApp: e.oldApp, oldInstances: e.oldInstances, replica: e.replica}
+	if !isMounted {
+		// Nothing is mounted at the path any more. That only matters if the image has dropped a VOLUME whose data stays behind.
+		isLeftBehind := from.isAnonymous() && !e.stillMounts(from)
+		m.isDroppedVolume = e.isDropped(at) && (isLeftBehind || from.inSharedStorage)
+		return m, m.isDroppedVolume
 	}
 	stays := from.storageName() == to.storageName() && from.folder == to.folder
-	return m, had && !stays
+	return m, wasMounted && !stays
 }
 
 // formerVolume handles an image that has moved its VOLUME to the path at. It returns the location of the previous VOLUME, or false if there is no
 // such move to check.
 func (e mountEdit) formerVolume(at string) (location, bool) {
-	if slices.Contains(e.declaredBefore, at) {
+	if slices.Contains(e.oldImageVolumes, at) {
 		return location{}, false
 	}
 
-	for _, former := range e.declaredBefore {
-		from, _ := locationOf(e.before, former)
+	for _, former := range e.oldImageVolumes {
+		from, _ := locationOf(e.oldApp, former)
 		if !from.inStackVolume() || !e.isDropped(former) {
 			continue
 		}
@@ -165,8 +167,8 @@ func (e mountEdit) formerVolume(at string) (location, bool) {
 		}
 
 		// A user who names the new volume, or mounts the old one elsewhere, is aware of the change.
-		to, _ := locationOf(e.now, at)
-		_, staysThere := locationOf(e.now, former)
+		to, _ := locationOf(e.newApp, at)
+		_, staysThere := locationOf(e.newApp, former)
 		return from, to.isAnonymous() && (staysThere || !e.stillMounts(from))
 	}
 	return location{}, false
@@ -174,32 +176,32 @@ func (e mountEdit) formerVolume(at string) (location, bool) {
 
 // isDropped reports whether the old image declares a VOLUME at the path and the new image does not.
 func (e mountEdit) isDropped(at string) bool {
-	return slices.Contains(e.declaredBefore, at) && !slices.Contains(e.declaredNow, at)
+	return slices.Contains(e.oldImageVolumes, at) && !slices.Contains(e.newImageVolumes, at)
 }
 
-// stillMounts reports whether the service mounts the volume or share of p after the change, at any path.
-func (e mountEdit) stillMounts(p location) bool {
-	return slices.ContainsFunc(mountsOf(e.now), func(top location) bool { return top.storageName() == p.storageName() })
+// stillMounts reports whether the service mounts the volume or share of old after the change, at any path.
+func (e mountEdit) stillMounts(old location) bool {
+	return slices.ContainsFunc(mountsOf(e.newApp), func(mount location) bool { return mount.storageName() == old.storageName() })
 }
 
-// shifted returns the old writable mounts whose volume is now mounted at a different path, while nothing is mounted at the old path.
-func (e mountEdit) shifted() (all []location) {
-	for _, top := range mountsOf(e.before) {
-		_, has := locationOf(e.now, top.volume.Path)
-		if !has && !top.onServer() && !top.volume.ReadOnly && e.stillMounts(top) {
-			all = append(all, top)
+// mountsAtNewPath returns the old writable mounts whose volume is now mounted at a different path, while nothing is mounted at the old path.
+func (e mountEdit) mountsAtNewPath() (all []location) {
+	for _, mount := range mountsOf(e.oldApp) {
+		_, has := locationOf(e.newApp, mount.volume.Path)
+		if !has && !mount.isServerFolder() && !mount.volume.ReadOnly && e.stillMounts(mount) {
+			all = append(all, mount)
 		}
 	}
 	return all
 }
 
 // String describes the location.
-func (p location) String() string {
+func (l location) String() string {
 	switch {
-	case p.onServer():
-		return "the server's " + p.folder
-	case p.share != "":
-		return "the share " + p.share
+	case l.isServerFolder():
+		return "the server's " + l.folder
+	case l.networkShare != "":
+		return "the share " + l.networkShare
 	}
-	return "volume " + p.storageName()
+	return "volume " + l.storageName()
 }

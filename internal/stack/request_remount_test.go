@@ -32,64 +32,67 @@ func TestRemountsOfAnEdit(t *testing.T) {
 		edit mountEdit
 		want string
 	}{
-		"nothing":          {mountEdit{before: one, now: one}, ""},
-		"the same replica": {mountEdit{before: withReplicaVolumes(several, "0"), now: withReplicaVolumes(several, "0")}, ""},
-		"fewer replicas":   {mountEdit{before: withReplicaVolumes(several, "0"), now: one}, "/data: shop-web-0-web-data to shop-web-data"},
-		"more replicas":    {mountEdit{before: one, now: withReplicaVolumes(several, "0")}, "/data: shop-web-data to shop-web-0-web-data"},
+		"nothing":          {mountEdit{oldApp: one, newApp: one}, ""},
+		"the same replica": {mountEdit{oldApp: withReplicaVolumes(several, "0"), newApp: withReplicaVolumes(several, "0")}, ""},
+		"fewer replicas":   {mountEdit{oldApp: withReplicaVolumes(several, "0"), newApp: one}, "/data: shop-web-0-web-data to shop-web-data"},
+		"more replicas":    {mountEdit{oldApp: one, newApp: withReplicaVolumes(several, "0")}, "/data: shop-web-data to shop-web-0-web-data"},
 		"one on each node": {
-			mountEdit{before: withReplicaVolumes(several, "0"), now: withReplicaVolumes(several, "m1")}, "/data: shop-web-0-web-data to shop-web-m1-web-data",
+			mountEdit{oldApp: withReplicaVolumes(several, "0"), newApp: withReplicaVolumes(several, "m1")},
+			"/data: shop-web-0-web-data to shop-web-m1-web-data",
 		},
-		"a name":           {mountEdit{before: one, now: named}, "/data: shop-web-data to shop-db"},
-		"start_empty":      {mountEdit{before: one, now: named, startEmpty: data}, ""},
-		"a major version":  {mountEdit{before: one, now: named, newMajor: true}, ""},
-		"a removed mount":  {mountEdit{before: named, now: mounts(), declaredBefore: data}, ""},
-		"a dropped VOLUME": {mountEdit{before: one, now: mounts(), declaredBefore: data}, "/data: shop-web-data to "},
+		"a name":           {mountEdit{oldApp: one, newApp: named}, "/data: shop-web-data to shop-db"},
+		"start_empty":      {mountEdit{oldApp: one, newApp: named, startEmpty: data}, ""},
+		"a major version":  {mountEdit{oldApp: one, newApp: named, changesMajorVersion: true}, ""},
+		"a removed mount":  {mountEdit{oldApp: named, newApp: mounts(), oldImageVolumes: data}, ""},
+		"a dropped VOLUME": {mountEdit{oldApp: one, newApp: mounts(), oldImageVolumes: data}, "/data: shop-web-data to "},
 		"a moved VOLUME": {
-			mountEdit{before: named, now: mounts(named.Volumes[0], common("web-srv", "", "/srv")), declaredBefore: data, declaredNow: []string{"/srv"}},
+			mountEdit{oldApp: named, newApp: mounts(named.Volumes[0], common("web-srv", "", "/srv")), oldImageVolumes: data, newImageVolumes: []string{"/srv"}},
 			"/srv: shop-db to shop-web-srv",
 		},
 		"a name for a VOLUME": {
-			mountEdit{before: one, now: named, declaredBefore: data, declaredNow: data}, "/data: shop-web-data to shop-db",
+			mountEdit{oldApp: one, newApp: named, oldImageVolumes: data, newImageVolumes: data}, "/data: shop-web-data to shop-db",
 		},
-		"a part of the volume":                   {mountEdit{before: named, now: mounts(part)}, "/data: shop-db to shop-db"},
-		"a major version that leaves its folder": {mountEdit{before: folder("/srv/a"), now: named, newMajor: true}, "/data:  to shop-db"},
-		"a major version in another folder":      {mountEdit{before: folder("/srv/a"), now: folder("/srv/b"), newMajor: true}, ""},
-		"a removed anonymous volume":             {mountEdit{before: one, now: mounts()}, ""},
-		"a removed volume in shared storage":     {mountEdit{before: shared, now: mounts()}, ""},
-		"a dropped VOLUME in shared storage":     {mountEdit{before: shared, now: mounts(), declaredBefore: data}, "/data:  to "},
-		"a dropped VOLUME, mounted elsewhere":    {mountEdit{before: one, now: mounts(common("web-data", "", "/old")), declaredBefore: data}, ""},
-		"a dropped VOLUME beside a new mount":    {mountEdit{before: one, now: mounts(atSrv), declaredBefore: data}, "/data: shop-web-data to "},
+		"a part of the volume":                   {mountEdit{oldApp: named, newApp: mounts(part)}, "/data: shop-db to shop-db"},
+		"a major version that leaves its folder": {mountEdit{oldApp: folder("/srv/a"), newApp: named, changesMajorVersion: true}, "/data:  to shop-db"},
+		"a major version in another folder":      {mountEdit{oldApp: folder("/srv/a"), newApp: folder("/srv/b"), changesMajorVersion: true}, ""},
+		"a removed anonymous volume":             {mountEdit{oldApp: one, newApp: mounts()}, ""},
+		"a removed volume in shared storage":     {mountEdit{oldApp: shared, newApp: mounts()}, ""},
+		"a dropped VOLUME in shared storage":     {mountEdit{oldApp: shared, newApp: mounts(), oldImageVolumes: data}, "/data:  to "},
+		"a dropped VOLUME, mounted elsewhere":    {mountEdit{oldApp: one, newApp: mounts(common("web-data", "", "/old")), oldImageVolumes: data}, ""},
+		"a dropped VOLUME beside a new mount":    {mountEdit{oldApp: one, newApp: mounts(atSrv), oldImageVolumes: data}, "/data: shop-web-data to "},
 		"a dropped VOLUME above a new mount": {
-			mountEdit{before: one, now: mounts(common("db", "shop_db", "/data/db")), declaredBefore: data},
+			mountEdit{oldApp: one, newApp: mounts(common("db", "shop_db", "/data/db")), oldImageVolumes: data},
 			"/data/db: shop-web-data to shop-db; /data: shop-web-data to ",
 		},
 		"a dropped VOLUME beside an old one": {
-			mountEdit{before: one, now: mounts(atSrv), declaredBefore: []string{"/data", "/srv"}, declaredNow: srv}, "/data: shop-web-data to ",
+			mountEdit{oldApp: one, newApp: mounts(atSrv), oldImageVolumes: []string{"/data", "/srv"}, newImageVolumes: srv}, "/data: shop-web-data to ",
 		},
 		"a moved VOLUME, old mount gone": {
-			mountEdit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, "/srv: shop-db to shop-web-srv",
+			mountEdit{oldApp: named, newApp: mounts(atSrv), oldImageVolumes: data, newImageVolumes: srv}, "/srv: shop-db to shop-web-srv",
 		},
-		"a moved VOLUME with start_empty":  {mountEdit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv, startEmpty: data}, ""},
-		"a moved VOLUME that was a folder": {mountEdit{before: folder("/srv/a"), now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, ""},
+		"a moved VOLUME with start_empty": {
+			mountEdit{oldApp: named, newApp: mounts(atSrv), oldImageVolumes: data, newImageVolumes: srv, startEmpty: data}, "",
+		},
+		"a moved VOLUME that was a folder": {mountEdit{oldApp: folder("/srv/a"), newApp: mounts(atSrv), oldImageVolumes: data, newImageVolumes: srv}, ""},
 		"a moved VOLUME with a name": {
-			mountEdit{before: named, now: mounts(common("new", "shop_new", "/srv")), declaredBefore: data, declaredNow: srv}, "",
+			mountEdit{oldApp: named, newApp: mounts(common("new", "shop_new", "/srv")), oldImageVolumes: data, newImageVolumes: srv}, "",
 		},
 		"a moved VOLUME whose data is set aside": {
-			mountEdit{before: named, now: mounts(common("db", "shop_db", "/old"), atSrv), declaredBefore: data, declaredNow: srv}, "",
+			mountEdit{oldApp: named, newApp: mounts(common("db", "shop_db", "/old"), atSrv), oldImageVolumes: data, newImageVolumes: srv}, "",
 		},
 		"a VOLUME that becomes its parent": {
-			mountEdit{before: mounts(common("db", "shop_db", "/data/db")), now: one, declaredBefore: []string{"/data/db"}, declaredNow: data},
+			mountEdit{oldApp: mounts(common("db", "shop_db", "/data/db")), newApp: one, oldImageVolumes: []string{"/data/db"}, newImageVolumes: data},
 			"/data/db: shop-db to shop-web-data",
 		},
 		"a further VOLUME": {
-			mountEdit{before: named, now: mounts(named.Volumes[0], common("web-srv", "", "/srv")), declaredBefore: data,
-				declaredNow: []string{"/data", "/srv"}},
+			mountEdit{oldApp: named, newApp: mounts(named.Volumes[0], common("web-srv", "", "/srv")), oldImageVolumes: data,
+				newImageVolumes: []string{"/data", "/srv"}},
 			"",
 		},
 	} {
 		var got []string
 		for _, m := range c.edit.remounts() {
-			got = append(got, fmt.Sprintf("%s: %s to %s", m.at, m.from.storageName(), m.to.storageName()))
+			got = append(got, fmt.Sprintf("%s: %s to %s", m.mountPath, m.from.storageName(), m.to.storageName()))
 		}
 		if strings.Join(got, "; ") != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)

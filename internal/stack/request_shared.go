@@ -31,6 +31,7 @@ func sharedFoldersIn(stack string, local []string, history plan.History, now Ser
 	}
 
 	// Later calls override earlier ones, so the most recent information comes last.
+	// The history is stored with the data, and has an entry (Build) with the last mounts of each service, including removed services.
 	recordUse(nil, history.SharedPaths())
 	recordUse(local, nil)
 	for _, b := range history.Builds {
@@ -49,38 +50,38 @@ func sharedFoldersIn(stack string, local []string, history plan.History, now Ser
 
 // lastSharedFolders returns the result of sharedFoldersIn for the stack.
 func (f facts) lastSharedFolders() map[string]string {
-	return sharedFoldersIn(f.resolved.Input.Name, slices.Collect(maps.Keys(f.deployed.volumes)), f.deployed.past.History, f.deployed.now)
+	return sharedFoldersIn(f.builder.Input.Name, slices.Collect(maps.Keys(f.deployed.volumes)), f.deployed.dataHistory.History, f.deployed.services)
 }
 
-// source returns the full path of a location in shared storage, including the NFS export if there is one.
-func (p location) source() string { return path.Join(p.share, p.folder) }
+// sharedPath returns the full path of a location in shared storage, including the NFS export if there is one.
+func (l location) sharedPath() string { return path.Join(l.networkShare, l.folder) }
 
-// sharedLocation is the inverse of location.source.
+// sharedLocation is the inverse of location.sharedPath.
 func sharedLocation(source string) location {
 	if _, isNFS := launcher.Export(source); isNFS {
-		return location{share: source, folder: "/", shared: true}
+		return location{networkShare: source, folder: "/", inSharedStorage: true}
 	}
-	return location{folder: source, shared: true}
+	return location{folder: source, inSharedStorage: true}
 }
 
 // storageChanges returns a remount for each volume of the App that was last used in a different place. last is the result of sharedFoldersIn.
 func storageChanges(a renderer.App, last map[string]string) (all []remount) {
 	add := func(at string, from location) {
 		to, _ := locationOf(a, at)
-		all = append(all, remount{service: a.Config[app.KeyService], at: at, from: from, to: to})
+		all = append(all, remount{service: a.Config[app.KeyService], mountPath: at, from: from, to: to})
 	}
 
 	for _, v := range a.Volumes {
-		if v.Common != nil && last[v.Common.Key] != "" {
+		if v.Common != nil && last[v.Common.Key] != "" { // from shared storage to a local volume
 			add(v.Path, sharedLocation(last[v.Common.Key]+v.Subpath))
 		}
 	}
 	for _, v := range a.Container.Options.Shared {
 		switch folder, wasUsed := last[v.Key()]; {
-		case !wasUsed, folder == v.Folder:
-		case folder != "":
+		case !wasUsed, folder == v.Folder: // a new volume, or the same folder as before
+		case folder != "": // from another folder in shared storage
 			add(v.Path, sharedLocation(folder+v.Subpath))
-		default:
+		default: // from a local volume
 			local := renderer.Volume{Name: v.Key(), Common: &renderer.CommonVolume{Owner: a.Owner, Key: v.Key()}}
 			add(v.Path, location{volume: local, folder: path.Join("/", v.Subpath)})
 		}
@@ -90,17 +91,17 @@ func storageChanges(a renderer.App, last map[string]string) (all []remount) {
 
 // withStorageChanges appends the remounts from storageChanges to the list, except for paths that it already covers or that may start empty.
 func (f facts) withStorageChanges(all []remount, wants []plan.Request) []remount {
-	if f.change.isRestored || len(f.imageErrors) > 0 { // after a restore, package recovery has checked the backup
+	if f.change.isRestoredFromBackup || len(f.imageErrors) > 0 { // after a restore, package recovery has checked the backup
 		return all
 	}
 
 	last := f.lastSharedFolders()
-	for _, want := range slices.DeleteFunc(slices.Clone(wants), isIdle) {
+	for _, want := range slices.DeleteFunc(slices.Clone(wants), isRemovedOrStopped) {
 		for _, m := range storageChanges(want.App, last) {
-			isKnown := slices.ContainsFunc(all, func(other remount) bool { return other.service == m.service && other.at == m.at })
+			isKnown := slices.ContainsFunc(all, func(other remount) bool { return other.service == m.service && other.mountPath == m.mountPath })
 			_, exists := f.deployed.volumes[m.to.storageName()]
-			returns := exists && f.change.restores()
-			if !isKnown && !returns && !slices.Contains(f.resolved.Overrides[m.service].StartEmpty, m.at) {
+			isRestoredLocally := exists && f.change.usesRestorePoint() // the restore point puts the data back into the local volume
+			if !isKnown && !isRestoredLocally && !slices.Contains(f.builder.Overrides[m.service].StartEmpty, m.mountPath) {
 				all = append(all, m)
 			}
 		}
@@ -108,16 +109,16 @@ func (f facts) withStorageChanges(all []remount, wants []plan.Request) []remount
 	return all
 }
 
-// withSharedOf extends the App with the volumes in shared storage that the history entry last mounted. It leaves out those that any service still
+// withSharedMountsOf extends the App with the volumes in shared storage that the history entry last mounted. It leaves out those that any service still
 // mounts after the change.
-func (f facts) withSharedOf(last plan.Build, a renderer.App, wants []plan.Request) renderer.App {
+func (f facts) withSharedMountsOf(last plan.Build, a renderer.App, wants []plan.Request) renderer.App {
 	a.Devices = map[string]map[string]string{}
 	a.HostPaths = map[string]renderer.HostPath{}
 	for _, v := range last.Shared {
 		isMounted := slices.ContainsFunc(wants, func(want plan.Request) bool {
-			return !isIdle(want) && slices.Contains(want.App.Container.Options.SharedFolders(), v.Folder)
+			return !isRemovedOrStopped(want) && slices.Contains(want.App.Container.Options.SharedFolders(), v.Folder)
 		})
-		if !isMounted && !f.change.isRestored && f.lastSharedFolders()[v.Key()] == v.Folder {
+		if !isMounted && !f.change.isRestoredFromBackup && f.lastSharedFolders()[v.Key()] == v.Folder {
 			compose.MountShared(&a, v.Path, v)
 		}
 	}
@@ -127,17 +128,17 @@ func (f facts) withSharedOf(last plan.Build, a renderer.App, wants []plan.Reques
 // keyLeftShared is the tag on a local volume that has replaced a folder in shared storage. Its value is that folder, whose data is stale from then on.
 const keyLeftShared = app.TagPrefix + "left-shared"
 
-// leftShared returns the value of keyLeftShared for each volume that moves out of shared storage, keyed by volume name.
-func (f facts) leftShared() map[string]string {
+// staleSharedFolders returns the value of keyLeftShared for each volume that moves out of shared storage, keyed by volume name.
+func (f facts) staleSharedFolders() map[string]string {
 	all := map[string]string{}
 	last := f.lastSharedFolders()
 	for name, key := range f.composeKeys {
-		if folder := last[f.resolved.sharedName(key)]; folder != "" && !f.resolved.storageChoices[key].shared {
+		if folder := last[f.builder.sharedFolderName(key)]; folder != "" && !f.builder.storageChoices[key].isShared {
 			all[name] = folder
 		}
 	}
 	return all
 }
 
-// isIdle reports whether the request removes its service, or keeps it stopped with its previous mounts.
-func isIdle(want plan.Request) bool { return want.Stopped || len(want.ReplicaList()) == 0 }
+// isRemovedOrStopped reports whether the request removes its service, or keeps it stopped with its previous mounts.
+func isRemovedOrStopped(want plan.Request) bool { return want.Stopped || len(want.ReplicaList()) == 0 }

@@ -18,12 +18,12 @@ import (
 // This file validates the argument `volumes` and plans the imports that fill new volumes, from import_from or from an adopted folder. It also tells
 // the user where the data of each new volume comes from.
 
-// storageOf returns the settings for a volume, with the source of its import resolved. v must already have its Incus key; see applyVolumeSettings.
+// storageOf returns the settings for a volume, with the source of its import resolved. v must already have the key under which it exists in Incus.
 func (f facts) storageOf(v renderer.Volume) Storage {
 	key := f.composeKeys[v.Common.Name()]
-	s := f.resolved.Storage[key]
+	s := f.builder.Storage[key]
 	if s.From == FromDocker {
-		s.From = cmp.Or(f.resolved.Project.InDocker[key], FromDocker)
+		s.From = cmp.Or(f.builder.Project.InDocker[key], FromDocker)
 	}
 
 	s.From = cmp.Or(s.From, v.Common.Folder)
@@ -47,20 +47,20 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 			if v.Common == nil || len(want.ReplicaList()) == 0 {
 				continue
 			}
-			if !v.ReadOnly || !f.change.isWritten(v.Common.Name()) {
+			if !v.ReadOnly || !f.change.isMountedWritable(v.Common.Name()) {
 				mounted[f.composeKeys[v.Common.Name()]] = v
 			}
 		}
 	}
 
-	for _, key := range slices.Sorted(maps.Keys(f.resolved.Storage)) {
-		if err := f.checkKey(key, mounted); err != nil {
+	for _, key := range slices.Sorted(maps.Keys(f.builder.Storage)) {
+		if err := f.checkVolumeKey(key, mounted); err != nil {
 			return storagePlan{refusal: err}
 		}
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(mounted)) {
-		for _, s := range f.sourcesOf(mounted[key]) {
+		for _, s := range f.importSourcesOf(mounted[key]) {
 			one := f.planVolume(mounted[key], s, remounts)
 			p.imports = append(p.imports, one.imports...)
 			p.warnings.Add(one.warnings...)
@@ -72,42 +72,42 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 	return f.withDataChecks(p)
 }
 
-// checkKey returns an error if the element of `volumes` with the given key cannot take effect. mounted holds the mounted volumes by key.
-func (f facts) checkKey(key string, mounted map[string]renderer.Volume) error {
-	if s := f.resolved.Storage[key]; s.Accepts != "" && !f.resolved.storageChoices[key].shared && len(f.imageErrors) == 0 {
+// checkVolumeKey returns an error if the element of `volumes` with the given key cannot take effect. mounted holds the mounted volumes by key.
+func (f facts) checkVolumeKey(key string, mounted map[string]renderer.Volume) error {
+	if s := f.builder.Storage[key]; s.Accepts != "" && !f.builder.storageChoices[key].isShared && len(f.imageErrors) == 0 {
 		return refuse("volumes has accept_data for %q, which is not in shared storage. Remove it", s.Written)
 	}
-	if mounted[key].Common != nil || f.resolved.storageChoices[key].shared || len(f.imageErrors) > 0 {
+	if mounted[key].Common != nil || f.builder.storageChoices[key].isShared || len(f.imageErrors) > 0 {
 		return nil
 	}
 
-	keys := slices.Concat(slices.Sorted(maps.Keys(mounted)), slices.Sorted(maps.Keys(f.resolved.sharedFolders())))
-	s, inner := f.resolved.Storage[key], f.innerVolumes()
+	keys := slices.Concat(slices.Sorted(maps.Keys(mounted)), slices.Sorted(maps.Keys(f.builder.sharedFolders())))
+	s, inner := f.builder.Storage[key], f.nestedImageVolumes()
 	at := slices.IndexFunc(inner, func(v dataPath) bool { return v.key() == key })
 	switch {
-	case at < 0:
+	case at < 0: // the key names neither a volume nor a VOLUME of an image below a mount
 		return refuse("volumes has %q, but the stack has no such volume. It has: %s", s.Written,
-			strings.Join(each(keys, f.resolved.asWritten), ", "))
-	case inner[at].shared, s.Local != "", f.resolved.Input.ShareSafe[key] != "":
+			strings.Join(mapSlice(keys, f.builder.userVolumeName), ", "))
+	case inner[at].inSharedStorage, s.Local != "", f.builder.Input.ShareSafe[key] != "":
 		return refuse("volumes has %q, which is only a folder of the mount at %s. Set local or share_safe for the volume of that mount",
 			s.Written, inner[at].volume.Path)
-	case inner[at].onServer():
+	case inner[at].isServerFolder():
 		return refuse("volumes has %q, but that is %s, which no import changes. To make it a part of a volume, set %s", s.Written, inner[at].location,
-			compose.AdoptLine(append(slices.Clone(f.resolved.Input.Adopted), inner[at].mountedFolder())))
+			compose.AdoptLine(append(slices.Clone(f.builder.Input.Adopted), inner[at].mountedFolder())))
 	case s.Size != "" || s.Pool != "":
 		return refuse("volumes has %q, which is a folder in %s. Move its size and pool to %q", s.Written, inner[at].location,
-			f.resolved.asWritten(f.composeKeys[inner[at].storageName()]))
+			f.builder.userVolumeName(f.composeKeys[inner[at].storageName()]))
 	}
 	return nil
 }
 
-// asWritten returns the name under which the user refers to a volume in the argument `volumes`: its path if it replaces a folder, and otherwise its key.
-func (b appBuilder) asWritten(key string) string { return cmp.Or(b.Project.Folders[key], key) }
+// userVolumeName returns the name under which the user refers to a volume in the argument `volumes`: its path if it replaces a folder, and otherwise its key.
+func (b appBuilder) userVolumeName(key string) string { return cmp.Or(b.Project.Folders[key], key) }
 
 // awaitsBackup reports whether the stack has no volumes yet, and is about to get them from a backup.
 func (f facts) awaitsBackup() bool {
-	lacksData := f.deployed.now.Empty() || f.change.losesData(f.deployed)
-	return f.resolved.RestoresBackup && !f.change.isRestored && lacksData && len(f.deployed.volumes) == 0
+	lacksData := f.deployed.services.Empty() || f.change.losesData(f.deployed)
+	return f.builder.RestoresBackup && !f.change.isRestoredFromBackup && lacksData && len(f.deployed.volumes) == 0
 }
 
 // folderTitle is the title of the warnings that explain which volume replaces a folder.
@@ -116,40 +116,44 @@ const folderTitle = "Folders and volumes"
 // planVolume plans the import of one source into volume v. If nothing is imported, it may return a warning or an error that explains why.
 func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount) (p storagePlan) {
 	name := v.Common.Name()
-	folder := f.resolved.Project.Folders[f.composeKeys[name]] // the folder that the volume replaces, if any
-	mustWait := slices.ContainsFunc(f.sourcesOf(v), func(one importSource) bool { return one.From != "" && f.writesTo(one.From, name, remounts) })
+	folder := f.builder.Project.Folders[f.composeKeys[name]] // the folder that the volume replaces, if any
+	mustWaitForStop := slices.ContainsFunc(f.importSourcesOf(v), func(one importSource) bool {
+		return one.From != "" && f.mayWriteToSource(one.From, name, remounts)
+	})
 
-	switch have, exists := f.deployed.volumes[name]; {
-	case exists && s.Pool != "" && s.Pool != have.Pool:
+	switch stored, exists := f.deployed.volumes[name]; {
+	case exists && s.Pool != "" && s.Pool != stored.Pool:
 		p.refusal = refuse("volume %s is in pool %q, and stays there. To move it, destroy the stack, which keeps its volumes, "+
-			"run `incus storage volume move %[2]s/%[1]s %[3]s/%[1]s`, and apply again", name, have.Pool, s.Pool)
-	case have.Config[app.KeyRestoring] != "":
-	case s.From == FromDocker:
+			"run `incus storage volume move %[2]s/%[1]s %[3]s/%[1]s`, and apply again", name, stored.Pool, s.Pool)
+	case stored.Config[app.KeyRestoring] != "": // the data comes from a backup, and no apply has succeeded since
+	case s.From == FromDocker: // storageOf found no Docker volume for it
 		p.refusal = refuse("import_from of %q is %q, but that is only for a named volume. Write the absolute path of its folder", s.Written, FromDocker)
-	case s.From != "" && f.deployed.isUnfinished(have), s.From != "" && !exists && mustWait:
-		return f.importStopped(deploy.Import{Volume: v, From: s.From, Inside: s.inside, Top: s.top, Exists: exists}, s.Written)
-	case f.deployed.isUnfinished(have):
+	// Repeat the import of a failed update, or import a folder that running services still write to.
+	case s.From != "" && f.deployed.isUnfinishedImport(stored), s.From != "" && !exists && mustWaitForStop:
+		return f.planImportInDowntime(deploy.Import{Volume: v, From: s.From, Inside: s.targetFolder, Top: s.adoptedRoot, Exists: exists}, s.Written)
+	case f.deployed.isUnfinishedImport(stored):
 		p.warnings.Addf("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
 			"To copy again, set import_from. To start empty, give the volume another name.", name)
-	case exists && s.From != "" && (f.resolved.keys.kept[name] || !strings.Contains(have.Config[app.KeyImported], "from "+s.From+" at ")):
+	// The volume exists, and is a leftover or was not filled from this source.
+	case exists && s.From != "" && (f.builder.volumeKeys.isUnmounted[name] || !strings.Contains(stored.Config[app.KeyImported], "from "+s.From+" at ")):
 		p.warnings.Addf("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
-			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.From, cmp.Or(have.Config[app.KeyImported], "none"), have.Pool)
-	case exists && folder != "" && f.resolved.keys.kept[name]:
+			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.From, cmp.Or(stored.Config[app.KeyImported], "none"), stored.Pool)
+	case exists && folder != "" && f.builder.volumeKeys.isUnmounted[name]:
 		p.warnings.Addf(folderTitle, "%s is the existing volume %s, not a folder of the server.", folder, name)
-	case exists && f.resolved.keys.kept[name] && f.change.prior == nil && !f.change.isRestored:
+	case exists && f.builder.volumeKeys.isUnmounted[name] && f.change.priorState == nil && !f.change.isRestoredFromBackup:
 		p.warnings.Addf(deploy.ExistingData, "the new stack starts on volume %s, which an earlier stack of this name has left. "+
-			"To start empty, first run `incus storage volume delete %s %[1]s`.", name, have.Pool)
-	case exists, f.awaitsBackup():
+			"To start empty, first run `incus storage volume delete %s %[1]s`.", name, stored.Pool)
+	case exists, f.awaitsBackup(): // the volume has its data, or gets it from the backup
 	case slices.Contains(f.missingArchives, s.From):
 		p.refusal = refuse("import_from of %q is %s, but the machine that runs Terraform has no such file", s.Written, s.From)
 	case s.From != "":
-		p.imports = append(p.imports, deploy.Import{Volume: v, From: s.From, Inside: s.inside, Top: s.top})
+		p.imports = append(p.imports, deploy.Import{Volume: v, From: s.From, Inside: s.targetFolder, Top: s.adoptedRoot})
 		what := "the new volume " + name
-		if s.inside != "" {
+		if s.targetFolder != "" {
 			what = "a folder in " + what
 		}
 		text := fmt.Sprintf("%s is %s, and gets only a copy of %s. Stop all that uses the source before the apply.", s.Written, what, s.From)
-		if s.top != "" {
+		if s.adoptedRoot != "" {
 			text += " " + staleFolderText
 		}
 		p.warnings.Addf(folderTitle, "%s", text)
@@ -162,18 +166,18 @@ func (f facts) planVolume(v renderer.Volume, s importSource, remounts []remount)
 	return p
 }
 
-// writesTo reports whether the running services may write to the source of an import, so that the copy must wait until they have stopped. A symbolic
+// mayWriteToSource reports whether the running services may write to the source of an import, so that the copy must wait until they have stopped. A symbolic
 // link may give their folder another name, so any server folder that the volume replaces counts too.
-func (f facts) writesTo(source, holder string, remounts []remount) bool {
+func (f facts) mayWriteToSource(source, volumeName string, remounts []remount) bool {
 	if deploy.IsArchive(source) || !f.change.GetsInstances() {
 		return false
 	}
-	return slices.ContainsFunc(f.deployed.writtenFolders(), func(folder string) bool { return app.Overlap(folder, path.Clean(source)) }) ||
-		slices.ContainsFunc(remounts, func(m remount) bool { return m.from.onServer() && m.to.storageName() == holder })
+	return slices.ContainsFunc(f.deployed.writableServerFolders(), func(folder string) bool { return app.Overlap(folder, path.Clean(source)) }) ||
+		slices.ContainsFunc(remounts, func(m remount) bool { return m.from.isServerFolder() && m.to.storageName() == volumeName })
 }
 
-// importStopped plans an import that runs while the stack's services are stopped. written is the user's name for the volume.
-func (f facts) importStopped(i deploy.Import, written string) (p storagePlan) {
+// planImportInDowntime plans an import that runs while the stack's services are stopped. written is the user's name for the volume.
+func (f facts) planImportInDowntime(i deploy.Import, written string) (p storagePlan) {
 	i.Stopped = true
 	p.imports = []deploy.Import{i}
 
@@ -182,7 +186,7 @@ func (f facts) importStopped(i deploy.Import, written string) (p storagePlan) {
 	if i.Top != "" {
 		text += " " + staleFolderText
 	}
-	if f.resolved.Policy.Rehearse {
+	if f.builder.Policy.Rehearse {
 		text += " This update is not rehearsed, because the volume has no data before the stop."
 	}
 	p.warnings.Addf("Folder is copied into a volume", "%s", text)

@@ -38,16 +38,16 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 		imported    = exists(app.KeyImported + "=from /srv at noon")
 		unfinished  = exists(app.KeyImporting + "=true")
 		restoring   = exists(app.KeyRestoring + "=true")
-		kept        = func(f *volumeRequest) { f.resolved.keys.kept = map[string]bool{name: true} }
-		relative    = func(f *volumeRequest) { f.resolved.Project.Folders = map[string]string{"data": "./data"} }
-		isNew       = func(f *volumeRequest) { f.change.prior = nil }
-		restored    = func(f *volumeRequest) { f.change.isRestored = true }
-		fromBackup  = func(f *volumeRequest) { f.resolved.RestoresBackup = true }
+		kept        = func(f *volumeRequest) { f.builder.volumeKeys.isUnmounted = map[string]bool{name: true} }
+		relative    = func(f *volumeRequest) { f.builder.Project.Folders = map[string]string{"data": "./data"} }
+		isNew       = func(f *volumeRequest) { f.change.priorState = nil }
+		restored    = func(f *volumeRequest) { f.change.isRestoredFromBackup = true }
+		fromBackup  = func(f *volumeRequest) { f.builder.RestoresBackup = true }
 		noArchive   = func(f *volumeRequest) { f.missingArchives = []string{"a.tar"} }
 		withFiles   = func(f *volumeRequest) { f.volume.Common.Files = []renderer.File{rowsFile("a")} }
-		intoPart    = func(f *volumeRequest) { f.source.inside = "/db" }
-		adopted     = func(f *volumeRequest) { f.source.top = "/srv" }
-		otherSource = func(f *volumeRequest) { f.resolved.Storage["data"] = Storage{From: "/srv"} }
+		intoPart    = func(f *volumeRequest) { f.source.targetFolder = "/db" }
+		adopted     = func(f *volumeRequest) { f.source.adoptedRoot = "/srv" }
+		otherSource = func(f *volumeRequest) { f.builder.Storage["data"] = Storage{From: "/srv"} }
 		remounted   = func(f *volumeRequest) {
 			f.source.From = "/mnt"
 			f.remounts = []remount{{from: inFolder("/srv"), to: inVolume("data")}}
@@ -55,7 +55,7 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 		inUse = func(f *volumeRequest) {
 			var before plan.DesiredState
 			before.App.Devices = map[string]map[string]string{"data": {"type": "disk", "source": "/srv", "path": "/opt"}}
-			f.deployed.now = Services{"shop-web": {record: &record{Config: storeConfig(before)}}}
+			f.deployed.services = Services{"shop-web": {record: &record{Config: storeConfig(before)}}}
 		}
 	)
 	from := func(folder string) Storage { return Storage{From: folder} }
@@ -100,8 +100,8 @@ func TestHowAVolumeGetsItsData(t *testing.T) {
 		f := volumeRequest{volume: inVolume("data").volume, source: importSource{Storage: c.storage}}
 		f.composeKeys = map[string]string{name: "data"}
 		f.change = changeWith(plan.Replace)
-		f.resolved.Project = &compose.Project{}
-		f.resolved.Storage = map[string]Storage{"data": c.storage}
+		f.builder.Project = &compose.Project{}
+		f.builder.Storage = map[string]Storage{"data": c.storage}
 		f.deployed.volumes = map[string]volume.Stored{}
 		for _, edit := range c.edits {
 			edit(&f)

@@ -11,7 +11,8 @@ import (
 // This file defines the JSON form in which a service's configuration is saved on its instances. The types mirror plan.DesiredState and the types in
 // it, and stored_convert.go converts between the two. The JSON names in this file are part of app.Format, the versioned format of stored data.
 
-// storedConfig is the configuration of a service as saved in its record. It contains neither secrets nor the contents of files.
+// storedConfig is the configuration of a service as saved in its record, the description of the service that is stored on its instances. It contains
+// neither secrets nor the contents of files.
 type storedConfig struct {
 	App          storedApp       `json:"App"`
 	Replicas     storedReplicas  `json:"Replicas"`
@@ -86,6 +87,7 @@ type storedPort struct {
 	Target   int    `json:"Target"`
 }
 
+// storedPolicy mirrors plan.Policy. The fields that are not stored are only here so that Go can convert between the two types.
 type storedPolicy struct {
 	MinHealthyTime  time.Duration `json:"MinHealthyTime"`
 	HealthyDeadline time.Duration `json:"HealthyDeadline"`
@@ -108,6 +110,7 @@ type storedChecks struct {
 	Timeout  time.Duration `json:"Timeout"`
 }
 
+// storedWatch mirrors plan.Watch: the timing of the health checks after a rollout, and whether an unhealthy service is restarted.
 type storedWatch struct {
 	app.Timing
 	Restarts bool `json:"Restarts,omitzero"`
@@ -135,14 +138,15 @@ type storedVolume struct {
 	Stack     *storedStackVolume `json:"Stack,omitzero"`
 }
 
+// storedStackVolume mirrors renderer.CommonVolume, a volume that belongs to the whole stack.
 type storedStackVolume struct {
 	Stack string `json:"Stack"`
 	Key   string `json:"Key"`
-	Empty bool   `json:"Empty,omitzero"`
-	Named string `json:"Named,omitzero"`
-	File  bool   `json:"File,omitzero"`
+	Empty bool   `json:"Empty,omitzero"` // not initialized with the image's files
+	Named string `json:"Named,omitzero"` // the volume's name in Docker
+	File  bool   `json:"File,omitzero"`  // a single file is mounted
 
-	Folder string `json:"Folder,omitzero"`
+	Folder string `json:"Folder,omitzero"` // the adopted server folder
 }
 
 type storedContainer struct {
@@ -192,7 +196,7 @@ type storedTCP struct {
 
 type storedExec struct {
 	Command []string `json:"Command"`
-	Listens int      `json:"Listens,omitzero"`
+	Listens int      `json:"Listens,omitzero"` // a TCP port that must also be open
 }
 
 type storedPublished struct {

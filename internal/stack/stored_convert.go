@@ -7,6 +7,7 @@ import (
 )
 
 // This file converts a service's configuration to and from the stored types in stored.go. Each store function has a load method as its inverse.
+// The stored names can't change, so some differ: an App's Owner is stored as Stack, and so is Common, the part of a volume that belongs to the stack.
 
 func storeConfig(s plan.DesiredState) storedConfig {
 	c := storedConfig{
@@ -15,7 +16,7 @@ func storeConfig(s plan.DesiredState) storedConfig {
 		OnFailure: string(s.OnFailure), Node: s.Node, OfflineNodes: string(s.OfflineNodes), FollowTag: s.FollowTag,
 	}
 	if e := s.Endpoint; e != nil {
-		c.Endpoint = &storedEndpoint{e.ListenAddress, each(e.Ports, func(p app.Port) storedPort { return storedPort(p) })}
+		c.Endpoint = &storedEndpoint{e.ListenAddress, mapSlice(e.Ports, func(p app.Port) storedPort { return storedPort(p) })}
 	}
 	return c
 }
@@ -27,7 +28,7 @@ func (c storedConfig) load() plan.DesiredState {
 		OnFailure: plan.OnFailure(c.OnFailure), Node: c.Node, OfflineNodes: plan.OfflineNodes(c.OfflineNodes), FollowTag: c.FollowTag,
 	}
 	if e := c.Endpoint; e != nil {
-		s.Endpoint = &app.Endpoint{ListenAddress: e.ListenAddress, Ports: each(e.Ports, func(p storedPort) app.Port { return app.Port(p) })}
+		s.Endpoint = &app.Endpoint{ListenAddress: e.ListenAddress, Ports: mapSlice(e.Ports, func(p storedPort) app.Port { return app.Port(p) })}
 	}
 	return s
 }
@@ -38,9 +39,9 @@ func storeApp(a renderer.App) storedApp {
 		Environment: a.Environment, Limits: a.Limits, Config: a.Config, Profiles: a.Profiles, Devices: a.Devices, Network: a.Network,
 		StoragePool: a.StoragePool, Container: storeContainer(a.Container), Lifecycle: storedLifecycle(a.Lifecycle), Backup: storeBackup(a.Backup),
 		Health: storeHealth(a.Health), IgnoresImageCheck: a.IgnoresImageCheck, HealthTimeoutSet: a.HealthTimeoutSet, HealthGuessed: a.HealthGuessed,
-		Files: each(a.Files, storeFile), Volumes: each(a.Volumes, storeVolume), Upstreams: map[string]storedUpstream{},
-		Tmpfs: each(a.Tmpfs, func(t renderer.Tmpfs) storedTmpfs { return storedTmpfs(t) }),
-		Ports: each(a.Ports, func(p app.Published) storedPublished { return storedPublished(p) }),
+		Files: mapSlice(a.Files, storeFile), Volumes: mapSlice(a.Volumes, storeVolume), Upstreams: map[string]storedUpstream{},
+		Tmpfs: mapSlice(a.Tmpfs, func(t renderer.Tmpfs) storedTmpfs { return storedTmpfs(t) }),
+		Ports: mapSlice(a.Ports, func(p app.Published) storedPublished { return storedPublished(p) }),
 	}
 	for name, u := range a.Upstreams {
 		s.Upstreams[name] = storedUpstream{u.App}
@@ -55,9 +56,9 @@ func (s storedApp) load() renderer.App {
 		Environment:    s.Environment, Limits: s.Limits, Config: s.Config, Profiles: s.Profiles, Devices: s.Devices, Network: s.Network,
 		StoragePool: s.StoragePool, Container: s.Container.load(), Lifecycle: renderer.Lifecycle(s.Lifecycle), Backup: s.Backup.load(),
 		Health: s.Health.load(), IgnoresImageCheck: s.IgnoresImageCheck, HealthTimeoutSet: s.HealthTimeoutSet, HealthGuessed: s.HealthGuessed,
-		Files: each(s.Files, storedFile.load), Volumes: each(s.Volumes, storedVolume.load), Upstreams: map[string]renderer.Upstream{},
-		Tmpfs: each(s.Tmpfs, func(t storedTmpfs) renderer.Tmpfs { return renderer.Tmpfs(t) }),
-		Ports: each(s.Ports, func(p storedPublished) app.Published { return app.Published(p) }),
+		Files: mapSlice(s.Files, storedFile.load), Volumes: mapSlice(s.Volumes, storedVolume.load), Upstreams: map[string]renderer.Upstream{},
+		Tmpfs: mapSlice(s.Tmpfs, func(t storedTmpfs) renderer.Tmpfs { return renderer.Tmpfs(t) }),
+		Ports: mapSlice(s.Ports, func(p storedPublished) app.Published { return app.Published(p) }),
 	}}
 	for name, u := range s.Upstreams {
 		a.Upstreams[name] = renderer.Upstream{App: u.App}
@@ -98,14 +99,14 @@ func (s storedVolume) load() renderer.Volume {
 func storeContainer(c renderer.Container) storedContainer {
 	return storedContainer{
 		Command: c.Command, Args: c.Args, User: c.User, WorkingDir: c.WorkingDir, StopSignal: c.StopSignal, Init: c.Init, Options: c.Options,
-		Hosts: each(c.Hosts, func(h renderer.Host) storedHost { return storedHost(h) }),
+		Hosts: mapSlice(c.Hosts, func(h renderer.Host) storedHost { return storedHost(h) }),
 	}
 }
 
 func (s storedContainer) load() renderer.Container {
 	return renderer.Container{
 		Command: s.Command, Args: s.Args, User: s.User, WorkingDir: s.WorkingDir, StopSignal: s.StopSignal, Init: s.Init, Options: s.Options,
-		Hosts: each(s.Hosts, func(h storedHost) renderer.Host { return renderer.Host(h) }),
+		Hosts: mapSlice(s.Hosts, func(h storedHost) renderer.Host { return renderer.Host(h) }),
 	}
 }
 
@@ -131,8 +132,8 @@ func (s *storedHealth) load() *renderer.Health {
 	return h
 }
 
-// each returns the result of applying convert to every element. It returns nil for an empty slice.
-func each[From, To any](all []From, convert func(From) To) []To {
+// mapSlice returns the result of applying convert to every element. It returns nil for an empty slice.
+func mapSlice[From, To any](all []From, convert func(From) To) []To {
 	var converted []To
 	for _, one := range all {
 		converted = append(converted, convert(one))

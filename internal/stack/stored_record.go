@@ -24,11 +24,11 @@ type summary struct {
 	Image   string            `json:"image"`
 	Version string            `json:"version,omitempty"`
 	Secrets string            `json:"secrets,omitempty"` // secrets_wo_version, if it uses a secret
-	Facts   compose.Image     `json:"facts"`
-	Keys    map[string]string `json:"keys"` // a short digest of each Compose key's value
+	Facts   compose.Image     `json:"facts"`             // the metadata of the image
+	Keys    map[string]string `json:"keys"`              // a short digest of each Compose key's value
 	Volumes []string          `json:"volumes,omitempty"`
 	Named   map[string]string `json:"named,omitempty"` // maps the Docker names of named volumes to their Incus names
-	// Sources holds a short digest of each file that the service refers to; see compose.Service.Sources. It is nil in records from earlier releases.
+	// Sources holds a short digest of each file that the service refers to. It is nil in records from earlier releases.
 	Sources map[string]string `json:"sources,omitzero"`
 	// Adopted maps the name of a volume to the server folder that it has replaced.
 	Adopted map[string]string `json:"adopted,omitempty"`
@@ -38,19 +38,20 @@ type summary struct {
 	SharedNamed map[string]string `json:"shared_named,omitempty"`
 	// OwnsShare is set if the service writes to a network share or to shared storage, and no second instance may do so at the same time.
 	OwnsShare bool `json:"owns_share,omitempty"`
-	// Level is the level at which the Compose files were read. Releases up to commit bb7b1b59 store only the three flags below; see level.go.
+	// Level is the compatibility level at which the Compose files were read, which determines the settings that take effect. Releases up to commit
+	// bb7b1b59 store only the three flags below, each of which means that a certain level was reached.
 	Level    compose.Level `json:"level,omitempty"`
 	Options  bool          `json:"options,omitempty"`
 	Strict   bool          `json:"strict,omitempty"`
 	Restarts bool          `json:"restarts,omitempty"`
 	// Bridge is the network of the service's instances.
 	Bridge network.Bridge `json:"bridge,omitzero"`
-	// These fields duplicate parts of the record, which cannot be read while the instance's node is offline. See network.Access and openPorts.
-	Addressed bool     `json:"addressed,omitempty"`
-	Pooled    bool     `json:"pooled,omitempty"`
-	Spare     bool     `json:"spare,omitempty"`
-	Spans     bool     `json:"spans,omitempty"`
-	Open      []string `json:"open,omitempty"`
+	// These fields duplicate parts of the record, which cannot be read while the instance's node is offline.
+	Addressed bool     `json:"addressed,omitempty"` // each replica has a fixed address
+	Pooled    bool     `json:"pooled,omitempty"`    // the service's names resolve to all replicas
+	Spare     bool     `json:"spare,omitempty"`     // each replica has a second address, for a new instance beside the old one
+	Spans     bool     `json:"spans,omitempty"`     // all nodes can reach the service
+	Open      []string `json:"open,omitempty"`      // the published ports that other machines can reach, as "protocol/port"
 }
 
 // record is the provider's description of a service. It is stored on the service's instances under app.KeyArguments, so it is written and rolled back
@@ -108,11 +109,11 @@ func (b appBuilder) newRecord(s compose.Service, order int, image compose.Image,
 		}
 	}
 
-	r.Summary.setLevel(b.level)
+	r.Summary.setLevel(b.compatLevel)
 	r.Env = b.Project.Env.Sets
 	r.Private = map[string][]string{}
 
-	r.Access = b.access(s)
+	r.Access = b.networkAccess(s)
 	r.Summary.Bridge = b.bridges[want.App.Name]
 	r.Summary.Addressed = r.Access.Addressed
 	r.Summary.Pooled = r.Access.Pooled
@@ -167,7 +168,8 @@ func parseRecord(text string) (*record, error) {
 		return nil, nil
 	}
 	var r record
-	err = json.NewDecoder(io.LimitReader(unpacked, 4*compose.MaxExpansion)).Decode(&r)
+	const maxRecordBytes = 4 * compose.MaxExpansion // limits decompression to a multiple of the largest allowed Compose file
+	err = json.NewDecoder(io.LimitReader(unpacked, maxRecordBytes)).Decode(&r)
 	if newer := app.CheckFormat("the record of a service", r.Format); newer != nil || err != nil {
 		return nil, newer
 	}

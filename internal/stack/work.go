@@ -25,11 +25,11 @@ type Work struct {
 	Warnings      app.Warnings
 	Held          app.Warnings // warnings about images that keep their build, although their tag has a newer one
 	Unread        []error      // one error for each image whose metadata could not be read
-	LostData      bool         // volumes were lost together with a node; see recovery.Intent
+	LostData      bool         // volumes were lost together with a node
 
-	facts  facts
-	engine *rollout.Engine
-	files  *incus.Client
+	facts      facts
+	engine     *rollout.Engine
+	fileClient *incus.Client
 }
 
 // Inspect checks the change against the server, and returns the work that an apply must do. files is the client for reading files from instances and
@@ -45,35 +45,36 @@ func (c Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Cli
 		return &Work{}, c.Refusal
 	}
 
-	r, err := newReader(ctx, c, e.Assuming(recordsOf(c.abandons)), files)
+	r, err := newReader(ctx, c, e.Assuming(recordsOf(c.copiesToAbandon)), files)
 	if err != nil {
 		return &Work{}, err
 	}
-	kept, held, err := r.inheritedBuilds(ctx) // this comes first, so that a plan with -replace fails before anything is destroyed
+	inheritedDigests, heldWarnings, err := r.inheritedBuilds(ctx) // this comes first, so that a plan with -replace fails before anything is destroyed
 	if err != nil {
-		return &Work{Warnings: held}, err
+		return &Work{Warnings: heldWarnings}, err
 	}
-	known, err := r.readFacts(ctx, kept)
+	serverFacts, err := r.readFacts(ctx, inheritedDigests)
 	if err != nil {
-		return &Work{Warnings: held}, err
+		return &Work{Warnings: heldWarnings}, err
 	}
 
-	wanted := known.requests()
-	found, err := check(ctx, r.engine, r.fileReader(), known, wanted)
+	wanted := serverFacts.requests()
+	found, err := check(ctx, r.engine, r.fileReader(), serverFacts, wanted)
 
 	w := &Work{
-		Deployment: wanted.deployment, Folders: found.folders, SharedFolders: found.shared, Move: found.move,
-		Held: held, Unread: known.imageErrors, LostData: c.losesData(known.deployed), facts: known, engine: r.engine, files: files,
+		Deployment: wanted.deployment, Folders: found.foldersToVerify, SharedFolders: found.sharedFoldersToVerify, Move: found.move,
+		Held: heldWarnings, Unread: serverFacts.imageErrors, LostData: c.losesData(serverFacts.deployed),
+		facts: serverFacts, engine: r.engine, fileClient: files,
 	}
-	w.Warnings.Add(slices.Concat(held, known.moved.warnings, wanted.warnings, found.warnings)...)
+	w.Warnings.Add(slices.Concat(heldWarnings, serverFacts.movedFiles.warnings, wanted.warnings, found.warnings)...)
 	return w, err
 }
 
-// Reader returns an engine for reading the server as the apply will see it, without the instances that the change abandons; see rollout.Engine.Assuming.
+// Reader returns an engine for reading the server as the apply will see it, without the instances on offline nodes that the change abandons.
 func (w *Work) Reader() *rollout.Engine { return w.engine }
 
 // Backup returns the stack's backup settings, extended by its folder in shared storage.
-func (w *Work) Backup() app.Backup { return w.facts.resolved.Backup }
+func (w *Work) Backup() app.Backup { return w.facts.builder.Backup }
 
 // Strategy returns the change's strategy.
 func (w *Work) Strategy() Strategy { return w.facts.change.Strategy }
@@ -82,13 +83,13 @@ func (w *Work) Strategy() Strategy { return w.facts.change.Strategy }
 // withBuild sets the image build from the backup in a request.
 func (w *Work) OnRestoredData(ctx context.Context, e *rollout.Engine, withBuild func(plan.Request) plan.Request) (*Work, error) {
 	restored := w.facts.change
-	restored.isRestored = true
-	restored.Services = each(restored.Services, func(s ServiceChange) ServiceChange {
+	restored.isRestoredFromBackup = true
+	restored.Services = mapSlice(restored.Services, func(s ServiceChange) ServiceChange {
 		s.Want = withBuild(s.Want)
 		return s
 	})
 
-	next, err := restored.Inspect(ctx, e, w.files)
+	next, err := restored.Inspect(ctx, e, w.fileClient)
 	if err == nil && len(next.Unread) > 0 {
 		err = fmt.Errorf("%w: %w", rollout.ErrImage, errors.Join(next.Unread...))
 	}
@@ -96,11 +97,11 @@ func (w *Work) OnRestoredData(ctx context.Context, e *rollout.Engine, withBuild 
 }
 
 // LowestPort returns the lowest port that the service exposes, or 0 if there is none.
-func (w *Work) LowestPort(s ServiceChange) int { return s.service.LowestPort(w.facts.images[s.Name]) }
+func (w *Work) LowestPort(s ServiceChange) int { return s.compose.LowestPort(w.facts.images[s.Name]) }
 
 // Upgrades returns the major upgrades of databases that the apply carries out after the restore point.
 func (w *Work) Upgrades() []major.Upgrade {
-	return each(w.facts.upgrades(), func(u upgrade) major.Upgrade { return u.Upgrade })
+	return mapSlice(w.facts.upgrades(), func(u upgrade) major.Upgrade { return u.Upgrade })
 }
 
 // AwaitsBackup reports whether the stack's volumes are about to be restored from a backup.
@@ -110,7 +111,7 @@ func (w *Work) AwaitsBackup() bool { return w.facts.awaitsBackup() }
 // returns "" if there is none.
 func (w *Work) ReplacementBlocker() string {
 	change := w.facts.change
-	if change.restores() {
+	if change.usesRestorePoint() {
 		return "return to restore point " + change.RestorePoint
 	}
 	if upgrades := w.facts.upgrades(); len(upgrades) > 0 {
@@ -127,11 +128,12 @@ func (w *Work) ReplacementBlocker() string {
 	}
 
 	for _, s := range change.Services {
-		getsImage := s.before != nil && !s.Removed() && !s.keepsImage()
+		getsImage := s.existing != nil && !s.Removed() && !s.keepsImage()
 		if getsImage && len(w.facts.deployed.volumes) > 0 {
 			return "roll back the new image of service " + s.Name
 		}
-		if s.before != nil && !s.Removed() && len(s.before.Listings) > 0 && s.service.Listing().Hidden {
+		// The project has an emulated Docker socket, and labels with secrets hide the service from it.
+		if s.existing != nil && !s.Removed() && len(s.existing.Listings) > 0 && s.compose.Listing().Hidden {
 			return "keep service " + s.Name + " hidden from Docker's socket, as long as the stack lacks " + listing.ShareLine
 		}
 	}
