@@ -59,14 +59,14 @@ func checkLinks(r *run, network string, nodes map[string]string) error {
 // reserveAddresses enters the App's addresses in the allocation table, stores the table, and returns the addresses keyed by replica. The caller must
 // hold the lock of the networks.
 func reserveAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error) {
-	incus.Forget(ctx)
+	incus.Forget(ctx) // drop cached responses, to see what other applies wrote before this one got the lock
 	table, err := preflight.FindAllocations(ctx, changeOf(r))
 	if err != nil || table == nil {
 		return nil, err
 	}
 
-	// Check the locks before listing the instances. If another apply ends between the two reads, the list already includes its instances, so their
-	// addresses are not mistaken for unused.
+	// idleOwners reads the locks of other Apps, which must happen before the instances are listed. If another apply ends between the two reads, the
+	// list already includes its instances, so their addresses are not mistaken for unused.
 	idle, err := idleOwners(ctx, r, *table)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,8 @@ func reserveAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error
 		return nil, err
 	}
 
-	reserved, err := preflight.EnterAddresses(changeOf(r), table, table.Observe(project.Instances), idle)
+	inUse := table.Observe(project.Instances)
+	reserved, err := preflight.EnterAddresses(changeOf(r), table, inUse, idle)
 	if err != nil {
 		return nil, err
 	}
@@ -87,8 +88,9 @@ func reserveAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error
 // idleOwners returns the Apps whose unused addresses may be reclaimed: the App of this run, and each unlocked App that owns an address which no
 // instance uses. A locked App may be about to create that instance.
 func idleOwners(ctx context.Context, r *run, table addresses.Allocations) ([]string, error) {
-	idle := []string{r.name}
-	for _, name := range table.Unseen(table.Observe(r.seen.Project.Instances)) {
+	idle := []string{r.appName}
+	ownersOfUnused := table.Unseen(table.Observe(r.seen.Project.Instances))
+	for _, name := range ownersOfUnused {
 		lockHolder, err := r.LockStatus(ctx, name)
 		if err != nil {
 			return nil, err

@@ -11,7 +11,7 @@ import (
 )
 
 // This file has the entry points of a rollout, and the driver that takes a group of Apps through its phases: prepare, stop, save, start and commit.
-// The work of each phase is defined by the group's strategy; see strategy.go.
+// The work of each phase is defined by the group's strategy; see strategy.go. A run is the part of the rollout that changes one App.
 
 // Apply changes an App to its desired state. Errors are of type *Failure.
 func (e *Engine) Apply(ctx context.Context, want plan.Request) (Result, error) {
@@ -48,7 +48,7 @@ type Hooks struct {
 // Roll applies changes to a group of Apps that share their restore points, so that either all Apps change or none does. After an interrupted apply,
 // it does only the remaining work. It returns one Result for each App, and its error contains a *Failure.
 //
-// In wants, each App must come after its upstreams. The engine must hold the locks of the Apps; see LockGroup.
+// In wants, each App must come after the Apps that it depends on. The engine must hold the locks of the Apps; see LockGroup.
 func (e *Engine) Roll(ctx context.Context, wants []plan.Request, hooks Hooks) ([]Result, error) {
 	d := &driver{engine: e, wants: wants, hooks: hooks, results: make([]Result, len(wants)), began: e.Clock.Now()}
 
@@ -68,9 +68,9 @@ type driver struct {
 	results []Result
 	began   time.Time
 
-	group    *group
-	restored []string // the Apps whose data was restored to roll back an interrupted update
-	strategy strategy
+	group        *group
+	restoredApps []string // the Apps whose data was restored to roll back an interrupted update
+	strategy     strategy
 }
 
 // runPhases runs the phases of the rollout, with the hooks between them.
@@ -97,7 +97,7 @@ func runInOrder(ctx context.Context, phases ...func(context.Context) error) erro
 
 // observe recovers from an interrupted apply, plans the changes, and checks that the client's token is valid for long enough.
 func (d *driver) observe(ctx context.Context) (err error) {
-	d.group, d.restored, err = d.engine.recoverAndObserve(ctx, d.wants, d.results)
+	d.group, d.restoredApps, err = d.engine.recoverAndObserve(ctx, d.wants, d.results)
 	if err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (d *driver) afterPrepare(ctx context.Context) error {
 	err := d.hooks.Prepared(ctx, d.group.rehearsal())
 	if err != nil {
 		for _, r := range d.group.runs {
-			r.begun = false
+			r.begun = false // the rollout ends before it has created or deleted an instance
 		}
 	}
 	return err
@@ -143,14 +143,15 @@ func (d *driver) afterStop(ctx context.Context) error {
 	return d.rollBackOnError(ctx, d.hooks.Stopped(ctx))
 }
 
-// save takes a restore point of the stopped instances. If the request names an earlier restore point, save then restores that data.
+// save takes a restore point, which consists of snapshots of the stopped instances' volumes. If the user has asked to go back to an earlier restore
+// point, save then restores that data.
 func (d *driver) save(ctx context.Context) error { return d.runOrRollBack(ctx, d.strategy.Save) }
 
 func (d *driver) afterSave(ctx context.Context) error {
 	if d.hooks.Saved == nil {
 		return nil
 	}
-	return d.rollBackOnError(ctx, d.hooks.Saved(ctx, d.group.pendingTag))
+	return d.rollBackOnError(ctx, d.hooks.Saved(ctx, d.group.rolloutID))
 }
 
 // start brings the new instances into service.
@@ -173,7 +174,7 @@ func (d *driver) applyNewPlan(ctx context.Context) error {
 // runOrRollBack runs stages that can be undone. If one fails, it rolls back the whole rollout.
 func (d *driver) runOrRollBack(ctx context.Context, stages []stage[*run]) error {
 	failed, err := runStages(ctx, d.group.runs, stages...)
-	if err == nil || d.group.skipsSettling(ctx, failed, err) {
+	if err == nil || d.group.trySkipSettling(ctx, failed, err) {
 		return nil
 	}
 	return d.group.back(ctx, d.strategy.Back, failed, err)
@@ -184,12 +185,12 @@ func (d *driver) rollBackOnError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	return d.group.back(ctx, d.strategy.Back, d.group.runs[0], err)
+	return d.group.back(ctx, d.strategy.Back, d.group.runs[0], err) // a hook belongs to no App, so its error is reported under the first
 }
 
 // end completes the results with the final state of each App. outcome is the error of the rollout, if any.
 func (d *driver) end(ctx context.Context, outcome error) ([]Result, error) {
-	d.engine.restartRestored(ctx, d.group, d.wants, d.restored, outcome)
+	d.engine.restartRestored(ctx, d.group, d.wants, d.restoredApps, outcome)
 
 	var reads sync.WaitGroup // concurrent reads share their list requests
 	for n, r := range d.group.runs {
@@ -201,12 +202,16 @@ func (d *driver) end(ctx context.Context, outcome error) ([]Result, error) {
 	return d.results, adviseRetry(ctx, outcome)
 }
 
-// skipsSettling reports whether err is a cancellation that arrived after the last promotion. Such a cancellation causes no rollback. Instead,
-// skipsSettling drops the remaining settle steps (the monitoring after a promotion) and adds a warning.
-func (g *group) skipsSettling(ctx context.Context, failed *run, err error) bool {
-	unfinished := func(r *run) bool { return r.closed || slices.ContainsFunc(r.replicas, (*replica).unfinished) }
-	onlyCancelled := cancelled(ctx, err) && !errors.As(err, new(*Failure))
-	if !onlyCancelled || g.upgrade != nil || slices.ContainsFunc(g.runs, unfinished) {
+// trySkipSettling reports whether err is a cancellation that arrived after the last promotion. Such a cancellation causes no rollback. Instead,
+// trySkipSettling drops the remaining settle steps (the monitoring after a promotion) and adds a warning to the run that returned err.
+func (g *group) trySkipSettling(ctx context.Context, failed *run, err error) bool {
+	isNotServingYet := func(r *run) bool {
+		hasClosedPorts := r.closed
+		return hasClosedPorts || slices.ContainsFunc(r.replicas, (*replica).unfinished)
+	}
+	isOnlyCancelled := cancelled(ctx, err) && !errors.As(err, new(*Failure))
+	isMajorUpgrade := g.upgrade != nil
+	if !isOnlyCancelled || isMajorUpgrade || slices.ContainsFunc(g.runs, isNotServingYet) {
 		return false
 	}
 

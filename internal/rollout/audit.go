@@ -24,7 +24,7 @@ func (e *Engine) Audit(ctx context.Context, a inventory.App) (warnings app.Warni
 
 	auditedImages := map[string]bool{}
 	for _, i := range a.Instances() {
-		kind, _ := e.Types.Get(cmp.Or(i.Tags.Type, a.Type))
+		kind, _ := e.Types.Get(cmp.Or(i.Tags.Type, a.Type)) // an unknown App type is no Auditor, and is skipped
 		auditor, ok := kind.(renderer.Auditor)
 		if ok && i.Running() && !auditedImages[i.Tags.Image] {
 			auditedImages[i.Tags.Image] = true

@@ -49,7 +49,7 @@ func (r *run) deleteOldVolumes(ctx context.Context, rep *replica) error {
 
 // form creates a new cluster. Its instances join when all of them have an address.
 func (r *run) form(ctx context.Context) error {
-	err := r.each(ctx, createParallel, plan.Create, func(ctx context.Context, rep *replica) error {
+	err := r.forEachReplica(ctx, createParallel, plan.Create, func(ctx context.Context, rep *replica) error {
 		if err := r.takeBefore(ctx, rep, plan.JoinCluster); err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (r *run) form(ctx context.Context) error {
 	if err := joining.Wait(); err != nil {
 		return err
 	}
-	return r.each(ctx, createParallel, plan.Create, r.takeForward)
+	return r.forEachReplica(ctx, createParallel, plan.Create, r.takeForward)
 }
 
 // replaceMembers adds and replaces the members of a cluster, one at a time. It stops at the first replica that fails. Only that replica
@@ -81,10 +81,10 @@ func (r *run) replaceMembers(ctx context.Context) error {
 		return r.form(ctx)
 	}
 	if err := r.members.RecheckSkew(ctx); err != nil {
-		return r.aborted("create new instances", "", err)
+		return r.partwayFailure("create new instances", "", err)
 	}
 	if key, err := r.members.ForgetDeleted(ctx); err != nil {
-		return r.aborted("remove replica "+key, "", err)
+		return r.partwayFailure("remove replica "+key, "", err)
 	}
 	for _, rep := range r.replicas {
 		if err := r.members.DeleteReplaced(ctx, rep.Discard); err != nil {
@@ -92,7 +92,7 @@ func (r *run) replaceMembers(ctx context.Context) error {
 		}
 		rep.Discard = nil
 	}
-	if err := r.each(ctx, 1, plan.Create, r.takeAll); err != nil {
+	if err := r.forEachReplica(ctx, 1, plan.Create, r.takeAll); err != nil {
 		return err
 	}
 	order, err := r.members.Order(ctx)
@@ -111,11 +111,11 @@ func (r *run) replaceMembers(ctx context.Context) error {
 func (r *run) retireMembers(ctx context.Context) error {
 	for _, rep := range slices.DeleteFunc(slices.Clone(r.replicas), func(rep *replica) bool { return rep.Action != plan.Remove || rep.Current == nil }) {
 		if err := r.members.Remove(r.withReplica(ctx, rep), rep.Current); err != nil {
-			return r.aborted("remove replica "+rep.Replica.Key, rep.Current.Name, err)
+			return r.partwayFailure("remove replica "+rep.Replica.Key, rep.Current.Name, err)
 		}
 	}
 	if err := r.volumes.DeleteUnusedGenerations(ctx); err != nil {
-		return r.aborted("delete unused volumes of earlier applies", "", err)
+		return r.partwayFailure("delete unused volumes of earlier applies", "", err)
 	}
 	return nil
 }

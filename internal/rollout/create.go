@@ -66,7 +66,7 @@ func (r *run) snapshotFound(ctx context.Context, rep *replica) error {
 	if r.changesBuild(rep) {
 		p = plannedAppOf(r).BeforeInheriting(rep.volumes, r.want.LastRan[rep.Replica.Key], nextImage(r))
 	}
-	if err := r.points().Take(ctx, p); err != nil {
+	if err := r.pointStore().Take(ctx, p); err != nil {
 		return err
 	}
 	rep.found = p
@@ -82,7 +82,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		rep.found.Name = c.Config[app.KeyFound]
 		rep.stage, rep.next.Started = started, true
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
-		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.group.pendingTag}
+		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.group.rolloutID}
 		tags[app.KeyRebuilds] = cmp.Or(c.Config[app.KeyRebuilds], rep.rebuildsTag())
 		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
 	}
@@ -201,8 +201,8 @@ func (r *run) pushFiles(ctx context.Context, rep *replica) error {
 func (r *run) post(rep *replica) incus.InstancesPost {
 	c := settings.Candidate{
 		Name: rep.next.Name, Identity: rep.identity(), Kind: r.kind, Want: rep.want, VM: r.want.App.VM, Old: rep.Current,
-		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.termOf(r.name),
-		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.pendingTag, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
+		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.termOf(r.appName),
+		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.rolloutID, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
 	c.Tags[app.KeyPages] = rep.next.Pages.Text()
 	c.Tags[listing.Key] = listing.WithClosed(r.want.Listing, r.want.ClosesRoutes)

@@ -22,31 +22,35 @@ import (
 // checkDatabase is the last part of a new instance's health gate. It returns an error if the instance has initialized a new database instead of
 // opening the existing one. Clusters and major upgrades are skipped, because their App types check this when they copy or convert the data.
 func (r *run) checkDatabase(ctx context.Context, rep *replica) error {
-	current := rep.next.Seen
-	if r.members != nil || r.plan.Strategy == plan.MajorUpgrade {
+	candidate := rep.next.Seen // the new instance, as last read from Incus
+	isCluster := r.members != nil
+	if isCluster || r.plan.Strategy == plan.MajorUpgrade {
 		return nil
 	}
-	if r.image.Config == nil || current == nil || !current.Running() {
+	if r.image.Config == nil || candidate == nil || !candidate.Running() {
 		return nil
 	}
 
 	start := database.NewInstance{
-		New: current, Old: rep.planned.Current, Image: r.image.Config.Env,
-		Within: r.want.Rollout.HealthyDeadline + time.Minute, Empty: r.want.Start.Empty, Returns: r.plan.RestorePoint != "",
+		New: candidate, Old: rep.planned.Current, Image: r.image.Config.Env,
+		Within:  r.want.Rollout.HealthyDeadline + time.Minute, // an upper bound on the time since the candidate started
+		Empty:   r.want.Start.Empty,                           // the paths at which the user allows a start without data
+		Returns: r.plan.RestorePoint != "",                    // the apply goes back to a restore point
 	}
 	err := retry.WhileTemporary(ctx, r.Clock, func() error { return start.Check(ctx, r.Incus.UseTarget("")) })
+	programMayExit := rep.next.App.Config[app.KeyEnds] != ""
 	switch {
 	case errors.Is(err, database.ErrInitialized):
 		return refusedError{err}
-	case err == nil, rep.next.App.Config[app.KeyEnds] != "" && !retry.Temporary(err): // the program is allowed to exit, and may have done so
+	case err == nil, programMayExit && !retry.Temporary(err): // the check may have failed only because the program has exited
 		return nil
 	case ctx.Err() != nil:
 		return retry.ExplainCancel(context.Cause(ctx))
 	case retry.Temporary(err):
 		return fmt.Errorf("could not check its database: %w", err)
 	}
-	// For example, the client may not be allowed to use SFTP.
-	r.warn(mount.Unchecked, "could not check that %s has found its database: %s.", current.Name, err)
+	// A permanent error is only a warning. For example, the client may not be allowed to read the instance's files over SFTP.
+	r.warn(mount.Unchecked, "could not check that %s has found its database: %s.", candidate.Name, err)
 	return nil
 }
 
@@ -78,9 +82,9 @@ func (r *run) restorePointProblems(ctx context.Context) ([]inventory.Problem, er
 		return nil, nil
 	}
 
-	points, err := r.RestorePoints(ctx, plannedAppOf(r).Owner(), r.name)
+	points, err := r.RestorePoints(ctx, plannedAppOf(r).Owner(), r.appName)
 	for _, p := range points {
-		saved, _ := p.App(r.name)
+		saved, _ := p.App(r.appName) // the App's image at the time of the restore point
 		if p.Name != r.plan.RestorePoint || !r.want.HasImage(saved.Image) {
 			continue
 		}

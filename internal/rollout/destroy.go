@@ -92,7 +92,7 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 	d.volumes, d.router = e.newVolumes(seen, d.warn), traffic.NewRouter(e.Incus, e.newUpstreams(), route, d.warn)
 	defer d.router.Close()
 	d.router.Abandon(ctx)
-	images, _ := d.points().ImagesOf(ctx, seen) // after an error, an image stays on the server
+	images, _ := d.pointStore().ImagesOf(ctx, seen) // after an error, an image stays on the server
 	maps.Copy(images, image.DownloadedFor(seen))
 	err = d.run(ctx)
 	if err == nil {
@@ -127,16 +127,16 @@ func (d *destruction) run(ctx context.Context) error {
 	if err := d.volumes.SettleCopies(ctx, d.app); err != nil { // comes first, because it refuses volumes in a newer format
 		return err
 	}
-	if err := d.points().Convert(ctx, d.app); err != nil {
+	if err := d.pointStore().Convert(ctx, d.app); err != nil {
 		return err
 	}
 	if err := d.rollBackJournal(ctx); err != nil {
 		return err
 	}
-	if err := d.endReturn(ctx); err != nil {
+	if err := d.recoverReturnForDestroy(ctx); err != nil {
 		return err
 	}
-	if err := d.finishCommit(ctx, d.app); err != nil {
+	if err := d.finishEarlierCommit(ctx, d.app); err != nil {
 		return err
 	}
 	if err := d.router.Delete(ctx); err != nil {
@@ -188,6 +188,6 @@ func (d *destruction) undoLeftovers(ctx context.Context) error {
 func (d *destruction) readAgain(ctx context.Context) (err error) {
 	reader := d.reader()
 	reader.States = inventory.NoStates
-	d.app, err = reader.Read(ctx, d.name, d.app)
+	d.app, err = reader.Read(ctx, d.appName, d.app)
 	return err
 }

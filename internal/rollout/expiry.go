@@ -22,7 +22,7 @@ const renewTokenAdvice = "Get a new oidc_token and apply again. If its lifetime 
 // tokenLifetime returns the remaining lifetime of the client's token, and how much of it to reserve for a rollback. Both are 0 if the expiry can be
 // ignored, for example because the rollout creates no instance.
 func (g *group) tokenLifetime() (left, reserve time.Duration) {
-	first := g.runs[0]
+	first := g.runs[0] // all Apps of a group use the same client
 	left = first.TokenExpiry.Sub(first.Clock.Now())
 	creates := slices.ContainsFunc(g.runs, func(r *run) bool { return r.plan.Has(plan.Create, plan.Replace) })
 	// A token that appears to have expired is ignored, because the server has just accepted it. Either the server doesn't check the expiry, or the
@@ -38,8 +38,8 @@ func (g *group) tokenLifetime() (left, reserve time.Duration) {
 	return left, reserve
 }
 
-// checkExpiry returns an error if the token expires before even the fastest rollout and its rollback could finish. Otherwise it sets g.expiry to the
-// time at which the rollout must be cancelled.
+// checkExpiry returns an error if the token expires before even the fastest rollout and its rollback could finish. Otherwise it sets g.cancelAt to
+// the time at which the rollout must be cancelled.
 func (g *group) checkExpiry() error {
 	left, reserve := g.tokenLifetime()
 	if left == 0 {
@@ -51,26 +51,26 @@ func (g *group) checkExpiry() error {
 		needed += shortestRollout(r.want.DesiredState, r.plan)
 	}
 	if left <= needed {
-		failure := g.runs[0].unchanged(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
+		failure := g.runs[0].unchangedFailure(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
 			"including the time for a rollback", retry.Text(left.Round(time.Second)), retry.Text(needed)))
 		failure.Advice = renewTokenAdvice
 		return failure
 	}
 
 	// Context deadlines use the real clock, not the engine's.
-	g.expiry = time.Now().Add(left - reserve)
+	g.cancelAt = time.Now().Add(left - reserve)
 	return nil
 }
 
-// withTokenDeadline calls do with a context that is cancelled at g.expiry, which leaves time to roll back before the token expires.
+// withTokenDeadline calls do with a context that is cancelled at g.cancelAt, which leaves time to roll back before the token expires.
 func (g *group) withTokenDeadline(ctx context.Context, do func(context.Context) error) error {
-	if g.expiry.IsZero() {
+	if g.cancelAt.IsZero() {
 		return do(ctx)
 	}
 
 	expires := fmt.Errorf("the OIDC token expires at %s, and the time until then is kept for a rollback: %w",
 		g.runs[0].TokenExpiry.UTC().Format(time.RFC3339), context.DeadlineExceeded)
-	ctx, stop := context.WithDeadlineCause(ctx, g.expiry, expires)
+	ctx, stop := context.WithDeadlineCause(ctx, g.cancelAt, expires)
 	defer stop()
 
 	err := do(ctx)

@@ -22,7 +22,8 @@ func (e *Engine) LostRules(ctx context.Context, project inventory.Project, owner
 
 	own := all.Of(owner)
 	shown := slices.Clone(own)
-	for _, loss := range all.Of("") {
+	ofUserBridges := all.Of("") // a bridge that the provider doesn't manage has no owner
+	for _, loss := range ofUserBridges {
 		for _, raw := range project.OfApp(owner) {
 			if inventory.ManagedNetwork(raw.ExpandedDevices) == loss.Bridge.Name {
 				shown = append(shown, loss)

@@ -13,6 +13,9 @@ import (
 
 // This file updates the replicas of one App in the strategy byReplica. It decides in which order, and how many at a time, the replicas run their
 // Forward steps: the steps up to the commit, which a rollback can still undo.
+//
+// Of a replica, rep.Current is the instance from before the update and rep.next the one that serves afterwards. rep.next.Seen is the latter as last
+// read from Incus, or nil before the first read.
 
 // createParallel limits how many instances are created, drained or deleted at the same time. A higher limit is no faster, because a
 // server creates only a few instances in parallel.
@@ -21,8 +24,9 @@ const createParallel = 8
 // resizeAll updates the volumes of the instances that are not replaced. It must not run for several Apps concurrently, because Apps may share a
 // volume.
 func resizeAll(r *run, ctx context.Context) error {
+	runUpToResize := through(r, plan.ResizeVolumes)
 	for _, rep := range r.replicas {
-		if err := through(r, plan.ResizeVolumes)(ctx, rep); err != nil {
+		if err := runUpToResize(ctx, rep); err != nil {
 			return err
 		}
 	}
@@ -30,7 +34,7 @@ func resizeAll(r *run, ctx context.Context) error {
 }
 
 // forward runs the Forward steps of all replicas of the App: first the updates in place, then the additions and replacements. Afterwards it opens
-// the published ports and points the endpoint at a running instance.
+// the published ports and points the endpoint, the App's stable address, at a running instance.
 func (r *run) forward(ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if rep.staysInPlace() {
@@ -39,12 +43,12 @@ func (r *run) forward(ctx context.Context) error {
 			}
 		}
 	}
-	if err := r.startStopped(ctx); err != nil {
+	if err := r.startStoppedOld(ctx); err != nil {
 		return err
 	}
 
 	replace := r.replaceIndependent
-	if r.plan.Order == plan.Members {
+	if r.plan.Order == plan.Members { // the App's cluster determines the order
 		replace = r.replaceMembers
 	}
 	if err := replace(ctx); err != nil {
@@ -64,28 +68,28 @@ func (r *run) forward(ctx context.Context) error {
 	if !creates {
 		return nil
 	}
-	if err := r.switchToFirst(ctx); err != nil {
+	if err := r.pointEndpointAtFirst(ctx); err != nil {
 		return &stepError{doing: "switch the endpoint to an instance", err: err}
 	}
 	return nil
 }
 
-// startStopped starts stopped instances that will be replaced, so that a rollback can return to them. An instance that stays unhealthy is
+// startStoppedOld starts stopped instances that will be replaced, so that a rollback can return to them. An instance that stays unhealthy is
 // not an error, because the update may fix it.
-func (r *run) startStopped(ctx context.Context) error {
+func (r *run) startStoppedOld(ctx context.Context) error {
 	started := false
 	for _, rep := range r.replicas {
 		// A replica that this apply has started must serve before another replica is stopped.
 		if rep.Action == plan.Start && rep.next.Seen != nil && r.plan.Has(plan.Replace) {
 			if err := r.router.Rejoin(ctx, rep.next.Seen); err != nil {
-				return r.aborted("add "+rep.next.Name+" to the endpoint", rep.next.Name, err)
+				return r.partwayFailure("add "+rep.next.Name+" to the endpoint", rep.next.Name, err)
 			}
 		}
 		if !rep.WasStopped() {
 			continue
 		}
 
-		now, err := r.restart(ctx, r.want.AppOf(rep.Replica.Key), rep)
+		now, err := r.startCurrent(ctx, r.want.AppOf(rep.Replica.Key), rep)
 		if err != nil {
 			r.log(ctx, "could not start a stopped instance before its update; the update continues", map[string]any{"instance": rep.Current.Name, "error": err.Error()})
 			continue
@@ -99,7 +103,7 @@ func (r *run) startStopped(ctx context.Context) error {
 		return nil
 	}
 	if err := r.router.Repair(ctx, r.seen); err != nil {
-		return r.aborted("switch the endpoint to a running instance", "", err)
+		return r.partwayFailure("switch the endpoint to a running instance", "", err)
 	}
 	return nil
 }
@@ -107,7 +111,7 @@ func (r *run) startStopped(ctx context.Context) error {
 // replaceIndependent adds and replaces instances that don't form a cluster.
 func (r *run) replaceIndependent(ctx context.Context) error {
 	parallel, runSteps := r.want.Rollout.Parallel(r.want.Replicas, len(r.replicas)), r.takeForward
-	if r.plan.Order == plan.Together {
+	if r.plan.Order == plan.Together { // no replica commits until all are replaced
 		r.continuePromoted()
 	} else {
 		// Each replica commits before the next one is replaced.
@@ -117,22 +121,26 @@ func (r *run) replaceIndependent(ctx context.Context) error {
 	if err := r.addCandidates(ctx); err != nil {
 		return err
 	}
-	if err := r.each(ctx, parallel, plan.Replace, runSteps); err != nil {
+	if err := r.forEachReplica(ctx, parallel, plan.Replace, runSteps); err != nil {
 		return err
 	}
 
 	// Promote added replicas last. Until then they receive no traffic, so it is safe to delete them and their data after an interruption.
-	return r.each(ctx, createParallel, plan.Create, r.takeForward)
+	return r.forEachReplica(ctx, createParallel, plan.Create, r.takeForward)
 }
 
 // continuePromoted treats instances that an interrupted apply promoted as if this run had promoted them, so that a rollback covers them too. It
 // skips a replica whose old instance is already deleted, or whose promotion was committed as part of a group.
 func (r *run) continuePromoted() {
 	for _, rep := range r.replicas {
-		if !r.plan.Has(plan.Replace) || rep.Action != plan.Leave || rep.Current == nil || len(rep.Discard) == 0 {
+		// The plan sees such a replica as up to date, and lists its old instance among the leftovers to delete.
+		leftovers := rep.Discard
+		isUpToDate := rep.Action == plan.Leave && rep.Current != nil
+		if !r.plan.Has(plan.Replace) || !isUpToDate || len(leftovers) == 0 {
 			continue
 		}
-		if old := rep.Discard[len(rep.Discard)-1]; old.Tags.Phase == app.Active && rep.Current.Config[app.KeyCommitted] == "" {
+		if old := leftovers[len(leftovers)-1]; old.Tags.Phase == app.Active && rep.Current.Config[app.KeyCommitted] == "" {
+			// The promoted instance becomes the replica's new instance, and the leftover its old one.
 			rep.next.Seen = rep.Current
 			rep.next.Run = rep.Current.Config[app.KeyRun]
 			rep.next.Started = true
@@ -148,7 +156,7 @@ func (r *run) continuePromoted() {
 // because health checks put little load on the server.
 func (r *run) addCandidates(ctx context.Context) error {
 	creating := make(chan struct{}, createParallel)
-	return r.each(ctx, len(r.replicas), plan.Create, func(ctx context.Context, rep *replica) error {
+	return r.forEachReplica(ctx, len(r.replicas), plan.Create, func(ctx context.Context, rep *replica) error {
 		select {
 		case creating <- struct{}{}:
 		case <-ctx.Done():
@@ -168,7 +176,7 @@ func (r *run) checkStillRunning(ctx context.Context) error {
 	if !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.needsRollback() }) {
 		return nil
 	}
-	return r.each(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error {
+	return r.forEachReplica(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error {
 		if err := r.checker.StillRuns(ctx, &rep.next); err != nil {
 			return &stepError{kind: ErrSettle, instance: rep.next.Name, doing: "keep " + rep.next.Name + " running", err: err}
 		}
@@ -176,8 +184,8 @@ func (r *run) checkStillRunning(ctx context.Context) error {
 	})
 }
 
-// each calls do for every replica with the given action, with at most `parallel` calls at a time. The first failure cancels the other calls.
-func (r *run) each(ctx context.Context, parallel int, action plan.Action, do func(context.Context, *replica) error) error {
+// forEachReplica calls do for every replica with the given action, with at most `parallel` calls at a time. The first failure cancels the other calls.
+func (r *run) forEachReplica(ctx context.Context, parallel int, action plan.Action, do func(context.Context, *replica) error) error {
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(max(parallel, 1))
 	for _, rep := range r.replicas {
@@ -194,8 +202,8 @@ func (r *run) each(ctx context.Context, parallel int, action plan.Action, do fun
 	return calls.Wait()
 }
 
-// switchToFirst switches the endpoint to the first replica that keeps running after this apply.
-func (r *run) switchToFirst(ctx context.Context) error {
+// pointEndpointAtFirst switches the endpoint to the first replica that keeps running after this apply.
+func (r *run) pointEndpointAtFirst(ctx context.Context) error {
 	if r.want.Endpoint == nil {
 		return nil
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// To take consistent snapshots, a backup or a rehearsal (a trial of an update on a copy of the data) briefly freezes an App's instances. The agent
-// that does so records the freeze and its deadline in its own tags. This file waits for such a freeze to end, so that a plan doesn't mistake it for
-// a fault.
+// To take consistent snapshots, a backup or a rehearsal (a trial of an update on a copy of the data) briefly freezes an App's instances. The agent,
+// the provider's helper container that does so, records the freeze and its deadline in its own tags. This file waits for such a freeze to end, so
+// that a plan doesn't mistake it for a fault.
 
 // unfreezeGrace is how long after the deadline of a freeze the agent may take to unfreeze the instances.
 const unfreezeGrace = 30 * time.Second
@@ -26,7 +26,7 @@ const unfreezeGrace = 30 * time.Second
 // App is returned as frozen, so that the plan repairs it.
 func (e *Engine) readUnfrozen(ctx context.Context, name string, prior inventory.App) (inventory.App, error) {
 	reader := e.reader()
-	defaultDeadline := e.Clock.Now().Add(restore.DefaultPause)
+	defaultDeadline := e.Clock.Now().Add(restore.DefaultPause) // for a freeze whose record has no deadline
 	willUnfreeze := func(agent incus.Instance, instance string) bool {
 		freeze, recorded := temporary.FreezeOf(agent, instance)
 		deadline := cmp.Or(freeze.Deadline, defaultDeadline)
@@ -39,7 +39,7 @@ func (e *Engine) readUnfrozen(ctx context.Context, name string, prior inventory.
 		paused := slices.ContainsFunc(a.Instances(), func(i *inventory.Instance) bool {
 			frozen := i.Frozen() || i.Status == incus.StatusFreezing
 			return frozen && slices.ContainsFunc(agents, func(agent incus.Instance) bool {
-				// In a list of instances, the tags are older than the states, so the first read may show a freeze without its record.
+				// Incus reads the tags of the listed instances before their states, so the first read may show a freeze without its record.
 				return first || willUnfreeze(agent, i.Name)
 			})
 		})

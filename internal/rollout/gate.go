@@ -17,8 +17,10 @@ import (
 
 // This file runs the health gate of a new instance: the instance must pass its health checks for min_healthy_time, see its volumes and files, and
 // find its database before it can be promoted.
+//
+// Of a replica, rep.Current is the old instance, or nil if there is none, and rep.next is the new instance with the state of its checks.
 
-func (r *run) gate() gate.Gate {
+func (r *run) healthGate() gate.Gate {
 	return gate.Gate{Checker: r.checker, Instances: r.instances, Turn: r.turn, Warn: r.warn}
 }
 
@@ -29,7 +31,7 @@ func (r *run) gateWarnings(ctx context.Context, found image.Image) []inventory.P
 		return nil
 	}
 	return health.Update{
-		Kind: r.kind, App: r.want.App, Image: found.Config, Pages: r.BaselinePages(ctx, r.planned())[r.name],
+		Kind: r.kind, App: r.want.App, Image: found.Config, Pages: r.BaselinePages(ctx, r.asPlanned())[r.appName],
 		Replaces: r.plan.Has(plan.Replace), HasDowntime: r.plan.Downtime != "",
 	}.Warnings()
 }
@@ -46,7 +48,8 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 	next, policy := &rep.next, r.want.Rollout
 	// Expect an Incus agent in the new instance, unless the old instance is running without one.
 	next.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running())
-	next.Patience = r.want.Start.Patience
+	next.Patience = r.want.Start.Patience // how long the checks may fail before the first one passes
+	// If neither the user nor the image defines a health check, the gate checks a guessed port. It gives up on that port after r.guessFor, if set.
 	if r.guessFor > 0 {
 		next.GuessUntil = r.Clock.Now().Add(r.guessFor)
 	}
@@ -55,8 +58,8 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 		limits.MinHealthy = 0
 	}
 
-	passed, err := r.gate().Pass(ctx, next, limits)
-	if err := r.checkMounts(ctx, rep, err); err != nil {
+	passed, gateErr := r.healthGate().Pass(ctx, next, limits)
+	if err := r.checkMounts(ctx, rep, gateErr); err != nil { // this also returns gateErr
 		return err
 	}
 	if err := r.checkDatabase(ctx, rep); err != nil {
@@ -67,9 +70,9 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 		r.warn("Boot not confirmed", "virtual machine %s is running, but no Incus agent responded, so the provider can't check whether its image "+
 			"has booted. Set the argument health to check this.", rep.Instance)
 	}
-	if next.Unanswered != 0 && len(next.Pages.Working()) == 0 {
+	if guessedPort := next.Unanswered; guessedPort != 0 && len(next.Pages.Working()) == 0 {
 		r.warn("Port is unused", "%s doesn't listen on port %d, so it counts as healthy because it keeps running. "+
-			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, next.Unanswered)
+			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, guessedPort)
 	}
 
 	rep.stage = healthy
@@ -81,20 +84,28 @@ func (r *run) awaitHealthy(ctx context.Context, rep *replica) error {
 // servesEarly reports whether the new instance gets clients after its first passing check, and is monitored for min_healthy_time afterwards. This is
 // safe if the update can't touch any data, because a rollback then discards nothing that clients have written.
 func (r *run) servesEarly() bool {
-	return r.want.LeavesData() && (len(r.want.App.Ports) > 0 || r.want.Endpoint != nil)
+	touchesNoData := r.want.LeavesData()
+	return touchesNoData && (len(r.want.App.Ports) > 0 || r.want.Endpoint != nil)
 }
 
 // startRetries returns how often a new instance is restarted if it exits during its health gate. An instance that starts on existing data gets a
 // single attempt, because a failed migration may look complete at the second start. The exception is an instance whose predecessor also needed a
 // retry.
 func (r *run) startRetries(rep *replica) int {
-	switch old := rep.Current; {
-	case !r.image.Container, r.members != nil, !r.want.Start.Retry && r.site.Boot.Restart(rep.want.Spec) == "false":
+	const defaultRetries = 2
+
+	old := rep.Current
+	isCluster := r.members != nil
+	hasRestartsOff := !r.want.Start.Retry && r.site.Boot.Restart(rep.want.Spec) == "false"
+	startsWithoutData := old == nil && len(rep.point.Volumes)+len(rep.found.Volumes) == 0 // these would list the snapshots of existing data
+	oldNeededRetry := old != nil && old.Config[app.KeyRetried] != ""
+	switch {
+	case !r.image.Container, isCluster, hasRestartsOff:
 		return 0
-	case r.want.Start.Tries > 0:
+	case r.want.Start.Tries > 0: // the data was taken from another instance, and the request sets the number of attempts
 		return r.want.Start.Tries - 1
-	case old == nil && len(rep.point.Volumes)+len(rep.found.Volumes) == 0, old != nil && old.Config[app.KeyRetried] != "":
-		return 2
+	case startsWithoutData, oldNeededRetry:
+		return defaultRetries
 	}
 	return 0
 }
@@ -103,7 +114,7 @@ func (r *run) startRetries(rep *replica) int {
 // result of the health checks. If they have failed, a hidden volume or file may be the cause, so both errors are returned.
 func (r *run) checkMounts(ctx context.Context, rep *replica, gateErr error) error {
 	cannotDiagnose := gateErr != nil && (!errors.As(gateErr, new(health.GateError)) || rep.next.Seen == nil)
-	mayHaveExited := gateErr == nil && rep.next.App.Config[app.KeyEnds] != ""
+	mayHaveExited := gateErr == nil && rep.next.App.Config[app.KeyEnds] != "" // the tag allows the program to exit
 	if cannotDiagnose || mayHaveExited {
 		return gateErr
 	}
@@ -122,7 +133,7 @@ func (r *run) checkMounts(ctx context.Context, rep *replica, gateErr error) erro
 	case retry.Temporary(err):
 		return fmt.Errorf("could not check its mounts: %w", err)
 	}
-	// For example, the client may not be allowed to use SFTP.
+	// A permanent error is only a warning. For example, the client may not be allowed to read the instance's files over SFTP.
 	r.warn(mount.Unchecked, "could not check that %s sees its volumes and files: %s.", rep.next.Name, err)
 	return nil
 }

@@ -19,30 +19,31 @@ import (
 
 // group is the set of Apps that one rollout changes together, with the state that their stages share. A single App is a group of one.
 type group struct {
-	names   []string
-	runs    []*run
-	pruning restore.Pruning
-	expiry  time.Time // when to cancel the rollout because the client's token expires; zero for never
+	names    []string
+	runs     []*run          // one for each App
+	pruning  restore.Pruning // the restore points to delete when the rollout ends
+	cancelAt time.Time       // when to cancel the rollout because the client's token expires; zero for never
 
-	meter *work.Meter // detects activity that can extend a health deadline; nil if the user has set all deadlines
+	workMeter *work.Meter // detects activity that can extend a health deadline; nil if the user has set all deadlines
 
-	pageTimedOut bool // a page request got no response in time, so recordPages sends no more requests
+	pageTimedOut bool // an HTTP request of the page check got no response in time, so recordPages sends no more requests
 	hasNewLabels bool // commitListing has written the new Docker labels of all Apps
 
-	upgrade       *writerUpgrade // the major upgrade that is under way; nil for none
-	undoneUpgrade bool           // this rollout has rolled back an interrupted major upgrade
+	upgrade          *writerUpgrade // the major upgrade that is under way; nil for none
+	hasUndoneUpgrade bool           // this rollout has rolled back an interrupted major upgrade
 
 	// The remaining fields are for strategies that switch all Apps to their new instances at once, mainly recreate.
-	restore.Rollout
-	pendingTag      string          // identifies this rollout; the value of app.KeyPending on the new instances
-	downtimeStart   time.Time       // when the downtime began
-	early           *earlySnapshots // nil if the snapshots must wait until all instances have stopped
-	journaled       bool            // the journal may have been written, so a rollback restores the data
-	dataRestored    bool            // the rollback has restored the data
-	disksToReset    []string        // the instances whose root disks a rollback resets
-	commitSent      bool            // writeCommitTag may have taken effect
-	started         atomic.Bool     // instances may have run since the restore point was taken
-	failedDataPoint string          // name of the restore point with the data that the rollback discards; empty for none
+	restore.Rollout // the restore point that the rollout takes (Point), and the earlier one that it restores, if any (Target)
+
+	rolloutID        string          // identifies this rollout; the value of app.KeyPending on the new instances
+	downtimeStart    time.Time       // when the downtime began
+	earlySnapshots   *earlySnapshots // nil if the snapshots must wait until all instances have stopped
+	mayHaveJournal   bool            // the journal, the stored record of how to restore the data, may have been written
+	dataRestored     bool            // the rollback has restored the data
+	disksToReset     []string        // the instances whose root disks a rollback resets
+	commitSent       bool            // writeCommitTag may have taken effect
+	mayHaveRunOnData atomic.Bool     // instances may have run since the restore point was taken
+	failedDataPoint  string          // name of the restore point with the data that the rollback discards; empty for none
 }
 
 func newGroup(wants []plan.Request) *group {
@@ -55,15 +56,16 @@ func newGroup(wants []plan.Request) *group {
 
 func (g *group) add(r *run) { g.runs, r.group = append(g.runs, r), g }
 
-func (g *group) has(name string) bool { return slices.Contains(g.names, name) }
+func (g *group) hasApp(name string) bool { return slices.Contains(g.names, name) }
 
-// isJoint reports whether new instances of the group start together; see plan.Plan.Joint.
+// isJoint reports whether the rollout stops the old instances and then starts all new ones together, instead of going replica by replica.
 func (g *group) isJoint() bool {
 	return slices.ContainsFunc(g.runs, func(r *run) bool { return r.plan.Joint })
 }
 
-// allOrNothing reports whether a failure must also undo the updates that were made in place.
-func (g *group) allOrNothing() bool { return len(g.runs) > 1 || g.Point.Joint }
+// isAllOrNothing reports whether a failure must also undo the updates that were made in place. That is the case for several Apps, and for one
+// App whose restore point is taken jointly, with all instances stopped.
+func (g *group) isAllOrNothing() bool { return len(g.runs) > 1 || g.Point.Joint }
 
 // newInstance identifies an instance that the rollout creates, by its App and its replica.
 type newInstance struct {
@@ -83,15 +85,15 @@ func (g *group) newInstances() (all []newInstance) {
 	return all
 }
 
-// tag sets tags on the instance, and retries temporary errors.
-func (n newInstance) tag(ctx context.Context, tags map[string]string) error {
+// setTags sets tags on the instance, and retries temporary errors.
+func (n newInstance) setTags(ctx context.Context, tags map[string]string) error {
 	return retry.WhileTemporary(ctx, n.run.Clock, func() error {
 		return n.run.instances.Tag(ctx, n.rep.next.Name, n.rep.want.Spec.InPlace.Description, tags)
 	})
 }
 
 // A group is committed by a single write, which tags its first new instance. If the apply is killed, the next apply keeps all new instances if it
-// finds that tag, and otherwise rolls all of them back. See inventory.GroupTag.
+// finds that tag, and otherwise rolls all of them back. Until then, each new instance has the rollout's ID in its tag app.KeyPending.
 
 // writeCommitTag commits the group by tagging its first new instance. It runs before any traffic is switched, so that the recovery from a killed
 // apply never discards what clients write from then on. The running apply can still roll back; see revokeCommit.
@@ -100,7 +102,7 @@ func writeCommitTag(r *run, ctx context.Context) error {
 	r.group.commitSent = true
 	r.log(ctx, "record that the new version stays if this apply is killed", nil)
 	return failedTo("record the commit of the rollout on "+first.rep.next.Name, uninterrupted(ctx, func(ctx context.Context) error {
-		return first.tag(ctx, inventory.CommitTags(r.group.pendingTag))
+		return first.setTags(ctx, inventory.CommitTags(r.group.rolloutID))
 	}))
 }
 
@@ -109,7 +111,8 @@ func revokeCommit(b *rollback, ctx context.Context) error {
 	if !b.group.commitSent {
 		return nil
 	}
-	_, err := retry.Gone(b.group.newInstances()[0].tag(ctx, map[string]string{app.KeyPending: b.group.pendingTag, app.KeyCommitted: ""}))
+	// retry.Gone ignores the error if the instance no longer exists.
+	_, err := retry.Gone(b.group.newInstances()[0].setTags(ctx, map[string]string{app.KeyPending: b.group.rolloutID, app.KeyCommitted: ""}))
 	return b.notBegun(err)
 }
 
@@ -118,8 +121,8 @@ func propagateCommit(r *run, ctx context.Context) error {
 	for _, n := range r.group.newInstances()[1:] {
 		name := n.rep.next.Name
 		r.log(n.run.withReplica(n.run.logContext(ctx), n.rep), "record the commit of the rollout on "+name, nil)
-		if err := uninterrupted(ctx, func(ctx context.Context) error { return n.tag(ctx, inventory.CommitTags(r.group.pendingTag)) }); err != nil {
-			failure := n.run.aborted("record the commit of the rollout on "+name, name, err)
+		if err := uninterrupted(ctx, func(ctx context.Context) error { return n.setTags(ctx, inventory.CommitTags(r.group.rolloutID)) }); err != nil {
+			failure := n.run.partwayFailure("record the commit of the rollout on "+name, name, err)
 			failure.Now = []string{"All Apps run their new versions. The next apply deletes their old instances."}
 			return failure
 		}
@@ -127,10 +130,10 @@ func propagateCommit(r *run, ctx context.Context) error {
 	return nil
 }
 
-// finishCommit completes an interrupted propagateCommit. It must run before any instance of the App is deleted, because that instance may hold the
+// finishEarlierCommit completes an interrupted propagateCommit. It must run before any instance of the App is deleted, because that instance may hold the
 // only record of the commit. It tags instances of other Apps without locking them, because their own applies would write the same values.
-func (s *scope) finishCommit(ctx context.Context, seen inventory.App) error {
-	for _, raw := range seen.Pending {
+func (s *scope) finishEarlierCommit(ctx context.Context, seen inventory.App) error {
+	for _, raw := range seen.Pending { // the instances of a committed rollout that still lack the commit tag
 		err := retry.WhileTemporary(ctx, s.Clock, func() error {
 			return s.instances.Tag(ctx, raw.Name, raw.Description, inventory.CommitTags(raw.Config[app.KeyPending]))
 		})

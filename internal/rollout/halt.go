@@ -18,7 +18,7 @@ func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) (ap
 	if err != nil {
 		return nil, adviseRetry(ctx, err)
 	}
-	defer release(false)
+	defer release(false) // false: the App still exists
 
 	seen, err := locked.Observe(ctx, name, prior)
 	if err != nil {
@@ -29,22 +29,24 @@ func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) (ap
 	}
 
 	s := locked.newScope(name)
+	// The router switches traffic. Its publisher gets no ports and no instances, because a stopped App publishes nothing.
 	s.router = traffic.NewRouter(locked.Incus, locked.newUpstreams(), traffic.Route{Before: seen, Ports: s.newPublisher(seen, nil, nil)}, s.warn)
 	defer s.router.Close()
-	s.router.Pause(ctx)
+	s.router.Pause(ctx) // tell the Apps that depend on this one
 	for _, i := range slices.Backward(seen.Instances()) {
 		if err := retry.WhileTemporary(ctx, s.Clock, func() error { return s.halt(ctx, i) }); err != nil {
-			return s.warnings, adviseRetry(ctx, s.aborted("stop "+i.Name, i.Name, err))
+			return s.warnings, adviseRetry(ctx, s.partwayFailure("stop "+i.Name, i.Name, err))
 		}
 	}
 
-	// Recompute the boot order, because other upstreams may have relied on this App's start delay.
+	// Recompute the order in which the server starts Apps at boot, because that order may have relied on this App's start delay.
 	locked.arrangeBoot(ctx, inventory.App{Name: name}, s.warn)
 	return s.warnings, nil
 }
 
 // halt tags an instance so that it doesn't start at boot, and then stops it.
 func (s *scope) halt(ctx context.Context, i *inventory.Instance) error {
+	// app.KeyEnds marks a program that is allowed to exit. A suspended instance was stopped by an update to make way for its replacement.
 	hasEnded := !i.Running() && i.Config[app.KeyEnds] != "" && !app.IsTrue(i.Config[inventory.BootKey])
 	if hasEnded || i.Suspended { // already stopped, and not started at boot
 		return nil

@@ -44,7 +44,7 @@ func (w Workload) activeInstances() (all []*inventory.Instance) {
 // candidate of a standalone App doesn't count: it gets no clients, and its new volumes are deleted with it.
 func (w Workload) writableCandidates() (all []*inventory.Instance) {
 	for _, a := range w.Apps {
-		for _, key := range a.Keys() {
+		for _, key := range a.Keys() { // a.First returns an active instance, or nil
 			if i := a.Replicas[key].Candidate; w.IsStack && a.First() == nil && i != nil && !i.Unreachable() {
 				all = append(all, i)
 			}
@@ -103,7 +103,7 @@ func (e *Engine) dataVolumes(ctx context.Context, w Workload) ([]volume.Stored, 
 // the running ones, and any other service in the history is marked as removed.
 func (e *Engine) RecordBuilds(ctx context.Context, w Workload, complete bool) error {
 	hasMounts := slices.ContainsFunc(w.instancesOnData(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 })
-	if !hasMounts && !w.writesOutside(nil) {
+	if !hasMounts && !w.writesOutside(nil) { // the workload has no data, neither in volumes nor elsewhere
 		return nil
 	}
 
@@ -127,22 +127,22 @@ func (e *Engine) RecordBuilds(ctx context.Context, w Workload, complete bool) er
 // rejectedTag returns the value of app.KeyRejected for a replica's new instance: the digest of the build that the user has left by going back to a
 // restore point. Terraform's state records this too, but loses it if the server is lost.
 func (r *run) rejectedTag(rep *replica) string {
-	last := r.want.LastRan[rep.Replica.Key]
-	if rep.Current != nil {
-		last = plan.BuildOf(rep.Current, "")
+	last := r.want.LastRan[rep.Replica.Key] // the build that last ran on the replica's data
+	if old := rep.Current; old != nil {
+		last = plan.BuildOf(old, "") // the image's name is not needed here
 	}
 
 	switch {
 	case last.Is(r.image.Fingerprint, r.image.Digest):
 		return last.Rejected // the build stays the same, so an earlier rejection still applies
-	case r.plan.RestorePoint != "" && r.want.FollowTag:
+	case r.plan.RestorePoint != "" && r.want.FollowTag: // the App updates to its tag's newest build, which may be the one that the user is leaving
 		return last.Digest
 	}
 	return ""
 }
 
-// nextHistory returns before updated with the current builds and folders, and increments its serial number if anything has changed. See RecordBuilds
-// for complete.
+// nextHistory returns before updated with the current builds and folders, and increments its serial number if anything has changed. If complete is
+// true, services that don't run now are marked as removed.
 func (w Workload) nextHistory(before plan.History, complete bool) plan.History {
 	now := before
 	if complete {

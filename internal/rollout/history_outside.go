@@ -61,7 +61,7 @@ func OwnerOfHistory(project string, p incus.Profile) string {
 	return ""
 }
 
-// noun returns "stack" or "App". The result is used in stored names, so it is part of app.Format.
+// noun returns "stack" or "App". The result is used in stored names, so changing it changes the storage format (app.Format).
 func (w Workload) noun() string {
 	if w.IsStack {
 		return "stack"
@@ -76,7 +76,7 @@ func (w Workload) writesOutside(managed []volume.Stored) bool {
 	}
 
 	return slices.ContainsFunc(w.instancesOnData(), func(i *inventory.Instance) bool {
-		if !w.IsStack && len(app.Uses(i.Config)) > 0 { // an upstream may be its database
+		if !w.IsStack && len(app.Uses(i.Config)) > 0 { // it depends on another App, which may be its database
 			return true
 		}
 
@@ -87,6 +87,7 @@ func (w Workload) writesOutside(managed []volume.Stored) bool {
 				delete(otherDevices, device)
 			}
 		}
+		// Network shares and volumes in shared storage are not Incus devices. They are in the settings of the launcher, which starts the program.
 		settings, _ := launcher.Parse(i.Config[launcher.Key])
 		return app.HoldsData(otherDevices) || len(settings.WrittenShares())+len(settings.Shared) > 0
 	})

@@ -23,12 +23,15 @@ import (
 // files, so the provider inspects them from a toolbox, a temporary helper container.
 
 // HostLike returns the node, configuration and devices for a toolbox that runs in the same environment as the Apps of a group. It uses the first App
-// that has replicas as the model.
+// that has replicas as the model. If the server lacks something that this App needs, HostLike returns an error together with the host.
 func (e *Engine) HostLike(ctx context.Context, group []plan.Request) (toolbox.Host, error) {
 	want := group[max(0, slices.IndexFunc(group, func(want plan.Request) bool { return len(want.ReplicaList()) > 0 }))]
 	want.App.Network = "" // the network may not exist yet
-	s, err := site.Read(ctx, e.Incus, want, plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}, inventory.App{})
-	return toolboxHost(s, want.App, renderer.Base(want.App, app.Identity{}), want.Node), errors.Join(append(s.Missing, err)...)
+
+	// Read the server's profiles, network and pools as if a new App were about to create one instance.
+	createOne := plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}
+	env, err := site.Read(ctx, e.Incus, want, createOne, inventory.App{})
+	return toolboxHost(env, want.App, renderer.Base(want.App, app.Identity{}), want.Node), errors.Join(append(env.Missing, err)...)
 }
 
 // toolboxHost returns the settings for a toolbox that resembles an instance of App a on the given node.
@@ -48,7 +51,8 @@ func toolboxHost(s site.Site, a renderer.App, spec renderer.Spec, node string) t
 // would under Docker; see package hostpath.
 func adaptHostPaths(ctx context.Context, r *run) error {
 	for _, rep := range r.replicas {
-		if !rep.Creates() || rep.Candidate != nil || len(r.want.App.HostPaths) == 0 {
+		reusesCandidate := rep.Candidate != nil // an interrupted apply has already created the new instance
+		if !rep.Creates() || reusesCandidate || len(r.want.App.HostPaths) == 0 {
 			continue
 		}
 
@@ -58,12 +62,12 @@ func adaptHostPaths(ctx context.Context, r *run) error {
 		switch err := toolbox.Use(ctx, r.instances, host, func(tools *toolbox.Toolbox) error { return c.Fit(ctx, tools) }); {
 		case err == nil:
 			rep.want.Spec.Devices = c.Devices
-		case errors.Is(err, toolbox.ErrNoLauncher):
+		case errors.Is(err, toolbox.ErrNoLauncher): // no toolbox can run, so the devices stay as configured
 			r.warn("Mounts not checked", "%s. So the server's folders lack the file systems below them, and with :ro their owners.", err)
 		case ctx.Err() != nil || retry.Temporary(err):
-			return r.unchanged(nil, "look at its paths on the server", err)
+			return r.unchangedFailure(nil, "look at its paths on the server", err)
 		default:
-			f := r.unchanged(inventory.ErrRefused, "mount a path of the server", err)
+			f := r.unchangedFailure(inventory.ErrRefused, "mount a path of the server", err)
 			if errors.Is(err, toolbox.ErrMissing) {
 				f.Advice = "Mount the share or create the path, and apply again."
 			}
@@ -78,7 +82,9 @@ func adaptHostPaths(ctx context.Context, r *run) error {
 // that device optional.
 func (r *run) checkHostPaths(ctx context.Context) error {
 	for _, rep := range r.replicas {
-		if r.plan.Downtime == "" || rep.Action != plan.Replace || rep.Candidate != nil {
+		stopsOldFirst := r.plan.Downtime != "" && rep.Action == plan.Replace
+		reusesCandidate := rep.Candidate != nil
+		if !stopsOldFirst || reusesCandidate {
 			continue
 		}
 
@@ -88,7 +94,7 @@ func (r *run) checkHostPaths(ctx context.Context) error {
 		}
 		config, devices := r.site.Expand(rep.want.Spec)
 		if name, path := r.instances.MissingHostPath(ctx, node, config, devices); name != "" {
-			f := r.unchanged(inventory.ErrRefused, "start the rollout",
+			f := r.unchangedFailure(inventory.ErrRefused, "start the rollout",
 				fmt.Errorf("device %q needs %s, which does not exist on %s", name, path, site.HostText(node)))
 			f.Advice = "Plug in the device or create the folder, and apply again. To start without it, set required = \"false\" on the device."
 			return f
@@ -96,7 +102,7 @@ func (r *run) checkHostPaths(ctx context.Context) error {
 
 		optional, err := r.instances.ExcuseMissingPaths(ctx, node, rep.Current, config, devices)
 		if err != nil {
-			return r.aborted("prepare "+rep.Current.Name+" for a rollback", rep.Current.Name, err)
+			return r.partwayFailure("prepare "+rep.Current.Name+" for a rollback", rep.Current.Name, err)
 		}
 		for _, name := range optional {
 			r.warn("Device is missing", "the path of device %q does not exist on %s. The provider has made the device optional in the old instance %s, "+

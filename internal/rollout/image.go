@@ -86,7 +86,7 @@ func useImage(r *run, ctx context.Context) error {
 			return err
 		}
 	}
-	r.guessFor = r.gate().TimeForGuess(ctx, r.want, r.seen)
+	r.guessFor = r.healthGate().TimeForGuess(ctx, r.want, r.seen)
 	r.begun = true
 	if r.members != nil {
 		r.members.Recover(ctx)
@@ -100,7 +100,7 @@ func getImage(ctx context.Context, r *run, beforePull func() error) error {
 	images.BeforePull = beforePull
 	found, warnings, err := images.Get(ctx, imageRequest(r))
 	if failed := (*image.Error)(nil); errors.As(err, &failed) {
-		f := r.unchanged(ErrImage, failed.Doing, failed.Cause)
+		f := r.unchangedFailure(ErrImage, failed.Doing, failed.Cause)
 		f.Advice = failed.Advice
 		if failed.Refused {
 			f.Kind = ErrUnfitImage
@@ -120,15 +120,15 @@ func checkImage(ctx context.Context, r *run) (err error) {
 	found := r.image
 	problems := preflight.CheckInstances(ctx, changeOf(r), found)
 	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.WarningTitle == "" }); n >= 0 {
-		return r.unchanged(inventory.ErrRefused, "start the rollout", problems[n].Err)
+		return r.unchangedFailure(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
 	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id, WithoutLog: r.WithoutLogs}
 	request.HasClients = r.want.HasClients() || r.want.App.Config[app.KeyMonitor] != "" // it reports the firewall; see package nftables
 	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, request)
 	if errors.Is(err, inventory.ErrRefused) {
-		return r.unchanged(ErrUnfitImage, "use its image", err)
+		return r.unchangedFailure(ErrUnfitImage, "use its image", err)
 	} else if err != nil {
-		return r.unchanged(nil, "prepare its containers", err)
+		return r.unchangedFailure(nil, "prepare its containers", err)
 	}
 	for _, p := range r.containers.Warnings() {
 		r.addWarnings(p.Warning())

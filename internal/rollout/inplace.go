@@ -14,14 +14,18 @@ import (
 )
 
 // This file has the steps of an update in place, which changes a replica's existing instance instead of replacing it. The same steps start a stopped
-// instance. Here, rep.Current and rep.next refer to the same instance.
+// instance. Here, rep.Current (the instance before the update) and rep.next (the instance after it) refer to the same instance.
+//
+// Spec.InPlace is the part of the rendered configuration that can change without a new instance. Its Binding holds the settings from which the
+// files with the addresses of upstreams (the Apps that this App depends on) are generated, and is empty if there are no upstreams.
 
+// resizeVolumes creates the replica's missing volumes, and grows the others to their configured size.
 func (r *run) resizeVolumes(ctx context.Context, rep *replica) error { return rep.volumes.Provide(ctx) }
 
 // restoreStableName gives an instance its permanent name if an earlier apply has left it with a temporary one. It stops the instance first, because
 // Incus can't rename a running instance.
 func (r *run) restoreStableName(ctx context.Context, rep *replica) error {
-	if rep.next.Name == rep.Instance {
+	if permanentName := rep.Instance; rep.next.Name == permanentName {
 		return nil
 	}
 	if err := r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM); err != nil {
@@ -35,20 +39,20 @@ func (r *run) restoreStableName(ctx context.Context, rep *replica) error {
 	return err
 }
 
-// reloads reports whether the update changes files that the software has to reload.
-func (rep *replica) reloads() bool {
-	return rep.InPlace && (len(rep.want.Spec.InPlace.Files) > 0 || rep.hasUpstreams(rep.want))
+// needsReload reports whether the update changes files that the software has to reload.
+func (rep *replica) needsReload() bool {
+	filesMayBeOutdated := rep.InPlace
+	return filesMayBeOutdated && (len(rep.want.Spec.InPlace.Files) > 0 || rep.hasUpstreams(rep.want))
 }
 
-// hasUpstreams reports whether the instance's files contain the addresses of upstreams (the Apps that it depends on), either before this run or in
-// want.
+// hasUpstreams reports whether the instance's files contain the addresses of upstreams, either before this run or in want.
 func (rep *replica) hasUpstreams(want plan.Rendered) bool {
 	return want.Spec.InPlace.Binding != "" || (rep.Current != nil && rep.Current.Config[app.KeyBinding] != "")
 }
 
 // reloadFiles installs and reloads the changed files of a running instance. A stopped instance gets them from startInPlace.
 func (r *run) reloadFiles(ctx context.Context, rep *replica) error {
-	if !rep.Current.Running() || !rep.reloads() {
+	if !rep.Current.Running() || !rep.needsReload() {
 		return nil
 	}
 	rep.requested.reload = true
@@ -88,7 +92,8 @@ func (r *run) configureInPlace(ctx context.Context, rep *replica) error {
 	return r.configure(ctx, rep, rep.want, r.want.App.Version)
 }
 
-// configure writes the App's settings to an instance.
+// configure writes the App's settings to an instance. want is the configuration to write: the planned one (rep.want) in an update, and the previous
+// one in a rollback.
 func (r *run) configure(ctx context.Context, rep *replica, want plan.Rendered, version string) error {
 	change := settings.Target{Want: want, Planned: rep.want, Version: version, Boot: r.site.Boot, Volumes: rep.volumes.All()}
 	return r.instances.Change(ctx, rep.next.Name, change.Put)
@@ -103,23 +108,24 @@ func (r *run) startInPlace(ctx context.Context, rep *replica) error {
 		}
 		rep.Current.State = inventory.Stopped
 	}
-	if rep.Current.Running() || (r.want.Ended && rep.Action != plan.Start) {
+	staysStopped := r.want.Ended && rep.Action != plan.Start // its program has exited, and is allowed to
+	if rep.Current.Running() || staysStopped {
 		return nil
 	}
 
 	pushAfterStart := rep.hasUpstreams(rep.want) && rep.Current.Frozen() // a frozen instance can't reload files
-	if rep.reloads() && !pushAfterStart {
+	if rep.needsReload() && !pushAfterStart {
 		if err := r.pushInPlace(ctx, rep); err != nil {
 			return err
 		}
 	}
 
-	restarted, err := r.restart(ctx, rep.next.App, rep)
+	restarted, err := r.startCurrent(ctx, rep.next.App, rep)
 	if err != nil {
 		return err
 	}
 	rep.next.Seen = restarted
-	if rep.reloads() && pushAfterStart {
+	if rep.needsReload() && pushAfterStart {
 		return r.pushInPlace(ctx, rep)
 	}
 	return nil

@@ -15,26 +15,28 @@ import (
 )
 
 // A joint rollout stops several Apps and takes one restore point of all their data. Before it changes the data, it writes a journal
-// (restore.Journal) to one of the instances. A later apply or destroy that finds a journal knows that the rollout was interrupted. This file
-// recovers from that.
+// (restore.Journal), the record of how to restore that data, to one of the instances. A later apply or destroy that finds a journal knows that the
+// rollout was interrupted. This file recovers from that.
+//
+// In a Failure, Doing names the action that failed, and Now has the sentences that tell the user in which state the Apps were left.
 
 // resolveJournal ends the interrupted joint rollout that the App was part of. Unless that rollout was committed, it stops the rollout's instances
 // and restores their data. It locks the rollout's other Apps while it works. keep says whether the discarded data is saved first.
 func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep restore.Keeping) (restore.Outcome, error) {
-	others := slices.DeleteFunc(inventory.JournalApps(seen.Journal), s.hasLock)
+	others := slices.DeleteFunc(inventory.JournalApps(seen.Journal), s.hasLock) // the rollout's Apps that this operation has not locked
 	locked, whileLocked, release, err := s.lockAll(ctx, others)
 	if f := (*Failure)(nil); errors.As(err, &f) {
-		f.Doing, f.App = fmt.Sprintf("take the lock of App %q, to end an interrupted update of both", f.App), s.name
+		f.Doing, f.App = fmt.Sprintf("take the lock of App %q, to end an interrupted update of both", f.App), s.appName
 		return restore.Outcome{}, f
 	}
 	defer release()
 
 	ctx, stop := retry.Detached(s.logContext(whileLocked), retry.CleanupTimeout)
 	defer stop()
-	points := locked.pointsOn(locked.newVolumes(seen, s.warn))
-	done, err := points.Resolve(ctx, s.name, keep)
+	points := locked.pointStoreOn(locked.newVolumes(seen, s.warn))
+	done, err := points.Resolve(ctx, s.appName, keep)
 	if err != nil {
-		f := s.aborted("roll back an interrupted update", "", err)
+		f := s.partwayFailure("roll back an interrupted update", "", err)
 		f.Now, f.Advice = []string{"The restore point from before that update is kept. Its Apps may be stopped."}, adviceOnRestore(err)
 		if !errors.Is(err, lease.ErrLost) {
 			f.Kind = ErrRollbackFailed
@@ -45,7 +47,7 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 		return done, nil
 	}
 
-	if len(done.Reset) > 0 {
+	if len(done.Reset) > 0 { // the instances whose root disks were restored too
 		s.warn("Interrupted update", "its rollback has reset %s to the files from before that update.", inventory.Joined(done.Reset))
 	}
 	if len(others) > 0 {
@@ -54,7 +56,7 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 	}
 
 	if err := points.Delete(ctx, done.Point); err != nil {
-		return done, s.aborted("delete restore point "+done.Point.Name, "", err)
+		return done, s.partwayFailure("delete restore point "+done.Point.Name, "", err)
 	}
 	return done, nil
 }
@@ -64,7 +66,9 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 // stopped.
 func (e *Engine) recoverAndObserve(ctx context.Context, wants []plan.Request, results []Result) (*group, []string, error) {
 	g, err := e.observe(ctx, wants, results)
-	at := slices.IndexFunc(g.runs, func(r *run) bool { return r.seen.Journal != nil || len(r.seen.Returning()) > 0 })
+	// Returning lists the new members of a cluster whose restore is unfinished.
+	wasInterrupted := func(r *run) bool { return r.seen.Journal != nil || len(r.seen.Returning()) > 0 }
+	at := slices.IndexFunc(g.runs, wasInterrupted)
 	if at < 0 {
 		return g, nil, err
 	}
@@ -88,7 +92,7 @@ func (e *Engine) recoverAndObserve(ctx context.Context, wants []plan.Request, re
 // resolveInterrupted ends the App's interrupted joint rollout or, if there is no journal, the interrupted restore of its cluster.
 func (r *run) resolveInterrupted(ctx context.Context) (restore.Outcome, error) {
 	if r.seen.Journal == nil {
-		return restore.Outcome{}, r.continueReturn(ctx)
+		return restore.Outcome{}, r.recoverReturnForApply(ctx)
 	}
 
 	keep := restore.KeepAll
@@ -125,6 +129,9 @@ func (e *Engine) startActiveInstances(ctx context.Context, wants []plan.Request)
 			return err
 		}
 		defer r.router.Close()
+
+		// Drop the planned steps, and plan a start for each existing instance instead. Exceptions are instances on offline nodes (Skip), and programs
+		// that have finished (Ended).
 		r.addReplicas(nil)
 		for _, rep := range r.replicas {
 			rep.Steps = (plan.Steps{})
@@ -139,7 +146,7 @@ func (e *Engine) startActiveInstances(ctx context.Context, wants []plan.Request)
 		if err := r.resumeStopped(ctx, func(rep *replica) bool { return rep.Action == plan.Start && !rep.Current.Running() }); err != nil {
 			return err
 		}
-		r.router.Announce(ctx)
+		r.router.Announce(ctx) // send the addresses to dependent Apps
 		return r.router.OpenPorts(ctx)
 	}
 	_, err := runStages(ctx, g.runs, []stage[*run]{{resumeUpstreams, sequential}, {undoLeftovers, once}, {serve, upstreamsFirst}}...)
@@ -155,15 +162,15 @@ func (d *destruction) rollBackJournal(ctx context.Context) error {
 
 	done, err := d.resolveJournal(ctx, d.app, restore.KeepAll)
 	if errors.Is(err, restore.ErrMissing) {
-		d.warn("Data not restored", "%s.", d.failure(err).Cause)
-		err = d.points().Close(ctx, d.name)
+		d.warn("Data not restored", "%s.", d.asFailure(err).Cause)
+		err = d.pointStore().Close(ctx, d.appName) // a snapshot is gone, so only remove the journal
 	}
 	if err != nil {
 		return err
 	}
 
-	others := slices.DeleteFunc(done.Stopped, func(i *inventory.Instance) bool { return i.Tags.App == d.name })
-	if err := d.points().Start(ctx, others); err != nil {
+	others := slices.DeleteFunc(done.Stopped, func(i *inventory.Instance) bool { return i.Tags.App == d.appName })
+	if err := d.pointStore().Start(ctx, others); err != nil {
 		return err
 	}
 	return d.readAgain(ctx)

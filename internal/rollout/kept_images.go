@@ -26,7 +26,8 @@ func (e *Engine) RunningImages(ctx context.Context, w Workload) (all []image.Kep
 	for _, i := range w.activeInstances() {
 		name := w.ImageOf(i)
 		isListed := slices.ContainsFunc(all, func(k image.Kept) bool { return k.Fingerprint == i.Tags.Image && k.Image == name })
-		if isListed || i.Config[app.KeyDownloaded] == "" {
+		wasDownloaded := i.Config[app.KeyDownloaded] != ""
+		if isListed || !wasDownloaded {
 			continue
 		}
 
@@ -48,7 +49,7 @@ func (e *Engine) WithKeptImages(ctx context.Context, w Workload) (*Engine, error
 	if err != nil {
 		return e, err
 	}
-	kept, err := e.images(nil).KeptFor(ctx, w.imageOwner())
+	kept, err := e.images(nil).KeptFor(ctx, w.imageOwner()) // nil: no architectures, because no image has to be chosen
 	if err != nil {
 		return e, fmt.Errorf("could not list the aliases of images: %w", err)
 	}
@@ -56,6 +57,7 @@ func (e *Engine) WithKeptImages(ctx context.Context, w Workload) (*Engine, error
 	with := *e
 	with.kept = slices.Concat(running, kept)
 	if e.Registry != nil {
+		// This registry client knows the configuration of these images, even if the registry is unreachable.
 		with.Registry = e.Registry.Knowing(image.Known(with.kept, e.Remotes))
 	}
 	return &with, nil

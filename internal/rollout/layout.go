@@ -22,7 +22,7 @@ import (
 // layoutTag returns the value of app.KeyLayout, which lists the replicas that the App should have after this rollout. It is empty for an App that
 // has never had several replicas. It is also empty for a service, because its stack replaces the replicas of an offline node.
 func (r *run) layoutTag() string {
-	before := r.seen.Layout()
+	before := r.seen.Layout() // its Revision is 0 if no layout is stored
 	if r.want.App.IsService() || (before.Revision == 0 && len(r.want.ReplicaList()) < 2) {
 		return ""
 	}
@@ -33,7 +33,7 @@ func (r *run) layoutTag() string {
 		layout.Replicas = append(layout.Replicas, replica.Key)
 	}
 	for _, t := range r.plan.Tasks {
-		if t.Outdated {
+		if t.Outdated { // the replica misses this update, because its node is offline
 			layout.Outdated = append(layout.Outdated, t.Replica.Key)
 		}
 	}
@@ -45,11 +45,13 @@ func (r *run) layoutTag() string {
 }
 
 // checkTag returns the value of app.KeyCheck, which describes the health check of an instance that can't run the check itself. config is the
-// instance's configuration. The value is empty for the provider's own helper instances (agents and links), for an instance that checks itself, for a
-// cluster, which is inspected as a whole, and for a service, whose check may contain a secret.
+// instance's configuration. The value is empty for the provider's own helper instances (agents, and the links that connect nodes to a network), for
+// an instance that checks itself, for a cluster, which is inspected as a whole, and for a service, whose check may contain a secret.
 func (r *run) checkTag(ctx context.Context, rep *replica, config map[string]string) string {
 	isHelper := app.IsAgent(config) || config[app.KeyLinkOf] != ""
-	if isHelper || instance.IsWatched(config) || r.plan.Class.Rolls() || r.want.App.IsService() {
+	checksItself := instance.IsWatched(config)
+	isCluster := r.plan.Class.Rolls()
+	if isHelper || checksItself || isCluster || r.want.App.IsService() {
 		return ""
 	}
 	w := health.WatchOf(ctx, r.kind, rep.next.App, config, r.want.Watch.Timing, r.want.Health.Timeout)
@@ -57,6 +59,7 @@ func (r *run) checkTag(ctx context.Context, rep *replica, config map[string]stri
 }
 
 // monitoringTags returns the tags that describe how a replica's instance is checked between applies. An empty value means that the tag is absent.
+// watch is the health check that the instance runs by itself.
 func (r *run) monitoringTags(ctx context.Context, rep *replica, config map[string]string, watch launcher.Watch) map[string]string {
 	return map[string]string{launcher.WatchKey: watch.Text(), app.KeyCheck: r.checkTag(ctx, rep, config), app.KeyLayout: r.layoutTag()}
 }
@@ -81,8 +84,10 @@ func (r *run) avoidsTag(rep *replica) string {
 	}
 
 	avoids := slices.Clone(r.want.Drained)
+	// A move helps only if another node has at least two replicas fewer.
 	hasNoBetterNode := replicasPerNode[rep.node] <= slices.Min(slices.Collect(maps.Values(replicasPerNode)))+1
-	if replicasPerNode[rep.node] > 1 && hasNoBetterNode && rep.Replica.Node == "" {
+	isPinned := rep.Replica.Node != ""
+	if replicasPerNode[rep.node] > 1 && hasNoBetterNode && !isPinned {
 		avoids = append(avoids, app.AnyNode)
 	}
 	return strings.Join(avoids, ",")

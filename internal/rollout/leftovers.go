@@ -25,7 +25,7 @@ func undoLeftovers(r *run, ctx context.Context) error {
 			return needed[r] && len(r.leftovers) == 0 && !rep.Current.Running() && (rep.Action == plan.Start || rep.Action == plan.Replace)
 		})
 		if err != nil {
-			return r.aborted("undo what an earlier apply left behind", "", err)
+			return r.partwayFailure("undo what an earlier apply left behind", "", err)
 		}
 		return undoPart((*undo).runRemaining)(r, ctx)
 	}
@@ -33,7 +33,7 @@ func undoLeftovers(r *run, ctx context.Context) error {
 		{undoPart((*undo).runUntilRestart), reversed}, {resume, upstreamsFirst}, {(*run).freeNames, sequential},
 	}...)
 	if err != nil && !errors.As(err, new(*Failure)) {
-		return failed.aborted("undo what an earlier apply left behind", "", err)
+		return failed.partwayFailure("undo what an earlier apply left behind", "", err)
 	}
 	return err
 }
@@ -57,14 +57,14 @@ func undoPart(part func(*undo, context.Context) error) func(*run, context.Contex
 	return func(r *run, ctx context.Context) error {
 		for _, u := range r.leftovers {
 			switch err := part(u, ctx); {
-			case err != nil && u.undeletable && u.todo[0] == plan.DeleteNew:
+			case err != nil && u.isNewUndeletable && u.todo[0] == plan.DeleteNew:
 				r.avoid(u.rep, u.new, err)
 			case err != nil:
-				failure := r.aborted("undo what an earlier apply left behind", "", err)
+				failure := r.partwayFailure("undo what an earlier apply left behind", "", err)
 				failure.Advice = adviceOnRestore(err)
 				return failure
 			}
-			if u.resumed {
+			if u.isOldResumed {
 				u.rep.resume(u.old)
 				r.seen.Replicas[u.rep.Replica.Key].Active = u.old
 			}
@@ -106,7 +106,7 @@ func (r *run) avoid(rep *replica, i *inventory.Instance, cause error) {
 	if rep.Candidate == nil && rep.Creates() {
 		rep.Generation = max(rep.Generation, i.Tags.Generation+1)
 		if !r.plan.StableNames {
-			rep.Instance = app.InstanceName(r.name, r.want.Replicas.Single(), rep.Replica.Key, rep.Generation)
+			rep.Instance = app.InstanceName(r.appName, r.want.Replicas.Single(), rep.Replica.Key, rep.Generation)
 		}
 		rep.planned = rep.Task
 		rep.next.Name = r.plan.InitialName(rep.Task)
@@ -130,7 +130,7 @@ func (r *run) freeNames(ctx context.Context) error {
 		}
 		i := rep.Discard[at]
 		if err := r.retireInstance(ctx, rep, i); err != nil {
-			return r.aborted("delete "+i.Name+", which an earlier apply has replaced", i.Name, err)
+			return r.partwayFailure("delete "+i.Name+", which an earlier apply has replaced", i.Name, err)
 		}
 		rep.Discard = slices.Delete(slices.Clone(rep.Discard), at, at+1)
 	}

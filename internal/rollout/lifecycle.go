@@ -23,7 +23,7 @@ func (e *Engine) arrangeBoot(ctx context.Context, before inventory.App, warn fun
 	for _, i := range before.Instances() {
 		formerUpstreams = slices.AppendSeq(formerUpstreams, maps.Values(app.Uses(i.Config)))
 	}
-	// A service of a stack has no access to revoke, because its upstreams only determine the start order.
+	// Revoke only for a standalone App, which has no owner. A stack's service has no access to revoke, because its upstreams only set the start order.
 	if i := before.First(); i == nil || app.OwnerOf(i.Config) == "" {
 		e.revokeAccess(ctx, before, formerUpstreams, warn)
 	}

@@ -18,7 +18,10 @@ import (
 
 // A homelabops_docker_socket emulates the Docker API for reverse proxies such as Traefik, which build their routes from container labels. Its agent
 // reads a service's labels from a tag on each instance, called the listing. This file updates the listing. It also closes a service's routes during
-// an update if the old labels must not apply to the new version; see listing.Update.
+// an update if the old labels must not apply to the new version: a flag in the listing then makes the proxies drop those routes.
+//
+// Of a replica, rep.Current is the instance from before the update, and rep.Candidate a new instance that an interrupted apply has left. Either may
+// be nil. The action plan.Skip means that the replica's node is offline.
 
 const (
 	// closeRoutesTimeout is how long to wait for the agents to confirm closed routes. It leaves time for the same apply to replace an agent.
@@ -41,9 +44,9 @@ func closeRoutes(first *run, ctx context.Context) error {
 			if rep.Action == plan.Skip {
 				continue
 			}
-			closed = append(closed, r.name+"/"+rep.Replica.Key)
+			closed = append(closed, r.appName+"/"+rep.Replica.Key)
 			if err := errors.Join(r.setClosed(ctx, rep.Current, true), r.setClosed(ctx, rep.Candidate, true)); err != nil {
-				return failedTo("close the routes of "+r.name, err)
+				return failedTo("close the routes of "+r.appName, err)
 			}
 		}
 	}
@@ -116,6 +119,7 @@ func reopenRoutes(ctx context.Context, all []*rollback) {
 			}
 		}
 		if !isOpen {
+			// b.left tells the user what the rollback could not undo.
 			b.left = append(b.left, "Its routes in Docker's socket stay closed until the next apply.")
 		}
 	}
@@ -140,11 +144,12 @@ func (r *run) storeListing(ctx context.Context, text string) error {
 	for _, rep := range r.replicas {
 		i := rep.Current
 		if rep.Creates() {
-			i = rep.next.Seen
+			i = rep.next.Seen // the new instance
 		}
 		if i == nil || text == "" || rep.Action == plan.Remove || rep.Action == plan.Skip {
 			continue
 		}
+		// If the routes were closed, the tag has changed since i was read.
 		if !r.want.ClosesRoutes && i.Config[listing.Key] == text {
 			continue
 		}

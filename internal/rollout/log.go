@@ -85,7 +85,7 @@ func (rep *replica) isIdle(step plan.Step) bool {
 	case plan.PrepareMove, plan.CopyOld:
 		return len(rep.Data) == 0
 	case plan.Reload, plan.VerifyReload:
-		return !rep.Current.Running() || !rep.reloads()
+		return !rep.Current.Running() || !rep.needsReload()
 	case plan.RestoreName:
 		return rep.next.Name == rep.Instance
 	}

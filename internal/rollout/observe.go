@@ -27,7 +27,7 @@ func (e *Engine) observe(ctx context.Context, wants []plan.Request, results []Re
 }
 
 // observeApp reads and plans one App, stores its state and plan in result, and returns the run that would carry out the plan. It returns an error if
-// the App's name is taken, or if the App has changed since Terraform created its plan.
+// the App's name is taken, or if the App has changed since Terraform created its plan. All errors are Failures that say that nothing was changed.
 func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Result) (*run, error) {
 	name := want.App.Name
 	kind, err := e.Types.Get(want.App.Type)
@@ -35,6 +35,7 @@ func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Resu
 		return nil, unchanged(inventory.ErrRefused, name, "find the App type", err)
 	}
 
+	// want.Prior is the App in Terraform's state, and seen is the App on the server.
 	want.Prior.App.Type = want.App.Type
 	seen, err := e.Observe(ctx, name, want.Prior.App)
 	if err != nil {
@@ -45,15 +46,16 @@ func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Resu
 	if err := seen.CheckTags(e.reader().Project()); err != nil {
 		return nil, unchanged(inventory.ErrInvalidTag, name, "start the rollout", err)
 	}
-	if len(seen.Others) > 0 {
+	if len(seen.Others) > 0 { // instances with this App's name, but of another App type
 		return nil, unchanged(inventory.ErrExists, name, "start the rollout", fmt.Errorf("%s belongs to another resource that is also named %q. "+
 			"Rename or delete that resource, or choose another name", inventory.Joined(seen.Others), name))
 	}
 
 	// Creating an App that already exists is an error, unless its creation is unfinished. A service may also exist with only candidates, if its
 	// stack has abandoned the node of the old instances.
-	hasOnlyCandidates := want.App.IsService() && seen.First() == nil
-	if want.Prior.New && !seen.Unfinished() && !hasOnlyCandidates {
+	isCreation := want.Prior.New
+	hasOnlyCandidates := want.App.IsService() && seen.First() == nil // First returns an active instance
+	if isCreation && !seen.Unfinished() && !hasOnlyCandidates {
 		return nil, exists(name, want.FixedName, seen)
 	}
 
@@ -61,7 +63,7 @@ func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Resu
 	if err != nil {
 		return nil, unchanged(inventory.ErrRefused, name, "generate the configuration of its instances", err)
 	}
-	if want.Prior.New && result.Plan.ReplacesActive() {
+	if isCreation && result.Plan.ReplacesActive() { // a creation must not replace an instance that serves
 		return nil, exists(name, want.FixedName, seen)
 	}
 	if stale := result.Plan.Stale(want); stale != nil {
@@ -73,7 +75,7 @@ func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Resu
 	// A service can't keep running through the update if it has stopped instances, for example after the rollback of an interrupted apply.
 	if want.Stack == plan.StackRecreate && result.Plan.Has(plan.Start) {
 		want.KeepsRunning = false
-		want.StaysOpen = false
+		want.StaysOpen = false // its published ports close too
 	}
 
 	r, err := e.newRun(ctx, want, kind, result.Plan, seen)

@@ -88,13 +88,13 @@ func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 	case len(rep.Current.Mounts) == 0 && len(rep.point.Volumes) == 0:
 		return nil
 	case !rep.Current.Suspended, rep.Current.SuspendedFor() != "": // the instance has run since any snapshots of this name were taken
-		if err := r.points().DeleteBefore(ctx, rep.Current, rep.volumes); err != nil {
+		if err := r.pointStore().DeleteBefore(ctx, rep.Current, rep.volumes); err != nil {
 			return err
 		}
 	case rep.Candidate != nil:
 		return nil // the volumes have the data of the candidate, which this run reuses
 	}
-	return r.points().Take(ctx, rep.point, rep.Current.Name)
+	return r.pointStore().Take(ctx, rep.point, rep.Current.Name)
 }
 
 // copyAhead makes a first copy of the data that moves. That is of no use if the replica is already down.

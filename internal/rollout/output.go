@@ -22,11 +22,11 @@ import (
 // deleteUnusedLogs deletes the log volumes of the replicas that the run has removed or has failed to create. after is the App after the run.
 func (r *run) deleteUnusedLogs(ctx context.Context, after inventory.App) {
 	var all []logs.Volume
-	for _, i := range r.seen.Instances() {
+	for _, i := range r.seen.Instances() { // the instances from before the run
 		all = append(all, logs.In(i.Devices))
 	}
 	for _, rep := range r.replicas {
-		all = append(all, rep.log)
+		all = append(all, rep.log) // the log volume of the new instance
 	}
 
 	err := uninterrupted(ctx, func(ctx context.Context) error {
@@ -55,7 +55,7 @@ func (e *Engine) MarkUnhealthy(ctx context.Context, seen inventory.App) {
 
 // findCrashes returns the recent crashes of an instance that keeps crashing, and otherwise nil. i may be nil.
 func (e *Engine) findCrashes(ctx context.Context, i *inventory.Instance) *logs.Crashes {
-	if i == nil || i.Halted {
+	if i == nil || i.Halted { // Halted: stopped on purpose, by running = false
 		return nil
 	}
 	c, err := logs.FindCrashes(ctx, e.Incus, i, e.Clock.Now())
@@ -96,7 +96,7 @@ const notHealthyTitle = "Not healthy"
 // checks their members; see MarkFaults.
 func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) app.Warnings {
 	const tries = 3
-	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() {
+	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() { // a cluster
 		return nil
 	}
 

@@ -26,7 +26,8 @@ func appsToLock(wants []plan.Request) []string {
 		all = append(all, want.App.Name)
 	}
 	for _, want := range wants {
-		if !want.Prior.New || want.App.Backup.To != "" { // a new App touches its upstreams only if it may restore a backup
+		isNewApp := want.Prior.New
+		if !isNewApp || want.App.Backup.To != "" { // a new App touches its upstreams only if it may restore a backup
 			all = append(all, slices.DeleteFunc(want.App.Owned(), func(name string) bool { return slices.Contains(all, name) })...)
 		}
 	}
@@ -41,7 +42,7 @@ func (e *Engine) LockGroup(ctx context.Context, wants []plan.Request) (*Engine, 
 	// If the lock of an upstream has failed, report the failure under the App that the user is applying.
 	if f := (*Failure)(nil); errors.As(err, &f) && !slices.Contains(names, f.App) {
 		f.Doing, f.App = fmt.Sprintf("take the lock of its upstream App %q", f.App), names[0]
-		if errors.Is(f.Cause, errBusyHere) {
+		if errors.Is(f.Cause, errBusyHere) { // another resource of the same Terraform run holds the lock
 			f.Advice = "Refer to the upstream by its id, so that Terraform changes it first."
 		}
 	}
@@ -54,13 +55,13 @@ func resumeUpstreams(r *run, ctx context.Context) error {
 		return nil
 	}
 
-	stopped, err := r.points().Stopped(ctx, slices.DeleteFunc(r.want.App.Owned(), r.group.has))
+	stopped, err := r.pointStore().Stopped(ctx, slices.DeleteFunc(r.want.App.Owned(), r.group.hasApp))
 	if err == nil {
 		err = r.group.startUpstreams(ctx, stopped)
 	}
 	if err != nil {
-		f := r.failure(err)
-		return r.aborted(f.Doing, "", f.Cause)
+		f := r.asFailure(err)
+		return r.partwayFailure(f.Doing, "", f.Cause)
 	}
 	return nil
 }
@@ -75,14 +76,16 @@ func unlessJoint(do func(*run, context.Context) error) func(*run, context.Contex
 	}
 }
 
-// startOwned starts the upstreams that takeRestorePoint has stopped.
-func startOwned(r *run, ctx context.Context) error {
-	r.group.started.Store(len(r.group.Upstreams) > 0)
+// startOwnedUpstreams starts the upstreams that takeRestorePoint has stopped.
+func startOwnedUpstreams(r *run, ctx context.Context) error {
+	// Once an upstream runs, its data may differ from the restore point.
+	r.group.mayHaveRunOnData.Store(len(r.group.Upstreams) > 0)
 	return r.group.startUpstreams(ctx, r.group.Upstreams)
 }
 
-// resumeOwned starts the owned upstreams during a rollback. It records a failure instead of returning it, so that the rollback continues.
-func resumeOwned(b *rollback, ctx context.Context) error {
+// resumeOwnedUpstreams starts the owned upstreams during a rollback. It adds a failure to b.left, the list of what could not be undone, and returns nil so
+// that the rollback continues.
+func resumeOwnedUpstreams(b *rollback, ctx context.Context) error {
 	if err := b.group.startUpstreams(ctx, b.group.Upstreams); err != nil {
 		b.left = append(b.left, fmt.Sprintf("Could not %s.", err))
 	}
@@ -96,11 +99,12 @@ const upstreamCheckInterval = 250 * time.Millisecond
 // startUpstreams starts owned upstreams, and waits until they are healthy.
 func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) error {
 	for _, a := range upstreams {
-		r := g.runs[slices.IndexFunc(g.runs, func(r *run) bool { return r.want.App.Restore[a.Name] })]
+		ownsUpstream := func(r *run) bool { return r.want.App.Restore[a.Name] }
+		r := g.runs[slices.IndexFunc(g.runs, ownsUpstream)]
 		r.log(ctx, "start upstream App "+a.Name, app.IsStep())
 		change, timeout := changeOf(r), r.want.Rollout.RollbackTimeout()
 		change.Want.Health.Interval = min(change.Want.Health.Interval, upstreamCheckInterval)
-		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.points().StartApp(ctx, a.Name) })
+		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.pointStore().StartApp(ctx, a.Name) })
 		if err == nil {
 			if err = preflight.AwaitUpstream(ctx, change, a.Name, r.Clock.Now().Add(timeout)); err != nil && ctx.Err() == nil {
 				err = fmt.Errorf("it did not become healthy within %s: %w", retry.Text(timeout), err)
@@ -118,6 +122,6 @@ func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) e
 func (e *Engine) RestoreOwned(ctx context.Context, upstreams []string, p restore.Point) (app.Warnings, error) {
 	s := e.newScope(p.Owner)
 	s.volumes = e.newVolumes(inventory.App{}, s.warn)
-	err := uninterrupted(ctx, func(ctx context.Context) error { return s.points().RestoreApps(ctx, upstreams, p) })
+	err := uninterrupted(ctx, func(ctx context.Context) error { return s.pointStore().RestoreApps(ctx, upstreams, p) })
 	return s.warnings, err
 }

@@ -20,6 +20,8 @@ import (
 // A web application can be broken although its server still listens. The page check detects this: it sends an HTTP request to each port (a "page"),
 // and compares the new version's responses with the old version's, the baseline. This file determines the baseline. pages_gate.go does the
 // comparison, and pages_record.go stores the responses for the next update.
+//
+// A Planned has an App's desired state (Want), its state on the server (Seen) and its plan.
 
 // pagesToProbe returns the pages to request from an instance of an App, filled in with the earlier responses in known. i is nil if there is no
 // instance.
@@ -43,7 +45,7 @@ func (e *Engine) pageSettingsOf(a Planned) page.Settings {
 	}
 
 	settings.Proxy = a.Want.Proxy()
-	settings.Named = a.Want.NamedPorts()
+	settings.Named = a.Want.NamedPorts() // the ports that the configuration exposes, or routes clients to
 	for _, site := range e.sitesOf(a.Seen) {
 		settings.Host = cmp.Or(settings.Host, site.Host)
 		settings.Named.TCP = append(settings.Named.TCP, site.Port)
@@ -58,12 +60,12 @@ func (e *Engine) withOpenPorts(ctx context.Context, a Planned, i *inventory.Inst
 		return pages
 	}
 
-	named := e.pageSettingsOf(a).Named
+	configured := e.pageSettingsOf(a).Named
 	var open sockets.Ports
-	if !pages.Cover(named) {
+	if !pages.Cover(configured) { // a working page already proves that its port is open
 		open, _ = sockets.Open(ctx, e.Incus, i.Name) // the client may not be allowed to use SFTP
 	}
-	return pages.Requiring(named, open)
+	return pages.Requiring(configured, open)
 }
 
 // sitesOf returns the web sites under which the project's reverse proxies serve an App.
@@ -74,6 +76,7 @@ func (e *Engine) sitesOf(a inventory.App) (all []renderer.Site) {
 		if !isProxy {
 			continue
 		}
+		// The binding holds the settings from which the proxy's configuration is generated.
 		if bound, err := renderer.ParseBinding(kind.Type(), raw.Config[app.KeyBinding]); err == nil {
 			all = append(all, proxy.Sites(bound, a.Name)...)
 		}
@@ -114,11 +117,13 @@ func (e *Engine) BaselinePages(ctx context.Context, apps ...Planned) map[string]
 // the plan.
 func (e *Engine) baselineForPlan(ctx context.Context, a Planned, i *inventory.Instance, partlyDown bool) page.Pages {
 	timeout := retry.PagesTimeout
-	if slices.ContainsFunc(recordedPages(i), func(p page.Page) bool { return p.Protocol != "" }) {
+	hasResponded := func(p page.Page) bool { return p.Protocol != "" }
+	if slices.ContainsFunc(recordedPages(i), hasResponded) {
 		timeout = retry.KnownPagesTimeout
 	}
 
-	return a.Want.FollowPorts(e.probeOldInstance(ctx, a, i, e.pagesToProbe(a, i, recordedPages(i)), partlyDown, timeout), i)
+	baseline := e.probeOldInstance(ctx, a, i, e.pagesToProbe(a, i, recordedPages(i)), partlyDown, timeout)
+	return a.Want.FollowPorts(baseline, i) // if a port mapping changes, expect the page on the new port
 }
 
 // probeOldInstance returns the current responses and open ports of an instance of the old version. If part of its group is down, as after an
@@ -146,7 +151,7 @@ func isPartlyDown(apps []Planned) bool {
 	})
 }
 
-func (r *run) planned() Planned { return Planned{Want: r.want, Seen: r.seen, Plan: r.plan} }
+func (r *run) asPlanned() Planned { return Planned{Want: r.want, Seen: r.seen, Plan: r.plan} }
 
 // takeBaselines sets the baseline of each replica in the group, while the old version still runs. It runs once for the whole group.
 func takeBaselines(lead *run, ctx context.Context) error {
@@ -158,14 +163,14 @@ func takeBaselines(lead *run, ctx context.Context) error {
 	var apps []Planned
 	var timeout time.Duration // the longest deadline in the group, because a page may wait for another service's migration
 	for _, r := range g.runs {
-		apps = append(apps, r.planned())
+		apps = append(apps, r.asPlanned())
 		timeout = max(timeout, r.want.Rollout.HealthyDeadline)
 	}
 
 	var probes sync.WaitGroup
 	for _, r := range g.runs {
-		r.checker.Visitor.Limit = timeout
-		r.checker.Visitor.Turn = lead.checker.Visitor.Turn
+		r.checker.Visitor.Limit = timeout                  // how long a page may keep failing
+		r.checker.Visitor.Turn = lead.checker.Visitor.Turn // one semaphore, so that the group probes one page at a time
 		for _, rep := range r.replicas {
 			probes.Go(func() { rep.next.Pages = r.baselineOf(ctx, rep, isPartlyDown(apps)) })
 		}
@@ -185,7 +190,8 @@ func (r *run) baselineOf(ctx context.Context, rep *replica, partlyDown bool) pag
 		return r.inheritedBaseline(rep)
 	}
 
-	baseline := r.probeOldInstance(ctx, r.planned(), old, r.pagesToProbe(r.planned(), old, recordedPages(old)).WithRetry(), partlyDown, retry.ReadBackTimeout)
+	pages := r.pagesToProbe(r.asPlanned(), old, recordedPages(old)).WithRetry()
+	baseline := r.probeOldInstance(ctx, r.asPlanned(), old, pages, partlyDown, retry.ReadBackTimeout)
 	for _, p := range baseline.Broken() {
 		if recordedPages(old).On(p.Port).Works() {
 			r.warn(health.NoPageTitle, "the %s of %s %s before the update, so it can't judge the new version. Look at it yourself.",
@@ -207,11 +213,11 @@ func (r *run) baselineOf(ctx context.Context, rep *replica, partlyDown bool) pag
 // page may then depend on a stack that is not back yet.
 func (r *run) inheritedBaseline(rep *replica) page.Pages {
 	if given := r.want.Start.Pages; given != nil && rep == r.replicas[0] {
-		return r.pagesToProbe(r.planned(), nil, given)
+		return r.pagesToProbe(r.asPlanned(), nil, given)
 	}
 
 	if !slices.ContainsFunc(r.group.newInstances(), func(n newInstance) bool { return n.run.changesBuild(n.rep) }) {
 		return nil
 	}
-	return r.pagesToProbe(r.planned(), nil, page.Parse(r.want.LastRan[rep.Replica.Key].Pages))
+	return r.pagesToProbe(r.asPlanned(), nil, page.Parse(r.want.LastRan[rep.Replica.Key].Pages))
 }

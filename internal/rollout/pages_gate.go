@@ -19,11 +19,15 @@ import (
 // The page check compares HTTP responses ("pages") before and after an update; see pages.go. A new instance is checked before its promotion and
 // during its settle time. This file also checks the other services of its stack, such as a web server in front of it, whose pages the new version
 // may have broken. It also explains a failed page check to the user.
+//
+// Of a replica, rep.next is the instance that serves after the update. Its Pages are the responses from before the update, and its Visits the
+// results of the page check so far.
 
 // newPageProbeSettings returns the settings with which a health.Checker requests the App's pages.
 func (e *Engine) newPageProbeSettings(want plan.Request, seen inventory.App) health.PageSettings {
 	return health.PageSettings{
-		Dial: e.PageDial, Files: e.Incus, MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline, Turn: make(chan struct{}, 1),
+		Dial: e.PageDial, Files: e.Incus, MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline,
+		Turn: make(chan struct{}, 1), // a semaphore that allows one request at a time
 		Down: func(ctx context.Context, since time.Time) []string { return e.downBackends(ctx, want, seen, since) },
 	}
 }
@@ -31,7 +35,7 @@ func (e *Engine) newPageProbeSettings(want plan.Request, seen inventory.App) hea
 // downBackends returns the names of the stacks and Apps behind a proxy that have been down at any point since the given time. While the proxy's old
 // instance runs, it ignores backends that were already down before the update: a page that worked then doesn't depend on them.
 func (e *Engine) downBackends(ctx context.Context, want plan.Request, seen inventory.App, since time.Time) []string {
-	if want.Start.IsSandboxed {
+	if want.Start.IsSandboxed { // a trial on a copy of the data can't reach any backend
 		return []string{"all that is outside the sandbox"}
 	}
 
@@ -111,12 +115,14 @@ const maxQuotedOutputs = 2
 
 // explainPage adds advice to the Failure of a page check. It also adds the output of other updated services, which may show the cause.
 func (r *run) explainPage(ctx context.Context, f *Failure, broken health.PageError) {
+	const fromCloudInit = false
 	quoted := 0
 	for _, n := range r.group.newInstances() {
-		if n.run == r || n.rep != n.run.replicas[0] || quoted == maxQuotedOutputs {
+		isFirstOfOtherService := n.run != r && n.rep == n.run.replicas[0]
+		if !isFirstOfOtherService || quoted == maxQuotedOutputs {
 			continue
 		}
-		if output := r.instances.LastOutput(ctx, n.rep.next.Name, false); output != "" {
+		if output := r.instances.LastOutput(ctx, n.rep.next.Name, fromCloudInit); output != "" {
 			f.Output = fmt.Sprintf("%s\n\nLast output of %s:\n%s", cmp.Or(f.Output, "(none)"), n.rep.next.Name, output)
 			quoted++
 		}
@@ -129,8 +135,8 @@ func (r *run) explainPage(ctx context.Context, f *Failure, broken health.PageErr
 func (r *run) adviceOnPage(broken health.PageError) string {
 	withoutCheck := fmt.Sprintf("set overrides = { %q = { page = { enabled = false } } }", r.want.App.Config[app.KeyService])
 	switch {
-	case r.want.App.IsService():
-	case broken.IsClosed:
+	case r.want.App.IsService(): // the text above applies
+	case broken.IsClosed: // the new version doesn't listen on the port
 		withoutCheck = "set health = { tcp = { port = PORT } } with a port that it has"
 	default:
 		withoutCheck = fmt.Sprintf("set health = { tcp = { port = %d } }, which takes the place of this check", broken.Port)
@@ -144,7 +150,9 @@ func (r *run) adviceOnPage(broken health.PageError) string {
 
 // adviceOnDeadline suggests a healthy_deadline that is longer than the time which the failed update was given.
 func (r *run) adviceOnDeadline() string {
+	// A gate extends its default deadline up to WritingLimit while the instances are busy, so suggest at least that.
 	longer := max(verdict.WritingLimit, 2*r.want.Rollout.HealthyDeadline)
+	// closedAt is when the App's ports were closed. If the update has already had that much time since, suggest much more.
 	if !r.closedAt.IsZero() && r.Clock.Now().Sub(r.closedAt) >= longer {
 		longer *= 4
 	}

@@ -16,9 +16,11 @@ import (
 
 // The page check compares an App's HTTP responses ("pages") before and after an update; see pages.go. This file runs at the end of a successful
 // rollout. It stores the final responses on the instances, and warns about results that were suspicious but did not fail the update.
+//
+// Of a replica, rep.next.Pages are the responses from before the update (the baseline), and rep.next.Visits is what the health gate has received.
 
-// recordPages stores the responses of each serving instance in its tag app.KeyPages. The tag is read by the monitor, by backups, and by a later
-// update that finds the instance stopped.
+// recordPages stores the responses of each serving instance in its tag app.KeyPages. The tag is read by the monitoring agent, by backups, and by
+// a later update that finds the instance stopped.
 func (r *run) recordPages(ctx context.Context) {
 	for _, rep := range r.replicas {
 		if rep.serving() == nil {
@@ -35,7 +37,7 @@ func (r *run) recordPages(ctx context.Context) {
 // recordPagesOf updates the tag of one replica, unless the tag is known to be up to date.
 func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
 	i := rep.serving()
-	final := r.withOpenPorts(ctx, r.planned(), i, r.finalPages(ctx, rep)).Text()
+	final := r.withOpenPorts(ctx, r.asPlanned(), i, r.finalPages(ctx, rep)).Text()
 
 	// If this rollout has taken a baseline, it may have written that baseline to the tag after i.Config was read.
 	hasBaseline := rep.next.Pages != nil
@@ -60,15 +62,15 @@ func (r *run) finalPages(ctx context.Context, rep *replica) (all page.Pages) {
 		known = recordedPages(i)
 	}
 
-	for _, p := range r.pagesToProbe(r.planned(), i, known) {
+	for _, p := range r.pagesToProbe(r.asPlanned(), i, known) {
 		switch response := rep.next.Visits.Answers.On(p.Port); {
-		case response.Port != 0:
+		case response.Port != 0: // the health gate has a response from this port
 			all = append(all, response)
 		case r.group.pageTimedOut:
 			all = append(all, p)
 		default:
 			all = append(all, r.probePages(ctx, i, page.Pages{p}, retry.PagesTimeout)...)
-			r.group.pageTimedOut = all.On(p.Port).IsOpen()
+			r.group.pageTimedOut = all.On(p.Port).IsOpen() // IsOpen: the request is still unanswered
 		}
 	}
 	return all
@@ -77,11 +79,11 @@ func (r *run) finalPages(ctx context.Context, rep *replica) (all page.Pages) {
 // warnOfPages warns about pages that the health gate could not evaluate, and about changed responses that it has accepted.
 func (r *run) warnOfPages(ctx context.Context, rep *replica) {
 	results := rep.next.Visits
-	if len(results.Unjudged) > 0 {
+	if len(results.Unjudged) > 0 { // failures that an unavailable backend may have caused
 		r.warn(health.NoPageTitle, "%s was judged without a page, because %s. Look at that page yourself.",
 			rep.next.Name, strings.Join(verdict.Texts(results.Unjudged), ", and "))
 	}
-	if len(results.Doubts) > 0 {
+	if len(results.Doubts) > 0 { // differences that a working version could also show
 		r.warn(page.ChangedTitle, "%s: %s. Check that the application works and has its data. If not, %s. See %s",
 			rep.next.Name, strings.Join(verdict.Texts(results.Doubts), ", and "), r.undoAdvice(ctx, rep),
 			app.Manual+"guides/failed-updates.md#the-update-passed-but-the-application-is-broken")
@@ -90,7 +92,7 @@ func (r *run) warnOfPages(ctx context.Context, rep *replica) {
 
 // undoAdvice tells the user how to undo the update. It names the restore point that the rollout has taken, if that restore point is kept.
 func (r *run) undoAdvice(ctx context.Context, rep *replica) string {
-	points, _ := r.points().List(ctx, plannedAppOf(r).Owner(), r.group.names) // after an error, the advice names no restore point
+	points, _ := r.pointStore().List(ctx, plannedAppOf(r).Owner(), r.group.names) // after an error, the advice names no restore point
 	exists := slices.ContainsFunc(points, func(p restore.Point) bool { return p.Name == rep.point.Name })
 	if !exists || r.want.Rollout.KeepSnapshots == 0 {
 		return "undo your change"

@@ -34,22 +34,22 @@ func (e *Engine) ReadLive(ctx context.Context, wants []plan.Request) (restore.Li
 }
 
 // Points returns the store of restore points, for use outside a rollout.
-func (e *Engine) Points() *restore.Store { return e.pointsOn(e.Volumes(nil)) }
+func (e *Engine) Points() *restore.Store { return e.pointStoreOn(e.Volumes(nil)) }
 
 // Sweeper returns the sweeper with which an apply or a destroy deletes leftover temporary objects. pools are searched if the client can't list all
 // pools.
 func (e *Engine) Sweeper(pools []string) temporary.Sweeper {
-	return temporary.Sweeper{Points: e.pointsOn(e.Volumes(pools)), Networks: e.Incus, LockNetworks: e.LockNetworks}
+	return temporary.Sweeper{Points: e.pointStoreOn(e.Volumes(pools)), Networks: e.Incus, LockNetworks: e.LockNetworks}
 }
 
-func (e *Engine) pointsOn(volumes *volume.Store) *restore.Store {
+func (e *Engine) pointStoreOn(volumes *volume.Store) *restore.Store {
 	// Use a new client without any App's stop_timeout, because the store also stops other Apps.
 	instances := e.Instances()
 	instances.Warn = volumes.Warn
 	return &restore.Store{Incus: e.Incus, Reader: e.reader(), Types: e.Types, Instances: instances, Volumes: volumes}
 }
 
-func (s *scope) points() *restore.Store { return s.pointsOn(s.volumes) }
+func (s *scope) pointStore() *restore.Store { return s.pointStoreOn(s.volumes) }
 
 // plannedAppOf describes a run for package restore.
 func plannedAppOf(r *run) restore.PlannedApp {
@@ -71,12 +71,14 @@ func nextImage(r *run) restore.Next {
 
 // planPruning determines which restore points to delete when the rollout ends. It runs once for the whole group.
 func planPruning(r *run, ctx context.Context) (err error) {
-	if a := r.want.App; r.plan.Order == plan.Members || (len(a.Volumes) == 0 && !a.SharesRestorePoints()) {
+	isCluster := r.plan.Order == plan.Members
+	hasNoData := len(r.want.App.Volumes) == 0 && !r.want.App.SharesRestorePoints()
+	if isCluster || hasNoData {
 		return nil
 	}
-	r.group.pruning, err = r.points().PlanPruning(ctx, r.group.plannedApps())
+	r.group.pruning, err = r.pointStore().PlanPruning(ctx, r.group.plannedApps())
 	if err != nil {
-		return r.unchanged(nil, "read its restore points", err)
+		return r.unchangedFailure(nil, "read its restore points", err)
 	}
 	return nil
 }
@@ -84,14 +86,14 @@ func planPruning(r *run, ctx context.Context) (err error) {
 // prune is the stage that prunes restore points after a successful rollout.
 func prune(r *run, ctx context.Context) error { return r.prune(ctx, true) }
 
-// prune deletes the restore points that the group no longer keeps, and their images.
+// prune deletes the restore points that the group no longer keeps, and their images. succeeded is false after a rollback.
 func (r *run) prune(ctx context.Context, succeeded bool) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
-	images, err := r.points().Prune(ctx, r.group.pruning, succeeded)
-	r.images(nil).DeleteUnused(ctx, images)
+	images, err := r.pointStore().Prune(ctx, r.group.pruning, succeeded)
+	r.images(nil).DeleteUnused(ctx, images) // nil: deleting needs no architectures
 	if err != nil && succeeded && !r.want.Prior.New {
-		return r.aborted("delete old restore points", "", err)
+		return r.partwayFailure("delete old restore points", "", err)
 	}
 	// Only warn: an error would make Terraform taint a new App, or would hide the failure that caused a rollback.
 	if err != nil {

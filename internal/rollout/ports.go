@@ -21,7 +21,7 @@ func (s *scope) newPublisher(seen inventory.App, ports []app.Published, staying 
 // tryPorts refuses ports that a process of the server has, before any instance is changed.
 func (s *scope) tryPorts(ctx context.Context) error {
 	if err := s.router.TryPorts(ctx); err != nil {
-		return s.unchanged(nil, "publish the ports", err)
+		return s.unchangedFailure(nil, "publish the ports", err)
 	}
 	return nil
 }
@@ -43,10 +43,10 @@ func (g *group) tryPortsInToolbox(ctx context.Context) error {
 		err := toolbox.Use(ctx, first.run.instances, at, func(tools *toolbox.Toolbox) error {
 			for _, n := range byNode[node] {
 				_, devices := n.run.site.Expand(n.rep.want.Spec)
-				subject := publish.Backend{App: n.run.name, Node: node, Service: true, Devices: devices}
+				subject := publish.Backend{App: n.run.appName, Node: node, Service: true, Devices: devices}
 				err := n.run.router.TryPortsIn(ctx, tools.Name(), subject, n.run.seen.Project)
 				if errors.Is(err, inventory.ErrRefused) {
-					refusal = n.run.unchanged(nil, "publish the ports", err)
+					refusal = n.run.unchangedFailure(nil, "publish the ports", err)
 				}
 				if err != nil {
 					return err

@@ -22,7 +22,11 @@ import (
 // discard what clients write. This file closes and reopens the ports.
 //
 // Software often needs a published port in order to start, so the ports stay reachable from "gated" instances: those that an update has started and
-// that have no clients yet. See launcher.ClosedPorts.
+// that have no clients yet. A tag on each instance (launcher.ClosedPorts) lists its closed ports and the addresses that may still reach them.
+//
+// In a run, r.closed means that the App's ports may be closed. r.keepsPorts means that the old instance passes its port forwarding on to the new
+// one, which gets clients as soon as it listens. A relay is a proxy device that carries a published port's connections. rep.Current is a replica's
+// instance from before the update.
 
 // maxClosedRange is the size of the largest port range that stays reachable from gated instances. It is limited because each port needs a rule.
 const maxClosedRange = 32
@@ -35,7 +39,7 @@ func admitNewPorts(lead *run, ctx context.Context) error {
 		ports := n.run.want.App.Ports
 		hasRules := n.rep.inheritsAddress() && slices.Equal(app.PortsOf(n.rep.Current.Config), ports)
 		if !hasRules && n.run.closedPortsTag(n.rep) != "" {
-			services = append(services, n.run.name)
+			services = append(services, n.run.appName)
 		}
 	}
 	if len(services) == 0 {
@@ -49,7 +53,7 @@ func admitNewPorts(lead *run, ctx context.Context) error {
 
 // closePorts closes the App's published ports before its instances stop.
 func closePorts(r *run, ctx context.Context) error {
-	if r.want.StaysOpen {
+	if r.want.StaysOpen { // the service keeps running and serving during the update
 		return nil
 	}
 	r.makeClientsWait(ctx, r.continuingInstances(func(rep *replica) *inventory.Instance { return rep.Current })...)
@@ -84,7 +88,8 @@ func closeKeptPorts(r *run, ctx context.Context) error {
 		}
 
 		tag := r.closedPortsTag(rep)
-		if tag == "" || rep.Action == plan.Remove || !container.ServesWaits(i.Config) {
+		hasNATHelper := container.ServesWaits(i.Config) // the helper process that acts on the tag
+		if tag == "" || rep.Action == plan.Remove || !hasNATHelper {
 			continue
 		}
 		err := retry.WhileTemporary(ctx, r.Clock, func() error {
@@ -101,7 +106,9 @@ func closeKeptPorts(r *run, ctx context.Context) error {
 // after the update. It returns "" if the instance needs no such tag.
 func (r *run) closedPortsTag(rep *replica) string {
 	closed := launcher.ClosedPorts{Address: r.addressOf(rep)}
-	if len(r.want.App.Ports) == 0 || !r.want.App.IsService() || !closed.Address.Is4() || r.want.Ended || r.mayKeepPorts() {
+	isServiceWithPorts := len(r.want.App.Ports) > 0 && r.want.App.IsService()
+	staysStopped := r.want.Ended
+	if !isServiceWithPorts || !closed.Address.Is4() || staysStopped || r.mayKeepPorts() {
 		return ""
 	}
 
@@ -130,7 +137,7 @@ func (r *run) addressOf(rep *replica) netip.Addr {
 }
 
 // isGated reports whether the App's instances start without clients. That is not true of instances that keep running, which may have open
-// connections.
+// connections, or of instances on the LAN, which clients reach without a published port.
 func (r *run) isGated() bool {
 	return !r.want.KeepsRunning && !r.want.Stopped && r.want.App.Container.Options.Network.LAN == nil
 }
@@ -153,14 +160,14 @@ func (g *group) gatedWithoutPorts() (all []netip.Addr) {
 // openPorts switches the App's traffic to its serving instances and opens its published ports. A cancellation doesn't interrupt it.
 func openPorts(r *run, ctx context.Context) error {
 	err := uninterrupted(ctx, func(ctx context.Context) error {
-		if err := r.each(ctx, 1, plan.Replace, through(r, plan.SwitchTraffic)); err != nil {
+		if err := r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.SwitchTraffic)); err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.serving() != nil }) {
 			return nil
 		}
-		r.router.Announce(ctx)
-		if err := r.switchToFirst(ctx); err != nil {
+		r.router.Announce(ctx) // send the addresses to dependent Apps
+		if err := r.pointEndpointAtFirst(ctx); err != nil {
 			return failedTo("switch the endpoint to an instance", err)
 		}
 		return failedTo("open its ports", r.router.OpenPorts(ctx))
@@ -172,7 +179,8 @@ func openPorts(r *run, ctx context.Context) error {
 // closePortsAgain closes the App's ports at the start of a rollback if they may be open, including the ports of instances that are not replaced.
 // rollback.end reopens them.
 func closePortsAgain(b *rollback, ctx context.Context) error {
-	if b.group.commitSent || b.keepsPorts {
+	mayBeOpen := b.group.commitSent || b.keepsPorts // openPorts runs right after the commit is sent
+	if mayBeOpen {
 		b.makeClientsWait(ctx, b.continuingInstances(func(rep *replica) *inventory.Instance { return cmp.Or(rep.next.Seen, rep.Current) })...)
 		_ = b.router.ClosePortsAtOnce(ctx) // a failure is harmless, because the instances are about to stop
 	}
@@ -182,7 +190,7 @@ func closePortsAgain(b *rollback, ctx context.Context) error {
 // reopenRunning opens the ports of the instances that a rollback doesn't restart, because the old versions may need them to start.
 func reopenRunning(b *rollback, ctx context.Context) error {
 	for _, rep := range b.replicas {
-		keptRunning := rep.Current != nil && rep.Current.Running() && !rep.paused && !rep.requested.stop
+		keptRunning := rep.Current != nil && rep.Current.Running() && !rep.paused && !rep.requested.stop // paused: stopped, but not replaced
 		if b.closed && keptRunning {
 			_ = b.router.CloseRelays(ctx, rep.Current) // this releases the clients that were made to wait
 			b.reopenPorts(ctx, rep.Current)
@@ -234,7 +242,7 @@ func (g *group) closedPortsTexts(ctx context.Context) []string {
 func (g *group) othersWithClosedPorts(ctx context.Context) (names []string) {
 	project, _ := inventory.ReadProject(ctx, g.runs[0].Incus, inventory.NoStates) // after an error, the hint just omits them
 	for _, raw := range project.Instances {
-		if raw.Config[launcher.ClosedKey] != "" && !g.has(raw.Config[app.KeyApp]) {
+		if raw.Config[launcher.ClosedKey] != "" && !g.hasApp(raw.Config[app.KeyApp]) {
 			names = append(names, raw.Name)
 		}
 	}

@@ -31,7 +31,7 @@ func (e *Engine) Preflight(ctx context.Context, apps ...Planned) (all []inventor
 		}
 		for _, p := range problems {
 			if !p.OfServer {
-				p.App = r.name
+				p.App = r.appName
 			}
 			all = append(all, p)
 		}
@@ -64,7 +64,7 @@ func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	ofPoints, err := r.points().Warnings(ctx, plannedAppOf(r))
+	ofPoints, err := r.pointStore().Warnings(ctx, plannedAppOf(r))
 	return slices.Concat(problems, ofImage, ofChecks, ofInstances, notices, ofReturn, ofPoints, upgrade.Check(ctx, r.plan, r.members)), err
 }
 
@@ -87,7 +87,7 @@ func (e *Engine) plannedGroup(ctx context.Context, apps []Planned) (*group, erro
 			return nil, err
 		}
 		g.add(r)
-		g.names = append(g.names, r.name)
+		g.names = append(g.names, r.appName)
 	}
 	return g, nil
 }
@@ -118,7 +118,7 @@ func (e *Engine) EstimateDowntime(ctx context.Context, apps ...Planned) (preflig
 func (r *run) preflight(ctx context.Context) error {
 	problems, err := r.problems(ctx)
 	if err != nil {
-		return r.unchanged(nil, "check the server", err)
+		return r.unchangedFailure(nil, "check the server", err)
 	}
 	var all []error
 	if len(r.group.names) > 1 && r.plan.Has(plan.Create, plan.Replace) && !r.plan.Joint && !r.want.StartsFirst() {
@@ -137,7 +137,7 @@ func (r *run) preflight(ctx context.Context) error {
 	if len(all) == 0 {
 		return nil
 	}
-	return r.unchanged(kind, "start the rollout", errors.Join(all...))
+	return r.unchangedFailure(kind, "start the rollout", errors.Join(all...))
 }
 
 // problems returns all problems that would stop the run, and notices for the user.
@@ -151,9 +151,9 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(p inventory.Problem) bool { // the rollout creates such an upstream first, and closes all ports first
-		return r.group.has(p.Upstream) || (r.plan.Joint && r.group.has(p.Holder))
+		return r.group.hasApp(p.Upstream) || (r.plan.Joint && r.group.hasApp(p.Holder))
 	})
-	ofData, err := r.points().Check(ctx, plannedAppOf(r))
+	ofData, err := r.pointStore().Check(ctx, plannedAppOf(r))
 	if all = append(all, ofData...); err != nil || r.members == nil {
 		return all, err
 	}
@@ -167,7 +167,7 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 	limit := r.want.Rollout.HealthyDeadline
 	deadline := r.Clock.Now().Add(limit)
 	for _, name := range r.want.App.Named() {
-		if !preflight.ConnectsByName(r.kind, r.want.App, r.plan) || r.group.has(name) { // an App of the group goes forward first
+		if !preflight.ConnectsByName(r.kind, r.want.App, r.plan) || r.group.hasApp(name) { // an App of the group goes forward first
 			continue
 		}
 		if r.group.Point.Has(name) { // it may be broken by data that the rollout restores
@@ -176,9 +176,10 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 		r.log(ctx, "wait until upstream "+name+" is healthy", app.IsStep())
 		switch err := preflight.AwaitUpstream(ctx, changeOf(r), name, deadline); {
 		case err != nil && ctx.Err() != nil:
-			return r.unchanged(nil, "start the rollout", err)
+			return r.unchangedFailure(nil, "start the rollout", err)
 		case err != nil:
-			f := r.unchanged(ErrUpstream, "start the rollout", fmt.Errorf("upstream App %q did not become healthy within %s: %w", name, retry.Text(limit), err))
+			f := r.unchangedFailure(ErrUpstream, "start the rollout",
+				fmt.Errorf("upstream App %q did not become healthy within %s: %w", name, retry.Text(limit), err))
 			f.Advice = fmt.Sprintf("Fix App %q and apply again.", name)
 			return f
 		}

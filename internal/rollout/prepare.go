@@ -19,16 +19,17 @@ import (
 func (r *run) prepare(ctx context.Context) error {
 	r.logStart(ctx)
 
-	// Convert the restore points before the instances, because only the instances' old tags show that a conversion is needed.
-	err := r.points().Convert(ctx, r.seen)
+	// Convert what an earlier release of the provider has stored. The restore points come first, because only the instances' old tags show that a
+	// conversion is needed.
+	err := r.pointStore().Convert(ctx, r.seen)
 	if err == nil {
 		err = r.instances.Migrate(ctx, r.seen)
 	}
 	if err != nil {
-		return r.aborted("convert what an earlier provider has stored", "", err)
+		return r.partwayFailure("convert what an earlier provider has stored", "", err)
 	}
-	if err := r.finishCommit(ctx, r.seen); err != nil {
-		return r.aborted("finish an earlier apply", "", err)
+	if err := r.finishEarlierCommit(ctx, r.seen); err != nil {
+		return r.partwayFailure("finish an earlier apply", "", err)
 	}
 
 	if err := r.waitForUpstreams(ctx); err != nil {
@@ -36,24 +37,25 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	r.addWarnings(r.plan.Warnings()...)
 
+	// A rollback may swap a volume with a clone of its snapshot. If that exchange was interrupted, neither may have the expected name.
 	if err := r.volumes.FinishExchanges(ctx, r.seen); err != nil {
-		return r.aborted("finish the rollback of an earlier apply", "", err)
+		return r.partwayFailure("finish the rollback of an earlier apply", "", err)
 	}
-	if err := r.findData(ctx); err != nil {
-		return r.unchanged(nil, "start the rollout", err)
+	if err := r.findClusterData(ctx); err != nil {
+		return r.unchangedFailure(nil, "start the rollout", err)
 	}
 
 	nodes, err := r.chooseNodes(ctx)
 	if err != nil {
-		return r.unchanged(inventory.ErrRefused, "choose nodes for its replicas", err)
+		return r.unchangedFailure(inventory.ErrRefused, "choose nodes for its replicas", err)
 	}
 	r.want.Spots, err = allocateAddresses(ctx, r, nodes)
 	if err != nil {
-		return r.unchanged(nil, "get addresses for its replicas", err)
+		return r.unchangedFailure(nil, "get addresses for its replicas", err)
 	}
 	r.addReplicas(nodes)
 
-	if err := r.lockExisting(ctx); err != nil {
+	if err := r.lockExistingVolumes(ctx); err != nil {
 		return err
 	}
 	if err := adaptHostPaths(ctx, r); err != nil {
@@ -67,20 +69,20 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 
 	if err := grantAccess(ctx, r); err != nil {
-		return r.unchanged(nil, "get access to its upstreams", err)
+		return r.unchangedFailure(nil, "get access to its upstreams", err)
 	}
 	if err := r.router.Repair(ctx, r.seen); err != nil {
-		return r.aborted("switch the endpoint to a running instance", "", err)
+		return r.partwayFailure("switch the endpoint to a running instance", "", err)
 	}
 	return nil
 }
 
-// findData finds the existing volumes with which a new cluster starts: those of a restore point, or those left by an earlier cluster of the App.
-func (r *run) findData(ctx context.Context) error {
+// findClusterData finds the existing volumes with which a new cluster starts: those of a restore point, or those left by an earlier cluster of the App.
+func (r *run) findClusterData(ctx context.Context) error {
 	switch {
-	case r.plan.Reforms():
-		return r.readSeeds(ctx)
-	case r.plan.Forming:
+	case r.plan.Reforms(): // a new cluster replaces the current one, on the data of a restore point
+		return r.findVolumesToClone(ctx)
+	case r.plan.Forming: // no instance is in service, so the new instances form the cluster
 		return r.volumes.Adopt(ctx)
 	}
 	return nil
@@ -92,10 +94,10 @@ func (r *run) chooseNodes(ctx context.Context) (nodes map[string]string, err err
 		return nil, nil
 	}
 
-	dataNodes := map[string]string{}
+	dataNodes := map[string]string{} // for each replica that must run where its data is, the node with that data
 	for _, t := range r.plan.Tasks {
 		if r.site.FollowsData(r.want.Group, r.plan, t) {
-			dataNodes[t.Replica.Key], err = r.volumes.OfTask(r.seen, t, "").DataNode(ctx)
+			dataNodes[t.Replica.Key], err = r.volumes.OfTask(r.seen, t, "").DataNode(ctx) // "": the new instance has no node yet
 			if err != nil {
 				return nil, err
 			}
@@ -116,9 +118,9 @@ func (rep *replica) volumesChangingNode() []string {
 	return devices
 }
 
-// lockExisting locks the volumes configured with `existing` that a replica is about to attach. Until a volume is attached, Incus doesn't list the
+// lockExistingVolumes locks the volumes configured with `existing` that a replica is about to attach. Until a volume is attached, Incus doesn't list the
 // replica as its user, so another App could attach it too. The locks last until the end of the apply.
-func (r *run) lockExisting(ctx context.Context) error {
+func (r *run) lockExistingVolumes(ctx context.Context) error {
 	wanted := map[string]string{} // volume names, keyed by lock name
 	for _, rep := range r.replicas {
 		for _, v := range rep.volumes.Attaching() {
@@ -129,13 +131,13 @@ func (r *run) lockExisting(ctx context.Context) error {
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		_, _, release, err := r.lock(ctx, name)
 		if errors.Is(err, lease.ErrHeld) {
-			f := r.unchanged(inventory.ErrRefused, "start the rollout",
+			f := r.unchangedFailure(inventory.ErrRefused, "start the rollout",
 				fmt.Errorf("another App is attaching the existing volume %q, and both could write to it at the same time", wanted[name]))
 			f.Advice = "Give each App its own volume. If the other apply was killed, wait a minute and apply again."
 			return f
 		}
 		if f := (*Failure)(nil); errors.As(err, &f) {
-			return r.unchanged(f.Kind, "lock volume "+wanted[name], f.Cause)
+			return r.unchangedFailure(f.Kind, "lock volume "+wanted[name], f.Cause)
 		}
 		r.unlock = append(r.unlock, release)
 	}

@@ -16,43 +16,50 @@ import (
 // The strategies recreate and withoutData create all new instances, stop the old ones, and then start the new ones together. This file has their
 // stages that act on instances; strategy.go gives the order. See also recreate_data.go and ports_closed.go.
 //
-// A "kept" instance is one that the rollout doesn't replace. It may still be stopped and started again with the others.
+// A "kept" instance is one that the rollout doesn't replace. It may still be stopped and started again with the others, which sets rep.paused.
+// rep.Current is a replica's instance from before the update, and rep.next the one that serves afterwards. through(r, step) returns a function that
+// runs a replica's steps up to and including step. r.turn orders the Apps: its RecordReady unblocks the Apps that are waiting for this one.
 
 // createAll creates the App's new instances, without starting them, while the old ones still serve.
 func createAll(r *run, ctx context.Context) error {
 	g := r.group
 	first := g.newInstances()[0]
-	g.pendingTag = inventory.GroupTag(first.run.id, first.rep.Instance, first.rep.Generation)
+	g.rolloutID = inventory.GroupTag(first.run.id, first.rep.Instance, first.rep.Generation)
 	for _, rep := range r.replicas {
 		rep.point = g.Point
-		// An added replica needs a settle time only if the group already exists, so that there is a version to roll back to.
-		if rep.Action == plan.Create && !g.Creates {
+		// An added replica is monitored after its promotion (Settle) only if the group already exists, so that there is a version to roll back to.
+		isNewGroup := g.Creates
+		if rep.Action == plan.Create && !isNewGroup {
 			rep.Steps.Forward = append(slices.Clip(rep.Steps.Forward), plan.Settle)
 			rep.todo = rep.Steps.All()
 		}
 	}
 
-	err := r.each(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error { return r.takeBefore(ctx, rep, plan.WithdrawOld) })
+	err := r.forEachReplica(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error {
+		return r.takeBefore(ctx, rep, plan.WithdrawOld) // all steps before traffic leaves the old instance
+	})
 	if err != nil {
 		return err
 	}
-	return r.each(ctx, createParallel, plan.Create, func(ctx context.Context, rep *replica) error { return r.takeBefore(ctx, rep, plan.StartInstance) })
+	return r.forEachReplica(ctx, createParallel, plan.Create, func(ctx context.Context, rep *replica) error {
+		return r.takeBefore(ctx, rep, plan.StartInstance)
+	})
 }
 
-// stopAll stops all instances of an App, including the kept ones. If the App has a single instance, the stop of its upstreams and the early
-// snapshots proceed as soon as its program has exited, without waiting for Incus to finish the stop.
+// stopAll stops all instances of an App, including the kept ones. If the App has a single instance, the stop of the Apps that it depends on
+// and the snapshots for the restore point proceed as soon as its program has exited, without waiting for Incus to finish the stop.
 func stopAll(r *run, ctx context.Context) error {
-	if len(r.replicas) == 1 && (len(r.turn.Upstreams) > 0 || r.group.early != nil) {
+	if len(r.replicas) == 1 && (len(r.turn.Upstreams) > 0 || r.group.earlySnapshots != nil) {
 		r.replicas[0].onExit = func() {
 			r.turn.RecordReady()
-			r.group.early.recordExit(ctx, r)
+			r.group.earlySnapshots.recordExit(ctx, r)
 		}
 	}
 
 	if err := r.stopInstances(ctx); err != nil {
 		return err
 	}
-	r.group.early.recordExit(ctx, r)
+	r.group.earlySnapshots.recordExit(ctx, r)
 	return nil
 }
 
@@ -82,7 +89,7 @@ func (r *run) stopInstances(ctx context.Context) error {
 		}
 	}
 
-	return r.each(ctx, createParallel, plan.Replace, through(r, plan.StopOld))
+	return r.forEachReplica(ctx, createParallel, plan.Replace, through(r, plan.StopOld))
 }
 
 // suspendAll frees the volumes and addresses of the stopped old instances for the new ones.
@@ -90,16 +97,17 @@ func suspendAll(r *run, ctx context.Context) error {
 	if err := closeKeptPorts(r, ctx); err != nil {
 		return err
 	}
-	return r.each(ctx, 1, plan.Replace, through(r, plan.SuspendOld))
+	return r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.SuspendOld))
 }
 
 // renameAll gives the new instances their final names. This is a separate stage before startAll, so that an App doesn't have to wait while its
 // upstreams are renamed.
 func renameAll(r *run, ctx context.Context) error {
-	return r.each(ctx, 1, plan.Replace, through(r, plan.RenameNew))
+	return r.forEachReplica(ctx, 1, plan.Replace, through(r, plan.RenameNew))
 }
 
-// measureHandover records for each replica how long the downtime has lasted before its new instance starts; see app.KeyHandover.
+// measureHandover records for each replica how long the downtime has lasted before its new instance starts. The new instance stores this in its tag
+// app.KeyHandover.
 func measureHandover(r *run, _ context.Context) error {
 	for _, rep := range r.replicas {
 		r.noteHandover(rep, r.group.downtimeStart)
@@ -109,10 +117,10 @@ func measureHandover(r *run, _ context.Context) error {
 
 // startAll starts the App's kept instances and then its new ones, and waits for their health gates.
 func startAll(r *run, ctx context.Context) error {
-	r.group.started.Store(true)
+	r.group.mayHaveRunOnData.Store(true)
 	for _, rep := range r.replicas {
 		if rep.paused && (rep.Action == plan.Leave || rep.Action == plan.Update) {
-			now, err := r.restart(ctx, rep.next.App, rep)
+			now, err := r.startCurrent(ctx, rep.next.App, rep)
 			if err != nil {
 				return &stepError{kind: ErrGate, instance: rep.Current.Name, doing: "bring " + rep.Current.Name + " back into service", err: err}
 			}
@@ -141,9 +149,10 @@ func (r *run) startNew(ctx context.Context) error {
 		starting <- struct{}{}
 		awaitingPass.Add(1)
 		passed := sync.OnceFunc(func() { <-starting; awaitingPass.Done() })
-		rep.next.OnPass = func() { r.gate().RecordPass(&rep.next); passed() }
+		rep.next.OnPass = func() { r.healthGate().RecordPass(&rep.next); passed() }
 		context.AfterFunc(ctx, passed) // unblocks the loop after a failure, when no further instance can start
-		rep.deadline, rep.next.Urgent = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline), true
+		rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
+		rep.next.Urgent = true // the replica is down, so check it more often
 		gates.Go(func() error {
 			err := through(r, plan.GetHealthy)(ctx, rep)
 			if err == nil {
@@ -167,7 +176,7 @@ func promoteAll(r *run, ctx context.Context) error {
 		}
 	}
 	for _, rep := range r.replicas {
-		kept, policy := rep.restarted, r.want.Rollout
+		kept, policy := rep.restarted, r.want.Rollout // kept is nil unless the rollout has restarted a kept instance
 		if kept == nil || r.checker.Check(ctx, kept) == nil {
 			continue
 		}
@@ -181,17 +190,19 @@ func promoteAll(r *run, ctx context.Context) error {
 	if err := awaitKeptPages(r, ctx); err != nil {
 		return err
 	}
-	if err := r.each(ctx, createParallel, plan.Replace, through(r, plan.Promote)); err != nil {
+	if err := r.forEachReplica(ctx, createParallel, plan.Replace, through(r, plan.Promote)); err != nil {
 		return err
 	}
-	return r.each(ctx, createParallel, plan.Create, through(r, plan.Promote))
+	return r.forEachReplica(ctx, createParallel, plan.Create, through(r, plan.Promote))
 }
 
 // checkKept checks an instance that has kept running during the update, and restarts it if the check fails. Its program may not reconnect to a
 // service that was stopped.
 func (r *run) checkKept(ctx context.Context, rep *replica) error {
 	stays := rep.Action == plan.Leave || rep.Action == plan.Update
-	if !r.want.KeepsRunning || !r.group.journaled || !stays || r.want.Ended {
+	tookRestorePoint := r.group.mayHaveJournal
+	programHasFinished := r.want.Ended
+	if !r.want.KeepsRunning || !tookRestorePoint || !stays || programHasFinished {
 		return nil
 	}
 	if r.checker.Check(ctx, r.newCheckTarget(rep.next.App, rep.Current)) == nil {
@@ -206,7 +217,7 @@ func (r *run) restartKept(ctx context.Context, rep *replica) error {
 	if err := uninterrupted(ctx, func(ctx context.Context) error { return r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM) }); err != nil {
 		return err
 	}
-	now, err := r.restart(ctx, rep.next.App, rep)
+	now, err := r.startCurrent(ctx, rep.next.App, rep)
 	if err == nil {
 		rep.resume(now)
 	}
@@ -225,17 +236,17 @@ func ifStopping[App participant](do func(App, context.Context) error) func(App, 
 
 // settleAll runs the remaining steps of the new instances, which monitor them for the settle time.
 func settleAll(r *run, ctx context.Context) error {
-	if err := r.each(ctx, len(r.replicas), plan.Replace, r.takeForward); err != nil {
+	if err := r.forEachReplica(ctx, len(r.replicas), plan.Replace, r.takeForward); err != nil {
 		return err
 	}
-	return r.each(ctx, len(r.replicas), plan.Create, r.takeForward)
+	return r.forEachReplica(ctx, len(r.replicas), plan.Create, r.takeForward)
 }
 
 // stopKept stops the kept instances during a rollback, before the data is restored. It ignores errors, because restoreVolumes stops any instance
 // that still runs and reports the failure. restoreVolumes alone would be slower, because it stops one instance at a time.
 func stopKept(b *rollback, ctx context.Context) error {
 	for _, rep := range b.replicas {
-		if b.want.KeepsRunning && b.group.journaled && rep.Current != nil {
+		if b.want.KeepsRunning && b.group.mayHaveJournal && rep.Current != nil {
 			rep.paused = true // restart it, because it may have cached data that the rollback discards
 		}
 		if rep.paused {

@@ -18,6 +18,10 @@ import (
 // This file has the stages of the strategy recreate that act on data; strategy.go gives their order. The strategy stops a group of Apps, takes one
 // restore point of all their volumes, and writes a journal so that even a later apply can roll back. A rollback saves the failed version's data as
 // another restore point, and then restores the volumes.
+//
+// g.Point is the restore point that the rollout takes, and g.Target an earlier one that the user has asked to restore, or nil. g.Upstreams are the
+// Apps outside the group, such as a database, whose data is part of the restore point. A build is an exact version of an image. Of a replica,
+// rep.Current is the old instance and rep.next the new one.
 
 // prepareRestorePoint determines the volumes and upstreams of the group's restore point. If the request restores an earlier restore point
 // (g.Target), it also pins each App to the image build recorded there. It runs once for the whole group.
@@ -31,18 +35,18 @@ func prepareRestorePoint(lead *run, ctx context.Context) (err error) {
 		return nil
 	}
 
-	g.Rollout, err = lead.points().Prepare(ctx, g.plannedApps())
+	g.Rollout, err = lead.pointStore().Prepare(ctx, g.plannedApps())
 	if err != nil {
-		return lead.unchanged(nil, "prepare a restore point", err)
+		return lead.unchangedFailure(nil, "prepare a restore point", err)
 	}
-	g.Upstreams = slices.DeleteFunc(g.Upstreams, func(a inventory.App) bool { return g.has(a.Name) })
+	g.Upstreams = slices.DeleteFunc(g.Upstreams, func(a inventory.App) bool { return g.hasApp(a.Name) })
 
 	if g.Target == nil {
 		return nil
 	}
 	for _, r := range g.runs {
 		r.plan.RestorePoint = g.Target.Name
-		if saved, _ := g.Target.App(r.name); saved.Image != "" && r.want.HasImage(saved.Image) { // the image's tag may point to another build by now
+		if saved, _ := g.Target.App(r.appName); saved.Image != "" && r.want.HasImage(saved.Image) { // the image's tag may point to another build by now
 			r.want.Expected.Fingerprint, r.want.Expected.Digest = saved.Fingerprint, saved.Digest
 		}
 	}
@@ -52,14 +56,14 @@ func prepareRestorePoint(lead *run, ctx context.Context) (err error) {
 // clearRestorePoint deletes any snapshots that an interrupted apply has left under the name of the new restore point. It also records the start of
 // the downtime, which follows shortly.
 func clearRestorePoint(r *run, ctx context.Context) error {
-	err := r.points().Delete(ctx, r.group.Point)
+	err := r.pointStore().Delete(ctx, r.group.Point)
 	r.group.downtimeStart = r.Clock.Now()
 	return failedTo("prepare restore point "+r.group.Point.Name, err)
 }
 
 // adoptFiles moves writable files out of the old instances into volumes, and adds those volumes to the restore point.
 func adoptFiles(r *run, ctx context.Context) error {
-	return r.each(ctx, 1, plan.Replace, func(ctx context.Context, rep *replica) error {
+	return r.forEachReplica(ctx, 1, plan.Replace, func(ctx context.Context, rep *replica) error {
 		volumes, err := rep.volumes.AdoptFiles(ctx, rep.Current)
 		for _, v := range volumes {
 			r.group.Point.Include(r.want.App, v)
@@ -71,7 +75,7 @@ func adoptFiles(r *run, ctx context.Context) error {
 // takeRestorePoint stops the owned upstreams, takes the restore point and writes the journal. If the request names an earlier restore point, it then
 // restores that data. It runs once for the whole group.
 func takeRestorePoint(r *run, ctx context.Context) (err error) {
-	g, points := r.group, r.points()
+	g, points := r.group, r.pointStore()
 
 	// step logs and runs one step, unless an earlier step has failed or the apply is cancelled. A running step is not interrupted, because the
 	// server would continue with it, and a rollback must not overlap with that.
@@ -90,7 +94,7 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 	}
 	for _, n := range g.newInstances() {
 		if n.rep.Action == plan.Replace && nextImage(n.run).DiffersFrom(n.rep.Current) {
-			g.Point.Leaves(n.run.name, nextImage(n.run))
+			g.Point.Leaves(n.run.appName, nextImage(n.run)) // record the image to which the App switches after the restore point
 		}
 	}
 	g.recordInheritedBuilds()
@@ -101,16 +105,17 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 		logFields = app.IsStep()
 	}
 	step("take restore point "+g.Point.Name, logFields, func(ctx context.Context) error {
-		return points.TakeBeside(ctx, g.Point, g.volumeUsers(), g.early.result())
+		return points.TakeBeside(ctx, g.Point, g.volumeUsers(), g.earlySnapshots.result())
 	})
 
 	// The journal is stored on the instance that starts first, so that an upstream has it even if the App's own node is offline.
 	step("record how to return to restore point "+g.Point.Name, nil, func(ctx context.Context) error {
 		journal := g.journal()
 		journal.Disks = g.disksToReset
-		g.journaled = true
-		g.started.Store(journal.InUse)
-		return points.Open(ctx, append(existing, added...)[0], journal)
+		g.mayHaveJournal = true
+		g.mayHaveRunOnData.Store(journal.InUse) // InUse: an instance keeps running on the data
+		firstToStart := append(existing, added...)[0]
+		return points.Open(ctx, firstToStart, journal)
 	})
 	if g.Target != nil {
 		step("restore the data from restore point "+g.Target.Name, app.IsStep(), func(ctx context.Context) error {
@@ -125,16 +130,16 @@ func takeRestorePoint(r *run, ctx context.Context) (err error) {
 func (g *group) recordInheritedBuilds() {
 	inheriting := slices.DeleteFunc(g.newInstances(), func(n newInstance) bool {
 		_, known := n.run.want.LastRan[n.rep.Replica.Key]
-		return !known || g.Point.Has(n.run.name)
+		return !known || g.Point.Has(n.run.appName)
 	})
 	if !slices.ContainsFunc(inheriting, func(n newInstance) bool { return n.run.changesBuild(n.rep) }) {
 		return
 	}
 
 	for _, n := range inheriting {
-		g.Point.Inherits(n.run.name, n.run.want.LastRan[n.rep.Replica.Key])
+		g.Point.Inherits(n.run.appName, n.run.want.LastRan[n.rep.Replica.Key])
 		if n.run.changesBuild(n.rep) {
-			g.Point.Leaves(n.run.name, nextImage(n.run))
+			g.Point.Leaves(n.run.appName, nextImage(n.run))
 		}
 	}
 }
@@ -180,13 +185,13 @@ func (g *group) volumeUsers() (u restore.Users) {
 
 // journal returns the record from which this or a later apply can roll back the group's data.
 func (g *group) journal() restore.Journal {
-	j := restore.Journal{Point: g.Point, Group: g.pendingTag, Images: map[string]string{}, InUse: len(g.volumeUsers().Running) > 0}
+	j := restore.Journal{Point: g.Point, Group: g.rolloutID, Images: map[string]string{}, InUse: len(g.volumeUsers().Running) > 0}
 	for _, a := range g.Upstreams {
 		j.Apps = append(j.Apps, a.Name)
 	}
 	for _, r := range g.runs {
-		j.Apps = append(j.Apps, r.name)
-		j.Images[r.name] = r.want.App.Image
+		j.Apps = append(j.Apps, r.appName)
+		j.Images[r.appName] = r.want.App.Image
 		j.Replaces = j.Replaces || r.plan.Has(plan.Replace)
 	}
 	return j
@@ -235,10 +240,10 @@ func (g *group) mayMixUserIDs() bool {
 // closeJournal removes the journal of a committed rollout. It must run before any instance is deleted.
 func closeJournal(r *run, ctx context.Context) error {
 	err := uninterrupted(ctx, func(ctx context.Context) error {
-		return retry.WhileTemporary(ctx, r.Clock, func() error { return r.points().Close(ctx, r.name) })
+		return retry.WhileTemporary(ctx, r.Clock, func() error { return r.pointStore().Close(ctx, r.appName) })
 	})
 	if err != nil {
-		return r.aborted("record the end of the rollout", "", err)
+		return r.partwayFailure("record the end of the rollout", "", err)
 	}
 	return nil
 }
@@ -249,7 +254,8 @@ func closeJournal(r *run, ctx context.Context) error {
 func preserveFailedData(b *rollback, ctx context.Context) error {
 	g := b.group
 	failed := restore.FailedRun{
-		HasRun: g.started.Load(), UserDiscards: b.want.Rollout.DiscardsFailedData, Inherited: g.Creates, Served: true, Joint: true,
+		HasRun: g.mayHaveRunOnData.Load(), UserDiscards: b.want.Rollout.DiscardsFailedData, Served: true, Joint: true,
+		Inherited: g.Creates, // no App had an instance, so any existing data was left by a deleted App or stack
 	}
 	if restore.DecideFailedData(failed) != restore.SaveFailedData {
 		return nil
@@ -265,14 +271,14 @@ func preserveFailedData(b *rollback, ctx context.Context) error {
 			continue
 		}
 
-		failed.OnOtherNode = hasCopies(next, n.rep.planned.Current)
+		failed.OnOtherNode = runsOnCopiedVolumes(next, n.rep.planned.Current)
 		if restore.DecideFailedData(failed) != restore.SaveFailedData {
 			return nil
 		}
 		failing = append(failing, restore.Failing{Change: plannedAppOf(n.run), Instance: next, Volumes: n.rep.volumes})
 	}
 
-	p := b.points().AfterFailure(g.Point, failing...)
+	p := b.pointStore().AfterFailure(g.Point, failing...)
 	if g.Creates { // save only the volumes that existed before, because a failed creation deletes the others
 		p.Volumes = g.Found
 	}
@@ -281,7 +287,7 @@ func preserveFailedData(b *rollback, ctx context.Context) error {
 	}
 
 	g.failedDataPoint = p.Name
-	return b.notBegun(retry.WhileTemporary(ctx, b.Clock, func() error { return b.points().RecordServed(ctx, b.name, p) }))
+	return b.notBegun(retry.WhileTemporary(ctx, b.Clock, func() error { return b.pointStore().RecordServed(ctx, b.appName, p) }))
 }
 
 // startedInstance returns the new instance if it may have run, and otherwise nil. It reads the instance from the server if the rollout ended before
@@ -292,7 +298,7 @@ func (n newInstance) startedInstance(ctx context.Context) (next *inventory.Insta
 	}
 
 	err = retry.WhileTemporary(ctx, n.run.Clock, func() (err error) {
-		next, err = n.run.reader().Instance(ctx, n.run.name, n.rep.next.Name)
+		next, err = n.run.reader().Instance(ctx, n.run.appName, n.rep.next.Name)
 		if errors.Is(err, inventory.ErrOffline) {
 			return nil
 		}
@@ -305,13 +311,15 @@ func (n newInstance) startedInstance(ctx context.Context) (next *inventory.Insta
 func restoreVolumes(b *rollback, ctx context.Context) error {
 	var restored restore.Outcome
 	err := retry.WhileTemporary(ctx, b.Clock, func() error {
-		done, err := b.points().Resolve(ctx, b.name, restore.KeepNoted)
+		// KeepNoted saves the current data first only if preserveFailedData has asked for that.
+		done, err := b.pointStore().Resolve(ctx, b.appName, restore.KeepNoted)
 		if done.Restored != nil { // a retry may find the journal closed
 			restored = done
 		}
 		return err
 	})
 
+	// b.reason is the Failure that the user will see. Its Now describes the state in which the rollback leaves the Apps.
 	switch f := b.reason; {
 	case err != nil && !errors.Is(err, lease.ErrLost):
 		f.Kind, f.Advice = ErrRollbackFailed, adviceOnRestore(err)
@@ -327,7 +335,7 @@ func restoreVolumes(b *rollback, ctx context.Context) error {
 
 // deleteRestorePoint deletes the restore point at the end of a rollback. A failure is only logged.
 func deleteRestorePoint(b *rollback, ctx context.Context) error {
-	if err := b.points().Delete(ctx, b.group.Point); err != nil {
+	if err := b.pointStore().Delete(ctx, b.group.Point); err != nil {
 		b.log(ctx, "could not delete restore point "+b.group.Point.Name+"; the next apply does", map[string]any{"error": err.Error()})
 	}
 	return nil

@@ -11,9 +11,9 @@ import (
 // A service that keeps its instance during a stack's update can still store data from the new version on its root disk, for example a cache. This
 // file chooses the instances whose root disks a rollback resets along with the volumes.
 
-// chooseDisks adds the App's remaining instances to the group's list of root disks to reset, as plan.Request.RootDisk specifies: none of them, all
+// chooseDisksToReset adds the App's remaining instances to the group's list of root disks to reset, as plan.Request.RootDisk specifies: none of them, all
 // of them, or only those whose root disks have quick snapshots.
-func chooseDisks(r *run, ctx context.Context) error {
+func chooseDisksToReset(r *run, ctx context.Context) error {
 	if r.want.RootDisk == plan.LeaveDisk {
 		return nil
 	}

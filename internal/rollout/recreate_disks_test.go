@@ -41,7 +41,7 @@ func TestWhichRootDisksARollbackResets(t *testing.T) {
 		r.want.RootDisk = c.wish
 		r.plan.Tasks = []plan.Task{{Action: c.action, Current: c.instance}}
 
-		if err := chooseDisks(r, t.Context()); err != nil || (len(r.group.disksToReset) > 0) != c.isReset {
+		if err := chooseDisksToReset(r, t.Context()); err != nil || (len(r.group.disksToReset) > 0) != c.isReset {
 			t.Errorf("%s: it resets %q: %v", c.what, r.group.disksToReset, err)
 		}
 	}

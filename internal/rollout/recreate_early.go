@@ -33,7 +33,10 @@ func enableEarlySnapshots(lead *run, _ context.Context) error {
 		return nil
 	}
 
-	g.early = &earlySnapshots{users: g.volumeUsers(), awaited: slices.DeleteFunc(slices.Clone(g.runs), func(r *run) bool { return r.want.KeepsRunning })}
+	g.earlySnapshots = &earlySnapshots{
+		users:   g.volumeUsers(),
+		awaited: slices.DeleteFunc(slices.Clone(g.runs), func(r *run) bool { return r.want.KeepsRunning }),
+	}
 	return nil
 }
 
@@ -58,7 +61,7 @@ func (e *earlySnapshots) recordExit(ctx context.Context, r *run) {
 	e.awaited = slices.DeleteFunc(e.awaited, func(other *run) bool { return other == r })
 	if isLast && ctx.Err() == nil {
 		_ = uninterrupted(ctx, func(ctx context.Context) error {
-			e.taken = r.points().TakeEarly(ctx, r.group.Point, e.users)
+			e.taken = r.pointStore().TakeEarly(ctx, r.group.Point, e.users) // takeRestorePoint reuses these snapshots
 			return nil
 		})
 	}

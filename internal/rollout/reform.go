@@ -17,10 +17,11 @@ import (
 // to the new one, and the old volumes become a restore point with which the user can undo the return.
 //
 // The new members carry the tag app.KeyReturn until the end, so that a later apply or destroy can finish or undo an interrupted return.
+// inventory.App.Returning lists the instances with this tag. Its value is the name of the restore point that the old cluster becomes.
 
-// readSeeds finds the restore point's volumes, which are cloned for the new cluster.
-func (r *run) readSeeds(ctx context.Context) error {
-	found, err := r.points().ReadReformation(ctx, plannedAppOf(r))
+// findVolumesToClone finds the restore point's volumes, which are cloned for the new cluster.
+func (r *run) findVolumesToClone(ctx context.Context) error {
+	found, err := r.pointStore().ReadReformation(ctx, plannedAppOf(r))
 	if err != nil {
 		return err
 	}
@@ -29,7 +30,7 @@ func (r *run) readSeeds(ctx context.Context) error {
 	}
 
 	r.volumes.Seed(found.Target.Seeds())
-	r.undoPoint = found.Undo
+	r.undoPoint = found.Undo // the name of the restore point that the old cluster becomes
 	return nil
 }
 
@@ -37,12 +38,12 @@ func (r *run) readSeeds(ctx context.Context) error {
 // has run.
 func formNewCluster(r *run, ctx context.Context) error {
 	first := r.replicas[0]
-	r.group.pendingTag = inventory.GroupTag(r.id, first.Instance, first.Generation)
+	r.group.rolloutID = inventory.GroupTag(r.id, first.Instance, first.Generation)
 	return r.form(ctx)
 }
 
-// commitReturn replaces the old cluster with the new one. A cancellation doesn't interrupt it.
-func commitReturn(r *run, ctx context.Context) error {
+// commitNewCluster replaces the old cluster with the new one. A cancellation doesn't interrupt it.
+func commitNewCluster(r *run, ctx context.Context) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
 
@@ -50,20 +51,20 @@ func commitReturn(r *run, ctx context.Context) error {
 		rep.stage = committed
 	}
 	err := retry.WhileTemporary(ctx, r.Clock, func() error {
-		now, err := r.reader().Read(ctx, r.name, r.seen)
+		now, err := r.reader().Read(ctx, r.appName, r.seen)
 		if err != nil {
 			return err
 		}
-		return r.completeReturn(ctx, now, r.switchToNew)
+		return r.replaceOldCluster(ctx, now, r.switchClientsToNew)
 	})
 	if err != nil {
-		return r.unfinishedReturn(err)
+		return r.unfinishedReturnFailure(err)
 	}
 	return nil
 }
 
-func (s *scope) unfinishedReturn(cause error) *Failure {
-	f := s.aborted("end the return to a restore point", "", cause)
+func (s *scope) unfinishedReturnFailure(cause error) *Failure {
+	f := s.partwayFailure("end the return to a restore point", "", cause)
 	f.Now = []string{"No data is lost. The next apply continues from here."}
 	return f
 }
@@ -71,8 +72,8 @@ func (s *scope) unfinishedReturn(cause error) *Failure {
 // clientSwitch is a function that switches clients from the stopped old cluster to the new one.
 type clientSwitch func(ctx context.Context, old, next []*inventory.Instance) error
 
-// switchToNew points the endpoint, the published ports and the dependent Apps at the new cluster.
-func (r *run) switchToNew(ctx context.Context, old, next []*inventory.Instance) error {
+// switchClientsToNew points the endpoint, the published ports and the dependent Apps at the new cluster.
+func (r *run) switchClientsToNew(ctx context.Context, old, next []*inventory.Instance) error {
 	if err := r.router.Withdraw(ctx, old...); err != nil {
 		return fmt.Errorf("could not update the Apps that use this App as an upstream: %w", err)
 	}
@@ -84,21 +85,22 @@ func (r *run) switchToNew(ctx context.Context, old, next []*inventory.Instance) 
 	return r.router.OpenPorts(ctx)
 }
 
-// completeReturn replaces the old cluster with the new one, which must be committed. It can be called again after an interruption at any point.
+// replaceOldCluster replaces the old cluster with the new one, which must be committed. It can be called again after an interruption at any point.
 //
 // The old members stop before any client can reach a new member, so that the restore point contains every write that they have acknowledged.
-func (s *scope) completeReturn(ctx context.Context, seen inventory.App, switchClients clientSwitch) error {
+func (s *scope) replaceOldCluster(ctx context.Context, seen inventory.App, switchClients clientSwitch) error {
 	newMembers := seen.Returning()
 	if len(newMembers) == 0 {
 		return nil
 	}
 
+	// Each replacement of an instance increments its generation.
 	point, generation := newMembers[0].Config[app.KeyReturn], newMembers[0].Tags.Generation
 	isOld := func(i *inventory.Instance) bool { return i.Tags.Generation < generation }
 	old := slices.DeleteFunc(seen.Instances(), func(i *inventory.Instance) bool { return !isOld(i) })
 	next := slices.DeleteFunc(seen.Instances(), isOld)
 
-	if err := s.finishCommit(ctx, seen); err != nil {
+	if err := s.finishEarlierCommit(ctx, seen); err != nil {
 		return err
 	}
 	if len(old) > 0 {
@@ -116,7 +118,8 @@ func (s *scope) completeReturn(ctx context.Context, seen inventory.App, switchCl
 		}
 	}
 
-	kept, err := s.points().FreeNames(ctx, s.name, point)
+	// Rename the archived volumes, so that their names can be used again. kept is nil if there are none.
+	kept, err := s.pointStore().FreeNames(ctx, s.appName, point)
 	if err != nil {
 		return err
 	}
@@ -155,7 +158,7 @@ func (s *scope) switchClusters(ctx context.Context, old, next []*inventory.Insta
 // others would start an election.
 func (s *scope) stopTogether(ctx context.Context, instances []*inventory.Instance) error {
 	for _, i := range instances {
-		if err := s.router.Vacate(ctx, i); err != nil {
+		if err := s.router.Vacate(ctx, i); err != nil { // take its published ports away
 			return err
 		}
 	}
@@ -187,11 +190,11 @@ func checkReachable(seen inventory.App) error {
 func (s *scope) archiveOldCluster(ctx context.Context, point string, old, next []*inventory.Instance) error {
 	s.log(ctx, "keep the old volumes as restore point "+point, app.IsStep())
 	for _, i := range next {
-		if err := s.volumes.Activate(ctx, i); err != nil {
+		if err := s.volumes.Activate(ctx, i); err != nil { // mark its volumes as holding the live data
 			return err
 		}
 	}
-	if err := s.points().SetAside(ctx, point, old[0], next); err != nil {
+	if err := s.pointStore().SetAside(ctx, point, old[0], next); err != nil {
 		return err
 	}
 
@@ -205,15 +208,15 @@ func (s *scope) archiveOldCluster(ctx context.Context, point string, old, next [
 	return nil
 }
 
-// resolveReturn ends a return that an earlier apply has left unfinished. If the new cluster was committed, it completes the return. Otherwise it
+// finishOrUndoReturn ends a return that an earlier apply has left unfinished. If the new cluster was committed, it completes the return. Otherwise it
 // deletes the new cluster, which no client has reached.
-func (s *scope) resolveReturn(ctx context.Context, seen inventory.App, switchClients clientSwitch) error {
+func (s *scope) finishOrUndoReturn(ctx context.Context, seen inventory.App, switchClients clientSwitch) error {
 	ctx, stop := retry.Detached(s.logContext(ctx), retry.CleanupTimeout)
 	defer stop()
 
 	members := seen.Returning()
-	if !members[0].Undecided {
-		return s.completeReturn(ctx, seen, switchClients)
+	if isCommitted := !members[0].Undecided; isCommitted {
+		return s.replaceOldCluster(ctx, seen, switchClients)
 	}
 
 	if err := checkReachable(seen); err != nil {
@@ -231,9 +234,9 @@ func (s *scope) resolveReturn(ctx context.Context, seen inventory.App, switchCli
 	return nil
 }
 
-// continueReturn calls resolveReturn for an apply. It returns an error instead if that would replace a running old cluster with a new cluster in
-// which a member has stopped.
-func (r *run) continueReturn(ctx context.Context) error {
+// recoverReturnForApply calls finishOrUndoReturn for an apply. It returns an error instead if that would replace a running old cluster with a
+// new cluster in which a member has stopped.
+func (r *run) recoverReturnForApply(ctx context.Context) error {
 	defer r.router.Close()
 
 	members := r.seen.Returning()
@@ -241,25 +244,26 @@ func (r *run) continueReturn(ctx context.Context) error {
 	oldRuns := slices.ContainsFunc(r.seen.Instances(), func(i *inventory.Instance) bool {
 		return i.Running() && i.Tags.Generation < members[0].Tags.Generation
 	})
-	if !members[0].Undecided && oldRuns && firstStopped >= 0 {
-		f := r.unfinishedReturn(fmt.Errorf("%s of the new cluster has stopped, and the old cluster still runs", members[firstStopped].Name))
+	isCommitted := !members[0].Undecided
+	if isCommitted && oldRuns && firstStopped >= 0 {
+		f := r.unfinishedReturnFailure(fmt.Errorf("%s of the new cluster has stopped, and the old cluster still runs", members[firstStopped].Name))
 		f.Advice = "Start that instance, and apply again. To keep the old cluster instead, first delete all instances of the new one."
 		return f
 	}
 
-	if err := r.resolveReturn(ctx, r.seen, r.switchToNew); err != nil {
-		return r.unfinishedReturn(err)
+	if err := r.finishOrUndoReturn(ctx, r.seen, r.switchClientsToNew); err != nil {
+		return r.unfinishedReturnFailure(err)
 	}
 	return nil
 }
 
-// endReturn calls resolveReturn before a destroy, so that the retained volumes all belong to one cluster.
-func (d *destruction) endReturn(ctx context.Context) error {
+// recoverReturnForDestroy calls finishOrUndoReturn before a destroy, so that the retained volumes all belong to one cluster.
+func (d *destruction) recoverReturnForDestroy(ctx context.Context) error {
 	if len(d.app.Returning()) == 0 {
 		return nil
 	}
 	leaveClients := func(context.Context, []*inventory.Instance, []*inventory.Instance) error { return nil }
-	if err := d.resolveReturn(ctx, d.app, leaveClients); err != nil {
+	if err := d.finishOrUndoReturn(ctx, d.app, leaveClients); err != nil {
 		return err
 	}
 	return d.readAgain(ctx)

@@ -17,10 +17,13 @@ import (
 // upgrade. It is also skipped after an interrupted update, whose downtime has already begun.
 func Rehearses(apps ...Planned) bool {
 	exists := func(a Planned) bool { return !a.Want.Prior.New }
+	// An added replica counts only in a joint rollout, in which the new instances of all Apps start together.
 	getsInstance := func(a Planned) bool { return a.Plan.Has(plan.Replace) || (a.Plan.Joint && a.Plan.Has(plan.Create)) }
 	isPointless := func(a Planned) bool {
-		isDown := slices.ContainsFunc(a.Plan.Tasks, func(t plan.Task) bool { return t.Current != nil && t.Current.Suspended })
-		return a.Want.LeavesData() || a.Plan.RestorePoint != "" || a.Plan.Strategy == plan.MajorUpgrade || isDown
+		// An instance is suspended if an update has stopped it for its replacement.
+		wasInterrupted := slices.ContainsFunc(a.Plan.Tasks, func(t plan.Task) bool { return t.Current != nil && t.Current.Suspended })
+		touchesNoData := a.Want.LeavesData()
+		return touchesNoData || a.Plan.RestorePoint != "" || a.Plan.Strategy == plan.MajorUpgrade || wasInterrupted
 	}
 
 	anyApp := func(test func(Planned) bool) bool { return slices.ContainsFunc(apps, test) }
@@ -28,7 +31,7 @@ func Rehearses(apps ...Planned) bool {
 }
 
 // rehearsal returns the requests to rehearse, or nil if the rollout has no rehearsal. The requests include what the preparation has found, such as
-// the images and the page baselines, so that the rehearsal matches the real rollout.
+// the images and the old version's HTTP responses, so that the rehearsal matches the real rollout.
 func (g *group) rehearsal() []plan.Request {
 	var (
 		apps  []Planned
@@ -36,6 +39,7 @@ func (g *group) rehearsal() []plan.Request {
 	)
 	for _, r := range g.runs {
 		want := r.want
+		// Without a health check, the gate checks a guessed port. guessFor is 0 if that port is known to be right, so the instance must listen on it.
 		want.Start.Listens = r.guessFor == 0
 		if len(r.replicas) > 0 {
 			want.Start.Pages = r.replicas[0].next.Pages
@@ -44,7 +48,8 @@ func (g *group) rehearsal() []plan.Request {
 			want.Expected.Fingerprint = r.image.Fingerprint
 		}
 		for _, i := range r.seen.Instances() {
-			want.Start.Tries = max(want.Start.Tries, plan.TriesAfter(i.Config[app.KeyRetried] != ""))
+			neededRetry := i.Config[app.KeyRetried] != "" // it exited before it became healthy
+			want.Start.Tries = max(want.Start.Tries, plan.TriesAfter(neededRetry))
 		}
 
 		apps = append(apps, Planned{Want: r.want, Plan: r.plan})

@@ -120,11 +120,11 @@ func (r Renaming) nameFor(v volume.Stored) string {
 	if v.Config[app.KeyRenaming] == r.marker(v.Name) {
 		return v.Name
 	}
-	return r.renamed(v.Name)
+	return r.withNewPrefix(v.Name)
 }
 
-// renamed replaces the old workload name at the start of name with the new one. Other names are returned unchanged.
-func (r Renaming) renamed(name string) string {
+// withNewPrefix replaces the old workload name at the start of name with the new one. Other names are returned unchanged.
+func (r Renaming) withNewPrefix(name string) string {
 	if rest, isOurs := strings.CutPrefix(name, r.From); isOurs {
 		return r.To + rest
 	}
@@ -143,12 +143,13 @@ func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, e
 	}
 
 	s := r.classify(all)
-	key := app.KeyApp
+	key := app.KeyApp // the tag with the name of the instance's App or stack
 	if r.IsStack {
 		key = app.KeyStack
 	}
 	for _, raw := range project.Instances {
 		service, isService := strings.CutPrefix(raw.Config[app.KeyApp], r.To+"-")
+		// An App named "<new name>-<service>" also conflicts, if the old stack has that service.
 		hasNewName := raw.Config[key] == r.To || (r.IsStack && isService && len(project.OfApp(r.From+"-"+service)) > 0)
 		switch {
 		case raw.Config[key] == r.From:
@@ -163,6 +164,7 @@ func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, e
 		}
 	}
 
+	// An OutsideHistory records which image builds ran on data outside managed volumes. Its Project is empty if none is stored.
 	old, err := e.ReadOutsideHistory(ctx, Workload{Name: r.From, IsStack: r.IsStack})
 	if err != nil || old.Project == "" {
 		return s, err
@@ -182,7 +184,7 @@ func (s RenamingState) isMountedBy(raw incus.Instance) bool {
 	return false
 }
 
-// Rename carries out a Renaming, and reports whether there was anything to rename.
+// Rename carries out a Renaming, and reports whether there was anything to rename. It returns true with an error if it fails partway.
 func (e *Engine) Rename(ctx context.Context, r Renaming) (bool, error) {
 	s, err := e.ReadRenaming(ctx, r)
 	if err != nil || !s.IsDue() {
@@ -234,7 +236,7 @@ func (e *Engine) renameData(ctx context.Context, r Renaming, s RenamingState) er
 // still use that name.
 func (r Renaming) tagsOf(v volume.Stored) map[string]string {
 	return map[string]string{
-		app.KeyRenaming: r.marker(r.nameFor(v)), app.KeyApp: r.renamed(v.Config[app.KeyApp]), app.KeyStack: r.renamed(v.Config[app.KeyStack]),
+		app.KeyRenaming: r.marker(r.nameFor(v)), app.KeyApp: r.withNewPrefix(v.Config[app.KeyApp]), app.KeyStack: r.withNewPrefix(v.Config[app.KeyStack]),
 		app.KeyHistory: r.renameMounts(plan.ParseHistory(v.Config)).String(),
 	}
 }
@@ -243,7 +245,7 @@ func (r Renaming) tagsOf(v volume.Stored) map[string]string {
 func (r Renaming) renameMounts(h plan.History) plan.History {
 	for _, b := range slices.Concat(h.Builds, h.Tried) {
 		for at, source := range b.Mounts {
-			b.Mounts[at] = r.renamed(source)
+			b.Mounts[at] = r.withNewPrefix(source)
 		}
 	}
 	return h
@@ -264,7 +266,7 @@ func (e *Engine) renameRecords(ctx context.Context, r Renaming) error {
 	}
 
 	old, err := e.ReadOutsideHistory(ctx, from)
-	if err != nil || old.Project == "" {
+	if err != nil || old.Project == "" { // no history is stored
 		return err
 	}
 	present, err := e.ReadOutsideHistory(ctx, to)

@@ -19,11 +19,14 @@ import (
 
 // This file builds the error that the user sees after a failed rollout: what failed and why (explain), and in which state the rollback has left each
 // App (addOutcomes). That state is a list of sentences in Failure.Now.
+//
+// Of a replica, rep.Current is the old instance and rep.next the new one. A rollback has one undo for each replica that it changes, and lists in
+// b.left what else it could not undo. want.Ended means that the App's program has finished, so that its instances are meant to be stopped.
 
 // explain converts the error of a failed step into a Failure, and adds diagnostics such as the instance's output and its last health checks. It must
 // run before the rollback, which deletes that instance.
 func (r *run) explain(ctx context.Context, cause error) *Failure {
-	f := r.failure(cause)
+	f := r.asFailure(cause)
 	if errors.Is(cause, ErrGate) {
 		f.Now = r.group.closedPortsTexts(ctx)
 	}
@@ -31,6 +34,7 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 		f.Now = append(f.Now, r.adviceOnDeadline())
 	}
 
+	// at is the index of the replica that failed, or -1.
 	at := slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.next.Name == f.Instance })
 	isService := r.want.App.IsService() // a service always runs a container image, even if this run has not loaded r.image
 	if at >= 0 && r.replicas[at].staysInPlace() && !isService {
@@ -71,22 +75,23 @@ func (r *run) outputOf(ctx context.Context, instance string, cause error) string
 	if health.HasExited(cause) {
 		return r.instances.OutputAtExit(ctx, instance)
 	}
-	return r.instances.LastOutput(ctx, instance, false)
+	const fromCloudInit = false
+	return r.instances.LastOutput(ctx, instance, fromCloudInit)
 }
 
-// failure converts an error into a Failure that says what failed and why. It leaves Failure.Now and the advice empty.
-func (s *scope) failure(cause error) *Failure {
+// asFailure converts an error into a Failure that says what failed and why. It leaves Failure.Now and the advice empty.
+func (s *scope) asFailure(cause error) *Failure {
 	var (
 		step    *stepError
 		failure *Failure
 	)
 	switch {
 	case errors.As(cause, &failure):
-		return &Failure{Kind: failure.Kind, App: s.name, Instance: failure.Instance, Doing: failure.Doing, Cause: failure.Cause}
+		return &Failure{Kind: failure.Kind, App: s.appName, Instance: failure.Instance, Doing: failure.Doing, Cause: failure.Cause}
 	case errors.As(cause, &step):
-		return &Failure{Kind: cmp.Or(step.kind, step.err), App: cmp.Or(step.app, s.name), Instance: step.instance, Doing: step.doing, Cause: step.err}
+		return &Failure{Kind: cmp.Or(step.kind, step.err), App: cmp.Or(step.app, s.appName), Instance: step.instance, Doing: step.doing, Cause: step.err}
 	}
-	return &Failure{Kind: cause, App: s.name, Doing: "roll out", Cause: cause}
+	return &Failure{Kind: cause, App: s.appName, Doing: "roll out", Cause: cause}
 }
 
 // outcome describes the state of one App after a rollback.
@@ -94,10 +99,10 @@ type outcome struct {
 	// kind is ErrRolledBack or ErrRollbackFailed. It is nil if there was nothing to roll back, or if some replicas stay updated.
 	kind error
 
-	texts       []string // sentences for Failure.Now
-	asBefore    bool     // texts[0] says only that the App runs as before, so a stack can omit it
-	advice      string   // see Failure.Advice
-	usualAdvice string   // see Failure.UsualAdvice
+	texts        []string // sentences for Failure.Now
+	runsAsBefore bool     // texts[0] says only that the App runs as before, so a stack can omit it
+	advice       string   // what the user should do about this particular failure
+	usualAdvice  string   // the general advice, for when there is no particular one
 }
 
 // addOutcomes adds the outcome of each App's rollback to failure, and returns failure. If the rollback of any App is incomplete, the failure's kind
@@ -140,12 +145,12 @@ func (b *rollback) outcome() outcome {
 		return outcome{texts: committed, advice: "Apply again to update the other replicas, or restore the previous version in the configuration."}
 	case len(committed) > 0:
 		return outcome{texts: committed, advice: "Apply again to update the other replicas. The cluster can't return to the previous version."}
-	case !replaced && len(b.undos) > 0:
+	case !replaced && len(b.undos) > 0: // only updates in place were undone
 		return outcome{
 			kind: ErrRolledBack, texts: []string{"All replicas have their previous configuration. The next plan shows the same change again."},
-			usualAdvice: fixAndApply, asBefore: true,
+			usualAdvice: fixAndApply, runsAsBefore: true,
 		}
-	case !replaced && b.plan.Order == plan.Members:
+	case !replaced && b.plan.Order == plan.Members: // a cluster's rollout failed before its first new member
 		return outcome{texts: []string{"This apply has not added or replaced any instance."}, usualAdvice: fixAndApply}
 	}
 	return b.completeOutcome()
@@ -166,6 +171,7 @@ func (b *rollback) incompleteOutcome() outcome {
 			o.texts = append(o.texts, fmt.Sprintf("Could not restore the previous configuration: %s.", u.err))
 			o.advice = "Fix the cause and apply again. The next plan shows which changes remain."
 		case slices.Contains(u.rep.Steps.Back, plan.ResumeOld) && !slices.Contains(u.todo, plan.ResumeOld):
+			// The old instance was started, but a later step failed.
 			o.texts = append(o.texts, fmt.Sprintf("%s was restored (%s), but its rollback is incomplete: %s.", subject, u.old.Name, u.err))
 		default:
 			o.texts = append(o.texts, fmt.Sprintf("%s could not be rolled back: %s.", subject, u.err))
@@ -173,7 +179,7 @@ func (b *rollback) incompleteOutcome() outcome {
 		if errors.Is(u.err, restore.ErrNotKept) {
 			o.advice = adviceOnRestore(u.err)
 		}
-		if b.createsApp() && u.undeletable {
+		if b.createsApp() && u.isNewUndeletable {
 			o.advice = fmt.Sprintf("Find out why the server can't delete %s, fix the cause and apply again. Or run `terraform untaint` on this resource: "+
 				"the next apply then creates instances with new names.", u.new.Name)
 		}
@@ -181,7 +187,7 @@ func (b *rollback) incompleteOutcome() outcome {
 	switch {
 	case len(o.texts) == 0:
 		return outcome{}
-	case b.want.Prior.New && !b.createsApp():
+	case b.want.Prior.New && !b.createsApp(): // Terraform is creating the resource, but replicas from an earlier apply already serve
 		o.texts = append(o.texts, "The resource is not in state yet. The next apply continues with the remaining instances.")
 	case slices.ContainsFunc(b.replicas, (*replica).needsRollback) || len(b.left) > 0:
 		o.texts = append(o.texts, "The remaining instances are in state. The next apply continues with them.")
@@ -212,12 +218,12 @@ func (b *rollback) completeOutcome() outcome {
 	for _, u := range slices.Backward(b.undos) {
 		switch {
 		case u.old == nil, b.want.Ended:
-		case !u.old.Running() && u.task.Current.Running() && !u.wasDown:
+		case !u.old.Running() && u.task.Current.Running() && !u.oldWasDown: // u.task.Current is the old instance as it was before the update
 			died = append(died, u.old.Name)
-		case !u.old.Running() || (u.wasDown && !u.resumed):
+		case !u.old.Running() || (u.oldWasDown && !u.isOldResumed):
 			stopped = append(stopped, u.old.Name)
 		}
-		if u.deleted && (u.old == nil || u.old.Name != u.new.Name) {
+		if u.isNewDeleted && (u.old == nil || u.old.Name != u.new.Name) {
 			deleted = append(deleted, u.new.Name)
 		}
 		if u.hasRestoredVolumes() {
@@ -233,7 +239,7 @@ func (b *rollback) completeOutcome() outcome {
 	case len(stopped) > 0:
 		summary = "The old instances were restored. The following instances were already stopped before the update and may not be healthy: " +
 			inventory.Joined(stopped) + "."
-	case b.plan.Has(plan.Update) && !b.inPlace:
+	case b.plan.Has(plan.Update) && !b.inPlace: // inPlace: the rollback covers updates in place too
 		summary = "The new instances were deleted. Changes that were made in place were not undone."
 	case len(deleted) > 0:
 		summary += " The provider deleted " + inventory.Joined(deleted) + "."
@@ -241,7 +247,7 @@ func (b *rollback) completeOutcome() outcome {
 	default:
 		asBefore = true
 	}
-	return outcome{kind: ErrRolledBack, texts: slices.Concat([]string{summary}, data, b.failedDataTexts()), asBefore: asBefore}
+	return outcome{kind: ErrRolledBack, texts: slices.Concat([]string{summary}, data, b.failedDataTexts()), runsAsBefore: asBefore}
 }
 
 // failedDataTexts names the restore points in which the rollback has saved the data that the new instances of individual replicas wrote.
@@ -265,7 +271,7 @@ func (b *rollback) upstreamDataTexts(ctx context.Context, kind error) []string {
 	defer stop()
 	stores, err := b.newUpstreams().WithData(ctx, b.want.App)
 	if err != nil {
-		stores = b.want.App.Named()
+		stores = b.want.App.Named() // assume that all upstreams have data
 	}
 	if stores = slices.DeleteFunc(stores, b.group.Point.Has); len(stores) == 0 {
 		return nil

@@ -19,9 +19,10 @@ func (g *group) dataTexts(done restore.Outcome) (all []string) {
 	// Don't list the Apps that have kept their instances and have no volumes, or whose root disks diskTexts describes.
 	restored := slices.Clone(done.Restored)
 	for _, r := range g.runs {
-		hasNoVolume := len(r.want.App.Volumes) == 0 || r.want.RootDisk != plan.LeaveDisk
-		if hasNoVolume && !r.plan.Has(plan.Create, plan.Replace) {
-			restored = slices.DeleteFunc(restored, func(name string) bool { return name == r.name })
+		isCoveredByDiskTexts := r.want.RootDisk != plan.LeaveDisk
+		hasNoVolumeToList := len(r.want.App.Volumes) == 0 || isCoveredByDiskTexts
+		if hasNoVolumeToList && !r.plan.Has(plan.Create, plan.Replace) {
+			restored = slices.DeleteFunc(restored, func(name string) bool { return name == r.appName })
 		}
 	}
 
@@ -87,8 +88,8 @@ func (g *group) diskTexts(reset []string) (all []string) {
 // Otherwise it names the data of other stacks that the new version may have changed.
 func neighbourTexts(all []*rollback) []string {
 	g := all[0].group
-	restoredAlone := func(b *rollback) bool { return slices.ContainsFunc(b.undos, (*undo).hasRestoredVolumes) }
-	if g.dataRestored || slices.ContainsFunc(all, restoredAlone) {
+	hasRestoredAnyReplica := func(b *rollback) bool { return slices.ContainsFunc(b.undos, (*undo).hasRestoredVolumes) }
+	if g.dataRestored || slices.ContainsFunc(all, hasRestoredAnyReplica) {
 		return g.lostWritesTexts()
 	}
 
@@ -105,7 +106,9 @@ func neighbourTexts(all []*rollback) []string {
 
 // hasRestoredVolumes reports whether the rollback of this replica has returned its volumes to their state before the update.
 func (u *undo) hasRestoredVolumes() bool {
-	return u.resumed && u.rep.Steps.Has(plan.SnapshotOld) && u.rep.requested.stop && (len(u.rep.point.Volumes) > 0 || u.volumeSet.Moves())
+	wasStoppedForSnapshot := u.rep.Steps.Has(plan.SnapshotOld) && u.rep.requested.stop
+	// Volumes that move to another pool or node are copied, so their originals keep the earlier data.
+	return u.isOldResumed && wasStoppedForSnapshot && (len(u.rep.point.Volumes) > 0 || u.volumeSet.Moves())
 }
 
 // lostWritesTexts names the clients outside the group whose writes the rollback has discarded, if there are any.
@@ -138,7 +141,8 @@ func OtherWriters(apps []Planned) string {
 	isInGroup := func(name string) bool { return slices.Contains(names, name) }
 	for _, raw := range apps[0].Seen.Project.Instances {
 		name := raw.Config[app.KeyApp]
-		if !isInGroup(name) && slices.ContainsFunc(slices.Collect(maps.Values(app.Uses(raw.Config))), isInGroup) {
+		dependencies := slices.Collect(maps.Values(app.Uses(raw.Config)))
+		if !isInGroup(name) && slices.ContainsFunc(dependencies, isInGroup) {
 			writers = append(writers, fmt.Sprintf("App %q", name))
 		}
 	}

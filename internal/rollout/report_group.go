@@ -16,18 +16,18 @@ func mergeOutcomeTexts(all []*rollback, outcomes []outcome) (texts []string) {
 	isStack := all[0].want.App.IsService()
 	appsByText, asBeforeCount := map[string][]string{}, 0
 	for n, o := range outcomes {
-		if isStack && o.asBefore {
+		if isStack && o.runsAsBefore {
 			o.texts = o.texts[1:] // the final sentence replaces this one
 			asBeforeCount++
 		}
 		for _, text := range o.texts {
 			if !isStack && len(all) > 1 {
-				text = fmt.Sprintf("App %q: %s", all[n].name, text)
+				text = fmt.Sprintf("App %q: %s", all[n].appName, text)
 			}
 			if !slices.Contains(texts, text) {
 				texts = append(texts, text)
 			}
-			appsByText[text] = append(appsByText[text], all[n].name)
+			appsByText[text] = append(appsByText[text], all[n].appName)
 		}
 	}
 

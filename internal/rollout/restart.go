@@ -16,6 +16,9 @@ import (
 
 // This file restarts a deployed App on the user's request, outside any apply. A restart is a run whose plan changes nothing, so that it can drain,
 // stop and check instances with the same code as an update.
+//
+// rep.Current is a replica's instance, and rep.Instance its name. r.members is nil unless the instances form a cluster. unchanged builds the error
+// for a failure before any change.
 
 // Restarted is the result of Restart.
 type Restarted struct {
@@ -32,7 +35,7 @@ func (e *Engine) Restart(ctx context.Context, want plan.Request) (result Restart
 
 		order, err := r.restartOrder(ctx)
 		if err != nil {
-			return unchanged(nil, r.name, doing, err)
+			return unchanged(nil, r.appName, doing, err)
 		}
 		for _, name := range r.seen.Unreachable() {
 			r.addWarnings(NotRestarted(name))
@@ -62,7 +65,7 @@ func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing stri
 	if err != nil {
 		return err
 	}
-	defer release(false)
+	defer release(false) // false: the App still exists
 
 	seen, err := locked.Observe(ctx, name, inventory.App{})
 	if err == nil {
@@ -83,7 +86,7 @@ func (e *Engine) withDeployed(ctx context.Context, want plan.Request, doing stri
 // checkRestartable returns an error if the App's instances can't be read, or are in a state from which only an apply may start them.
 func checkRestartable(seen inventory.App) error {
 	switch {
-	case seen.First() == nil && len(seen.Hidden) > 0:
+	case seen.First() == nil && len(seen.Hidden) > 0: // no active instance is visible, but some may be on offline nodes
 		return seen.HiddenError()
 	case seen.Halted():
 		return errors.New("running = false has stopped it. Remove that line, and apply")
@@ -118,7 +121,7 @@ func (e *Engine) newIdleRun(ctx context.Context, want plan.Request, seen invento
 	if err != nil {
 		return nil, err
 	}
-	r.addReplicas(nil)
+	r.addReplicas(nil) // nil: no new instance needs a node
 	// Unlike in an update, a restarted member keeps its data, so give it time to write that data to disk.
 	if r.members != nil {
 		r.instances.StopTimeout = cmp.Or(r.instances.StopTimeout, retry.CleanStopTimeout)
@@ -126,7 +129,7 @@ func (e *Engine) newIdleRun(ctx context.Context, want plan.Request, seen invento
 	return r, nil
 }
 
-// hasPeers reports whether the App is a cluster with more than one member.
+// hasPeers reports whether the App is a cluster with more than one member, counting those on offline nodes.
 func (r *run) hasPeers() bool {
 	return r.members != nil && len(r.seen.Instances())+len(r.seen.Hidden) > 1
 }
@@ -145,7 +148,7 @@ func (r *run) restartOrder(ctx context.Context) ([]*replica, error) {
 
 	_, canInspect := r.kind.(renderer.Inspector)
 	switch offline := r.seen.Unreachable(); {
-	case r.members != nil && !canInspect:
+	case r.members != nil && !canInspect: // Kubernetes is the only kind of cluster whose health the provider can't inspect
 		return nil, errors.New("a Kubernetes node has to be drained first. For each node, run `kubectl drain`, `incus restart` and `kubectl uncordon`")
 	case !r.hasPeers():
 		running = r.unhealthyFirst(ctx, running)
@@ -175,8 +178,8 @@ func (r *run) unhealthyFirst(ctx context.Context, keys []string) []string {
 
 	var unhealthy, healthy []string
 	for _, key := range keys {
-		s := r.newCheckTarget(r.want.AppOf(key), r.replica(key).Current)
-		if r.checker.Check(ctx, s) != nil {
+		target := r.newCheckTarget(r.want.AppOf(key), r.replica(key).Current)
+		if r.checker.Check(ctx, target) != nil {
 			unhealthy = append(unhealthy, key)
 		} else {
 			healthy = append(healthy, key)
@@ -201,7 +204,7 @@ func (r *run) restartReplica(ctx context.Context, rep *replica) error {
 	if err == nil {
 		r.log(ctx, "start "+rep.Instance+" and check its health", app.IsStep())
 		var now *inventory.Instance
-		now, err = r.restart(ctx, r.want.AppOf(rep.Replica.Key), rep)
+		now, err = r.startCurrent(ctx, r.want.AppOf(rep.Replica.Key), rep)
 		rep.Current = cmp.Or(now, rep.Current)
 	}
 
@@ -252,21 +255,21 @@ func (r *run) stopForRestart(ctx context.Context, rep *replica) error {
 // returnToService undoes stopForRestart for the endpoint, the published ports and the dependent Apps. It does nothing more if the instance is not
 // running.
 func (r *run) returnToService(ctx context.Context, rep *replica) error {
-	r.router.Reset(rep.Instance)
-	current, err := r.reader().Instance(ctx, r.name, rep.Instance)
+	r.router.Reset(rep.Instance) // dependent Apps may use the instance again
+	current, err := r.reader().Instance(ctx, r.appName, rep.Instance)
 	if err != nil || current == nil || !current.Running() {
 		return err
 	}
 
 	if len(current.Addresses()) == 0 { // a cancelled restart has not waited for an address
-		s := r.newCheckTarget(r.want.App, current)
-		if err := r.checker.AwaitAddress(ctx, s, r.Clock.Now().Add(retry.ReloadTimeout)); err != nil {
+		target := r.newCheckTarget(r.want.App, current)
+		if err := r.checker.AwaitAddress(ctx, target, r.Clock.Now().Add(retry.ReloadTimeout)); err != nil {
 			return err
 		}
-		current = s.Seen
+		current = target.Seen
 	}
 
-	if r.want.App.Floating != nil { // the drain has lowered the instance's priority for the floating address
+	if r.want.App.Floating != nil { // the drain has lowered the instance's priority for the floating address, and Promote raises it again
 		handover := renderer.Handover{
 			App: r.want.App, Generation: current.Tags.Generation, Green: renderer.Target{Instance: current.Name}, Machine: r.instances,
 		}
@@ -275,7 +278,8 @@ func (r *run) returnToService(ctx context.Context, rep *replica) error {
 		}
 	}
 
-	// An endpoint that has moved to another replica stays there, because this one may not be healthy.
+	// Redirect switches only what still points at the instance as it was before the restart (rep.planned.Current). An endpoint that has moved to
+	// another replica stays there, because this one may not be healthy.
 	err = errors.Join(r.router.Redirect(ctx, rep.planned.Current, current), r.router.OpenPorts(ctx), r.router.Confirm(ctx))
 	r.router.Announce(ctx)
 	return err
@@ -283,11 +287,11 @@ func (r *run) returnToService(ctx context.Context, rep *replica) error {
 
 // restartFailure describes the failed restart of a replica. done lists the instances that were restarted successfully before it.
 func (r *run) restartFailure(ctx context.Context, rep *replica, cause error, done []string) *Failure {
-	f := &Failure{Kind: cause, App: r.name, Instance: rep.Instance, Doing: "restart " + rep.Instance, Cause: cause}
+	f := &Failure{Kind: cause, App: r.appName, Instance: rep.Instance, Doing: "restart " + rep.Instance, Cause: cause}
 	if len(done) > 0 {
 		f.Now = append(f.Now, "Restarted: "+inventory.Joined(done)+".")
 	}
-	if rep.restarted == nil && !rep.requested.stop {
+	if rep.restarted == nil && !rep.requested.stop { // neither a start nor a stop was attempted
 		f.Now = append(f.Now, rep.Instance+" was not stopped.")
 		return f
 	}
@@ -295,7 +299,7 @@ func (r *run) restartFailure(ctx context.Context, rep *replica, cause error, don
 	wasCancelled := ctx.Err() != nil
 	ctx, stop := retry.Detached(ctx, retry.ReadBackTimeout)
 	defer stop()
-	switch now, err := r.reader().Instance(ctx, r.name, rep.Instance); {
+	switch now, err := r.reader().Instance(ctx, r.appName, rep.Instance); {
 	case err != nil || now == nil:
 	case !now.Running():
 		f.Now = append(f.Now, rep.Instance+" is stopped.")

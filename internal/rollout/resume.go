@@ -17,37 +17,39 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file starts existing instances and waits until they are healthy: old instances during a rollback (resume), and instances that an update stops
-// but doesn't replace (restart).
+// This file starts existing instances and waits until they are healthy: old instances during a rollback (startOldVersion), and instances that an
+// update stops but doesn't replace (startCurrent). r.members is nil unless the instances form a cluster.
 
-// resume starts an old instance and waits until it is healthy. Every operation that returns an App to an earlier state starts its instances this
+// startOldVersion starts an old instance and waits until it is healthy. Every operation that returns an App to an earlier state starts its instances this
 // way. It returns the instance and the time at which it became healthy.
 //
 // The instance may pass either the previous or the new health check, because either one may be the faulty one. The timeout is that of a rollback,
 // which may be longer than the deadline of a new instance.
-func (r *run) resume(ctx context.Context, old *inventory.Instance) (*inventory.Instance, time.Time, error) {
+func (r *run) startOldVersion(ctx context.Context, old *inventory.Instance) (*inventory.Instance, time.Time, error) {
 	target := &health.Monitored{App: r.want.AppOf(old.Tags.Replica)}
 	switch previous := r.want.OldApp(old.Tags.Replica); {
-	case old.Tags.Upgrade != "":
+	case old.Tags.Upgrade != "": // the instance is part of a database's major upgrade
 		target.App, target.App.Health = previous, nil // the user's health check may need standbys that haven't started yet
 	case !reflect.DeepEqual(previous, target.App):
 		target.Previous = &previous
 	}
-	return r.startWithPorts(ctx, target, old, 0, r.want.Rollout.RollbackTimeout())
+
+	const minHealthy = 0 // one passing check is enough
+	return r.startWithPorts(ctx, target, old, minHealthy, r.want.Rollout.RollbackTimeout())
 }
 
-// restart starts a replica's existing instance, and waits until it passes the health gate of configuration a. One passing check is enough if the
+// startCurrent starts a replica's existing instance, and waits until it passes the health gate of configuration a. One passing check is enough if the
 // rollout itself has stopped the instance temporarily.
-func (r *run) restart(ctx context.Context, a renderer.App, rep *replica) (*inventory.Instance, error) {
+func (r *run) startCurrent(ctx context.Context, a renderer.App, rep *replica) (*inventory.Instance, error) {
 	minHealthy := r.want.Rollout.MinHealthyTime
-	if rep.paused {
+	if stoppedByRollout := rep.paused; stoppedByRollout {
 		minHealthy = 0
 	}
 	rep.restarted = r.newCheckTarget(a, rep.Current)
 	rep.restarted.NeedsAddress = true
 
 	start := r.startWithPorts
-	if r.closed { // the update opens the ports itself, after all health gates have passed
+	if r.closed { // the update has closed the published ports, and opens them itself after all health gates have passed
 		start = r.startExisting
 	}
 	now, _, err := start(ctx, rep.restarted, rep.Current, minHealthy, r.want.Rollout.HealthyDeadline)
@@ -64,7 +66,7 @@ func (r *run) newCheckTarget(a renderer.App, i *inventory.Instance) *health.Moni
 	return s
 }
 
-// resumeStopped calls resume for each replica that shouldResume selects, and continues after a failure. It does nothing if the App's programs have
+// resumeStopped calls startOldVersion for each replica that shouldResume selects, and continues after a failure. It does nothing if the App's programs have
 // finished, so that its instances are meant to stay stopped.
 func (r *run) resumeStopped(ctx context.Context, shouldResume func(*replica) bool) error {
 	var errs []error
@@ -72,9 +74,9 @@ func (r *run) resumeStopped(ctx context.Context, shouldResume func(*replica) boo
 		if rep.Current == nil || r.want.Ended || !shouldResume(rep) {
 			continue
 		}
-		now, _, err := r.resume(ctx, rep.Current)
+		now, _, err := r.startOldVersion(ctx, rep.Current)
 		if errs = append(errs, err); err == nil {
-			rep.resume(now)
+			rep.resume(now) // only records the running instance
 		}
 	}
 	return errors.Join(errs...)
@@ -121,13 +123,13 @@ func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *in
 	minHealthy, timeout time.Duration,
 ) (*inventory.Instance, time.Time, error) {
 	r.log(ctx, "start "+i.Name+" again", nil)
-	r.router.Hide(i) // until the instance is healthy
+	r.router.Hide(i) // keep dependent Apps from using the instance until it is healthy
 	if i.Frozen() {
 		if err := r.instances.Unfreeze(ctx, i.Name); err != nil {
 			return nil, time.Time{}, fmt.Errorf("could not unfreeze %s: %w", i.Name, err)
 		}
 	} else {
-		r.router.TryRefresh(ctx, i)
+		r.router.TryRefresh(ctx, i) // write the current addresses of its upstreams, the Apps that it depends on, to its files
 		if err := r.instances.Start(ctx, i.Name); err != nil {
 			return nil, time.Time{}, fmt.Errorf("could not start %s: %w", i.Name, err)
 		}
@@ -135,7 +137,7 @@ func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *in
 
 	target.Name = i.Name
 	target.Started = true
-	target.Urgent = true
+	target.Urgent = true // the replica is down, so check it more often
 	deadline := r.Clock.Now().Add(timeout)
 	if r.members != nil {
 		if err := r.members.Join(ctx, i.Tags.Replica, target, deadline); err != nil {
@@ -143,13 +145,13 @@ func (r *run) startExisting(ctx context.Context, target *health.Monitored, i *in
 		}
 	}
 
-	passed, err := r.gate().Pass(ctx, target, gate.Limits{MinHealthy: minHealthy, Limit: timeout, Deadline: deadline})
+	passed, err := r.healthGate().Pass(ctx, target, gate.Limits{MinHealthy: minHealthy, Limit: timeout, Deadline: deadline})
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
 	}
 
-	r.gate().RecordPass(target)
-	r.router.Reset(i.Name)
+	r.healthGate().RecordPass(target)
+	r.router.Reset(i.Name)                // undoes Hide
 	r.router.TryRefresh(ctx, target.Seen) // the replicas of its upstreams may have changed during the start
 	target.Seen.Mounts = i.Mounts         // keep these, because only a read of the whole App shows which volumes are local to a node
 	return target.Seen, passed.Since, nil

@@ -27,7 +27,7 @@ func (r *run) commit(ctx context.Context) error {
 	err := r.retire(ctx)
 	if err == nil {
 		if cause := uninterrupted(ctx, r.router.Confirm); cause != nil {
-			err = r.aborted("remove the old instances from the endpoint", "", cause)
+			err = r.partwayFailure("remove the old instances from the endpoint", "", cause)
 		}
 	}
 	if failure := (*Failure)(nil); r.want.Prior.New && errors.As(err, &failure) && !errors.Is(err, lease.ErrLost) {
@@ -59,18 +59,18 @@ func (r *run) drainRemoved(ctx context.Context) error {
 		ctx = finishing
 	}
 	if err := context.Cause(ctx); err != nil {
-		return r.aborted("remove replicas", "", retry.ExplainCancel(err))
+		return r.partwayFailure("remove replicas", "", retry.ExplainCancel(err))
 	}
-	if err := r.switchToFirst(ctx); err != nil {
-		return r.aborted("switch the endpoint to an instance", "", err)
+	if err := r.pointEndpointAtFirst(ctx); err != nil {
+		return r.partwayFailure("switch the endpoint to an instance", "", err)
 	}
 	if r.plan.Order == plan.Members {
 		return nil // retireMembers drains them, one at a time
 	}
 	if err := r.withdrawOld(ctx, true); err != nil {
-		return r.aborted("update the Apps that use this App as an upstream", "", err)
+		return r.partwayFailure("update the Apps that use this App as an upstream", "", err)
 	}
-	err := r.each(ctx, createParallel, plan.Remove, func(ctx context.Context, rep *replica) error {
+	err := r.forEachReplica(ctx, createParallel, plan.Remove, func(ctx context.Context, rep *replica) error {
 		if rep.Current == nil {
 			return nil
 		}
@@ -78,7 +78,7 @@ func (r *run) drainRemoved(ctx context.Context) error {
 		return r.router.Drain(ctx, rep.Current)
 	})
 	if err != nil {
-		return r.aborted("drain the removed replicas", "", retry.ExplainCancel(err))
+		return r.partwayFailure("drain the removed replicas", "", retry.ExplainCancel(err))
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func (r *run) retire(ctx context.Context) error {
 		doing string
 		do    func(context.Context) error
 	}{
-		{"switch the endpoint to an instance", r.switchToFirst},
+		{"switch the endpoint to an instance", r.pointEndpointAtFirst},
 		{"tell the instances how to check themselves", r.commitWatches},
 		{"mark the creation of the App as complete", func(ctx context.Context) error {
 			return retry.WhileTemporary(ctx, r.Clock, func() error { return r.noteComplete(ctx) })
@@ -117,7 +117,7 @@ func (r *run) retire(ctx context.Context) error {
 		{"update the Apps that use this App as an upstream", func(ctx context.Context) error { return r.withdrawOld(ctx, false) }},
 	} {
 		if err := step.do(ctx); err != nil {
-			return r.aborted(step.doing, "", err)
+			return r.partwayFailure(step.doing, "", err)
 		}
 	}
 	if r.plan.Order == plan.Members {
@@ -136,7 +136,7 @@ func (r *run) retire(ctx context.Context) error {
 		return err
 	}
 	if err := r.volumes.DeleteUnusedCopies(ctx, sets); err != nil {
-		return r.aborted("delete unused volumes of earlier applies", "", err)
+		return r.partwayFailure("delete unused volumes of earlier applies", "", err)
 	}
 	return nil
 }
@@ -146,12 +146,12 @@ func (r *run) retireReplica(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(r.withReplica(ctx, rep), retry.CleanupTimeout)
 	defer stop()
 	if err := r.takeCommit(ctx, rep); err != nil {
-		f := r.failure(err)
-		return r.aborted(f.Doing, f.Instance, f.Cause)
+		f := r.asFailure(err)
+		return r.partwayFailure(f.Doing, f.Instance, f.Cause)
 	}
 	for _, i := range rep.oldInstances() {
 		if err := r.retireInstance(ctx, rep, i); err != nil {
-			return r.aborted("remove "+i.Name, i.Name, err)
+			return r.partwayFailure("remove "+i.Name, i.Name, err)
 		}
 	}
 	return nil

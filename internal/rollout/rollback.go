@@ -31,7 +31,7 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 	case errors.Is(lost, lease.ErrLost): // an error from the App type may not wrap it
 		return failed.lost(failure, lost)
 	case !goesBack:
-		return failed.aborted(failure.Doing, failure.Instance, failure.Cause)
+		return failed.partwayFailure(failure.Doing, failure.Instance, failure.Cause)
 	case failed.want.OnFailure == plan.Keep && !slices.ContainsFunc(g.runs, func(r *run) bool { return !r.createsApp() }):
 		return failed.keepFailed(ctx, failure)
 	}
@@ -65,7 +65,7 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 func (r *run) goesBack(ctx context.Context, cause error) (back, inPlace bool) {
 	var step *stepError
 	switch {
-	case r.group.allOrNothing():
+	case r.group.isAllOrNothing():
 		return true, true
 	case errors.As(cause, new(*Failure)):
 		return false, false
@@ -139,16 +139,17 @@ func (b *rollback) begin(ctx context.Context) {
 	r := b.run
 	for _, rep := range slices.Backward(r.replicas) {
 		u := &undo{
-			scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, volumeSet: rep.volumes, found: rep.found, requested: rep.requested,
+			scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, volumeSet: rep.volumes, foundDataPoint: rep.found,
+			requested: rep.requested,
 		}
 		switch {
 		case rep.needsRollback():
-			u.leftover = rep.Candidate != nil || !rep.Creates()
-			u.wasDown = rep.WasStopped() && (!r.plan.Joint || !rep.Current.Halted) // any other rollout has tried to start it
-			u.written = !u.leftover && r.keepsDataOf(rep)
+			u.isLeftover = rep.Candidate != nil || !rep.Creates()
+			u.oldWasDown = rep.WasStopped() && (!r.plan.Joint || !rep.Current.Halted) // any other rollout has tried to start it
+			u.mayHaveClientWrites = !u.isLeftover && r.keepsDataOf(rep)
 			b.undos, b.unseen = append(b.undos, u), append(b.unseen, u)
 		case len(r.group.runs) > 1 && rep.Action == plan.Start && rep.requested.configure && rep.want.Previous != nil:
-			u.requested.reload = u.requested.reload || (rep.reloads() && rep.next.Seen != nil) // it has started with the new files
+			u.requested.reload = u.requested.reload || (rep.needsReload() && rep.next.Seen != nil) // it has started with the new files
 			b.undos = append(b.undos, u)
 		case b.inPlace && (rep.requested.reload || (rep.requested.configure && rep.Action == plan.Update)):
 			b.undos = append(b.undos, u)
@@ -210,7 +211,7 @@ func (b *rollback) read(ctx context.Context) {
 	for _, u := range b.unseen {
 		u.err = b.instances.Await(ctx, u.rep.next.Name, u.requested.creation)
 	}
-	seen, err := b.reader().Read(ctx, b.name, b.lastKnown())
+	seen, err := b.reader().Read(ctx, b.appName, b.lastKnown())
 	b.unseen = slices.DeleteFunc(b.unseen, func(u *undo) bool {
 		u.err = cmp.Or(u.err, err)
 		if u.err == nil {

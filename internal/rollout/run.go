@@ -80,7 +80,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	}
 	r.router = traffic.NewRouter(e.Incus, e.newUpstreams(), route, r.warn)
 	r.checker = &health.Checker{
-		Reader: e.reader(), App: r.name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Traffic: r.router.Ports(),
+		Reader: e.reader(), App: r.appName, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Traffic: r.router.Ports(),
 		Interval: want.Health.Interval, Timing: want.Watch.Timing, Log: e.log, Visitor: e.newPageProbeSettings(want, seen),
 		Instances: e.Incus, ReadFile: r.instances.ReadFile, AgentWait: min(retry.AgentTimeout, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2),
 	}
@@ -145,7 +145,7 @@ func (r *run) deleteImages(ctx context.Context, before, after inventory.App) {
 		return
 	}
 
-	ofPoints, _ := r.points().ImagesOf(ctx, after) // the search finds the rest
+	ofPoints, _ := r.pointStore().ImagesOf(ctx, after) // the search finds the rest
 	maps.DeleteFunc(unused, func(fingerprint string, _ bool) bool { return ofPoints[fingerprint] })
 	r.images(nil).DeleteUnused(ctx, unused)
 }

@@ -15,7 +15,7 @@ import (
 // downtimes collected for the user.
 type scope struct {
 	*Engine
-	name      string // the App's name
+	appName   string // the App's name
 	instances *instance.Client
 	volumes   *volume.Store
 	router    *traffic.Router
@@ -26,7 +26,7 @@ type scope struct {
 }
 
 func (e *Engine) newScope(name string) *scope {
-	s := &scope{Engine: e, name: name, instances: e.Instances()}
+	s := &scope{Engine: e, appName: name, instances: e.Instances()}
 	s.instances.Warn = s.warn
 	return s
 }
@@ -54,22 +54,22 @@ func (s *scope) recordDowntime(key string, downtime time.Duration) {
 }
 
 // logContext returns a context whose log messages are prefixed with the App's name.
-func (s *scope) logContext(ctx context.Context) context.Context { return WithLogPrefix(ctx, s.name) }
+func (s *scope) logContext(ctx context.Context) context.Context { return WithLogPrefix(ctx, s.appName) }
 
-// unchanged returns the error for an apply that fails before changing any instance. kind is a sentinel error or nil, and doing is the action that
+// unchangedFailure returns the error for an apply that fails before changing any instance. kind is a sentinel error or nil, and doing is the action that
 // failed. If the apply has already repaired the endpoint, the error says so.
-func (s *scope) unchanged(kind error, doing string, cause error) *Failure {
-	f := unchanged(kind, s.name, doing, cause)
+func (s *scope) unchangedFailure(kind error, doing string, cause error) *Failure {
+	f := unchanged(kind, s.appName, doing, cause)
 	if s.router.Switched() {
 		f.Now = []string{"The endpoint was switched to a running instance. Nothing else was changed."}
 	}
 	return f
 }
 
-// aborted returns the error for an apply that stops partway, without a rollback. instance is the instance that failed, or "".
-func (s *scope) aborted(doing, instance string, cause error) *Failure {
+// partwayFailure returns the error for an apply that stops partway, without a rollback. instance is the instance that failed, or "".
+func (s *scope) partwayFailure(doing, instance string, cause error) *Failure {
 	return &Failure{
-		Kind: cause, App: s.name, Instance: instance, Doing: doing, Cause: cause,
+		Kind: cause, App: s.appName, Instance: instance, Doing: doing, Cause: cause,
 		Now:         []string{"Earlier steps were not undone. The next plan shows which changes remain."},
 		UsualAdvice: fixAndApply,
 	}

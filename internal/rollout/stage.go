@@ -48,12 +48,12 @@ func runStages[App participant](ctx context.Context, apps []App, stages ...stage
 
 // runFor runs the stage for apps. The returned App is the one that failed, and is meaningful only if there is an error.
 func (s stage[App]) runFor(ctx context.Context, apps []App) (*run, error) {
-	var turns []*schedule.App
+	var entries []*schedule.App // from newScheduleEntry
 	for _, a := range apps {
-		turns = append(turns, a.app().turn)
+		entries = append(entries, a.app().turn)
 	}
 
-	failed, err := s.order.Run(ctx, turns, func(ctx context.Context, n int) error {
+	failed, err := s.order.Run(ctx, entries, func(ctx context.Context, n int) error {
 		if cause := context.Cause(ctx); cause != nil && s.order.IsConcurrent(len(apps)) {
 			return failedTo("continue the rollout", retry.ExplainCancel(cause))
 		}
@@ -65,10 +65,11 @@ func (s stage[App]) runFor(ctx context.Context, apps []App) (*run, error) {
 // newScheduleEntry describes an App and its dependencies for package schedule.
 func (e *Engine) newScheduleEntry(want plan.Request) *schedule.App {
 	needs := schedule.Needs{
-		Name: want.App.Name, Upstreams: want.App.Named(), Loose: want.Start.Loose, Patience: want.Rollout.MinHealthyTime, Clock: e.Clock, Listens: e.listens,
+		Name: want.App.Name, Upstreams: want.App.Named(), Patience: want.Rollout.MinHealthyTime, Clock: e.Clock, Listens: e.listens,
+		Loose: want.Start.Loose, // the upstreams not to wait for, because they may become healthy only once this App runs
 	}
 	if before := want.Prior.Config; before != nil {
-		needs.Former = before.App.Named()
+		needs.Former = before.App.Named() // the upstreams in the previous configuration
 	}
 	return schedule.NewApp(needs)
 }

@@ -21,7 +21,8 @@ func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan
 	for _, key := range seen.Keys() {
 		if i := seen.Replicas[key].Active; i != nil {
 			pages := recordedPages(i)
-			pages = pages.Requiring(want.NamedPorts(), pages.Required()) // earlier releases of the provider recorded no ports
+			// Of the ports that were recorded as open, require those that the configuration names. Earlier releases of the provider recorded no ports.
+			pages = pages.Requiring(want.NamedPorts(), pages.Required())
 			target := &health.Monitored{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, Pages: pages}
 			checked = checker.Checked(target) || target.Pages.HaveRequirements()
 

@@ -5,6 +5,9 @@ import "github.com/homelabops/terraform-provider-homelabops/internal/server/plan
 // This file defines the strategies by which a rollout changes a group of Apps. A strategy lists the stages of each phase. A stage pairs a function
 // with the order in which it is called for the Apps, such as once for the whole group, or upstreams (dependencies) first; see stage.go. apply.go
 // runs the phases.
+//
+// A restore point has the images and volume snapshots of the Apps at one moment. In a joint rollout, the old instances stop and then all new ones
+// start together. Request.LeavesData means that no new instance can write to any data.
 
 // preparation lists the stages that run before any strategy. The Apps keep running during these stages.
 var preparation = []stage[*run]{
@@ -38,20 +41,20 @@ var byReplica = strategy{
 var recreate = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
 	Stop: []stage[*run]{
-		{createAll, sequential}, {resizeAll, sequential}, {chooseDisks, sequential}, {clearRestorePoint, once}, {enableEarlySnapshots, once},
+		{createAll, sequential}, {resizeAll, sequential}, {chooseDisksToReset, sequential}, {clearRestorePoint, once}, {enableEarlySnapshots, once},
 		{admitNewPorts, once}, {sampleBaselineWork, once}, {closeRoutes, once}, {closePorts, concurrent},
 		{ifStopping(stopAll), upstreamsLast}, {suspendAll, concurrent}, {adoptFiles, sequential},
 	},
 	Save: []stage[*run]{{takeRestorePoint, once}},
 	Start: []stage[*run]{
-		{startOwned, once}, {copyFolders, sequential}, {shareVolumes, sequential},
+		{startOwnedUpstreams, once}, {copyFolders, sequential}, {shareVolumes, sequential},
 		{renameAll, concurrent}, {measureHandover, sequential}, {startAll, upstreamsFirst}, {promoteAll, concurrent},
 		{writeCommitTag, once}, {openPorts, concurrent}, {settleAll, concurrent}, {awaitKeptPages, concurrent}, {(*run).checkStillRunning, concurrent},
 	},
 	Commit: []stage[*run]{{propagateCommit, once}, {closeJournal, once}, {(*run).commit, continueOnError}, {prune, once}},
 	Back: []stage[*rollback]{
 		{preserveFailedData, once}, {revokeCommit, once}, {closePortsAgain, sequential}, {removeNew, reversed}, {stopKept, upstreamsLast},
-		{restoreVolumes, once}, {resumeOwned, once}, {reopenRunning, concurrent}, {resumeOld, upstreamsFirst}, {deleteRestorePoint, once},
+		{restoreVolumes, once}, {resumeOwnedUpstreams, once}, {reopenRunning, concurrent}, {resumeOld, upstreamsFirst}, {deleteRestorePoint, once},
 	},
 }
 
@@ -85,7 +88,7 @@ var majorUpgrade = strategy{
 // the commit.
 var reform = strategy{
 	Start:  []stage[*run]{{formNewCluster, once}, {writeCommitTag, once}},
-	Commit: []stage[*run]{{commitReturn, once}, {(*run).commit, once}},
+	Commit: []stage[*run]{{commitNewCluster, once}, {(*run).commit, once}},
 	Back:   []stage[*rollback]{{revokeCommit, once}, {removeNew, once}, {resumeOld, once}},
 }
 

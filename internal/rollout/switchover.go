@@ -25,7 +25,7 @@ func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (
 		leader, successors, err := r.successors(ctx, to)
 		result = Switched{From: leader, To: leader}
 		if err != nil {
-			return unchanged(nil, r.name, doing, err)
+			return unchanged(nil, r.appName, doing, err)
 		}
 		if len(successors) == 0 {
 			return nil
@@ -37,8 +37,8 @@ func (e *Engine) Switchover(ctx context.Context, want plan.Request, to string) (
 			result.To, _, err = r.members.Leader(ctx)
 		}
 		if err != nil {
-			advice := fmt.Sprintf("`homelabops status %s` shows the present roles.", r.name)
-			return &Failure{Kind: err, App: r.name, Doing: doing, Cause: err, Advice: advice}
+			advice := fmt.Sprintf("`homelabops status %s` shows the present roles.", r.appName)
+			return &Failure{Kind: err, App: r.appName, Doing: doing, Cause: err, Advice: advice}
 		}
 		return nil
 	})
@@ -70,7 +70,7 @@ func (r *run) successors(ctx context.Context, to string) (leader renderer.Peer, 
 	for _, other := range others {
 		locations = append(locations, other.Place())
 		switch {
-		case !isWanted(other.Peer):
+		case !isWanted(other.Peer): // skip it
 		case other.Unready != nil:
 			causes = append(causes, fmt.Errorf("%s is not ready: %w", other.Instance, other.Unready))
 		default:
@@ -88,6 +88,6 @@ func (r *run) successors(ctx context.Context, to string) (leader renderer.Peer, 
 		return leader, nil, errors.Join(causes...)
 	}
 	slices.Sort(locations)
-	missing := strings.TrimSuffix("no standby that can be reached on "+to, " on ")
+	missing := strings.TrimSuffix("no standby that can be reached on "+to, " on ") // drops " on " if to is empty
 	return leader, nil, fmt.Errorf("it has %s. Its members are: %s", missing, strings.Join(locations, ", "))
 }

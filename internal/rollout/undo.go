@@ -20,32 +20,32 @@ import (
 // destroy. These differ only in how they find the new instance, and in what becomes of the old one.
 type undo struct {
 	*scope
-	run         *run     // nil in a destroy
-	rep         *replica // nil in a destroy
-	task        plan.Task
-	disposition plan.Disposition // what becomes of the old instance
-	todo        []plan.Step      // the remaining steps
-	volumeSet   *volume.Set      // the replica's volumes
-	found       restore.Point    // snapshots of the existing data on which a replica's first instance started
+	run            *run     // nil in a destroy
+	rep            *replica // nil in a destroy
+	task           plan.Task
+	oldDisposition plan.Disposition // what becomes of the old instance
+	todo           []plan.Step      // the remaining steps
+	volumeSet      *volume.Set      // the replica's volumes
+	foundDataPoint restore.Point    // snapshots of the existing data on which a replica's first instance started
 
 	// The instances, as read from Incus.
-	old      *inventory.Instance // nil if the replica had none
-	new      *inventory.Instance // nil if it was never created, or is gone
-	taken    bool                // the new instance belongs to another apply or App, and must be left alone
-	leftover bool                // the new instance was created by an earlier apply
+	old          *inventory.Instance // nil if the replica had none
+	new          *inventory.Instance // nil if it was never created, or is gone
+	isNewForeign bool                // the new instance belongs to another apply or App, and must be left alone
+	isLeftover   bool                // the new instance was created by an earlier apply
 
 	// Facts that only this apply knows, because they can't be read from Incus.
-	requested sentRequests
-	written   bool // clients may have written to a new instance of this apply, whose data the rollback discards
-	wasDown   bool // the old instance was stopped before the update, and didn't become healthy when the apply started it
+	requested           sentRequests
+	mayHaveClientWrites bool // clients may have written to a new instance of this apply, whose data the rollback discards
+	oldWasDown          bool // the old instance was stopped before the update, and didn't become healthy when the apply started it
 
 	// The results of the steps so far.
-	rerouted        bool   // traffic was switched from the new instance to another one
-	resumed         bool   // the old instance was started again
-	deleted         bool   // the new instance is deleted
-	failedDataPoint string // name of the restore point that saves the data written by the new instance
-	undeletable     bool   // the server refuses to delete the new instance, so it is disabled
-	err             error
+	isRerouted       bool   // traffic was switched from the new instance to another one
+	isOldResumed     bool   // the old instance was started again
+	isNewDeleted     bool   // the new instance is deleted
+	failedDataPoint  string // name of the restore point that saves the data written by the new instance
+	isNewUndeletable bool   // the server refuses to delete the new instance, so it is disabled
+	err              error
 }
 
 // sentRequests records which requests an apply has sent. They may have taken effect even if they failed, and reading the instances doesn't reveal
@@ -64,27 +64,27 @@ var backActions = map[plan.Step]struct {
 	needed func(*undo) bool
 	do     func(*undo, context.Context) error
 }{
-	plan.Demote: {
+	plan.Demote: { // needed after a promotion, or to mark volumes that were copied to another pool or node as a candidate's again
 		func(u *undo) bool {
-			return u.new != nil && u.old != nil && (u.new.Promoted() || (u.disposition == plan.Serves && u.volumeSet.Moves()))
+			return u.new != nil && u.old != nil && (u.new.Promoted() || (u.oldDisposition == plan.Serves && u.volumeSet.Moves()))
 		}, (*undo).demote,
 	},
-	plan.StartOld:       {func(u *undo) bool { return u.requested.stop || (u.served() && !u.old.Running()) }, (*undo).startOld},
-	plan.AnnounceOld:    {func(u *undo) bool { return u.mayLead() && u.oldServes() }, (*undo).announceOld},
-	plan.HandBack:       {(*undo).mayLead, (*undo).handBack},
-	plan.RouteBack:      {(*undo).mayBeRouted, (*undo).routeBack},
-	plan.WithdrawNew:    {(*undo).mayBeRouted, (*undo).withdrawNew},
-	plan.DrainNew:       {func(u *undo) bool { return u.rerouted && u.new != nil && u.new.Running() }, (*undo).drainNew},
+	plan.StartOld:       {func(u *undo) bool { return u.requested.stop || (u.newHasServed() && !u.old.Running()) }, (*undo).startOld},
+	plan.AnnounceOld:    {func(u *undo) bool { return u.newMayLead() && u.oldServes() }, (*undo).announceOld},
+	plan.HandBack:       {(*undo).newMayLead, (*undo).handBack},
+	plan.RouteBack:      {(*undo).newMayGetTraffic, (*undo).routeBack},
+	plan.WithdrawNew:    {(*undo).newMayGetTraffic, (*undo).withdrawNew},
+	plan.DrainNew:       {func(u *undo) bool { return u.isRerouted && u.new != nil && u.new.Running() }, (*undo).drainNew},
 	plan.RemoveMember:   {(*undo).hasNew, (*undo).removeMember},
 	plan.HaltNew:        {(*undo).hasNew, (*undo).haltNew},
-	plan.KeepData:       {(*undo).keepsData, (*undo).keepData},
-	plan.RestoreFound:   {func(u *undo) bool { return u.old == nil && !u.taken && u.found.Name != "" }, (*undo).restoreFound},
+	plan.KeepData:       {(*undo).mustSaveFailedData, (*undo).saveFailedData},
+	plan.RestoreFound:   {func(u *undo) bool { return u.old == nil && !u.isNewForeign && u.foundDataPoint.Name != "" }, (*undo).restoreFoundData},
 	plan.ReleaseNew:     {(*undo).hasNew, (*undo).releaseNew},
 	plan.RestoreData:    {(*undo).oldStoppedForNew, (*undo).restoreData},
 	plan.ResumeOld:      {func(u *undo) bool { return !u.oldServes() }, (*undo).resumeOld},
-	plan.RouteToOld:     {func(u *undo) bool { return u.resumed }, (*undo).routeToOld},
+	plan.RouteToOld:     {func(u *undo) bool { return u.isOldResumed }, (*undo).routeToOld},
 	plan.DeleteSnapshot: {func(u *undo) bool { return len(u.old.Mounts) > 0 }, (*undo).deleteSnapshots},
-	plan.DeleteNew:      {func(u *undo) bool { return (!u.deleted && u.new != nil) || u.volumeSet.HasNewVolumes() }, (*undo).deleteNew},
+	plan.DeleteNew:      {func(u *undo) bool { return (!u.isNewDeleted && u.new != nil) || u.volumeSet.HasNewVolumes() }, (*undo).deleteNew},
 	plan.DeleteVolumes:  {(*undo).hasNew, (*undo).deleteVolumes},
 
 	plan.ReloadPrevious:    {func(u *undo) bool { return u.requested.reload }, (*undo).reloadPrevious},
@@ -93,20 +93,24 @@ var backActions = map[plan.Step]struct {
 
 func (u *undo) hasNew() bool { return u.new != nil }
 
-// served reports whether the new instance is or was promoted.
-func (u *undo) served() bool { return u.new != nil && u.new.HasServed() }
+// newHasServed reports whether the new instance is or was promoted.
+func (u *undo) newHasServed() bool { return u.new != nil && u.new.HasServed() }
 
-// mayHaveServed reports whether the new instance may have been promoted. Unlike served, it is also true for an instance of an earlier apply, whose
-// history is unknown, and for an instance that a user has deleted since its promotion.
-func (u *undo) mayHaveServed() bool { return u.served() || u.requested.promotion || u.leftover }
+// newMayHaveServed reports whether the new instance may have been promoted. Unlike newHasServed, it is also true for an instance of an earlier
+// apply, whose history is unknown, and for an instance that a user has deleted since its promotion.
+func (u *undo) newMayHaveServed() bool {
+	return u.newHasServed() || u.requested.promotion || u.isLeftover
+}
 
-// mayBeRouted reports whether traffic may be routed to the new instance.
-func (u *undo) mayBeRouted() bool { return !u.taken && (u.new != nil || u.requested.promotion) }
+// newMayGetTraffic reports whether traffic may be routed to the new instance.
+func (u *undo) newMayGetTraffic() bool {
+	return !u.isNewForeign && (u.new != nil || u.requested.promotion)
+}
 
-// mayLead reports whether the new instance may be the leader of its cluster.
-func (u *undo) mayLead() bool {
+// newMayLead reports whether the new instance may be the leader of its cluster.
+func (u *undo) newMayLead() bool {
 	mayHaveTakenLead := u.requested.promotion && u.old != nil
-	return u.new != nil && (mayHaveTakenLead || (u.leftover && u.run.members.MayLead(u.new)))
+	return u.new != nil && (mayHaveTakenLead || (u.isLeftover && u.run.members.MayLead(u.new)))
 }
 
 // oldServes reports whether the old instance is running and has not been asked to stop.
@@ -150,6 +154,8 @@ func (u *undo) runWhile(ctx context.Context, more func() bool) error {
 // the last rollback touches the old instance, and none does if this apply reuses another candidate. dispositionOf decides what becomes of the old
 // instance.
 func leftoverUndos(template undo, p plan.Plan, t plan.Task, dispositionOf func(candidate *inventory.Instance) plan.Disposition) []*undo {
+	// t.Discard has the leftover instances to delete, t.Candidate the leftover that this apply reuses, and t.Current the old instance. That instance is
+	// suspended if an update has stopped it and freed its volumes and addresses.
 	candidates := slices.DeleteFunc(slices.Clone(t.Discard), func(candidate *inventory.Instance) bool { return candidate.Tags.Phase != app.Candidate })
 	if len(candidates) == 0 && t.Current != nil && t.Current.Suspended && t.Candidate == nil {
 		candidates = append(candidates, nil) // the candidate is gone, but the suspended old instance still needs its rollback
@@ -160,11 +166,11 @@ func leftoverUndos(template undo, p plan.Plan, t plan.Task, dispositionOf func(c
 		one := template
 		one.old = t.Current
 		one.new = candidate
-		one.leftover = true
-		one.disposition = dispositionOf(candidate)
-		one.task, one.todo = plan.Task{Current: t.Current, Instance: t.Instance}, p.UndoSteps(t.Current, one.disposition)
+		one.isLeftover = true
+		one.oldDisposition = dispositionOf(candidate)
+		one.task, one.todo = plan.Task{Current: t.Current, Instance: t.Instance}, p.UndoSteps(t.Current, one.oldDisposition)
 		if candidate != nil {
-			one.task.Instance, one.found.Name = candidate.Name, candidate.Config[app.KeyFound]
+			one.task.Instance, one.foundDataPoint.Name = candidate.Name, candidate.Config[app.KeyFound]
 		}
 		if t.Candidate != nil || n < len(candidates)-1 {
 			one.todo = slices.DeleteFunc(one.todo, plan.Step.IsOld)
@@ -174,7 +180,7 @@ func leftoverUndos(template undo, p plan.Plan, t plan.Task, dispositionOf func(c
 	return all
 }
 
-// findInstances sets u.old, u.new and u.taken from seen, the App as it was read after this apply failed.
+// findInstances sets u.old, u.new and u.isNewForeign from seen, the App as it was read after this apply failed.
 func (u *undo) findInstances(seen inventory.App) error {
 	rep := u.rep
 	if slices.Contains(seen.Unreachable(), rep.next.Name) {
@@ -188,19 +194,20 @@ func (u *undo) findInstances(seen inventory.App) error {
 		u.old = &gone
 	}
 
-	u.taken = seen.Taken[rep.next.Name]
+	// Each replacement increments a replica's generation; rep.Generation is that of the new instance. app.KeyRun names the apply that created an instance.
+	u.isNewForeign = seen.Taken[rep.next.Name] // an unrelated instance has the new instance's name
 	for _, i := range seen.Instances() {
 		adopted := rep.Candidate != nil && i.Config[app.KeyRun] == rep.Candidate.Config[app.KeyRun]
 		switch {
-		case i.Tags.Replica != rep.Replica.Key:
+		case i.Tags.Replica != rep.Replica.Key: // skip other replicas
 		case i.Tags.Generation == rep.Generation && (i.Config[app.KeyRun] == rep.next.Run || adopted):
 			u.new = i
-		case i.Tags.Generation >= rep.Generation:
-			u.taken = true
+		case i.Tags.Generation >= rep.Generation: // another apply has created it
+			u.isNewForeign = true
 		case rep.Current != nil && i.Tags.Generation == rep.Current.Tags.Generation && i.Tags.Phase == app.Active:
 			u.old = i
 		}
 	}
-	u.taken = u.taken && u.new == nil
+	u.isNewForeign = u.isNewForeign && u.new == nil
 	return nil
 }

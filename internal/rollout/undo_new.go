@@ -17,12 +17,16 @@ import (
 
 // This file has the steps of a replica's rollback that act on the new instance: moving traffic away from it, stopping it, saving its data and
 // deleting it. backActions in undo.go decides when each step is needed.
+//
+// u.new and u.old are the replica's new and old instance, and either may be nil. u.run and u.rep are nil in a destroy. A "leftover" is a new instance
+// from an earlier, interrupted apply. u.router switches the App's published ports, its endpoint (its stable address) and its dependent Apps.
 
 // demote tags the new instance as a candidate again. If the rollback is interrupted before deleting it, the next apply won't mistake it for
 // the active instance. Dependent Apps keep using it until the old instance serves again.
 func (u *undo) demote(ctx context.Context) error {
 	if u.new.Promoted() {
-		if err := u.router.Retract(ctx, u.new, slices.Contains(u.todo, plan.ReleaseNew)); err != nil {
+		stopsBeforeOldStarts := slices.Contains(u.todo, plan.ReleaseNew)
+		if err := u.router.Retract(ctx, u.new, stopsBeforeOldStarts); err != nil { // take its published ports away
 			return err
 		}
 		u.router.Keep(u.new)
@@ -58,11 +62,11 @@ func (u *undo) routeBack(ctx context.Context) error {
 // withdrawNew replaces routeBack if the old instance is gone, or can't start until the new one is removed. A failure to update a dependent App must
 // not block that, so it is only a warning.
 func (u *undo) withdrawNew(ctx context.Context) error {
-	// In a joint rollout, closePortsAgain has already made the clients wait.
-	if u.run != nil && !u.run.group.isJoint() && u.oldStoppedForNew() && u.mayHaveServed() {
+	// In a joint rollout, which stops all Apps together, closePortsAgain has already made the clients wait.
+	if u.run != nil && !u.run.group.isJoint() && u.oldStoppedForNew() && u.newMayHaveServed() {
 		u.run.makeClientsWait(ctx, u.newOrStub())
 	}
-	if err := u.redirect(ctx); err != nil || !u.mayHaveServed() {
+	if err := u.redirect(ctx); err != nil || !u.newMayHaveServed() {
 		return err
 	}
 	if err := u.router.Withdraw(ctx, u.newOrStub()); err != nil {
@@ -76,7 +80,9 @@ func (u *undo) withdrawNew(ctx context.Context) error {
 func (u *undo) redirect(ctx context.Context) error {
 	to := u.old
 	switch {
-	case u.oldServes() && !u.mayHaveServed(), u.oldStoppedForNew(), u.run.createsApp():
+	case u.oldServes() && !u.newMayHaveServed(), // the traffic has never left the old instance
+		u.oldStoppedForNew(), // routeToOld switches the traffic once the old instance runs again
+		u.run.createsApp():   // no instance will remain
 		return nil
 	case !u.oldServes():
 		isRouted, err := u.router.RoutesTo(ctx, u.newOrStub())
@@ -87,24 +93,25 @@ func (u *undo) redirect(ctx context.Context) error {
 			return err
 		}
 	}
-	u.rerouted = true // set first: a retry may find the endpoint already switched, but still has to drain the instance
+	u.isRerouted = true // set first: a retry may find the endpoint already switched, but still has to drain the instance
 	return u.router.Redirect(ctx, u.newOrStub(), to)
 }
 
 // otherRunningInstance returns a running instance of another replica that the rollback doesn't delete, or nil if there is none.
 func (u *undo) otherRunningInstance(ctx context.Context) (*inventory.Instance, error) {
 	r := u.run
-	current, err := r.reader().List(ctx, u.name)
+	current, err := r.reader().List(ctx, u.appName)
 	if err != nil {
 		return nil, err
 	}
-	current.Keep(r.want.App.Type)
+	current.Keep(r.want.App.Type) // drop the instances of other App types, which belong to another resource
 	for _, key := range current.Keys() {
-		deleted := slices.ContainsFunc(r.replicas, func(rep *replica) bool {
-			return rep.Replica.Key == key && (rep == u.rep || (rep.Current == nil && rep.needsRollback()))
+		willBeDeleted := slices.ContainsFunc(r.replicas, func(rep *replica) bool {
+			wasAddedByThisApply := rep.Current == nil && rep.needsRollback()
+			return rep.Replica.Key == key && (rep == u.rep || wasAddedByThisApply)
 		})
 		active := current.Replicas[key].Active
-		if !deleted && active != nil && active.Running() && (r.want.Endpoint == nil || active.AddressFor(r.want.Endpoint.ListenAddress) != "") {
+		if !willBeDeleted && active != nil && active.Running() && (r.want.Endpoint == nil || active.AddressFor(r.want.Endpoint.ListenAddress) != "") {
 			return active, nil
 		}
 	}
@@ -120,50 +127,51 @@ func (u *undo) removeMember(ctx context.Context) error {
 
 // haltNew stops the new instance. It shuts the instance down cleanly if its writes remain in use or are saved, and otherwise kills it.
 func (u *undo) haltNew(ctx context.Context) error {
-	writesRemain := u.served() && !u.oldStoppedForNew() && (u.run == nil || !u.run.createsApp())
-	if u.new.Running() && (u.written || writesRemain) {
+	writesRemain := u.newHasServed() && !u.oldStoppedForNew() && (u.run == nil || !u.run.createsApp())
+	if u.new.Running() && (u.mayHaveClientWrites || writesRemain) {
 		return u.instances.Stop(ctx, u.new.Name, u.new.VM)
 	}
 	return retry.WhileBusy(ctx, u.Clock, u.Clock.Now().Add(retry.DeleteTimeout), func() error { return u.instances.Kill(ctx, u.new.Name) })
 }
 
-// discardsData reports whether the rollback returns volumes to a restore point.
+// discardsData reports whether the rollback returns volumes to a restore point: either to the existing data on which a replica's first instance
+// started, or to the data of an old instance that was stopped for the update.
 func (u *undo) discardsData() bool {
-	return (u.old == nil && u.found.Name != "") || (u.oldStoppedForNew() && len(u.old.Mounts) > 0)
+	return (u.old == nil && u.foundDataPoint.Name != "") || (u.oldStoppedForNew() && len(u.old.Mounts) > 0)
 }
 
-// keepsData reports whether the data that the rollback discards must first be saved as a restore point.
-func (u *undo) keepsData() bool {
+// mustSaveFailedData reports whether the data that the rollback discards must first be saved as a restore point.
+func (u *undo) mustSaveFailedData() bool {
 	if u.new == nil || !u.discardsData() {
 		return false
 	}
 
 	failed := restore.FailedRun{
-		HasRun:       u.leftover || u.written,
+		HasRun:       u.isLeftover || u.mayHaveClientWrites,
 		UserDiscards: u.run != nil && u.run.want.Rollout.DiscardsFailedData,
-		OnOtherNode:  hasCopies(u.new, u.old),
+		OnOtherNode:  runsOnCopiedVolumes(u.new, u.old),
 	}
 	return restore.DecideFailedData(failed) == restore.SaveFailedData
 }
 
-// hasCopies reports whether a service's new instance runs on another node than the old one, with copies of its local volumes. The stack keeps those
+// runsOnCopiedVolumes reports whether a service's new instance runs on another node than the old one, with copies of its local volumes. The stack keeps those
 // copies whole, so they need no restore point.
-func hasCopies(next, old *inventory.Instance) bool {
+func runsOnCopiedVolumes(next, old *inventory.Instance) bool {
 	isLocal := func(m inventory.Mount) bool { return m.Local }
 	moved := old != nil && old.Node != next.Node && next.Config[app.KeyStack] != ""
 	return moved && slices.ContainsFunc(slices.Collect(maps.Values(old.Mounts)), isLocal)
 }
 
-// keepData saves the data that clients may have written to the new instance as a restore point.
-func (u *undo) keepData(ctx context.Context) error {
-	if u.leftover {
-		return u.points().KeepAbandoned(ctx, u.new, u.old, u.disposition == plan.Destroyed)
+// saveFailedData saves the data that clients may have written to the new instance as a restore point.
+func (u *undo) saveFailedData(ctx context.Context) error {
+	if u.isLeftover {
+		return u.pointStore().KeepAbandoned(ctx, u.new, u.old, u.oldDisposition == plan.Destroyed)
 	}
 
-	points := u.run.points()
-	p := points.AfterFailure(restore.Point{Owner: u.name}, restore.Failing{Change: plannedAppOf(u.run), Instance: u.new, Volumes: u.volumeSet})
+	points := u.run.pointStore()
+	p := points.AfterFailure(restore.Point{Owner: u.appName}, restore.Failing{Change: plannedAppOf(u.run), Instance: u.new, Volumes: u.volumeSet})
 	if u.old == nil { // save only the volumes that existed before, because a failed creation deletes the others
-		p.Volumes = u.found.Volumes
+		p.Volumes = u.foundDataPoint.Volumes
 	}
 	if len(p.Volumes) == 0 {
 		return nil
@@ -173,21 +181,21 @@ func (u *undo) keepData(ctx context.Context) error {
 	return points.Keep(ctx, p)
 }
 
-// restoreFound restores the data that was already in a new replica's volumes, unless the replica has received traffic in this apply. It must run
+// restoreFoundData restores the data that was already in a new replica's volumes, unless the replica has received traffic in this apply. It must run
 // before the instance is deleted: if this apply is interrupted, the next one finds the snapshot's name in the instance's tags.
-func (u *undo) restoreFound(ctx context.Context) error {
-	if u.rep == nil || u.rep.found.Name == "" {
-		return u.points().ReturnFound(ctx, &u.found, u.new, nil)
+func (u *undo) restoreFoundData(ctx context.Context) error {
+	if u.rep == nil || u.rep.found.Name == "" { // an earlier apply has taken the snapshots
+		return u.pointStore().ReturnFound(ctx, &u.foundDataPoint, u.new, nil)
 	}
 
 	failed := restore.FailedRun{Inherited: true, Served: u.router.Served(u.newOrStub().Name)}
 	switch {
 	case restore.DecideFailedData(failed) != restore.LeaveFailedData:
-		return u.points().ReturnFound(ctx, &u.found, u.new, u.volumeSet)
-	case len(u.found.Volumes) > 0, u.leftover:
+		return u.pointStore().ReturnFound(ctx, &u.foundDataPoint, u.new, u.volumeSet)
+	case len(u.foundDataPoint.Volumes) > 0, u.isLeftover:
 		u.warn(restore.DataKeptTitle, "replica %q received traffic before the rollback and may have changed data that was already in its volumes. "+
 			"These changes are kept. To get the previous data back, restore snapshot %s of its volumes before you apply again: "+
-			"the next successful apply deletes the snapshot.", u.volumeSet.Key, u.found.Name)
+			"the next successful apply deletes the snapshot.", u.volumeSet.Key, u.foundDataPoint.Name)
 	}
 	return nil
 }
@@ -195,7 +203,7 @@ func (u *undo) restoreFound(ctx context.Context) error {
 // releaseNew deletes the new instance to make way for the old one. If the server refuses, the instance is only disabled. That is no error here,
 // because the old instance can still start, and deleteNew tries again.
 func (u *undo) releaseNew(ctx context.Context) error {
-	if err := u.discard(ctx); !u.undeletable {
+	if err := u.discardNew(ctx); !u.isNewUndeletable {
 		return err
 	}
 	return nil
@@ -203,12 +211,12 @@ func (u *undo) releaseNew(ctx context.Context) error {
 
 // deleteNew deletes the new instance, and the volumes that were created for it.
 func (u *undo) deleteNew(ctx context.Context) error {
-	if err := u.discard(ctx); err != nil {
+	if err := u.discardNew(ctx); err != nil {
 		return err
 	}
 	// Clients reach a standalone App's replica only after its promotion, so a leftover candidate's volumes can be deleted. They can write to a
 	// service's replica before that, so its volumes are kept.
-	if u.leftover && u.old == nil && u.new != nil && u.new.Config[app.KeyStack] == "" {
+	if u.isLeftover && u.old == nil && u.new != nil && u.new.Config[app.KeyStack] == "" {
 		if err := u.volumes.DeleteCreatedFor(ctx, u.new); err != nil {
 			return err
 		}
@@ -221,14 +229,14 @@ func (u *undo) deleteVolumes(ctx context.Context) error {
 	return u.volumes.DeleteGeneration(ctx, u.new)
 }
 
-// discard deletes the new instance. If the server refuses, discard frees its volumes, addresses and name, and returns the server's error.
-func (u *undo) discard(ctx context.Context) error {
-	if u.new == nil || u.deleted { // don't delete twice, because the old instance may have the same name by now
+// discardNew deletes the new instance. If the server refuses, discardNew frees its volumes, addresses and name, and returns the server's error.
+func (u *undo) discardNew(ctx context.Context) error {
+	if u.new == nil || u.isNewDeleted { // don't delete twice, because the old instance may have the same name by now
 		return nil
 	}
 
 	deleteErr := u.instances.Discard(ctx, u.new.Name)
-	u.deleted, u.undeletable = deleteErr == nil, false
+	u.isNewDeleted, u.isNewUndeletable = deleteErr == nil, false
 	if deleteErr == nil || !u.instances.Undeletable(ctx, u.new.Name, deleteErr) {
 		return deleteErr
 	}
@@ -243,6 +251,6 @@ func (u *undo) discard(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s. Detaching its volumes and addresses also failed: %w", deleteErr.Error(), err)
 	}
-	u.undeletable = true
+	u.isNewUndeletable = true
 	return deleteErr
 }

@@ -13,12 +13,15 @@ import (
 
 // This file has the steps of a replica's rollback that act on the old instance: restoring its data and configuration, starting it, and switching
 // traffic back to it. backActions in undo.go decides when each step is needed.
+//
+// u.old and u.new are the replica's old and new instance, and u.task.Current is the old instance as it was before the update. An update "suspends" an
+// old instance when it stops the instance and frees its volumes and addresses for the new one.
 
 // startOld starts an old instance that was stopped after the new one was promoted, and waits until it is healthy. A failure is ignored if this
 // rollback only cleans up after an earlier apply, and the current apply is about to replace the instance anyway.
 func (u *undo) startOld(ctx context.Context) error {
-	_, err := u.restart(ctx)
-	aboutToBeReplaced := u.leftover && u.rep.Candidate == nil && u.rep.stage == untouched && u.rep.Creates()
+	_, err := u.startAndAwaitOld(ctx)
+	aboutToBeReplaced := u.isLeftover && u.rep.Candidate == nil && u.rep.stage == untouched && u.rep.Creates()
 	if err != nil && aboutToBeReplaced {
 		u.log(ctx, "the old instance is not healthy; the update continues", map[string]any{"instance": u.old.Name, "error": err.Error()})
 		return nil
@@ -26,13 +29,13 @@ func (u *undo) startOld(ctx context.Context) error {
 	return err
 }
 
-// restart starts the old instance, and returns the time at which it became healthy.
-func (u *undo) restart(ctx context.Context) (time.Time, error) {
-	now, since, err := u.run.resume(ctx, u.old)
+// startAndAwaitOld starts the old instance, and returns the time at which it became healthy.
+func (u *undo) startAndAwaitOld(ctx context.Context) (time.Time, error) {
+	now, since, err := u.run.startOldVersion(ctx, u.old)
 	if err == nil {
 		u.old = now
 		u.requested.stop = false
-		u.resumed = true
+		u.isOldResumed = true
 	}
 	return since, err
 }
@@ -49,10 +52,10 @@ func (u *undo) restoreData(ctx context.Context) error {
 	if err := u.instances.Stop(ctx, u.old.Name, u.old.VM); err != nil {
 		return fmt.Errorf("could not stop %s: %w", u.old.Name, err)
 	}
-	if u.disposition >= plan.Removed { // its replica is being removed, or its App destroyed
-		return u.points().ReturnOld(ctx, u.old, nil)
+	if u.oldDisposition >= plan.Removed { // its replica is being removed, or its App destroyed
+		return u.pointStore().ReturnOld(ctx, u.old, nil)
 	}
-	return u.points().ReturnOld(ctx, u.old, u.volumeSet)
+	return u.pointStore().ReturnOld(ctx, u.old, u.volumeSet)
 }
 
 // resumeOld gives the old instance its name, addresses and devices back, and starts it. It skips the health gate if the instance was already stopped
@@ -67,30 +70,30 @@ func (u *undo) resumeOld(ctx context.Context) error {
 		return fmt.Errorf("could not restore its devices: %w", err)
 	}
 
-	if u.run.want.Ended {
+	if programHasFinished := u.run.want.Ended; programHasFinished {
 		u.old.State = inventory.Stopped
-		u.resumed = true
+		u.isOldResumed = true
 		return nil
 	}
-	if u.wasDown {
-		if err := u.points().Start(ctx, []*inventory.Instance{u.old}); err != nil {
+	if u.oldWasDown {
+		if err := u.pointStore().Start(ctx, []*inventory.Instance{u.old}); err != nil {
 			u.log(ctx, "could not start "+u.old.Name, map[string]any{"error": err.Error()})
 		}
 		u.old.State = inventory.Stopped
-		u.resumed = true
+		u.isOldResumed = true
 		return nil
 	}
 
-	since, err := u.restart(ctx)
-	if err == nil && !u.rep.stopped.IsZero() {
-		u.recordDowntime(u.rep.Replica.Key, since.Sub(u.rep.stopped))
+	since, err := u.startAndAwaitOld(ctx)
+	if stoppedAt := u.rep.stopped; err == nil && !stoppedAt.IsZero() {
+		u.recordDowntime(u.rep.Replica.Key, since.Sub(stoppedAt))
 	}
 	return err
 }
 
 // routeToOld switches the endpoint to the restarted old instance, whose address may have changed.
 func (u *undo) routeToOld(ctx context.Context) error {
-	u.router.Reset(u.old.Name, u.rep.Instance)
+	u.router.Reset(u.old.Name, u.rep.Instance) // from now on, dependent Apps use either instance only if it is active
 	if !u.old.Running() {
 		return nil
 	}
@@ -100,11 +103,14 @@ func (u *undo) routeToOld(ctx context.Context) error {
 // deleteSnapshots deletes the volume copies and the snapshots that the update made for this replica.
 func (u *undo) deleteSnapshots(ctx context.Context) error {
 	u.volumeSet.DeleteCopies(ctx)
+
+	// point.Run is set if this apply has taken snapshots of the replica alone. An interrupted apply has done so if it left the old instance suspended,
+	// unless that was for the restore point of a whole group, which SuspendedFor then names.
 	if old := u.task.Current; u.rep.point.Run == "" && (!old.Suspended || old.SuspendedFor() != "") {
 		// No update of this replica alone has taken snapshots, so any that have the expected name may belong to an earlier restore point.
 		return nil
 	}
-	return u.points().DeleteBefore(ctx, u.old, u.volumeSet)
+	return u.pointStore().DeleteBefore(ctx, u.old, u.volumeSet)
 }
 
 var errNoPrevious = errors.New("the previous configuration is unknown")

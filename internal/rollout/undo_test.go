@@ -26,22 +26,22 @@ func TestWhenARollbackKeepsTheDataThatItDiscards(t *testing.T) {
 		undo undo
 		kept bool
 	}{
-		{"clients may have written", undo{run: &run{}, old: waiting, new: candidate, written: true}, true},
-		{"while the old instance is still stopping", undo{old: stopping, new: candidate, written: true, requested: sentRequests{stop: true}}, true},
-		{"an interrupted apply has left the instance", undo{old: waiting, new: candidate, leftover: true}, true},
-		{"a first instance has found data", undo{new: candidate, found: found, leftover: true}, true},
-		{"an App has moved", undo{old: waiting, new: &inventory.Instance{Node: "m2"}, written: true}, true},
-		{"a service has moved, on a shared pool", undo{old: shared, new: moved, written: true}, true},
+		{"clients may have written", undo{run: &run{}, old: waiting, new: candidate, mayHaveClientWrites: true}, true},
+		{"while the old instance is still stopping", undo{old: stopping, new: candidate, mayHaveClientWrites: true, requested: sentRequests{stop: true}}, true},
+		{"an interrupted apply has left the instance", undo{old: waiting, new: candidate, isLeftover: true}, true},
+		{"a first instance has found data", undo{new: candidate, foundDataPoint: found, isLeftover: true}, true},
+		{"an App has moved", undo{old: waiting, new: &inventory.Instance{Node: "m2"}, mayHaveClientWrites: true}, true},
+		{"a service has moved, on a shared pool", undo{old: shared, new: moved, mayHaveClientWrites: true}, true},
 
 		{"no client can have written", undo{old: waiting, new: candidate}, false},
-		{"the user wants it discarded", undo{run: discards, old: waiting, new: candidate, written: true}, false},
-		{"there is no new instance", undo{old: waiting, leftover: true}, false},
-		{"the old instance has never stopped", undo{old: stopping, new: candidate, found: found, leftover: true}, false},
-		{"there are no volumes", undo{old: &inventory.Instance{Suspended: true}, new: candidate, written: true}, false},
-		{"a first instance has found nothing", undo{new: candidate, leftover: true}, false},
-		{"a service has moved, whose stack keeps the copies", undo{old: waiting, new: moved, written: true}, false},
+		{"the user wants it discarded", undo{run: discards, old: waiting, new: candidate, mayHaveClientWrites: true}, false},
+		{"there is no new instance", undo{old: waiting, isLeftover: true}, false},
+		{"the old instance has never stopped", undo{old: stopping, new: candidate, foundDataPoint: found, isLeftover: true}, false},
+		{"there are no volumes", undo{old: &inventory.Instance{Suspended: true}, new: candidate, mayHaveClientWrites: true}, false},
+		{"a first instance has found nothing", undo{new: candidate, isLeftover: true}, false},
+		{"a service has moved, whose stack keeps the copies", undo{old: waiting, new: moved, mayHaveClientWrites: true}, false},
 	} {
-		if got := c.undo.keepsData(); got != c.kept {
+		if got := c.undo.mustSaveFailedData(); got != c.kept {
 			t.Errorf("%s: the data is kept: %t", c.what, got)
 		}
 	}

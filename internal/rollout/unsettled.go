@@ -19,11 +19,14 @@ import (
 //
 // A failed check causes no rollback. The instance may have been serving for days, so only the user can decide to discard its data.
 func (r *run) checkUnsettled(ctx context.Context) error {
-	if r.plan.Order == plan.Members || r.want.Ended {
+	isCluster := r.plan.Order == plan.Members
+	programHasFinished := r.want.Ended
+	if isCluster || programHasFinished {
 		return nil
 	}
 
 	for _, rep := range r.replicas {
+		// After an interrupted promotion, rep.Current is the promoted instance, and the old one is among the leftovers to delete (rep.Discard).
 		oldIndex := slices.IndexFunc(rep.Discard, func(i *inventory.Instance) bool { return i.Tags.Phase == app.Active })
 		keepsInstance := rep.Action == plan.Leave || rep.staysInPlace()
 		if oldIndex < 0 || rep.Current == nil || rep.stage != untouched || !keepsInstance {
@@ -32,9 +35,11 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 
 		target, timeout := &health.Monitored{Name: rep.next.Name, App: rep.next.App, Started: true}, r.want.Rollout.HealthyDeadline
 		r.log(r.withReplica(ctx, rep), plan.Settle.Text(rep.planned), nil)
-		_, err := r.checker.Await(ctx, target, 0, timeout, r.Clock.Now().Add(timeout))
+		const minHealthy = 0 // one passing check is enough, because the settle time follows
+		_, err := r.checker.Await(ctx, target, minHealthy, timeout, r.Clock.Now().Add(timeout))
 		if err == nil {
-			target.Pages = r.pagesToProbe(r.planned(), rep.Current, recordedPages(rep.Current))
+			// Compare its HTTP responses with those recorded in its tags.
+			target.Pages = r.pagesToProbe(r.asPlanned(), rep.Current, recordedPages(rep.Current))
 			err = r.checker.AwaitPages(ctx, target)
 		}
 		if err == nil {
@@ -44,7 +49,7 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 			continue
 		}
 
-		f := r.aborted("confirm that "+target.Name+" stays healthy", target.Name, err)
+		f := r.partwayFailure("confirm that "+target.Name+" stays healthy", target.Name, err)
 		if ctx.Err() == nil {
 			f.Kind = ErrSettle
 			f.Checks = target.History.String()
@@ -60,9 +65,9 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 
 // rollbackAdvice tells the user how to return to the version of the old instance. It names that instance's restore point if there is one.
 func (r *run) rollbackAdvice(ctx context.Context, old *inventory.Instance) string {
-	points, _ := r.points().List(ctx, plannedAppOf(r).Owner(), r.group.names) // after an error, the advice names no restore point
+	points, _ := r.pointStore().List(ctx, plannedAppOf(r).Owner(), r.group.names) // after an error, the advice names no restore point
 	for _, p := range points {
-		if saved, ok := p.App(r.name); ok && saved.Generation == old.Tags.Generation {
+		if saved, ok := p.App(r.appName); ok && saved.Generation == old.Tags.Generation {
 			return fmt.Sprintf("Fix the cause and apply again. Or undo your change and set restore_point = %q, to return to the data from %s.",
 				p.Name, p.When())
 		}

@@ -29,8 +29,8 @@ func beginUpgrade(r *run, ctx context.Context) error {
 	u, err := r.openUpgrade(ctx)
 	if err != nil {
 		failure := r.explain(ctx, &stepError{kind: inventory.ErrRefused, doing: "begin the major upgrade", err: err})
-		failure.Now = r.unchanged(nil, "", err).Now
-		if r.group.undoneUpgrade {
+		failure.Now = r.unchangedFailure(nil, "", err).Now
+		if r.group.hasUndoneUpgrade {
 			failure.Now = []string{"An interrupted major upgrade was rolled back. The old version runs with all its data."}
 		}
 		return failure
@@ -70,7 +70,7 @@ func commitUpgrade(r *run, ctx context.Context) error {
 		r, err = r.planAgain(ctx)
 	}
 	if err != nil {
-		return r.aborted("finish the major upgrade", writer.next.Name, err)
+		return r.partwayFailure("finish the major upgrade", writer.next.Name, err)
 	}
 	return resolveUpgrade(r, ctx)
 }
@@ -111,10 +111,10 @@ func (r *run) upgrades() *upgrade.App {
 		return nil
 	}
 	restart := func(ctx context.Context, i *inventory.Instance) (*inventory.Instance, error) {
-		now, _, err := r.resume(ctx, i)
+		now, _, err := r.startOldVersion(ctx, i)
 		return now, err
 	}
-	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, Points: r.points(), Restart: restart}
+	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, Points: r.pointStore(), Restart: restart}
 }
 
 // resolveUpgrade finishes or rolls back an unfinished major upgrade. That changes the App, so the rollout continues with a new plan.
@@ -126,7 +126,7 @@ func resolveUpgrade(r *run, ctx context.Context) error {
 	doing := "delete the instances of the old major version"
 	if r.seen.Upgraded() == nil {
 		doing = "roll back an interrupted major upgrade"
-		r.group.undoneUpgrade = true
+		r.group.hasUndoneUpgrade = true
 	}
 	err := a.Resolve(ctx)
 	if err == nil {
@@ -136,7 +136,7 @@ func resolveUpgrade(r *run, ctx context.Context) error {
 		err = fmt.Errorf("%w: %s", inventory.ErrRefused, r.plan.Reason)
 	}
 	if err != nil {
-		return r.aborted(doing, "", err)
+		return r.partwayFailure(doing, "", err)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (r *run) planAgain(ctx context.Context) (*run, error) {
 		}
 	}
 	var err error
-	next.seen, err = r.Observe(ctx, r.name, r.seen)
+	next.seen, err = r.Observe(ctx, r.appName, r.seen)
 	if err == nil {
 		next.plan, err = plan.Of(r.kind, next.want, next.seen)
 	}
@@ -192,7 +192,7 @@ func (r *run) finishUpgrade(ctx context.Context) error {
 		return r.checker.Check(ctx, &health.Monitored{Name: instance, App: r.want.AppOf(key)})
 	}
 	if err := a.Finish(ctx, check); err != nil {
-		return r.aborted("finish the major upgrade", "", err)
+		return r.partwayFailure("finish the major upgrade", "", err)
 	}
 	return nil
 }

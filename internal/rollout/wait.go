@@ -15,7 +15,10 @@ import (
 )
 
 // While an instance is down, the server would normally refuse connections to its published ports. This file asks the server to drop the refusals for
-// a while (launcher.Wait), so that TCP clients keep retrying and see a delay instead of an error.
+// a while (launcher.Wait), so that TCP clients keep retrying and see a delay instead of an error. The request is a tag on the instance. It
+// works only if the instance has the helper process that acts on this tag, which container.ServesWaits reports.
+//
+// rep.Current is a replica's instance from before the update.
 
 // waitSetupDelay is how long the server needs to put a launcher.Wait into effect. It sends no confirmation.
 const waitSetupDelay = 250 * time.Millisecond
@@ -64,9 +67,11 @@ func (r *run) mayKeepPorts() bool {
 	}
 
 	rep := r.replicas[0]
-	if rep.Action != plan.Replace || rep.Candidate != nil || !rep.Current.Running() || !container.ServesWaits(rep.Current.Config) {
+	reusesCandidate := rep.Candidate != nil // from an interrupted apply
+	if rep.Action != plan.Replace || reusesCandidate || !rep.Current.Running() || !container.ServesWaits(rep.Current.Config) {
 		return false
 	}
-	sameNodeAndAddress := rep.node == rep.Current.Node && rep.inheritsAddress() && rep.spot.Address == inventory.FixedAddress(rep.Current.Devices)
+	newAddress := rep.spot.Address
+	sameNodeAndAddress := rep.node == rep.Current.Node && rep.inheritsAddress() && newAddress == inventory.FixedAddress(rep.Current.Devices)
 	return sameNodeAndAddress && slices.Equal(app.PortsOf(rep.Current.Config), r.want.App.Ports)
 }

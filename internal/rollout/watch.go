@@ -21,8 +21,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Between applies, a container runs its own health checks: the provider's launcher inside it follows the instructions in a tag, called the watch
-// (launcher.Watch). This file writes that tag, and reads the results of the checks for a plan's warnings.
+// Between applies, a container runs its own health checks: the launcher, the provider's program that starts the container's process, follows the
+// instructions in a tag, called the watch (launcher.Watch). This file writes that tag, and reads the results of the checks for a plan's warnings.
 
 // watchOf returns the watch for a replica's instance while its rollout can still fail. config is the instance's configuration. The watch is empty if
 // the instance can't check itself.
@@ -32,9 +32,10 @@ func (r *run) watchOf(ctx context.Context, rep *replica, config map[string]strin
 	}
 
 	w := health.WatchOf(ctx, r.kind, rep.next.App, config, r.want.Watch.Timing, r.want.Health.Timeout)
-	hasReplicas := len(r.want.ReplicaList()) > 1 && r.members == nil
-	if hasReplicas && (r.want.App.IsService() || len(r.want.App.Ports) > 0) {
-		w.Group = r.site.Project + "/" + r.name
+	isCluster := r.members != nil
+	hasIndependentReplicas := len(r.want.ReplicaList()) > 1 && !isCluster
+	if hasIndependentReplicas && (r.want.App.IsService() || len(r.want.App.Ports) > 0) {
+		w.Group = r.site.Project + "/" + r.appName // names the replicas that can take over each other's connections
 	}
 	return w
 }
@@ -44,7 +45,7 @@ func (r *run) watchOf(ctx context.Context, rep *replica, config map[string]strin
 func (r *run) committedWatchOf(ctx context.Context, rep *replica, config map[string]string) launcher.Watch {
 	w := r.watchOf(ctx, rep, config)
 	if r.want.Watch.Restarts && r.whyNoRestart(rep.want.Spec, w) == "" {
-		w.Restart = cmp.Or(r.want.App.Lifecycle.StopTimeout, retry.StopTimeout)
+		w.Restart = cmp.Or(r.want.App.Lifecycle.StopTimeout, retry.StopTimeout) // the time that the program gets to stop
 	}
 
 	for _, p := range r.want.App.Ports {
@@ -79,7 +80,8 @@ func (r *run) commitWatches(ctx context.Context) error {
 		}
 
 		config := maps.Clone(i.Config)
-		if port := rep.next.Unanswered; port != 0 { // the promotion sets this tag, and i may have been read before that
+		if port := rep.next.Unanswered; port != 0 {
+			// The instance never listened on this guessed port. The promotion records that in a tag, but i may have been read earlier.
 			config[app.KeyUnanswered] = strconv.Itoa(port)
 		}
 		tags := r.monitoringTags(ctx, rep, config, r.committedWatchOf(ctx, rep, config))
@@ -102,7 +104,7 @@ func (r *run) restartWarnings(ctx context.Context, found image.Image) []inventor
 			continue
 		}
 		if why := r.predictNoRestart(ctx, t, found); why != "" {
-			return []inventory.Problem{inventory.Warning("Not restarted if unhealthy", "%s is not restarted, because %s", r.name, why)}
+			return []inventory.Problem{inventory.Warning("Not restarted if unhealthy", "%s is not restarted, because %s", r.appName, why)}
 		}
 	}
 	return nil
@@ -122,7 +124,7 @@ func (r *run) predictNoRestart(ctx context.Context, t plan.Task, found image.Ima
 	switch {
 	case isWatched:
 		w = health.WatchOf(ctx, r.kind, r.want.AppOf(t.Replica.Key), config, r.want.Watch.Timing, r.want.Health.Timeout)
-	case config[launcher.Key] != "" && container.AllowsLowLevel(r.site):
+	case config[launcher.Key] != "" && container.AllowsLowLevel(r.site): // it has a launcher, but one that predates watches
 		return "an earlier provider has created its instance, which checks itself only after its next replacement. For that, add any variable"
 	}
 	return r.whyNoRestart(r.plan.Rendered[t.Replica.Key].Spec, w)

@@ -23,14 +23,14 @@ func setUpWorkMeter(lead *run, ctx context.Context) error {
 	usesOutsideData := slices.ContainsFunc(g.runs, func(r *run) bool { return r.want.UsesOutsideData() })
 	signs := func(ctx context.Context) verdict.Work {
 		found := meter.Signs(ctx)
-		found.ReachesOut = found.ReachesOut || usesOutsideData
+		found.ReachesOut = found.ReachesOut || usesOutsideData // the group may be waiting for a database that the meter can't see
 		return found
 	}
 
 	for _, r := range g.runs {
-		if r.want.Rollout.FollowsWork {
+		if hasDefaultDeadline := r.want.Rollout.FollowsWork; hasDefaultDeadline {
 			r.checker.Work = signs
-			g.meter = meter
+			g.workMeter = meter
 		}
 	}
 	return sampleBaselineWork(lead, ctx)
@@ -39,8 +39,9 @@ func setUpWorkMeter(lead *run, ctx context.Context) error {
 // sampleBaselineWork measures the activity of the old instances, so that a service that is always writing is not mistaken for a migration.
 func sampleBaselineWork(lead *run, ctx context.Context) error {
 	g := lead.group
-	if g.meter != nil && len(g.newInstances()) > 0 {
-		g.meter.SampleBefore(ctx, g.runningIn(lead.seen.Project, func(*run, incus.Instance) bool { return true }))
+	if g.workMeter != nil && len(g.newInstances()) > 0 {
+		includeAll := func(*run, incus.Instance) bool { return true }
+		g.workMeter.SampleBefore(ctx, g.runningIn(lead.seen.Project, includeAll))
 	}
 	return nil
 }
@@ -53,7 +54,8 @@ func (g *group) meteredInstances(ctx context.Context) ([]work.Instance, error) {
 		return nil, err
 	}
 	return g.runningIn(project, func(r *run, raw incus.Instance) bool {
-		return !r.plan.Has(plan.Replace) || raw.Config[app.KeyRun] == r.id
+		isNew := raw.Config[app.KeyRun] == r.id // this apply has created it
+		return !r.plan.Has(plan.Replace) || isNew
 	}), nil
 }
 
@@ -61,7 +63,7 @@ func (g *group) meteredInstances(ctx context.Context) ([]work.Instance, error) {
 // group restores.
 func (g *group) runningIn(project inventory.Project, include func(*run, incus.Instance) bool) (all []work.Instance) {
 	for _, r := range g.runs {
-		own := slices.DeleteFunc(project.OfApp(r.name), func(raw incus.Instance) bool { return !include(r, raw) })
+		own := slices.DeleteFunc(project.OfApp(r.appName), func(raw incus.Instance) bool { return !include(r, raw) })
 		for _, raw := range append(own, project.OfApp(r.want.App.Owned()...)...) {
 			i := work.Instance{
 				Name: raw.Name, Replica: raw.Config[app.KeyApp] + "/" + raw.Config[app.KeyReplica],
