@@ -11,7 +11,7 @@ import (
 // addedVolumes returns the names of the volumes that an interrupted rollout has added and that its new services may have written to. These volumes
 // are not in the journal's restore point and no old instance mounts them, so a rollback neither restores nor deletes them.
 //
-// Only the services of a stack count. The new instance of a standalone App has had no clients yet.
+// Only the services of a stack count, because the new instance of a standalone App has had no clients yet. apps are the Apps that the journal covers.
 func (j Journal) addedVolumes(apps []inventory.App, started startTimes) []string {
 	var instances []*inventory.Instance
 	for _, a := range apps {
@@ -21,7 +21,7 @@ func (j Journal) addedVolumes(apps []inventory.App, started startTimes) []string
 	added := map[string]bool{}
 	for _, i := range instances {
 		isService := i.Config[app.KeyStack] != ""
-		hasRun := started[i.Name].After(j.LastStart)
+		hasRun := started[i.Name].After(j.LastStart) // it has started since the journal was written
 		for device, m := range i.Mounts {
 			if isService && hasRun && !app.IsTrue(i.Devices[device]["readonly"]) {
 				added[m.Volume] = true

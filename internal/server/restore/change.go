@@ -17,7 +17,8 @@ import (
 
 // This file works out which Apps and volumes the restore point of a planned change has to cover, and what it is named.
 
-// PlannedApp is an App with its desired configuration, its plan and its observed state.
+// PlannedApp is an App with its desired configuration, its plan and its observed state. The App's owner is its stack, or else the App itself. Its
+// owned upstreams are the Apps that it depends on and has marked with restore = true.
 type PlannedApp struct {
 	Want    plan.Request
 	Plan    plan.Plan
@@ -28,16 +29,17 @@ type PlannedApp struct {
 // Owner returns the name of the App or the stack whose restore points contain the App's data.
 func (c PlannedApp) Owner() string { return cmp.Or(c.Want.App.Owner, c.Want.App.Name) }
 
-// appOf returns the record of the App for an old instance. The instance's configuration hash shows whether its image name is that of the previous or
-// of the new configuration. If neither matches, the image name stays empty.
-func (c PlannedApp) appOf(i *inventory.Instance) App {
-	switch now := c.Plan.Rendered[i.Tags.Replica]; {
-	case now.Previous != nil && i.Tags.Spec == now.Previous.Cold:
-		return appOf(i, now.Previous.Image)
-	case i.Tags.Spec == now.Cold:
-		return appOf(i, c.Want.App.Image)
+// recordOfOld returns a restore point's entry for the App of old instance i. An instance doesn't store its image name as the user wrote it, so the name is
+// taken from the previous or the new configuration, whichever has the instance's configuration hash. If neither does, the name stays empty.
+func (c PlannedApp) recordOfOld(i *inventory.Instance) App {
+	instanceHash := i.Tags.Spec
+	switch rendered := c.Plan.Rendered[i.Tags.Replica]; { // Cold is the hash of the settings whose change replaces an instance
+	case rendered.Previous != nil && instanceHash == rendered.Previous.Cold:
+		return appRecordOf(i, rendered.Previous.Image)
+	case instanceHash == rendered.Cold:
+		return appRecordOf(i, c.Want.App.Image)
 	}
-	return appOf(i, "")
+	return appRecordOf(i, "")
 }
 
 // newestInstance returns the App's active instance with the highest generation, or nil if there is none.
@@ -50,16 +52,17 @@ func newestInstance(a inventory.App) *inventory.Instance {
 	return nil
 }
 
-// configured returns v with the fields filled in that depend on want, the volume's configuration in App a.
-func configured(v Volume, a renderer.App, want renderer.Volume) Volume {
+// withConfig returns v with the fields filled in that depend on want, the volume's configuration in App a.
+func withConfig(v Volume, a renderer.App, want renderer.Volume) Volume {
 	v.Existing, v.Shared = want.Existing != "", want.Shared
-	v.external, v.file = v.Existing && a.IsService(), want.IsFile()
-	v.adopted = want.Common != nil && want.Common.Folder != ""
+	// Common is set for a volume that belongs to a stack rather than to one App.
+	v.isExternal, v.isSingleFile = v.Existing && a.IsService(), want.IsFile()
+	v.replacesFolder = want.Common != nil && want.Common.Folder != ""
 	return v
 }
 
-// volumesBefore returns the volumes that the App had in its previous configuration.
-func (c PlannedApp) volumesBefore() []Volume {
+// volumesBeforeChange returns the volumes that the App had in its previous configuration.
+func (c PlannedApp) volumesBeforeChange() []Volume {
 	if c.Want.Prior.Config == nil {
 		return nil
 	}
@@ -72,16 +75,16 @@ func volumesOf(a inventory.App, wanted renderer.App) []Volume {
 	for _, key := range a.Keys() {
 		for _, v := range wanted.Volumes {
 			if i := a.Replicas[key].Active; i != nil && i.Mounts[v.Name].Volume != "" {
-				all = append(all, configured(mountedVolume(i, v.Name), wanted, v))
+				all = append(all, withConfig(mountedVolume(i, v.Name), wanted, v))
 			}
 		}
 	}
 	return all
 }
 
-// volumesAfter returns the volumes that the App and its owned upstreams use after the change, at their current locations. Some of them may not exist
+// volumesAfterChange returns the volumes that the App and its owned upstreams use after the change, at their current locations. Some of them may not exist
 // yet. It also returns the owned upstreams.
-func (s *Store) volumesAfter(ctx context.Context, c PlannedApp) (all []Volume, upstreams []inventory.App, err error) {
+func (s *Store) volumesAfterChange(ctx context.Context, c PlannedApp) (all []Volume, upstreams []inventory.App, err error) {
 	for _, t := range c.Plan.Tasks {
 		if t.Action == plan.Skip || t.Action == plan.Remove {
 			continue
@@ -89,10 +92,11 @@ func (s *Store) volumesAfter(ctx context.Context, c PlannedApp) (all []Volume, u
 		set := c.Volumes.OfTask(c.Seen, t, t.Replica.Node)
 		for _, v := range set.All() {
 			one := Volume{App: c.Want.App.Name, Name: v.Name, Pool: v.Pool}
+			// A volume that the current instance mounts is recorded where it is now, even if the change moves it.
 			if set.Current != nil && set.Current.Mounts[v.Want.Name].Volume == v.Name {
 				one = mountedVolume(set.Current, v.Want.Name)
 			}
-			all = append(all, configured(one, c.Want.App, v.Want))
+			all = append(all, withConfig(one, c.Want.App, v.Want))
 		}
 	}
 
@@ -119,7 +123,7 @@ func (c PlannedApp) upstreamVolumes(upstream inventory.App) []renderer.Volume {
 				continue
 			}
 			v := renderer.Volume{Name: device}
-			if !strings.HasPrefix(i.Mounts[device].Volume, upstream.Name+"-") {
+			if isManaged := strings.HasPrefix(i.Mounts[device].Volume, upstream.Name+"-"); !isManaged { // managed volumes are named after their App
 				v.Existing = i.Mounts[device].Volume
 			}
 			all = append(all, v)
@@ -151,19 +155,19 @@ func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, err
 	var (
 		volumesAfter, volumesBefore []Volume
 		apps                        []inventory.App
-		target                      string
+		targetName                  string
 	)
 	for _, c := range changes {
-		volumes, upstreams, err := s.volumesAfter(ctx, c)
+		volumes, upstreams, err := s.volumesAfterChange(ctx, c)
 		if err != nil {
 			return result, err
 		}
-		volumesAfter, volumesBefore = appendUnique(volumesAfter, volumes), append(volumesBefore, c.volumesBefore()...)
+		volumesAfter, volumesBefore = appendUnique(volumesAfter, volumes), append(volumesBefore, c.volumesBeforeChange()...)
 		apps = append(apps, c.Seen)
 		result.Upstreams = append(result.Upstreams, upstreams...)
-		target = cmp.Or(target, c.Plan.RestorePoint)
+		targetName = cmp.Or(targetName, c.Plan.RestorePoint)
 		if i := newestInstance(c.Seen); i != nil {
-			result.Point.Apps = append(result.Point.Apps, c.appOf(i))
+			result.Point.Apps = append(result.Point.Apps, c.recordOfOld(i))
 		}
 		result.Point.Adds = result.Point.Adds || (c.Want.App.IsService() && c.Plan.Has(plan.Create))
 	}
@@ -182,13 +186,13 @@ func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, err
 			return result, err
 		}
 		switch {
-		case stored == nil:
+		case stored == nil: // not created yet
 		case v.isExcluded(stored, slices.Concat(apps, result.Upstreams)):
 			result.Outside = append(result.Outside, v.Name)
 		default:
 			v.Node = stored.Node
 			result.Point.Volumes = append(result.Point.Volumes, v)
-			if stored.Config[app.KeyRun] != s.Volumes.Run {
+			if isFromThisApply := stored.Config[app.KeyRun] == s.Volumes.Run; !isFromThisApply {
 				result.Found = append(result.Found, v)
 			}
 		}
@@ -199,28 +203,29 @@ func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, err
 		return result, err
 	}
 	result.Point.Name = nextName(changes[0], all)
-	if target == "" {
+	if targetName == "" {
 		return result, nil
 	}
 
-	// The user has set restore_point.
+	// The user has set restore_point. Restore the volumes that stay in use, except for those that keep their current data.
 	result.Point.Reason = Return
-	result.Target = findPoint(all, target)
+	result.Target = findPoint(all, targetName)
 	if result.Target == nil {
-		return result, fmt.Errorf("restore point %q does not exist", target)
+		return result, fmt.Errorf("restore point %q does not exist", targetName)
 	}
 	result.Restores = slices.DeleteFunc(slices.Clone(result.Point.Volumes), func(v Volume) bool {
 		return !slices.ContainsFunc(volumesAfter, v.sameAs) || result.Target.leavesUnchanged(v)
 	})
 	if missing := result.Target.missingVolumes(result.Restores); len(missing) > 0 {
-		return result, fmt.Errorf("%w: restore point %s lacks volume %s", inventory.ErrRefused, target, inventory.Joined(missing))
+		return result, fmt.Errorf("%w: restore point %s lacks volume %s", inventory.ErrRefused, targetName, inventory.Joined(missing))
 	}
 	return result, nil
 }
 
-// findPoint returns the restore point with the given name, or nil if there is none. It accepts an incomplete restore point, but not a leftover one.
+// findPoint returns the restore point with the given name, or nil if there is none. It accepts a restore point that lacks snapshots, but not one that
+// is left over from an unfinished or rolled-back update.
 func findPoint(all []Point, name string) *Point {
-	if at := slices.IndexFunc(all, func(p Point) bool { return p.Name == name && !p.leftover }); at >= 0 {
+	if at := slices.IndexFunc(all, func(p Point) bool { return p.Name == name && !p.isLeftover }); at >= 0 {
 		return &all[at]
 	}
 	return nil
@@ -239,7 +244,7 @@ func nextName(c PlannedApp, existing []Point) string {
 
 	next := 0
 	for _, p := range existing {
-		if number, _, ok := parseName(p.Owner, p.Name); ok && !p.leftover {
+		if number, _, ok := parseUpdateName(p.Owner, p.Name); ok && !p.isLeftover {
 			next = max(next, number+1)
 		}
 	}

@@ -16,30 +16,35 @@ import (
 )
 
 // This file validates a planned change against the App's restore points before anything is modified. A problem is either an error that rejects the
-// change (inventory.Refusal) or a warning for the plan, such as that data will be restored.
+// change (inventory.Refusal) or a warning for the plan, such as that data will be restored. To "return" is to go back to the restore point that the
+// user has set in restore_point.
 
 // Check returns the errors that prevent a change from taking a restore point or returning to one, and warnings about the data that the change will
 // restore.
 func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
-	if carrier := c.Seen.Journal; carrier != nil { // an unfinished restore may have renamed volumes; the apply checks again after the rollback
+	// An App has a journal if an apply was interrupted. An unfinished restore may then have renamed volumes, so skip the checks: the apply runs them
+	// again after its rollback.
+	if carrier := c.Seen.Journal; carrier != nil {
 		return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
 			"all healthy yet, this apply first stops these Apps and restores their data. What was written since then is kept as a restore point",
 			inventory.Joined(inventory.JournalApps(carrier)))}, nil
 	}
 
-	all := slices.Concat(c.sharingProblems(), c.interruptedReplicas())
-	if c.Plan.Reforms() && !c.Want.App.SharesRestorePoints() {
+	all := slices.Concat(c.sharingProblems(), c.interruptedWarnings())
+	replacesCluster := c.Plan.Reforms()                  // with a new cluster that starts from a restore point
+	spansSeveralApps := c.Want.App.SharesRestorePoints() // the App is in a stack, or has an upstream with restore = true
+	if replacesCluster && !spansSeveralApps {
 		found, err := s.clusterReturnProblems(ctx, c)
 		return append(all, found...), err
 	}
-	if !c.Want.App.SharesRestorePoints() && c.Plan.RestorePoint == "" {
+	if !spansSeveralApps && c.Plan.RestorePoint == "" {
 		return all, nil
 	}
 	if found := c.strategyProblems(); len(found) > 0 {
 		return append(all, found...), nil
 	}
 
-	volumes, upstreams, err := s.volumesAfter(ctx, c)
+	volumes, upstreams, err := s.volumesAfterChange(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -59,22 +64,26 @@ func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, e
 }
 
 // strategyProblems returns an error if the App's own rollout can't take or restore a restore point, for example because its instances can't all be
-// stopped at once. Class.Rolls means that the instances form a cluster.
+// stopped at once.
+//
+// In the plan, Class.Rolls means that the instances form a cluster, Forming that this cluster has yet to be formed, and Joint that several Apps stop
+// together for one restore point.
 func (c PlannedApp) strategyProblems() []inventory.Problem {
-	offline := slices.IndexFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Skip })
+	// The plan skips a replica only if its node is offline.
+	offlineTask := slices.IndexFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Skip })
 	switch {
 	case c.Plan.Class.Rolls() && (c.Want.App.SharesRestorePoints() || !c.Plan.Forming):
 		return []inventory.Problem{inventory.Refusal("the instances of this App form a cluster, which snapshots can't restore. " +
 			"Remove restore_point and restore = true")}
 	case c.Plan.Strategy == plan.MajorUpgrade:
 		return []inventory.Problem{inventory.Refusal("a major upgrade can't restore the data of upstreams. Set restore = false for this apply")}
-	case offline >= 0 && (c.Plan.Joint || c.Plan.RestorePoint != ""):
-		t := c.Plan.Tasks[offline]
+	case offlineTask >= 0 && (c.Plan.Joint || c.Plan.RestorePoint != ""):
+		t := c.Plan.Tasks[offlineTask]
 		return []inventory.Problem{inventory.Refusal("all replicas must stop for a restore point, but for replica %q, %s. Bring the node back",
 			t.Replica.Key, t.Reasons[0])}
-	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.IsService():
+	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.IsService(): // no return is requested, or the rollout can perform it
 		return nil
-	case c.Plan.Class.Rolls():
+	case c.Plan.Class.Rolls(): // a cluster without any instance in service
 		return []inventory.Problem{inventory.Refusal("restore_point needs an existing instance. Apply without restore_point, then set it. "+
 			"If the data is too damaged for that, give the volumes names that don't begin with %q, and set backup.restore instead", c.Want.App.Name+"-")}
 	case !c.Plan.Has(plan.Replace):
@@ -154,7 +163,7 @@ func (s *Store) returnProblems(c PlannedApp, facts returnFacts) []inventory.Prob
 // wrongChoice returns an error that the user can fix by choosing another restore point or image.
 func wrongChoice(format string, args ...any) inventory.Problem {
 	p := inventory.Refusal(format, args...)
-	p.OfReturn = true
+	p.OfReturn = true // leaves out the usual advice on how to destroy the resource
 	return p
 }
 
@@ -181,7 +190,7 @@ func poolsOf(volumes []Volume) []string {
 func describeChoices(all []Point) string {
 	var names []string
 	for _, p := range all {
-		if p.usable() {
+		if p.isUsable() {
 			names = append(names, fmt.Sprintf("%s (%s)", p.Name, p.Describe()))
 		}
 	}
@@ -194,6 +203,7 @@ func describeChoices(all []Point) string {
 // versionProblems returns an error if the App's configured image doesn't match restore point p, and for each upstream whose version can't open the
 // data in p.
 func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App) []inventory.Problem {
+	// Plan.From is the version that runs now, and Plan.Versions is the App type's policy for version changes.
 	if recorded, _ := p.App(c.Want.App.Name); version.CheckStep(c.Plan.Versions, recorded.Version, c.Plan.From).Upgrade {
 		return []inventory.Problem{wrongChoice("restore point %s is from before the major upgrade to version %s, which has new volumes. "+
 			"Remove restore_point, and follow \"Return to the old version\" (%s)",
@@ -216,12 +226,12 @@ func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App
 		if err != nil {
 			continue
 		}
-		now := cmp.Or(c.Want.Others.Versions[a.Name], i.Tags.Version)
-		if v := version.CheckStep(kind.Type().Versions, recorded.Version, now); !v.Allowed || v.Upgrade {
+		upstreamVersion := cmp.Or(c.Want.Others.Versions[a.Name], i.Tags.Version) // prefer the version that the same Terraform plan gives the upstream
+		if step := version.CheckStep(kind.Type().Versions, recorded.Version, upstreamVersion); !step.Allowed || step.Upgrade {
 			all = append(all, wrongChoice("restore point %[1]s has the data of version %[2]s of upstream App %[3]q, which version %[4]s can't open. "+
 				"To restore it by hand, run `incus storage volume copy POOL/VOLUME/%[1]s POOL/NAME` and `incus storage volume unset POOL NAME %[5]s`. "+
 				"Create an App of version %[2]s with existing = \"NAME\", and connect this App to it with the previous image. "+
-				"If this App has volumes, also set restore_point with restore = false", p.Name, recorded.Version, a.Name, now, app.KeyApp))
+				"If this App has volumes, also set restore_point with restore = false", p.Name, recorded.Version, a.Name, upstreamVersion, app.KeyApp))
 		}
 	}
 	return all
@@ -233,10 +243,10 @@ func (p Point) volumeProblems(c PlannedApp, volumes []Volume) []inventory.Proble
 		return []inventory.Problem{inventory.Refusal("an apply can't both return to a restore point and move %s. Apply these changes separately", moves[0])}
 	}
 	for _, v := range volumes {
-		_, there := p.source(v)
+		_, hasSnapshot := p.snapshotFor(v)
 		_, hadApp := p.App(v.App)
 		switch {
-		case there:
+		case hasSnapshot: // can be restored
 		case slices.ContainsFunc(p.Volumes, v.sameAs):
 			return []inventory.Problem{inventory.Refusal("restore point %s is incomplete: its snapshot of volume %s was deleted. "+
 				"Choose another restore point", p.Name, v.Name)}
@@ -255,20 +265,24 @@ func (p Point) volumeProblems(c PlannedApp, volumes []Volume) []inventory.Proble
 // Warnings suggests a restore point if the plan switches back to an earlier image without setting restore_point. The earlier image would then run on
 // data that a later version has changed.
 func (s *Store) Warnings(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
-	before := c.Want.Prior.Config
-	if c.Plan.Strategy != plan.Recreate || !c.Plan.Has(plan.Replace) || c.Plan.RestorePoint != "" || before == nil || c.Want.HasImage(before.App.Image) {
+	previous := c.Want.Prior.Config
+	recreates := c.Plan.Strategy == plan.Recreate && c.Plan.Has(plan.Replace)
+	if !recreates || c.Plan.RestorePoint != "" || previous == nil {
+		return nil, nil
+	}
+	if keepsImage := c.Want.HasImage(previous.App.Image); keepsImage {
 		return nil, nil
 	}
 
-	volumes, _, err := s.volumesAfter(ctx, c)
+	volumes, _, err := s.volumesAfterChange(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	all, err := s.readPoints(ctx, c.Owner(), volumes)
 	for _, p := range all {
-		fits := p.usable() && len(p.missingVolumes(slices.DeleteFunc(slices.Clone(volumes), p.leavesUnchanged))) == 0
+		isRestorable := p.isUsable() && len(p.missingVolumes(slices.DeleteFunc(slices.Clone(volumes), p.leavesUnchanged))) == 0
 		wasRolledBack := p.Reason == Failed || p.Reason == Interrupted // the user is retrying a failed update, which needs the current data
-		if same, _ := p.hasImage(c.Want.DesiredState); same && fits && !wasRolledBack {
+		if same, _ := p.hasImage(c.Want.DesiredState); same && isRestorable && !wasRolledBack {
 			return []inventory.Problem{inventory.Warning("Restore point available", "image %q gets the present data, which another version has changed. "+
 				"To also return to the data from %s, set restore_point = %q", c.Want.App.Image, p.When(), p.Name)}, nil
 		}
@@ -276,9 +290,9 @@ func (s *Store) Warnings(ctx context.Context, c PlannedApp) ([]inventory.Problem
 	return nil, err
 }
 
-// interruptedReplicas warns that a replica's data will be restored first, if an interrupted apply has stopped its old instance and created a
+// interruptedWarnings warns that a replica's data will be restored first, if an interrupted apply has stopped its old instance and created a
 // candidate.
-func (c PlannedApp) interruptedReplicas() []inventory.Problem {
+func (c PlannedApp) interruptedWarnings() []inventory.Problem {
 	for _, r := range c.Seen.Replicas {
 		if r.Active != nil && r.Active.Suspended && r.Candidate != nil && len(c.Want.App.Volumes) > 0 {
 			return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted before its new instance was promoted. "+

@@ -13,12 +13,12 @@ import (
 )
 
 // This file manages the restore points of an App whose instances form a cluster. They consist of whole volumes, called seeds, instead of snapshots: a
-// member's volume is deleted with its instance, so a snapshot would not survive the next update. Each seed carries the record in its app.KeyPoint
-// tag. Only the user deletes these restore points.
+// member's volume is deleted with its instance, so a snapshot would not survive the next update. Each seed carries the restore point's record, as
+// JSON, in its app.KeyPoint tag. Only the user deletes these restore points.
 //
 // To return to such a restore point, a new cluster is formed on clones of the seeds. The old cluster's volumes then become a restore point too.
 
-// clusterRecord is the value of app.KeyPoint. Its JSON names are part of app.Format.
+// clusterRecord is the value of app.KeyPoint. It adds the name, which the JSON form of a Point omits. Its JSON names are stored, and must not change.
 type clusterRecord struct {
 	Name string `json:"name"`
 	Point
@@ -40,11 +40,12 @@ func SeedOf(config map[string]string) (owner, name string) {
 }
 
 // Seeds returns the volumes of a cluster's restore point. It returns nil for a restore point that consists of snapshots.
-func (p Point) Seeds() []volume.Stored { return p.seeds }
+func (p Point) Seeds() []volume.Stored { return p.seedVolumes }
 
 // OfCluster returns the restore points of an App's cluster, newest first.
 func (s *Store) OfCluster(ctx context.Context, name string) (all []Point, err error) {
-	seeds, err := s.Volumes.Where(ctx, nil, volume.NamesOf(name), func(v volume.Stored) bool { return v.Config[app.KeyPoint] != "" })
+	isSeed := func(v volume.Stored) bool { return v.Config[app.KeyPoint] != "" }
+	seeds, err := s.Volumes.Where(ctx, nil, volume.NamesOf(name), isSeed)
 	if err != nil {
 		return nil, err
 	}
@@ -63,36 +64,36 @@ func (s *Store) OfCluster(ctx context.Context, name string) (all []Point, err er
 			all = append(all, record.Point)
 		}
 		p := findPoint(all, record.Name)
-		p.seeds = append(p.seeds, v)
+		p.seedVolumes = append(p.seedVolumes, v)
 	}
 	slices.SortFunc(all, func(a, b Point) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Name, a.Name)) })
 	return all, nil
 }
 
-// Reformation describes the return of a cluster to a restore point; see plan.Plan.Reforms.
+// Reformation describes the return of a cluster to a restore point, in which a new cluster replaces the old one.
 type Reformation struct {
 	Target *Point // the restore point to return to; nil if it doesn't exist
 	Undo   string // name of the restore point that the old cluster becomes
 
-	all []Point // all restore points of the cluster
+	allPoints []Point // all restore points of the cluster
 }
 
 // ReadReformation looks up the restore point that a cluster is to return to, and chooses the name under which its current data will be kept. It
 // changes nothing on the server.
 func (s *Store) ReadReformation(ctx context.Context, c PlannedApp) (Reformation, error) {
 	all, err := s.OfCluster(ctx, c.Want.App.Name)
-	return Reformation{Target: findPoint(all, c.Plan.RestorePoint), Undo: nextName(c, all), all: all}, err
+	return Reformation{Target: findPoint(all, c.Plan.RestorePoint), Undo: nextName(c, all), allPoints: all}, err
 }
 
-// SetAside turns the volumes of the stopped old cluster into a restore point with the given name. old is one of its members, and next are the members
+// SetAside turns the volumes of the stopped old cluster into a restore point with the given name. old is one of its members, and newMembers are those
 // of the new cluster, whose volumes are left out. After an interruption, SetAside can be called again.
-func (s *Store) SetAside(ctx context.Context, name string, old *inventory.Instance, next []*inventory.Instance) error {
+func (s *Store) SetAside(ctx context.Context, name string, old *inventory.Instance, newMembers []*inventory.Instance) error {
 	volumes, err := s.Volumes.OfMembers(ctx)
 	if err != nil {
 		return err
 	}
 	volumes = slices.DeleteFunc(volumes, func(v volume.Stored) bool {
-		return slices.ContainsFunc(next, func(i *inventory.Instance) bool { return i.VolumeAt(v.Config[app.KeyVolume]) == v.Name })
+		return slices.ContainsFunc(newMembers, func(i *inventory.Instance) bool { return i.VolumeAt(v.Config[app.KeyVolume]) == v.Name })
 	})
 
 	all, err := s.OfCluster(ctx, old.Tags.App)
@@ -101,7 +102,8 @@ func (s *Store) SetAside(ctx context.Context, name string, old *inventory.Instan
 	}
 	p := findPoint(all, name) // exists if an earlier call was interrupted
 	if p == nil {
-		recorded := App{Name: old.Tags.App, Generation: old.Tags.Generation, Version: old.Tags.Version, Image: app.BackupOf(old.Config).Image}
+		image := app.BackupOf(old.Config).Image // the backup tag, if any, has the image name as the user wrote it
+		recorded := App{Name: old.Tags.App, Generation: old.Tags.Generation, Version: old.Tags.Version, Image: image}
 		p = &Point{Name: name, Owner: recorded.Name, Reason: Return, Time: s.Volumes.Clock.Now().UTC(), Joint: true, Apps: []App{recorded}}
 		for _, v := range volumes {
 			p.Volumes = append(p.Volumes, Volume{App: recorded.Name, Name: v.Name, Pool: v.Pool, Node: v.Node})
@@ -125,7 +127,7 @@ func (s *Store) FreeNames(ctx context.Context, owner, name string) (*Point, erro
 		return nil, err
 	}
 
-	for _, v := range p.seeds {
+	for _, v := range p.seedVolumes {
 		if err := s.Volumes.RenameSeed(ctx, v, p.Time); err != nil {
 			return nil, fmt.Errorf("could not rename volume %s: %w", v.Name, err)
 		}

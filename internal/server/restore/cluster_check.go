@@ -30,9 +30,9 @@ func (s *Store) clusterReturnProblems(ctx context.Context, c PlannedApp) ([]inve
 	case app.BackupID(c.Plan.RestorePoint) != "" && c.Want.App.Backup.To != "":
 		return nil, nil // the name refers to a backup, which package recovery checks
 	case r.Target == nil:
-		return []inventory.Problem{inventory.Refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, describeChoices(r.all))}, nil
+		return []inventory.Problem{inventory.Refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, describeChoices(r.allPoints))}, nil
 	}
-	return append(s.spaceProblems(ctx, r.Target.seeds), r.problems(c)...), nil
+	return append(s.spaceProblems(ctx, r.Target.seedVolumes), r.problems(c)...), nil
 }
 
 // spaceProblems returns an error if the new cluster would fill a pool that the running cluster uses. It counts each seed at its full size, because
@@ -40,7 +40,7 @@ func (s *Store) clusterReturnProblems(ctx context.Context, c PlannedApp) ([]inve
 func (s *Store) spaceProblems(ctx context.Context, seeds []volume.Stored) (all []inventory.Problem) {
 	needs := map[inventory.Location]uint64{}
 	for _, v := range seeds {
-		needs[v.Location] += uint64(max(s.Volumes.Usage(ctx, v.Location, v.Name), 0))
+		needs[v.Location] += uint64(max(s.Volumes.Usage(ctx, v.Location, v.Name), 0)) // Usage is -1 if unknown
 	}
 	return SpaceProblems(ctx, s.Incus, needs)
 }
@@ -49,11 +49,13 @@ func (s *Store) spaceProblems(ctx context.Context, seeds []volume.Stored) (all [
 func (r Reformation) problems(c PlannedApp) []inventory.Problem {
 	p := r.Target
 	recorded, _ := p.App(c.Want.App.Name)
+	// Plan.Versions is the App type's policy for version changes. step.Upgrade means that the data would need a major upgrade first.
 	if step := version.CheckStep(c.Plan.Versions, recorded.Version, c.Want.App.Version); !step.Allowed || step.Upgrade {
 		return []inventory.Problem{inventory.Refusal("restore point %s has the data of version %s, which version %s can't open. "+
 			"Set image to that version too", p.Name, recorded.Version, c.Want.App.Version)}
 	}
-	for _, v := range p.seeds {
+	// Plan.Rendered has an entry for each configured replica.
+	for _, v := range p.seedVolumes {
 		if _, configured := c.Plan.Rendered[v.Config[app.KeyReplica]]; !configured {
 			return []inventory.Problem{inventory.Refusal("restore point %s has volume %s of replica %q, which may have its latest data. "+
 				"Return with the replicas of that time, and change them afterwards", p.Name, v.Name, v.Config[app.KeyReplica])}
@@ -62,9 +64,9 @@ func (r Reformation) problems(c PlannedApp) []inventory.Problem {
 
 	all := []inventory.Problem{inventory.Warning("Data will be restored", "the data of %s returns to %s (restore point %s). "+
 		"The present data becomes restore point %s, so that you can undo this", c.Want.App.Name, p.When(), p.Name, r.Undo)}
-	if len(p.seeds) < len(p.Volumes) {
+	if len(p.seedVolumes) < len(p.Volumes) {
 		all = append(all, inventory.Warning("Restore point is incomplete", "restore point %s has only %d of its %d volumes. "+
-			"The others may have had its latest writes", p.Name, len(p.seeds), len(p.Volumes)))
+			"The others may have had its latest writes", p.Name, len(p.seedVolumes), len(p.Volumes)))
 	}
 	return all
 }
@@ -72,11 +74,11 @@ func (r Reformation) problems(c PlannedApp) []inventory.Problem {
 // InterruptedReturn returns a warning that explains whether the apply will complete or undo the cluster's interrupted return to a restore point. Call
 // it only if there is such a return.
 func (c PlannedApp) InterruptedReturn() []inventory.Problem {
-	members := c.Seen.Returning()
+	member := c.Seen.Returning()[0] // any member of the new cluster
 	ending := "The old cluster still has all its data. This apply first deletes the new one"
-	if !members[0].Undecided {
-		ending = fmt.Sprintf("This apply first completes the return to %s. The data of the old cluster becomes restore point %s",
-			members[0].Tags.Restored, members[0].Config[app.KeyReturn])
+	if isCommitted := !member.Undecided; isCommitted {
+		targetPoint, undoPoint := member.Tags.Restored, member.Config[app.KeyReturn]
+		ending = fmt.Sprintf("This apply first completes the return to %s. The data of the old cluster becomes restore point %s", targetPoint, undoPoint)
 	}
 	return []inventory.Problem{inventory.Warning("Interrupted update", "an apply was interrupted during a return to a restore point. %s", ending)}
 }

@@ -27,7 +27,7 @@ func TestToWhichRestorePointAClusterMayReturn(t *testing.T) {
 	} {
 		p := Point{Name: "db-g0", Apps: []App{{Name: "db", Version: c.version}}, Volumes: make([]Volume, 2)}
 		for _, key := range c.replicas {
-			p.seeds = append(p.seeds, volume.Stored{StorageVolume: incus.StorageVolume{Config: map[string]string{app.KeyReplica: key}}})
+			p.seedVolumes = append(p.seedVolumes, volume.Stored{StorageVolume: incus.StorageVolume{Config: map[string]string{app.KeyReplica: key}}})
 		}
 		change := PlannedApp{Plan: plan.Plan{Versions: postgres.Renderer{}.Type().Versions, Rendered: map[string]plan.Rendered{"0": {}, "1": {}}}}
 		change.Want.App.Name, change.Want.App.Version = "db", "17.6"

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-var reasons = map[Reason]string{
+var reasonPhrases = map[Reason]string{
 	Update:      "before an update",
 	SameImage:   "before a change that kept the images",
 	Return:      "before a return to another restore point",
@@ -18,7 +18,7 @@ var reasons = map[Reason]string{
 }
 
 // Why returns a phrase for the user that explains why the restore point was taken.
-func (p Point) Why() string { return cmp.Or(reasons[p.Reason], string(p.Reason)) }
+func (p Point) Why() string { return cmp.Or(reasonPhrases[p.Reason], string(p.Reason)) }
 
 // Describe returns the time of the restore point, why it was taken, and the versions that have written its data.
 func (p Point) Describe() string {
@@ -45,7 +45,7 @@ func (a App) describe() string {
 	}
 
 	if ambiguous := a.Version == "" || text == next; ambiguous && a.Digest != "" {
-		text += fmt.Sprintf("@%.19s", a.Digest)
+		text += fmt.Sprintf("@%.19s", a.Digest) // "sha256:" and 12 digits
 	}
 	switch {
 	case a.Next == nil:

@@ -11,8 +11,8 @@ import (
 )
 
 // This file rolls back root disks. A cache App without a volume saves its data to its root disk, so that disk gets a snapshot for as long as the
-// journal is open. This is best effort: if the server rejects the snapshot or its restore, the rollout continues, and the instance is left out of
-// Outcome.Reset.
+// rollout can be rolled back, that is, while its journal exists. This is best effort: if the server rejects the snapshot or its restore, the rollout
+// continues, and the instance is left out of Outcome.Reset.
 
 // diskSnapshot returns the name of the root disk snapshots of the journal's rollout.
 func (j Journal) diskSnapshot() string {
@@ -23,9 +23,9 @@ func (j Journal) diskSnapshot() string {
 // the server is temporarily unavailable. Missing instances are skipped, and other errors are logged. action describes the operation in messages.
 func (s *Store) forEachDisk(ctx context.Context, j Journal, action string,
 	begin func(server *incus.Client, ctx context.Context, instance, snapshot string) (incus.Operation, error),
-) (done []string, temporary error) {
+) (done []string, outage error) {
 	for _, name := range j.Disks {
-		op, err := begin(s.Incus.UseTarget(""), ctx, name, j.diskSnapshot())
+		op, err := begin(s.Incus.UseTarget(anyNode), ctx, name, j.diskSnapshot())
 		if err == nil {
 			err = op.Wait(ctx)
 		}
@@ -33,7 +33,7 @@ func (s *Store) forEachDisk(ctx context.Context, j Journal, action string,
 		switch {
 		case err == nil:
 			done = append(done, name)
-		case errors.Is(err, incus.ErrNotFound):
+		case errors.Is(err, incus.ErrNotFound): // skip it
 		case isOutage(err):
 			return done, fmt.Errorf("could not %s of %s: %w", action, name, err)
 		default:

@@ -9,6 +9,10 @@
 // missing snapshot can be detected. Earlier releases wrote no record, and only put the App, its generation and its version into the name. A snapshot
 // may also be stored on a spare: a separate volume that is kept only for its snapshots, on pools such as ZFS.
 //
+// Apps that are stopped together for one restore point, such as those of a stack, have a "joint" rollout and restore point. Otherwise the replicas of
+// an App are updated and snapshotted one by one. A generation is a number that grows each time an App's instances are replaced, and a tag is an Incus
+// configuration key that the provider sets.
+//
 // Restoring several volumes takes several requests. A journal, which is stored in a tag of an instance, makes sure that either all volumes are
 // restored or none, even if the apply is interrupted; see journal.go.
 package restore

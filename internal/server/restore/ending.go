@@ -21,9 +21,10 @@ const (
 
 // resolution decides how to end the rollout, given the instances of all Apps in the journal.
 func (j Journal) resolution(instances []*inventory.Instance) resolution {
-	committed := slices.ContainsFunc(instances, func(i *inventory.Instance) bool { return i.Config[app.KeyCommitted] == j.Group })
+	// A rollout is committed once any instance has the rollout's ID in app.KeyCommitted.
+	isCommitted := slices.ContainsFunc(instances, func(i *inventory.Instance) bool { return i.Config[app.KeyCommitted] == j.Group })
 	switch {
-	case committed && !j.Restoring:
+	case isCommitted && !j.Restoring:
 		return endCommitted
 	case !j.isSafeToRestore(instances):
 		return endSetAside
@@ -34,30 +35,34 @@ func (j Journal) resolution(instances []*inventory.Instance) resolution {
 // isSafeToRestore reports whether the old instances are still as the rollout has left them. If the user has since started one of them, or has deleted
 // them all, the volumes contain data that must not be overwritten.
 func (j Journal) isSafeToRestore(instances []*inventory.Instance) bool {
+	// The old instances are those that the rollout has suspended (stopped, but kept for a rollback) for the journal's restore point. WasSuspended, in
+	// the past tense, means that an instance has been started again.
 	old := slices.DeleteFunc(slices.Clone(instances), func(i *inventory.Instance) bool { return i.SuspendedFor() != j.Name })
 	return (len(old) > 0 || !j.Replaces) && !slices.ContainsFunc(old, (*inventory.Instance).WasSuspended)
 }
 
 // preparationSteps selects the steps that Resolve takes before it restores the volumes. They run in the order of the fields.
 type preparationSteps struct {
-	keepInterrupted bool // save the data that instances have written since the journal was opened as a restore point
-	keepServed      bool // take the restore point Journal.Served, which saves what clients have written to the failed version
-	deleteServed    bool // delete the snapshots that an earlier attempt has taken for Journal.Served
-	recordRestoring bool // set Journal.Restoring, so that a retry doesn't mistake half-restored data for new data
+	saveInterrupted  bool // save the data that instances have written since the journal was opened as a restore point
+	saveFailedData   bool // take the restore point that the journal requests for the data that clients have written to the failed version
+	deleteFailedData bool // delete the snapshots that an earlier attempt has taken for that restore point
+	recordRestoring  bool // mark the journal as restoring, so that a retry doesn't mistake half-restored data for new data
 }
 
-// beforeRestore returns the steps to take before the restore, which mainly decide whether the current data is saved first. lastStart is the most
+// stepsBeforeRestore returns the steps to take before the restore, which mainly decide whether the current data is saved first. lastStart is the most
 // recent start of any instance of the journal's Apps.
-func (j Journal) beforeRestore(keep Keeping, lastStart time.Time) preparationSteps {
+func (j Journal) stepsBeforeRestore(keep Keeping, lastStart time.Time) preparationSteps {
+	// An instance that was never stopped can write without a new start, until a rollback stops it and begins to restore.
 	hasRun := lastStart.After(j.LastStart) || (j.InUse && !j.Restoring)
-	served := j.Served != nil && !j.Restoring
-	saves := DecideFailedData(FailedRun{HasRun: true, UserDiscards: keep == KeepNothing, Joint: true}) == SaveFailedData
+	isSaveRequested := j.Served != nil && !j.Restoring
+	// Ask whether the data would be saved if the failed version had run. Each step below adds its own condition for that.
+	wantsData := DecideFailedData(FailedRun{HasRun: true, UserDiscards: keep == KeepNothing, Joint: true}) == SaveFailedData
 
-	// With KeepNoted, the caller is the apply that wrote the journal, and has already recorded in j.Served whether to save the data.
+	// With KeepNoted, the caller is the apply that wrote the journal, and has already recorded there whether to save the data.
 	return preparationSteps{
-		keepInterrupted: hasRun && saves && keep != KeepNoted,
-		keepServed:      served && saves,
-		deleteServed:    served && !saves,
-		recordRestoring: hasRun || !j.Restoring,
+		saveInterrupted:  hasRun && wantsData && keep != KeepNoted,
+		saveFailedData:   isSaveRequested && wantsData,
+		deleteFailedData: isSaveRequested && !wantsData,
+		recordRestoring:  hasRun || !j.Restoring,
 	}
 }

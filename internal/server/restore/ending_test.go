@@ -57,20 +57,20 @@ func TestWhatIsKeptBeforeARestore(t *testing.T) {
 		since   time.Duration // from the journal to the last start
 		want    want
 	}{
-		{"a later apply keeps what a running database has written", Journal{InUse: true}, KeepAll, idle, want{keepInterrupted: true, recordRestoring: true}},
+		{"a later apply keeps what a running database has written", Journal{InUse: true}, KeepAll, idle, want{saveInterrupted: true, recordRestoring: true}},
 		{"it doesn't take half-restored data for that", Journal{InUse: true, Restoring: true}, KeepAll, idle, want{}},
 		{"an apply discards what its new version wrote without clients", Journal{}, KeepNoted, ran, want{recordRestoring: true}},
-		{"an apply keeps what clients could write", Journal{Served: served}, KeepNoted, ran, want{keepServed: true, recordRestoring: true}},
-		{"a later apply keeps the data if an instance has run", Journal{}, KeepAll, ran, want{keepInterrupted: true, recordRestoring: true}},
+		{"an apply keeps what clients could write", Journal{Served: served}, KeepNoted, ran, want{saveFailedData: true, recordRestoring: true}},
+		{"a later apply keeps the data if an instance has run", Journal{}, KeepAll, ran, want{saveInterrupted: true, recordRestoring: true}},
 		{"a later apply keeps nothing if no instance has run", Journal{}, KeepAll, idle, want{recordRestoring: true}},
-		{"a later apply keeps what the earlier one meant to", Journal{Served: served}, KeepAll, idle, want{keepServed: true, recordRestoring: true}},
-		{"the user can have all discarded", Journal{Served: served}, KeepNothing, ran, want{deleteServed: true, recordRestoring: true}},
+		{"a later apply keeps what the earlier one meant to", Journal{Served: served}, KeepAll, idle, want{saveFailedData: true, recordRestoring: true}},
+		{"the user can have all discarded", Journal{Served: served}, KeepNothing, ran, want{deleteFailedData: true, recordRestoring: true}},
 		{"half-restored data is not kept", Journal{Served: served, Restoring: true}, KeepAll, idle, want{}},
 		{"what was kept before the restore began is not deleted", Journal{Served: served, Restoring: true}, KeepNothing, idle, want{}},
-		{"half-restored data is kept if an instance has run on it", Journal{Restoring: true}, KeepAll, ran, want{keepInterrupted: true, recordRestoring: true}},
+		{"half-restored data is kept if an instance has run on it", Journal{Restoring: true}, KeepAll, ran, want{saveInterrupted: true, recordRestoring: true}},
 	} {
 		c.journal.LastStart = noon
-		if got := c.journal.beforeRestore(c.keep, noon.Add(c.since)); got != c.want {
+		if got := c.journal.stepsBeforeRestore(c.keep, noon.Add(c.since)); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
 		}
 	}

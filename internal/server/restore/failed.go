@@ -28,12 +28,12 @@ func (s *Store) AfterFailure(before Point, all ...Failing) Point {
 		Apps: slices.Clone(before.Apps), Volumes: slices.Clone(before.Volumes),
 	}
 	for n := range p.Apps {
-		p.Apps[n].Next = nil
+		p.Apps[n].Next = nil // the updates that followed before don't follow this restore point
 	}
 
 	for _, failing := range all {
 		a := failing.Change.Want.App
-		p.Apps = append(slices.DeleteFunc(p.Apps, func(other App) bool { return other.Name == a.Name }), appOf(failing.Instance, a.Image))
+		p.Apps = append(slices.DeleteFunc(p.Apps, func(other App) bool { return other.Name == a.Name }), appRecordOf(failing.Instance, a.Image))
 		for _, v := range failing.Volumes.Stored() {
 			if !v.Want.Shared {
 				p.Include(a, v)
@@ -54,20 +54,21 @@ func (e notKeptError) Unwrap() []error { return []error{ErrNotKept, e.error} }
 // Keep takes restore point p of data that a rollback is about to overwrite. It moves a new snapshot to a spare if the snapshot would block the
 // rollback (ZFS restores only the latest snapshot), or if the rollback is going to delete its volume. All errors match ErrNotKept.
 func (s *Store) Keep(ctx context.Context, p Point) error {
-	if err := s.keep(ctx, p); err != nil {
+	if err := s.takeAndMoveAside(ctx, p); err != nil {
 		return notKeptError{err}
 	}
 	return nil
 }
 
-func (s *Store) keep(ctx context.Context, p Point) error {
+func (s *Store) takeAndMoveAside(ctx context.Context, p Point) error {
 	if err := s.Take(ctx, p); err != nil {
 		return err
 	}
 
 	for _, v := range p.Volumes {
-		blocks, err := s.Volumes.Blocks(ctx, v.location(), v.Name, !v.Existing)
-		if err == nil && (blocks || v.moved) {
+		isManaged := !v.Existing
+		blocksRollback, err := s.Volumes.Blocks(ctx, v.location(), v.Name, isManaged)
+		if err == nil && (blocksRollback || v.isMovedCopy) { // a rollback deletes a copy on another pool or node
 			var spare string
 			if spare, err = s.Volumes.MoveSnapshot(ctx, v.location(), v.Name, p.Name); err == nil {
 				s.Volumes.Warn(DataKeptTitle, "what the new version has written to volume %s is in snapshot %s of volume %s in pool %s. "+
@@ -96,11 +97,11 @@ func (s *Store) RecordServed(ctx context.Context, name string, p Point) error {
 	return s.writeJournal(ctx, a.Journal.Name, a.Journal.Description, j)
 }
 
-// keepServed takes the restore point that RecordServed has requested. If it was requested by an earlier apply, keepServed also tells the user about
-// it.
-func (s *Store) keepServed(ctx context.Context, p Point, keep Keeping) error {
+// saveFailedData takes the restore point that RecordServed has requested. If an earlier apply has made that request, saveFailedData also tells
+// the user about the restore point.
+func (s *Store) saveFailedData(ctx context.Context, p Point, keep Keeping) error {
 	err := s.Keep(ctx, p)
-	if err == nil && keep == KeepAll {
+	if isLaterApply := keep == KeepAll; err == nil && isLaterApply {
 		s.Volumes.Warn(KeptTitle, "an earlier apply was interrupted in its rollback. %s", KeptText(p.Name))
 	}
 	return err

@@ -20,7 +20,7 @@ func (s *Store) NeededImages(ctx context.Context) (map[string]bool, error) {
 	}
 	images := map[string]bool{}
 	for _, pool := range pools {
-		snapshots, err := s.Incus.UseTarget("").GetAllStoragePoolVolumeSnapshots(ctx, pool.Name)
+		snapshots, err := s.Incus.UseTarget(anyNode).GetAllStoragePoolVolumeSnapshots(ctx, pool.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -42,10 +42,11 @@ func (s *Store) ImagesOf(ctx context.Context, a inventory.App) (map[string]bool,
 	return images, nil
 }
 
+// addImages adds the fingerprints of the downloaded images that the records in the snapshots' descriptions name.
 func addImages(images map[string]bool, snapshots []incus.StorageVolumeSnapshot) {
 	for _, one := range snapshots {
 		if p, _ := parseRecord(one.Description); p != nil {
-			for _, fingerprint := range p.images() {
+			for _, fingerprint := range p.downloadedImages() {
 				images[fingerprint] = true
 			}
 		}
@@ -59,5 +60,5 @@ func PointOf(snapshot incus.StorageVolumeSnapshot) (owner string, images []strin
 	if p == nil {
 		return "", nil
 	}
-	return p.Owner, p.images()
+	return p.Owner, p.downloadedImages()
 }

@@ -49,7 +49,12 @@ func (s *Store) StartApp(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return s.Start(ctx, slices.DeleteFunc(activeInstances(now), func(i *inventory.Instance) bool { return i.Running() && !i.RestartsPaused }))
+	return s.Start(ctx, slices.DeleteFunc(activeInstances(now), func(i *inventory.Instance) bool { return !needsStart(i) }))
+}
+
+// needsStart reports whether an instance isn't running, or runs with the automatic restarts that the provider has turned off in order to stop it.
+func needsStart(i *inventory.Instance) bool {
+	return !i.Running() || i.RestartsPaused
 }
 
 // RestoreApps stops the named upstreams, restores the volumes of p, and starts the upstreams again.
@@ -85,8 +90,7 @@ func (s *Store) Stopped(ctx context.Context, names []string) ([]inventory.App, e
 		if err != nil {
 			return nil, err
 		}
-		down := func(i *inventory.Instance) bool { return !i.Running() || i.RestartsPaused }
-		if !wasInterrupted(a) && !a.Halted() && len(a.Unreachable()) == 0 && slices.ContainsFunc(activeInstances(a), down) {
+		if !wasInterrupted(a) && !a.Halted() && len(a.Unreachable()) == 0 && slices.ContainsFunc(activeInstances(a), needsStart) {
 			all = append(all, a)
 		}
 	}
@@ -96,9 +100,10 @@ func (s *Store) Stopped(ctx context.Context, names []string) ([]inventory.App, e
 // wasInterrupted reports whether an App's own apply was interrupted. In that case, only the App's next apply can decide which instance has its data.
 func wasInterrupted(a inventory.App) bool {
 	for _, r := range a.Replicas {
+		// A suspended instance was stopped for an update. ExchangeKey marks an instance whose volume is detached for an unfinished restore.
 		if r.Active == nil || r.Active.Suspended || r.Candidate != nil || r.Active.Config[inventory.ExchangeKey] != "" {
 			return true
 		}
 	}
-	return a.Upgrading()
+	return a.Upgrading() // a major upgrade is unfinished
 }

@@ -46,11 +46,12 @@ func (s *Store) lastStarts(ctx context.Context, apps []string) (startTimes, erro
 	return all, err
 }
 
-// keepInterrupted saves the current data of the journal's Apps as a restore point, before a rollback overwrites it. The Apps must be stopped.
+// saveInterrupted saves the current data of the journal's Apps as a restore point, before a rollback overwrites it. The Apps must be stopped.
 //
 // The record lists an App with its new image if the new instance has run, or if the interrupted apply was returning the data to a restore point of
 // that image. Otherwise it lists the old image.
-func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory.App, started startTimes) error {
+func (s *Store) saveInterrupted(ctx context.Context, j Journal, apps []inventory.App, started startTimes) error {
+	// The new restore point has the same volumes as the one that the journal is about to restore.
 	p := j.Point
 	p.Name = timestampedName(p.Owner, "interrupted", started.latest())
 	p.Reason = Interrupted
@@ -61,7 +62,7 @@ func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory
 			hasRun := started[i.Name].After(j.LastStart)
 			wasReturning := j.Point.Reason == Return && !j.Restoring
 			if at >= 0 && j.isNewInstance(i) && (hasRun || wasReturning) {
-				p.Apps[at] = appOf(i, j.Images[a.Name])
+				p.Apps[at] = appRecordOf(i, j.Images[a.Name])
 			}
 		}
 	}
@@ -79,9 +80,9 @@ func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory
 	return nil
 }
 
-// setAside renames the restore point of a journal that won't be rolled back, so that no later apply prunes it.
-func (s *Store) setAside(ctx context.Context, j Journal) error {
-	found, err := s.find(ctx, j.Point)
+// keepFromPruning renames the restore point of a journal that won't be rolled back, so that no later apply prunes it.
+func (s *Store) keepFromPruning(ctx context.Context, j Journal) error {
+	found, err := s.withSnapshots(ctx, j.Point)
 	if err != nil {
 		return err
 	}
@@ -103,16 +104,17 @@ func (s *Store) setAside(ctx context.Context, j Journal) error {
 // The candidate must be stopped. old is the instance that it was to replace, or nil. If destroy is set, volumes that are deleted with the App are
 // left out.
 func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Instance, destroy bool) error {
-	raw, _, err := s.Incus.UseTarget("").GetInstance(ctx, candidate.Name)
-	if err != nil || raw.LastUsedAt.Unix() <= 0 {
+	raw, _, err := s.Incus.UseTarget(anyNode).GetInstance(ctx, candidate.Name)
+	if err != nil || raw.LastUsedAt.Unix() <= 0 { // never started
 		return err
 	}
 
+	// Find the restore point that the rollback is going to restore. A replica's first instance has its name in a tag.
 	beforeName := candidate.Config[app.KeyFound]
 	if old != nil {
 		beforeName = nameBeforeReplacing(old)
 	}
-	before, owned, err := s.locate(ctx, beforeName, candidate, nil)
+	before, owned, err := s.findReplicaPoint(ctx, beforeName, candidate, nil)
 	if err != nil {
 		return err
 	}
@@ -120,12 +122,13 @@ func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Ins
 	// The name contains the candidate's last start, so a retry reuses the snapshots unless the candidate has run again.
 	p := Point{
 		Name: InterruptedPrefix + raw.LastUsedAt.UTC().Format(nameTimeLayout), Owner: before.Owner, Reason: Interrupted,
-		Apps: []App{appOf(candidate, "")},
+		Apps: []App{appRecordOf(candidate, "")},
 	}
 	for _, device := range slices.Sorted(maps.Keys(owned)) {
-		v := ownedVolume(candidate, device, owned[device])
-		v.moved = old != nil && old.Mounts[device].Volume == v.Name && old.LocationOf(device) != v.location()
-		if before.discards(v, destroy && owned[device].Config[app.KeyRetain] == "false") {
+		v := restorableVolume(candidate, device, owned[device])
+		v.isMovedCopy = old != nil && old.Mounts[device].Volume == v.Name && old.LocationOf(device) != v.location()
+		isDestroyedWithApp := destroy && owned[device].Config[app.KeyRetain] == "false"
+		if before.rollbackDiscards(v, isDestroyedWithApp) {
 			p.Volumes = append(p.Volumes, v)
 		}
 	}
@@ -150,13 +153,13 @@ func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Ins
 	return nil
 }
 
-// discards reports whether a rollback to p loses current data of v that the user may want to keep. unwanted is set if the volume is going to be
+// rollbackDiscards reports whether a rollback to p loses current data of v that the user may want to keep. isDeletedAnyway is set if the volume is going to be
 // deleted anyway.
-func (p Point) discards(v Volume, unwanted bool) bool {
-	if unwanted {
+func (p Point) rollbackDiscards(v Volume, isDeletedAnyway bool) bool {
+	if isDeletedAnyway {
 		return false
 	}
 
 	// A rollback deletes a volume that was copied to another pool or node, and overwrites each volume that is part of the restore point.
-	return v.moved || slices.ContainsFunc(p.Volumes, v.sameAs)
+	return v.isMovedCopy || slices.ContainsFunc(p.Volumes, v.sameAs)
 }

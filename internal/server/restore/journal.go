@@ -21,7 +21,7 @@ import (
 
 // Journal is the record of a rollout that may still have to be rolled back. It is stored as JSON in the tag app.KeyJournal.
 type Journal struct {
-	Name     string            `json:"name"`     // the name of Point
+	Name     string            `json:"name"`     // the name of Point, which the JSON form of a Point omits
 	Point    Point             `json:"point"`    // the restore point that a rollback restores
 	Group    string            `json:"group"`    // the rollout's ID, which the new instances have in app.KeyPending
 	Images   map[string]string `json:"images"`   // the names of the new images, keyed by App
@@ -35,7 +35,7 @@ type Journal struct {
 	Disks []string `json:"disks,omitempty"`
 	// Served is set if clients could write to the new version. It describes the restore point in which a rollback saves that data first.
 	Served     *Point `json:"served,omitempty"`
-	ServedName string `json:"served_name,omitempty"` // the name of Served
+	ServedName string `json:"served_name,omitempty"` // the name of that restore point, which the JSON form of a Point omits
 
 	Apps []string `json:"-"` // the Apps that the journal covers, in start order; stored in app.KeyJournalApps
 }
@@ -43,7 +43,7 @@ type Journal struct {
 // Open writes the journal to the named instance, which must not be deleted before the rollout is committed. It then takes the snapshots of the root
 // disks in j.Disks.
 func (s *Store) Open(ctx context.Context, instance string, j Journal) error {
-	raw, _, err := s.Incus.UseTarget("").GetInstance(ctx, instance)
+	raw, _, err := s.Incus.UseTarget(anyNode).GetInstance(ctx, instance)
 	if err != nil {
 		return fmt.Errorf("could not read %s: %w", instance, err)
 	}
@@ -83,7 +83,7 @@ func (s *Store) Close(ctx context.Context, name string) error {
 	return s.closeJournal(ctx, a.Journal)
 }
 
-// closeJournal deletes the root disk snapshots of the journal on carrier, and then removes the journal.
+// closeJournal deletes the root disk snapshots of a journal, and then removes the journal from carrier, the instance that stores it.
 func (s *Store) closeJournal(ctx context.Context, carrier *incus.Instance) error {
 	j, _ := parseJournal(carrier) // a damaged journal names no disks, and is removed anyway
 	if _, err := s.forEachDisk(ctx, j, "delete the snapshot", (*incus.Client).DeleteInstanceSnapshot); err != nil {
@@ -137,11 +137,11 @@ func (s *Store) Resolve(ctx context.Context, name string, keep Keeping) (Outcome
 	case endCommitted:
 		return Outcome{}, s.closeJournal(ctx, carrier)
 	case endSetAside:
-		if err := s.setAside(ctx, j); err != nil {
+		if err := s.keepFromPruning(ctx, j); err != nil {
 			return Outcome{}, err
 		}
 		return Outcome{}, s.closeJournal(ctx, carrier)
-	case endRestored:
+	case endRestored: // continues below
 	}
 
 	outcome := Outcome{Point: j.Point, Restored: j.Apps}
@@ -163,23 +163,24 @@ func (s *Store) Resolve(ctx context.Context, name string, keep Keeping) (Outcome
 	return outcome, s.closeJournal(ctx, carrier)
 }
 
-// prepareRestore performs the steps that Journal.beforeRestore selects. carrier is the instance that stores the journal.
+// prepareRestore saves the current data if necessary, and records in the journal that the restore begins. carrier is the instance that stores the
+// journal.
 func (s *Store) prepareRestore(ctx context.Context, carrier *incus.Instance, j Journal, apps []inventory.App, keep Keeping) error {
 	starts, err := s.lastStarts(ctx, j.Apps)
 	if err != nil {
 		return err
 	}
 
-	steps := j.beforeRestore(keep, starts.latest())
-	if steps.keepInterrupted {
-		if err := s.keepInterrupted(ctx, j, apps, starts); err != nil {
+	steps := j.stepsBeforeRestore(keep, starts.latest())
+	if steps.saveInterrupted {
+		if err := s.saveInterrupted(ctx, j, apps, starts); err != nil {
 			return err
 		}
 	}
 	switch {
-	case steps.keepServed:
-		err = s.keepServed(ctx, *j.Served, keep)
-	case steps.deleteServed:
+	case steps.saveFailedData:
+		err = s.saveFailedData(ctx, *j.Served, keep)
+	case steps.deleteFailedData:
 		err = s.Delete(ctx, *j.Served) // snapshots from an earlier attempt would keep using space
 	}
 	if err != nil || !steps.recordRestoring {
@@ -240,6 +241,7 @@ func (s *Store) stopAll(ctx context.Context, j Journal, apps []inventory.App, in
 		} else if i.Running() {
 			toRestart = slices.Insert(toRestart, 0, i)
 		}
+		// A suspended instance is an old one that the rollout has already stopped.
 		if err == nil && !i.Suspended {
 			s.Volumes.Log(ctx, "roll back: stop "+i.Name, app.IsStep())
 			err = s.Instances.Stop(ctx, i.Name, i.VM)
@@ -249,6 +251,7 @@ func (s *Store) stopAll(ctx context.Context, j Journal, apps []inventory.App, in
 		}
 	}
 
+	// An exchange restores a volume by replacing it with a clone of a snapshot, and detaches the volume meanwhile.
 	for _, a := range apps {
 		if err := s.Volumes.FinishExchanges(ctx, a); err != nil {
 			return toRestart, err

@@ -13,7 +13,7 @@ import (
 // This file recognizes leftover restore points. An update takes its restore point before it replaces any instance, so if the update is interrupted or
 // rolled back, the restore point marks no change of version. Such a leftover isn't offered to the user, and the next apply deletes it.
 
-// markLeftovers sets Point.leftover on each restore point in all, and returns all.
+// markLeftovers sets Point.isLeftover on each restore point in all, and returns all.
 func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error) {
 	if len(all) == 0 {
 		return nil, nil
@@ -24,7 +24,7 @@ func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error)
 	}
 	newest := newestActive(project.Instances)
 	for n, p := range all {
-		all[n].leftover = p.isLeftover(newest)
+		all[n].isLeftover = p.qualifiesAsLeftover(newest)
 	}
 	return all, nil
 }
@@ -40,21 +40,22 @@ func newestActive(instances []incus.Instance) map[string]activeInstance {
 	newest := map[string]activeInstance{}
 	for _, raw := range instances {
 		tags, ours, _ := app.ParseTags(raw.Config)
-		serves := ours && tags.Phase == app.Active && raw.Config[app.KeyPending] == ""
-		if other, there := newest[tags.App]; serves && (!there || tags.Generation > other.generation) {
+		// app.KeyPending marks an instance whose rollout may still be rolled back.
+		isServing := ours && tags.Phase == app.Active && raw.Config[app.KeyPending] == ""
+		if other, there := newest[tags.App]; isServing && (!there || tags.Generation > other.generation) {
 			newest[tags.App] = activeInstance{tags.Generation, raw.CreatedAt}
 		}
 	}
 	return newest
 }
 
-// isLeftover reports whether p is temporary, or belongs to an update that has replaced none of its Apps' instances. newest is the result of
+// qualifiesAsLeftover reports whether p is temporary, or belongs to an update that has replaced none of its Apps' instances. newest is the result of
 // newestActive.
-func (p Point) isLeftover(newest map[string]activeInstance) bool {
+func (p Point) qualifiesAsLeftover(newest map[string]activeInstance) bool {
 	switch {
 	case isTemporary(p.Owner, p.Name):
 		return true
-	case !p.isAutoPruned():
+	case !p.isAutoPruned(): // not taken for an update
 		return false
 	case p.Adds && len(p.Apps) > 0: // an update that adds an instance can succeed without replacing any
 		return false
@@ -67,7 +68,7 @@ func (p Point) isLeftover(newest map[string]activeInstance) bool {
 func (p Point) wasReplaced(a App, newest map[string]activeInstance) bool {
 	i, exists := newest[a.Name]
 	if !exists {
-		return p.hasRecord() // without a record, these are snapshots of a stack's restore point that was never completed
+		return p.hasRecord() // the record is written last, so without one, these are snapshots of a stack's restore point that was never completed
 	}
 	return i.generation != a.Generation || p.takenAt().Before(i.created)
 }

@@ -62,7 +62,7 @@ func TestWhichRestorePointsAreLeftovers(t *testing.T) {
 		{"the snapshot for a backup always goes", of(momentPrefix+"1", hadWeb), instances{next}, true},
 		{"the snapshot of found data always goes", of("shop"+foundWord+"1", hadWeb), instances{next}, true},
 	} {
-		if got := c.point.isLeftover(newestActive(c.instances)); got != c.leftover {
+		if got := c.point.qualifiesAsLeftover(newestActive(c.instances)); got != c.leftover {
 			t.Errorf("%s: leftover is %t", c.name, got)
 		}
 	}

@@ -16,15 +16,15 @@ import (
 
 // List returns the usable restore points of an App or a stack, newest first. apps names the App itself, or the Apps of the stack.
 func (s *Store) List(ctx context.Context, owner string, apps []string) ([]Point, error) {
-	var present []Volume
+	var mounted []Volume
 	for n := 0; n < len(apps); n++ { // the loop appends the owned upstreams to apps
 		a, err := s.readApp(ctx, apps[n])
 		if err != nil {
 			return nil, err
 		}
-		present = append(present, mountsOf(a)...)
+		mounted = append(mounted, mountsOf(a)...)
 		for _, i := range a.Instances() {
-			for _, name := range app.Restores(i.Config) {
+			for _, name := range app.Restores(i.Config) { // the upstreams with restore = true
 				if !slices.Contains(apps, name) {
 					apps = append(slices.Clip(apps), name)
 				}
@@ -32,21 +32,22 @@ func (s *Store) List(ctx context.Context, owner string, apps []string) ([]Point,
 		}
 	}
 
-	all, err := s.readPoints(ctx, owner, present)
+	all, err := s.readPoints(ctx, owner, mounted)
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(p Point) bool { return !p.usable() })
+	all = slices.DeleteFunc(all, func(p Point) bool { return !p.isUsable() })
 	if !slices.Contains(apps, owner) { // the owner is a stack, and only an App can be a cluster
 		return all, nil
 	}
 
+	// A clustered App keeps whole volumes instead of snapshots, so its restore points are found separately.
 	ofCluster, err := s.OfCluster(ctx, owner)
 	return append(ofCluster, all...), err
 }
 
-// usable reports whether the user can return to the restore point.
-func (p Point) usable() bool { return !p.leftover && p.isComplete() }
+// isUsable reports whether the user can return to the restore point.
+func (p Point) isUsable() bool { return !p.isLeftover && p.isComplete() }
 
 // mountsOf returns the custom volumes of all reachable instances of an App.
 func mountsOf(a inventory.App) []Volume {
@@ -77,50 +78,55 @@ func mountedVolume(i *inventory.Instance, device string) Volume {
 	return Volume{App: i.Tags.App, Name: i.Mounts[device].Volume, Pool: at.Pool, Node: at.Node}
 }
 
-// readPoints returns the owner's restore points that have a snapshot on one of the volumes in present, newest first. Unlike List, it includes
+// readPoints returns the owner's restore points that have a snapshot on one of the known volumes, newest first. Unlike List, it includes
 // incomplete and leftover restore points.
-func (s *Store) readPoints(ctx context.Context, owner string, present []Volume) ([]Point, error) {
+func (s *Store) readPoints(ctx context.Context, owner string, known []Volume) ([]Point, error) {
 	collector, cache := pointCollector{owner, map[string]*Point{}}, s.newVolumeCache()
 	hasNoPool := func(v Volume) bool { return v.Pool == "" } // the profile that determines the pool doesn't exist yet
-	present = appendLocations(nil, slices.DeleteFunc(slices.Clone(present), hasNoPool))
-	isPresent := func(v Volume) bool { return slices.ContainsFunc(present, v.sameAs) }
+	known = appendByLocation(nil, slices.DeleteFunc(slices.Clone(known), hasNoPool))
+	isKnown := func(v Volume) bool { return slices.ContainsFunc(known, v.sameAs) }
 
 	// The loop appends the further volumes that the records name. Such a volume is no longer mounted, and may have moved before that, so the
 	// records can disagree about its location. The loop tries each location until it finds snapshots.
-	volumes := slices.Clone(present)
-	var found []Volume
+	volumes := slices.Clone(known)
+	var withSnapshots []Volume
 	for n := 0; n < len(volumes); n++ {
-		if n >= len(present) && slices.ContainsFunc(found, volumes[n].sameAs) {
+		if n >= len(known) && slices.ContainsFunc(withSnapshots, volumes[n].sameAs) {
 			continue
 		}
 
-		holders, err := s.snapshotLocations(ctx, cache, volumes[n])
+		storingVolumes, err := s.snapshotLocations(ctx, cache, volumes[n])
 		if err != nil {
 			return nil, err
 		}
+		// A major upgrade switches to new volumes, so the snapshots from before it are on the volumes that it has replaced.
 		volumes = appendUnique(volumes, cache.replacedByUpgrade(volumes[n]))
-		for _, holder := range holders {
-			snapshots, err := s.snapshotsOf(ctx, holder.Location, holder.Name)
+		for _, storing := range storingVolumes {
+			snapshots, err := s.snapshotsOf(ctx, storing.Location, storing.Name)
 			if err != nil {
 				return nil, err
 			}
 			v := volumes[n]
-			v.Node = holder.Node
+			v.Node = storing.Node
 			for _, one := range snapshots {
-				named, err := collector.add(snapshot{v, holder.Name, one.Name, one.CreatedAt, one.ExpiresAt.Unix() > 0, one.Config}, one)
+				hasExpiry := one.ExpiresAt.Unix() > 0
+				snap := snapshot{
+					Volume: v, storedOn: storing.Name, snapshotName: one.Name, created: one.CreatedAt, hasExpiry: hasExpiry, volumeConfig: one.Config,
+				}
+				namedByRecord, err := collector.add(snap, one)
 				if err != nil {
 					return nil, err
 				}
-				found = appendUnique(found, []Volume{v})
-				volumes = appendLocations(volumes, slices.DeleteFunc(slices.Clone(named), isPresent))
+				withSnapshots = appendUnique(withSnapshots, []Volume{v})
+				volumes = appendByLocation(volumes, slices.DeleteFunc(slices.Clone(namedByRecord), isKnown))
 			}
 		}
 	}
 	return s.markLeftovers(ctx, collector.points())
 }
 
-// snapshotLocations returns v and its spares like volumeCache.volumeAndSpares, but only their names and locations are reliable. Reading a volume is
-// slow, so on a standalone server it skips reading v if no other volume has a related name.
+// snapshotLocations returns the volumes that may store snapshots of v: v itself and its spares. Only their names and locations are reliable. Reading
+// a volume is slow, so on a standalone server it skips reading v if no other volume has a related name.
 func (s *Store) snapshotLocations(ctx context.Context, cache *volumeCache, v Volume) ([]volume.Stored, error) {
 	server, err := s.Reader.Incus.GetServer(ctx)
 	if err != nil || server.Environment.ServerClustered {
@@ -138,7 +144,7 @@ func (s *Store) snapshotLocations(ctx context.Context, cache *volumeCache, v Vol
 	return []volume.Stored{{StorageVolume: incus.StorageVolume{Name: v.Name}, Location: v.location()}}, nil
 }
 
-// appendUnique appends the volumes in more that all doesn't contain yet.
+// appendUnique appends the volumes in more that all doesn't contain yet. A managed volume counts as the same in any location.
 func appendUnique(all, more []Volume) []Volume {
 	for _, v := range more {
 		if !slices.ContainsFunc(all, v.sameAs) {
@@ -148,8 +154,8 @@ func appendUnique(all, more []Volume) []Volume {
 	return all
 }
 
-// appendLocations is like appendUnique, but also appends a volume that all contains only at another location.
-func appendLocations(all, more []Volume) []Volume {
+// appendByLocation is like appendUnique, but also appends a volume that all contains only at another location.
+func appendByLocation(all, more []Volume) []Volume {
 	for _, v := range more {
 		if !slices.ContainsFunc(all, func(other Volume) bool { return other.Name == v.Name && other.location() == v.location() }) {
 			all = append(all, v)
@@ -168,7 +174,7 @@ type pointCollector struct {
 // record names.
 func (c pointCollector) add(found snapshot, raw incus.StorageVolumeSnapshot) ([]Volume, error) {
 	record, err := parseRecord(raw.Description)
-	_, _, hasUpdateName := parseName(c.owner, raw.Name)
+	_, _, hasUpdateName := parseUpdateName(c.owner, raw.Name)
 	isUnrelated := record == nil && !hasUpdateName && !isTemporary(c.owner, raw.Name)
 	hasOtherOwner := record != nil && record.Owner != c.owner
 	if isUnrelated || hasOtherOwner {
@@ -204,7 +210,7 @@ func (c pointCollector) points() []Point {
 	for name, p := range c.byName {
 		p.Name = name
 		if !p.hasRecord() {
-			generation, version, _ := parseName(c.owner, name)
+			generation, version, _ := parseUpdateName(c.owner, name)
 			p.Owner = c.owner
 			p.Reason = Update
 			p.Apps = []App{{Name: c.owner, Generation: generation, Version: version}}
@@ -226,20 +232,20 @@ func (c pointCollector) points() []Point {
 // mergeByUpdate merges the restore points that a single apply has taken. Their names differ if the replicas had different generations, and the merged
 // restore point is named after the highest generation.
 func mergeByUpdate(all []Point) []Point {
-	var joined []Point
+	var merged []Point
 	for _, p := range all {
-		at := slices.IndexFunc(joined, func(other Point) bool { return p.Run != "" && other.Run == p.Run })
+		at := slices.IndexFunc(merged, func(other Point) bool { return p.Run != "" && other.Run == p.Run })
 		if at < 0 {
-			joined = append(joined, p)
+			merged = append(merged, p)
 			continue
 		}
-		first := &joined[at]
+		first := &merged[at]
 		first.Volumes, first.snapshots = appendUnique(first.Volumes, p.Volumes), append(first.snapshots, p.snapshots...)
 		if len(p.Apps) > 0 && len(first.Apps) > 0 && p.Apps[0].Generation > first.Apps[0].Generation {
 			first.Name, first.Apps = p.Name, p.Apps
 		}
 	}
-	return joined
+	return merged
 }
 
 // hasRecord reports whether the snapshots carry a record. Those of earlier releases don't.
@@ -247,6 +253,6 @@ func (p Point) hasRecord() bool { return p.Format > 0 }
 
 // isAutoPruned reports whether the restore point has the name of an update's restore point, and so is subject to rollout.keep_snapshots.
 func (p Point) isAutoPruned() bool {
-	_, _, named := parseName(p.Owner, p.Name)
+	_, _, named := parseUpdateName(p.Owner, p.Name)
 	return named
 }

@@ -31,7 +31,7 @@ func (s *Store) ReadLive(ctx context.Context, owner string, apps ...string) (l L
 		return l, err
 	}
 	if len(apps) > 0 {
-		owner = ""
+		owner = "" // selects no instances and no volumes
 	}
 	l.Instances = append(project.OfOwner(owner), project.OfApp(apps...)...)
 	return s.addLiveVolumes(ctx, l, project, owner, apps)
@@ -80,12 +80,14 @@ func (l Live) Nodes() (nodes []string) {
 func (l Live) Unsettled() bool {
 	return slices.ContainsFunc(l.Instances, func(raw incus.Instance) bool {
 		inactiveButHasRun := app.Current(raw.Config)[app.KeyPhase] != string(app.Active) && raw.LastUsedAt.Unix() > 0
-		mayNeedRestore := raw.Config[app.KeyJournal]+raw.Config[inventory.ExchangeKey] != ""
-		return inactiveButHasRun || inventory.IsSuspended(&raw) || mayNeedRestore
+		isStoppedForUpdate := inventory.IsSuspended(&raw)
+		// ExchangeKey marks an instance whose volume is detached for an unfinished restore.
+		mayNeedRestore := raw.Config[app.KeyJournal] != "" || raw.Config[inventory.ExchangeKey] != ""
+		return inactiveButHasRun || isStoppedForUpdate || mayNeedRestore
 	})
 }
 
-// DefaultPause is the default for Moment.Limit.
+// DefaultPause is the default for how long the instances of a Moment may stay frozen.
 const DefaultPause = time.Minute
 
 // Moment describes a temporary restore point of running instances, which exists only until it is cloned. Its data is crash-consistent, as after a
@@ -109,10 +111,10 @@ type PauseRecord interface {
 
 // point returns the restore point that has a snapshot of each of the moment's volumes.
 func (m Moment) point() Point {
-	p := Point{Name: momentPrefix + m.Purpose, located: true}
+	p := Point{Name: momentPrefix + m.Purpose, snapshotsAreKnown: true}
 	for _, have := range m.Volumes {
-		v := Volume{Name: have.Name, Pool: have.Pool, Node: have.Node, Existing: true} // Existing makes sameAs compare the location too
-		p.Volumes, p.snapshots = append(p.Volumes, v), append(p.snapshots, snapshot{Volume: v, holder: v.Name, name: p.Name})
+		v := Volume{Name: have.Name, Pool: have.Pool, Node: have.Node, Existing: true} // marked as unmanaged, so that sameAs compares the location too
+		p.Volumes, p.snapshots = append(p.Volumes, v), append(p.snapshots, snapshot{Volume: v, storedOn: v.Name, snapshotName: p.Name})
 	}
 	return p
 }
@@ -124,7 +126,7 @@ func (s *Store) DeleteMoment(ctx context.Context, m Moment) error { return s.Del
 // the instances were frozen. The caller must hold the locks of the Apps.
 func (s *Store) CloneMoment(ctx context.Context, m Moment, clone func(volume.Stored) incus.StorageVolume) (time.Duration, error) {
 	p := m.point()
-	if err := s.Delete(ctx, p); err != nil {
+	if err := s.Delete(ctx, p); err != nil { // an interrupted call may have left snapshots behind
 		return 0, err
 	}
 
@@ -132,6 +134,7 @@ func (s *Store) CloneMoment(ctx context.Context, m Moment, clone func(volume.Sto
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout) // the server can't cancel a copy
 	defer stop()
 	if err == nil {
+		// p.Volumes and m.Volumes have the same order.
 		err = s.Clone(ctx, p, func(v Volume) incus.StorageVolume { return clone(m.Volumes[slices.IndexFunc(p.Volumes, v.sameAs)]) })
 	}
 	return pause, errors.Join(err, s.Delete(ctx, p))
@@ -171,7 +174,7 @@ func (s *Store) checkNoneHasRun(ctx context.Context, m Moment) error {
 			continue
 		}
 		ranAndStopped := now.Status == incus.StatusStopped && !now.LastUsedAt.Equal(m.Instances[at].LastUsedAt)
-		if now.Running() || ranAndStopped {
+		if now.Running() || ranAndStopped { // a frozen instance doesn't count as running
 			return fmt.Errorf("%s has run during the snapshots, so they may be from different moments", now.Name)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 // updatePointName returns the name of the restore point that is taken before an update, such as "wiki-g3-2.4.1".
 func updatePointName(owner string, generation int, version string) string {
-	return shortened(app.WithGeneration(owner, generation) + "-" + invalidNameChars.ReplaceAllString(version, "-"))
+	return shortenName(app.WithGeneration(owner, generation) + "-" + invalidNameChars.ReplaceAllString(version, "-"))
 }
 
 // nameBeforeReplacing returns the name of the restore point that is taken before the instance old of a single replica is replaced.
@@ -26,17 +26,17 @@ func nameBeforeReplacing(old *inventory.Instance) string {
 // invalidNameChars matches characters that a storage driver may not allow in the name of a snapshot.
 var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
 
-// shortened cuts a name to the length that Incus accepts, and makes it end with a letter or a digit, as Incus requires. The App's name and its
+// shortenName cuts a name to the length that Incus accepts, and makes it end with a letter or a digit, as Incus requires. The App's name and its
 // generation always fit.
-func shortened(name string) string {
+func shortenName(name string) string {
 	return strings.TrimRight(name[:min(len(name), volume.MaxName)], "._-")
 }
 
 // updateNameSuffix matches the part of an updatePointName that follows the owner, and captures the generation and the version.
 var updateNameSuffix = regexp.MustCompile(`^-g([0-9]{1,9})(?:-(.*))?$`)
 
-// parseName extracts the generation and the version from a name that updatePointName has built for owner. It reports false for all other names.
-func parseName(owner, name string) (generation int, version string, ok bool) {
+// parseUpdateName extracts the generation and the version from a name that updatePointName has built for owner. It reports false for all other names.
+func parseUpdateName(owner, name string) (generation int, version string, ok bool) {
 	rest, ours := strings.CutPrefix(name, owner)
 	m := updateNameSuffix.FindStringSubmatch(rest)
 	if !ours || m == nil {
@@ -54,11 +54,12 @@ func timestampedName(owner, word string, at time.Time) string {
 
 const (
 	nameTimeLayout = "20060102-150405"
-	foundWord      = "-found-"             // see PlannedApp.BeforeFirst
-	momentPrefix   = "homelab-ops-moment-" // see Moment
+	foundWord      = "-found-"             // in the name of a restore point of the data that a replica's first instance finds in its volumes
+	momentPrefix   = "homelab-ops-moment-" // begins the name of the snapshots from which running Apps are cloned, for example for a backup
 )
 
-// isTemporary reports whether the named snapshot is needed only by the apply or backup that has taken it.
+// isTemporary reports whether the named snapshot is needed only by the apply or backup that has taken it. Besides the two kinds above, that applies
+// to the snapshot for moving a volume (volume.BaseSnapshot), and to the rollback snapshots of the oldest releases (format0Prefix).
 func isTemporary(owner, name string) bool {
 	return strings.HasPrefix(name, owner+foundWord) || name == volume.BaseSnapshot || strings.HasPrefix(name, format0Prefix) ||
 		strings.HasPrefix(name, momentPrefix)

@@ -16,7 +16,7 @@ import (
 // isExcluded reports whether the restore point of apps must leave v out, because restoring v would discard the data of others who use it. stored is v
 // as read from the server.
 func (v Volume) isExcluded(stored *volume.Stored, apps []inventory.App) bool {
-	if v.external {
+	if v.isExternal { // declared as external in a Compose file
 		return true
 	}
 	return v.Shared && len(otherUsers(stored, apps)) > 0
@@ -40,7 +40,7 @@ func otherUsers(v *volume.Stored, apps []inventory.App) []string {
 
 // leavesUnchanged reports whether a return to p keeps the current data of v. If it reports false, p must have a snapshot of v.
 func (p Point) leavesUnchanged(v Volume) bool {
-	if v.external {
+	if v.isExternal { // declared as external in a Compose file
 		return true
 	}
 	if slices.ContainsFunc(p.Volumes, v.sameAs) {
@@ -49,17 +49,18 @@ func (p Point) leavesUnchanged(v Volume) bool {
 
 	// These volumes can be newer than p: earlier releases had no volumes for single files, and a folder of the server is in no restore point from
 	// before a volume replaced it (see adopt_folders).
-	if v.file || v.adopted {
+	if v.isSingleFile || v.replacesFolder {
 		return true
 	}
 
-	// A shared volume gets no snapshot if the replicas are updated one by one, or if instances of other Apps use it.
+	// A shared volume gets no snapshot if the replicas are updated one by one (p isn't joint), or if instances of other Apps use it, which is
+	// possible for an unmanaged volume.
 	if v.Shared && (v.Existing || !p.Joint) {
 		return true
 	}
 
 	// A backup lacks the volumes that the user has excluded from it. Package recovery rejects a backup that lacks any other volume.
-	recorded, had := p.App(v.App)
-	ofOwner := v.App == p.Owner || (had && !recorded.Upstream)
-	return p.Reason == Backup && ofOwner
+	recorded, hadApp := p.App(v.App)
+	belongsToOwner := v.App == p.Owner || (hadApp && !recorded.Upstream)
+	return p.Reason == Backup && belongsToOwner
 }

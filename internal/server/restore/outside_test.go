@@ -26,7 +26,7 @@ func TestWhichVolumeARestorePointLeavesOut(t *testing.T) {
 		{"a shared one that a profile has", "", renderer.Volume{Shared: true}, []string{web, profile}, false},
 		{"a shared one that another instance has", "", renderer.Volume{Shared: true}, []string{web, other}, true},
 	} {
-		v := configured(Volume{}, renderer.App{AppSpec: renderer.AppSpec{Owner: c.stack}}, c.volume)
+		v := withConfig(Volume{}, renderer.App{AppSpec: renderer.AppSpec{Owner: c.stack}}, c.volume)
 		have := &volume.Stored{StorageVolume: incus.StorageVolume{UsedBy: c.users}}
 		if got := v.isExcluded(have, own); got != c.outside {
 			t.Errorf("%s: it is left out: %t", c.what, got)
@@ -53,11 +53,11 @@ func TestWhichVolumeAReturnSpares(t *testing.T) {
 		{"a volume that it has", ofAll, Volume{App: "web"}, had, false},
 		{"a volume that it lacks", ofAll, Volume{App: "web"}, lacked, false},
 		{"a volume that a single replica's lacks", ofOne, Volume{App: "web"}, lacked, false},
-		{"an external one, even if it has that", ofAll, Volume{App: "web", external: true}, had, true},
-		{"a single file that it has", ofAll, Volume{App: "web", file: true}, had, false},
-		{"a single file from after it", ofAll, Volume{App: "web", file: true}, lacked, true},
-		{"an adopted folder that it has", ofAll, Volume{App: "web", adopted: true}, had, false},
-		{"a folder that was adopted after it", ofAll, Volume{App: "web", adopted: true}, lacked, true},
+		{"an external one, even if it has that", ofAll, Volume{App: "web", isExternal: true}, had, true},
+		{"a single file that it has", ofAll, Volume{App: "web", isSingleFile: true}, had, false},
+		{"a single file from after it", ofAll, Volume{App: "web", isSingleFile: true}, lacked, true},
+		{"an adopted folder that it has", ofAll, Volume{App: "web", replacesFolder: true}, had, false},
+		{"a folder that was adopted after it", ofAll, Volume{App: "web", replacesFolder: true}, lacked, true},
 
 		{"a shared one that it has", ofOne, Volume{App: "web", Shared: true}, had, false},
 		{"a shared one that a single replica's lacks", ofOne, Volume{App: "web", Shared: true}, lacked, true},
@@ -82,9 +82,9 @@ func TestWhichVolumeAReturnSpares(t *testing.T) {
 
 func TestOnlyAVolumeWithAFolderIsAdopted(t *testing.T) {
 	for folder, want := range map[string]bool{"": false, "/srv/db": true} {
-		v := configured(Volume{}, renderer.App{}, renderer.Volume{Common: &renderer.CommonVolume{Folder: folder}})
-		if v.adopted != want {
-			t.Errorf("with the folder %q, it is adopted: %t", folder, v.adopted)
+		v := withConfig(Volume{}, renderer.App{}, renderer.Volume{Common: &renderer.CommonVolume{Folder: folder}})
+		if v.replacesFolder != want {
+			t.Errorf("with the folder %q, it is adopted: %t", folder, v.replacesFolder)
 		}
 	}
 }

@@ -26,10 +26,10 @@ type Point struct {
 	Apps    []App     `json:"apps"`
 	Volumes []Volume  `json:"volumes"`
 
-	snapshots []snapshot
-	seeds     []volume.Stored // the whole volumes that a clustered App keeps instead of snapshots; see cluster.go
-	located   bool            // snapshots is already filled in and must not be looked up again; see Store.locate
-	leftover  bool            // the update that took the restore point is unfinished or was rolled back
+	snapshots         []snapshot
+	seedVolumes       []volume.Stored // the whole volumes that a clustered App keeps instead of snapshots
+	snapshotsAreKnown bool            // snapshots is already filled in, and must not be looked up again
+	isLeftover        bool            // the update that took the restore point is unfinished or was rolled back
 }
 
 // Reason says why a restore point was taken, by naming the event that followed it.
@@ -83,10 +83,10 @@ type Volume struct {
 	Existing bool   `json:"existing,omitempty"` // configured with `existing`, so the provider doesn't manage it
 	Shared   bool   `json:"shared,omitempty"`
 
-	external bool // an external volume of a stack
-	file     bool // only a single file of the volume is mounted; see renderer.CommonVolume.File
-	adopted  bool // the volume replaces a folder on the server; see renderer.CommonVolume.Folder
-	moved    bool // the volume is a copy from another pool or node; see volume.Placed.Copy
+	isExternal     bool // an external volume of a stack
+	isSingleFile   bool // only a single file of the volume is mounted
+	replacesFolder bool // the volume replaces a folder on the server, because of the argument adopt_folders
+	isMovedCopy    bool // this apply copies the volume from another pool or node, where the original stays for a rollback
 }
 
 func (v Volume) location() inventory.Location { return inventory.Location{Pool: v.Pool, Node: v.Node} }
@@ -100,15 +100,18 @@ func (v Volume) sameAs(other Volume) bool {
 // snapshot is the snapshot of one volume in a restore point.
 type snapshot struct {
 	Volume
-	holder  string // name of the volume that has the snapshot: Volume itself, or one of its spares
-	name    string // same as the restore point's name, unless the replicas had different generations
-	created time.Time
-	expires bool
-	tags    map[string]string // the volume's configuration when the snapshot was taken
+	storedOn     string // name of the volume that has the snapshot: Volume itself, or one of its spares
+	snapshotName string // same as the restore point's name, unless the replicas had different generations
+	created      time.Time
+	hasExpiry    bool
+	volumeConfig map[string]string // the volume's configuration when the snapshot was taken
 }
 
-// appOf returns the record of the App that an instance belongs to. image is the instance's image as the user wrote it.
-func appOf(i *inventory.Instance, image string) App {
+// isOnSpare reports whether the snapshot is stored on a spare rather than on the volume whose data it contains.
+func (s snapshot) isOnSpare() bool { return s.storedOn != s.Name }
+
+// appRecordOf returns the record of the App that an instance belongs to. image is the instance's image as the user wrote it.
+func appRecordOf(i *inventory.Instance, image string) App {
 	return App{
 		Name: i.Tags.App, Generation: i.Tags.Generation, Version: i.Tags.Version,
 		Image: image, Fingerprint: i.Tags.Image, Digest: i.Tags.Digest, Downloaded: i.Config[app.KeyDownloaded] != "",
@@ -155,18 +158,18 @@ func (p *Point) Include(a renderer.App, v volume.Placed) {
 
 // volumeFromPlaced converts a volume of a replica of the named App to a Volume. a is that App's configuration.
 func volumeFromPlaced(name string, a renderer.App, v volume.Placed) Volume {
-	return configured(Volume{App: name, Name: v.Name, Pool: v.Pool, Node: v.Node, moved: v.Copy}, a, v.Want)
+	return withConfig(Volume{App: name, Name: v.Name, Pool: v.Pool, Node: v.Node, isMovedCopy: v.Copy}, a, v.Want)
 }
 
 // When formats the time of the restore point for a message.
 func (p Point) When() string { return p.Time.UTC().Format("2006-01-02 15:04:05 UTC") }
 
-// source returns the snapshot from which to restore v, and reports whether there is one. On ZFS, the volume and its spares can have snapshots of the
+// snapshotFor returns the snapshot from which to restore v, and reports whether there is one. On ZFS, the volume and its spares can have snapshots of the
 // same name. The newest one wins, and in a tie, the one on the volume itself.
-func (p Point) source(v Volume) (volume.Source, bool) {
+func (p Point) snapshotFor(v Volume) (volume.Source, bool) {
 	var newest *snapshot
 	for n, snap := range p.snapshots {
-		isPreferred := newest == nil || snap.created.After(newest.created) || (snap.created.Equal(newest.created) && snap.holder == v.Name)
+		isPreferred := newest == nil || snap.created.After(newest.created) || (snap.created.Equal(newest.created) && snap.storedOn == v.Name)
 		if snap.sameAs(v) && isPreferred {
 			newest = &p.snapshots[n]
 		}
@@ -174,28 +177,29 @@ func (p Point) source(v Volume) (volume.Source, bool) {
 	if newest == nil {
 		return volume.Source{}, false
 	}
-	return volume.Source{Holder: newest.holder, Snapshot: newest.name}, true
+	return volume.Source{Holder: newest.storedOn, Snapshot: newest.snapshotName}, true
 }
 
 // Holders returns the volumes that store the restore point's snapshots or seeds, as "<pool>/<name>". On ZFS, these may be spares.
 func (p Point) Holders() []string {
 	var all []string
 	for _, one := range p.snapshots {
-		all = append(all, one.Pool+"/"+one.holder)
+		all = append(all, one.Pool+"/"+one.storedOn)
 	}
-	for _, v := range p.seeds {
+	for _, v := range p.seedVolumes {
 		all = append(all, v.Pool+"/"+v.Name)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
-// TagsOf returns the tags that each volume had at the restore point, keyed by volume name. It leaves out volumes whose tags describe another build
-// than a, which can happen because only an apply that completes updates the tags.
+// TagsOf returns the tags that each volume had at the restore point, keyed by volume name. The tags include the image build that the given service
+// last ran on the data. TagsOf leaves out a volume if that isn't the build of a, which can happen because only an apply that completes updates the
+// tags.
 func (p Point) TagsOf(a App, service string) map[string]map[string]string {
 	all := map[string]map[string]string{}
 	for _, one := range p.snapshots {
-		if last, known := plan.ParseHistory(one.tags).OwnBuild(service); known && last.Is(a.Fingerprint, a.Digest) {
-			all[one.Name] = one.tags
+		if last, known := plan.ParseHistory(one.volumeConfig).OwnBuild(service); known && last.Is(a.Fingerprint, a.Digest) {
+			all[one.Name] = one.volumeConfig
 		}
 	}
 	return all
@@ -210,7 +214,7 @@ func (p Point) takenAt() time.Time {
 func (p Point) missingVolumes(volumes []Volume) []string {
 	var names []string
 	for _, v := range volumes {
-		if _, there := p.source(v); !there && !slices.Contains(names, v.Name) {
+		if _, there := p.snapshotFor(v); !there && !slices.Contains(names, v.Name) {
 			names = append(names, v.Name)
 		}
 	}
@@ -218,10 +222,12 @@ func (p Point) missingVolumes(volumes []Volume) []string {
 }
 
 // isComplete reports whether all snapshots of the restore point still exist. A restore point that consists of seeds always counts as complete.
-func (p Point) isComplete() bool { return len(p.seeds) > 0 || len(p.missingVolumes(p.Volumes)) == 0 }
+func (p Point) isComplete() bool {
+	return len(p.seedVolumes) > 0 || len(p.missingVolumes(p.Volumes)) == 0
+}
 
-// images returns the fingerprints of the images that the server has downloaded for the restore point's Apps.
-func (p Point) images() []string {
+// downloadedImages returns the fingerprints of the images that the server has downloaded for the restore point's Apps.
+func (p Point) downloadedImages() []string {
 	var all []string
 	for _, a := range p.Apps {
 		if a.Downloaded {
@@ -235,21 +241,23 @@ func (p Point) images() []string {
 // too little information to decide.
 func (p Point) hasImage(want plan.DesiredState) (same, known bool) {
 	a, _ := p.App(want.App.Name)
+	const minFingerprintLength = 12 // the image may be configured as the start of its fingerprint
 	switch {
-	case len(want.App.Image) >= 12 && strings.HasPrefix(a.Fingerprint, want.App.Image):
+	case len(want.App.Image) >= minFingerprintLength && strings.HasPrefix(a.Fingerprint, want.App.Image):
 		return true, true
 	case a.Image != "":
 		return want.HasImage(a.Image), true
 	case a.Version == "" || want.App.Version == "":
 		return false, false
 	}
-	return a.Version == want.App.Version || p.Name == updatePointName(a.Name, a.Generation, want.App.Version), true // a version from a name may be cut
+	// A version that was parsed from the restore point's name may be cut short, so also compare the name that the wanted version would give.
+	return a.Version == want.App.Version || p.Name == updatePointName(a.Name, a.Generation, want.App.Version), true
 }
 
 const recordPrefix = "homelab-ops restore point: "
 
-// record returns the text that is stored in the description of the restore point's snapshots.
-func (p Point) record() string {
+// encodeRecord returns the text that is stored in the description of the restore point's snapshots.
+func (p Point) encodeRecord() string {
 	p.Format = app.Format
 	text, _ := json.Marshal(p) // can't fail for strings, numbers and the present time
 	return recordPrefix + string(text)

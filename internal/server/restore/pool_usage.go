@@ -83,7 +83,8 @@ func (g PoolUsage) readReclaimable(ctx context.Context, server *incus.Client) (f
 	}
 
 	for _, v := range volumes {
-		isOurs := v.Config[app.KeyApp]+v.Config[app.KeyStack] != "" && v.Config[app.KeyLog] == ""
+		hasOwner := v.Config[app.KeyApp] != "" || v.Config[app.KeyStack] != ""
+		isOurs := hasOwner && v.Config[app.KeyLog] == ""
 		isHere := g.Node == "" || v.Location == "" || v.Location == g.Node
 		if !isOurs || !isHere {
 			continue

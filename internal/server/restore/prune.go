@@ -10,8 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file deletes surplus restore points, according to the rules in retention.go. Pruning has two steps, so that an apply deletes no existing
-// restore point that its plan didn't announce: PlanPruning predicts the deletions before anything changes, and Prune performs them afterwards.
+// This file deletes surplus restore points, which are those beyond the retention limits, such as rollout.keep_snapshots. Pruning has two steps, so
+// that an apply deletes no existing restore point that its plan didn't announce: PlanPruning predicts the deletions before anything changes, and
+// Prune performs them afterwards.
 
 // keptFailures is the number of restore points with the reason Failed that pruning keeps. The apply's own rollback may add one more.
 const keptFailures = 3
@@ -20,8 +21,8 @@ const keptFailures = 3
 type Pruning struct {
 	Named []Point // the existing restore points that are deleted if the apply succeeds
 
-	changes []PlannedApp
-	kept    []string // the names of all other existing restore points
+	changes   []PlannedApp
+	keptNames []string // the names of all other existing restore points
 }
 
 // PlanPruning predicts which restore points will be surplus once the changes are applied. All changes must belong to the same owner.
@@ -31,43 +32,45 @@ func (s *Store) PlanPruning(ctx context.Context, changes []PlannedApp) (Pruning,
 	if err != nil {
 		return result, err
 	}
-	all = slices.DeleteFunc(all, func(p Point) bool { return p.leftover })
+	all = slices.DeleteFunc(all, func(p Point) bool { return p.isLeftover })
 
 	// Apply the retention rules as if the apply had already taken its restore points. These come first in the list, as the newest.
 	after := map[string]App{}
 	for _, c := range changes {
 		after[c.Want.App.Name] = c.expectedApp()
 	}
-	toDelete := surplus(slices.Concat(expectedPoint(changes, present), pendingFailedPoint(changes, all), all), changes[0].Want.Rollout.KeepSnapshots, after)
+	predicted := slices.Concat(expectedPoint(changes, present), pendingFailedPoint(changes, all), all)
+	toDelete := surplusSnapshots(predicted, changes[0].Want.Rollout.KeepSnapshots, after)
 
-	for n, snapshots := range toDelete[len(toDelete)-len(all):] {
+	const ifApplySucceeds = true
+	for n, snapshots := range toDelete[len(toDelete)-len(all):] { // skip the predicted restore points, so that n is an index into all
 		// If Terraform replaces the resource, it doesn't show the warnings of the creation. The deletions couldn't be announced, so they are left to
 		// the next update.
-		isSurplus := len(snapshots) > 0 && result.mayDelete(all[n], true) && !changes[0].Want.Prior.Replaced
+		isSurplus := len(snapshots) > 0 && result.mayDelete(all[n], ifApplySucceeds) && !changes[0].Want.Prior.Replaced
 		if isSurplus || changes[0].reusesName(all[n].Name) {
 			result.Named = append(result.Named, all[n])
 		} else {
-			result.kept = append(result.kept, all[n].Name)
+			result.keptNames = append(result.keptNames, all[n].Name)
 		}
 	}
 	return result, nil
 }
 
-// returns reports whether the apply returns to a restore point. Such an apply keeps the other restore points, because the user may want to try
+// returnsToPoint reports whether the apply returns to a restore point. Such an apply keeps the other restore points, because the user may want to try
 // another one next.
-func (p Pruning) returns() bool {
+func (p Pruning) returnsToPoint() bool {
 	return slices.ContainsFunc(p.changes, func(c PlannedApp) bool { return c.Plan.RestorePoint != "" })
 }
 
 // mayDelete reports whether the apply is allowed to delete a surplus restore point.
 func (p Pruning) mayDelete(one Point, succeeded bool) bool {
-	if slices.Contains(p.kept, one.Name) { // the plan didn't announce its deletion
+	if slices.Contains(p.keptNames, one.Name) { // the plan didn't announce its deletion
 		return false
 	}
 	if one.Reason == Failed { // prune these even after a failure, or repeated failures would fill the pool
 		return true
 	}
-	return succeeded && !p.returns()
+	return succeeded && !p.returnsToPoint()
 }
 
 // Warnings returns the warning that tells the user which restore points the apply will delete.
@@ -84,7 +87,7 @@ func (p Pruning) Warnings() []inventory.Problem {
 		names = append(names, one.Name+" ("+one.Describe()+")")
 	}
 	return []inventory.Problem{inventory.Warning("Restore points will be deleted",
-		"a successful update deletes %s. Export what you need first%s", strings.Join(names, "; "), advice).As(app.Routine)}
+		"a successful update deletes %s. Export what you need first%s", strings.Join(names, "; "), advice).As(app.Routine)} // part of an ordinary update
 }
 
 // reusesName reports whether the update of a single replica will take a restore point with the given name, and so has to delete an existing one. A
@@ -100,27 +103,30 @@ func (c PlannedApp) reusesName(name string) bool {
 func (c PlannedApp) expectedApp() App {
 	i, want := newestInstance(c.Seen), c.Want
 	if i != nil && !c.Plan.Has(plan.Replace) {
-		return appOf(i, want.App.Image)
+		return appRecordOf(i, want.App.Image)
 	}
+	// want.Expected has the build that Terraform's plan shows for the image.
 	return App{Name: want.App.Name, Version: want.App.Version, Image: want.App.Image, Fingerprint: want.Expected.Fingerprint, Digest: want.Expected.Digest}
 }
 
 // expectedPoint predicts the restore point that the changes will take. The result has one element, or none if they take no restore point.
 func expectedPoint(changes []PlannedApp, volumes []Volume) []Point {
+	// Any generation will do in the name, because the retention rules only look at its form.
 	p := Point{Name: updatePointName(changes[0].Owner(), 0, ""), Owner: changes[0].Owner(), Reason: SameImage}
 	takesPoint := false
 	for _, c := range changes {
 		i, expected := newestInstance(c.Seen), c.expectedApp()
-		takesPoint = takesPoint || (c.Plan.Has(plan.Replace) && !c.Want.StartsFirst()) || c.Plan.Joint
+		stopsOldFirst := c.Plan.Has(plan.Replace) && !c.Want.StartsFirst()
+		takesPoint = takesPoint || stopsOldFirst || c.Plan.Joint
 		if i != nil && c.Plan.Has(plan.Replace) && expectsOtherBuild(expected, i) {
 			p.Reason = Update
 		}
 	}
-	if !takesPoint || changes[0].Want.LeavesData() {
+	if !takesPoint || changes[0].Want.LeavesData() { // LeavesData: no new instance can write to the data
 		return nil
 	}
 	p.Volumes = appendUnique(nil, volumes)
-	return []Point{p.asTaken()}
+	return []Point{p.withFakeSnapshots()}
 }
 
 // expectsOtherBuild predicts the result of Next.DiffersFrom in the apply. The fingerprint of an image is unknown until it is downloaded.
@@ -145,11 +151,11 @@ func pendingFailedPoint(changes []PlannedApp, existing []Point) []Point {
 	if findPoint(existing, j.ServedName) != nil {
 		return nil
 	}
-	return []Point{j.Served.asTaken()}
+	return []Point{j.Served.withFakeSnapshots()}
 }
 
-// asTaken returns p as if it had been taken, with a placeholder snapshot for each of its volumes.
-func (p Point) asTaken() Point {
+// withFakeSnapshots returns p as if it had been taken, with a placeholder snapshot for each of its volumes.
+func (p Point) withFakeSnapshots() Point {
 	for _, v := range p.Volumes {
 		p.snapshots = append(p.snapshots, snapshot{Volume: v})
 	}
@@ -160,7 +166,7 @@ func (p Point) asTaken() Point {
 func (s *Store) readPointsFor(ctx context.Context, changes []PlannedApp) (all []Point, present []Volume, err error) {
 	current := changes[0].ownersVolumes() // include the current volumes, because the apply's own restore point will name them too
 	for _, c := range changes {
-		volumes, _, err := s.volumesAfter(ctx, c)
+		volumes, _, err := s.volumesAfterChange(ctx, c)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -175,8 +181,8 @@ func (s *Store) readPointsFor(ctx context.Context, changes []PlannedApp) (all []
 //
 // It returns the fingerprints of the downloaded images that the deleted restore points needed, even together with an error.
 func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[string]bool, error) {
-	deletesAll := succeeded && len(p.changes) > 0 && !p.returns()
-	if !deletesAll && !slices.ContainsFunc(p.Named, func(one Point) bool { return one.Reason == Failed }) {
+	mayDeleteAny := succeeded && len(p.changes) > 0 && !p.returnsToPoint()
+	if !mayDeleteAny && !slices.ContainsFunc(p.Named, func(one Point) bool { return one.Reason == Failed }) {
 		return nil, nil
 	}
 
@@ -188,7 +194,7 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 		}
 		changes[n].Seen = seen
 		if newestInstance(seen) != nil {
-			running[seen.Name] = appOf(newestInstance(seen), c.Want.App.Image)
+			running[seen.Name] = appRecordOf(newestInstance(seen), c.Want.App.Image)
 		}
 	}
 	all, _, err := s.readPointsFor(ctx, changes)
@@ -197,14 +203,15 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 	}
 
 	images := map[string]bool{}
-	for n, snapshots := range surplus(all, changes[0].Want.Rollout.KeepSnapshots, running) {
+	for n, snapshots := range surplusSnapshots(all, changes[0].Want.Rollout.KeepSnapshots, running) {
 		if len(snapshots) == 0 || !p.mayDelete(all[n], succeeded) {
+			// The restore point stays, so an expiry date from an earlier release must not delete it either.
 			if err := s.removeExpiry(ctx, all[n]); err != nil {
 				return images, err
 			}
 			continue
 		}
-		for _, fingerprint := range all[n].images() {
+		for _, fingerprint := range all[n].downloadedImages() {
 			images[fingerprint] = true
 		}
 		if err := s.deleteSnapshots(ctx, all[n], snapshots); err != nil {

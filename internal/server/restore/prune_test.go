@@ -28,7 +28,7 @@ func TestWhichBuildAPlanExpectsToBeNew(t *testing.T) {
 }
 
 func TestWhichSurplusRestorePointAnApplyDeletes(t *testing.T) {
-	update := Pruning{changes: []PlannedApp{{}}, kept: []string{"unnamed"}}
+	update := Pruning{changes: []PlannedApp{{}}, keptNames: []string{"unnamed"}}
 	back := Pruning{changes: []PlannedApp{{Plan: plan.Plan{RestorePoint: "shop-g0"}}}}
 	for _, c := range []struct {
 		what      string
@@ -58,11 +58,11 @@ func TestWhichDataOfAnInterruptedUpdateIsKept(t *testing.T) {
 		kept     bool
 	}{
 		{"a volume that is restored", Volume{Name: "a"}, false, true},
-		{"a copy that is deleted", Volume{Name: "b", moved: true}, false, true},
+		{"a copy that is deleted", Volume{Name: "b", isMovedCopy: true}, false, true},
 		{"a volume that stays as it is", Volume{Name: "b"}, false, false},
 		{"one that a destroy deletes", Volume{Name: "a"}, true, false},
 	} {
-		if got := point("shop-g0", Update, "a").discards(c.volume, c.unwanted); got != c.kept {
+		if got := point("shop-g0", Update, "a").rollbackDiscards(c.volume, c.unwanted); got != c.kept {
 			t.Errorf("%s: it is kept: %t", c.what, got)
 		}
 	}

@@ -35,7 +35,7 @@ func (s *Store) RewriteFor(ctx context.Context, newName NewName, stored []volume
 	for _, p := range points {
 		for _, snap := range p.snapshots {
 			if err := s.rewriteSnapshot(ctx, newName, p, snap); err != nil {
-				return fmt.Errorf("could not rename snapshot %s of volume %s: %w", snap.name, snap.holder, err)
+				return fmt.Errorf("could not rename snapshot %s of volume %s: %w", snap.snapshotName, snap.storedOn, err)
 			}
 		}
 	}
@@ -45,10 +45,10 @@ func (s *Store) RewriteFor(ctx context.Context, newName NewName, stored []volume
 // rewriteSnapshot replaces the old owner with the new one in the name and in the record of one snapshot of p.
 func (s *Store) rewriteSnapshot(ctx context.Context, newName NewName, p Point, snap snapshot) error {
 	server := s.Incus.UseTarget(snap.Node)
-	name := snap.name
+	name := snap.snapshotName
 	if rest, isOld := strings.CutPrefix(name, newName.From); isOld && anyNameSuffix.MatchString(rest) {
-		name = shortened(newName.To + rest)
-		op, err := server.RenameStoragePoolVolumeSnapshot(ctx, snap.Pool, snap.holder, snap.name, name)
+		name = shortenName(newName.To + rest)
+		op, err := server.RenameStoragePoolVolumeSnapshot(ctx, snap.Pool, snap.storedOn, snap.snapshotName, name)
 		if err != nil {
 			return err
 		}
@@ -60,10 +60,11 @@ func (s *Store) rewriteSnapshot(ctx context.Context, newName NewName, p Point, s
 	if !p.hasRecord() {
 		return nil
 	}
-	return server.DescribeStoragePoolVolumeSnapshot(ctx, snap.Pool, snap.holder, name, newName.applyTo(p).record())
+	return server.DescribeStoragePoolVolumeSnapshot(ctx, snap.Pool, snap.storedOn, name, newName.applyTo(p).encodeRecord())
 }
 
-// anyNameSuffix matches the part that follows the owner in the name of any kind of restore point.
+// anyNameSuffix matches the part that follows the owner in the name of any kind of restore point: "-g3" with an optional version for an update,
+// "-found-…" for existing data, or a word and a time, such as "-failed-20250131-120000".
 var anyNameSuffix = regexp.MustCompile(`^-(g\d+(-|$)|found-|\w+-\d{8}-\d{6}$)`)
 
 // applyTo returns a copy of p that uses the new names of the owner, the Apps and the volumes.
@@ -82,7 +83,7 @@ func (h NewName) applyTo(p Point) Point {
 	return p
 }
 
-// appName returns the new name of an App in a restore point. An upstream keeps its name.
+// appName returns the new name of an App in a restore point. The Apps of a stack are all named after the stack. An upstream keeps its name.
 func (h NewName) appName(name string) string {
 	if h.IsStack || name == h.From {
 		return h.To + strings.TrimPrefix(name, h.From)

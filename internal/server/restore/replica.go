@@ -16,7 +16,9 @@ import (
 
 // This file handles the restore points of a single replica, which are taken when the replicas of an App are updated one by one. They need no journal,
 // because the instances show whether the data may have to be restored: the old instance is suspended (stopped, but kept for a rollback), or a
-// replica's first instance has the tag app.KeyFound.
+// replica's first instance has the tag app.KeyFound, which names the snapshots of the data that it found in its volumes.
+//
+// In this file, set is the replica's volumes as its new instance uses them.
 
 // volumesAtRisk returns the volumes of a replica whose existing data its new instance could damage. That excludes shared volumes, new volumes, and
 // copies whose original still exists. name is the App's name.
@@ -24,7 +26,7 @@ func volumesAtRisk(name string, set *volume.Set) []Volume {
 	var all []Volume
 	for _, v := range set.Stored() {
 		if !v.Want.Shared && !v.New && !v.Copy {
-			all = append(all, volumeFromPlaced(name, renderer.App{}, v))
+			all = append(all, volumeFromPlaced(name, renderer.App{}, v)) // without the App's configuration, no volume counts as a stack's external one
 		}
 	}
 	return all
@@ -33,7 +35,10 @@ func volumesAtRisk(name string, set *volume.Set) []Volume {
 // Before returns the restore point to take before the instance old is replaced with one that runs the image next.
 func (c PlannedApp) Before(old *inventory.Instance, set *volume.Set, next Next) Point {
 	name := old.Tags.App
-	p := Point{Name: nameBeforeReplacing(old), Owner: name, Reason: SameImage, Run: c.Volumes.Run, Apps: []App{c.appOf(old)}, Volumes: volumesAtRisk(name, set)}
+	p := Point{
+		Name: nameBeforeReplacing(old), Owner: name, Reason: SameImage, Run: c.Volumes.Run, Apps: []App{c.recordOfOld(old)},
+		Volumes: volumesAtRisk(name, set),
+	}
 	if next.DiffersFrom(old) {
 		p.Leaves(name, next)
 	}
@@ -44,15 +49,17 @@ func (c PlannedApp) Before(old *inventory.Instance, set *volume.Set, next Next) 
 // volumes, such as that of a destroyed App.
 func (c PlannedApp) BeforeFirst(set *volume.Set) Point {
 	name := c.Want.App.Name
-	return Point{Name: shortened(name + foundWord + c.Volumes.Run), Owner: name, Reason: Found, Volumes: volumesAtRisk(name, set)}
+	return Point{Name: shortenName(name + foundWord + c.Volumes.Run), Owner: name, Reason: Found, Volumes: volumesAtRisk(name, set)}
 }
 
 // BeforeInheriting is like BeforeFirst, for existing data that was written by another image build, last. This restore point is kept like that of an
 // update. Its name contains the time, because a new App counts its generations from the start again.
 func (c PlannedApp) BeforeInheriting(set *volume.Set, last plan.Build, next Next) Point {
 	name := c.Want.App.Name
+	const generation = 0
+	now := c.Volumes.Clock.Now().UTC().Format(nameTimeLayout) // takes the place of the version in the name
 	p := Point{
-		Name: updatePointName(name, 0, c.Volumes.Clock.Now().UTC().Format(nameTimeLayout)), Owner: name, Reason: Update, Run: c.Volumes.Run, Adds: true,
+		Name: updatePointName(name, generation, now), Owner: name, Reason: Update, Run: c.Volumes.Run, Adds: true,
 		Volumes: volumesAtRisk(name, set),
 	}
 	p.Inherits(name, last)
@@ -74,18 +81,20 @@ func (p Point) Awaited(old *inventory.Instance) instance.Volumes {
 
 // DeleteBefore deletes the restore point that was taken before the replacement of old. set may be nil.
 func (s *Store) DeleteBefore(ctx context.Context, old *inventory.Instance, set *volume.Set) error {
-	p, _, err := s.locate(ctx, nameBeforeReplacing(old), old, set)
+	p, _, err := s.findReplicaPoint(ctx, nameBeforeReplacing(old), old, set)
 	if err != nil {
 		return err
 	}
 	return s.Delete(ctx, p)
 }
 
-// locate returns one replica's part of the named restore point: the snapshots on the volumes of instance i and of set, either of which may be nil. It
+// findReplicaPoint returns one replica's part of the named restore point: the snapshots on the volumes of instance i and of set, either of which may be nil. It
 // searches nowhere else, because other replicas have snapshots of the same name, and spares may have outdated ones.
 //
 // It also returns the restorable volumes of i, keyed by device name.
-func (s *Store) locate(ctx context.Context, name string, i *inventory.Instance, set *volume.Set) (p Point, owned map[string]volume.Stored, err error) {
+func (s *Store) findReplicaPoint(
+	ctx context.Context, name string, i *inventory.Instance, set *volume.Set,
+) (p Point, owned map[string]volume.Stored, err error) {
 	var all []Volume
 	if i != nil {
 		if owned, err = s.Volumes.Owned(ctx, i); err != nil {
@@ -93,13 +102,13 @@ func (s *Store) locate(ctx context.Context, name string, i *inventory.Instance, 
 		}
 	}
 	for _, device := range slices.Sorted(maps.Keys(owned)) {
-		all = append(all, ownedVolume(i, device, owned[device]))
+		all = append(all, restorableVolume(i, device, owned[device]))
 	}
 	if set != nil {
 		all = appendUnique(all, volumesAtRisk(s.Volumes.App, set))
 	}
 
-	p = Point{Name: name, Owner: s.Volumes.App, located: true}
+	p = Point{Name: name, Owner: s.Volumes.App, snapshotsAreKnown: true}
 	for _, v := range all {
 		snapshots, err := s.snapshotsOf(ctx, v.location(), v.Name)
 		if err != nil {
@@ -108,15 +117,15 @@ func (s *Store) locate(ctx context.Context, name string, i *inventory.Instance, 
 		for _, one := range snapshots {
 			if matchesName(one.Name, name) {
 				p.Volumes = appendUnique(p.Volumes, []Volume{v})
-				p.snapshots = append(p.snapshots, snapshot{Volume: v, holder: v.Name, name: one.Name, created: one.CreatedAt})
+				p.snapshots = append(p.snapshots, snapshot{Volume: v, storedOn: v.Name, snapshotName: one.Name, created: one.CreatedAt})
 			}
 		}
 	}
 	return p, owned, nil
 }
 
-// ownedVolume returns the volume that i mounts as device. stored is that volume as read from the server.
-func ownedVolume(i *inventory.Instance, device string, stored volume.Stored) Volume {
+// restorableVolume returns the volume that i mounts as device. stored is that volume as read from the server.
+func restorableVolume(i *inventory.Instance, device string, stored volume.Stored) Volume {
 	v := mountedVolume(i, device)
 	v.Existing = stored.Config[app.KeyApp] == ""
 	return v
@@ -127,17 +136,18 @@ func ownedVolume(i *inventory.Instance, device string, stored volume.Stored) Vol
 // set is nil if the instance is going to be deleted. A missing snapshot then causes only a warning, and the restore point is deleted after the
 // restore.
 func (s *Store) ReturnOld(ctx context.Context, old *inventory.Instance, set *volume.Set) error {
-	raw, _, err := s.Incus.UseTarget("").GetInstance(ctx, old.Name)
+	raw, _, err := s.Incus.UseTarget(anyNode).GetInstance(ctx, old.Name)
 	if err != nil {
 		return fmt.Errorf("could not read %s: %w", old.Name, err)
 	}
 	suspension, _, _ := inventory.SuspensionOf(raw)
-	if suspension.Point != "" || !inventory.IsSuspended(raw) {
-		// Either a journal has restored all volumes at once, or no new instance has used them, or the old instance has run since.
+	if isJoint := suspension.Point != ""; isJoint || !inventory.IsSuspended(raw) {
+		// In a joint rollout, the journal restores all volumes at once. If old isn't suspended, either no new instance has used its volumes, or old
+		// has run on them since.
 		return nil
 	}
 
-	p, owned, err := s.locate(ctx, nameBeforeReplacing(old), old, set)
+	p, owned, err := s.findReplicaPoint(ctx, nameBeforeReplacing(old), old, set)
 	if err != nil {
 		return err
 	}
@@ -154,7 +164,8 @@ func (s *Store) ReturnOld(ctx context.Context, old *inventory.Instance, set *vol
 		s.Volumes.Warn("Data not restored", "%s.", missingText(v, p.Name))
 	}
 
-	if err := s.Restore(ctx, p, p.Volumes); err != nil || set != nil || len(p.Volumes) == 0 {
+	keepsOld := set != nil
+	if err := s.Restore(ctx, p, p.Volumes); err != nil || keepsOld || len(p.Volumes) == 0 {
 		return err
 	}
 	if err := s.Instances.MarkRestored(ctx, old); err != nil {
@@ -176,12 +187,12 @@ func (s *Store) missingError(v Volume, snapshot string) error {
 		"Then run `incus storage volume snapshot create %s %s %s%s` and apply again", missingText(v, snapshot), v.Pool, v.Name, snapshot, project)
 }
 
-// ReturnFound restores the data that existed before a replica's first instance started, and then deletes that restore point; see BeforeFirst. first
-// is nil if the instance is already gone.
+// ReturnFound restores the data that existed before a replica's first instance started, and then deletes the temporary restore point of that data,
+// taken. first is nil if the instance is already gone.
 //
 // taken.Volumes lists the volumes that this apply has snapshotted. ReturnFound clears the list once they are restored.
 func (s *Store) ReturnFound(ctx context.Context, taken *Point, first *inventory.Instance, set *volume.Set) error {
-	p, _, err := s.locate(ctx, taken.Name, first, set)
+	p, _, err := s.findReplicaPoint(ctx, taken.Name, first, set)
 	if err == nil {
 		err = s.Restore(ctx, p, appendUnique(p.Volumes, taken.Volumes))
 	}

@@ -2,7 +2,7 @@ package restore
 
 import "slices"
 
-// surplus applies the retention rules to the restore points in all, which must be sorted newest first. For each restore point, it returns the
+// surplusSnapshots applies the retention rules to the restore points in all, which must be sorted newest first. For each restore point, it returns the
 // snapshots to delete. keep is rollout.keep_snapshots, and running describes the Apps as they run now, keyed by name.
 //
 // Each volume keeps:
@@ -12,29 +12,32 @@ import "slices"
 //   - The latest keptFailures restore points with the reason Failed.
 //
 // An incomplete restore point never counts towards these limits.
-func surplus(all []Point, keep int, running map[string]App) [][]snapshot {
+func surplusSnapshots(all []Point, keep int, running map[string]App) [][]snapshot {
 	var (
-		result    = make([][]snapshot, len(all))
-		limits    = map[Reason]int{Update: keep, SameImage: min(keep, 1), Failed: keptFailures}
-		kept      = map[Reason][]Volume{} // lists a volume once for each restore point that counts towards its limit
-		protected = pointsOfRunningVersions(all, running)
-		updated   bool // the loop has passed a newer restore point of an update
+		result         = make([][]snapshot, len(all))
+		limits         = map[Reason]int{Update: keep, SameImage: min(keep, 1), Failed: keptFailures}
+		countedVolumes = map[Reason][]Volume{} // lists a volume once for each restore point that counts towards its limit
+		isProtected    = pointsOfRunningVersions(all, running)
+		hasNewerUpdate bool // the loop has passed a newer restore point of an update
 	)
 	for n, p := range all {
 		kind := p.Reason
 		switch {
-		case p.leftover:
+		case p.isLeftover:
 			result[n] = p.snapshots
 			continue
 		case kind == Failed: // has its own limit
-		case !p.isAutoPruned(), kind == Return && !updated, protected[n] && keep > 0:
+		case !p.isAutoPruned(), // not taken for an update
+			kind == Return && !hasNewerUpdate, // the user may still want to undo the return
+			isProtected[n] && keep > 0:
 			continue // keep it without counting it
-		case kind != SameImage:
-			kind, updated = Update, true
+		case kind != SameImage: // all remaining reasons count as an update to another image
+			kind, hasNewerUpdate = Update, true
 		}
 
+		// isAtLimit reports whether a snapshot's volume already has as many newer restore points of this kind as it may keep.
 		isAtLimit := func(one snapshot) bool {
-			return len(slices.DeleteFunc(slices.Clone(kept[kind]), func(v Volume) bool { return !v.sameAs(one.Volume) })) >= limits[kind]
+			return len(slices.DeleteFunc(slices.Clone(countedVolumes[kind]), func(v Volume) bool { return !v.sameAs(one.Volume) })) >= limits[kind]
 		}
 		if p.Joint && slices.ContainsFunc(p.snapshots, isAtLimit) {
 			result[n] = p.snapshots // a joint restore point is deleted as a whole
@@ -42,7 +45,7 @@ func surplus(all []Point, keep int, running map[string]App) [][]snapshot {
 		}
 		result[n] = slices.DeleteFunc(slices.Clone(p.snapshots), func(one snapshot) bool { return !isAtLimit(one) })
 		if p.isComplete() {
-			kept[kind] = append(kept[kind], p.Volumes...)
+			countedVolumes[kind] = append(countedVolumes[kind], p.Volumes...)
 		}
 	}
 	return result
@@ -57,12 +60,13 @@ func pointsOfRunningVersions(all []Point, running map[string]App) map[int]bool {
 		var later *Next // the App's image at the next newer restore point
 		for n, p := range all {
 			recorded, there := p.App(name)
-			if !there || !p.usable() || !p.isAutoPruned() {
+			if !there || !p.isUsable() || !p.isAutoPruned() {
 				continue
 			}
+			// Earlier releases didn't record which image came next. Take it from the next newer restore point, if that has another build.
 			if recorded.Next == nil && later != nil && p.Reason != SameImage &&
 				(later.Fingerprint != recorded.Fingerprint || later.Version != recorded.Version) {
-				recorded.Next = later // earlier releases didn't record Next
+				recorded.Next = later
 			}
 			if recorded.runsAgainAs(now) {
 				found[n] = true
@@ -81,6 +85,7 @@ func (a App) runsAgainAs(now App) bool {
 		return false
 	}
 	changedBack := func(then, next, now string) bool { return then != "" && then != next && then == now }
+	// The record doesn't store the next digest, so for digests, it is enough that the recorded one matches the current one.
 	return changedBack(a.Fingerprint, a.Next.Fingerprint, now.Fingerprint) || changedBack(a.Digest, "", now.Digest) ||
 		changedBack(a.Version, a.Next.Version, now.Version) || changedBack(a.Image, a.Next.Image, now.Image)
 }

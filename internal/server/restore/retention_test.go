@@ -18,7 +18,7 @@ func point(name string, reason Reason, volumes ...string) Point {
 	p := Point{Name: name, Format: app.Format, Owner: "shop", Reason: reason}
 	for _, v := range volumes {
 		p.Volumes = append(p.Volumes, Volume{Name: v})
-		p.snapshots = append(p.snapshots, snapshot{Volume: Volume{Name: v}, holder: v, name: name, created: noon})
+		p.snapshots = append(p.snapshots, snapshot{Volume: Volume{Name: v}, storedOn: v, snapshotName: name, created: noon})
 	}
 	return p
 }
@@ -34,7 +34,7 @@ func before(generation int, reason Reason, web App) Point {
 func versions(from, to string) App { return App{Version: from, Next: &Next{Version: to}} }
 
 func leftOver(p Point) Point {
-	p.leftover = true
+	p.isLeftover = true
 	return p
 }
 
@@ -79,8 +79,8 @@ func TestWhichSnapshotsArePruned(t *testing.T) {
 		{"the one whose version runs again goes with keep 0", 0, returned, "a/shop-g2 a/shop-g1 a/shop-g0"},
 	} {
 		var deleted []string
-		for _, one := range slices.Concat(surplus(c.points, c.keep, map[string]App{"web": {Version: "1"}})...) {
-			deleted = append(deleted, one.holder+"/"+one.name)
+		for _, one := range slices.Concat(surplusSnapshots(c.points, c.keep, map[string]App{"web": {Version: "1"}})...) {
+			deleted = append(deleted, one.storedOn+"/"+one.snapshotName)
 		}
 		if got := strings.Join(deleted, " "); got != c.deleted {
 			t.Errorf("%s: %q are deleted, want %q", c.name, got, c.deleted)

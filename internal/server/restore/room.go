@@ -3,7 +3,7 @@ package restore
 import "slices"
 
 // Room says which kinds of apply would delete none of the existing restore points, because the retention limits leave room. Its JSON field names are
-// part of app.Format.
+// stored, and must not change.
 type Room struct {
 	Without   bool `json:"without,omitempty"`    // an apply that takes no restore point
 	SameImage bool `json:"same_image,omitempty"` // an update that keeps its images
@@ -18,14 +18,16 @@ func RoomBeside(all []Point, keep int) Room {
 	}
 
 	keepsAll := func(points []Point) bool {
-		return !slices.ContainsFunc(surplus(points, keep, nil), func(deleted []snapshot) bool { return len(deleted) > 0 })
+		toDelete := surplusSnapshots(points, keep, nil) // without the running versions, which could only protect further restore points
+		return !slices.ContainsFunc(toDelete, func(snapshots []snapshot) bool { return len(snapshots) > 0 })
 	}
+	// withNewPoint predicts the list after an apply has taken a restore point of all volumes. Only the form of its name matters, not the generation.
 	withNewPoint := func(reason Reason) []Point {
 		next := Point{Name: updatePointName(all[0].Owner, 0, ""), Owner: all[0].Owner, Reason: reason, Joint: true}
 		for _, p := range all {
 			next.Volumes = appendUnique(next.Volumes, p.Volumes)
 		}
-		return append([]Point{next.asTaken()}, all...)
+		return append([]Point{next.withFakeSnapshots()}, all...)
 	}
 	return Room{Without: keepsAll(all), SameImage: keepsAll(withNewPoint(SameImage)), Update: keepsAll(withNewPoint(Update))}
 }

@@ -19,7 +19,7 @@ func TestRoomBesideRestorePoints(t *testing.T) {
 		var all []Point
 		for n, reason := range one.reasons {
 			p := Point{Name: updatePointName("shop", 9-n, ""), Owner: "shop", Reason: reason, Joint: true, Volumes: []Volume{{Name: "shop-db"}}}
-			all = append(all, p.asTaken())
+			all = append(all, p.withFakeSnapshots())
 		}
 		if got := RoomBeside(all, one.keep); got != one.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, one.want)

@@ -19,6 +19,9 @@ type Incus interface {
 	UseTarget(member string) *incus.Client
 }
 
+// anyNode is the argument of UseTarget for a request that isn't directed at a particular node.
+const anyNode = ""
+
 // Types looks up the renderer of an App type by its name.
 type Types interface {
 	Get(name string) (renderer.Renderer, error)
@@ -39,10 +42,11 @@ type volumeCache struct {
 	byGroup map[volumeGroup][]volume.Stored
 }
 
-// volumeGroup is the key of a volumeCache. It selects the volumes in pool whose names match volume.NamesOf(namePrefix).
+// volumeGroup is the key of a volumeCache. It selects the volumes in pool that are named after namePrefix, which is an App or a volume.
 type volumeGroup struct{ pool, namePrefix string }
 
-// groupOf returns the group that contains v and its spares. That is the group of v's App, unless v isn't named after its App.
+// groupOf returns the group that contains v and its spares, whose names begin with v's. The volumes that the provider creates for an App are named
+// after the App, and so share its group. Any other volume, such as one configured with `existing` or a stack's volume, has a group of its own.
 func groupOf(v Volume) volumeGroup {
 	if volume.NamesOf(v.App)(v.Name) {
 		return volumeGroup{v.Pool, v.App}
@@ -73,8 +77,8 @@ func (l *volumeCache) volumeAndSpares(ctx context.Context, v Volume) ([]volume.S
 	}), nil
 }
 
-// replacedByUpgrade returns the old volumes that major upgrades of v's App have left on v's node. It only reads the cache, so call volumeAndSpares
-// for v first.
+// replacedByUpgrade returns the old volumes on v's node that the App used before a major upgrade switched it to new ones. It only reads the cache, so
+// call volumeAndSpares for v first.
 func (l *volumeCache) replacedByUpgrade(v Volume) []Volume {
 	var all []Volume
 	for _, have := range l.byGroup[groupOf(v)] {
@@ -107,7 +111,7 @@ func (s *Store) snapshotsOf(ctx context.Context, at inventory.Location, name str
 func (s *Store) readApp(ctx context.Context, name string) (inventory.App, error) {
 	reader := s.Reader
 	reader.States = inventory.NoStates
-	a, err := reader.Read(ctx, name, inventory.App{})
+	a, err := reader.Read(ctx, name, inventory.App{}) // no earlier state from which to fill in instances on offline nodes
 	if err != nil {
 		return a, fmt.Errorf("could not read App %q: %w", name, err)
 	}

@@ -33,11 +33,11 @@ func (s *Store) Take(ctx context.Context, p Point, stopped ...string) error {
 // unless an instance has run since.
 func (s *Store) TakeBeside(ctx context.Context, p Point, users Users, early Early) error {
 	discard := func() error {
-		return p.eachVolume(func(v Volume) error { return s.Volumes.DeleteSnapshot(ctx, v.location(), v.Name, p.Name) })
+		return p.forEachVolume(func(v Volume) error { return s.Volumes.DeleteSnapshot(ctx, v.location(), v.Name, p.Name) })
 	}
 	take := func(starts instance.Starts) error {
 		if !early.isStillValid(p, starts) {
-			if early.begun {
+			if early.mayHaveSnapshots {
 				if err := discard(); err != nil {
 					return err
 				}
@@ -47,16 +47,17 @@ func (s *Store) TakeBeside(ctx context.Context, p Point, users Users, early Earl
 			}
 		}
 		p.Time = s.Volumes.Clock.Now().UTC()
-		return s.writeRecord(ctx, p, p.record())
+		return s.writeRecord(ctx, p, p.encodeRecord())
 	}
+	// If a stopped instance runs during take, WhileStopped calls discard and tries again.
 	return s.Instances.WhileStopped(ctx, users.Stopped, take, discard)
 }
 
 // Early describes the snapshots that TakeEarly has taken. The zero value means that there are none.
 type Early struct {
-	begun   bool            // some snapshots may exist
-	volumes []Volume        // the volumes that have a snapshot; nil unless all snapshots were taken
-	starts  instance.Starts // the last start times of the stopped instances, read before the snapshots
+	mayHaveSnapshots bool            // some snapshots may exist
+	volumes          []Volume        // the volumes that have a snapshot; nil unless all snapshots were taken
+	starts           instance.Starts // the last start times of the stopped instances, read before the snapshots
 }
 
 // TakeEarly takes the snapshots of a restore point ahead of TakeBeside, while Incus is still stopping instances whose processes have already ended.
@@ -67,9 +68,9 @@ func (s *Store) TakeEarly(ctx context.Context, p Point, users Users) Early {
 		return Early{}
 	}
 	if err := s.snapshotFrozen(ctx, p, users.Running); err != nil {
-		return Early{begun: true}
+		return Early{mayHaveSnapshots: true}
 	}
-	return Early{begun: true, volumes: slices.Clone(p.Volumes), starts: starts}
+	return Early{mayHaveSnapshots: true, volumes: slices.Clone(p.Volumes), starts: starts}
 }
 
 // isStillValid reports whether the early snapshots can be used for p: they cover the same volumes, and no instance has started since.
@@ -93,9 +94,9 @@ func (s *Store) snapshotFrozen(ctx context.Context, p Point, running []string) e
 }
 
 // TakeOfSpares is like Take for data that comes from elsewhere, such as a backup, and was written to spares. spare maps the name of a volume to the
-// name of its spare; see volume.SpareFor. The snapshots are taken on the spares, but the record names the original volumes.
+// name of its spare. The snapshots are taken on the spares, but the record names the original volumes.
 func (s *Store) TakeOfSpares(ctx context.Context, p Point, spare func(name string) string) error {
-	record := p.record()
+	record := p.encodeRecord()
 	p.Volumes = slices.Clone(p.Volumes)
 	for n, v := range p.Volumes {
 		p.Volumes[n].Name = spare(v.Name)
@@ -107,12 +108,12 @@ func (s *Store) TakeOfSpares(ctx context.Context, p Point, spare func(name strin
 }
 
 func (s *Store) takeSnapshots(ctx context.Context, p Point) error {
-	return p.eachVolume(func(v Volume) error { return s.Volumes.TakeSnapshot(ctx, v.location(), v.Name, p.Name) })
+	return p.forEachVolume(func(v Volume) error { return s.Volumes.TakeSnapshot(ctx, v.location(), v.Name, p.Name) })
 }
 
 // writeRecord stores record in the description of each snapshot of p.
 func (s *Store) writeRecord(ctx context.Context, p Point, record string) error {
-	return p.eachVolume(func(v Volume) error {
+	return p.forEachVolume(func(v Volume) error {
 		if err := s.Incus.UseTarget(v.Node).DescribeStoragePoolVolumeSnapshot(ctx, v.Pool, v.Name, p.Name, record); err != nil {
 			return fmt.Errorf("could not describe snapshot %s of volume %s: %w", p.Name, v.Name, err)
 		}
@@ -120,11 +121,11 @@ func (s *Store) writeRecord(ctx context.Context, p Point, record string) error {
 	})
 }
 
-// maxConcurrentVolumes limits the number of volumes that eachVolume works on at the same time.
+// maxConcurrentVolumes limits the number of volumes that forEachVolume works on at the same time.
 const maxConcurrentVolumes = 4
 
-// eachVolume calls do concurrently for the volumes of p. It waits for all calls even after an error, because a rollback must not overlap with them.
-func (p Point) eachVolume(do func(Volume) error) error {
+// forEachVolume calls do concurrently for the volumes of p. It waits for all calls even after an error, because a rollback must not overlap with them.
+func (p Point) forEachVolume(do func(Volume) error) error {
 	var calls errgroup.Group
 	calls.SetLimit(maxConcurrentVolumes)
 	for _, v := range p.Volumes {
@@ -135,16 +136,16 @@ func (p Point) eachVolume(do func(Volume) error) error {
 
 // Delete deletes all snapshots that have the name of a restore point.
 func (s *Store) Delete(ctx context.Context, p Point) error {
-	found, err := s.find(ctx, p)
+	found, err := s.withSnapshots(ctx, p)
 	if err != nil {
 		return err
 	}
 	return s.deleteSnapshots(ctx, found, found.snapshots)
 }
 
-// find returns p with the snapshots that currently exist on the server, which may be none.
-func (s *Store) find(ctx context.Context, p Point) (Point, error) {
-	if p.located {
+// withSnapshots returns p with the snapshots that currently exist on the server, which may be none.
+func (s *Store) withSnapshots(ctx context.Context, p Point) (Point, error) {
+	if p.snapshotsAreKnown {
 		return p, nil
 	}
 	all, err := s.readPoints(ctx, p.Owner, p.Volumes)
@@ -159,10 +160,10 @@ func (s *Store) find(ctx context.Context, p Point) (Point, error) {
 // deleteSnapshots deletes the given snapshots of p.
 func (s *Store) deleteSnapshots(ctx context.Context, p Point, snapshots []snapshot) error {
 	for _, snap := range snapshots {
-		if snap.holder != snap.Name && !p.hasRecord() {
-			continue // this spare is from an earlier release, which promised the user to leave it alone
+		if snap.isOnSpare() && !p.hasRecord() {
+			continue // only earlier releases wrote no record, and they told the user that the provider would never touch their spares
 		}
-		if err := s.Volumes.DeleteSnapshot(ctx, snap.location(), snap.holder, snap.name); err != nil {
+		if err := s.Volumes.DeleteSnapshot(ctx, snap.location(), snap.storedOn, snap.snapshotName); err != nil {
 			return err
 		}
 	}
@@ -174,22 +175,23 @@ var ErrMissing = errors.New("a snapshot is missing")
 
 // Restore restores the given volumes from a restore point. All instances that use them must be stopped.
 func (s *Store) Restore(ctx context.Context, p Point, volumes []Volume) error {
-	return s.eachSource(ctx, p, volumes, func(v Volume, from volume.Source) error {
-		return s.Volumes.Return(ctx, v.location(), v.Name, from, !v.Existing)
+	return s.forEachSnapshot(ctx, p, volumes, func(v Volume, from volume.Source) error {
+		isManaged := !v.Existing
+		return s.Volumes.Return(ctx, v.location(), v.Name, from, isManaged)
 	})
 }
 
 // Clone creates a new volume from each snapshot of a restore point. clone returns the name and the settings of the new volume.
 func (s *Store) Clone(ctx context.Context, p Point, clone func(Volume) incus.StorageVolume) error {
-	return s.eachSource(ctx, p, p.Volumes, func(v Volume, from volume.Source) error {
+	return s.forEachSnapshot(ctx, p, p.Volumes, func(v Volume, from volume.Source) error {
 		return s.Volumes.CloneSnapshot(ctx, v.location(), from, clone(v))
 	})
 }
 
-// eachSource calls do with each volume and its snapshot in p. If any snapshot is missing, it returns ErrMissing without calling do.
-func (s *Store) eachSource(ctx context.Context, p Point, volumes []Volume, do func(Volume, volume.Source) error) error {
+// forEachSnapshot calls do with each volume and its snapshot in p. If any snapshot is missing, it returns ErrMissing without calling do.
+func (s *Store) forEachSnapshot(ctx context.Context, p Point, volumes []Volume, do func(Volume, volume.Source) error) error {
 	p.Volumes = volumes
-	found, err := s.find(ctx, p)
+	found, err := s.withSnapshots(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -197,7 +199,7 @@ func (s *Store) eachSource(ctx context.Context, p Point, volumes []Volume, do fu
 		return fmt.Errorf("%w: restore point %s lacks volume %s", ErrMissing, p.Name, inventory.Joined(missing))
 	}
 	for _, v := range volumes {
-		from, _ := found.source(v)
+		from, _ := found.snapshotFor(v)
 		if err := do(v, from); err != nil {
 			return err
 		}
@@ -205,15 +207,15 @@ func (s *Store) eachSource(ctx context.Context, p Point, volumes []Volume, do fu
 	return nil
 }
 
-// renameSnapshots gives all snapshots of a restore point a new name. found must come from find or locate.
+// renameSnapshots gives all snapshots of a restore point a new name. found must have its snapshots filled in, for example by withSnapshots.
 func (s *Store) renameSnapshots(ctx context.Context, found Point, name string) error {
 	for _, snap := range found.snapshots {
-		op, err := s.Incus.UseTarget(snap.Node).RenameStoragePoolVolumeSnapshot(ctx, snap.Pool, snap.holder, snap.name, name)
+		op, err := s.Incus.UseTarget(snap.Node).RenameStoragePoolVolumeSnapshot(ctx, snap.Pool, snap.storedOn, snap.snapshotName, name)
 		if err == nil {
 			err = op.Wait(ctx)
 		}
 		if err != nil {
-			return fmt.Errorf("could not rename snapshot %s of volume %s: %w", snap.name, snap.holder, err)
+			return fmt.Errorf("could not rename snapshot %s of volume %s: %w", snap.snapshotName, snap.storedOn, err)
 		}
 	}
 	return nil

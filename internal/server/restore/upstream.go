@@ -20,7 +20,7 @@ import (
 // replaces no instance, and so takes no restore point, and restore = true was already set before.
 func (c PlannedApp) softenIfUnaffected(upstream string, p inventory.Problem) inventory.Problem {
 	if before := c.Want.Prior.Config; !c.Plan.Has(plan.Replace) && before != nil && before.App.Restore[upstream] {
-		p.WarningTitle = "Upstream can't be restored"
+		p.WarningTitle = "Upstream can't be restored" // a title makes the problem a warning
 	}
 	return p
 }
@@ -28,6 +28,7 @@ func (c PlannedApp) softenIfUnaffected(upstream string, p inventory.Problem) inv
 // sharingProblems returns a problem for each upstream that is owned by one App and also used by another, since the owner's rollback would discard the
 // other App's data.
 func (c PlannedApp) sharingProblems() []inventory.Problem {
+	// App.Named lists all upstreams of an App, and App.Owned those with restore = true. added are the upstreams that are new in this change.
 	self, added := c.Want.App.Name, c.Want.App.Named()
 	if before := c.Want.Prior.Config; before != nil {
 		added = slices.DeleteFunc(added, func(name string) bool { return slices.Contains(before.App.Named(), name) })
@@ -38,12 +39,12 @@ func (c PlannedApp) sharingProblems() []inventory.Problem {
 	for _, raw := range c.Seen.Project.Instances {
 		if name := raw.Config[app.KeyApp]; name != "" && name != self {
 			uses[name] = slices.AppendSeq(uses[name], maps.Values(app.Uses(raw.Config)))
-			for _, upstream := range app.Restores(raw.Config) {
+			for _, upstream := range app.Restores(raw.Config) { // the upstreams with restore = true
 				owners[upstream] = name
 			}
 		}
 	}
-	maps.Copy(uses, c.Want.Others.Uses)
+	maps.Copy(uses, c.Want.Others.Uses) // for the Apps in the same Terraform plan, go by the planned upstreams
 
 	// Check the upstreams that this App owns.
 	var all []inventory.Problem
@@ -104,7 +105,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 		}
 	}
 
-	if !c.Plan.Joint {
+	if takesPoint := c.Plan.Joint; !takesPoint {
 		return nil, nil
 	}
 	pools, err := fleet.Pools(ctx, s.Volumes.Incus, poolsOf(volumes)...)
@@ -116,7 +117,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 		devices = append(devices, v.Name)
 	}
 	all := append(s.Volumes.CheckSpaceOf(ctx, pools, i, devices), uncoveredDiskWarnings(i, devices)...)
-	if i.Config[app.KeyPorts] != "" || len(a.Forwards) > 0 {
+	if isReachableByOthers := i.Config[app.KeyPorts] != "" || len(a.Forwards) > 0; isReachableByOthers {
 		all = append(all, inventory.Warning("Upstream has other clients", "its ports and its endpoint stay open while the new version is checked. "+
 			"A rollback discards what other clients write in that time. Stop them before you apply"))
 	}
@@ -129,22 +130,23 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 // whyNotRestorable returns the reason why a rollback couldn't restore the owned upstream a, or "" if it could.
 func (c PlannedApp) whyNotRestorable(a inventory.App, isCluster bool) string {
 	i := newestInstance(a)
-	_, planned := c.Want.Others.Versions[a.Name] // the same run may update the upstream first; this App's apply then checks again
-	desired, configured := c.Want.Others.Upstreams[a.Name]
+	_, isInSamePlan := c.Want.Others.Versions[a.Name] // the same Terraform run may update the upstream first; this App's apply then checks again
+	desired, isConfigKnown := c.Want.Others.Upstreams[a.Name]
 	switch {
 	case len(a.Unreachable()) > 0:
 		return fmt.Sprintf("the node of %s is offline. Bring the node back", inventory.Joined(a.Unreachable()))
 	case isCluster:
 		return "its instances form a cluster, whose data no snapshot can restore. Set restore = false, and use the backups of that software"
-	case len(desired.App.Owned()) > 0 || (!configured && i != nil && i.Config[app.KeyRestores] != ""):
+	// The upstream owns an upstream itself, according to its configuration or, if that is unknown, to its instance's tag.
+	case len(desired.App.Owned()) > 0 || (!isConfigKnown && i != nil && i.Config[app.KeyRestores] != ""):
 		return "it has such an upstream itself, whose data would not be restored. Set restore = false in one of them"
 	case i != nil && i.Config[app.KeyStack] != "":
 		return fmt.Sprintf("its data is restored only with its stack %q. Set restore = false", i.Config[app.KeyStack])
-	case len(c.upstreamVolumes(a)) == 0 && (configured || i != nil):
+	case len(c.upstreamVolumes(a)) == 0 && (isConfigKnown || i != nil):
 		return "it has no volumes. Add volumes to that App, or set restore = false"
-	case a.Halted() && !planned:
+	case a.Halted() && !isInSamePlan: // stopped by running = false
 		return "it has running = false, and this update would start it. Start that App first"
-	case wasInterrupted(a) && !planned:
+	case wasInterrupted(a) && !isInSamePlan:
 		return fmt.Sprintf("its own last apply was interrupted. Apply App %q first", a.Name)
 	}
 	return ""
@@ -155,7 +157,7 @@ func (s *Store) isClustered(c PlannedApp, a inventory.App) bool {
 	if want, known := c.Want.Others.Upstreams[a.Name]; known {
 		if kind, err := s.Types.Get(want.App.Type); err == nil {
 			class, _ := plan.ClassOf(kind, want.App)
-			return class.Rolls()
+			return class.Rolls() // old and new instances run together
 		}
 	}
 	i := newestInstance(a)
@@ -164,7 +166,8 @@ func (s *Store) isClustered(c PlannedApp, a inventory.App) bool {
 	}
 	// The upstream's configuration is unknown, so go by its instance names: only those of a cluster contain the generation.
 	kind, err := s.Types.Get(i.Tags.Type)
-	return err == nil && kind.Type().Class.Rolls() && i.Name == app.InstanceName(a.Name, len(a.Replicas) == 1, i.Tags.Replica, i.Tags.Generation)
+	isSingle := len(a.Replicas) == 1
+	return err == nil && kind.Type().Class.Rolls() && i.Name == app.InstanceName(a.Name, isSingle, i.Tags.Replica, i.Tags.Generation)
 }
 
 // uncoveredDiskWarnings returns a warning for each writable disk of an instance that is not among the given devices, and so is not part of a restore
