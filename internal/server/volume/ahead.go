@@ -14,6 +14,9 @@ import (
 
 // This file shortens the downtime of a move to another pool or node. Each volume is copied twice: in full while the old instance still serves, and
 // again after that instance has stopped. The second copy, the refresh, transfers only the changes.
+//
+// A dataCopy c tracks the move of one volume from c.from to c.to. Until the copy is complete, it exists under the temporary name c.under. The
+// exception is the move of a whole stack (c.inPlace), whose copies have their final names from the start.
 
 // BaseSnapshot is the name of the snapshot that the source and the copy share between the first copy and the refresh. It lets btrfs and ZFS send only
 // the changed blocks to a pool with the same driver.
@@ -25,18 +28,19 @@ const writebackMargin = 5 * time.Minute
 
 // CopyAhead makes the first copy of each volume that FindMoves has found. It can take a long time and can be cancelled.
 func (s *Set) CopyAhead(ctx context.Context) error {
-	if !s.store.CopiesAhead {
+	if !s.store.CopiesAhead { // the server is too old for it
 		return nil
 	}
 	mayBeMounted := false
 	for _, c := range s.copies {
-		if c.complete {
+		if c.complete { // by an earlier apply
 			continue
 		}
 		if err := s.copyAhead(ctx, c); err != nil {
 			return fmt.Errorf("could not copy volume %s from %s to %s: %w", c.Name, c.from, c.to, err)
 		}
-		mayBeMounted = mayBeMounted || c.under != ""
+		hasStartedCopy := c.under != ""
+		mayBeMounted = mayBeMounted || hasStartedCopy
 	}
 	if !mayBeMounted {
 		return nil
@@ -59,22 +63,26 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 		if err := s.discardFirstCopy(ctx, c, cause); err != nil || !c.inPlace {
 			return err
 		}
-		return s.createPlaceholder(ctx, c)
+		return s.createPlaceholder(ctx, c) // a stack's new instances are created before the downtime, and need a volume to mount
 	}
 
-	from, driver := s.store.at(c.from), fleet.Find(s.store.Pools, c.Pool).Driver
-	c.based = driver == fleet.Find(s.store.Pools, c.from.Pool).Driver && (driver == "btrfs" || driver == "zfs")
-	if c.based {
+	driver := fleet.Find(s.store.Pools, c.Pool).Driver
+	usesBaseSnapshot := driver == fleet.Find(s.store.Pools, c.from.Pool).Driver && (driver == "btrfs" || driver == "zfs")
+	sourceClient := s.store.at(c.from)
+	c.based = usesBaseSnapshot
+	if usesBaseSnapshot {
 		if err = s.store.deleteBaseSnapshot(ctx, c.source()); err == nil { // an interrupted apply may have left the snapshot behind
-			err = takeSnapshot(ctx, from, c.from.Pool, c.Name, BaseSnapshot)
+			err = takeSnapshot(ctx, sourceClient, c.from.Pool, c.Name, BaseSnapshot)
 		}
 		if err != nil {
 			return err
 		}
 	}
 
-	switch err := s.sendFullCopy(ctx, c, source); {
-	case err != nil && !c.lost && sourceChangedPattern.MatchString(err.Error()):
+	err = s.sendFullCopy(ctx, c, source)
+	isResponseLost := c.lost // the server may still be copying
+	switch {
+	case err != nil && !isResponseLost && sourceChangedPattern.MatchString(err.Error()):
 		return giveUpFirstCopy(err)
 	case err != nil: // fail now, because the copy would fail again during the downtime
 		return err
@@ -82,7 +90,7 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 	if err := s.invalidateRecentFiles(ctx, c); err != nil {
 		return giveUpFirstCopy(err)
 	}
-	c.ahead = true
+	c.ahead = true // there is a first copy, so a refresh is enough during the downtime
 	return nil
 }
 
@@ -92,11 +100,12 @@ var sourceChangedPattern = regexp.MustCompile(`(?i)vanished|rsync send failed.*e
 // invalidateRecentFiles makes the next refresh transfer the files again that were modified during the first copy or shortly before it. rsync skips a
 // file whose size and modification time match, although the copy may contain older data.
 func (s *Set) invalidateRecentFiles(ctx context.Context, c *dataCopy) error {
-	firstCopy, _, err := s.store.at(c.to).GetStoragePoolVolume(ctx, c.Pool, c.under)
+	client, tempName := s.store.at(c.to), c.under
+	firstCopy, _, err := client.GetStoragePoolVolume(ctx, c.Pool, tempName)
 	if err != nil {
 		return err
 	}
-	return s.store.at(c.to).ForgetRecentFiles(ctx, c.Pool, c.under, firstCopy.CreatedAt.Add(-writebackMargin))
+	return client.ForgetRecentFiles(ctx, c.Pool, tempName, firstCopy.CreatedAt.Add(-writebackMargin))
 }
 
 // refresh brings the first copy up to date after the old instance has stopped.
@@ -113,7 +122,9 @@ func (s *Set) refresh(ctx context.Context, c *dataCopy, source *incus.StorageVol
 		return err
 	}
 
-	if err := s.send(ctx, c, source, true); err != nil || c.based || slices.Equal(copySnapshots, sourceSnapshots) {
+	const onlyChanges = true
+	usesBaseSnapshot := c.based // btrfs and ZFS then send blocks, without rsync
+	if err := s.send(ctx, c, source, onlyChanges); err != nil || usesBaseSnapshot || slices.Equal(copySnapshots, sourceSnapshots) {
 		return err
 	}
 
@@ -123,14 +134,14 @@ func (s *Set) refresh(ctx context.Context, c *dataCopy, source *incus.StorageVol
 	if err := s.store.Clock.Sleep(ctx, retry.FileServerDelay); err != nil {
 		return err
 	}
-	return s.send(ctx, c, source, true)
+	return s.send(ctx, c, source, onlyChanges)
 }
 
 // discardFirstCopy deletes a first copy that can't be completed, and warns the user about the longer downtime.
 func (s *Set) discardFirstCopy(ctx context.Context, c *dataCopy, cause error) error {
 	s.store.Warn("Data moves", "all of volume %s had to be copied during the downtime, because its first copy was of no use: %s.", c.Name, cause)
-	c.ahead = false
-	if c.inPlace {
+	c.ahead = false // no first copy to refresh
+	if isStackMove := c.inPlace; isStackMove {
 		return s.deleteIncompleteCopy(ctx, c)
 	}
 	return s.deleteCopy(ctx, c, c.under)
@@ -139,11 +150,11 @@ func (s *Set) discardFirstCopy(ctx context.Context, c *dataCopy, cause error) er
 // deleteBaseSnapshot deletes a volume's BaseSnapshot, if it exists. It checks first, because a cluster responds with status 500 to the deletion of a
 // missing snapshot.
 func (s *Store) deleteBaseSnapshot(ctx context.Context, v Stored) error {
-	at := s.at(v.Location)
-	if exists, err := hasSnapshot(ctx, at, v.Pool, v.Name, BaseSnapshot); err != nil || !exists {
+	client := s.at(v.Location)
+	if exists, err := hasSnapshot(ctx, client, v.Pool, v.Name, BaseSnapshot); err != nil || !exists {
 		return err
 	}
-	return deleteSnapshot(ctx, at, v.Pool, v.Name, BaseSnapshot)
+	return deleteSnapshot(ctx, client, v.Pool, v.Name, BaseSnapshot)
 }
 
 // source returns the name and the location of the volume that is being copied.

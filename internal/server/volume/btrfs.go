@@ -23,24 +23,27 @@ var missingParentPattern = regexp.MustCompile(`cannot find parent subvolume`)
 // replaceWithClone replaces a volume that was copied between btrfs pools with a local clone. The clone's snapshots don't count as received, so the
 // volume can be moved again later. Cloning copies no data. The volume must not be attached to an instance.
 func (s *Set) replaceWithClone(ctx context.Context, c *dataCopy) error {
-	at := s.store.at(c.to)
+	client := s.store.at(c.to)
+	copyName := c.under // the name under which the copy has arrived
 	isBtrfs := func(pool string) bool { return fleet.Find(s.store.Pools, pool).Driver == "btrfs" }
 	if !isBtrfs(c.Pool) || !isBtrfs(c.from.Pool) {
 		return nil
 	}
 
-	snapshots, err := snapshotNames(ctx, at, c.Pool, c.under)
-	if err != nil || !slices.ContainsFunc(snapshots, func(name string) bool { return name != BaseSnapshot }) {
+	snapshots, err := snapshotNames(ctx, client, c.Pool, copyName)
+	isPermanent := func(snapshot string) bool { return snapshot != BaseSnapshot } // BaseSnapshot is deleted after the move
+	if err != nil || !slices.ContainsFunc(snapshots, isPermanent) {
 		return err
 	}
-	received, _, err := at.GetStoragePoolVolume(ctx, c.Pool, c.under)
+	received, _, err := client.GetStoragePoolVolume(ctx, c.Pool, copyName)
 	if err != nil {
 		return err
 	}
 
-	clone := incus.StorageVolume{Name: cmp.Or(c.clone, withSuffix(c.under, "-clone")), Description: received.Description, Config: maps.Clone(received.Config)}
-	delete(clone.Config, "volatile.uuid")
-	op, err := s.here().CopyStoragePoolVolume(ctx, c.Pool, incus.StorageVolumeSource{Pool: c.Pool, Name: c.under, Location: c.to.Node}, clone)
+	cloneName := cmp.Or(c.clone, withSuffix(copyName, "-clone")) // the move of a stack chooses this name in advance
+	clone := incus.StorageVolume{Name: cloneName, Description: received.Description, Config: maps.Clone(received.Config)}
+	delete(clone.Config, "volatile.uuid") // unique to each volume
+	op, err := s.here().CopyStoragePoolVolume(ctx, c.Pool, incus.StorageVolumeSource{Pool: c.Pool, Name: copyName, Location: c.to.Node}, clone)
 	if err == nil {
 		err = op.Wait(ctx)
 	}
@@ -50,20 +53,21 @@ func (s *Set) replaceWithClone(ctx context.Context, c *dataCopy) error {
 		return s.store.Discard(ctx, c.to, clone.Name)
 	}
 
-	if err := s.store.delete(ctx, at, c.Pool, c.under); err != nil {
+	if err := s.store.delete(ctx, client, c.Pool, copyName); err != nil {
 		return errors.Join(err, s.store.Discard(ctx, c.to, clone.Name))
 	}
-	if c.inPlace {
-		return at.RenameStoragePoolVolume(ctx, c.Pool, clone.Name, c.under)
+	if hadFinalName := c.inPlace; hadFinalName { // as in the move of a stack
+		return client.RenameStoragePoolVolume(ctx, c.Pool, clone.Name, copyName)
 	}
-	c.under = clone.Name
+	c.under = clone.Name // the clone is now the copy, and gets its final name later
 	return nil
 }
 
 // sendFullCopy copies a volume from scratch. If the source arrived in an earlier move and was not replaced with a clone, the copy can fail with
 // missingParentPattern. Each such failure repairs one of the source's snapshots, so sendFullCopy retries up to once per snapshot.
 func (s *Set) sendFullCopy(ctx context.Context, c *dataCopy, source *incus.StorageVolume) error {
-	err := s.send(ctx, c, source, false)
+	const onlyChanges = false
+	err := s.send(ctx, c, source, onlyChanges)
 	if err == nil || !missingParentPattern.MatchString(err.Error()) {
 		return err
 	}
@@ -72,7 +76,7 @@ func (s *Set) sendFullCopy(ctx context.Context, c *dataCopy, source *incus.Stora
 		"have left subvolumes in the folders custom/migration.* of %s. Delete those with `btrfs subvolume delete`.", c.Name, c.to)
 	snapshots, _ := snapshotNames(ctx, s.store.at(c.from), c.from.Pool, c.Name)
 	for range snapshots {
-		err = s.send(ctx, c, source, false)
+		err = s.send(ctx, c, source, onlyChanges)
 		if err == nil || !missingParentPattern.MatchString(err.Error()) {
 			break
 		}

@@ -17,7 +17,7 @@ import (
 // contains general functions for finding and tagging volumes.
 
 // OfOwner returns the common volumes of the stack named owner, keyed by volume name. If a name exists in several pools or on several nodes, the
-// volume with more users wins, and a tie is an error.
+// volume that more instances and profiles use wins, and a tie is an error.
 func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, error) {
 	volumes, err := s.Where(ctx, nil, NamesOf(owner), func(v Stored) bool { return v.Config[app.KeyStack] == owner })
 	slices.SortStableFunc(volumes, func(a, b Stored) int { return len(b.UsedBy) - len(a.UsedBy) })
@@ -58,8 +58,11 @@ func (s *Store) Where(ctx context.Context, extraPools []string, names incus.Name
 // commonTags returns the Incus configuration of a common volume: its tags and its size.
 func commonTags(v renderer.Volume) map[string]string {
 	config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyStack: v.Common.Owner, app.KeyVolume: v.Common.Key}
-	return inventory.Patched(config, map[string]string{app.KeyNamed: v.Common.Named, "size": v.Size})
+	return inventory.Patched(config, map[string]string{app.KeyNamed: v.Common.Named, "size": v.Size}) // Named is the name that Docker would use
 }
+
+// noETag makes an update unconditional.
+const noETag = ""
 
 // Tag sets configuration keys of a volume. An empty value removes the key. Tag sends no request if nothing would change.
 func (s *Store) Tag(ctx context.Context, v Stored, tags map[string]string) error {
@@ -68,13 +71,13 @@ func (s *Store) Tag(ctx context.Context, v Stored, tags map[string]string) error
 	if maps.Equal(put.Config, v.Config) {
 		return nil
 	}
-	return s.at(v.Location).UpdateStoragePoolVolume(ctx, v.Pool, v.Name, put, "")
+	return s.at(v.Location).UpdateStoragePoolVolume(ctx, v.Pool, v.Name, put, noETag)
 }
 
 // DeleteUnused deletes a volume if this apply has created it and no instance uses it.
 func (s *Store) DeleteUnused(ctx context.Context, v Stored) error {
-	if len(v.UsedBy) > 0 || v.Config[app.KeyRun] != s.Run {
+	if len(v.UsedBy) > 0 || v.Config[app.KeyRun] != s.Run { // s.Run is the ID of this apply
 		return nil
 	}
-	return s.deleteNew(ctx, s.at(v.Location), v.Pool, v.Name)
+	return s.deleteCreated(ctx, s.at(v.Location), v.Pool, v.Name)
 }

@@ -177,7 +177,7 @@ func (s *Set) send(ctx context.Context, c *dataCopy, source *incus.StorageVolume
 	if err != nil {
 		return err
 	}
-	c.under = s.store.copyName(c.Name)
+	c.under = s.store.tempCopyName(c.Name)
 	if c.inPlace {
 		c.under = c.Name
 	}

@@ -26,7 +26,7 @@ func (s *Store) Discard(ctx context.Context, at inventory.Location, name string)
 	if err == nil {
 		err = s.deleteCopy(ctx, at, have)
 	}
-	_, err = retry.Gone(err)
+	_, err = retry.Gone(err) // ignore "not found"
 	return err
 }
 
@@ -47,7 +47,8 @@ func (s *Store) detachFromAll(ctx context.Context, at inventory.Location, name s
 	return have, err
 }
 
-// maxEditAttempts limits the attempts of EditDevices. It is high because all restores of one apply change the devices of the same agent instance.
+// maxEditAttempts limits the attempts of EditDevices. It is high because all restores of one apply attach their volumes to the same instance, the
+// backup agent, and so conflict with each other.
 const maxEditAttempts = 50
 
 // EditDevices adds or removes devices of an instance that others may be changing at the same time. After a conflicting write, it reads the instance

@@ -24,11 +24,11 @@ import (
 //   - It detaches the original from its instances and renames it. The original becomes a spare, a volume that is kept only for its snapshots.
 //   - It gives the clone the original's name and tags, and attaches it to the instances.
 
-// keyExchange is the tag on an instance whose volume is detached for an exchange. Its value is an exchange as JSON.
+// keyExchange is the tag on an instance whose volume is detached for an exchange. Its value is an exchangeRecord as JSON.
 const keyExchange = inventory.ExchangeKey
 
-// exchange records everything that is needed to finish an exchange after an interruption.
-type exchange struct {
+// exchangeRecord records everything that is needed to finish an exchange after an interruption.
+type exchangeRecord struct {
 	Pool    string                       `json:"pool"`
 	Volume  string                       `json:"volume"`
 	Clone   string                       `json:"clone"`   // name of the clone until the exchange
@@ -36,13 +36,14 @@ type exchange struct {
 	Devices map[string]map[string]string `json:"devices"` // the devices that were removed from this instance
 }
 
-// exchangeable reports whether a volume can be exchanged. The provider must manage the volume and must be able to detach it, so all its users have to
+// canExchange reports whether a volume can be exchanged. The provider must manage the volume and must be able to detach it, so all its users have to
 // be instances in this project.
-func (s *Store) exchangeable(ctx context.Context, place inventory.Location, volume string, managed bool) (bool, error) {
+func (s *Store) canExchange(ctx context.Context, place inventory.Location, volume string, isManaged bool) (bool, error) {
 	have, _, err := s.at(place).GetStoragePoolVolume(ctx, place.Pool, volume)
-	if err != nil || !managed {
+	if err != nil || !isManaged {
 		return false, err
 	}
+	// Look for a user that is a profile, or an instance in another project.
 	return !slices.ContainsFunc(have.UsedBy, func(user string) bool {
 		u, err := url.Parse(user)
 		return err != nil || !strings.Contains(u.Path, "/instances/") || cmp.Or(u.Query().Get("project"), s.Project) != s.Project
@@ -52,30 +53,32 @@ func (s *Store) exchangeable(ctx context.Context, place inventory.Location, volu
 // exchange replaces a volume with a clone of a snapshot. The clone is tagged as an incomplete copy, so that a later apply deletes it if the
 // exchange never begins.
 func (s *Store) exchange(ctx context.Context, place inventory.Location, volume string, from Source) error {
-	at, pool := s.at(place), place.Pool
-	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
+	client, pool := s.at(place), place.Pool
+	have, _, err := client.GetStoragePoolVolume(ctx, pool, volume)
 	if err != nil {
 		return err
 	}
-	if _, _, err := at.GetStoragePoolVolume(ctx, pool, s.spareName(volume)); err == nil { // the name contains the time, and was taken in this second
+	// The name of a spare contains the time in seconds. If it is taken, wait for the next second.
+	if _, _, err := client.GetStoragePoolVolume(ctx, pool, s.timestampedName(volume)); err == nil {
 		if err := s.Clock.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}
 
-	x := exchange{Pool: pool, Volume: volume, Clone: s.copyName(volume), Spare: s.spareName(volume)}
-	config := inventory.Patched(have.Config, map[string]string{app.KeyCopyOf: tag(placeOf(pool, have.Location)), app.KeyPhase: string(app.Copying)})
-	if err = s.delete(ctx, at, pool, x.Clone); err == nil { // an earlier attempt may have left a clone behind
+	x := exchangeRecord{Pool: pool, Volume: volume, Clone: s.tempCopyName(volume), Spare: s.timestampedName(volume)}
+	origin := tag(placeOf(pool, have.Location)) // "pool" or "pool@node"
+	config := inventory.Patched(have.Config, map[string]string{app.KeyCopyOf: origin, app.KeyPhase: string(app.Copying)})
+	if err = s.delete(ctx, client, pool, x.Clone); err == nil { // an earlier attempt may have left a clone behind
 		err = s.CloneSnapshot(ctx, place, from, incus.StorageVolume{Name: x.Clone, Description: have.Description, Config: config})
 	}
 	if err == nil {
-		err = takeSnapshot(ctx, at, pool, x.Clone, from.Snapshot) // a repeated rollback looks for the snapshot on the clone
+		err = takeSnapshot(ctx, client, pool, x.Clone, from.Snapshot) // a repeated rollback looks for the snapshot on the clone
 	}
 	if err != nil {
 		return fmt.Errorf("the pool restores only the latest snapshot, and the provider could not copy the snapshot to a new volume: %w", err)
 	}
 
-	return s.finishExchange(ctx, at, x, nil)
+	return s.finishExchange(ctx, client, x, nil) // not detached from any instance yet
 }
 
 // FinishExchanges completes the exchanges that an interrupted rollback has left unfinished. Call it before anything else uses the App's volumes,
@@ -85,7 +88,7 @@ func (s *Store) FinishExchanges(ctx context.Context, a inventory.App) error {
 		if i.Config[keyExchange] == "" {
 			continue
 		}
-		var x exchange
+		var x exchangeRecord
 		err := json.Unmarshal([]byte(i.Config[keyExchange]), &x)
 		if err == nil {
 			err = s.finishExchange(ctx, s.on(i.Node), x, []string{i.Name})
@@ -98,13 +101,13 @@ func (s *Store) FinishExchanges(ctx context.Context, a inventory.App) error {
 }
 
 // finishExchange performs the remaining steps of an exchange. detached names the instances from which the volume is already detached.
-func (s *Store) finishExchange(ctx context.Context, at Incus, x exchange, detached []string) error {
+func (s *Store) finishExchange(ctx context.Context, client Incus, x exchangeRecord, detached []string) error {
 	// Retry temporary errors here. If the caller repeated the whole restore instead, it might not find the volume under its name.
 	err := retry.WhileTemporary(ctx, s.Clock, func() error {
-		if err := s.swapNames(ctx, at, x, &detached); err != nil {
+		if err := s.swapNames(ctx, client, x, &detached); err != nil {
 			return err
 		}
-		if err := s.swapTags(ctx, at, x); err != nil {
+		if err := s.swapTags(ctx, client, x); err != nil {
 			return err
 		}
 		for _, name := range detached {
@@ -115,7 +118,7 @@ func (s *Store) finishExchange(ctx context.Context, at Incus, x exchange, detach
 		return nil
 	})
 	if retry.Temporary(err) {
-		return errors.New(err.Error()) // the rollback must not retry; the next apply continues
+		return errors.New(err.Error()) // hide that the error is temporary: the rollback must not retry, and the next apply continues
 	}
 	if err != nil {
 		return err
@@ -128,27 +131,27 @@ func (s *Store) finishExchange(ctx context.Context, at Incus, x exchange, detach
 
 // swapNames renames the original to x.Spare and the clone to x.Volume, skipping the steps that are already done. It adds the instances from which it
 // detaches the volume to detached.
-func (s *Store) swapNames(ctx context.Context, at Incus, x exchange, detached *[]string) error {
-	if _, _, err := at.GetStoragePoolVolume(ctx, x.Pool, x.Clone); err != nil {
-		_, err = retry.Gone(err) // already renamed
+func (s *Store) swapNames(ctx context.Context, client Incus, x exchangeRecord, detached *[]string) error {
+	if _, _, err := client.GetStoragePoolVolume(ctx, x.Pool, x.Clone); err != nil {
+		_, err = retry.Gone(err) // if the clone isn't found, it has already been renamed
 		return err
 	}
-	have, _, err := at.GetStoragePoolVolume(ctx, x.Pool, x.Volume)
+	have, _, err := client.GetStoragePoolVolume(ctx, x.Pool, x.Volume)
 	if err == nil {
 		err = s.detach(ctx, have, x, detached)
 	}
 	if err == nil {
-		err = at.RenameStoragePoolVolume(ctx, x.Pool, x.Volume, x.Spare)
+		err = client.RenameStoragePoolVolume(ctx, x.Pool, x.Volume, x.Spare)
 	}
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return err
 	}
-	return at.RenameStoragePoolVolume(ctx, x.Pool, x.Clone, x.Volume)
+	return client.RenameStoragePoolVolume(ctx, x.Pool, x.Clone, x.Volume)
 }
 
 // detach removes a volume from its instances, because Incus 6.0.4 can't rename an attached volume. The same request saves the removed devices in the
 // instance's keyExchange tag.
-func (s *Store) detach(ctx context.Context, have *incus.StorageVolume, x exchange, detached *[]string) error {
+func (s *Store) detach(ctx context.Context, have *incus.StorageVolume, x exchangeRecord, detached *[]string) error {
 	users, err := s.users(ctx, have)
 	if err != nil {
 		return err
@@ -182,7 +185,7 @@ func reattach(put *incus.InstancePut) error {
 	if !there {
 		return nil
 	}
-	var x exchange
+	var x exchangeRecord
 	err := json.Unmarshal([]byte(text), &x)
 	maps.Copy(put.Devices, x.Devices)
 	delete(put.Config, keyExchange)
@@ -190,17 +193,18 @@ func reattach(put *incus.InstancePut) error {
 }
 
 // swapTags makes the clone the App's regular volume, and then tags the original as a spare that no longer belongs to the App.
-func (s *Store) swapTags(ctx context.Context, at Incus, x exchange) error {
-	spare, _, err := at.GetStoragePoolVolume(ctx, x.Pool, x.Spare)
-	if err != nil || spare.Config[spareKey] == x.Volume {
-		_, err = retry.Gone(err)
+func (s *Store) swapTags(ctx context.Context, client Incus, x exchangeRecord) error {
+	spare, _, err := client.GetStoragePoolVolume(ctx, x.Pool, x.Spare)
+	if err != nil || spare.Config[spareKey] == x.Volume { // already tagged as a spare
+		_, err = retry.Gone(err) // ignore "not found"
 		return err
 	}
+	// The clone is tagged as an incomplete copy. Give it the original's values of those two tags instead.
 	tags := map[string]string{app.KeyCopyOf: spare.Config[app.KeyCopyOf], app.KeyPhase: spare.Config[app.KeyPhase]}
-	if err := s.setTags(ctx, at, x.Pool, x.Volume, tags); err != nil {
+	if err := s.setTags(ctx, client, x.Pool, x.Volume, tags); err != nil {
 		return err
 	}
-	return at.UpdateStoragePoolVolume(ctx, x.Pool, x.Spare, spareSettings(x.Volume, spare.Config), "")
+	return client.UpdateStoragePoolVolume(ctx, x.Pool, x.Spare, spareSettings(x.Volume, spare.Config), noETag)
 }
 
 // editInstance reads an instance, applies edit and writes the result. It skips the write if the configuration and the number of devices are

@@ -12,12 +12,12 @@ const FailedWord = "failed"
 
 var failedSnapshot = regexp.MustCompile("-" + FailedWord + `-\d{8}-\d{6}$`)
 
-// deleteNew deletes a volume that a failed apply has created. It keeps a volume that has a FailedWord snapshot, because that snapshot contains data
+// deleteCreated deletes a volume that a failed apply has created. It keeps a volume that has a FailedWord snapshot, because that snapshot contains data
 // that clients may have written.
-func (s *Store) deleteNew(ctx context.Context, at Incus, pool, volume string) error {
-	all, err := snapshotNames(ctx, at, pool, volume)
+func (s *Store) deleteCreated(ctx context.Context, client Incus, pool, volume string) error {
+	all, err := snapshotNames(ctx, client, pool, volume)
 	if err != nil || slices.ContainsFunc(all, failedSnapshot.MatchString) {
 		return err
 	}
-	return s.delete(ctx, at, pool, volume)
+	return s.delete(ctx, client, pool, volume)
 }

@@ -26,7 +26,7 @@ const (
 )
 
 // Untouched reports whether a file found in a volume matches digest, which is a renderer.File.Digest. The digest covers the mode too, so Untouched
-// tries both the plain and the executable mode.
+// tries both the plain and the executable mode. found.Other marks a special or oversized file, which the provider can't have written.
 func Untouched(found incus.FoundFile, digest string) bool {
 	matchesWithMode := func(mode int) bool { return renderer.File{Content: found.Content, Mode: mode}.Digest() == digest }
 	return !found.Other && (matchesWithMode(0o644) || matchesWithMode(0o755))
@@ -49,19 +49,20 @@ func FateOf(found incus.FoundFile, local renderer.File, copied string) incus.Con
 // Conflict returns the warning for a file that a service has written and that conflicts with the local file. It reports false if there is no
 // conflict.
 func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (app.Warning, bool) {
-	copied, at := v.Common.Copied[local.Path], path.Join(v.Path, local.Path)
-	aside := at + incus.AsideSuffix
+	// v.Common describes the stack's volume. Its Copied has the digest of each file as the provider last wrote it.
+	lastCopiedDigest, filePath := v.Common.Copied[local.Path], path.Join(v.Path, local.Path)
+	aside := filePath + incus.AsideSuffix
 	if v.IsFile() {
-		at, aside = v.Path, fmt.Sprintf("the file %s%s of volume %s", local.Path, incus.AsideSuffix, v.Common.Name())
+		filePath, aside = v.Path, fmt.Sprintf("the file %s%s of volume %s", local.Path, incus.AsideSuffix, v.Common.Name())
 	}
 
-	switch fate := FateOf(found, local, copied); {
+	switch fate := FateOf(found, local, lastCopiedDigest); {
 	case fate == incus.SetAside:
 		return app.Warning{Title: FileReplaced, UnlessRolledBack: true, Text: fmt.Sprintf("both you and a service have changed %s. Your version replaces it. "+
-			"The service's version becomes %s, with a number if that name is taken. Copy what you need from it into your file.", at, aside)}, true
-	case fate == incus.Keep && copied == "":
+			"The service's version becomes %s, with a number if that name is taken. Copy what you need from it into your file.", filePath, aside)}, true
+	case fate == incus.Keep && lastCopiedDigest == "":
 		return app.Warningf(FileKept, "a service has written %s, so it stays, and your file has no effect. "+
-			"To replace it, edit your file after this apply, and apply again.", at), true
+			"To replace it, edit your file after this apply, and apply again.", filePath), true
 	}
 	return app.Warning{}, false
 }
@@ -70,7 +71,7 @@ func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (ap
 // changed them, then creates the folders and writes the files. As with WriteFiles, no running instance may use the volumes.
 func (s *Set) CopyFolders(ctx context.Context) error {
 	for _, v := range s.withFiles() {
-		if v.Want.Common == nil {
+		if v.Want.Common == nil { // not a volume of a stack
 			continue
 		}
 
@@ -78,12 +79,13 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 		for _, name := range v.Want.Common.Removed {
 			entries = append(entries, incus.VolumeFile{Path: name, Remove: true, IfFound: func(found incus.FoundFile) incus.ConflictPolicy {
 				if Untouched(found, v.Want.Common.Copied[name]) {
-					return incus.Replace
+					return incus.Replace // with Remove, this deletes the file
 				}
 				return incus.Keep
 			}})
 		}
 
+		// Create the folders, and change the permissions of the existing entries that Chmod lists.
 		modes := v.Want.Common.Modes
 		for _, name := range slices.Sorted(maps.Keys(modes)) {
 			entry := s.volumeFile(name, modes[name])
@@ -111,9 +113,9 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 	return nil
 }
 
-// volumeFile returns the path, mode and owner that a local file or folder gets in the volume. The owner is normally the service's user. A service
-// that starts as root often switches to the local owner later, as with PUID. For such a service, folders and private files keep their local owner,
-// because no other user could use them.
+// volumeFile returns the path, mode and owner that a local file or folder gets in the volume. The owner is normally the service's user, s.UID. A
+// service that starts as root often switches to the owner of the local files later, as images with a PUID variable do. For such a service, folders
+// and files that others can't read keep their local owner, because it couldn't use them if they belonged to root.
 func (s *Set) volumeFile(name string, mode renderer.Mode) incus.VolumeFile {
 	f := incus.VolumeFile{Path: name, Folder: mode.IsDir(), Mode: int(mode.Perm()), UID: s.UID, GID: s.GID}
 	if s.UID == 0 && (mode.IsDir() || mode.Private()) {
@@ -122,8 +124,8 @@ func (s *Set) volumeFile(name string, mode renderer.Mode) incus.VolumeFile {
 	return f
 }
 
-// AdoptFiles copies files from the stopped old instance into the volumes that hold these files from now on; see renderer.CommonVolume.Adopts. It
-// returns the volumes that it has written to.
+// AdoptFiles copies single files from the stopped old instance into the volumes that hold these files from now on. For such a volume, Common.Adopts
+// is the file's path in the volume. AdoptFiles returns the volumes that it has written to.
 func (s *Set) AdoptFiles(ctx context.Context, old *inventory.Instance) ([]Placed, error) {
 	var all []Placed
 	for _, v := range s.Stored() {
@@ -144,8 +146,9 @@ func (s *Set) AdoptFiles(ctx context.Context, old *inventory.Instance) ([]Placed
 func TreeAt(i *inventory.Instance, name string) (tree incus.FileTree, inside string) {
 	tree, inside = incus.FileTree{Instance: i.Name}, name
 	for device, mounted := range i.Mounts {
-		rest, below := strings.CutPrefix(name+"/", path.Clean(app.AsWritten(i.OwnDevices[device])["path"])+"/")
-		if rest = path.Join("/", rest); below && len(rest) < len(inside) {
+		mountPath := path.Clean(app.AsWritten(i.OwnDevices[device])["path"]) // as the user has configured it
+		rest, below := strings.CutPrefix(name+"/", mountPath+"/")
+		if rest = path.Join("/", rest); below && len(rest) < len(inside) { // the innermost mount leaves the shortest rest
 			tree, inside = incus.FileTree{Pool: mounted.Pool, Volume: mounted.Volume, Member: i.LocationOf(device).Node}, rest
 		}
 	}

@@ -43,13 +43,13 @@ func needsResize(want renderer.Volume, config map[string]string) (bool, error) {
 
 // restoreDespiteLimit calls restore. If that fails because the data exceeds the volume's size, it removes the limit and calls restore again. It then
 // sets the previous limit, or a larger one if the data doesn't fit.
-func (s *Store) restoreDespiteLimit(ctx context.Context, at Incus, pool, volume string, restore func() error) error {
+func (s *Store) restoreDespiteLimit(ctx context.Context, client Incus, pool, volume string, restore func() error) error {
 	restoreErr := restore()
 	if restoreErr != nil && !errors.Is(restoreErr, incus.ErrOverSize) {
 		return restoreErr
 	}
 
-	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
+	have, _, err := client.GetStoragePoolVolume(ctx, pool, volume)
 	if err != nil {
 		return errors.Join(restoreErr, err)
 	}
@@ -59,14 +59,14 @@ func (s *Store) restoreDespiteLimit(ctx context.Context, at Incus, pool, volume 
 		if to != size {
 			tags[keyRaised] = size + " " + to
 		}
-		return s.setTags(ctx, at, pool, volume, tags)
+		return s.setTags(ctx, client, pool, volume, tags)
 	}
 
 	limit, _ := humanize.ParseBytes(size)
 	restoredWithinLimit := restoreErr == nil && have.Config["size"] != unlimited
 	isUnmanaged := have.Config[app.KeyApp] == "" && have.Config[app.KeyStack] == ""
 	switch {
-	case limit == 0, restoredWithinLimit:
+	case limit == 0, restoredWithinLimit: // there is no limit to lift or to set again
 		return restoreErr
 	case restoreErr == nil: // an interrupted call has removed the limit, which still has to be set again
 	case isUnmanaged:
@@ -85,8 +85,10 @@ func (s *Store) restoreDespiteLimit(ctx context.Context, at Incus, pool, volume 
 	// and leaves out the blocks that a clone shares with its origin.
 	fitting := size
 	err = resize(fitting)
-	for extraMiB := uint64(1); errors.Is(err, incus.ErrOverSize) && extraMiB < 1<<30; extraMiB *= 2 {
-		fitting = fmt.Sprintf("%dMiB", limit>>20+extraMiB)
+	const maxExtraMiB = 1 << 30
+	limitMiB := limit >> 20
+	for extraMiB := uint64(1); errors.Is(err, incus.ErrOverSize) && extraMiB < maxExtraMiB; extraMiB *= 2 {
+		fitting = fmt.Sprintf("%dMiB", limitMiB+extraMiB)
 		err = resize(fitting)
 	}
 	switch {

@@ -152,7 +152,7 @@ func (s *Store) DeleteCreatedFor(ctx context.Context, candidate *inventory.Insta
 			continue
 		}
 		if err == nil {
-			err = s.deleteNew(ctx, at, mounted.Pool, mounted.Volume)
+			err = s.deleteCreated(ctx, at, mounted.Pool, mounted.Volume)
 		}
 		if err != nil && !errors.Is(err, incus.ErrInUse) {
 			return err

@@ -40,7 +40,7 @@ func (v Stored) Identity() Identity {
 // data.
 func NewestHistory(volumes []Stored) (newest plan.History) {
 	for _, v := range volumes {
-		if h := plan.ParseHistory(v.Config); h.Serial > newest.Serial {
+		if h := plan.ParseHistory(v.Config); h.Serial > newest.Serial { // a later history has a higher serial number
 			newest = h
 		}
 	}
@@ -58,7 +58,8 @@ func (i Identity) For(holder string) Identity {
 			config[key] = holder
 		}
 	}
-	if key, usual := strings.CutPrefix(config[app.KeyNamed], i.Holder()+"_"); usual {
+	// app.KeyNamed is the name that Docker would give the volume, which is "<stack>_<key>" unless the Compose file sets another.
+	if key, isDefaultName := strings.CutPrefix(config[app.KeyNamed], i.Holder()+"_"); isDefaultName {
 		config[app.KeyNamed] = holder + "_" + key
 	}
 	return Identity{holder + strings.TrimPrefix(i.Name, i.Holder()), config}
@@ -66,7 +67,7 @@ func (i Identity) For(holder string) Identity {
 
 // Is reports whether i identifies the configured volume v of the given App and replica.
 func (i Identity) Is(appName, replica string, v renderer.Volume) bool {
-	if common := v.Common; common != nil {
+	if common := v.Common; common != nil { // a volume of a stack, whose name in Docker identifies it even if its key has changed
 		sameDockerName := common.Named != "" && i.Config[app.KeyNamed] == common.Named
 		return i.Config[app.KeyStack] == common.Owner && (i.Config[app.KeyVolume] == common.Key || sameDockerName)
 	}
@@ -91,14 +92,15 @@ func Untagged(config map[string]string) map[string]string {
 	return all
 }
 
-// SpareFor returns a Partial that becomes a spare of v: a separate volume whose snapshots count as restore points of v.
+// SpareFor describes a volume that is yet to be filled and then becomes a spare of v: a separate volume whose snapshots count as restore points of v.
+// The spare's name is v's with suffix. owner is the App or the stack that cleans it up if it is never completed.
 func SpareFor(v Stored, owner, suffix string) Partial {
 	config := inventory.Patched(Untagged(v.Config), map[string]string{spareKey: v.Name})
 	return Partial{Location: v.Location, Owner: owner, Final: withSuffix(v.Name, suffix), Config: config}
 }
 
 // WithData returns the volumes that contain the current data of the stack named owner and of the given Apps. If a configured volume exists more than
-// once, it prefers the one in use, and then the newer one. pools is passed to Named.
+// once, it prefers the one in use, and then the newer one. pools names further pools to search if the client isn't allowed to list all pools.
 func (s *Store) WithData(ctx context.Context, pools []string, owner string, apps []string) (data []Stored, err error) {
 	all, err := s.Where(ctx, pools, NamesOf(append([]string{owner}, apps...)...), func(v Stored) bool {
 		belongsToStack := owner != "" && v.Config[app.KeyStack] == owner && v.Name == owner+"-"+v.Config[app.KeyVolume]

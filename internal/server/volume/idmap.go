@@ -20,16 +20,16 @@ func HasOwnIDs(config map[string]string) bool {
 //
 // None of the containers may be running. Restoring a snapshot undoes the setting.
 func (s *Set) ShareAcrossIDs(ctx context.Context) error {
-	for _, v := range s.Own() {
+	for _, v := range s.Own() { // those that no other replica shares
 		have, _, err := s.here().GetStoragePoolVolume(ctx, v.Pool, v.Name)
 		if err != nil {
 			return err
 		}
-		if app.IsTrue(have.Config["security.unmapped"]) {
+		if app.IsTrue(have.Config["security.unmapped"]) { // Incus never changes the owners of such a volume
 			continue
 		}
 
-		users, err := s.store.users(ctx, have)
+		users, err := s.store.users(ctx, have) // the instances that have the volume attached
 		idMaps := map[string]bool{}
 		for _, i := range users {
 			idMaps[i.Config["volatile.idmap.next"]] = true

@@ -12,10 +12,10 @@ import (
 )
 
 // This file cleans up after a stack has moved to another node, or has failed to. During a move, both nodes have a volume of the same name. The one
-// that doesn't hold the stack's data is called a shadow. move_states.go defines the states and the cleanup steps for each.
+// that doesn't hold the stack's data is called a shadow. Each volume has a MoveState, and endMoveSteps lists the cleanup steps for each state.
 
-// EndMove cleans up the volumes of a move, whether the move was committed or rolled back. It leaves abandoned volumes to Retire. No running instance
-// may use a shadow.
+// EndMove cleans up the volumes of a move, whether the move was committed or rolled back. It leaves the volumes that were abandoned on an offline
+// node to Retire. No running instance may use a shadow.
 func (s *Store) EndMove(ctx context.Context, all []Classified) error {
 	if !MoveIsOpen(all) {
 		return nil
@@ -34,6 +34,7 @@ func (s *Store) EndMove(ctx context.Context, all []Classified) error {
 	return nil
 }
 
+// tagAsSuperseded marks the source of a committed move as replaced by its copy.
 func (s *Store) tagAsSuperseded(ctx context.Context, v Stored) error {
 	return s.tagMove(ctx, v, moveSuperseded)
 }
@@ -44,6 +45,7 @@ func (s *Store) deleteShadow(ctx context.Context, v Stored) error {
 	return s.Discard(ctx, v.Location, v.Name)
 }
 
+// setDivergedAside keeps an uncommitted copy for the user, because instances may have written to it before the rollback.
 func (s *Store) setDivergedAside(ctx context.Context, v Stored) error {
 	return s.SetAside(ctx, v, "it is from a move or a start on that node that was not completed, and instances may have written to it")
 }
@@ -56,7 +58,7 @@ func (s *Store) tagMove(ctx context.Context, v Stored, value string) error {
 // SetAside keeps a shadow for the user to inspect. It detaches and renames the volume and removes the provider's tags, so that the volume no longer
 // belongs to any App or stack. why is the explanation in the warning to the user.
 func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
-	name := s.spareName("old-" + v.Name)
+	name := s.timestampedName("old-" + v.Name)
 	if _, err := s.detachFromAll(ctx, v.Location, v.Name); err != nil {
 		return err
 	}

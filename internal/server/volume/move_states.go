@@ -54,7 +54,7 @@ const (
 // committed.
 func stateOf(v Stored, all []Stored, abandoned []inventory.Abandoned, committed map[string]bool) MoveState {
 	others := sameVolumeOnOtherNodes(v, all, abandoned)
-	hasArrived := func(one Stored) bool { return committed[one.Config[app.KeyMove]] }
+	isCommittedCopy := func(one Stored) bool { return committed[one.Config[app.KeyMove]] }
 	isUsed := func(one Stored) bool { return len(one.UsedBy) > 0 }
 
 	switch tag := v.Config[app.KeyMove]; {
@@ -64,11 +64,11 @@ func stateOf(v Stored, all []Stored, abandoned []inventory.Abandoned, committed 
 		return Incomplete
 	case tag == moveSuperseded && len(others) > 0:
 		return Superseded
-	case hasArrived(v):
+	case isCommittedCopy(v):
 		return Arrived
 	case tag != "":
 		return Diverged
-	case slices.ContainsFunc(others, hasArrived):
+	case slices.ContainsFunc(others, isCommittedCopy):
 		return Superseded
 	case v.Config[app.KeyRestoring] != "" && !isUsed(v) && slices.ContainsFunc(others, isUsed):
 		return Diverged // restored from a backup for a start on another node, which then failed

@@ -41,13 +41,13 @@ func NamesOf(holders ...string) incus.Names {
 	}
 }
 
-// copyName returns the name that a copy of a volume has until it is complete.
-func (s *Store) copyName(volume string) string {
+// tempCopyName returns the name that a copy of a volume has until it is complete.
+func (s *Store) tempCopyName(volume string) string {
 	return withSuffix(volume, "-copy-"+strings.ToLower(s.Run[:min(len(s.Run), 8)]))
 }
 
-// spareName returns a name for a spare, which is a volume that keeps the later snapshots of a restored volume. The name includes the time, so that a
+// timestampedName returns a name for a spare, which is a volume that keeps the later snapshots of a restored volume. The name includes the time, so that a
 // retry never reuses an incomplete copy.
-func (s *Store) spareName(volume string) string {
+func (s *Store) timestampedName(volume string) string {
 	return withSuffix(volume, "-"+s.Clock.Now().UTC().Format("20060102-150405"))
 }

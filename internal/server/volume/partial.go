@@ -21,7 +21,7 @@ import (
 const (
 	partialPrefix = "homelab-ops-partial-"
 	// unusedKey is an obsolete tag that Set.Provide removes. Release b3915cf7 set it on an imported volume until the first instance was created, and
-	// would delete a volume that has it.
+	// would delete a volume that still has it.
 	unusedKey = app.TagPrefix + "unused"
 )
 
@@ -39,7 +39,7 @@ type Partial struct {
 	Source string // identifies the data's origin; if set, the volume survives a failure, and a FillAll with the same Source resumes it
 }
 
-// PartialOf returns the Partial for importing data into v, which must be a common volume of a stack.
+// PartialOf returns the Partial for importing data into v, which must be a volume that belongs to a stack (a common volume).
 func (s *Store) PartialOf(v renderer.Volume, at inventory.Location) Partial {
 	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run})
 	return Partial{Location: at, Owner: v.Common.Owner, Final: v.Common.Name(), Config: config}
@@ -83,7 +83,7 @@ func (s *Store) cleanUpPartial(ctx context.Context, p Partial) error {
 		return s.Discard(ctx, p.Location, p.Name())
 	}
 	_, err := s.detachFromAll(ctx, p.Location, p.Name())
-	_, err = retry.Gone(err)
+	_, err = retry.Gone(err) // ignore "not found"
 	return err
 }
 
@@ -102,7 +102,7 @@ func (s *Store) Begun(ctx context.Context, p Partial) (bool, error) {
 	}
 	have, _, err := s.at(p.Location).GetStoragePoolVolume(ctx, p.Pool, p.Name())
 	if err != nil {
-		_, err = retry.Gone(err)
+		_, err = retry.Gone(err) // ignore "not found"
 		return false, err
 	}
 	return have.Description == p.description(), nil
@@ -115,7 +115,7 @@ func (s *Store) createPartial(ctx context.Context, p Partial) error {
 		return err
 	case begun: // update the size, because the earlier attempt may have run out of space
 		return s.setTags(ctx, s.at(p.Location), p.Pool, p.Name(), map[string]string{"size": p.Config["size"]})
-	case p.Source != "":
+	case p.Source != "": // an attempt from another source may have left the volume behind
 		if err := s.Discard(ctx, p.Location, p.Name()); err != nil {
 			return err
 		}

@@ -73,6 +73,7 @@ func (s *Store) Owned(ctx context.Context, i *inventory.Instance) (map[string]St
 		case errors.Is(err, incus.ErrNotFound):
 		case err != nil:
 			return nil, fmt.Errorf("could not read volume %s of %s: %w", mounted.Volume, i.Name, err)
+		// The volume belongs to no App, or to this replica.
 		case have.Config[app.KeyApp] == "", have.Config[app.KeyApp] == i.Tags.App && app.Current(have.Config)[app.KeyReplica] == i.Tags.Replica:
 			all[device] = Stored{*have, i.LocationOf(device)}
 		}
@@ -96,13 +97,14 @@ type Source struct {
 
 // Return restores a volume from a snapshot without losing any later snapshots. If the pool can't do that in place, Return replaces the volume with a
 // clone of the snapshot, which is allowed only if the provider manages the volume. No running instance may use the volume.
-func (s *Store) Return(ctx context.Context, place inventory.Location, volume string, from Source, managed bool) error {
-	at := s.at(place)
+func (s *Store) Return(ctx context.Context, place inventory.Location, volume string, from Source, isManaged bool) error {
+	client := s.at(place)
 	s.Log(ctx, "restore volume "+volume+" from snapshot "+from.Snapshot, nil)
-	err := s.restoreDespiteLimit(ctx, at, place.Pool, volume, func() error {
-		later, err := s.blockers(ctx, place, volume, from.Snapshot)
-		if err == nil && len(later) == 0 && from.Holder == volume {
-			if err = at.RestoreStoragePoolVolumeSnapshot(ctx, place.Pool, volume, from.Snapshot); !errors.Is(err, incus.ErrLaterSnapshot) {
+	// ZFS can't restore a full volume, so its size limit may have to be lifted for the restore.
+	err := s.restoreDespiteLimit(ctx, client, place.Pool, volume, func() error {
+		laterSnapshots, err := s.blockingSnapshots(ctx, place, volume, from.Snapshot)
+		if err == nil && len(laterSnapshots) == 0 && from.Holder == volume {
+			if err = client.RestoreStoragePoolVolumeSnapshot(ctx, place.Pool, volume, from.Snapshot); !errors.Is(err, incus.ErrLaterSnapshot) {
 				return err
 			}
 		} else if err != nil {
@@ -110,11 +112,11 @@ func (s *Store) Return(ctx context.Context, place inventory.Location, volume str
 		}
 
 		// The snapshot is on a spare, or a later snapshot prevents a restore in place.
-		switch canExchange, err := s.exchangeable(ctx, place, volume, managed); {
+		switch canExchange, err := s.canExchange(ctx, place, volume, isManaged); {
 		case err != nil:
 			return err
 		case !canExchange:
-			return blockedError(place.Pool, volume, later)
+			return blockedError(place.Pool, volume, laterSnapshots)
 		}
 		return s.exchange(ctx, place, volume, from)
 	})
@@ -161,11 +163,13 @@ func (s *Store) copyInPool(ctx context.Context, node string, from incus.StorageV
 	return op.Wait(ctx)
 }
 
-// CheckSpaceOf is like Set.CheckSpace, for the volumes that an instance of another App mounts as the given devices.
+// CheckSpaceOf returns the warnings and errors about the downtime and the disk space that snapshots need, for the volumes that an instance of another
+// App mounts as the given devices.
 func (s *Store) CheckSpaceOf(ctx context.Context, pools []fleet.Pool, i *inventory.Instance, devices []string) []inventory.Problem {
 	other := &Store{Env: s.Env, App: i.Tags.App, Project: s.Project, Cluster: s.Cluster, Pools: pools}
 	for _, device := range devices {
 		other.Volumes = append(other.Volumes, renderer.Volume{Name: device, Existing: i.Mounts[device].Volume})
 	}
-	return other.Of(Replica{Current: i, Stays: true}).CheckSpace(ctx, func(string) bool { return false })
+	neverMoves := func(string) bool { return false }
+	return other.Of(Replica{Current: i, Stays: true}).CheckSpace(ctx, neverMoves) // Stays: the replica keeps its instance
 }

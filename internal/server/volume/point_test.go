@@ -33,7 +33,7 @@ func TestWhichVolumeAReturnMayExchange(t *testing.T) {
 		{"/1.0/profiles/default", managed, false},
 	} {
 		s := &Store{Env: Env{Incus: usedBy{users: []string{c.user}}}, Project: "home"}
-		if got, err := s.exchangeable(t.Context(), stored(ofWeb).Location, "web-0-data", c.isManaged); got != c.want || err != nil {
+		if got, err := s.canExchange(t.Context(), stored(ofWeb).Location, "web-0-data", c.isManaged); got != c.want || err != nil {
 			t.Errorf("%+v: got %t, %v", c, got, err)
 		}
 	}

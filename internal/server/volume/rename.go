@@ -31,7 +31,7 @@ func (s *Store) Rename(ctx context.Context, v Stored, name string, tags map[stri
 	return s.Tag(ctx, v, tags)
 }
 
-// renameSpares tags the spares of v with its new name, and renames them if necessary so that NamesOf still finds them.
+// renameSpares tags the spares of v with its new name. Spares are found by the start of their names, so it renames them too if necessary.
 func (s *Store) renameSpares(ctx context.Context, v Stored, name string) error {
 	all, err := s.InPool(ctx, v.Pool, NamesOf(v.Name, name))
 	if err != nil {
@@ -39,7 +39,8 @@ func (s *Store) renameSpares(ctx context.Context, v Stored, name string) error {
 	}
 
 	for _, spare := range all {
-		if spare.Original() != v.Name || spare.Identity().Holder() != "" {
+		isSpareOfV := spare.Original() == v.Name && spare.Identity().Holder() == "" // a spare belongs to no App or stack
+		if !isSpareOfV {
 			continue
 		}
 		spareName := spare.Name

@@ -14,13 +14,13 @@ import (
 )
 
 // This file provides the volumes for returning a clustered App, such as a replicated database, to a restore point. A new cluster is formed beside the
-// old one (see plan.Plan.Reforms), and its members start on clones of the restore point's volumes, which are called seeds.
+// old one, and its members start on clones of the restore point's volumes, which are called seeds.
 //
 // A seed belongs to no App, so that nothing mounts or deletes it. It keeps the tags that name its replica and its configured volume, and app.KeyPoint
 // describes its restore point.
 
-// SeedFor changes p so that it becomes a seed instead of a replica's regular volume. point is the name of the seed's restore point, and tag is the
-// value for app.KeyPoint.
+// SeedFor changes the description of a volume that is yet to be filled, so that it becomes a seed instead of a replica's regular volume. point is the
+// name of the seed's restore point, and tag is the value for app.KeyPoint.
 func SeedFor(p Partial, point, tag string) Partial {
 	tags := map[string]string{app.KeyPoint: tag, app.KeyReplica: p.Config[app.KeyReplica], app.KeyVolume: p.Config[app.KeyVolume]}
 	p.Config = inventory.Patched(Untagged(p.Config), tags)
@@ -38,7 +38,7 @@ func (s *Store) Seed(seeds []Stored) {
 	}
 }
 
-// Restored reports whether Adopt has found a volume that was restored from a backup.
+// Restored reports whether any of the volumes that an earlier cluster has left, as found by Store.Adopt, was restored from a backup.
 func (s *Store) Restored() bool { return s.restored }
 
 // seedNode returns the node that stores the replica's seeds, or "" if there is none.
@@ -93,14 +93,15 @@ func (s *Store) Activate(ctx context.Context, i *inventory.Instance) error {
 func (s *Store) OfMembers(ctx context.Context) ([]Stored, error) {
 	all, err := s.List(ctx)
 	return slices.DeleteFunc(all, func(v Stored) bool {
+		// A volume has the phase Candidate if its member was never promoted, or has left the cluster.
 		unneeded := v.Config[app.KeyPhase] == string(app.Candidate) && len(v.UsedBy) == 0
 		return v.Config[app.KeyReplica] == "" || v.Config[app.KeyReplacedAt] != "" || unneeded
 	}), err
 }
 
-// MakeSeed turns a volume into a seed by removing the tags that tie it to its App. point is the value for app.KeyPoint.
-func (s *Store) MakeSeed(ctx context.Context, v Stored, point string) error {
-	tags := map[string]string{app.KeyPoint: point}
+// MakeSeed turns a volume into a seed by removing the tags that tie it to its App. pointRecord is the value for app.KeyPoint.
+func (s *Store) MakeSeed(ctx context.Context, v Stored, pointRecord string) error {
+	tags := map[string]string{app.KeyPoint: pointRecord}
 	for _, key := range []string{app.KeyApp, app.KeyRetain, app.KeyRun, app.KeyRestoring, app.KeyHistory} {
 		tags[key] = ""
 	}

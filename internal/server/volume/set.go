@@ -184,7 +184,7 @@ func (s *Set) provide(ctx context.Context, v Volume) error {
 	put.Config = app.Current(put.Config)
 	maps.Copy(put.Config, s.tags(v))
 	delete(put.Config, unusedKey)
-	larger, err := grows(v.Want, have)
+	larger, err := needsToGrow(v.Want, have)
 	if err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
@@ -284,7 +284,7 @@ func (s *Set) Undo(ctx context.Context) error {
 			continue // never created, or replaced by another volume
 		}
 		if err == nil {
-			err = s.store.deleteNew(ctx, s.here(), v.Pool, v.Name)
+			err = s.store.deleteCreated(ctx, s.here(), v.Pool, v.Name)
 		}
 		if (v.Want.Shared || v.Want.Common != nil) && errors.Is(err, incus.ErrInUse) {
 			continue // still in use; the last replica to roll back deletes it

@@ -17,6 +17,7 @@ import (
 
 // classify returns each volume with its MoveState. It sends no requests to a standalone server, where nothing can move between nodes.
 func (s *Store) classify(ctx context.Context, all []Stored) (classified []Classified, err error) {
+	// A stack's volumes are abandoned if their node was offline when an apply started the stack elsewhere.
 	var abandoned []inventory.Abandoned
 	if slices.ContainsFunc(all, func(v Stored) bool { return v.Node != "" }) {
 		abandoned, err = inventory.ReadAbandoned(ctx, s.Incus)
@@ -29,7 +30,7 @@ func (s *Store) classify(ctx context.Context, all []Stored) (classified []Classi
 		return nil, err
 	}
 
-	committed := map[string]bool{}
+	committed := map[string]bool{} // by rollout ID; a move takes effect when its rollout is committed
 	for _, raw := range project.Instances {
 		id := raw.Config[app.KeyCommitted]
 		committed[id] = id != ""
@@ -73,7 +74,7 @@ func (s *Store) OfStack(ctx context.Context, stack string, apps []string) ([]Cla
 		}
 		for _, v := range all {
 			isSpare := slices.ContainsFunc(all, func(other Stored) bool { return v.SpareOf(other.Name) && isOwn(other) })
-			if v.Node != "" && (isOwn(v) || isSpare) {
+			if isInLocalPool := v.Node != ""; isInLocalPool && (isOwn(v) || isSpare) {
 				found = append(found, v)
 			}
 		}

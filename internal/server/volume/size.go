@@ -16,12 +16,15 @@ import (
 
 // This file checks the sizes and names of a replica's volumes, and the free space that an update needs, before anything is changed.
 
-// defaultBlockSize is the size of a volume on a block device (LVM, Ceph RBD, …) if neither the volume nor its pool sets one.
-const defaultBlockSize = "10GiB"
+// The size of a volume on a block device (LVM, Ceph RBD, …) if neither the volume nor its pool sets one.
+const (
+	defaultBlockSize  = "10GiB"
+	defaultBlockBytes = 10 << 30
+)
 
-// grows reports whether a volume is smaller than its configured size. It returns renderer.ErrShrinks if the volume is larger.
-func grows(want renderer.Volume, have *incus.StorageVolume) (bool, error) {
-	if have.Config["size"] == "" && have.Config["block.filesystem"] != "" {
+// needsToGrow reports whether a volume is smaller than its configured size. It returns renderer.ErrShrinks if the volume is larger.
+func needsToGrow(want renderer.Volume, have *incus.StorageVolume) (bool, error) {
+	if hasDefaultSize := have.Config["size"] == "" && have.Config["block.filesystem"] != ""; hasDefaultSize {
 		if _, err := want.Grows(defaultBlockSize); err != nil {
 			return false, fmt.Errorf("%w. In this pool, a volume without size has %s", err, defaultBlockSize)
 		}
@@ -43,7 +46,9 @@ func excludeSnapshotsFromSize(config map[string]string, p fleet.Pool) {
 func (s *Set) CheckSizes(ctx context.Context) ([]inventory.Problem, error) {
 	var all []inventory.Problem
 	for _, v := range s.All() {
-		if mounted := s.Current.Mounts[v.Want.Name]; v.Want.Size == "" || mounted.Volume != v.Name || mounted.Pool != v.Pool {
+		mounted := s.Current.Mounts[v.Want.Name] // s.Current is the replica's active instance
+		isKept := mounted.Volume == v.Name && mounted.Pool == v.Pool
+		if v.Want.Size == "" || !isKept {
 			continue
 		}
 		have, _, err := s.store.at(s.Current.LocationOf(v.Want.Name)).GetStoragePoolVolume(ctx, v.Pool, v.Name)
@@ -53,7 +58,7 @@ func (s *Set) CheckSizes(ctx context.Context) ([]inventory.Problem, error) {
 		if err != nil {
 			return nil, fmt.Errorf("could not read volume %s in pool %s: %w", v.Name, v.Pool, err)
 		}
-		if _, err := grows(v.Want, have); err != nil {
+		if _, err := needsToGrow(v.Want, have); err != nil {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("volume %s in pool %s: %w", v.Name, v.Pool, err)})
 		}
 	}
@@ -73,14 +78,16 @@ func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []
 	for _, v := range s.Own() {
 		pool := fleet.Find(s.store.Pools, v.Pool)
 		from := s.Current.LocationOf(v.Want.Name)
-		moved := moves(v.Want.Name)
-		if s.Current.Mounts[v.Want.Name].Volume != v.Name || (!moved && pool.Driver != "dir") {
+		isMoving := moves(v.Want.Name)
+		isMounted := s.Current.Mounts[v.Want.Name].Volume == v.Name
+		isCopied := isMoving || pool.Driver == "dir"
+		if !isMounted || !isCopied {
 			continue
 		}
 
 		to := from
-		if moved {
-			to = s.place(v)
+		if isMoving {
+			to = s.place(v) // its location after the update
 		} else {
 			add("Downtime depends on the size of the data", "pool %q has the driver dir, which copies all files of volume %q to take a snapshot. "+
 				"The App is down during the copy, in addition to the planned downtime. A rollback copies changed files back. "+
@@ -88,13 +95,13 @@ func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []
 		}
 
 		used := s.store.Usage(ctx, from, v.Name)
-		if used < 0 {
+		if used < 0 { // unknown
 			continue
 		}
 		// Usage is only an estimate of the copy's size: drivers count snapshots and compression differently.
 		const noSpaceTitle = "Not enough space"
-		getsDefaultSize := moved && cmp.Or(v.Want.Size, pool.Config["volume.size"]) == "" && pool.OnBlockDevices()
-		if getsDefaultSize && used > 10<<30 {
+		getsDefaultSize := isMoving && cmp.Or(v.Want.Size, pool.Config["volume.size"]) == "" && pool.OnBlockDevices()
+		if getsDefaultSize && used > defaultBlockBytes {
 			add(noSpaceTitle, "volume %q contains %s, but a volume without size has %s in pool %q. Set size",
 				v.Want.Name, humanize.IBytes(uint64(used)), defaultBlockSize, v.Pool)
 		}
@@ -102,7 +109,7 @@ func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []
 		needed[to] += uint64(used)
 		if free, err := s.store.at(to).GetStoragePoolFreeSpace(ctx, to.Pool); err == nil && free < needed[to] {
 			title := noSpaceTitle
-			if !moved {
+			if !isMoving {
 				title = "" // an error, because a snapshot in a dir pool is a full copy on the same file system
 			}
 			add(title, "the copy of volume %q needs %s in %s, which has %s free. Free some space or grow the pool",

@@ -11,38 +11,38 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// takeSnapshot takes a snapshot of a volume. It retries once if the server has no record of the operation, because a server crash may have
-// left the snapshot incomplete.
-func takeSnapshot(ctx context.Context, at Incus, pool, volume, name string) error {
+// takeSnapshot takes a snapshot of a volume. If the server has forgotten the operation's result, a crash may have left the snapshot incomplete, so
+// takeSnapshot deletes it and tries once more.
+func takeSnapshot(ctx context.Context, client Incus, pool, volume, name string) error {
 	for mayRetry := true; ; mayRetry = false {
-		op, err := at.CreateStoragePoolVolumeSnapshot(ctx, pool, volume, name)
+		op, err := client.CreateStoragePoolVolumeSnapshot(ctx, pool, volume, name)
 		if err == nil {
 			err = op.Wait(ctx)
 		}
 		if !errors.Is(err, incus.ErrForgotten) {
 			return err
 		}
-		exists, listErr := hasSnapshot(ctx, at, pool, volume, name)
+		exists, listErr := hasSnapshot(ctx, client, pool, volume, name)
 		switch {
 		case listErr != nil || !exists:
 			return errors.Join(err, listErr)
 		case !mayRetry:
 			return nil // a second lost result indicates a busy server, not a crash, so the snapshot is complete
 		}
-		if err := deleteSnapshot(ctx, at, pool, volume, name); err != nil {
+		if err := deleteSnapshot(ctx, client, pool, volume, name); err != nil {
 			return err
 		}
 	}
 }
 
-func hasSnapshot(ctx context.Context, at Incus, pool, volume, name string) (bool, error) {
-	all, err := snapshotNames(ctx, at, pool, volume)
+func hasSnapshot(ctx context.Context, client Incus, pool, volume, name string) (bool, error) {
+	all, err := snapshotNames(ctx, client, pool, volume)
 	return slices.Contains(all, name), err
 }
 
 // snapshotNames lists the snapshots of a volume, oldest first. A missing volume has none.
-func snapshotNames(ctx context.Context, at Incus, pool, volume string) ([]string, error) {
-	all, err := at.GetStoragePoolVolumeSnapshots(ctx, pool, volume)
+func snapshotNames(ctx context.Context, client Incus, pool, volume string) ([]string, error) {
+	all, err := client.GetStoragePoolVolumeSnapshots(ctx, pool, volume)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return nil, fmt.Errorf("could not list the snapshots of volume %s: %w", volume, err)
 	}
@@ -55,11 +55,12 @@ func snapshotNames(ctx context.Context, at Incus, pool, volume string) ([]string
 }
 
 // deleteSnapshot deletes a snapshot. It succeeds if the snapshot is already gone.
-func deleteSnapshot(ctx context.Context, at Incus, pool, volume, name string) error {
-	op, err := at.DeleteStoragePoolVolumeSnapshot(ctx, pool, volume, name)
+func deleteSnapshot(ctx context.Context, client Incus, pool, volume, name string) error {
+	op, err := client.DeleteStoragePoolVolumeSnapshot(ctx, pool, volume, name)
 	if err == nil {
+		// If the operation's result is lost, Await calls this function to find out whether the deletion has happened.
 		err = retry.Await(ctx, op, func() (bool, error) {
-			exists, listErr := hasSnapshot(ctx, at, pool, volume, name)
+			exists, listErr := hasSnapshot(ctx, client, pool, volume, name)
 			return !exists, listErr
 		})
 	}

@@ -17,10 +17,12 @@ func (s *Store) OfTask(observed inventory.App, t plan.Task, node string) *Set {
 	if replica := observed.Replicas[t.Replica.Key]; replica != nil {
 		current = cmp.Or(replica.Active, current) // the instance in the plan may lack details
 	}
+	// s.forming means that the new instances have to form the cluster first, and s.rolls that a replacement joins the old instance's cluster.
+	joinsRunningCluster := (t.Action == plan.Create && !s.forming) || (t.Action == plan.Replace && s.rolls)
+	keepsInstance := !t.Creates()
 	return s.Of(Replica{
 		Key: t.Replica.Key, Node: node, Generation: t.Generation, Current: current, Candidate: t.Candidate,
-		Joins: (t.Action == plan.Create && !s.forming) || (t.Action == plan.Replace && s.rolls),
-		Stays: !t.Creates(),
+		Joins: joinsRunningCluster, Stays: keepsInstance,
 	})
 }
 
@@ -28,7 +30,8 @@ func (s *Store) OfTask(observed inventory.App, t plan.Task, node string) *Set {
 func (s *Set) Attaching() []Stored {
 	var all []Stored
 	for _, v := range s.Own() {
-		if v.Want.Existing != "" && !s.Stays && s.Current.VolumeAt(v.Want.Name) != v.Name {
+		getsNewInstance := !s.Stays
+		if v.Want.Existing != "" && getsNewInstance && s.Current.VolumeAt(v.Want.Name) != v.Name {
 			all = append(all, Stored{incus.StorageVolume{Name: v.Name}, s.place(v)})
 		}
 	}
@@ -38,11 +41,12 @@ func (s *Set) Attaching() []Stored {
 // DataNode returns the node that stores the replica's volumes in local pools, or "" if there are no such volumes. It returns an error if they are
 // spread over several nodes.
 func (s *Set) DataNode(ctx context.Context) (string, error) {
+	// A cluster that returns to a restore point starts on clones of that restore point's volumes (its seeds), so their node counts.
 	if node := s.seedNode(); node != "" {
 		return node, nil
 	}
 
-	data, err := s.Data(ctx)
+	data, err := s.Data(ctx) // the locations of each unshared volume, by configured name
 	if err != nil {
 		return "", err
 	}

@@ -17,7 +17,7 @@ import (
 // Transfer copies the volumes of a stack to another node in two steps: CopyAhead while the stack still runs, and Complete during the downtime.
 //
 // Each copy has the name of its source from the start, so that the new instances can be created before the downtime. The sources stay unchanged for a
-// rollback. move_states.go decides which of the two volumes holds the stack's data at any time.
+// rollback, and hold the stack's data until the rollout is committed.
 type Transfer struct{ set *Set }
 
 // TransferTo prepares a Transfer of the given volumes to node. It changes nothing on the server.
@@ -32,6 +32,8 @@ func (s *Store) TransferTo(ctx context.Context, stack, node string, volumes []St
 	set := store.Of(Replica{Node: node})
 	for _, v := range volumes {
 		to := inventory.Location{Pool: v.Pool, Node: node}
+		// On btrfs, the copy is replaced with a clone. That clone is named like a partial volume, so that it is cleaned up after an interruption.
+		// inPlace makes the copy use its final name from the start.
 		clone := Partial{Owner: stack, Final: v.Name}.Name()
 		set.copies = append(set.copies, &dataCopy{Volume: Volume{Name: v.Name, Pool: v.Pool}, from: v.Location, to: to, inPlace: true, clone: clone})
 	}
@@ -51,7 +53,7 @@ func (t *Transfer) Complete(ctx context.Context, rollout string) error {
 
 	// A volume without a usable first copy has an empty placeholder, which must make way for a full copy.
 	for _, c := range t.set.copies {
-		if c.ahead {
+		if hasFirstCopy := c.ahead; hasFirstCopy {
 			continue
 		}
 		if err := t.set.deleteIncompleteCopy(ctx, c); err != nil {
@@ -87,7 +89,7 @@ func (t *Transfer) detach(ctx context.Context) (map[string]map[string]map[string
 	for _, raw := range project.Instances {
 		disks := maps.Clone(raw.Devices)
 		maps.DeleteFunc(disks, func(_ string, device map[string]string) bool {
-			name, _, _ := strings.Cut(device["source"], "/")
+			name, _, _ := strings.Cut(device["source"], "/") // the source may be "<volume>/<path>"
 			return !slices.ContainsFunc(t.set.copies, func(c *dataCopy) bool {
 				return c.to.Node == raw.Location && c.Pool == device["pool"] && c.Name == name
 			})

@@ -42,28 +42,29 @@ func (s *Set) CheckExisting() []inventory.Problem {
 func spareSettings(volume string, config map[string]string) incus.StorageVolumePut {
 	config = maps.Clone(config)
 	maps.DeleteFunc(config, func(key, _ string) bool { return app.IsReservedKey(key) || key == "snapshots.schedule" })
-	if config["size"] != "" && config[refQuotaKey] == "true" && config["block.filesystem"] == "" {
+	limitsOnlyFiles := config["size"] != "" && config[refQuotaKey] == "true" && config["block.filesystem"] == "" // a ZFS refquota on a file system
+	if limitsOnlyFiles {
 		config["size"] = unlimited // the volume may be full
 	}
 	config[spareKey] = volume // this also keeps config from being empty, in which case a copy would inherit the source's tags
 	return incus.StorageVolumePut{Description: "volume " + volume + " before a rollback", Config: config}
 }
 
-// Blocks reports whether taking a new snapshot of a volume would prevent Return from restoring an earlier one. managed says whether the provider
-// manages the volume.
-func (s *Store) Blocks(ctx context.Context, place inventory.Location, volume string, managed bool) (bool, error) {
+// Blocks reports whether taking a new snapshot of a volume would prevent the restore of an earlier one. That is the case if the pool restores only
+// the latest snapshot, and the volume can't be replaced with a clone. isManaged says whether the provider manages the volume.
+func (s *Store) Blocks(ctx context.Context, place inventory.Location, volume string, isManaged bool) (bool, error) {
 	if blocks, err := s.restoresOnlyLatest(ctx, place.Pool); err != nil || !blocks {
 		return false, err
 	}
-	can, err := s.exchangeable(ctx, place, volume, managed)
-	return !can, err
+	canExchange, err := s.canExchange(ctx, place, volume, isManaged)
+	return !canExchange, err
 }
 
 // MoveSnapshot moves a snapshot to a new spare, and returns the spare's name. It copies the whole volume, because a clone would depend on the
 // snapshot and prevent its deletion.
 func (s *Store) MoveSnapshot(ctx context.Context, place inventory.Location, volume, snapshot string) (string, error) {
-	at, name := s.at(place), s.spareName(volume)
-	have, _, err := at.GetStoragePoolVolume(ctx, place.Pool, volume)
+	client, name := s.at(place), s.timestampedName(volume)
+	have, _, err := client.GetStoragePoolVolume(ctx, place.Pool, volume)
 	if err != nil {
 		return "", err
 	}
@@ -74,18 +75,19 @@ func (s *Store) MoveSnapshot(ctx context.Context, place inventory.Location, volu
 
 	// After a temporary error, the caller retries with a new copy, so delete this one. Nothing is lost: the volume still has the snapshot.
 	if retry.Temporary(err) {
+		// The phase Copying makes deleteCopy wait until the server has finished copying.
 		unfinished := incus.StorageVolume{Name: name, Config: map[string]string{app.KeyPhase: string(app.Copying)}}
 		err = errors.Join(err, s.deleteCopy(ctx, place, &unfinished))
 	}
 	if err != nil {
 		return "", err
 	}
-	return name, retry.WhileTemporary(ctx, s.Clock, func() error { return deleteSnapshot(ctx, at, place.Pool, volume, snapshot) })
+	return name, retry.WhileTemporary(ctx, s.Clock, func() error { return deleteSnapshot(ctx, client, place.Pool, volume, snapshot) })
 }
 
-// blockers returns the later snapshots that prevent the pool from restoring a snapshot in place. They must be found before the restore is tried,
+// blockingSnapshots returns the later snapshots that prevent the pool from restoring a snapshot in place. They must be found before the restore is tried,
 // because with zfs.remove_snapshots, Incus would delete them instead of failing.
-func (s *Store) blockers(ctx context.Context, place inventory.Location, volume, snapshot string) ([]string, error) {
+func (s *Store) blockingSnapshots(ctx context.Context, place inventory.Location, volume, snapshot string) ([]string, error) {
 	all, err := snapshotNames(ctx, s.at(place), place.Pool, volume)
 	later := all[slices.Index(all, snapshot)+1:]
 	if err != nil || len(later) == 0 {
