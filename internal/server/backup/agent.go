@@ -59,11 +59,17 @@ func AgentsIn(project inventory.Project, points *restore.Store, name string) (al
 // ErrNoAgent means that no agent of a backup is running on the node where one is needed.
 var ErrNoAgent = errors.New("the agent of the backup is not running")
 
-// On returns the running agent on a node. If node is empty, it returns any running agent.
+// anyNode is the argument of Agents.On that accepts an agent on any node.
+const anyNode = ""
+
+// isInService reports whether the agent is running, and its instance has the name that its settings specify.
+func (a Agent) isInService() bool { return a.Running() && a.Name == a.Settings.Instance }
+
+// On returns the running agent on a node. If node is anyNode, it returns any running agent.
 func (all Agents) On(node string) (Agent, error) {
 	for _, a := range all {
-		isOnNode := node == "" || a.Node() == "" || a.Node() == node
-		if a.Running() && a.Name == a.Settings.Instance && isOnNode {
+		isOnNode := node == anyNode || a.Node() == "" || a.Node() == node
+		if a.isInService() && isOnNode {
 			return a, nil
 		}
 	}
@@ -97,16 +103,17 @@ func (a Agent) Mount(ctx context.Context, folder string, volumes map[string]volu
 	return nil
 }
 
-// Purpose returns the restore.Moment.Purpose of the temporary snapshots that this agent takes. It includes the name of the backup, because several
+// Purpose returns the word that identifies this agent in the names of its temporary snapshots. It includes the name of the backup, because several
 // agents can back up the same owner.
 func (a Agent) Purpose() string {
-	if a.Settings.Program == "" { // an agent of release b3915cf7
+	if a.Settings.Program == "" { // the old release b3915cf7 recorded no program, and used a fixed word
 		return "backup"
 	}
 	return "backup-" + a.Settings.Name
 }
 
-// Clone describes the temporary clone of v from which the agent reads during a backup. It does not create the clone.
+// Clone describes the temporary clone of v from which the agent reads during a backup. It does not create the clone. The clone is a partial volume
+// that is never completed, so it keeps its temporary name until it is deleted.
 func (a Agent) Clone(v volume.Stored) volume.Partial {
 	config := inventory.Patched(volume.Untagged(v.Config), map[string]string{app.KeyPhase: string(app.Copying)})
 	return volume.Partial{Location: v.Location, Owner: a.Settings.Instance, Final: v.Name, Config: config}
@@ -129,15 +136,16 @@ func (a Agent) Tidy(ctx context.Context) error {
 	}
 
 	for owner, status := range a.Statuses() {
-		if !status.Running || owner == WholeRun {
+		if !status.Running || owner == WholeRun { // only an interrupted backup is still recorded as running; WholeRun isn't a real owner
 			continue
 		}
 		live, err := a.Points.ReadLive(ctx, owner, status.Apps...)
 		if err == nil { // volumes on other nodes are left to the agents of those nodes
 			live.Volumes = slices.DeleteFunc(live.Volumes, func(v volume.Stored) bool { return v.Node != "" && v.Node != a.Node() })
+			// A Moment is the set of temporary snapshots from which the clones were made.
 			err = a.Points.DeleteMoment(ctx, restore.Moment{Live: live, Purpose: a.Purpose()})
 		}
-		if err == nil && len(SharesOf(live.Instances)) > 0 {
+		if err == nil && len(SharesOf(live.Instances)) > 0 { // NFS and SMB shares are mounted through a helper container
 			err = a.Points.Instances.Discard(ctx, a.mountHelperName(path.Join(SourceFolder, owner)))
 		}
 		if err != nil {
@@ -181,7 +189,7 @@ const NotItsOwner = "this agent doesn't back up"
 // BackUpNow backs up an owner immediately. Only the agents know which of them is responsible for the owner, so it tries each agent in turn.
 func (all Agents) BackUpNow(ctx context.Context, owner string) error {
 	for _, a := range all {
-		if !a.Running() || a.Name != a.Settings.Instance {
+		if !a.isInService() {
 			continue
 		}
 		if _, err := a.Run(ctx, "now", owner); err == nil || !strings.HasPrefix(err.Error(), NotItsOwner) {
@@ -207,7 +215,7 @@ func (all Agents) Manifest(ctx context.Context, s Snapshot) (m Manifest, err err
 
 // queryAny calls query on any running agent, with a timeout.
 func (all Agents) queryAny(ctx context.Context, result any, arguments ...string) error {
-	a, err := all.On("")
+	a, err := all.On(anyNode)
 	if err != nil {
 		return err
 	}

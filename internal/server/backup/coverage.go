@@ -47,13 +47,14 @@ func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, 
 	}
 
 	c := coverage{name: name, project: project, statuses: agents.Statuses()}
-	c.volumes, err = points.Volumes.Where(ctx, project.Pools(), incus.AllNames, func(v volume.Stored) bool { return v.Identity().Holder() != "" })
+	isManaged := func(v volume.Stored) bool { return v.Identity().Holder() != "" } // it belongs to an App or a stack
+	c.volumes, err = points.Volumes.Where(ctx, project.Pools(), incus.AllNames, isManaged)
 	if err != nil {
 		return nil, err
 	}
 
 	all := map[string]Item{}
-	isWorkload := func(raw incus.Instance) bool { return raw.Config[app.KeyApp] != "" && raw.Config[app.KeyAgent] == "" }
+	isWorkload := func(raw incus.Instance) bool { return raw.Config[app.KeyApp] != "" && raw.Config[app.KeyAgent] == "" } // not a backup agent
 	for _, raw := range project.Where(isWorkload) {
 		for _, item := range c.shareItems(raw) {
 			all[item.Owner+" "+item.Kind+" "+item.Source] = item
@@ -77,7 +78,7 @@ func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, 
 
 // shareItems returns the items for the NFS and SMB shares that an instance mounts.
 func (c coverage) shareItems(raw incus.Instance) (all []Item) {
-	settings, _ := launcher.Parse(raw.Config[launcher.Key])
+	settings, _ := launcher.Parse(raw.Config[launcher.Key]) // the launcher, the provider's entry point in a container, lists the shares
 	for _, share := range settings.Shares {
 		if app.BackupOf(raw.Config).HasShare(share.String()) {
 			all = append(all, c.folderItems(raw, share.String())...)
@@ -101,18 +102,18 @@ func ownerOf(raw incus.Instance) string {
 	return cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp])
 }
 
-// includes reports whether an instance is configured to be backed up by this homelabops_backup.
-func (c coverage) includes(raw incus.Instance) bool {
+// isBackedUpHere reports whether an instance is configured to be backed up by this homelabops_backup.
+func (c coverage) isBackedUpHere(raw incus.Instance) bool {
 	return slices.Contains(app.BackupOf(raw.Config).Destinations(), c.name)
 }
 
 // deviceItems returns the items for a device of an instance, or nil if the device mounts no data.
 func (c coverage) deviceItems(raw incus.Instance, device map[string]string) (all []Item) {
 	if device["type"] == "disk" && device["pool"] != "" && device["source"] != "" {
-		name, _, _ := strings.Cut(device["source"], "/")
+		name, _, _ := strings.Cut(device["source"], "/") // the source may be "<volume>/<path>"
 		return []Item{c.volumeItem(raw, device["pool"], name)}
 	}
-	source, isData := app.ServerData(device)
+	source, isData := app.ServerData(device) // false for system paths, and for devices that mount no folder of the server
 	folders := app.BackupOf(raw.Config).Folders
 	if !isData && !slices.Contains(folders, device["source"]) {
 		return nil
@@ -130,33 +131,36 @@ func (c coverage) folderItems(raw incus.Instance, source string) (all []Item) {
 	return append(all, c.folderItem(raw, source))
 }
 
+// folderItem returns the item for a folder or a share that an instance mounts.
 func (c coverage) folderItem(raw incus.Instance, source string) Item {
 	item := Item{Owner: ownerOf(raw), Kind: FolderKind, Source: source}
-	tag := app.BackupOf(raw.Config)
-	folder := tag.FolderOf(source)
+	config := app.BackupOf(raw.Config)
+	folder := config.FolderOf(source) // the entry of backup.folders that contains source
 	source = path.Clean(source)
-	if tag.IsShared(source) { // backup.exclude refers to a volume in shared storage by its key
-		source = strings.TrimPrefix(source, tag.Shared+"/")
+	// A stack can keep its volumes in shared storage, as subfolders of tag.Shared. backup.exclude refers to such a volume by the subfolder's name.
+	if config.IsShared(source) {
+		source = strings.TrimPrefix(source, config.Shared+"/")
 	}
 	switch {
-	case !c.includes(raw):
-		item.Reason = notIncludedReason(tag)
+	case !c.isBackedUpHere(raw):
+		item.Reason = notIncludedReason(config)
 	case folder == "":
 		item.Reason = "it is not in backup.folders"
-	case slices.ContainsFunc(tag.Exclude, func(entry string) bool { return app.Within(source, strings.TrimSuffix(entry, "/**")) }):
+	case slices.ContainsFunc(config.Exclude, func(entry string) bool { return app.Within(source, strings.TrimSuffix(entry, "/**")) }):
 		item.Reason = "it is in backup.exclude"
 	default:
-		item.Excluded = tag.ExcludedIn(source)
+		item.Excluded = config.ExcludedIn(source)
 		item.applyStatus(c.statuses[item.Owner], folder)
 	}
 	return item
 }
 
+// volumeItem returns the item for a custom volume that an instance mounts.
 func (c coverage) volumeItem(raw incus.Instance, pool, name string) Item {
 	item := Item{Owner: ownerOf(raw), Kind: VolumeKind, Source: name}
-	at := slices.IndexFunc(c.volumes, func(identity volume.Stored) bool {
-		holder := identity.Identity().Holder()
-		return identity.Pool == pool && identity.Name == name && (holder == item.Owner || holder == raw.Config[app.KeyApp])
+	at := slices.IndexFunc(c.volumes, func(v volume.Stored) bool {
+		holder := v.Identity().Holder()
+		return v.Pool == pool && v.Name == name && (holder == item.Owner || holder == raw.Config[app.KeyApp])
 	})
 	if at < 0 {
 		item.Reason = "it is an external or existing volume"
@@ -164,41 +168,41 @@ func (c coverage) volumeItem(raw incus.Instance, pool, name string) Item {
 	}
 
 	identity := c.volumes[at].Identity()
-	tag := app.BackupOf(raw.Config)
-	if tag.Source != nil { // the App is a cluster, whose backup belongs to no particular replica
+	config := app.BackupOf(raw.Config)
+	if isCluster := config.Source != nil; isCluster { // the backup of a cluster belongs to no particular replica
 		identity = AsSeed(identity)
 	}
 
 	// The volume may also be backed up as part of a dependent App whose restore points include this owner's data.
 	dependents := c.project.Where(func(user incus.Instance) bool {
-		return c.includes(user) && slices.Contains(app.Restores(user.Config), item.Owner)
+		return c.isBackedUpHere(user) && slices.Contains(app.Restores(user.Config), item.Owner)
 	})
 	switch key := identity.Config[app.KeyVolume]; {
-	case c.includes(raw) && tag.Excludes(key):
+	case c.isBackedUpHere(raw) && config.Excludes(key):
 		item.Reason = "it is in backup.exclude"
-	case c.includes(raw):
-		item.Excluded = tag.ExcludedIn(key)
+	case c.isBackedUpHere(raw):
+		item.Excluded = config.ExcludedIn(key)
 		item.applyStatus(c.statuses[item.Owner], VolumeKey(identity))
 	case len(dependents) > 0:
 		item.applyStatus(c.statuses[ownerOf(dependents[0])], VolumeKey(identity))
 	default:
-		item.Reason = notIncludedReason(tag)
+		item.Reason = notIncludedReason(config)
 	}
 	return item
 }
 
 // notIncludedReason explains why an instance is not backed up by this homelabops_backup.
-func notIncludedReason(tag app.BackupTag) string {
-	if tag.To == "" {
+func notIncludedReason(config app.BackupTag) string {
+	if config.To == "" {
 		return "its resource has no argument backup"
 	}
-	return fmt.Sprintf("its backups go to %s", inventory.Joined(tag.Destinations()))
+	return fmt.Sprintf("its backups go to %s", inventory.Joined(config.Destinations()))
 }
 
-// applyStatus sets Good or Reason from the owner's backup status, for an item that is configured to be backed up. key is the item's name in
-// Status.Saved.
+// applyStatus fills in the time of the item's last backup, or else the Reason, from the owner's backup status s. The item must be configured to be
+// backed up. key is its name in the status's list of saved folders and volumes.
 func (item *Item) applyStatus(s Status, key string) {
-	// An agent of release b3915cf7 does not record Saved, but it backs up all volumes.
+	// An agent of the old release b3915cf7 records no such list, but it backs up all volumes.
 	savedByOldAgent := s.Saved == nil && item.Kind == VolumeKind
 	switch {
 	case !s.Good.IsZero() && (savedByOldAgent || slices.Contains(s.Saved, key)):

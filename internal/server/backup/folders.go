@@ -40,7 +40,7 @@ func FolderName(source string) string {
 // mounted below the folder. Each of those file systems gets its own device, because Incus 7.0 omits them when it adds a recursive, ID-mapped mount to
 // a running container.
 func (a Agent) MountFolder(ctx context.Context, from Sources, source, at string, readOnly bool) error {
-	if share, is := from.shareOf(source); is {
+	if share, isShare := from.shareOf(source); isShare { // the folder is on an NFS or SMB share
 		share.ReadOnly = readOnly
 		return a.mountShare(ctx, share, at)
 	}
@@ -49,23 +49,25 @@ func (a Agent) MountFolder(ctx context.Context, from Sources, source, at string,
 	if err := a.mountPaths(ctx, at, map[string]string{"source": source, "path": at, "recursive": "true"}); err != nil {
 		return err
 	}
-	points, err := mount.Below(ctx, a.Points.Instances.Incus, a.Name, at)
+	mountPoints, err := mount.Below(ctx, a.Points.Instances.Incus, a.Name, at)
 	if err != nil {
 		return err
 	}
 	var devices []map[string]string
-	for _, p := range points {
+	for _, p := range mountPoints {
 		devices = append(devices, map[string]string{
 			"source": path.Join(source, p.Path), "path": path.Join(at, p.Path), "readonly": strconv.FormatBool(readOnly),
+			// shift maps the file owners into the container. It is left off for NFS and SMB.
 			"shift": strconv.FormatBool(!launcher.IsShareKind(p.Kind)), "propagation": "private", "required": "false",
 		})
 	}
 
 	err = a.mountPaths(ctx, at, devices...)
-	if !errors.Is(err, ErrNoOwners) || !from.IsShared(source) {
+	isInSharedStorage := from.IsShared(source) // the folder in which a stack keeps its volumes for all nodes
+	if !errors.Is(err, ErrNoOwners) || !isInSharedStorage {
 		return err
 	}
-	for _, device := range devices { // mount without ID mapping, as the services do
+	for _, device := range devices { // mount without ID mapping, as the stack's services do
 		delete(device, "shift")
 	}
 	return a.mountPaths(ctx, at, devices...)
@@ -96,7 +98,7 @@ func (a Agent) mountPaths(ctx context.Context, at string, disks ...map[string]st
 func (a Agent) MountRepository(ctx context.Context) error {
 	device := map[string]string{"source": path.Clean(a.Settings.Folder()), "path": LocalFolder, "shift": "true", "required": "false"}
 	err := a.mountPaths(ctx, LocalFolder, device)
-	if errors.Is(err, ErrNoOwners) {
+	if errors.Is(err, ErrNoOwners) { // try again without ID mapping
 		delete(device, "shift")
 		err = a.mountPaths(ctx, LocalFolder, device)
 	}
@@ -116,9 +118,9 @@ func (a Agent) editDevices(ctx context.Context, edit func(map[string]map[string]
 	return retry.WhileTemporary(ctx, a.Points.Instances.Clock, func() error { return a.Points.Volumes.EditDevices(ctx, a.Name, edit) })
 }
 
-// Transfer describes the restore of one Folder of a backup. The files are first downloaded into a hidden staging folder on each file system of the
-// target (Agent.Fetch), and then moved into place (Agent.Publish). This allows an interrupted restore to resume without ever overwriting a file. Its
-// JSON names are part of app.Format.
+// Transfer describes the restore of one folder of a backup. The files are first downloaded into a hidden staging folder on each file system of the
+// target (Agent.Fetch), and then moved into place (Agent.Publish). This allows an interrupted restore to resume without ever overwriting a file.
+// Agents of other releases read its JSON names, so they must not change.
 type Transfer struct {
 	Mount string `json:"mount"` // path in the agent of the mount that contains the target
 	Below string `json:"below"` // path of the target within that mount
@@ -126,7 +128,7 @@ type Transfer struct {
 
 	ID     string `json:"id"`     // ID of the backup
 	From   string `json:"from"`   // the owner's name in the backup
-	Folder string `json:"folder"` // the folder's name in the backup; see Folder
+	Folder string `json:"folder"` // the folder's name in the backup, from FolderName
 }
 
 func (t Transfer) toJSON() string {

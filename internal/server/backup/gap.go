@@ -2,7 +2,7 @@ package backup
 
 import "context"
 
-// Gap describes how a folder on the server differs from its backup. Its JSON names are part of app.Format.
+// Gap describes how a folder on the server differs from its backup. The agent reports it as JSON, whose names must not change between releases.
 type Gap struct {
 	Files        int   `json:"files"` // number of entries in the backup, not counting folders
 	Bytes        int64 `json:"bytes"`
@@ -21,7 +21,7 @@ func (g Gap) IsMost() bool {
 	return 2*g.MissingBytes > g.Bytes
 }
 
-// Compare compares the target of a transfer with its backup. It has no timeout, because it examines every file.
+// Compare compares the server folder into which t would restore with that folder's backup. It has no timeout, because it examines every file.
 func (a Agent) Compare(ctx context.Context, t Transfer) (gap Gap, err error) {
 	err = a.query(ctx, &gap, "compare", t.toJSON())
 	return gap, err

@@ -27,7 +27,7 @@ type Manifest struct {
 	Volumes []Volume  `json:"volumes"`
 
 	Folders       []Folder `json:"folders,omitempty"`
-	Exclude       []string `json:"exclude,omitempty"` // see app.Scope
+	Exclude       []string `json:"exclude,omitempty"` // the user's backup.exclude: volume keys, and patterns within volumes or folders
 	ExcludeCaches bool     `json:"exclude_caches,omitempty"`
 }
 
@@ -36,8 +36,8 @@ type Folder struct {
 	Path   string `json:"path"`   // path on the server
 	Folder string `json:"folder"` // name of the folder in the backup
 	Empty  bool   `json:"empty,omitempty"`
-	// Shared is set for the folder that holds the volumes in shared storage (app.Scope.Shared). Volumes then lists the keys of the volumes that were
-	// in use.
+	// Shared is set for the folder in shared storage in which a stack keeps its volumes as subfolders. Volumes then lists the keys of the volumes
+	// that were in use.
 	Shared  bool     `json:"shared,omitempty"`
 	Volumes []string `json:"volumes,omitempty"`
 }
@@ -50,7 +50,8 @@ func (m Manifest) Excluded() []string {
 	return m.Exclude
 }
 
-// VolumeKey returns a name for a volume that stays the same across its generations, unlike the volume's name in Incus.
+// VolumeKey returns "<App or stack>/<replica>/<configured name>" for a volume. Unlike the volume's name in Incus, this stays the same when a new
+// instance gets a new volume.
 func VolumeKey(v volume.Identity) string {
 	return path.Join(v.Holder(), v.Config[app.KeyReplica], v.Config[app.KeyVolume])
 }
@@ -63,8 +64,10 @@ type App struct {
 	Digest   string `json:"digest,omitempty"`
 	Version  string `json:"version,omitempty"`
 	Upstream string `json:"upstream,omitempty"` // the key under which the owner depends on this App; empty for the owner and its services
-	Retried  bool   `json:"retried,omitempty"`  // see app.KeyRetried
-	Pages    string `json:"pages,omitempty"`    // see app.KeyPages
+
+	// These two fields record how the App's instance behaved in its health checks.
+	Retried bool   `json:"retried,omitempty"` // it exited before it became healthy, and had to be started again
+	Pages   string `json:"pages,omitempty"`   // the last responses of its ports, as stored in the tag app.KeyPages
 }
 
 // Volume describes a volume in a backup.
@@ -79,7 +82,8 @@ type Volume struct {
 // AsSeed returns the identity under which the volume of a cluster member is backed up. The identity omits the replica, so that it is the same
 // whichever member provides the data.
 func AsSeed(v volume.Identity) volume.Identity {
-	name := app.VolumeName(v.Holder(), "", v.Config[app.KeyVolume], true)
+	const noReplica, isShared = "", true // gives the name "<App>-<volume>"
+	name := app.VolumeName(v.Holder(), noReplica, v.Config[app.KeyVolume], isShared)
 	return volume.Identity{Name: name, Config: inventory.Patched(v.Config, map[string]string{app.KeyReplica: ""})}
 }
 
@@ -90,7 +94,7 @@ func Describe(owner string, l restore.Live, now time.Time) Manifest {
 	hasVM := false
 	for _, raw := range l.Instances {
 		for key, name := range app.Uses(raw.Config) {
-			if slices.Contains(app.Restores(raw.Config), name) {
+			if slices.Contains(app.Restores(raw.Config), name) { // the upstream has restore = true
 				upstreamKeys[name] = key
 			}
 		}
@@ -109,7 +113,8 @@ func Describe(owner string, l restore.Live, now time.Time) Manifest {
 
 	for _, v := range l.Volumes {
 		entry := Volume{Identity: v.Identity(), Folder: v.Name, Unused: !l.Mounts(v)}
-		// Without ID mapping, a virtual machine would see the file owners as the server's IDs of the container that restored the files.
+		// The files are restored through the agent's container, whose user IDs map to other IDs on the server. A virtual machine would see those
+		// other IDs as the owners, unless the volume maps IDs at mount time.
 		if hasVM {
 			entry.Config[incus.ShiftedKey] = "true"
 		}
@@ -155,10 +160,10 @@ func (m Manifest) For(owner string, upstreams map[string]string) Manifest {
 type Snapshot struct {
 	ID       string            `json:"id"` // restic's short ID
 	Owner    string            `json:"owner"`
-	Origin   string            `json:"origin"` // see Settings.Origin; empty if the user has changed the snapshot's host or removed its tags
+	Origin   string            `json:"origin"` // a hash of the server and the project; empty if the user has changed the snapshot's host or removed its tags
 	Time     time.Time         `json:"time"`
 	Size     int64             `json:"size"`           // total size of its files, in bytes
-	Logs     int64             `json:"logs,omitempty"` // the part of Size that is write-ahead logs; see app.Source.Logs
+	Logs     int64             `json:"logs,omitempty"` // the part of Size that is a database's write-ahead logs
 	Added    int64             `json:"added"`          // bytes that it added to the repository
 	Versions map[string]string `json:"versions"`
 	Manual   bool              `json:"manual,omitempty"` // created by `backup now`
@@ -173,7 +178,7 @@ type Snapshot struct {
 	Fuller string `json:"fuller,omitempty"`
 }
 
-// FullerIn finds the backup with the ID s.Fuller in all.
+// FullerIn finds in all the last backup from before the loss of most of the owner's data. It reports false if s records no such loss.
 func (s Snapshot) FullerIn(all []Snapshot) (fuller Snapshot, found bool) {
 	if at := slices.IndexFunc(all, func(other Snapshot) bool { return other.ID == s.Fuller }); at >= 0 && s.Fuller != "" {
 		return all[at], true

@@ -41,12 +41,13 @@ func (f *progressFilter) handleLine(line []byte) {
 		Total    uint64 `json:"total_bytes"`
 		Restored uint64 `json:"bytes_restored"`
 	}
+	// `restic backup` reports its progress as text, and `restic restore` as JSON.
 	switch read := backupProgress.FindSubmatch(line); {
 	case read != nil:
 		f.report("read " + string(read[1]))
-	case json.Unmarshal(line, &status) != nil || status.Type == "":
+	case json.Unmarshal(line, &status) != nil || status.Type == "": // not a message of restic
 		f.output = append(f.output, line...)
-	case status.Total > 0:
+	case status.Total > 0: // restic's other messages are dropped
 		f.report(fmt.Sprintf("restored %s of %s", humanize.IBytes(status.Restored), humanize.IBytes(status.Total)))
 	}
 }

@@ -22,6 +22,7 @@ func (s Settings) Times() (cron.Schedule, error) {
 
 	times, err := cron.ParseStandard("CRON_TZ=" + cmp.Or(s.TimeZone, "UTC") + " " + s.Schedule)
 	if err == nil {
+		// Check the first two runs after an arbitrary date.
 		switch first := times.Next(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)); {
 		case first.IsZero():
 			err = errors.New("that day never comes")

@@ -22,10 +22,11 @@ const (
 	API          = "127.0.0.1:8443" // a proxy device forwards this address to the Incus API
 	LocalFolder  = "/repository"    // mount point of a repository that is in a folder of the server
 	SourceFolder = "/backup"        // the data to back up is mounted below it, at <owner>/<volume>
-	TargetFolder = "/restore"
+	TargetFolder = "/restore"       // the volumes and folders to restore into are mounted below it
 )
 
-// Settings is the configuration of an agent, which is stored as JSON in the tag app.KeyAgent. Its JSON names are part of app.Format.
+// Settings is the configuration of an agent, which is stored as JSON in the tag app.KeyAgent. Its JSON names are part of app.Format, the versioned
+// format of everything that the provider stores.
 type Settings struct {
 	Format      int            `json:"format"`
 	Name        string         `json:"name"`
@@ -34,14 +35,14 @@ type Settings struct {
 	TimeZone    string         `json:"time_zone,omitempty"`
 	Keep        map[string]int `json:"keep,omitempty"` // retention policy; the key "daily" sets restic's --keep-daily, and so on
 	Project     string         `json:"project"`
-	LockProject string         `json:"lock_project"`
+	LockProject string         `json:"lock_project"`      // the Incus project that stores the provider's locks
 	Instance    string         `json:"instance"`          // name of the agent's instance
 	Address     string         `json:"address"`           // address at which the Incus server listens
 	Server      string         `json:"server"`            // fingerprint of the server's certificate
 	Certificate string         `json:"certificate"`       // fingerprint of the agent's client certificate
 	Program     string         `json:"program,omitempty"` // digest of the agent's program; empty for an agent of release b3915cf7
 	Check       Check          `json:"check,omitzero"`
-	Clusters    bool           `json:"clusters,omitempty"`     // the agent supports app.Source; an older agent would freeze all cluster members
+	Clusters    bool           `json:"clusters,omitempty"`     // the agent can back up a cluster from one member; an older agent would freeze all members
 	UploadLimit uint64         `json:"upload_limit,omitempty"` // in KiB per second; 0 means unlimited
 }
 
@@ -54,8 +55,8 @@ type Check struct {
 // Secrets is the content of SecretsFile. The monitor, which is another kind of agent, uses the same format.
 type Secrets struct {
 	Settings    Settings          `json:"settings"`
-	Variables   map[string]string `json:"variables"`
-	Files       map[string]string `json:"files"` // digests of the secret files as they were written; nil for an agent of release b3915cf7
+	Variables   map[string]string `json:"variables"` // environment variables
+	Files       map[string]string `json:"files"`     // digests of the secret files as they were written; nil for an agent of release b3915cf7
 	PingURL     string            `json:"ping_url,omitempty"`
 	NotifyURL   string            `json:"notify_url,omitempty"` // only used by a monitor
 	NewURLs     []string          `json:"new_urls,omitempty"`   // names of a monitor's URL arguments that the previous monitor did not have

@@ -28,22 +28,22 @@ const shareMountRoot = "/run/homelab-ops-shares"
 
 // Sources holds the information that is needed to tell whether a folder of a backup is on a share, and to mount that share.
 type Sources struct {
-	app.Scope
-	Shares []launcher.Share // the shares that the services mount, including their credentials
+	app.Scope                  // the configured folders, including the one in shared storage in which a stack keeps its volumes
+	Shares    []launcher.Share // the shares that the services mount, including their credentials
 }
 
 // SharesOf returns the shares that the given instances mount, for use in Sources.Shares.
 func SharesOf(instances []incus.Instance) (all []launcher.Share) {
 	for _, raw := range instances {
-		all = append(all, lxc.SharesIn(raw.Config[renderer.SignalKey])...)
+		all = append(all, lxc.SharesIn(raw.Config[renderer.SignalKey])...) // that key is raw.lxc, which has the mount hooks
 	}
 	return all
 }
 
 // shareOf returns a share whose root is exactly the given folder. It reports false if the folder is not on a share.
 func (s Sources) shareOf(folder string) (launcher.Share, bool) {
-	if s.IsShared(folder) {
-		return launcher.Export(folder)
+	if s.IsShared(folder) { // in a stack's shared storage
+		return launcher.Export(folder) // an NFS share, unless the storage is a local path on the nodes
 	}
 
 	for _, share := range s.Shares {
@@ -79,8 +79,8 @@ func (a Agent) mountShare(ctx context.Context, share launcher.Share, at string) 
 	return errors.Join(err, a.Points.Instances.Discard(ctx, helper))
 }
 
-// startMountHelper creates and starts the helper container, which makes the server mount the share at share.Path. The container has no image, and
-// runs a copy of the agent's launcher.
+// startMountHelper creates and starts the helper container, which makes the server mount the share at share.Path. The container has no image. As its
+// init process, it runs a copy of the agent's launcher (the provider's entry point in containers), which then only idles.
 func (a Agent) startMountHelper(ctx context.Context, name string, share launcher.Share) error {
 	instances := a.Points.Instances
 	agent, _, err := instances.Incus.GetInstance(ctx, a.Name)
@@ -96,7 +96,7 @@ func (a Agent) startMountHelper(ctx context.Context, name string, share launcher
 		return err
 	}
 	post := temporary.Toolbox(name, a.Name, agent.ExpandedConfig, agent.ExpandedDevices)
-	post.Config[renderer.SignalKey] = strings.Join(lxc.LendLines(share), "\n")
+	post.Config[renderer.SignalKey] = strings.Join(lxc.LendLines(share), "\n") // raw.lxc, with the hook that mounts the share on the server
 	if _, err := instances.Create(ctx, Agent{Instance: *agent}.Node(), post, instances.Clock.Now().Add(retry.OperationTimeout)); err != nil {
 		return fmt.Errorf("could not create the temporary container %s: %w", name, err)
 	}
@@ -105,7 +105,8 @@ func (a Agent) startMountHelper(ctx context.Context, name string, share launcher
 	}
 
 	if err := instances.Start(ctx, name); err != nil {
-		cause := cmp.Or(instances.LastOutput(ctx, name, false), err.Error())
+		const fromCloudInit = false
+		cause := cmp.Or(instances.LastOutput(ctx, name, fromCloudInit), err.Error()) // the console shows why a mount has failed
 		return fmt.Errorf("the server could not mount it. Check that the NAS is up and admits the server: %s", cause)
 	}
 	return nil

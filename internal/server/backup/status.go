@@ -21,13 +21,13 @@ const (
 	taskPrefix   = "user.backup-task."
 )
 
-// WholeRun is the pseudo-owner whose Status covers the work that concerns all owners: pruning, the schedule and the ping.
+// WholeRun is the pseudo-owner whose Status covers the work that concerns all owners: pruning, the schedule, and the request to the user's ping URL.
 const WholeRun = "_run"
 
-// Status is the result of the latest backup of an owner. Tasks and drills use some of its fields too. Its JSON names are part of app.Format.
+// Status is the result of the latest backup of an owner. Tasks and drills use some of its fields too. Its JSON names are stored, and must not change.
 type Status struct {
 	Repository string        `json:"repository"`     // the status is ignored if the agent now uses another repository
-	Apps       []string      `json:"apps,omitempty"` // see restore.Store.ReadLive
+	Apps       []string      `json:"apps,omitempty"` // the Apps that are backed up; empty means all Apps of the stack
 	Began      time.Time     `json:"began,omitzero"`
 	Running    bool          `json:"running,omitempty"`
 	Error      string        `json:"error,omitempty"`
@@ -47,10 +47,11 @@ type Status struct {
 	Options []string `json:"options,omitempty"`
 
 	Unmarked []string `json:"unmarked,omitempty"` // the IDs in Failed that may not be tagged as failed in the repository yet
-	Loss     string   `json:"loss,omitempty"`     // a message about lost data, if the latest successful backup has Snapshot.Fuller set
+	Loss     string   `json:"loss,omitempty"`     // a message if the latest successful backup shows that most of the data has disappeared
 }
 
-// Mounts describes the file systems in a folder. The keys are their paths below the folder, with "/" for the folder itself.
+// Mounts describes the file systems in a folder. The keys are their paths below the folder, with "/" for the folder itself, and the values say what
+// is mounted there.
 type Mounts map[string]string
 
 // Task is a job of an agent other than a backup.
@@ -58,7 +59,7 @@ type Task string
 
 // The tasks.
 const (
-	Scheduling Task = "schedule" // all scheduled runs up to Status.Good have been handled
+	Scheduling Task = "schedule" // its status has the time up to which all scheduled runs have been handled
 	Checking   Task = "check"    // the periodic `restic check`
 )
 
@@ -95,7 +96,7 @@ func (a Agent) readStatuses(prefix string) map[string]Status {
 	all := map[string]Status{}
 	for key, text := range a.Config {
 		var s Status
-		if owner, is := strings.CutPrefix(key, prefix); is && json.Unmarshal([]byte(text), &s) == nil && s.Repository == a.Settings.Repository {
+		if owner, hasPrefix := strings.CutPrefix(key, prefix); hasPrefix && json.Unmarshal([]byte(text), &s) == nil && s.Repository == a.Settings.Repository {
 			all[owner] = s
 		}
 	}
@@ -128,6 +129,7 @@ func (a Agent) RecordDrill(ctx context.Context, owner string, at time.Time, pass
 // FailedDrill returns the time of the owner's latest failed drill. It returns the zero time if no drill has failed since the last one that passed.
 func (all Agents) FailedDrill(owner string) (last time.Time) {
 	for _, a := range all {
+		// RecordDrill sets Began only for a failed drill.
 		if s := a.readStatuses(drillPrefix)[owner]; s.Began.After(last) && s.Began.After(all.LastDrill(owner)) {
 			last = s.Began
 		}
@@ -201,9 +203,10 @@ func (all Agents) failureWarnings(owner string, now time.Time) app.Warnings {
 		}
 	}
 
-	a, err := all.On(node)
+	a, err := all.On(node) // if no agent runs there, err becomes the warning
 	since := status.Good
-	// Without a successful backup, count from the agent's creation or its latest run. A run that had seen the owner would have left a status.
+	// Without a successful backup, count from the agent's creation or its latest run, whichever is later. A run that had seen the owner would have
+	// left a status, so an owner without a status is newer than that run.
 	if since.IsZero() {
 		since = a.CreatedAt
 		if began := a.Statuses()[WholeRun].Began; began.After(since) {
