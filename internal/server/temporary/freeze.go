@@ -28,10 +28,10 @@ const (
 // The values of Freeze.Purpose.
 const (
 	ForBackup    = "backup"
-	ForRehearsal = "rehearsal"
+	ForRehearsal = "rehearsal" // the trial of an update on a copy of the data
 )
 
-// Freeze is the record of a set of frozen instances. Its JSON names are part of app.Format.
+// Freeze is the record of a set of frozen instances. Its JSON names are stored, and must not change.
 type Freeze struct {
 	Owner     string    `json:"owner"`
 	Purpose   string    `json:"purpose"`
@@ -66,6 +66,7 @@ func FreezeOf(agent incus.Instance, name string) (Freeze, bool) {
 
 // Thawer returns a running agent that can thaw instances at a deadline. It reports false if the project has none.
 func Thawer(project inventory.Project) (incus.Instance, bool) {
+	// Only agents that support deadlines have the tag app.KeyThaws.
 	agents := project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyThaws] != "" && raw.Running() })
 	if len(agents) == 0 {
 		return incus.Instance{}, false
@@ -83,16 +84,16 @@ type FreezeRecord struct {
 // writeMargin extends the deadline by the time needed to write the record, so that the record does not expire before the freeze has begun.
 const writeMargin = 5 * time.Second
 
-// Write implements restore.PauseRecord.
+// Write records that the instances are about to be frozen for at most limit. It implements restore.PauseRecord.
 func (r FreezeRecord) Write(ctx context.Context, instances []string, limit time.Duration) error {
 	f := Freeze{Owner: r.Owner, Purpose: r.Purpose, Instances: instances, Deadline: r.Instances.Clock.Now().Add(writeMargin + limit)}
 	text, _ := json.Marshal(f) // can't fail for strings and a current time
 	return setTag(ctx, r.Instances, r.Agent, freezePrefix+r.Owner, string(text))
 }
 
-// Remove implements restore.PauseRecord.
+// Remove deletes the record after the instances have been thawed. It implements restore.PauseRecord.
 func (r FreezeRecord) Remove(ctx context.Context) error {
-	_, err := retry.Gone(setTag(ctx, r.Instances, r.Agent, freezePrefix+r.Owner, "")) // another apply may have replaced the agent
+	_, err := retry.Gone(setTag(ctx, r.Instances, r.Agent, freezePrefix+r.Owner, "")) // ignore "not found": another apply may have replaced the agent
 	return err
 }
 

@@ -27,25 +27,27 @@ func SandboxName(owner string) string {
 // SandboxNetwork returns the network of an owner's sandbox. The network's ACL is created first and deleted last, so a single request for the ACL
 // shows whether anything is left of the sandbox.
 func SandboxNetwork(project, owner string) network.Network {
+	// A sandbox has a single bridge, which is never replaced, so its generation is fixed.
 	return network.Network{Project: cmp.Or(project, "default"), Owner: SandboxName(owner), Bridge: network.Bridge{Generation: 1}}
 }
 
 // ToolboxName returns the name of an owner's helper container; see Toolbox.
 func ToolboxName(owner string) string { return "homelab-ops-toolbox-" + owner }
 
-// IsInstanceOf reports whether name is a temporary instance of an owner.
+// IsInstanceOf reports whether name is a temporary instance of an owner: an instance of its sandbox, its toolbox, or the toolbox of its sandbox.
 func IsInstanceOf(owner, name string) bool {
 	sandbox := SandboxName(owner)
 	return strings.HasPrefix(name, sandbox) || name == ToolboxName(owner) || name == ToolboxName(sandbox)
 }
 
-// IsVolumeOf reports whether name is a temporary volume of an owner. A completely imported volume does not count as temporary, because its source may
-// no longer exist.
+// IsVolumeOf reports whether name is a temporary volume of an owner: a volume of its sandbox, or one that is still being filled. Once an import has
+// completed, its volume no longer counts as temporary, because the source of the import may be gone.
 func IsVolumeOf(owner, name string) bool {
 	sandbox := SandboxName(owner)
 	return strings.HasPrefix(name, sandbox) || volume.IsPartialOf(owner, name) || volume.IsPartialOf(sandbox, name)
 }
 
+// anyInstance matches the start of the name of any sandbox instance or toolbox. ToolboxName("") is the prefix that all toolboxes share.
 var anyInstance = regexp.MustCompile(`^(sandbox-[0-9a-f]{8}|` + ToolboxName("") + `)`)
 
 // IsInstance reports whether name is a temporary instance of any owner.

@@ -22,7 +22,7 @@ type Sweeper struct {
 
 // Sweep cleans up everything temporary that belongs to an owner. The caller must hold the owner's lock.
 func (s Sweeper) Sweep(ctx context.Context, owner string) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
+	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout) // clean up even if the apply was cancelled
 	defer stop()
 	return retry.WhileTemporary(ctx, s.Points.Instances.Clock, func() error {
 		project, err := inventory.ReadProject(ctx, s.Points.Reader.Incus, inventory.NoStates)
@@ -33,6 +33,7 @@ func (s Sweeper) Sweep(ctx context.Context, owner string) error {
 			return err
 		}
 
+		// KnownPools is searched if the client isn't allowed to list all pools.
 		s.Points.Volumes.KnownPools = append(project.Pools(), s.Points.Volumes.KnownPools...)
 		if err := s.Points.Volumes.DiscardNamed(ctx, func(name string) bool { return IsVolumeOf(owner, name) }); err != nil {
 			return err
@@ -42,7 +43,8 @@ func (s Sweeper) Sweep(ctx context.Context, owner string) error {
 			return nil
 		}
 		s.deleteSandboxSnapshots(ctx, owner)
-		return s.networkOf(owner).Connect(ctx, s.Networks, s.LockNetworks, nil, true) // an empty, final layout deletes the network
+		const deleteUnlistedBridges = true // the nil layout lists no bridge, so Connect deletes the whole network
+		return s.networkOf(owner).Connect(ctx, s.Networks, s.LockNetworks, nil, deleteUnlistedBridges)
 	})
 }
 
@@ -70,13 +72,16 @@ func (s Sweeper) sweepInstances(ctx context.Context, project inventory.Project, 
 // deleteSandboxSnapshots deletes the snapshots from which the volumes of a sandbox were cloned. It ignores errors, for example from an offline node,
 // because the next pruning of restore points deletes the snapshots too.
 func (s Sweeper) deleteSandboxSnapshots(ctx context.Context, owner string) {
-	managed, err := s.Points.Volumes.Where(ctx, nil, incus.AllNames, func(v volume.Stored) bool { return v.Identity().Holder() != "" })
+	isManaged := func(v volume.Stored) bool { return v.Identity().Holder() != "" } // it belongs to an App or a stack
+	managed, err := s.Points.Volumes.Where(ctx, nil, incus.AllNames, isManaged)
 	if err == nil {
+		// A Moment is a set of temporary snapshots that are named after its Purpose.
 		_ = s.Points.DeleteMoment(ctx, restore.Moment{Live: restore.Live{Volumes: managed}, Purpose: SandboxName(owner)})
 	}
 }
 
-// HasSandbox reports whether an owner has a sandbox, or the remains of one.
+// HasSandbox reports whether an owner has a sandbox, or the remains of one. It checks for the ACL of the sandbox's network, which is created first
+// and deleted last.
 func (s Sweeper) HasSandbox(ctx context.Context, owner string) bool {
 	if s.Networks == nil {
 		return false

@@ -5,12 +5,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Toolbox returns the request to create a helper container without an image or a network. config and devices must come from an instance that the
-// project allows. The helper container copies that instance's root disk, and the limits and ID map settings that a project may require.
+// Toolbox returns the request to create a helper container without an image or a network. A restricted project may require certain limits, ID map
+// settings and pools, so the helper container takes these settings and its root disk device from config and devices, which must be those of an
+// instance that the project has accepted.
 func Toolbox(name, owner string, config map[string]string, devices map[string]map[string]string) incus.InstancesPost {
 	post := incus.InstancesPost{Name: name, Type: "container", Source: incus.InstanceSource{Type: "none"}}
 	post.Description = "temporary container of " + owner
-	post.Profiles = []string{}
+	post.Profiles = []string{} // unlike nil, this leaves out the default profile
 
 	post.Config = map[string]string{inventory.BootKey: inventory.NoBoot}
 	for _, key := range []string{"limits.cpu", "limits.memory", "limits.processes", "security.idmap.isolated", "security.idmap.size"} {
