@@ -63,7 +63,7 @@ func (r *Resource) Open(ctx context.Context, stored Stored) (Workload, diag.Diag
 // Header implements Workload.
 func (o *opened) Header() Header {
 	c := cmp.Or(o.next, o.state).Shared()
-	return Header{ID: cmp.Or(o.state, o.next).Shared().ID, Name: c.Name, Limits: c.limits()}
+	return Header{ID: cmp.Or(o.state, o.next).Shared().ID, Name: c.Name, Limits: c.timeLimits()}
 }
 
 // adopt gives an imported instance the provider's tags, without which the engine doesn't know it.

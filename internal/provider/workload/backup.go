@@ -23,6 +23,7 @@ import (
 
 // This file plans and refreshes the attributes that concern the safety of a workload's data. A drill is a periodic trial restore of the latest backup,
 // which runs as part of an apply. A sandbox is the temporary copy of the workload in which a drill, or the rehearsal of an update, runs.
+// Backups are made by agents: instances that a homelabops_backup installs to run restic.
 
 // Protection holds the attributes about backups, sandboxes and the effects of a destroy. Stacks, Apps and instances all embed it in their models.
 type Protection struct {
@@ -33,15 +34,17 @@ type Protection struct {
 	OnDestroy types.String `tfsdk:"on_destroy"`
 }
 
-func (p Protection) policy() recovery.Policy {
+// backupPolicy parses the argument "backup". It discards the Reader with its errors, which the validation of the configuration reports.
+func (p Protection) backupPolicy() recovery.Policy {
 	return new(argument.Reader).Backup(context.Background(), p.Backup)
 }
 
 // Extend returns l adjusted for backups. An apply that restores or drills a backup may have to download any amount of data, and a refresh may have to wait
 // while a backup freezes the instances.
 func (p Protection) Extend(l TimeLimits, restorePoint types.String) TimeLimits {
-	policy := p.policy()
-	l.Copies = l.Copies || policy.Restores() || policy.DrillEvery > 0 || app.BackupID(restorePoint.ValueString()) != ""
+	policy := p.backupPolicy()
+	restorePointIsBackup := app.BackupID(restorePoint.ValueString()) != ""
+	l.Copies = l.Copies || policy.Restores() || policy.DrillEvery > 0 || restorePointIsBackup
 	l.Pause = policy.MaxPause
 	return l
 }
@@ -58,7 +61,7 @@ func (p *Protection) Plan(prior Protection, postpone bool) {
 		p.Drill = types.StringUnknown()
 	case policy.DrillEvery == 0:
 		p.Drill = types.StringNull()
-	case prior.Drill.IsNull() || policy.To != prior.policy().To:
+	case prior.Drill.IsNull() || policy.To != prior.backupPolicy().To: // drills were just turned on, or the repository changes: wait for a backup
 		p.Drill = types.StringValue(recovery.Waiting)
 	case prior.Drill.ValueString() == recovery.Due && !postpone:
 		p.Drill = types.StringValue(recovery.Passed)
@@ -70,14 +73,15 @@ func (p *Protection) Plan(prior Protection, postpone bool) {
 // Request returns the backup and sandbox work for an apply, given the planned attributes p and their prior values.
 func (p Protection) Request(prior Protection) operation.Goal {
 	return operation.Goal{SandboxLeft: !prior.Sandbox.IsNull(), Backup: recovery.Intent{
-		Policy: p.policy(), Before: prior.policy(), FirstDrill: prior.Drill.IsNull() && !p.Drill.IsNull(),
+		Policy: p.backupPolicy(), Before: prior.backupPolicy(), FirstDrill: prior.Drill.IsNull() && !p.Drill.IsNull(),
 		Drills: prior.Drill.ValueString() == recovery.Due && p.Drill.ValueString() == recovery.Passed,
 	}}
 }
 
 // Removal is the counterpart of Request for a destroy. owner is the name of the workload, and rolloutArgument is its argument "rollout".
 func (p Protection) Removal(owner string, rolloutArgument types.Object) operation.Removal {
-	return operation.Removal{Owner: owner, HasTemporaries: !p.Sandbox.IsNull() || !p.Backup.IsNull() || rehearses(rolloutArgument)}
+	mayHaveTemporaryObjects := !p.Sandbox.IsNull() || !p.Backup.IsNull() || rehearses(rolloutArgument)
+	return operation.Removal{Owner: owner, HasTemporaries: mayHaveTemporaryObjects}
 }
 
 // RecordDrill changes backup_drill from the planned "passed" to "failed" if the apply's drill has failed.
@@ -91,7 +95,7 @@ func (p *Protection) RecordDrill(report operation.Report) {
 // apply has left behind.
 func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection, rolloutArgument types.Object, project inventory.Project) diag.Diagnostics {
 	var warnings app.Warnings
-	engine, policy := r.Connection.Reader, p.policy()
+	engine, policy := r.Connection.Reader, p.backupPolicy()
 
 	// Backup settings that were changed during running = false are stored on the instances, and take precedence.
 	for _, raw := range r.instancesOf(project, name) {
@@ -100,7 +104,7 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 		}
 	}
 
-	if policy.To != "" {
+	if hasBackups := policy.To != ""; hasBackups {
 		agents, err := backup.AgentsIn(project, engine.Points(), policy.To)
 		if err != nil {
 			return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
@@ -112,7 +116,7 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 		}
 		p.Drill, warnings = outcome.Text(drill), agents.Warnings(name, engine.Clock.Now())
 
-		for _, other := range policy.AlsoTo {
+		for _, other := range policy.AlsoTo { // the additional repositories, which are never drilled
 			more, err := backup.AgentsIn(project, engine.Points(), other)
 			if err != nil {
 				return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
@@ -131,7 +135,7 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 	sandboxInstances := project.Where(func(raw incus.Instance) bool { return strings.HasPrefix(raw.Name, temporary.SandboxName(name)) })
 	p.Sandbox = types.StringNull()
 	mayHaveSandbox := rehearses(rolloutArgument) || policy.DrillEvery > 0 || len(sandboxInstances) > 0
-	if mayHaveSandbox && engine.Sweeper(nil).HasSandbox(ctx, name) {
+	if mayHaveSandbox && engine.Sweeper(nil).HasSandbox(ctx, name) { // nil: no additional storage pools to search
 		p.Sandbox = types.StringValue(temporary.SandboxName(name))
 		warnings = append(warnings, app.Warningf("Sandbox is left", "%s belongs to an apply that is running or was killed. "+
 			"The next apply deletes it.", temporary.SandboxName(name)))

@@ -117,8 +117,9 @@ func (r *Base) Report(ctx context.Context, name string, warnings app.Warnings, e
 // Notes returns the filter that removes the one-time warnings which the user has already seen from a plan. A resource without a prior state gets all of
 // them again, even if it is a replacement and has inherited the private state of its predecessor.
 func (r *Base) Notes(req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) outcome.Notes {
+	// The filter reads the warnings that were shown from Before, and records those of this plan in After.
 	notes := outcome.Notes{After: resp.Private}
-	if repeats := r.Connection.Known() && r.Connection.RepeatsNotes; !repeats && !req.State.Raw.IsNull() {
+	if showsAllAgain := r.Connection.Known() && r.Connection.RepeatsNotes; !showsAllAgain && !req.State.Raw.IsNull() {
 		notes.Before = req.Private
 	}
 	return notes
@@ -129,25 +130,27 @@ func (r *Base) Notes(req resource.ModifyPlanRequest, resp *resource.ModifyPlanRe
 func (r *Base) Diagnose(name string, problems []inventory.Problem) (warnings app.Warnings, errs diag.Diagnostics) {
 	var missing []string
 	for _, p := range problems {
-		found := app.Warning{Title: p.WarningTitle, Text: outcome.Cause(p.Err), Kind: p.Kind}
+		warning := app.Warning{Title: p.WarningTitle, Text: outcome.Cause(p.Err), Kind: p.Kind}
 		if p.App != "" && p.App != name {
-			found.About = []string{p.App}
+			warning.About = []string{p.App}
 		}
-		text := found.Body()
+		text := warning.Body()
+		// Upstream names an App that this one depends on and that is missing, Network a missing network, and Holder the App that now has an address which
+		// this one wants. Claims and Names record the other resources of this Terraform configuration.
 		switch {
 		case p.Upstream != "" && r.Connection.Claims.Includes(p.Upstream): // the missing upstream is in this configuration, and is created first
 		case slices.Contains(r.Connection.Names.Wanted("network"), p.Network): // so is the missing network
 		case p.Holder != "" && r.Connection.Names.IsReplacedBy(p.Holder, name): // the App that has the address is destroyed first
-		case p.Holder != "" && r.Connection.Claims.Includes(p.Holder):
+		case p.Holder != "" && r.Connection.Claims.Includes(p.Holder): // the same apply may free the address
 			warnings = append(warnings, app.Warningf("Address is still in use", "%s The apply fails unless it first removes the address from "+
 				"App %q. If it only does so too late, apply again.", text, p.Holder))
 		case p.WarningTitle != "":
-			warnings = append(warnings, found)
+			warnings = append(warnings, warning)
 		case p.Missing:
 			missing = append(missing, sentence.Of(p.Err))
 		case errors.Is(p.Err, inventory.ErrExists):
 			errs.AddAttributeError(path.Root("name"), "Name in use", fmt.Sprintf("%s %q: %s", r.Noun, name, text))
-		case p.OfReturn:
+		case p.OfReturn: // a restore is rejected; the user wants data back, so avoid outcome.Refusal, which later gets instructions for a destroy
 			errs.AddError(outcome.RefusalTitle, fmt.Sprintf("%s %q: %s", r.Noun, name, text))
 		default:
 			errs.Append(outcome.Refusal("%s %q: %s", r.Noun, name, text))
@@ -161,8 +164,8 @@ func (r *Base) Diagnose(name string, problems []inventory.Problem) (warnings app
 	return warnings, errs
 }
 
-// TagNotChecked returns the warning for an error of follow.Record.Refresh, which looks up the image called name in its registry. A problem with a registry
-// should not make a refresh fail.
+// TagNotChecked returns the warning that a refresh could not look for a new build of the image called name in its registry. It is not an error, because a
+// problem with a registry should not make a refresh fail.
 func (r *Base) TagNotChecked(name string, source follow.Source, err error) app.Warning {
 	return app.Warningf("Tag not checked", "could not look for a new build of %q at %s: %s\n\n"+
 		"The %s keeps its image. If this warning stays, check `image`, the login in `image_remotes`, and the network of this computer.",

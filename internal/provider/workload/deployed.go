@@ -29,7 +29,7 @@ func (r *Resource) Deployed(ctx context.Context, c *connection.Connection, outer
 	}
 
 	r.Connection = c
-	d := r.kind.Kept(ctx, m)
-	r.hideSecrets(ctx, d, nil)
-	return d.Want, nil
+	deployed := r.kind.Kept(ctx, m)
+	r.hideSecrets(ctx, deployed, nil) // nil: a task has no new configuration
+	return deployed.Want, nil
 }

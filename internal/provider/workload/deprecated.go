@@ -22,9 +22,8 @@ import (
 // Deprecated is the title of the warnings about deprecated names.
 const Deprecated = "Deprecated name"
 
-// deprecatedTexts lists the deprecated variables and paths that exist inside instances. Each entry is the text to look for in a configuration, followed by
-// the advice to give.
-var deprecatedTexts = [][2]string{
+// deprecatedTexts lists the deprecated variables and paths that exist inside instances, each with the advice to give if a configuration mentions it.
+var deprecatedTexts = []struct{ text, advice string }{
 	{app.DeprecatedReplicaVariable, "Use HOMELABOPS_REPLICA instead."},
 	{
 		strings.TrimSuffix(renderer.DeprecatedSecretsPath, "/"),
@@ -40,7 +39,7 @@ func warnOfDeprecated(config tfsdk.Config, d *Draft) diag.Diagnostics {
 		diags.AddAttributeWarning(path.Root(argument), Deprecated, fmt.Sprintf("%s is deprecated, but keeps working. %s", name, advice))
 	}
 
-	if d.Renderer != nil {
+	if d.Renderer != nil { // the App type is known, and with it the parameters that exist
 		for _, p := range d.Renderer.Type().Params {
 			if p.Deprecated != "" && d.Want.App.Params.Has(p.Name) {
 				warn("params", "params."+p.Name, p.Deprecated)
@@ -58,8 +57,8 @@ func warnOfDeprecated(config tfsdk.Config, d *Draft) diag.Diagnostics {
 		var text string
 		if value.IsKnown() && value.Type().Is(tftypes.String) && value.As(&text) == nil {
 			for _, old := range deprecatedTexts {
-				if strings.Contains(text, old[0]) {
-					warn(string(argument), old[0], old[1])
+				if strings.Contains(text, old.text) {
+					warn(string(argument), old.text, old.advice)
 				}
 			}
 		}
@@ -89,7 +88,7 @@ func upgradeUnversioned(state rawObject) error {
 			return err
 		}
 	}
-	if _, format0 := rollout["steps"]; format0 {
+	if _, isFormat0 := rollout["steps"]; isFormat0 { // only format 0 has stored the steps; it also had other names for the strategies
 		renamed := map[string]string{"hot": "in-place", "in-place": "recreate"}
 		if strategy, ok := renamed[rollout.text("strategy")]; ok {
 			rollout.set("strategy", strategy)
@@ -122,6 +121,6 @@ func loadFormat0Takeover(ctx context.Context, from outcome.Private) (Takeover, d
 		Unclaimed bool `json:"unclaimed"`
 	}
 	_, diags := outcome.Load(ctx, from, "found", &found)
-	found.Pending = found.Unclaimed
+	found.Pending = found.Unclaimed // the old and the new name for: the instance doesn't have the provider's tags yet
 	return found.Takeover, diags
 }

@@ -16,6 +16,7 @@ import (
 // downgradeAdvice returns a paragraph to append to the error about a rejected downgrade. It returns "" if the plan is not such a downgrade, or if there is
 // no suitable data.
 func (p *Planning) downgradeAdvice(ctx context.Context) string {
+	// From is the running version, To is the requested version, and Versions holds the App type's rules for changes of version.
 	isRefused := p.Plan.Change == version.Downgrade && !version.CheckStep(p.Plan.Versions, p.Plan.From, p.Plan.To).Allowed
 	if !isRefused || !p.Connection.Known() {
 		return ""

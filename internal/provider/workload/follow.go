@@ -19,7 +19,8 @@ import (
 
 // This file implements follow_tag during a refresh and an apply; follow_plan.go has the plan. With follow_tag, a workload is updated when its image tag
 // points to a new build, which is identified by its digest. The refresh queries the registry, and saves the result as a follow.Record in private state for
-// the plan and the apply.
+// the plan and the apply. In that record, Present is the build that the workload runs, and Rejected is the last build that was rolled back.
+// A Draft is a parsed configuration, and its field tags holds the settings follow_tag_retry and min_age.
 
 // tagKey is the private state key for the storedTag.
 const tagKey = "tag"
@@ -37,8 +38,8 @@ func loadTagRecord(ctx context.Context, from outcome.Private, d, before *Draft) 
 		return follow.Record{}, nil
 	}
 	var stored storedTag
-	kept, diags := outcome.Load(ctx, from, tagKey, &stored)
-	if !kept {
+	isStored, diags := outcome.Load(ctx, from, tagKey, &stored)
+	if !isStored {
 		return follow.Record{}, diags
 	}
 	return stored.Record, diags
@@ -48,32 +49,36 @@ func saveTagRecord(ctx context.Context, to outcome.PrivateSetter, record follow.
 	return outcome.Save(ctx, to, tagKey, storedTag{app.Format, record})
 }
 
-// hasData reports whether the instances pass any state on to the instances that replace them: through storage, or because the workload's class is not
-// stateless.
+// hasData reports whether the instances pass any state on to the instances that replace them: through storage, or because the workload is not stateless,
+// as with the members of a database cluster.
 func (d *Draft) hasData(record *follow.Record) bool {
 	class, _ := d.Class()
-	return record.HasData(d.Want.App) || !class.Atomic()
+	isStateless := class.Atomic()
+	return record.HasData(d.Want.App) || !isStateless
 }
 
 // mayConvertData reports whether a new version could change persistent data, either the workload's own or that of an upstream such as its database.
 func (d *Draft) mayConvertData(record *follow.Record, p plan.Plan) bool {
 	a := d.Want.App
-	return record.HasData(a) || p.Class.Rolls() || preflight.ConnectsByName(d.Renderer, a, p)
+	formsCluster := p.Class.Rolls()
+	return record.HasData(a) || formsCluster || preflight.ConnectsByName(d.Renderer, a, p)
 }
 
 // refreshTag looks up a followed tag in its registry, updates the image attributes in c, and saves the record. A registry error is only a warning.
-func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outcome.PrivateSetter, c *Common, d *Draft, now inventory.App) diag.Diagnostics {
+func (r *Resource) refreshTag(
+	ctx context.Context, from outcome.Private, to outcome.PrivateSetter, c *Common, d *Draft, observed inventory.App,
+) diag.Diagnostics {
 	source, ok := follow.SourceOf(r.Connection.Reader, d.Want.App.Image, d.Renderer)
 	if !d.Want.FollowTag || !ok {
 		return nil
 	}
 
-	record, diags := loadTagRecord(ctx, from, d, d)
-	record.RecordDevices(now)
+	record, diags := loadTagRecord(ctx, from, d, d) // a refresh knows only the configuration in the state
+	record.RecordDevices(observed)                  // for record.HasData
 
-	// Prefer the build that the instances run over the build in the state, unless they run the same image and have no recorded digest.
+	// Find the running build. Prefer the metadata (Tags) of the newest instance over the state, unless it has the same Incus image and no recorded digest.
 	digest := c.ImageDigest.ValueString()
-	newest := record.Newest(now, d.Render(), d.hasData(&record))
+	newest := record.Newest(observed, d.Render(), d.hasData(&record))
 	if newest != nil && (newest.Tags.Digest != "" || newest.Tags.Image != c.ImageFingerprint.ValueString()) {
 		digest, c.ImageFingerprint = newest.Tags.Digest, outcome.Text(newest.Tags.Image)
 	}
@@ -81,9 +86,13 @@ func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outc
 	if err := record.Refresh(ctx, source, digest, c.ImageFingerprint.ValueString()); err != nil {
 		diags.Append(outcome.Warnings(r.Noun, d.Want.App.Name, app.Warnings{r.TagNotChecked(d.Want.App.Image, source, err)})...)
 	}
+
+	// A plan that runs the health checks should only report problems, and not that a build is waiting for min_age.
 	d.tags.OnlyTroubles = r.Connection.ChecksHealth
-	record.Recall(now.First(), d.tags.Retry)
-	record.Track(ctx, source, d.tags, r.Connection.Reader.Clock.Now(), now.First())
+	// After an import or a restore, only the instance knows which build was rolled back.
+	record.Recall(observed.First(), d.tags.Retry)
+	// Update the list of new builds that wait to reach min_age.
+	record.Track(ctx, source, d.tags, r.Connection.Reader.Clock.Now(), observed.First())
 
 	c.ImageDigest, c.ImageVersion = outcome.Text(record.Present.Digest), outcome.Text(record.Present.Version)
 	return append(diags, saveTagRecord(ctx, to, record)...)
@@ -94,22 +103,22 @@ func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outc
 func (d *Draft) expectDigest(record follow.Record, digest string) {
 	d.Want.Expected.Digest = digest
 	if record.Rejects(digest) && d.hasData(&record) {
-		d.Want.Expected.Digest = ""
+		d.Want.Expected.Digest = "" // accept any build
 	}
 }
 
-// keepRunningVersion ignores the argument "version" while it refers to a build that the workload doesn't get in this apply, so that the instances keep
-// their recorded version. digest identifies the build that the workload does get.
-func (d *Draft) keepRunningVersion(record follow.Record, digest string, seen inventory.App) {
+// keepRunningVersion makes the instances keep their recorded version if they keep their build. The user sets the argument "version" to accept a new build,
+// so the argument is ignored until the workload gets that build. digest identifies the build that the workload has after this apply.
+func (d *Draft) keepRunningVersion(record follow.Record, digest string, observed inventory.App) {
 	keepsBuild := digest != "" && digest == record.Present.Digest
-	if i := seen.First(); i != nil && keepsBuild && record.Awaits(d.Want.App.Version) {
+	if i := observed.First(); i != nil && keepsBuild && record.Awaits(d.Want.App.Version) {
 		d.Want.App.Version = i.Tags.Version
 	}
 }
 
 // recordTagAfterApply sets the image attributes that were unknown in the plan, and saves the record. Without follow_tag, it deletes the record.
 func (r *Resource) recordTagAfterApply(
-	ctx context.Context, to outcome.PrivateSetter, c *Common, d *Draft, record follow.Record, now inventory.App,
+	ctx context.Context, to outcome.PrivateSetter, c *Common, d *Draft, record follow.Record, observed inventory.App,
 ) diag.Diagnostics {
 	if !d.Want.FollowTag {
 		return to.SetKey(ctx, tagKey, nil)
@@ -117,20 +126,21 @@ func (r *Resource) recordTagAfterApply(
 
 	if c.ImageDigest.IsUnknown() {
 		c.ImageDigest = types.StringNull()
-		if i := record.Newest(now, d.Render(), true); i != nil {
+		const countRejectedBuilds = true // also consider an instance whose build was rolled back earlier
+		if i := record.Newest(observed, d.Render(), countRejectedBuilds); i != nil {
 			c.ImageDigest = outcome.Text(i.Tags.Digest)
 		}
 	}
 	digest := c.ImageDigest.ValueString()
 	if source, ok := follow.SourceOf(r.Connection.Reader, d.Want.App.Image, d.Renderer); ok {
-		record.Runs(ctx, source, digest)
+		record.Runs(ctx, source, digest) // sets record.Present
 	}
 	if c.ImageVersion.IsUnknown() {
 		c.ImageVersion = outcome.Text(record.Present.Version)
 	}
 
 	runsOtherBuild := func(i *inventory.Instance) bool { return i.Tags.Digest != digest }
-	if record.Rejects(digest) && !slices.ContainsFunc(now.Instances(), runsOtherBuild) {
+	if record.Rejects(digest) && !slices.ContainsFunc(observed.Instances(), runsOtherBuild) {
 		record.Rejected = nil // an earlier rollback of this build failed, and this apply has completed the update
 	}
 	return saveTagRecord(ctx, to, record)

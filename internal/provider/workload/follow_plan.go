@@ -18,21 +18,26 @@ import (
 )
 
 // This file decides which build of its image a workload gets. With follow_tag, the last refresh has recorded the build that the workload runs and the
-// build that its tag points to. If they differ, the plan tries an update to the new build, and holds the update back if it must not run unattended.
+// build that its tag points to (Present and Latest). If they differ, the plan tries an update to the new build, and holds the update back if it must not run
+// unattended. A build is identified by its digest in the registry, and by its fingerprint in Incus.
+//
+// In a Planning, Draft is the parsed configuration, seen is the workload as the last refresh found it, and tag is the tagPlan. The method decide plans the
+// rollout for Draft, and stores the result in Plan.
 
 // tagPlan is the part of a plan that concerns a followed tag.
 type tagPlan struct {
-	record  follow.Record  // from the last refresh
-	update  *follow.Update // nil unless the plan updates to the tag's latest build
-	decided follow.Tag     // the decision about the tag, with the reason if the update is held back
+	record   follow.Record  // from the last refresh
+	update   *follow.Update // nil unless the plan updates to the tag's latest build
+	decision follow.Tag     // the decision about the tag, with the reason if the update is held back
 }
 
 // decideImage chooses the build, plans the rollout for it, and sets image_fingerprint, image_digest and image_version in c. An attribute that it doesn't
 // set keeps its initial value, which is unknown or null.
 func (p *Planning) decideImage(c *Common) {
-	restores := p.Draft.Want.GoesBackTo(p.seen) != ""
+	restorePoint := p.Draft.Want.GoesBackTo(p.seen)
+	restores := restorePoint != ""
 	if restores {
-		p.decide(p.seen)
+		p.decide(p.seen) // sets p.Plan for the switch below; followTag plans by itself
 	}
 
 	build := p.runningBuild()
@@ -40,7 +45,7 @@ func (p *Planning) decideImage(c *Common) {
 	case !restores:
 		build = p.followTag(build)
 	case p.Plan.Reforms(): // a cluster that is formed again from a restore point keeps its build
-		p.decideForDigest(build.Digest)
+		p.planRolloutForDigest(build.Digest)
 	default: // the apply takes the build from the restore point
 		return
 	}
@@ -51,12 +56,12 @@ func (p *Planning) decideImage(c *Common) {
 
 	state := p.State.Shared()
 	switch {
-	case !p.Draft.Want.FollowTag:
+	case !p.Draft.Want.FollowTag: // image_digest and image_version stay null
 	case build.Digest == "" && (p.Creates() || c.ImageFingerprint.IsUnknown()): // only the apply can resolve the digest
 	case build.Digest == state.ImageDigest.ValueString():
 		c.ImageDigest, c.ImageVersion = state.ImageDigest, state.ImageVersion
-	case build.Content == "":
-		c.ImageDigest = outcome.Text(build.Digest) // the image could not be read, so the version stays unknown until the apply
+	case build.Content == "": // the image could not be read from the registry, so the version stays unknown until the apply
+		c.ImageDigest = outcome.Text(build.Digest)
 	default:
 		c.ImageDigest, c.ImageVersion = outcome.Text(build.Digest), outcome.Text(build.Version)
 	}
@@ -71,6 +76,8 @@ func (p *Planning) runningBuild() follow.Build {
 	if !d.Want.FollowTag || p.New() {
 		return follow.Build{}
 	}
+
+	// Prefer the newest instance that already has the desired configuration, because an interrupted update may have got further than the state says.
 	if i := record.Newest(p.seen, p.rendered, d.hasData(record)); i != nil && i.Tags.Digest != "" {
 		return record.Known(i.Tags.Digest)
 	}
@@ -80,28 +87,31 @@ func (p *Planning) runningBuild() follow.Build {
 	return follow.Build{}
 }
 
-// decideForDigest plans the rollout for the build with the given digest, or for any build if digest is empty. It overwrites p.Plan.
-func (p *Planning) decideForDigest(digest string) {
+// planRolloutForDigest plans the rollout for the build with the given digest, or for any build if digest is empty. It overwrites p.Plan.
+func (p *Planning) planRolloutForDigest(digest string) {
 	p.Draft.expectDigest(p.tag.record, digest)
-	p.Draft.Want.Expected.Fingerprint = p.pinned(digest)
+	p.Draft.Want.Expected.Fingerprint = p.pinned(digest) // the Incus image for new instances, or "" if the apply has to resolve it
 	p.decide(p.seen)
 }
 
 // followTag plans the update to the tag's latest build, unless there is none or it is held back. It returns the build that the workload gets.
 func (p *Planning) followTag(present follow.Build) follow.Build {
-	p.decideForDigest(present.Digest)
+	p.planRolloutForDigest(present.Digest)
 	record := p.tag.record
 	record.Present = present
+	// A plan that runs the health checks should only report problems, and not that a build is waiting for min_age.
 	p.Draft.tags.OnlyTroubles = p.Connection.Known() && p.Connection.ChecksHealth
-	p.tag.decided = p.Draft.tags.Decide(map[string]follow.Record{p.Draft.Want.App.Image: record}, p.tryUpdate)[0]
-	if p.tag.update != nil && p.tag.decided.Held == "" {
-		return p.tag.decided.Latest
+
+	// Decide returns one decision for each image, and calls tryUpdate if the tag has moved.
+	p.tag.decision = p.Draft.tags.Decide(map[string]follow.Record{p.Draft.Want.App.Image: record}, p.tryUpdate)[0]
+	if isHeldBack := p.tag.decision.Held != ""; p.tag.update != nil && !isHeldBack {
+		return p.tag.decision.Latest
 	}
 
 	// Stay on the running build. tryUpdate may have overwritten the plan, so plan again.
 	p.tag.update = nil
 	p.Draft.keepRunningVersion(p.tag.record, present.Digest, p.seen)
-	p.decideForDigest(present.Digest)
+	p.planRolloutForDigest(present.Digest)
 	return present
 }
 
@@ -109,17 +119,19 @@ func (p *Planning) followTag(present follow.Build) follow.Build {
 // none.
 func (p *Planning) tryUpdate(tag follow.Tag) string {
 	d, record := p.Draft, &p.tag.record
-	without := *p.Plan
-	p.decideForDigest(tag.Latest.Digest)
+	planWithoutUpdate := *p.Plan
+	p.planRolloutForDigest(tag.Latest.Digest)
 	if !p.Replaces() { // a workload without instances gets its present build first, so that the update has something to roll back to
 		return ""
 	}
 
 	name, _ := version.ParseImage(d.Want.App.Image)
+	tagHasVersion := name.VersionFor(planWithoutUpdate.Versions) != ""
+	userChangedVersion := d.Want.App.Version != d.Want.Prior.Version
 	p.tag.update = &follow.Update{
 		From: cmp.Or(tag.Present.Version, record.Present.Version), To: tag.Latest.Version,
-		Tagged: name.VersionFor(without.Versions) != "", Asked: d.Want.App.Version != d.Want.Prior.Version,
-		Data: d.mayConvertData(record, *p.Plan), Plan: *p.Plan, Without: without,
+		Tagged: tagHasVersion, Asked: userChangedVersion,
+		Data: d.mayConvertData(record, *p.Plan), Plan: *p.Plan, Without: planWithoutUpdate,
 		Database: record.Present.Contains(), NextDatabase: tag.Latest.Contains(), Written: d.Want.App.Version,
 	}
 	return p.tag.update.HoldReason()
@@ -130,7 +142,7 @@ func (p *Planning) tryUpdate(tag follow.Tag) string {
 func (p *Planning) planForDisplay() plan.Plan {
 	shown := *p.Plan
 	if u := p.tag.update; u != nil {
-		from, to := follow.ShownVersions(p.Draft.Want.App.Image, u.From, u.To, "")
+		from, to := follow.ShownVersions(p.Draft.Want.App.Image, u.From, u.To, "") // "" results for a version that doesn't fit the tag
 		shown.From, shown.To = cmp.Or(from, shown.From), cmp.Or(to, shown.To)
 		shown.Change, _ = version.Classify(shown.Versions, shown.From, shown.To)
 	}
@@ -150,18 +162,19 @@ func (p *Planning) withKnownVersion() plan.Plan {
 
 // warnOfHeldUpdate returns a warning if the tag has a new build, but the update is held back.
 func (p *Planning) warnOfHeldUpdate() diag.Diagnostics {
-	if p.tag.decided.Held == "" {
+	if p.tag.decision.Held == "" {
 		return nil
 	}
 	a := p.Draft.Want.App
 	return diag.Diagnostics{diag.NewWarningDiagnostic(app.HeldTitle,
-		fmt.Sprintf("%s %q is not updated to %s of %q: %s", p.Noun, a.Name, p.tag.decided.Latest, a.Image, sentence.End(p.tag.decided.Held)))}
+		fmt.Sprintf("%s %q is not updated to %s of %q: %s", p.Noun, a.Name, p.tag.decision.Latest, a.Image, sentence.End(p.tag.decision.Held)))}
 }
 
 // postponeTagErrors turns errors into a warning if the only reason for new instances is that the tag has moved. An error in this plan would also block the
 // changes to all other resources.
 func (p *Planning) postponeTagErrors(diags diag.Diagnostics) diag.Diagnostics {
-	if p.tag.update == nil || p.tag.update.Without.Has(plan.Create, plan.Replace) {
+	onlyTagMoved := p.tag.update != nil && !p.tag.update.Without.Has(plan.Create, plan.Replace)
+	if !onlyTagMoved {
 		return diags
 	}
 	return Postpone(diags)

@@ -18,7 +18,10 @@ import (
 )
 
 // This file implements the create, read, update and delete calls of Terraform once for all workloads. Each call has the resource decode the request into a
-// Workload, and then leaves the resource-specific work to the Workload's methods. See running.go for the handling of running = false.
+// Workload, and then leaves the resource-specific work to the Workload's methods.
+//
+// With running = false, an apply only stops the instances and updates their backup settings, but the state records all new arguments. The arguments that
+// the instances really have are then kept in private state, from where appliedState returns them. See running.go.
 
 // Lifecycle implements Create, Read, Update and Delete for homelabops_stack, homelabops_app and homelabops_instance.
 type Lifecycle struct {
@@ -69,10 +72,10 @@ type Header struct {
 	Limits   TimeLimits
 }
 
-// Create implements resource.Resource. If the creation fails, the workload is saved to the state only if parts of it remain on the server; see
-// rollout.Result.Remains.
+// Create implements resource.Resource. If the creation fails, the workload is saved to the state only if parts of it remain on the server. Terraform
+// then taints it, and the next apply destroys those parts.
 func (r *Lifecycle) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
-	afterFailure, diags := r.takeOverData(ctx, req.Plan.Raw)
+	renameWarning, diags := r.takeOverData(ctx, req.Plan.Raw)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
@@ -80,7 +83,7 @@ func (r *Lifecycle) Create(ctx context.Context, req resource.CreateRequest, resp
 	stored := Stored{Plan: &req.Plan, Private: resp.Private}
 	resp.Diagnostics.Append(r.apply(ctx, "create", req.Config, stored, &resp.State, resp.Identity)...)
 	if resp.Diagnostics.HasError() {
-		resp.Diagnostics = withRenameWarning(resp.Diagnostics, afterFailure)
+		resp.Diagnostics = withRenameWarning(resp.Diagnostics, renameWarning)
 		return
 	}
 
@@ -115,7 +118,7 @@ func (r *Lifecycle) Update(ctx context.Context, req resource.UpdateRequest, resp
 
 	stored := Stored{Plan: &req.Plan, State: &applied, Private: resp.Private}
 	resp.Diagnostics.Append(r.apply(ctx, "update", req.Config, stored, &resp.State, resp.Identity)...)
-	if hasRunningFalse(req.State.Raw) && resp.Diagnostics.HasError() { // backup settings from the stop are still in force; see app.KeyHaltedBackup
+	if hasRunningFalse(req.State.Raw) && resp.Diagnostics.HasError() { // the backup settings that were applied during the stop are still in force
 		resp.State.Raw = withBackupOf(req.State.Raw, resp.State.Raw)
 	}
 }
@@ -125,7 +128,7 @@ func (r *Lifecycle) Update(ctx context.Context, req resource.UpdateRequest, resp
 func (r *Lifecycle) apply(
 	ctx context.Context, verb string, config tfsdk.Config, stored Stored, state *tfsdk.State, id *tfsdk.ResourceIdentity,
 ) diag.Diagnostics {
-	ctx = incus.Remember(ctx)
+	ctx = incus.Remember(ctx) // cache the server's responses during this call
 	w, diags := r.opener.Open(ctx, stored)
 	if diags.HasError() {
 		return diags
@@ -198,7 +201,7 @@ func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *re
 
 // Delete implements resource.Resource. If it fails, the workload stays in the state, and the next attempt deletes the rest.
 func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
-	ctx = incus.Remember(ctx)
+	ctx = incus.Remember(ctx) // cache the server's responses during this call
 	w, diags := r.open(ctx, req.State, req.Private)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
@@ -215,13 +218,14 @@ func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp
 		return
 	}
 
-	// If this destroy is part of a replacement, the plan has recorded what the new resource needs.
+	// If this destroy is part of a replacement, the plan has recorded the name of the new resource, the successor, and the data and images that it needs.
+	// removal.Owner is the name of the workload that is destroyed.
 	succession := SuccessionIn(ctx, req.Private)
 	if resp.Diagnostics.Append(r.checkUnplannedName(timeoutCtx, succession, req.State.Raw)...); resp.Diagnostics.HasError() {
 		return
 	}
 	removal.Successor = r.successor(succession, removal.Owner)
-	if succession.Name == removal.Owner && removal.Successor == nil {
+	if successorExists := succession.Name == removal.Owner && removal.Successor == nil; successorExists {
 		// With create_before_destroy, the new resource has the same name and has already taken over these instances.
 		return
 	}
@@ -230,7 +234,7 @@ func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp
 		return
 	}
 
-	r.Connection.Names.RecordReplaced(r.serverName(cmp.Or(succession.Name, removal.Owner)))
+	r.Connection.Names.RecordReplaced(r.qualifiedName(cmp.Or(succession.Name, removal.Owner)))
 	warnings, err := operation.Destroy(timeoutCtx, r.Connection.Engine, removal)
 	resp.Diagnostics.Append(r.Report(ctx, header.Name.ValueString(), warnings, err)...)
 }

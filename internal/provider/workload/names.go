@@ -15,21 +15,23 @@ import (
 
 // This file detects plans in which one resource gives up a name that another resource wants. That typically happens when the user changes a resource's
 // address without a moved block. Terraform would then destroy and create the same name at the same time.
+//
+// Terraform plans each resource in a separate call, so the calls record their names in Connection.Names. The second of two conflicting calls fails.
 
 // nameChange holds the name of a resource before and after a plan.
 type nameChange struct {
-	former, name     string // empty if null or unknown
+	oldName, newName string // empty if null or unknown
 	isNew, isDeleted bool
 }
 
 func nameChangeOf(req resource.ModifyPlanRequest) nameChange {
 	return nameChange{
-		former: stringAttribute(req.State.Raw, "name"), name: stringAttribute(req.Plan.Raw, "name"),
+		oldName: stringAttribute(req.State.Raw, "name"), newName: stringAttribute(req.Plan.Raw, "name"),
 		isNew: req.State.Raw.IsNull(), isDeleted: req.Plan.Raw.IsNull(),
 	}
 }
 
-func (c nameChange) isRenamed() bool { return !c.isNew && c.name != "" && c.name != c.former }
+func (c nameChange) isRenamed() bool { return !c.isNew && c.newName != "" && c.newName != c.oldName }
 
 // PlanName must be called at the start of each plan. It records whether the resource is being replaced (see Succession), and rejects a plan in which one
 // resource destroys a name that another resource keeps or creates.
@@ -43,19 +45,19 @@ func (r *Base) PlanName(ctx context.Context, req resource.ModifyPlanRequest, res
 	if c.isDeleted || c.isRenamed() {
 		resp.Diagnostics.Append(r.giveUpName(ctx, c)...)
 	}
-	if c.name != "" {
+	if c.newName != "" {
 		resp.Diagnostics.Append(r.wantName(ctx, c)...)
 	}
 }
 
 // giveUpName records that the resource no longer uses its former name, and checks that name against the resources that were planned earlier.
 func (r *Base) giveUpName(ctx context.Context, c nameChange) diag.Diagnostics {
-	former := r.serverName(c.former)
+	former := r.qualifiedName(c.oldName)
 	isWanted, added := r.Connection.Names.Drop(former)
 	if isWanted {
-		return diag.Diagnostics{r.missingMovedBlockError(c.former)}
+		return diag.Diagnostics{r.missingMovedBlockError(c.oldName)}
 	}
-	if c.isDeleted {
+	if c.isDeleted { // one of the new resources that were planned earlier may be this resource under a new name
 		return r.warnOfPossibleRename(ctx, []connection.Name{former}, added)
 	}
 	return nil
@@ -63,12 +65,12 @@ func (r *Base) giveUpName(ctx context.Context, c nameChange) diag.Diagnostics {
 
 // wantName records the planned name of the resource, and checks it against the names that the resources planned earlier have given up.
 func (r *Base) wantName(ctx context.Context, c nameChange) diag.Diagnostics {
-	name := r.serverName(c.name)
+	name := r.qualifiedName(c.newName)
 	dropped := r.Connection.Names.Want(name, c.isNew)
 	if slices.Contains(dropped, name) {
-		return diag.Diagnostics{r.missingMovedBlockError(c.name)}
+		return diag.Diagnostics{r.missingMovedBlockError(c.newName)}
 	}
-	if c.isNew {
+	if c.isNew { // one of the destroyed resources may be this resource under its old name
 		return r.warnOfPossibleRename(ctx, dropped, []connection.Name{name})
 	}
 	return nil
@@ -85,22 +87,24 @@ func (r *Base) missingMovedBlockError(name string) diag.Diagnostic {
 }
 
 // WasCreated reports whether this apply has created a resource of r's kind with the given name.
-func (r *Base) WasCreated(name string) bool { return r.Connection.Names.WasCreated(r.serverName(name)) }
+func (r *Base) WasCreated(name string) bool {
+	return r.Connection.Names.WasCreated(r.qualifiedName(name))
+}
 
 // WasReplaced reports whether this apply has destroyed the predecessor of the resource of r's kind with the given name.
 func (r *Base) WasReplaced(name string) bool {
-	return r.Connection.Names.WasReplaced(r.serverName(name))
+	return r.Connection.Names.WasReplaced(r.qualifiedName(name))
 }
 
 // RecordCreated records a creation for WasCreated. It does nothing after a failure, which leaves the state null.
 func (r *Base) RecordCreated(state tfsdk.State) {
 	if name := stringAttribute(state.Raw, "name"); name != "" {
-		r.Connection.Names.RecordCreated(r.serverName(name))
+		r.Connection.Names.RecordCreated(r.qualifiedName(name))
 	}
 }
 
-// serverName qualifies a name with the kind of resource. Instances and Apps share one namespace on the server, so they get the same kind.
-func (r *Base) serverName(name string) connection.Name {
+// qualifiedName qualifies a name with the kind of resource. Instances and Apps share one namespace on the server, so they get the same kind.
+func (r *Base) qualifiedName(name string) connection.Name {
 	if r.noun == "instance" {
 		return connection.Name{Kind: "App", Name: name}
 	}

@@ -115,7 +115,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		next.Shared().Image = state.Shared().Image
 	}
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, next)...)
-	keepImported(req, resp)
+	keepImportPlanEmpty(req, resp)
 	if renamed && !resp.Plan.Raw.Equal(req.State.Raw) {
 		// The resource is being updated anyway, so record the image's new name too.
 		config.Shared().Image, next.Shared().Image = written, written
@@ -138,7 +138,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		return
 	}
 	resp.Diagnostics.Append(r.kind.Check(p)...)
-	if limits := next.Shared().limits(); changes {
+	if limits := next.Shared().timeLimits(); changes {
 		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Draft.Want.App.Name, limits.Warnings(p.New(), WrittenDeadline(limits.Rollout)))...)
 	}
 	resp.Diagnostics.Append(p.claimPorts(ctx)...)
@@ -156,7 +156,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnostics) {
 	if p.Plan != nil && !p.New() {
 		diags.Append(p.warnOfHeldUpdate()...)
-		p.Warnings.Add(p.tag.decided.Later...)
+		p.Warnings.Add(p.tag.decision.Later...)
 		p.warnOfStaleVersion()
 		diags.Append(p.troubles(ctx)...)
 		diags.Append(p.audit(ctx)...)

@@ -47,7 +47,7 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 	if i := now.First(); i != nil && c.ImageFingerprint.IsNull() {
 		c.ImageFingerprint = outcome.Text(i.Tags.Image)
 	}
-	if justImported := state.Replicas() == nil; !justImported { // see keepImported
+	if justImported := state.Replicas() == nil; !justImported { // see keepImportPlanEmpty
 		c.Version = versionOf(c, d, now)
 	}
 	if class, ok := d.Class(); ok {

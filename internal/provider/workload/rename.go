@@ -22,6 +22,9 @@ import (
 // This file handles a change of a workload's name. Terraform destroys the workload and creates it again, but its volumes and restore points belong to the
 // old name. The user decides about them with renamed_from: the old name moves the data to the new name, and "" starts without it. If there is data and
 // renamed_from is not set, the plan fails.
+//
+// A rollout.RenamingState describes what the server has under both names. A rename is due (IsDue) if the old name has data and the new name has no volumes.
+// A Succession is the record in private state that tells the plans and the destroy of one replacement about each other.
 
 const renamedFrom = "renamed_from"
 
@@ -46,7 +49,7 @@ func (r *Base) newRenaming(from string, to tftypes.Value) rollout.Renaming {
 // warnOfPossibleRename warns if a plan destroys a workload that has data and creates a workload that has none. The user may have meant a rename, because
 // changing a for_each key has this effect. dropped and added are the names of the destroyed and the new resources.
 func (r *Base) warnOfPossibleRename(ctx context.Context, dropped, added []connection.Name) (diags diag.Diagnostics) {
-	kind := r.serverName("").Kind
+	kind := r.qualifiedName("").Kind // the kind doesn't depend on the name
 	if kind != "stack" && kind != "App" {
 		return nil
 	}
@@ -57,7 +60,8 @@ func (r *Base) warnOfPossibleRename(ctx context.Context, dropped, added []connec
 				continue
 			}
 			state, err := r.Connection.Reader.ReadRenaming(ctx, rollout.Renaming{From: from.Name, To: to.Name, IsStack: kind == "stack"})
-			hasVolumes := len(state.Volumes) > 0 || state.Shared != ""
+			hasSharedStorage := state.Shared != ""
+			hasVolumes := len(state.Volumes) > 0 || hasSharedStorage
 			if err == nil && state.IsDue() && hasVolumes {
 				diags.AddWarning("The new resource starts without data", fmt.Sprintf("This plan destroys %s %q, and creates %q with empty volumes. "+
 					"If that is its new name, set renamed_from = %[2]q, and add this block with both addresses:\n\n%[4]s",
@@ -99,6 +103,7 @@ func (r *Lifecycle) Plan(ctx context.Context, req resource.ModifyPlanRequest, re
 func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planFunc) {
 	succession := SuccessionIn(ctx, resp.Private)
 	renaming := r.newRenaming(cmp.Or(succession.Former, stringAttribute(req.Config.Raw, renamedFrom)), req.Config.Raw)
+	// The succession has the old name if the plan renames an existing resource, and the new name if the plan creates the resource.
 	isCreated := succession.Former != "" || succession.Name != ""
 	hasOtherName := renaming.From != "" && renaming.From != renaming.To
 	if !isCreated || !hasOtherName {
@@ -112,9 +117,9 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 	}
 
 	request := renameRequest{
-		replaces:    succession.Former != "",
+		destroysOld: succession.Former != "",
 		startsEmpty: startsEmpty(req.Config.Raw),
-		confirmed:   stringAttribute(req.Config.Raw, renamedFrom) == renaming.From,
+		isConfirmed: stringAttribute(req.Config.Raw, renamedFrom) == renaming.From,
 	}
 	takesData, diags := request.decide(r.Noun, renaming, state)
 	resp.Diagnostics.Append(diags...)
@@ -129,7 +134,7 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 		return
 	}
 
-	if len(state.Users) > 0 {
+	if oldNameHasInstances := len(state.Users) > 0; oldNameHasInstances {
 		resp.Diagnostics.Append(checkUnderOldName(ctx, renaming.From, req, *resp, plan)...)
 	}
 	succession.Renames = true
@@ -138,16 +143,16 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 
 // renameRequest describes what the user's plan asks to happen with the data of the old name.
 type renameRequest struct {
-	replaces    bool // the plan destroys the workload under the old name first
+	destroysOld bool // the plan destroys the workload under the old name first
 	startsEmpty bool // renamed_from is ""
-	confirmed   bool // renamed_from is set to the old name
+	isConfirmed bool // renamed_from is set to the old name
 }
 
 // decide reports whether the workload takes over the data of its old name. It returns warnings about data that stays behind, and an error if the rename is
 // blocked or would leave data behind without the user having asked for that.
 func (w renameRequest) decide(noun string, r rollout.Renaming, state rollout.RenamingState) (takesData bool, diags diag.Diagnostics) {
 	const withoutData = "The renamed resource starts without data"
-	if len(state.Doomed) > 0 && w.replaces {
+	if len(state.Doomed) > 0 && w.destroysOld { // the old name has volumes with retain = false
 		diags.AddWarning(withoutData, fmt.Sprintf("%s %q doesn't get %s, which the destroy deletes. "+
 			"To take that data along, first apply retain = true under the old name.", noun, r.To, inventory.Joined(state.Doomed)))
 	}
@@ -159,11 +164,11 @@ func (w renameRequest) decide(noun string, r rollout.Renaming, state rollout.Ren
 		return false, diags
 	}
 
-	if why := whyNotRenamed(r, state, w.replaces, w.confirmed); why != "" {
+	if why := whyNotRenamed(r, state, w.destroysOld, w.isConfirmed); why != "" {
 		diags.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", noun, r.To, why))
 		return false, diags
 	}
-	return state.IsDue() && w.confirmed, diags
+	return state.IsDue() && w.isConfirmed, diags
 }
 
 // startsEmpty reports whether a configuration has renamed_from = "", as opposed to leaving it unset.
@@ -172,18 +177,19 @@ func startsEmpty(config tftypes.Value) bool {
 	return has && written.Equal(tftypes.NewValue(tftypes.String, ""))
 }
 
-// whyNotRenamed returns why a workload can't get its new name, or "" if it can. replaces and confirmed have the same meaning as in renameRequest.
-func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, replaces, confirmed bool) string {
-	if state.Shared != "" && replaces {
+// whyNotRenamed returns why a workload can't get its new name, or "" if it can. destroysOld and isConfirmed have the same meaning as in renameRequest.
+func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, destroysOld, isConfirmed bool) string {
+	if state.Shared != "" && destroysOld { // the old instances use a folder in shared storage
 		return fmt.Sprintf("its shared volumes are in %s, which has the old name. Destroy the stack, which keeps its data. "+
 			"Then rename that folder, and apply with renamed_from = %q.", state.Shared, r.From)
 	}
-	if takesHistory := confirmed && state.IsDue(); len(state.Volumes) == 0 && !takesHistory {
+	// Even without volumes, there may be a history to move: the list of the builds that have run on data outside volumes.
+	if takesHistory := isConfirmed && state.IsDue(); len(state.Volumes) == 0 && !takesHistory {
 		return ""
 	}
 
 	// Rivals are volumes that already belong to the new name.
-	if len(state.Rivals) > 0 && replaces {
+	if len(state.Rivals) > 0 && destroysOld {
 		rival := state.Rivals[0]
 		return fmt.Sprintf("it would start on the earlier data of this name, such as volume %s, and not on the data of %q. "+
 			"To use the earlier data, set renamed_from = \"\". Otherwise choose another name, or delete the earlier volumes.", rival.Name, r.From)
@@ -193,12 +199,12 @@ func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, replaces, co
 	}
 
 	switch {
-	case !confirmed:
+	case !isConfirmed:
 		return fmt.Sprintf("it would start with empty volumes. To take the data of %q along, set renamed_from = %[1]q. "+
 			"To start without it, set renamed_from = \"\"; the old volumes are kept.", r.From)
 	case state.Obstacle != "":
 		return state.Obstacle + "."
-	case len(state.Users) > 0 && !replaces:
+	case len(state.Users) > 0 && !destroysOld: // instances still exist under the old name, and this plan doesn't destroy them first
 		return fmt.Sprintf("renamed_from is %q, which still runs. Remove create_before_destroy, and run `terraform untaint` if it is tainted. "+
 			"If the resource has a new label or key, add this block with both addresses:\n\n%s", r.From, movedBlock)
 	}
@@ -259,12 +265,14 @@ func (r *Lifecycle) checkUnplannedName(ctx context.Context, s Succession, state 
 	renaming := r.newRenaming(stringAttribute(state, "name"), state)
 	renaming.To = s.Name
 	isRenamed := s.Name != "" && s.Name != renaming.From
-	if !isRenamed || s.Former != "" || s.StartsEmpty {
+	planSawBothNames := s.Former != ""
+	if !isRenamed || planSawBothNames || s.StartsEmpty {
 		return nil
 	}
 
 	found, err := r.Connection.Engine.ReadRenaming(ctx, renaming)
-	if why := whyNotRenamed(renaming, found, true, s.Renames); err == nil && why != "" {
+	const destroysOld = true
+	if why := whyNotRenamed(renaming, found, destroysOld, s.Renames); err == nil && why != "" {
 		diags.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", r.Noun, s.Name, why))
 	}
 	return diags

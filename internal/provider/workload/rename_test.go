@@ -52,14 +52,17 @@ func TestWhichNewNameGetsTheData(t *testing.T) {
 		takesData bool
 		says      string
 	}{
-		{"with renamed_from", renameRequest{replaces: true, confirmed: true}, state{Volumes: one}, true, ""},
-		{"without it", renameRequest{replaces: true}, state{Volumes: one}, false, "it would start with empty volumes"},
-		{"no data", renameRequest{confirmed: true}, state{}, false, ""},
+		{"with renamed_from", renameRequest{destroysOld: true, isConfirmed: true}, state{Volumes: one}, true, ""},
+		{"without it", renameRequest{destroysOld: true}, state{Volumes: one}, false, "it would start with empty volumes"},
+		{"no data", renameRequest{isConfirmed: true}, state{}, false, ""},
 		{"only a history, which is not asked for", renameRequest{}, state{HasHistory: true}, false, ""},
 		{"an empty start", renameRequest{startsEmpty: true}, state{Volumes: one}, false, "which are kept"},
 		{"an empty start without data", renameRequest{startsEmpty: true}, state{}, false, ""},
-		{"a volume without retain", renameRequest{replaces: true, confirmed: true}, state{Volumes: one, Doomed: doomed}, true, "which the destroy deletes"},
-		{"such a volume without a destroy", renameRequest{confirmed: true}, state{Volumes: one, Doomed: doomed}, true, ""},
+		{
+			"a volume without retain", renameRequest{destroysOld: true, isConfirmed: true}, state{Volumes: one, Doomed: doomed},
+			true, "which the destroy deletes",
+		},
+		{"such a volume without a destroy", renameRequest{isConfirmed: true}, state{Volumes: one, Doomed: doomed}, true, ""},
 	} {
 		takesData, diags := c.wish.decide("App", rollout.Renaming{From: "web", To: "blog"}, c.state)
 		if takesData != c.takesData || (len(diags) == 0) != (c.says == "") || !strings.Contains(fmt.Sprint(diags), c.says) {

@@ -25,7 +25,8 @@ func (p *Planning) warnOfIneffectiveRestorePoint() (diags diag.Diagnostics) {
 		return nil
 	}
 
-	// After an import, Prior.RestorePoint is set to the configured value, so that the apply sees no change even though the state differs.
+	// p.Before holds the value in the state, and want.Prior the value that the apply compares with. They differ only after an import, when want.Prior gets
+	// the configured value so that no data is restored.
 	isIgnored := p.New() || (want.RestorePoint != p.Before.Want.RestorePoint && want.RestorePoint == want.Prior.RestorePoint)
 	if !isIgnored {
 		return nil

@@ -23,40 +23,40 @@ import (
 type risk struct {
 	title    string                                 // the title of the warning
 	argument string                                 // the path of the argument, separated by "/"; "*" matches each key of a map
-	applies  func(before, after tftypes.Value) bool // reports whether a change of the argument's value is risky
-	exempt   func(before, after tftypes.Value) bool // optional; suppresses the warning, given the objects that contain the argument
+	isRisky  func(before, after tftypes.Value) bool // reports whether a change of the argument's value is risky
+	isExempt func(before, after tftypes.Value) bool // optional; suppresses the warning, given the objects that contain the argument
 	effect   string                                 // the consequence, as a sentence of the warning
 	isSecret bool                                   // the warning must not show the value
 }
 
 var risks = []risk{
-	{title: app.UnprotectedTitle, argument: "backup/to", applies: isRemoved, effect: "No further backups are made"},
+	{title: app.UnprotectedTitle, argument: "backup/to", isRisky: isRemoved, effect: "No further backups are made"},
 	{
-		title: app.UnprotectedTitle, argument: "backup/also_to", applies: losesElement, exempt: keepsRepositories,
+		title: app.UnprotectedTitle, argument: "backup/also_to", isRisky: losesElement, isExempt: keepsRepositories,
 		effect: "The removed repository gets no further backups",
 	},
-	{title: app.UnprotectedTitle, argument: "backup/folders", applies: losesElement, effect: "Further backups lack the removed folder"},
-	{title: app.UnprotectedTitle, argument: "backup/exclude", applies: gainsElement, exempt: isAdded, effect: "Further backups lack what is added"},
-	{title: app.UnprotectedTitle, argument: "backup/drill_every", applies: isRemoved, effect: "No restore is tried any more"},
+	{title: app.UnprotectedTitle, argument: "backup/folders", isRisky: losesElement, effect: "Further backups lack the removed folder"},
+	{title: app.UnprotectedTitle, argument: "backup/exclude", isRisky: gainsElement, isExempt: isAdded, effect: "Further backups lack what is added"},
+	{title: app.UnprotectedTitle, argument: "backup/drill_every", isRisky: isRemoved, effect: "No restore is tried any more"},
 	{
-		title: app.UnprotectedTitle, argument: "rollout/keep_snapshots", applies: decreases(argument.DefaultKeepSnapshots),
+		title: app.UnprotectedTitle, argument: "rollout/keep_snapshots", isRisky: decreases(argument.DefaultKeepSnapshots),
 		effect: "Updates keep only that many restore points, and DELETE the others",
 	},
-	{title: app.UnprotectedTitle, argument: "rollout/rehearse", applies: ceasesToBe(true), effect: "Updates are no longer tried on a copy first"},
-	{title: app.UnprotectedTitle, argument: "health", applies: isRemoved, effect: "Updates no longer have to pass this check"},
-	{title: app.UnprotectedTitle, argument: "overrides/*/health", applies: isRemoved, effect: "Updates no longer have to pass this check"},
+	{title: app.UnprotectedTitle, argument: "rollout/rehearse", isRisky: ceasesToBe(true), effect: "Updates are no longer tried on a copy first"},
+	{title: app.UnprotectedTitle, argument: "health", isRisky: isRemoved, effect: "Updates no longer have to pass this check"},
+	{title: app.UnprotectedTitle, argument: "overrides/*/health", isRisky: isRemoved, effect: "Updates no longer have to pass this check"},
 	{
-		title: app.UnprotectedTitle, argument: "volumes/*/retain", applies: becomes(false), exempt: isAdded,
+		title: app.UnprotectedTitle, argument: "volumes/*/retain", isRisky: becomes(false), isExempt: isAdded,
 		effect: "A destroy or a replacement deletes the DATA of the volume",
 	},
 
-	{title: app.ExposedTitle, argument: "config/security.privileged", applies: isTurnedOn, effect: privilegedEffect},
-	{title: app.ExposedTitle, argument: "overrides/*/config/security.privileged", applies: isTurnedOn, effect: privilegedEffect},
+	{title: app.ExposedTitle, argument: "config/security.privileged", isRisky: isTurnedOn, effect: privilegedEffect},
+	{title: app.ExposedTitle, argument: "overrides/*/config/security.privileged", isRisky: isTurnedOn, effect: privilegedEffect},
 
 	// Arguments of homelabops_backup.
-	{title: app.UnprotectedTitle, argument: "keep", applies: keepsFewer, effect: "The next backup DELETES the earlier ones that this no longer keeps"},
-	{title: app.UnprotectedTitle, argument: "check/every", applies: isRemoved, effect: "The repository is no longer checked for damage"},
-	{title: app.UnprotectedTitle, argument: "ping_url", applies: isRemoved, effect: "It is no longer told of failures", isSecret: true},
+	{title: app.UnprotectedTitle, argument: "keep", isRisky: keepsFewer, effect: "The next backup DELETES the earlier ones that this no longer keeps"},
+	{title: app.UnprotectedTitle, argument: "check/every", isRisky: isRemoved, effect: "The repository is no longer checked for damage"},
+	{title: app.UnprotectedTitle, argument: "ping_url", isRisky: isRemoved, effect: "It is no longer told of failures", isSecret: true},
 }
 
 const privilegedEffect = "Root in the container becomes root on the server"
@@ -81,13 +81,13 @@ func (k risk) check(visited, rest []string, before, after tftypes.Value, warning
 		return
 	}
 	if len(rest) == 0 {
-		if after.IsFullyKnown() && k.applies(before, after) {
+		if after.IsFullyKnown() && k.isRisky(before, after) {
 			warnings.Addf(k.title, "%s changes from %s to %s. %s.", strings.Join(visited, "."), k.format(before), k.format(after), k.effect)
 		}
 		return
 	}
 
-	if len(rest) == 1 && k.exempt != nil && k.exempt(before, after) {
+	if len(rest) == 1 && k.isExempt != nil && k.isExempt(before, after) {
 		return
 	}
 

@@ -35,7 +35,7 @@ const (
 // storedApplied holds the arguments that were last applied to the instances of a stopped workload.
 type storedApplied struct {
 	Format    int    `json:"format"`
-	Arguments string `json:"arguments"` // see argument.Pack
+	Arguments string `json:"arguments"` // encoded as one text, which argument.Unpack decodes
 }
 
 // attributesOf returns a copy of the attributes of a plan or a state.
@@ -73,8 +73,8 @@ func appliedState(ctx context.Context, state tfsdk.State, private outcome.Privat
 
 	var stored storedApplied
 	arguments := attributesOf(state.Raw)
-	kept, diags := outcome.Load(ctx, private, appliedKey, &stored)
-	if kept {
+	isStored, diags := outcome.Load(ctx, private, appliedKey, &stored)
+	if isStored {
 		var err error
 		arguments, err = argument.Unpack(stored.Arguments, state.Schema.Type().TerraformType(ctx).(tftypes.Object))
 		if err != nil {
@@ -174,16 +174,16 @@ func (r *Lifecycle) planStop(ctx context.Context, req resource.ModifyPlanRequest
 	resp.Diagnostics.Append(r.Connection.CheckProject(r.Noun, id)...)
 
 	// Keep the computed attributes, and collect the changed arguments that have to wait for the next start.
-	var waiting []string
+	var deferred []string
 	for key, a := range req.Plan.Schema.GetAttributes() {
 		if a.IsComputed() && written[key].IsNull() {
 			planned[key] = prior[key]
 		}
 		if key != runningArgument && key != "backup" && !planned[key].Equal(prior[key]) {
-			waiting = append(waiting, key)
+			deferred = append(deferred, key)
 		}
 	}
-	slices.Sort(waiting)
+	slices.Sort(deferred)
 	if argument := undeferrableChange(planned, prior); argument != "" {
 		resp.Diagnostics.Append(outcome.Refusal("%s %q has running = false, and a change of %s can't wait for the next start. "+
 			"Apply it without running = false, or undo it.\n\nNothing was changed.", r.Noun, name, argument))
@@ -191,9 +191,11 @@ func (r *Lifecycle) planStop(ctx context.Context, req resource.ModifyPlanRequest
 	}
 	resp.Plan.Raw = tftypes.NewValue(req.Plan.Raw.Type(), planned)
 
-	// Instances may run although the state has running = false. The two calls of asStopped give different results only if one does.
+	// An instance may run although the state has running = false. asStopped replaces only the statuses of running instances, so its result depends on the
+	// replacement status only if there is such an instance.
 	stopped := asStopped(resp.Plan, replica.Stopped)
-	needsStop := !hasRunningFalse(req.State.Raw) || !stopped.Equal(asStopped(resp.Plan, nil))
+	hasRunningInstance := func() bool { return !stopped.Equal(asStopped(resp.Plan, nil)) }
+	needsStop := !hasRunningFalse(req.State.Raw) || hasRunningInstance()
 	if needsStop {
 		resp.Plan.Raw = stopped
 		resp.Diagnostics.Append(summarizeStop(ctx, &resp.Plan)...)
@@ -203,16 +205,16 @@ func (r *Lifecycle) planStop(ctx context.Context, req resource.ModifyPlanRequest
 		}
 	}
 
-	if len(waiting) > 0 {
+	if len(deferred) > 0 {
 		resp.Diagnostics.AddWarning("Changes wait for the next start",
-			fmt.Sprintf("%s %q has running = false, so this apply only records the change of %s.", r.Noun, name, strings.Join(waiting, ", ")))
+			fmt.Sprintf("%s %q has running = false, so this apply only records the change of %s.", r.Noun, name, strings.Join(deferred, ", ")))
 	}
 }
 
 // undeferrableChange returns the name of a changed argument that can't wait for the next start, or "" if there is none. Such an argument either makes
 // Terraform replace the resource, or determines what a destroy deletes.
 func undeferrableChange(planned, prior map[string]tftypes.Value) string {
-	for _, key := range []string{"type", "uplink"} {
+	for _, key := range []string{"type", "uplink"} { // these force a new resource
 		if planned[key].IsKnown() && !planned[key].Equal(prior[key]) {
 			return key
 		}
@@ -251,7 +253,7 @@ func (r *Lifecycle) stopWorkload(ctx context.Context, planned tfsdk.Plan, applie
 	if diags.Append(more...); diags.HasError() {
 		return diags
 	}
-	warnings, err := operation.Halt(timeoutCtx, r.Connection.Engine, apps, wanted.policy())
+	warnings, err := operation.Halt(timeoutCtx, r.Connection.Engine, apps, wanted.backupPolicy())
 	if err == nil {
 		_, _ = w.Refresh(timeoutCtx) // only updates the private state, which the next refresh corrects anyway
 	}

@@ -34,9 +34,10 @@ func (r *Base) LearnSecrets(ctx context.Context, learn func(context.Context, *in
 
 // hideSecrets registers the environment variables of the previous and the current configuration with the call's Mask, and sets up the reading of secrets
 // from instances. Either configuration may be nil.
-func (r *Resource) hideSecrets(ctx context.Context, before, now *Draft) {
+func (r *Resource) hideSecrets(ctx context.Context, before, current *Draft) {
 	m := mask.Of(ctx)
-	drafts := slices.DeleteFunc([]*Draft{now, before}, func(d *Draft) bool { return d == nil })
+	drafts := slices.DeleteFunc([]*Draft{current, before}, func(d *Draft) bool { return d == nil })
+	// Plans show names, images and devices anyway. Register them first, so that a variable with such a value is not hidden.
 	for _, d := range drafts {
 		m.Public(d.Want.App.Name, d.Want.App.Image, d.Want.App.Devices, d.Want.App.Named())
 	}
@@ -52,7 +53,8 @@ func (r *Resource) hideSecrets(ctx context.Context, before, now *Draft) {
 		if isOwn && before.Want.App.SecretsVersion == "" {
 			return true // the instance was deployed without secrets
 		}
-		return raw.Config[app.KeyStack] == "" && r.learnFromInstance(ctx, raw) && r.knowsTypeSecrets(ctx, raw, now)
+		isInStack := raw.Config[app.KeyStack] != "" // a stack's secrets are read differently, by package stack
+		return !isInStack && r.learnFromInstance(ctx, raw) && r.knowsTypeSecrets(ctx, raw, current)
 	})
 }
 
@@ -62,7 +64,7 @@ func (r *Resource) learnFromInstance(ctx context.Context, raw *incus.Instance) b
 	m, instances := mask.Of(ctx), r.Connection.Engine.Instances()
 	for _, key := range slices.Sorted(maps.Keys(raw.Config)) {
 		if name, is := strings.CutPrefix(key, "environment."); is {
-			m.Variable(name, raw.Config[key], false)
+			m.Variable(name, raw.Config[key], false) // false: hide the value only if the variable looks like a secret
 		}
 	}
 
@@ -83,21 +85,22 @@ func (r *Resource) learnFromInstance(ctx context.Context, raw *incus.Instance) b
 }
 
 // knowsTypeSecrets reports whether the Mask knows the secrets that the instance's App type writes into its own files. That is the case if the type has no
-// secrets, or if those files are identical to the files rendered from the current configuration now, which may be nil.
-func (r *Resource) knowsTypeSecrets(ctx context.Context, raw *incus.Instance, now *Draft) bool {
-	kind, err := r.Connection.Engine.Types.Get(raw.Config[app.KeyType])
+// secrets, or if those files are identical to the files rendered from the current configuration, which may be nil.
+func (r *Resource) knowsTypeSecrets(ctx context.Context, raw *incus.Instance, current *Draft) bool {
+	appType, err := r.Connection.Engine.Types.Get(raw.Config[app.KeyType])
 	if err != nil {
 		return false
 	}
-	if len(kind.Type().Secrets) == 0 {
+	if len(appType.Type().Secrets) == 0 {
 		return true
 	}
-	if now == nil || now.Want.App.Name != raw.Config[app.KeyApp] {
+	if current == nil || current.Want.App.Name != raw.Config[app.KeyApp] {
 		return false
 	}
 
 	compared := 0
-	spec := now.Render()[raw.Config[app.KeyReplica]].Spec
+	// spec.InPlace.Files are the files that can change without replacing the instance. learnFromInstance has already read the user-defined secrets.
+	spec := current.Render()[raw.Config[app.KeyReplica]].Spec
 	for _, f := range slices.Concat(spec.Files, spec.InPlace.Files) {
 		if !f.Secret || renderer.IsUserSecret(f) {
 			continue

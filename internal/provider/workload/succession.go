@@ -64,14 +64,14 @@ func (r *Base) recordSuccession(ctx context.Context, req resource.ModifyPlanRequ
 	switch c := nameChangeOf(req); {
 	case c.isNew:
 		s = Succession{
-			Former: SuccessionIn(ctx, req.Private).Former, Name: c.name,
+			Former: SuccessionIn(ctx, req.Private).Former, Name: c.newName,
 			Repository: stringAttribute(req.Plan.Raw, "repository"), StartsEmpty: startsEmpty(req.Config.Raw),
 		}
-	case c.isDeleted && r.Connection.Known() && r.WasCreated(c.former):
-		s = Succession{Name: c.former, Repository: stringAttribute(req.State.Raw, "repository")}
+	case c.isDeleted && r.Connection.Known() && r.WasCreated(c.oldName):
+		s = Succession{Name: c.oldName, Repository: stringAttribute(req.State.Raw, "repository")}
 		hasSuccessor = true
 	case c.isRenamed():
-		s = Succession{Former: c.former}
+		s = Succession{Former: c.oldName}
 	default: // not a replacement: clear the record that an earlier, failed replacement may have left
 		resp.Diagnostics.Append(resp.Private.SetKey(ctx, successionKey, nil)...)
 		return false
@@ -86,6 +86,7 @@ func RecordImages(ctx context.Context, private Private, apps ...renderer.App) di
 	s := SuccessionIn(ctx, private)
 	s.Images = nil
 	for _, a := range apps {
+		// A service of a stack, and a container with args but no command, also need the image's configuration, which has the entrypoint.
 		needsEntrypoint := a.Container.Args != nil && len(a.Container.Command) == 0
 		s.Images = append(s.Images, image.Wanted{Name: a.Image, VM: a.VM, NeedsConfig: a.IsService() || needsEntrypoint})
 	}

@@ -15,15 +15,16 @@ import (
 )
 
 // planValue returns the value of the attribute rollout_plan, including its one-line summary of the change. prior is the attribute's value in the state,
-// and edits lists the arguments that the user has changed.
+// and edits lists the arguments that the user has changed. Summaries are numbered on from prior, because Terraform would hide a summary that repeats.
 func planValue(p plan.Plan, isNew bool, prior types.Object, edits argument.Edits) types.Object {
 	switch {
 	case isNew:
-		return outcome.Plan(p, true, outcome.Summary(prior, strings.TrimSpace("create "+p.To)))
-	case edits.Unknown:
-		return outcome.Plan(p, false, types.StringUnknown())
+		newVersion := p.To // may be empty
+		return outcome.Plan(p, isNew, outcome.Summary(prior, strings.TrimSpace("create "+newVersion)))
+	case edits.Unknown: // the list of edits is incomplete until the apply
+		return outcome.Plan(p, isNew, types.StringUnknown())
 	}
-	return outcome.Plan(p, false, outcome.Summary(prior, p.Summary(edits.Names)))
+	return outcome.Plan(p, isNew, outcome.Summary(prior, p.Summary(edits.Names)))
 }
 
 // summarizeStop sets rollout_plan.summary for a plan that stops the workload, and leaves the other fields at their prior values. It does nothing if

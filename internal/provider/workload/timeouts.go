@@ -78,6 +78,6 @@ func (l TimeLimits) Warnings(creates bool, deadline time.Duration) app.Warnings 
 		"but timeouts.%s ends the apply after %s. Increase that timeout.", retry.Text(deadline), operation, retry.Text(limit))}
 }
 
-func (c *Common) limits() TimeLimits {
+func (c *Common) timeLimits() TimeLimits {
 	return c.Extend(TimeLimits{Timeouts: c.Timeouts, Rollout: c.Rollout}, c.RestorePoint)
 }

@@ -42,6 +42,7 @@ func (p *Planning) checkWithUnknowns(ctx context.Context, req resource.ModifyPla
 		trial, diags = p.trialPlan(ctx, config, placeholderVariables(unknown))
 	}
 
+	// If the trial fails, try again without the simulated change. An error that remains doesn't depend on the unknown values.
 	isConclusive := trial != nil && unknown.In(passThroughArguments...)
 	if isConclusive && diags.HasError() {
 		if _, unchangedDiags := p.trialPlan(ctx, config, nil); unchangedDiags.HasError() {
@@ -52,6 +53,8 @@ func (p *Planning) checkWithUnknowns(ctx context.Context, req resource.ModifyPla
 	if trial != nil {
 		p.Warnings = append(p.Warnings, trial.Warnings...)
 	}
+
+	// Tell the user which checks have to wait for the apply.
 	if fullyChecked := p.New() && isConclusive; !fullyChecked {
 		point := p.Draft.Want.RestorePoint
 		restores := !p.New() && (unknown.Has("restore_point") || (point != "" && point != p.Before.Want.RestorePoint))
@@ -93,14 +96,15 @@ func (p *Planning) trialPlan(ctx context.Context, config tfsdk.Config, variables
 		maps.Copy(environment, variables)
 		trial.Draft.Want.App.Environment = environment
 	}
-	trial.fill(assumed)
+	trial.fill(assumed) // plans the rollout and the computed attributes
 	if trial.Plan == nil {
 		return nil, nil
 	}
 
-	trial.planDrill(assumed.Shared())
+	trial.planDrill(assumed.Shared()) // a drill is a trial restore of the latest backup
 	if refusal := trial.refusal(); refusal != "" {
 		return trial, diag.Diagnostics{trial.refuse(refusal)}
 	}
-	return trial, append(p.kind.Check(trial), trial.review(ctx, true)...)
+	const queriesServer = true
+	return trial, append(p.kind.Check(trial), trial.review(ctx, queriesServer)...)
 }

@@ -19,14 +19,15 @@ import (
 // even if the provider has computed it. A version written that way would then apply to all later images. Computed arguments therefore stay null until the
 // second refresh.
 
-// keepImported makes the plan of a freshly imported resource empty if its only changes would be to fill in computed arguments. Such a resource is
+// keepImportPlanEmpty makes the plan of a freshly imported resource empty if its only changes would be to fill in computed arguments. Such a resource is
 // recognized by its null rollout_plan.
-func keepImported(req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
+func keepImportPlanEmpty(req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	prior := attributesOf(req.State.Raw)
 	if req.State.Raw.IsNull() || !prior["rollout_plan"].IsNull() {
 		return
 	}
 
+	// Undo the changes to on_destroy and to the computed arguments, and see whether any other change remains.
 	planned, written := attributesOf(resp.Plan.Raw), attributesOf(req.Config.Raw)
 	planned[onDestroy] = prior[onDestroy]
 	for name, a := range req.Plan.Schema.GetAttributes() {
@@ -42,15 +43,16 @@ func keepImported(req resource.ModifyPlanRequest, resp *resource.ModifyPlanRespo
 // versionOf returns the version in state, or computes it if an import has left it null. d holds the arguments of that state, and observed is the workload
 // as it was read from the server.
 func versionOf(state *Common, d *Draft, observed inventory.App) types.String {
-	if !state.Version.IsNull() || !state.RolloutPlan.IsNull() {
+	isFreshlyImported := state.RolloutPlan.IsNull()
+	if !state.Version.IsNull() || !isFreshlyImported {
 		return state.Version
 	}
 
-	tagged := ""
+	onInstance := ""
 	if i := observed.First(); i != nil && state.Image.IsNull() { // the import found no stored arguments, so use the version recorded on the instance
-		tagged = i.Tags.Version
+		onInstance = i.Tags.Version
 	}
-	return outcome.Text(cmp.Or(d.Want.App.Version, tagged))
+	return outcome.Text(cmp.Or(d.Want.App.Version, onInstance))
 }
 
 // warnOfStaleVersion warns if the argument "version" matched the version in the image's tag, and the user has changed the tag but not the argument.
