@@ -30,7 +30,7 @@ type stackWorkload struct {
 	next    *model // the planned state; nil in a refresh or a destroy
 	state   *model // the prior state; nil in a creation
 	private workload.Private
-	memory  stack.Memory // decoded from private
+	memory  stack.Memory // the stack as it was last read from the server, decoded from private
 	change  stack.Change // set by Goal
 }
 
@@ -64,7 +64,11 @@ func (o *stackWorkload) Header() workload.Header {
 // mayMoveVolumes reports whether the apply may copy the volumes to another node. If the argument `node` is not set, that depends on the Compose
 // files, so a move is assumed to be possible.
 func (o *stackWorkload) mayMoveVolumes() bool {
-	return o.next != nil && o.memory.Cluster != nil && o.memory.Cluster.Data != "" && o.memory.Cluster.Data != o.next.Node.ValueString()
+	if o.next == nil || o.memory.Cluster == nil {
+		return false
+	}
+	nodeWithVolumes := o.memory.Cluster.Data
+	return nodeWithVolumes != "" && nodeWithVolumes != o.next.Node.ValueString()
 }
 
 // Goal implements workload.Workload. It reads the Compose files again, computes the change, and checks the change against the server. It fails if the
@@ -77,7 +81,7 @@ func (o *stackWorkload) Goal(ctx context.Context, written tfsdk.Config) (goal op
 		return goal, diags
 	}
 
-	arguments.Packed = argument.Pack(written)
+	arguments.Packed = argument.Pack(written) // stored on the instances, for a later import
 	draft, more := loadDraft(ctx, arguments, o.memory)
 	o.hideSecrets(ctx, o.state, draft)
 	if diags.Append(more...); diags.HasError() {
@@ -89,8 +93,9 @@ func (o *stackWorkload) Goal(ctx context.Context, written tfsdk.Config) (goal op
 	}
 
 	name := draft.Input.Name
-	// Treat the stack as edited: if an unavailable node blocks a stack without edits, its plan is empty and there is no apply.
-	change := o.computeChange(draft, o.state, o.memory, true)
+	// Whether the user has edited the stack only matters while a node is unavailable. If that blocks an unedited stack, its plan is empty and no apply runs.
+	const isEdited = true
+	change := o.computeChange(draft, o.state, o.memory, isEdited)
 	if !o.next.Digest.IsUnknown() && o.next.Digest.ValueString() != change.Project.Digest {
 		diags.AddError("Plan is stale", fmt.Sprintf("Stack %q: its files have changed since the plan was created. Nothing was changed. "+
 			"Run `terraform plan` again.", name))
@@ -101,14 +106,15 @@ func (o *stackWorkload) Goal(ctx context.Context, written tfsdk.Config) (goal op
 	if err != nil {
 		return goal, append(diags, o.diagnoseCheckError(ctx, name, err))
 	}
-	if len(work.Unread) > 0 {
+	if imageErrors := work.Unread; len(imageErrors) > 0 {
 		diags.AddError("Image not available",
-			fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(work.Unread...)), unreadableImageAdvice(work.Unread...)))
+			fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(imageErrors...)), unreadableImageAdvice(imageErrors...)))
 	}
 
 	o.change = change
-	if o.next.Drill.IsUnknown() {
-		o.next.Plan(o.state.protection(), change.OutdatesBackup() || change.Repairs())
+	if o.next.Drill.IsUnknown() { // the plan could not decide whether to run a drill, which is a trial restore of the latest backup
+		postponeDrill := change.OutdatesBackup() || change.Repairs()
+		o.next.Plan(o.state.protection(), postponeDrill)
 	}
 	return o.next.goal(work, o.state), diags
 }
@@ -117,7 +123,7 @@ func (o *stackWorkload) Goal(ctx context.Context, written tfsdk.Config) (goal op
 func (m *model) goal(work *stack.Work, state *model) operation.Goal {
 	goal := m.Request(state.protection())
 	goal.Stack = work
-	goal.Backup.Backup = work.Backup()
+	goal.Backup.Backup = work.Backup() // the settings in the argument "backup", extended by the stack's folder in shared storage
 	goal.Backup.LostData = work.LostData
 	return goal
 }
@@ -126,7 +132,7 @@ func (m *model) goal(work *stack.Work, state *model) operation.Goal {
 // if a creation has failed and left nothing to track.
 func (o *stackWorkload) Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics) {
 	o.memory.RecordApply(ctx, o.change, report.Committed, report.Err)
-	o.change.NameService(report.Err)
+	o.change.NameService(report.Err) // adds the name of the failed service to the error
 	if o.state == nil {
 		addHealthCheckAdvice(report.Err)
 	}
@@ -138,12 +144,12 @@ func (o *stackWorkload) Record(ctx context.Context, report operation.Report) (sa
 	if !report.Committed && o.state != nil {
 		observed = *o.state
 	}
-	for _, unread := range o.observe(ctx, o.Connection.Engine, &observed) {
-		diags.AddWarning("State may be out of date", unread.Detail())
+	for _, readError := range o.observe(ctx, o.Connection.Engine, &observed) {
+		diags.AddWarning("State may be out of date", readError.Detail())
 	}
 
 	switch {
-	case report.Committed:
+	case report.Committed: // the new configuration is in force, even if a later step has failed
 		o.next.resolveUnknowns(o.change, report.Work, o.state, observed)
 		o.next.RecordDrill(report)
 	case o.state != nil: // a failed update keeps the previous arguments
@@ -184,10 +190,10 @@ func (o *stackWorkload) Removal(ctx context.Context) (operation.Removal, diag.Di
 	removal.ImageOf = w.ImageOf
 	removal.SharesNetwork = w.SharesNetwork
 	removal.Images = map[string]string{}
-	removal.Named = map[string]string{}
+	removal.Named = map[string]string{} // the Incus names of the named volumes, by their Docker names
 	for _, s := range all.Sorted() {
 		maps.Copy(removal.Named, s.Named)
-		removal.Images[s.Seen.Name] = s.Image
+		removal.Images[s.Seen.Name] = s.Image // by the name of the App that runs the service
 	}
 	return removal, nil
 }

@@ -35,13 +35,13 @@ var variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 type argumentReader struct {
 	argument.Reader
 	stack.Arguments
-	m *model
+	config *model
 }
 
 // readArguments validates and converts a configuration without reading its Compose files. Arguments with unknown values are left out. project is the
 // Incus project, or empty if it is not known yet.
 func readArguments(ctx context.Context, m *model, project string) (stack.Arguments, diag.Diagnostics) {
-	d := &argumentReader{m: m}
+	d := &argumentReader{config: m}
 	d.Arguments = stack.Arguments{
 		Secrets: map[string]string{}, SecretsVersion: m.SecretsVersion.ValueInt64(), Overrides: map[string]stack.Override{},
 		Network: m.network(project), Node: m.Node.ValueString(), StoragePool: m.StoragePool.ValueString(),
@@ -64,14 +64,14 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 	if m.Profiles.IsNull() {
 		d.Profiles = []string{"default"}
 	}
-	_, d.DefaultChecks = d.Health(ctx, types.Object{})
+	_, d.DefaultChecks = d.Health(ctx, types.Object{}) // an unset `health` yields the default settings
 
 	policy := d.Reader.Backup(ctx, m.Backup)
 	d.Arguments.Backup = policy.Backup
 	d.RestoresBackup = policy.Restores()
 	d.StartsEmpty = policy.Restore == recovery.None
 
-	d.readPolicy(ctx)
+	d.readRollout(ctx)
 	d.readSecrets()
 	d.readVolumes(ctx)
 	d.readSharedStorage(ctx)
@@ -97,15 +97,15 @@ func (m *model) network(project string) network.Network {
 
 // readNetwork reads the arguments listen_address, uplink and subnet.
 func (d *argumentReader) readNetwork() {
-	d.Listen = d.Text("listen_address", d.m.ListenAddress)
+	d.Listen = d.Text("listen_address", d.config.ListenAddress)
 	if d.Listen != "" {
 		if ip, err := netip.ParseAddr(d.Listen); err != nil || !ip.Is4() || !ip.IsGlobalUnicast() {
 			d.Refuse(path.Root("listen_address"), "Invalid listen address", "%q is not an IPv4 address that clients can reach, such as 203.0.113.7.", d.Listen)
 		}
 	}
 
-	d.Input.Overlay = !d.m.Uplink.IsNull()
-	if text := d.Text("subnet", d.m.Subnet); text != "" {
+	d.Input.Overlay = !d.config.Uplink.IsNull() // with an uplink, the stack gets an OVN network instead of a bridge
+	if text := d.Text("subnet", d.config.Subnet); text != "" {
 		var err error
 		d.Input.Subnet, err = compose.ParseSubnet(text)
 		if err != nil {
@@ -117,7 +117,7 @@ func (d *argumentReader) readNetwork() {
 // readDockerSocket reads the argument docker_socket, an ID of the form "<project>/<name>". It rejects a socket in another project, which would expose
 // that project's workloads. project is empty if it is not known yet.
 func (d *argumentReader) readDockerSocket(project string) {
-	id := d.Text("docker_socket", d.m.DockerSocket)
+	id := d.Text("docker_socket", d.config.DockerSocket)
 	d.Input.DockerSocket = id
 
 	switch socketProject, name, _ := strings.Cut(id, "/"); {
@@ -130,15 +130,15 @@ func (d *argumentReader) readDockerSocket(project string) {
 	}
 }
 
-// readPolicy reads the argument `rollout`. Unlike an App, a stack has no allow_downtime setting: using a stack implies accepting downtime.
-func (d *argumentReader) readPolicy(ctx context.Context) {
-	d.Policy = d.Rollout(ctx, d.m.Rollout)
+// readRollout reads the argument `rollout`. Unlike an App, a stack has no allow_downtime setting: using a stack implies accepting downtime.
+func (d *argumentReader) readRollout(ctx context.Context) {
+	d.Policy = d.Rollout(ctx, d.config.Rollout)
 	d.Policy.AllowDowntime = true
 }
 
 // readSecrets reads the argument secrets_wo. The name of a secret is recorded even if its value is not known yet.
 func (d *argumentReader) readSecrets() {
-	for name, value := range d.m.Secrets.Elements() {
+	for name, value := range d.config.Secrets.Elements() {
 		text, _ := value.(types.String)
 		refuse := func(why string) { d.Refuse(path.Root("secrets_wo"), "Invalid secret", "The secret %q %s.", name, why) }
 		switch _, alsoVariable := d.Input.Variables[name]; {
@@ -146,7 +146,7 @@ func (d *argumentReader) readSecrets() {
 			refuse("needs the name of a variable: letters, digits and underscores")
 		case alsoVariable:
 			refuse("is also in variables. Remove it there")
-		case text.IsUnknown():
+		case text.IsUnknown(): // checked again during the apply
 		case text.ValueString() == "" || strings.ContainsRune(text.ValueString(), 0):
 			refuse("is empty, or contains a NUL character")
 		default:
@@ -169,7 +169,8 @@ func (d *argumentReader) readOverride(ctx context.Context, name string, m overri
 	o.Interval = argument.WrittenInterval(m.Health, o.Checks)
 	o.Page = readPage(&r, m.Page)
 	o.Stopped = m.Running.Equal(types.BoolValue(false))
-	o.Devices = r.Devices(m.Devices, nil, map[string]string{"root": "storage_pool"})
+	reservedDevices := map[string]string{"root": "storage_pool"} // each with the argument that creates it
+	o.Devices = r.Devices(m.Devices, nil, reservedDevices)
 	if o.Devices["eth0"] != nil {
 		r.Refuse(path.Root("devices"), "Duplicate device", "The device eth0 connects the service to its stack. For an address on your home network, "+
 			"use network_mode: host with host_network. For a MAC address, use mac_address. Give any other device another name.")
@@ -208,7 +209,7 @@ func (m *model) isFullyKnown(ctx context.Context) bool {
 
 const invalidProject = "Invalid Compose project"
 
-// loadDraft parses the Compose files and returns them together with the arguments, ready for planning.
+// loadDraft parses the Compose files and returns them together with the arguments, ready for planning. memory is the stack as it was last read.
 func loadDraft(ctx context.Context, a stack.Arguments, memory stack.Memory) (*stack.Draft, diag.Diagnostics) {
 	d, err := stack.Load(ctx, a, memory.Services)
 	if err != nil {
@@ -235,5 +236,6 @@ func (m *model) prior() *stack.Prior {
 	if m == nil {
 		return nil
 	}
-	return &stack.Prior{Digest: m.Digest.ValueString(), RestorePoint: m.RestorePoint.ValueString(), Applied: !m.RolloutPlan.IsNull()}
+	wasApplied := !m.RolloutPlan.IsNull() // false between an import and the first apply
+	return &stack.Prior{Digest: m.Digest.ValueString(), RestorePoint: m.RestorePoint.ValueString(), Applied: wasApplied}
 }

@@ -20,12 +20,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// This file builds the Terraform values of the computed attributes services, endpoints and rollout_plan.
+// This file builds the Terraform values of the computed attributes services, endpoints and rollout_plan. Each service runs as one App, and Service.Seen is
+// that App as it was read from the server.
 
 // Status values in addition to those in package replica.
 const (
-	completed = "completed" // of a service whose program has exited normally
-	ready     = "ready"     // of the stack's network
+	completed    = "completed" // of a service whose program has exited normally
+	networkReady = "ready"     // of the stack's network
 )
 
 var (
@@ -58,7 +59,7 @@ func servicesValue(all map[string]entry) types.Map {
 
 // serviceStatus returns the status of a service. That is the status of its first replica with a problem, or else "running" or "completed".
 func serviceStatus(s *stack.Service) string {
-	replicas := replica.Observed(nil, s.Seen, s.Rendered)
+	replicas := replica.Observed(nil, s.Seen, s.Rendered) // nil: without prior values
 	if config, _ := s.Config(); len(replicas) < max(len(config.ReplicaList()), 1) {
 		return replica.Missing
 	}
@@ -84,17 +85,18 @@ func serviceStatus(s *stack.Service) string {
 // copied from the prior entries.
 func observedEntries(all stack.Services, project string, prior map[string]entry) map[string]entry {
 	entries := map[string]entry{}
-	for name, s := range all {
+	for appName, s := range all {
 		var instance, address, digest, version string
 		if i := s.Seen.First(); i != nil {
 			instance = i.Name
 			address = i.IPv4
-			digest = i.Tags.Digest
+			digest = i.Tags.Digest // Tags is the metadata that the provider has stored on the instance
 			version = i.Tags.Version
 		}
 
+		recordedImage := s.Facts
 		entries[s.Name] = entry{
-			"id": types.StringValue(project + "/" + name), "image": outcome.Text(s.Image), "digest": outcome.Text(cmp.Or(digest, s.Facts.Digest)),
+			"id": types.StringValue(project + "/" + appName), "image": outcome.Text(s.Image), "digest": outcome.Text(cmp.Or(digest, recordedImage.Digest)),
 			"version": outcome.Text(version), "instance": outcome.Text(instance), "address": outcome.Text(address),
 			"status":       types.StringValue(serviceStatus(s)),
 			"home_address": outcome.Text(s.Addresses().LAN), "mac_address": outcome.Text(s.Addresses().MAC), "nodes": nodesValue(s.Nodes()),
@@ -151,16 +153,17 @@ func keepLegacyValues(planned types.Map, state *model, project *compose.Project)
 		// Earlier releases left more label values null. The conversion can't fail for strings.
 		formerLabels, _ := types.MapValueFrom(context.Background(), types.StringType, s.FormerLabels)
 
-		// Keep a port that the Compose file exposes, even if the image exposes a lower one. See stack.ServiceChange.LowestPort.
-		if entries[name] != nil && prior["port"].Equal(portValue(s.Exposed)) && s.Exposed != 0 {
+		// The planned port is the lowest port of the Compose file and the image. Keep a prior value that came from the Compose file alone.
+		lowestPortInFile := s.Exposed
+		if entries[name] != nil && prior["port"].Equal(portValue(lowestPortInFile)) && lowestPortInFile != 0 {
 			entries[name]["port"] = prior["port"]
 		}
 		if entries[name] != nil && prior["host"].IsNull() {
 			entries[name]["host"] = prior["host"]
 		}
 		switch {
-		case entries[name] == nil:
-		case prior["labels"].IsNull():
+		case entries[name] == nil: // the service is removed
+		case prior["labels"].IsNull(): // the state has nothing from the Compose files yet, so plan labels and port as null
 			maps.Copy(entries[name], composeOnlyAttributes)
 		case prior["labels"].Equal(formerLabels):
 			entries[name]["labels"] = formerLabels
@@ -169,7 +172,7 @@ func keepLegacyValues(planned types.Map, state *model, project *compose.Project)
 	return servicesValue(entries)
 }
 
-// endpointsOf returns the published ports of a service.
+// endpointsOf returns the published ports of a service: the ports of the server, and those on the stack's listen_address.
 func endpointsOf(want plan.DesiredState) []string {
 	all := outcome.Ports(want.App.Ports)
 	if e := want.Endpoint; e != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 // This file sets the computed attributes of a stack. setPlannedAttributes predicts them during a plan, and leaves unknown whatever only the apply can
-// determine. resolveUnknowns fills in those values after the apply.
+// determine. resolveUnknowns fills in those values after the apply. An entry holds the attributes of one service in the attribute "services".
 
 // protection returns the attributes about backups, or the zero value if m is nil.
 func (m *model) protection() workload.Protection {
@@ -36,7 +36,8 @@ func (m *model) setPlannedAttributes(c stack.Change, state *model) {
 		m.RestorePoints = state.RestorePoints
 		m.PointDetails = state.PointDetails
 	}
-	m.Plan(state.protection(), c.OutdatesBackup() || c.Repairs())
+	postponeDrill := c.OutdatesBackup() || c.Repairs() // a drill is a trial restore of the latest backup
+	m.Plan(state.protection(), postponeDrill)
 
 	all := map[string]entry{}
 	for _, s := range c.Services {
@@ -49,14 +50,14 @@ func (m *model) setPlannedAttributes(c stack.Change, state *model) {
 	m.ID = types.StringValue(c.Network.Project + "/" + c.Input.Name)
 	m.Digest = types.StringValue(c.Project.Digest)
 	m.Network = types.StringValue(c.MainNetwork())
-	m.NetworkStatus = types.StringValue(ready)
+	m.NetworkStatus = types.StringValue(networkReady)
 	m.Services = servicesValue(all)
 	m.Endpoints = sortedTexts(endpoints)
 
 	// A stopped service with deferred changes keeps its old ports, which only the server knows.
 	if c.HasWaiting() && state != nil {
 		m.Endpoints = state.Endpoints
-		if len(c.Descriptions()) > 0 {
+		if changesAnyService := len(c.Descriptions()) > 0; changesAnyService {
 			m.Endpoints = types.ListUnknown(types.StringType)
 		}
 	}
@@ -107,6 +108,8 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	if s.Want.Replicas.PerNode && s.Plan.Has(plan.Create, plan.Remove) { // the first node may change
 		e["instance"], e["address"] = unknown, unknown
 	}
+
+	// The plan may already know the build and the version of new instances.
 	for name, text := range map[string]string{"digest": s.Want.Expected.Digest, "version": s.PlannedVersion()} {
 		if text != "" {
 			e[name] = types.StringValue(text)
@@ -122,12 +125,13 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 
 	addresses := stack.AddressesOf(wantApp)
 	e["mac_address"] = outcome.Text(addresses.MAC)
-	if !addresses.Leased {
+	if usesDHCP := addresses.Leased; !usesDHCP {
 		e["home_address"] = outcome.Text(addresses.LAN)
 	}
 	e["labels"], _ = types.MapValueFrom(context.Background(), types.StringType, s.Labels()) // can't fail for strings
 	e["port"] = plannedPort(s)
 
+	// The service will be running if it must not exit, or if it has not completed and is left alone.
 	if !s.MayEnd() || (!starts && !s.Want.Ended) {
 		e["status"] = types.StringValue(replica.Running)
 	}
@@ -137,7 +141,7 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 			e["status"] = prior["status"]
 		}
 	}
-	if s.IsStopped() {
+	if s.IsStopped() { // by running = false, at the end of this apply
 		for _, key := range runtimeAttributes {
 			e[key] = unknown
 		}
@@ -180,7 +184,7 @@ func (m *model) resolveUnknowns(c stack.Change, w *stack.Work, state *model, obs
 	if m.Endpoints.IsUnknown() {
 		m.Endpoints = planned.Endpoints
 	}
-	if m.Endpoints.IsUnknown() {
+	if m.Endpoints.IsUnknown() { // still unknown if a stopped service keeps its old ports
 		m.Endpoints = observed.Endpoints
 	}
 	if m.RolloutPlan.IsUnknown() {

@@ -57,7 +57,7 @@ func NewHealthSource() datasource.DataSource {
 func readHealth(ctx context.Context, c *connection.Connection, config tfsdk.Config) (any, diag.Diagnostics) {
 	m := healthModel{Healthy: true, Services: map[string]*serviceHealth{}}
 	diags := config.GetAttribute(ctx, path.Root("name"), &m.Name)
-	all, err := stack.Observe(ctx, c.Engine, m.Name, nil)
+	all, err := stack.Observe(ctx, c.Engine, m.Name, nil) // nil: no services are known from a state
 	if err != nil {
 		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("check stack %q", m.Name), err))
 	}
@@ -86,21 +86,22 @@ func readHealth(ctx context.Context, c *connection.Connection, config tfsdk.Conf
 
 // checkServiceHealth runs the health check of a service once. A service that is missing, stopped or completed is not checked.
 func checkServiceHealth(ctx context.Context, e *rollout.Engine, s *stack.Service) serviceHealth {
-	want, stored := s.CheckableConfig()
+	want, hasStoredConfig := s.CheckableConfig()
+	hasInstance := s.Seen.First() != nil
 	switch status := serviceStatus(s); {
-	case !stored || s.Seen.First() == nil:
+	case !hasStoredConfig || !hasInstance:
 		return serviceHealth{Status: replica.Missing}
 	case status == completed, status == replica.Stopped, status == replica.Missing:
-		return serviceHealth{status == completed, status}
+		return serviceHealth{Healthy: status == completed, Status: status}
 	}
 
-	switch checked, err := e.CheckNow(ctx, stack.Kind, want, s.Seen); {
+	switch hasCheck, err := e.CheckNow(ctx, stack.Kind, want, s.Seen); {
 	case errors.Is(err, health.ErrRestarting):
 		return serviceHealth{Status: "restarting"}
 	case err != nil:
 		return serviceHealth{Status: "unhealthy"}
-	case checked:
-		return serviceHealth{true, "healthy"}
+	case hasCheck:
+		return serviceHealth{Healthy: true, Status: "healthy"}
 	}
-	return serviceHealth{true, replica.Running}
+	return serviceHealth{Healthy: true, Status: replica.Running}
 }

@@ -32,7 +32,7 @@ func (r *Resource) checkDeletion(ctx context.Context, name string) diag.Diagnost
 	if err != nil {
 		return nil // the destroy itself will report this error
 	}
-	err = stack.NetworkIsFixed(nodes, "a destroy deletes its network")
+	err = stack.NetworkIsFixed(nodes, "a destroy deletes its network") // fails if any node is offline
 	if err == nil {
 		return nil
 	}

@@ -28,6 +28,8 @@ import (
 // This file computes the Terraform plan of a stack. The planned values depend on the configuration, the Compose files and stack.Memory, which is the
 // stack as the last refresh saw it. The change is then checked against the server, which only adds warnings and errors. Configurations with unknown
 // values are handled in unknown.go.
+//
+// A draft is the arguments together with the parsed Compose files, and a change is the plan that results from a draft. Each service runs as one App.
 
 // ModifyPlan implements resource.ResourceWithModifyPlan.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
@@ -68,22 +70,22 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	}
 
 	// A new name or uplink forces a new resource. Terraform then calls plan a second time, without a state, for the creation.
-	replaced := state != nil && (differs(config.Name, state.Name) || differs(config.Uplink, state.Uplink))
-	if replaced && r.Connection.Known() {
-		for name := range memory.Services {
-			r.Connection.Names.RecordSuccessor(name, arguments.Input.Name)
+	forcesNewResource := state != nil && (differs(config.Name, state.Name) || differs(config.Uplink, state.Uplink))
+	if forcesNewResource && r.Connection.Known() {
+		for appName := range memory.Services {
+			r.Connection.Names.RecordSuccessor(appName, arguments.Input.Name)
 		}
 	}
 
 	// A stack that takes over the data of its old name (renamed_from) is not planned in detail. It was checked under the old name, and its node
 	// depends on where the data is.
-	renames := workload.SuccessionIn(ctx, resp.Private).Renames
+	takesOverData := workload.SuccessionIn(ctx, resp.Private).Renames
 
 	var draft *stack.Draft
-	if config.isFullyKnown(ctx) && !replaced {
+	if config.isFullyKnown(ctx) && !forcesNewResource {
 		draft, diags = loadDraft(ctx, arguments, memory)
-		if state != nil && slices.ContainsFunc(arguments.Input.Files, isMissing) {
-			diags = outcome.WithRemoval(diags)
+		if state != nil && slices.ContainsFunc(arguments.Input.Files, isMissingFile) {
+			diags = outcome.WithRemoval(diags) // a Compose file was deleted, so explain how to destroy the stack
 		}
 		if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 			return
@@ -94,9 +96,9 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	}
 
 	// Without a complete plan, the computed attributes stay unknown. If unknown arguments are the only obstacle, plan as much as possible.
-	if draft == nil || renames || !r.Connection.Known() {
+	if draft == nil || takesOverData || !r.Connection.Known() {
 		next.setComputedUnknown(project)
-		if !replaced && !renames && r.Connection.Known() {
+		if !forcesNewResource && !takesOverData && r.Connection.Known() {
 			warnings, diags := r.planWithUnknowns(ctx, req, &next, state, memory)
 			shown, more := r.Notes(req, resp).Filter(ctx, warnings)
 			resp.Diagnostics.Append(slices.Concat(diags, more, outcome.Warnings(noun, arguments.Input.Name, shown))...)
@@ -110,7 +112,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		return
 	}
 	r.hideSecrets(ctx, state, draft)
-	resp.Diagnostics.Append(r.Connection.UnknownDrained(ctx)...)
+	resp.Diagnostics.Append(r.Connection.UnknownDrained(ctx)...) // warns if the provider's drain_nodes names a node that doesn't exist
 
 	unchanged := req.Plan.Raw.Equal(req.State.Raw) && draft.Project.Digest == state.Digest.ValueString()
 	change := r.computeChange(draft, state, memory, !unchanged)
@@ -124,7 +126,10 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	}
 
 	r.announceNewServices(change, memory)
-	if _, err := stack.CheckFolders(change.FolderUses(), r.Connection.Claims.UseFolders(draft.Input.Name, change.FolderUses())); err != nil {
+
+	// Reject copying a folder of the server into a volume if another stack in this configuration shares that folder.
+	foldersOfOthers := r.Connection.Claims.UseFolders(draft.Input.Name, change.FolderUses())
+	if _, err := stack.CheckFolders(change.FolderUses(), foldersOfOthers); err != nil {
 		resp.Diagnostics.Append(r.diagnoseCheckError(ctx, draft.Input.Name, err))
 		return
 	}
@@ -166,7 +171,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 func (r *Resource) computeChange(d *stack.Draft, state *model, memory stack.Memory, edited bool) stack.Change {
 	d.Drained = r.Connection.Drained
 	d.Replaced = r.WasReplaced(d.Input.Name)
-	d.Follow.OnlyTroubles = r.Connection.ChecksHealth
+	d.Follow.OnlyTroubles = r.Connection.ChecksHealth // a plan that checks health should not report that a new build is waiting for min_age
 	prior := state.prior()
 	if prior != nil {
 		prior.Edited = edited
@@ -174,7 +179,7 @@ func (r *Resource) computeChange(d *stack.Draft, state *model, memory stack.Memo
 	return d.Plan(prior, memory)
 }
 
-func isMissing(file string) bool {
+func isMissingFile(file string) bool {
 	_, err := os.Stat(file)
 	return errors.Is(err, fs.ErrNotExist)
 }
@@ -219,7 +224,7 @@ func (r *Resource) healthWarnings(ctx context.Context, c stack.Change, memory st
 	needsCheck := map[string]bool{} // by App name: the service should be running and has no known problem
 	for _, s := range c.Services {
 		before := memory.Services[s.Want.App.Name]
-		if before == nil {
+		if before == nil { // a new service
 			continue
 		}
 
@@ -258,7 +263,7 @@ func (m *model) setComputedUnknown(project string) {
 		m.Drill = types.StringUnknown()
 	}
 	m.Digest = types.StringUnknown()
-	m.NetworkStatus = types.StringValue(ready)
+	m.NetworkStatus = types.StringValue(networkReady)
 	m.Services = types.MapUnknown(serviceType)
 	m.Endpoints = types.ListUnknown(types.StringType)
 	m.RestorePoints = types.ListUnknown(types.StringType)
@@ -306,16 +311,18 @@ func (r *Resource) checkOnServer(ctx context.Context, c stack.Change, next, stat
 		return work.Warnings, diag.Diagnostics{r.diagnoseCheckError(ctx, name, err)}
 	}
 
-	for _, err := range work.Unread {
+	for _, err := range work.Unread { // one error for each image whose metadata could not be read
 		work.Warnings.Addf("Update will fail", "%s %s", outcome.Cause(err), unreadableImageAdvice(err))
 	}
 
+	// Warn if the apply would time out before the slowest service has to be healthy.
 	var deadline time.Duration
 	for _, want := range work.Deployment.Services {
 		deadline = max(deadline, want.Rollout.HealthyDeadline)
 	}
 	work.Warnings.Add(next.timeouts().Warnings(state == nil, deadline)...)
 
+	// The forecast has the findings that only a plan needs. operation.Check adds those about existing data, backups and trial runs on a copy.
 	forecast, err := work.Forecast(ctx)
 	work.Warnings.Add(forecast.Warnings...)
 	if err != nil {

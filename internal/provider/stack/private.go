@@ -47,7 +47,7 @@ func loadMemory(ctx context.Context, from workload.Private) (stack.Memory, diag.
 		diags.Append(more...)
 	}
 
-	if m.Tags == nil {
+	if m.Tags == nil { // the records of follow_tags, by image
 		m.Tags = map[string]*follow.Record{}
 	}
 	return m, diags

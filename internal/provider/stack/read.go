@@ -22,6 +22,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
+// This file reads a stack from the server. The result goes into the computed attributes, and into stack.Memory, the private state from which the next plan is
+// computed. Each service runs as one App, and Service.Seen is that App as it was read from the server.
+
 // Refresh implements workload.Workload. It returns the state as read from the server, or nil if the stack no longer exists. It does not read the
 // Compose files, so a refresh works without them.
 func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics) {
@@ -47,9 +50,10 @@ func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diag
 	}
 
 	if all := o.memory.Services.Sorted(); len(all) > 0 {
-		diags.Append(o.RefreshProtection(ctx, m.Name.ValueString(), &m.Protection, m.Rollout, all[0].Seen.Project)...)
-		diags.Append(o.checkFirewallRules(ctx, m, all[0].Seen.Project)...)
-		diags.Append(outcome.Warnings(noun, m.Name.ValueString(), stack.MissingSockets(all[0].Seen.Project, m.Name.ValueString()))...)
+		project := all[0].Seen.Project // the listing of the Incus project, which was read along with the services
+		diags.Append(o.RefreshProtection(ctx, m.Name.ValueString(), &m.Protection, m.Rollout, project)...)
+		diags.Append(o.checkFirewallRules(ctx, m, project)...)
+		diags.Append(outcome.Warnings(noun, m.Name.ValueString(), stack.MissingSockets(project, m.Name.ValueString()))...)
 	}
 	for _, s := range o.memory.Services {
 		o.Connection.Reader.MarkUnhealthy(ctx, s.Seen)
@@ -61,8 +65,8 @@ func (o *stackWorkload) Refresh(ctx context.Context) (saved any, diags diag.Diag
 // checkFirewallRules warns if the stack's rules are missing from the server's firewall, and marks the network as drifted so that the next apply
 // restores them. The network is not marked while a node is offline, because Incus cannot change a bridge then.
 func (o *stackWorkload) checkFirewallRules(ctx context.Context, m *model, project inventory.Project) diag.Diagnostics {
-	lost, warnings := o.Connection.Reader.LostRules(ctx, project, m.Name.ValueString())
-	if len(lost) > 0 && len(o.memory.Cluster.Offline()) == 0 {
+	missingRules, warnings := o.Connection.Reader.LostRules(ctx, project, m.Name.ValueString())
+	if len(missingRules) > 0 && len(o.memory.Cluster.Offline()) == 0 {
 		m.NetworkStatus = types.StringValue(replica.Drifted)
 	}
 	return outcome.Warnings(noun, m.Name.ValueString(), warnings)
@@ -90,7 +94,7 @@ func (o *stackWorkload) observe(ctx context.Context, e *rollout.Engine, m *model
 		return nil
 	}
 
-	matches, err := all.NetworkMatches(ctx, e, stackNetwork, o.memory.Cluster)
+	networkMatches, err := all.NetworkMatches(ctx, e, stackNetwork, o.memory.Cluster)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return failed(err)
 	}
@@ -106,11 +110,11 @@ func (o *stackWorkload) observe(ctx context.Context, e *rollout.Engine, m *model
 	}
 
 	o.memory.Services = all
-	o.memory.RecordSpace(points, m.policy(ctx).KeepSnapshots)
+	o.memory.RecordSpace(points, m.rolloutPolicy(ctx).KeepSnapshots) // lets the next plan predict whether an apply deletes a restore point
 	m.ID = types.StringValue(stackNetwork.Project + "/" + name)
 	m.Network = types.StringValue(all.MainNetwork(stackNetwork))
-	m.NetworkStatus = types.StringValue(ready)
-	if !matches {
+	m.NetworkStatus = types.StringValue(networkReady)
+	if !networkMatches {
 		m.NetworkStatus = types.StringValue(replica.Drifted)
 	}
 	m.Services = servicesValue(observedEntries(all, stackNetwork.Project, entriesOf(m.Services)))
@@ -157,24 +161,26 @@ func (o *stackWorkload) refreshTags(ctx context.Context) diag.Diagnostics {
 	now := o.Connection.Reader.Clock.Now()
 
 	var warnings app.Warnings
-	queried, tags := map[string]bool{}, o.memory.Tags
+	queried, records := map[string]bool{}, o.memory.Tags
 	for _, s := range o.memory.Services.Sorted() {
-		source, ok := follow.SourceOf(o.Connection.Reader, s.Image, stack.Kind)
+		source, isInRegistry := follow.SourceOf(o.Connection.Reader, s.Image, stack.Kind)
 		first := s.Seen.First()
-		if !o.state.FollowTags.ValueBool() || !ok || first == nil || queried[s.Image] {
+		if !o.state.FollowTags.ValueBool() || !isInRegistry || first == nil || queried[s.Image] {
 			continue
 		}
 
 		queried[s.Image] = true
-		tags[s.Image] = cmp.Or(tags[s.Image], &follow.Record{})
-		tags[s.Image].RecordDevices(s.Seen)
-		if err := tags[s.Image].Refresh(ctx, source, first.Tags.Digest, first.Tags.Image); err != nil {
+		records[s.Image] = cmp.Or(records[s.Image], &follow.Record{})
+		record := records[s.Image]
+		record.RecordDevices(s.Seen)
+		runningDigest, runningFingerprint := first.Tags.Digest, first.Tags.Image
+		if err := record.Refresh(ctx, source, runningDigest, runningFingerprint); err != nil {
 			warnings = append(warnings, o.TagNotChecked(s.Image, source, err))
 		}
-		tags[s.Image].Recall(first, o.state.FollowRetry.ValueString())
-		tags[s.Image].Track(ctx, source, policy, now, first)
+		record.Recall(first, o.state.FollowRetry.ValueString()) // after an import or a restore, only the instance knows which build was rolled back
+		record.Track(ctx, source, policy, now, first)           // updates the list of new builds that wait to reach min_age
 	}
 
-	maps.DeleteFunc(tags, func(image string, _ *follow.Record) bool { return !queried[image] })
+	maps.DeleteFunc(records, func(image string, _ *follow.Record) bool { return !queried[image] })
 	return outcome.Warnings(noun, o.state.Name.ValueString(), warnings)
 }

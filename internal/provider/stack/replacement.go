@@ -49,16 +49,17 @@ func (r *Resource) checkReplacement(ctx context.Context, creation stack.Change, 
 // problemsAsUpdate plans the configuration of a creation as an update of the existing stack, and returns the problems of that update.
 func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, next *model) ([]inventory.Problem, error) {
 	name := creation.Input.Name
-	running, err := stack.Observe(ctx, r.Connection.Reader, name, nil)
-	stored, hasRecord := running.Stored()
+	existing, err := stack.Observe(ctx, r.Connection.Reader, name, nil) // nil: no services are known from a state
+	stored, hasRecord := existing.Stored()
 	if err != nil || !hasRecord {
 		return nil, err
 	}
-	reader, err := r.Connection.Reader.WithKeptImages(ctx, running.Workload(name))
+	// Take into account the images that the existing stack keeps on the server.
+	reader, err := r.Connection.Reader.WithKeptImages(ctx, existing.Workload(name))
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := stack.ReadCluster(ctx, reader, r.clusterSettings(next), running)
+	cluster, err := stack.ReadCluster(ctx, reader, r.clusterSettings(next), existing)
 	if err != nil {
 		return nil, err
 	}
@@ -66,11 +67,12 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 	// A creation has no state, so rebuild the prior state from the record that is stored on the instances.
 	prior := stack.Prior{Digest: stored.Digest, RestorePoint: argument.PackedText(stored.Arguments, "restore_point"), Applied: true, Edited: true}
 	d := stack.Draft{Arguments: creation.Arguments, Project: creation.Project}
-	w, err := d.Plan(&prior, stack.Memory{Services: running, Cluster: cluster}).Inspect(ctx, reader, r.Connection.Client)
+	w, err := d.Plan(&prior, stack.Memory{Services: existing, Cluster: cluster}).Inspect(ctx, reader, r.Connection.Client)
 	if err != nil {
 		return nil, err
 	}
 
+	// A blocker is an action that only an update performs and that a replacement would skip, such as returning to a restore point.
 	if blocker := w.ReplacementBlocker(); blocker != "" {
 		return []inventory.Problem{workload.RefuseReplacement(blocker)}, nil
 	}
@@ -83,7 +85,7 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 	if err != nil {
 		return nil, err
 	}
-	more, err := operation.Check(ctx, reader, next.goal(w, next), forecast.Services)
+	more, err := operation.Check(ctx, reader, next.goal(w, next), forecast.Services) // next also stands in for the missing prior state
 	return append(forecast.Problems, more...), err
 }
 
@@ -96,13 +98,13 @@ func (p *partialPlanner) checkReplacementArguments(ctx context.Context) diag.Dia
 
 	arguments, _ := readArguments(ctx, &p.assumed, p.Connection.Project) // ignore errors, which may be about an unknown value that was left out
 	name := arguments.Input.Name
-	running, err := stack.Observe(ctx, p.Connection.Reader, name, nil)
-	if err != nil || !running.WasCreated() { // an error may only mean that the Incus project does not exist yet
+	existing, err := stack.Observe(ctx, p.Connection.Reader, name, nil)
+	if err != nil || !existing.WasCreated() { // an error may only mean that the Incus project does not exist yet
 		return nil
 	}
 
-	stored, _ := running.Stored()
-	blocker := arguments.ReplacementBlocker(running, argument.PackedText(stored.Arguments, "restore_point"))
+	stored, _ := existing.Stored()
+	blocker := arguments.ReplacementBlocker(existing, argument.PackedText(stored.Arguments, "restore_point"))
 	if blocker == "" {
 		return nil
 	}

@@ -46,7 +46,7 @@ func (r *Resource) Metadata(_ context.Context, req resource.MetadataRequest, res
 func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConfigRequest, resp *resource.ValidateConfigResponse) {
 	var config model
 	if resp.Diagnostics.Append(req.Config.Get(ctx, &config)...); !resp.Diagnostics.HasError() {
-		_, diags := readArguments(ctx, &config, "")
+		_, diags := readArguments(ctx, &config, "") // the Incus project is not known during validation
 		resp.Diagnostics.Append(diags...)
 	}
 }
@@ -58,7 +58,7 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 		return
 	}
 
-	all, err := stack.Observe(ctx, r.Connection.Engine, name, nil)
+	all, err := stack.Observe(ctx, r.Connection.Engine, name, nil) // nil: no services are known from a state
 	if err != nil {
 		r.ImportFailed(ctx, name, err, resp)
 		return

@@ -21,11 +21,11 @@ import (
 func Restart(ctx context.Context, c *connection.Connection, name string, services []string) (rollout.Restarted, error) {
 	r := NewResource().(*Resource)
 	r.Connection = c
-	r.hideSecrets(ctx, nil, nil)
+	r.hideSecrets(ctx, nil, nil) // there is neither a state nor a Compose file, so the secrets are read from the instances
 
 	// Secrets are not stored with the configuration, so a health check that needs one is skipped with a warning.
 	var skippedChecks app.Warnings
-	choose := func(ctx context.Context, e *rollout.Engine) ([]plan.Request, error) {
+	readRequests := func(ctx context.Context, e *rollout.Engine) ([]plan.Request, error) {
 		all, err := stack.Observe(ctx, e, name, nil)
 		if err != nil {
 			return nil, err
@@ -33,7 +33,8 @@ func Restart(ctx context.Context, c *connection.Connection, name string, service
 
 		wants, err := restartRequests(all, services)
 		for _, want := range wants {
-			if stored, _ := all[want.App.Name].Config(); stored.App.Health != nil && want.App.Health == nil {
+			stored, _ := all[want.App.Name].Config()
+			if checkWasDropped := stored.App.Health != nil && want.App.Health == nil; checkWasDropped {
 				skippedChecks.Addf("Health check skipped", "the check of %s needs a secret, so the restart only saw that it keeps running. "+
 					"`homelabops status %s` shows the result of its own check.", want.App.Name, name)
 			}
@@ -41,7 +42,7 @@ func Restart(ctx context.Context, c *connection.Connection, name string, service
 		return wants, err
 	}
 
-	result, err := operation.RestartServices(ctx, c.Engine, network.Network{Project: c.Project, Owner: name}, choose)
+	result, err := operation.RestartServices(ctx, c.Engine, network.Network{Project: c.Project, Owner: name}, readRequests)
 	result.Warnings.Add(skippedChecks...)
 	return result, err
 }
@@ -50,26 +51,27 @@ func Restart(ctx context.Context, c *connection.Connection, name string, service
 func restartRequests(all stack.Services, chosen []string) (wants []plan.Request, err error) {
 	stored, _ := all.Stored()
 	for _, s := range all.Sorted() {
+		hasRunningFalse := s.Seen.Halted()
 		// Rolling back an interrupted apply may have to stop the other services too, so no service is restarted until that is done.
-		if s.Seen.WasInterrupted() && !s.Seen.Halted() {
+		if s.Seen.WasInterrupted() && !hasRunningFalse {
 			return nil, errors.New("an apply was interrupted. Apply again first")
 		}
 
 		// A service that has completed, such as a database migration, or that is stopped by running = false, is only restarted if the user names it.
-		shouldRun := !s.Ended && !s.Seen.Halted()
+		shouldRun := !s.Ended && !hasRunningFalse
 		selected := slices.Contains(chosen, s.Name) || (len(chosen) == 0 && shouldRun)
 		if !selected {
 			continue
 		}
 
-		config, isStored := s.CheckableConfig()
+		config, isStored := s.CheckableConfig() // without a health check that needs a secret
 		if !isStored {
 			return nil, fmt.Errorf("the instances of service %s lack its configuration. Apply first", s.Name)
 		}
 		want := plan.Request{DesiredState: config}
 		want.Rollout.ClientWait = argument.PackedClientWait(stored.Arguments)
 		if len(s.Seen.Replicas) > 1 {
-			want.Stack = plan.StackRolling
+			want.Stack = plan.StackRolling // the strategy in which the service keeps serving
 		}
 		wants = append(wants, want)
 	}

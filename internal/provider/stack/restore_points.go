@@ -32,10 +32,10 @@ func pointDetails(points []restore.Point) types.Map {
 	return types.MapValueMust(types.StringType, details)
 }
 
-// policy returns the settings in the argument `rollout`.
-func (m *model) policy(ctx context.Context) plan.Policy {
-	d := &argumentReader{m: m}
-	d.readPolicy(ctx)
+// rolloutPolicy returns the settings in the argument `rollout`.
+func (m *model) rolloutPolicy(ctx context.Context) plan.Policy {
+	d := &argumentReader{config: m}
+	d.readRollout(ctx)
 	return d.Policy
 }
 
@@ -44,7 +44,7 @@ func (m *model) policy(ctx context.Context) plan.Policy {
 // removed.
 func (m *model) plannedRestorePoints(ctx context.Context, c stack.Change, state *model) types.List {
 	count, known := c.NewPoints()
-	if !known || state == nil || m.policy(ctx).KeepSnapshots < state.policy(ctx).KeepSnapshots {
+	if !known || state == nil || m.rolloutPolicy(ctx).KeepSnapshots < state.rolloutPolicy(ctx).KeepSnapshots {
 		return types.ListUnknown(types.StringType)
 	}
 

@@ -71,7 +71,8 @@ type model struct {
 	RolloutPlan   types.Object `tfsdk:"rollout_plan"`
 }
 
-// timeouts returns the settings that determine the timeouts of an operation. Imports and database upgrades may copy any amount of data.
+// timeouts returns the settings that determine the timeouts of an operation. Filling volumes from existing data and upgrading a database may copy
+// any amount of data.
 func (m *model) timeouts() workload.TimeLimits {
 	return m.Extend(workload.TimeLimits{Timeouts: m.Timeouts, Rollout: m.Rollout, Copies: m.importsData() || m.upgradesDatabase()}, m.RestorePoint)
 }
@@ -121,7 +122,10 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 	subnet := optionalString("[Subnet](../guides/networking.md#subnets) of the stack's main bridge, such as `172.30.5.0/24`. " +
 		"Defaults to the `ipam` of the files, or else to a free one.")
 	subnet.Validators = append([]validator.String{stringvalidator.ConflictsWith(path.MatchRoot("uplink"))}, subnet.Validators...)
-	rollout := argument.RolloutAttribute(false).(schema.SingleNestedAttribute)
+
+	// A stack has the rollout settings of a single instance. It always accepts downtime, and its services may have replicas to drain.
+	const withReplicaSettings = false
+	rollout := argument.RolloutAttribute(withReplicaSettings).(schema.SingleNestedAttribute)
 	delete(rollout.Attributes, "allow_downtime")
 	rollout.Attributes["drain_timeout"] = argument.DrainTimeoutAttribute()
 

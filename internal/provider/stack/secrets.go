@@ -20,8 +20,8 @@ func (r *Resource) hideSecrets(ctx context.Context, state *model, d *stack.Draft
 	}
 
 	r.LearnSecrets(ctx, func(ctx context.Context, raw *incus.Instance) bool {
-		known := stack.LearnSecrets(ctx, r.Connection.Engine.Instances(), raw, d)
+		foundAllSecrets := stack.LearnSecrets(ctx, r.Connection.Engine.Instances(), raw, d)
 		mask.Of(ctx).Variables(priorVariables)
-		return known
+		return foundAllSecrets
 	})
 }

@@ -39,19 +39,20 @@ func (d *argumentReader) readSharedStorage(ctx context.Context) {
 	const name, invalid = "shared_storage", "Invalid shared storage"
 	at := tfpath.Root(name)
 	var m sharedStorageModel
-	if !d.Given(name, d.m.SharedStorage) || !d.Fields(ctx, at, d.m.SharedStorage, &m) {
+	if !d.Given(name, d.config.SharedStorage) || !d.Fields(ctx, at, d.config.SharedStorage, &m) {
 		return
 	}
 
 	export := nfsExport.FindStringSubmatch(m.NFS.ValueString())
-	// isData is false for a relative path and for system folders such as /etc.
+	// ServerData classifies an Incus disk device, so describe the path as one. isData is false for a relative path and for system folders such as /etc.
 	folder, isData := app.ServerData(map[string]string{"type": "disk", "source": path.Clean(m.Path.ValueString())})
 	switch {
 	case m.NFS.IsUnknown(), m.Path.IsUnknown(): // checked again when the values are known
 	case m.NFS.IsNull() == m.Path.IsNull():
 		d.Refuse(at, invalid, "Set either nfs or path.")
 	case export != nil:
-		d.SharedStorage = export[1] + ":" + path.Clean(export[2])
+		host, exportedPath := export[1], export[2]
+		d.SharedStorage = host + ":" + path.Clean(exportedPath)
 	case !m.NFS.IsNull():
 		d.Refuse(at.AtName("nfs"), invalid, `%s is not an export such as "nas.lan:/export".`, m.NFS)
 	case !isData, folder == "/", strings.ContainsFunc(folder, unicode.IsControl):

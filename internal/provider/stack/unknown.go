@@ -34,10 +34,10 @@ type partialPlanner struct {
 
 // trialPlan is the result of planning with assumed values.
 type trialPlan struct {
-	change  *stack.Change // nil if planning failed
-	planned model
-	diags   diag.Diagnostics
-	unsure  bool // the errors in diags may be caused by the assumed values
+	change             *stack.Change // nil if planning failed
+	planned            model
+	diags              diag.Diagnostics
+	errorsAreUncertain bool // the errors in diags may be caused by the assumed values
 }
 
 // planWithUnknowns checks a configuration with unknown values, and sets those attributes of next that do not depend on the unknown values.
@@ -49,7 +49,7 @@ func (r *Resource) planWithUnknowns(
 	if diags := config.Get(ctx, &p.assumed); diags.HasError() {
 		return nil, diags
 	}
-	if p.assumed.Secrets.IsUnknown() {
+	if p.assumed.Secrets.IsUnknown() { // Assume doesn't list write-only arguments, but the plan needs the names of the secrets
 		p.unknown = append(p.unknown, argument.Unknown{Argument: "secrets_wo"})
 	}
 
@@ -57,40 +57,41 @@ func (r *Resource) planWithUnknowns(
 		return nil, diags
 	}
 
-	var changed, same trialPlan
+	var ifChanged, ifSame trialPlan
 	// Planning needs the name of the stack, the names of its secrets, and at least one Compose file.
 	if !p.unknown.Has("name") && !p.unknown.Has("secrets_wo") && len(p.assumed.Files.Elements())+len(p.assumed.Contents.Elements()) > 0 {
-		changed, same = p.planAssuming(ctx, true), p.planAssuming(ctx, false)
+		const valuesChange, valuesStay = true, false
+		ifChanged, ifSame = p.planAssuming(ctx, valuesChange), p.planAssuming(ctx, valuesStay)
 	}
-	p.setCertainAttributes(next, changed, same)
+	p.setCertainAttributes(next, ifChanged, ifSame)
 
 	// Check the plan against the server, unless a value had to be made up for a variable that has neither a previous value nor a default.
-	checked := changed.change != nil && !changed.change.Project.Guesses.Invented
+	checksOnServer := ifChanged.change != nil && !ifChanged.change.Project.Guesses.Invented
 	var warnings app.Warnings
-	if checked {
-		warnings, changed.diags = r.reviewChange(ctx, *changed.change, &changed.planned, state)
-	} else if changed.change != nil {
-		warnings = changed.change.Warnings
+	if checksOnServer {
+		warnings, ifChanged.diags = r.reviewChange(ctx, *ifChanged.change, &ifChanged.planned, state)
+	} else if ifChanged.change != nil {
+		warnings = ifChanged.change.Warnings
 	}
 
 	// An error fails the plan only if the assumptions cannot have caused it and both plans fail. Otherwise it becomes a warning at the end.
-	errorsAreCertain := p.onlyVariablesUnknown() && !changed.unsure
-	if errorsAreCertain && changed.diags.HasError() {
-		if same.change != nil {
-			_, same.diags = r.reviewChange(ctx, *same.change, &same.planned, state)
+	errorsAreCertain := p.onlyVariablesUnknown() && !ifChanged.errorsAreUncertain
+	if errorsAreCertain && ifChanged.diags.HasError() {
+		if ifSame.change != nil {
+			_, ifSame.diags = r.reviewChange(ctx, *ifSame.change, &ifSame.planned, state)
 		}
-		if same.diags.HasError() {
-			return nil, same.diags
+		if ifSame.diags.HasError() {
+			return nil, ifSame.diags
 		}
 	}
 
 	// Tell the user that some checks have to wait for the apply.
-	if complete := state == nil && checked && errorsAreCertain; !complete {
+	if complete := state == nil && checksOnServer && errorsAreCertain; !complete {
 		restores := state != nil && !next.RestorePoint.IsNull() && !next.RestorePoint.Equal(state.RestorePoint)
-		gap := outcome.Gap{Values: p.unknown.Names(), Checked: checked, Exists: state != nil, Restores: restores}
+		gap := outcome.Gap{Values: p.unknown.Names(), Checked: checksOnServer, Exists: state != nil, Restores: restores}
 		warnings = append(warnings, gap.Warning())
 	}
-	return warnings, outcome.ErrorsAsWarning(changed.diags)
+	return warnings, outcome.ErrorsAsWarning(ifChanged.diags)
 }
 
 // unknownVariables returns the names of the variables with unknown values. namesKnown is false if the whole map `variables` is unknown.
@@ -112,7 +113,7 @@ func (p *partialPlanner) onlyVariablesUnknown(except ...string) bool {
 // planAssuming plans the stack as if the unknown values changed, or as if they stayed the same if changes is false. It only queries the server for
 // its nodes.
 func (p *partialPlanner) planAssuming(ctx context.Context, changes bool) trialPlan {
-	t := trialPlan{planned: p.assumed, unsure: true}
+	t := trialPlan{planned: p.assumed, errorsAreUncertain: true}
 	arguments, diags := readArguments(ctx, &p.assumed, p.Connection.Project)
 	if diags.HasError() { // an unknown value that was left out is required
 		return t
@@ -125,15 +126,16 @@ func (p *partialPlanner) planAssuming(ctx context.Context, changes bool) trialPl
 		return name == "" || (hasPriorValue && !changes)
 	})
 	if changes && p.unknown.Has("secrets_wo_version") {
-		arguments.SecretsVersion++
+		arguments.SecretsVersion++ // any other number simulates new secrets
 	}
 
 	d, err := stack.Load(ctx, arguments, p.memory.Services)
 	if err != nil {
-		t.diags, t.unsure = loadFailure(arguments.Input.Name, err), errors.As(err, new(compose.UnsureError))
+		t.diags, t.errorsAreUncertain = loadFailure(arguments.Input.Name, err), errors.As(err, new(compose.UnsureError))
 		return t
 	}
-	t.unsure = len(d.Project.Guesses.Keys) > 0
+	t.errorsAreUncertain = len(d.Project.Guesses.Keys) > 0 // an unknown variable is used in the Compose files
+	// Loading has simulated a change of the variables. For any other unknown argument, assume that all services are replaced.
 	if changes && !p.onlyVariablesUnknown(inPlaceArguments...) {
 		d.Project.AssumeChange()
 	}
@@ -156,34 +158,35 @@ func (p *partialPlanner) planAssuming(ctx context.Context, changes bool) trialPl
 	return t
 }
 
-// setCertainAttributes sets those computed attributes of next that are the same for all possible values of the unknown arguments. changed and same
-// are the two results of planAssuming.
-func (p *partialPlanner) setCertainAttributes(next *model, changed, same trialPlan) {
+// setCertainAttributes sets those computed attributes of next that are the same for all possible values of the unknown arguments. ifChanged and
+// ifSame are the two results of planAssuming.
+func (p *partialPlanner) setCertainAttributes(next *model, ifChanged, ifSame trialPlan) {
 	_, namesKnown := p.unknownVariables()
 	sourcesKnown := namesKnown && !slices.ContainsFunc([]string{"files", "contents", "env_files", "overrides"}, p.unknown.Has)
-	bothPlanned := changed.change != nil && same.change != nil
-	if !bothPlanned || !sourcesKnown || !changed.change.Project.Guesses.KeepServices() {
+	bothPlanned := ifChanged.change != nil && ifSame.change != nil
+	// Nothing is certain if an unknown value may add or remove a service.
+	if !bothPlanned || !sourcesKnown || !ifChanged.change.Project.Guesses.KeepServices() {
 		return
 	}
 
 	// guessed lists the Compose keys, such as "image", in which an unknown variable is used. If those variables can affect nothing but the image, the
 	// two plans cover all outcomes.
-	guessed := changed.change.Project.Guesses.Keys
+	guessed := ifChanged.change.Project.Guesses.Keys
 	guessesImage := slices.Contains(guessed, "image")
 	guessesMore := slices.ContainsFunc(guessed, func(key string) bool { return key != "image" })
-	mayChangeNodes := guessesImage && changed.change.OnCluster() // another image may declare volumes, which affect the choice of nodes
+	mayChangeNodes := guessesImage && ifChanged.change.OnCluster() // another image may declare volumes, which affect the choice of nodes
 	coversAllOutcomes := p.onlyVariablesUnknown(inPlaceArguments...) && !guessesMore && !mayChangeNodes
 
-	entries, sameEntries := entriesOf(changed.planned.Services), entriesOf(keepLegacyValues(same.planned.Services, p.state, same.change.Project))
-	for _, s := range changed.change.Project.Services {
+	entries, sameEntries := entriesOf(ifChanged.planned.Services), entriesOf(keepLegacyValues(ifSame.planned.Services, p.state, ifSame.change.Project))
+	for _, s := range ifChanged.change.Project.Services {
 		for key, value := range entries[s.Name] {
 			certain := coversAllOutcomes
 			switch {
 			case key == "id":
 				certain = true
-			case guessesImage && s.Undecided:
+			case guessesImage && s.Undecided: // the service depends on an unknown variable, which may be in its image
 				certain = false
-			case key == "image":
+			case key == "image": // no unknown variable is used in this service's image
 				certain = true
 			case key == "labels":
 				certain = coversAllOutcomes && s.KnowsLabels()
@@ -195,8 +198,8 @@ func (p *partialPlanner) setCertainAttributes(next *model, changed, same trialPl
 	}
 	next.Services = servicesValue(entries)
 
-	if coversAllOutcomes && changed.planned.Network.Equal(same.planned.Network) {
-		next.Network, next.Endpoints = changed.planned.Network, changed.planned.Endpoints
+	if coversAllOutcomes && ifChanged.planned.Network.Equal(ifSame.planned.Network) {
+		next.Network, next.Endpoints = ifChanged.planned.Network, ifChanged.planned.Endpoints
 	}
 }
 

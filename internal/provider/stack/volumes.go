@@ -62,7 +62,7 @@ func (m *model) importsData() bool {
 func (d *argumentReader) readVolumes(ctx context.Context) {
 	d.Storage = map[string]stack.Storage{}
 	d.Input.ShareSafe = map[string]string{}
-	elements := d.m.Volumes.Elements()
+	elements := d.config.Volumes.Elements()
 	for _, name := range slices.Sorted(maps.Keys(elements)) {
 		var settings volumeModel
 		at, key := tfpath.Root("volumes").AtMapKey(name), compose.KeyOf(name)
@@ -93,7 +93,8 @@ func (d *argumentReader) readVolumes(ctx context.Context) {
 
 // readAdoptFolders validates the argument adopt_folders and stores the folders in d.Input.
 func (d *argumentReader) readAdoptFolders() {
-	for _, folder := range d.List("adopt_folders", d.m.AdoptFolders) {
+	for _, folder := range d.List("adopt_folders", d.config.AdoptFolders) {
+		// ServerData classifies an Incus disk device, so describe the folder as one. isData is false for a relative path and for system folders.
 		_, isData := app.ServerData(map[string]string{"type": "disk", "source": path.Clean(folder)})
 		if !isData || path.Clean(folder) == "/" {
 			d.Refuse(tfpath.Root("adopt_folders"), "Invalid folder", "adopt_folders has %q. "+
