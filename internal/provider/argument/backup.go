@@ -56,7 +56,7 @@ func BackupAttribute() schema.Attribute {
 			},
 			"from": schema.StringAttribute{Optional: true, MarkdownDescription: "Name whose backups are restored. Defaults to `name`."},
 			"max_pause": schema.StringAttribute{
-				Optional: true, Validators: []validator.String{durationText{above: true}},
+				Optional: true, Validators: []validator.String{durationText{above: true}}, // a duration above zero
 				MarkdownDescription: "How long a backup may freeze the instances. Defaults to `1m`. Required in a `dir` pool.",
 			},
 			"drill_every": schema.StringAttribute{
@@ -121,7 +121,7 @@ func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Po
 	}
 
 	p.AcceptDamage = r.Text("backup", m.AcceptDamage)
-	p.Unpinned = !r.Bool("backup", m.PinImages, true)
+	p.Unpinned = !r.Bool("backup", m.PinImages, true) // pin_images defaults to true
 	r.readBackupScope(m, &p)
 	return p
 }
@@ -129,7 +129,8 @@ func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Po
 // ParseInterval parses a Go duration such as "12h", or a number of days such as "30d". It returns 0 for any other text.
 func ParseInterval(text string) time.Duration {
 	if digits, is := strings.CutSuffix(text, "d"); is {
-		if days, err := strconv.ParseUint(digits, 10, 15); err == nil {
+		const dayBits = 15 // at most 32767 days, which fit into a time.Duration
+		if days, err := strconv.ParseUint(digits, 10, dayBits); err == nil {
 			return time.Duration(days) * 24 * time.Hour
 		}
 	}

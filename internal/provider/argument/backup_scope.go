@@ -21,7 +21,7 @@ func (r *Reader) readBackupScope(m backupModel, p *recovery.Policy) {
 		name := id
 		if project, rest, is := strings.Cut(id, "/"); is { // an id is "<project>/<name>"
 			name = rest
-			p.AlsoIn = append(p.AlsoIn, project)
+			p.AlsoIn = append(p.AlsoIn, project) // the projects of the ids, whose names go into p.AlsoTo
 		}
 		if app.CheckName(name) != nil || name == p.To || slices.Contains(p.AlsoTo, name) {
 			r.rejectBackupField("also_to", "%q is not the id of a homelabops_backup, or is named twice.", id)
@@ -30,6 +30,7 @@ func (r *Reader) readBackupScope(m backupModel, p *recovery.Policy) {
 	}
 
 	p.Folders = r.backupFolders("folders", m.Folders)
+	// A drill is a trial restore of the latest backup. It mounts the folders in drill_sees live, instead of restoring them.
 	p.DrillSees = r.backupFolders("drill_sees", m.DrillSees)
 	if len(p.DrillSees) > 0 && m.DrillEvery.IsNull() {
 		r.rejectBackupField("drill_sees", "drill_sees needs the argument drill_every.")
@@ -37,6 +38,7 @@ func (r *Reader) readBackupScope(m backupModel, p *recovery.Policy) {
 
 	p.ExcludeCaches = r.Bool("backup", m.ExcludeCaches, false)
 	for _, entry := range r.backupList("exclude", m.Exclude) {
+		// Match is only called to check the syntax of the pattern.
 		if _, err := gopath.Match(entry, ""); err != nil || slices.Contains(strings.Split(entry, "/"), "..") {
 			r.rejectBackupField("exclude", `%q is not a volume or a pattern, such as "cache" or "data/thumbs/**".`, entry)
 		}
@@ -72,7 +74,7 @@ func (r *Reader) backupFolders(name string, list types.List) (folders []string) 
 	for _, entry := range r.backupList(name, list) {
 		folder := gopath.Clean(entry)
 		overlaps := func(other string) bool { return app.Within(folder, other) || app.Within(other, folder) }
-		hasRoot := gopath.IsAbs(folder) || strings.Contains(entry, ":/")
+		hasRoot := gopath.IsAbs(folder) || strings.Contains(entry, ":/") // an absolute path, or a share such as "nas:/photos"
 		switch {
 		case !hasRoot || folder == "/":
 			r.rejectBackupField(name, `%q is not a folder of the server, such as "/srv/photos", or a share, such as "nas:/photos".`, entry)

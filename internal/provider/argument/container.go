@@ -76,6 +76,7 @@ func (r *Reader) Hosts(l types.List) []renderer.Host {
 	return all
 }
 
+// memorySize matches a size such as "1.5gib", and captures the number and the first letter of the unit.
 var memorySize = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?) ?(?:([kmgt])i?)?b?$`)
 
 // parseMemory parses a size as Compose does: all units are powers of 1024. It returns 0 if the text is invalid.
@@ -85,7 +86,8 @@ func parseMemory(text string) int64 {
 		return 0
 	}
 	n, _ := strconv.ParseFloat(match[1], 64)
-	if n *= math.Pow(1024, float64(slices.Index([]string{"", "k", "m", "g", "t"}, match[2]))); n >= math.MaxInt64 {
+	exponent := slices.Index([]string{"", "k", "m", "g", "t"}, match[2])
+	if n *= math.Pow(1024, float64(exponent)); n >= math.MaxInt64 {
 		return 0
 	}
 	return int64(n)
@@ -141,7 +143,7 @@ func (r *Reader) parseTmpfs(at path.Path, text string) renderer.Tmpfs {
 			t.Size = r.readMemorySize(at, value)
 		case tmpfsOption.MatchString(option):
 			t.Options[name] = value
-		case !slices.Contains([]string{"", "rw", "exec"}, option):
+		case !slices.Contains([]string{"", "rw", "exec"}, option): // these are accepted and ignored
 			r.Refuse(at, "Invalid tmpfs", "Incus can't mount a tmpfs with the option %q. "+
 				"Use only size, mode, uid and gid, as in \"/tmp:size=64m,mode=1777\".", option)
 		}

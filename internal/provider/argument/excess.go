@@ -36,14 +36,16 @@ type Excess struct{ Argument, Detail string }
 // FindExcess returns the first limit that a resource's arguments exceed, or nil. Sizes up to those in the prior state are allowed, so
 // that existing resources keep working. Unknown values count as empty.
 func FindExcess(config, prior map[string]tftypes.Value) *Excess {
+	const kibibyte = 1 << 10
 	current, previous := measure(config), measure(prior)
 	switch {
-	case current.variable.size > max(maxVariable, previous.variable.size):
-		return &Excess{current.variable.argument, fmt.Sprintf("The variable %.64s has %d bytes with its name, but Linux allows at most %d. Use a file instead.",
-			current.variableName, current.variable.size, maxVariable)}
+	case current.largestVariable.size > max(maxVariable, previous.largestVariable.size):
+		return &Excess{current.largestVariable.argument, fmt.Sprintf(
+			"The variable %.64s has %d bytes with its name, but Linux allows at most %d. Use a file instead.",
+			current.variableName, current.largestVariable.size, maxVariable)}
 	case current.settings.size > max(maxSettings, previous.settings.size):
 		return &Excess{current.settings.argument, fmt.Sprintf("environment and config have %d KiB together, but the limit is %d KiB. "+
-			"Incus can't update a larger instance. Move some of the values to files.", (current.settings.size+1023)>>10, maxSettings>>10)}
+			"Incus can't update a larger instance. Move some of the values to files.", (current.settings.size+kibibyte-1)/kibibyte, maxSettings/kibibyte)}
 	case current.files.size > max(maxFiles, previous.files.size):
 		return &Excess{current.files.argument, fmt.Sprintf("An instance would get %d files, but the limit is %d. Put the files into the image or on a volume.",
 			current.files.size, maxFiles)}
@@ -58,36 +60,36 @@ type usage struct {
 	argument string // the argument that made the largest contribution
 }
 
-func (e *usage) add(argument string, size int) {
-	e.size += size
-	if size > e.largest {
-		e.largest, e.argument = size, argument
+func (u *usage) add(argument string, size int) {
+	u.size += size
+	if size > u.largest {
+		u.largest, u.argument = size, argument
 	}
 }
 
 // resourceUsage holds the sizes that are compared with maxVariable, maxSettings and maxFiles.
 type resourceUsage struct {
-	variable, settings, files usage
-	variableName              string // the name of the largest environment variable
+	largestVariable, settings, files usage
+	variableName                     string // the name of the largest environment variable
 }
 
 // measure returns the sizes for the largest replica of a resource: its common arguments plus the largest of its per-replica overrides.
 func measure(resource map[string]tftypes.Value) resourceUsage {
-	var e resourceUsage
+	var total resourceUsage
 
 	// measureEnvironment records the largest variable in e, and returns the size of all variables.
 	measureEnvironment := func(argument string, environment tftypes.Value) int {
 		for name, value := range entriesOf(environment) {
-			if size := len(name) + len("=") + len(textOf(value)); size > e.variable.size {
-				e.variable, e.variableName = usage{size: size, argument: argument}, name
+			if size := len(name) + len("=") + len(textOf(value)); size > total.largestVariable.size {
+				total.largestVariable, total.variableName = usage{size: size, argument: argument}, name
 			}
 		}
 		return settingsSize("environment.", environment)
 	}
 
-	e.settings.add("environment", measureEnvironment("environment", resource["environment"]))
-	e.settings.add("config", settingsSize("", resource["config"]))
-	e.files.add("files", len(entriesOf(resource["files"])))
+	total.settings.add("environment", measureEnvironment("environment", resource["environment"]))
+	total.settings.add("config", settingsSize("", resource["config"]))
+	total.files.add("files", len(entriesOf(resource["files"])))
 
 	settings, files := 0, 0
 	for _, override := range entriesOf(resource["overrides"]) {
@@ -95,9 +97,9 @@ func measure(resource map[string]tftypes.Value) resourceUsage {
 		settings = max(settings, measureEnvironment("overrides", own["environment"]))
 		files = max(files, len(entriesOf(own["files"])))
 	}
-	e.settings.add("overrides", settings)
-	e.files.add("overrides", files)
-	return e
+	total.settings.add("overrides", settings)
+	total.files.add("overrides", files)
+	return total
 }
 
 // settingsSize returns the size of a map of strings in a JSON request to Incus, in which prefix is put before each key.

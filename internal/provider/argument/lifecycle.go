@@ -40,7 +40,8 @@ func OnUnhealthyAttribute(defaultText string) schema.Attribute {
 // and lifecycle are the results of Reader.Health and Reader.Lifecycle.
 func (r *Reader) Watch(onUnhealthy types.String, health types.Object, checks plan.HealthChecks, lifecycle renderer.Lifecycle) plan.Watch {
 	w := plan.Watch{Timing: app.Timing{Interval: WrittenInterval(health, checks)}, Restarts: onUnhealthy.ValueString() == compose.RestartUnhealthy}
-	if w.Restarts && lifecycle.Restart != nil && !*lifecycle.Restart {
+	forbidsRestarts := lifecycle.Restart != nil && !*lifecycle.Restart
+	if w.Restarts && forbidsRestarts {
 		r.Refuse(path.Root("on_unhealthy"), "Conflicting arguments",
 			`on_unhealthy = "restart" needs restarts, which restart = false forbids. Remove one of the two.`)
 	}
@@ -62,7 +63,7 @@ func StopTimeoutAttribute() schema.Attribute {
 		Optional: true,
 		MarkdownDescription: "[Time for a clean stop](../guides/health.md#time-for-a-clean-stop) before an instance is killed, at most `1h`. " +
 			"Defaults to `10s`, or `1m` for a virtual machine. Updated in place.",
-		Validators: []validator.String{durationText{above: true}},
+		Validators: []validator.String{durationText{above: true}}, // a duration above zero
 	}
 }
 
@@ -70,7 +71,7 @@ func StopTimeoutAttribute() schema.Attribute {
 func (r *Reader) Lifecycle(restart types.Bool, stopTimeout types.String) renderer.Lifecycle {
 	var l renderer.Lifecycle
 	if value := r.Bool("restart", restart, true); !restart.IsNull() && !restart.IsUnknown() {
-		l.Restart = &value
+		l.Restart = &value // stays nil unless the user has set the argument
 	}
 
 	timeout := r.Duration("stop_timeout", stopTimeout, 0)
