@@ -120,9 +120,10 @@ func (r Runner) backUpTo(ctx context.Context, project inventory.Project, t targe
 		return Backup{}, err
 	}
 
-	// The new backup is the newest manual one of this workload from this origin. The list is sorted newest first.
+	// Find the new backup in the list, which is sorted newest first. The origin identifies this server and project, because others may use the same
+	// repository and the same workload names.
 	snapshots, err := agents.List(ctx)
-	agent, _ := agents.On("") // an agent has just made the backup, so one is running
+	agent, _ := agents.On("") // "" selects any running agent; there is one, because it has just made the backup
 	index := slices.IndexFunc(snapshots, func(s backup.Snapshot) bool {
 		return s.Owner == t.name && s.Manual && s.Origin == agent.Settings.Origin()
 	})

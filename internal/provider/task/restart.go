@@ -30,8 +30,8 @@ func (r Runner) Restart(ctx context.Context, name string, services []string) (ro
 
 	if t.isStack() {
 		result, err := stack.Restart(ctx, r.Connection, name, services)
-		if len(services) == 0 {
-			for _, instance := range t.offline {
+		if len(services) == 0 { // all services were meant, so warn about the instances on offline nodes
+			for _, instance := range t.offlineInstances {
 				result.Warnings.Add(rollout.NotRestarted(instance))
 			}
 		}
@@ -57,7 +57,7 @@ func (t target) checkServices(chosen []string) error {
 
 	for _, service := range chosen {
 		if !slices.Contains(all, service) {
-			return fmt.Errorf("%s has no service %q. It has: %s", t.name, service, formatChoices(all, t.offline))
+			return fmt.Errorf("%s has no service %q. It has: %s", t.name, service, formatChoices(all, t.offlineInstances))
 		}
 	}
 	return nil
@@ -90,11 +90,11 @@ func (r Runner) withLockedApp(ctx context.Context, t target, do func(context.Con
 	}
 	defer release()
 
-	seen, err := e.Observe(lockCtx, t.name, inventory.App{})
+	observed, err := e.Observe(lockCtx, t.name, inventory.App{}) // the empty App: there is no earlier observation
 	if err != nil {
 		return err
 	}
-	want, err := r.deployedConfig(lockCtx, seen)
+	want, err := r.deployedConfig(lockCtx, observed)
 	if err != nil {
 		return err
 	}
@@ -103,20 +103,21 @@ func (r Runner) withLockedApp(ctx context.Context, t target, do func(context.Con
 
 // deployedConfig rebuilds the configuration of an App or a homelabops_instance from the copy that is stored on its instances, because a task has no
 // access to Terraform's state.
-func (r Runner) deployedConfig(ctx context.Context, seen inventory.App) (plan.Request, error) {
-	first := seen.First()
+func (r Runner) deployedConfig(ctx context.Context, observed inventory.App) (plan.Request, error) {
+	first := observed.First()
 	switch {
 	case first == nil:
-		return plan.Request{}, fmt.Errorf("%s has no instance that serves. Apply first", seen.Name)
-	case first.Config[app.KeyAgent] != "":
-		return plan.Request{}, fmt.Errorf("%s is an agent of the provider. To restart it, run `incus restart --project %s %s`", seen.Name, r.Project, first.Name)
+		return plan.Request{}, fmt.Errorf("%s has no instance that serves. Apply first", observed.Name)
+	case first.Config[app.KeyAgent] != "": // one of the provider's own instances, such as the one that makes backups
+		return plan.Request{}, fmt.Errorf("%s is an agent of the provider. To restart it, run `incus restart --project %s %s`",
+			observed.Name, r.Project, first.Name)
 	case first.Tags.Type == machine.TypeName: // a homelabops_instance
 		res := instance.NewResource().(*instance.Resource)
-		return res.Deployed(ctx, r.Connection, res, seen)
+		return res.Deployed(ctx, r.Connection, res, observed)
 	}
 
 	res := appresource.NewResource(r.Types).(*appresource.Resource)
-	return res.Deployed(ctx, r.Connection, res, seen)
+	return res.Deployed(ctx, r.Connection, res, observed)
 }
 
 // RestartText reports a successful restart.

@@ -44,8 +44,8 @@ func NewRunner(c *connection.Connection, progress func(line string)) Runner {
 type target struct {
 	name      string
 	instances []incus.Instance
-	// offline lists the instances on offline nodes that may belong to the target. Incus reports only their names, so they are matched by prefix.
-	offline []string
+	// offlineInstances lists the instances on offline nodes that may belong to the target. Incus reports only their names, so they are matched by prefix.
+	offlineInstances []string
 }
 
 func (t target) isStack() bool { return t.instances[0].Config[app.KeyStack] != "" }
@@ -62,7 +62,7 @@ func (t target) noun() string {
 func targetsIn(project inventory.Project) map[string]target {
 	all := map[string]target{}
 	for _, raw := range project.Instances {
-		name := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp])
+		name := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp]) // a service counts under the name of its stack
 		if name != "" && !temporary.IsInstance(raw.Name) && raw.Config[app.KeyLinkOf] == "" {
 			all[name] = target{name: name, instances: append(all[name].instances, raw)}
 		}
@@ -82,7 +82,7 @@ func (r Runner) findTarget(project inventory.Project, name string) (target, erro
 	if !exists {
 		return t, fmt.Errorf("project %s has no stack, App or instance %q. It has: %s", r.Project, name, formatChoices(slices.Collect(maps.Keys(all)), offline))
 	}
-	t.offline = slices.DeleteFunc(offline, func(instance string) bool { return !strings.HasPrefix(instance, name+"-") })
+	t.offlineInstances = slices.DeleteFunc(offline, func(instance string) bool { return !strings.HasPrefix(instance, name+"-") })
 	return t, nil
 }
 
