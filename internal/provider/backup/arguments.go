@@ -29,10 +29,10 @@ type parsedArguments struct {
 }
 
 var (
-	backEnds     = []string{"rest", "s3", "sftp", "b2", "azure", "gs", "swift", "rclone"}
-	periods      = []string{"last", "hourly", "daily", "weekly", "monthly", "yearly"}
-	variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
-	hasPassword  = regexp.MustCompile(`://[^/@]*:.*@`)
+	backEnds        = []string{"rest", "s3", "sftp", "b2", "azure", "gs", "swift", "rclone"}
+	periods         = []string{"last", "hourly", "daily", "weekly", "monthly", "yearly"}
+	variableName    = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+	urlWithPassword = regexp.MustCompile(`://[^/@]*:.*@`)
 	// reservedVariables are restic's environment variables that would override the resource's arguments.
 	reservedVariables = []string{"RESTIC_REPOSITORY", "RESTIC_REPOSITORY_FILE", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND", "RESTIC_HOST"}
 )
@@ -53,7 +53,7 @@ func readArguments(m *model) *parsedArguments {
 	s.Schedule = m.Schedule.ValueString()
 	s.TimeZone = m.TimeZone.ValueString()
 
-	if _, err := s.Times(); err != nil && !m.Schedule.IsUnknown() {
+	if _, err := s.Times(); err != nil && !m.Schedule.IsUnknown() { // Times parses the schedule in its time zone
 		d.reject("schedule", "%s", sentence.Of(err))
 	}
 	if !m.Repository.IsUnknown() {
@@ -110,12 +110,13 @@ func (d *parsedArguments) checkRepository(m *model) {
 	s := d.Settings
 	backEnd, location, _ := strings.Cut(s.Repository, ":")
 	isRemote := slices.Contains(backEnds, backEnd) && location != ""
+	isServerFolder := s.Folder() != ""
 
 	switch {
-	case hasPassword.MatchString(s.Repository):
+	case urlWithPassword.MatchString(s.Repository):
 		d.reject("repository", "repository contains a password, which would be in the state. "+
 			"Put RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD into secrets_wo.")
-	case s.Folder() == "" && !isRemote, gopath.Clean(s.Folder()) == "/", strings.ContainsAny(s.Repository, "\r\n\x00"):
+	case !isServerFolder && !isRemote, gopath.Clean(s.Folder()) == "/", strings.ContainsAny(s.Repository, "\r\n\x00"):
 		d.reject("repository", "%q is not a repository. Write the absolute path of a folder on the server, or begin with one of %s:.",
 			s.Repository, strings.Join(backEnds, ":, "))
 	case backEnd == "rclone" && m.Image.IsNull():

@@ -126,12 +126,14 @@ func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Con
 		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("read backup %q", name), err))
 	}
 
-	wanted := func(owner string) bool { return m.Name.IsNull() || owner == m.Name.ValueString() }
+	// An owner is the stack, the App or the instance whose data is backed up.
+	isWanted := func(owner string) bool { return m.Name.IsNull() || owner == m.Name.ValueString() }
 	m.Status = map[string]statusModel{}
 	for owner, s := range agents.Statuses() {
-		if wanted(owner) {
+		if isWanted(owner) {
 			m.Status[owner] = statusModel{
-				timeValue(s.Began), timeValue(s.Good), timeValue(agents.LastDrill(owner)), outcome.Text(s.Error), s.Pause.Round(time.Millisecond).String(),
+				LastRun: timeValue(s.Began), LastSuccess: timeValue(s.Good), LastDrill: timeValue(agents.LastDrill(owner)),
+				Error: outcome.Text(s.Error), Pause: s.Pause.Round(time.Millisecond).String(),
 			}
 		}
 	}
@@ -142,8 +144,11 @@ func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Con
 	}
 	m.Data = []dataItemModel{}
 	for _, item := range items {
-		element := dataItemModel{item.Owner, item.Kind, item.Source, timeValue(item.Good), outcome.Text(item.Reason), append([]string{}, item.Excluded...)}
-		if wanted(item.Owner) {
+		element := dataItemModel{
+			Name: item.Owner, Kind: item.Kind, Source: item.Source,
+			LastSuccess: timeValue(item.Good), Reason: outcome.Text(item.Reason), Excluded: append([]string{}, item.Excluded...),
+		}
+		if isWanted(item.Owner) {
 			m.Data = append(m.Data, element)
 		}
 	}
@@ -156,8 +161,11 @@ func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Con
 
 	m.Backups = []snapshotModel{}
 	for _, s := range snapshots {
-		element := snapshotModel{s.ID, app.BackupPoint(s.ID), s.Owner, timeValue(s.Time), s.Size, s.Added, s.Versions, s.Outcome()}
-		if wanted(s.Owner) {
+		element := snapshotModel{
+			ID: s.ID, RestorePoint: app.BackupPoint(s.ID), Name: s.Owner, Time: timeValue(s.Time),
+			Size: s.Size, Added: s.Added, Versions: s.Versions, Outcome: s.Outcome(),
+		}
+		if isWanted(s.Owner) {
 			m.Backups = append(m.Backups, element)
 		}
 	}

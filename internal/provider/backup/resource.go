@@ -53,7 +53,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		return // nothing to do
 	}
 
-	onlyRepairs := !next.Status.IsUnknown()
+	onlyRepairs := !next.Status.IsUnknown() // no argument changes, but the agent is not running as it should
 	next.Status = types.StringValue(install.Running)
 	next.Instances = types.ListUnknown(types.StringType)
 	if onlyRepairs || !req.Config.Raw.IsFullyKnown() { // the apply may find that nothing changes
@@ -106,9 +106,10 @@ func (m *model) CheckServer(ctx context.Context, e *rollout.Engine) error {
 
 // Apply implements agent.Model.
 func (m *model) Apply(ctx context.Context, e *rollout.Engine, prior *model) (app.Warnings, error) {
-	instances, warnings, err := m.installer(e).Apply(ctx, prior == nil)
+	isNew := prior == nil
+	instances, warnings, err := m.installer(e).Apply(ctx, isNew)
 	m.Instances = outcome.Texts(slices.Sorted(slices.Values(instances)))
-	m.Secrets = types.MapNull(types.StringType)
+	m.Secrets = types.MapNull(types.StringType) // m becomes the state, which must not contain write-only values
 	return warnings, err
 }
 
