@@ -60,7 +60,8 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		resp.Diagnostics.Append(r.warnIfInUse(ctx, &prior)...)
 		return
 	}
-	resp.Diagnostics.Append(r.checkOnServer(ctx, &next, req.State.Raw.IsNull(), workload.SuccessionIn(ctx, resp.Private).Former)...)
+	isNew, previousName := req.State.Raw.IsNull(), workload.SuccessionIn(ctx, resp.Private).Former
+	resp.Diagnostics.Append(r.checkOnServer(ctx, &next, isNew, previousName)...)
 }
 
 // checkOnServer queries the server for problems that would make the apply fail. previousName is the name of the network that this one replaces, if

@@ -62,6 +62,7 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 func (r *Resource) apply(ctx context.Context, verb string, planned tfsdk.Plan, state *tfsdk.State, id *tfsdk.ResourceIdentity) diag.Diagnostics {
 	var next model
 	decodeDiags := planned.Get(ctx, &next)
+	// Remember caches the server's responses during this call. The null means that there is no id to check against the provider's project.
 	timeoutCtx, stop, diags := r.Begin(incus.Remember(ctx), verb, types.StringNull(), next.timeouts())
 	defer stop()
 	if diags.Append(decodeDiags...); diags.HasError() {
@@ -144,9 +145,10 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	}
 
 	network := r.newNetwork(r.Connection.Engine, &m)
+	isReplacedUnderSameName := workload.SuccessionIn(ctx, req.Private).TakesOver(req.State.Raw)
 	var err error
 	switch {
-	case !workload.SuccessionIn(ctx, req.Private).TakesOver(req.State.Raw):
+	case !isReplacedUnderSameName:
 		err = network.Destroy(timeoutCtx)
 	case !r.WasCreated(network.Want.Name): // with create_before_destroy, the links already belong to the new resource
 		err = network.DeleteLinks(timeoutCtx)
