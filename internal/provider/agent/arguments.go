@@ -77,7 +77,7 @@ func (c *Common) ReadApp(r *argument.Reader) (a renderer.App) {
 		a.Profiles = []string{"default"}
 	}
 	if !c.Image.IsNull() {
-		a.Image, _ = r.Image(c.Image, types.StringNull())
+		a.Image, _ = r.Image(c.Image, types.StringNull()) // an agent has no argument "version"
 	}
 	return a
 }

@@ -107,14 +107,15 @@ func (r *Resource[M, P]) apply(ctx context.Context, config tfsdk.Config, prior *
 	decodeDiags := config.Get(ctx, next)
 	common := next.Shared()
 
-	timeoutCtx, stop, diags := r.Begin(ctx, verb, types.StringNull(), common.timeouts())
+	timeoutCtx, stop, diags := r.Begin(ctx, verb, types.StringNull(), common.timeouts()) // null: no id to check against the provider's project
 	defer stop()
 	diags = slices.Concat(diags, decodeDiags, next.Validate())
 	if diags.HasError() {
 		return diags
 	}
 
-	// An agent redacts the secrets in its own output, so error messages may quote that output as it is.
+	// Error messages quote the output of an instance only if this callback reports that its secrets are known. An agent redacts its own output, so there is
+	// nothing to look up.
 	mask.Of(ctx).LearnWith(func(context.Context, string) bool { return true })
 	warnings, err := next.Apply(timeoutCtx, r.Connection.Engine, prior)
 	diags.Append(r.Report(ctx, common.Name.ValueString(), warnings, err)...)
@@ -128,7 +129,7 @@ func (r *Resource[M, P]) apply(ctx context.Context, config tfsdk.Config, prior *
 }
 
 // Read implements resource.Resource. The resource stays in the state even if its instances are gone, so that the next apply or destroy can remove
-// their certificates.
+// the client certificates with which the agents have called the Incus API.
 func (r *Resource[M, P]) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
 	state := P(new(M))
 	resp.Diagnostics.Append(req.State.Get(ctx, state)...)
