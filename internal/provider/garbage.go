@@ -20,9 +20,9 @@ const (
 )
 
 // tuneGC sets GOGC so that minPlanGarbage bytes can accumulate. That percentage depends on the size of the heap, so tuneGC runs again after each
-// collection. Once a change is being applied, it sets gcPercent and stops.
-func tuneGC(applies *atomic.Bool) {
-	if applies.Load() {
+// collection. Once a change is being applied, it sets GOGC to gcPercent and stops.
+func tuneGC(isApplying *atomic.Bool) {
+	if isApplying.Load() {
 		debug.SetGCPercent(gcPercent)
 		return
 	}
@@ -33,5 +33,5 @@ func tuneGC(applies *atomic.Bool) {
 	debug.SetGCPercent(max(gcPercent, int(100*minPlanGarbage/live)))
 
 	// The new object is unreachable at once, so its cleanup runs after the next collection.
-	runtime.AddCleanup(new([32]byte), tuneGC, applies)
+	runtime.AddCleanup(new([32]byte), tuneGC, isApplying)
 }

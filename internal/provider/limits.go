@@ -21,8 +21,10 @@ func (s sizeLimits) ValidateResourceConfig(
 	ctx context.Context, request *tfprotov6.ValidateResourceConfigRequest,
 ) (*tfprotov6.ValidateResourceConfigResponse, error) {
 	if size := len(request.Config.MsgPack); size > argument.MaxResourceSize {
+		const mebibyte = 1 << 20
+		roundedUpMiB := (size + mebibyte - 1) / mebibyte
 		detail := fmt.Sprintf("The arguments of this resource have %d MiB, but the limit is %d MiB. Put large files into the image or on a volume.",
-			(size+1<<20-1)>>20, argument.MaxResourceSize>>20)
+			roundedUpMiB, argument.MaxResourceSize/mebibyte)
 		refusal := &tfprotov6.Diagnostic{Severity: tfprotov6.DiagnosticSeverityError, Summary: limitExceeded, Detail: detail}
 		return &tfprotov6.ValidateResourceConfigResponse{Diagnostics: []*tfprotov6.Diagnostic{refusal}}, nil
 	}
@@ -31,7 +33,7 @@ func (s sizeLimits) ValidateResourceConfig(
 	if err != nil {
 		return nil, err
 	}
-	excess := argument.FindExcess(config, nil)
+	excess := argument.FindExcess(config, nil) // nil: no prior state
 	if excess == nil {
 		return s.ProviderServer.ValidateResourceConfig(ctx, request)
 	}

@@ -24,13 +24,15 @@ func callMasked[Request, Response any](
 	m := &mask.Mask{}
 	m.Secrets(secretsIn(config))
 
-	response, err := call(m.In(ctx), request)
+	ctxWithMask := m.In(ctx)
+	response, err := call(ctxWithMask, request)
 	if err != nil {
 		return response, err
 	}
 
 	for _, d := range diagnostics(response) {
-		// The title is masked without the request's secrets, because it quotes nothing but names, and scripts match on it.
+		// An empty Mask hides no secrets, and only removes control sequences and limits the length. That is enough for the title, which quotes nothing but
+		// names, and which must stay intact because scripts match on it.
 		d.Summary = new(mask.Mask).Message(d.Summary)
 		d.Detail = m.Message(d.Detail)
 	}
@@ -126,7 +128,8 @@ func (s secretMasker) ReadDataSource(ctx context.Context, req *tfprotov6.ReadDat
 		func(r *tfprotov6.ReadDataSourceResponse) []*tfprotov6.Diagnostic { return r.Diagnostics })
 }
 
-// CallFunction implements tfprotov6.ProviderServer.
+// CallFunction implements tfprotov6.ProviderServer. A function has no secrets_wo, so an empty Mask only removes control sequences from its error and
+// limits the length.
 func (s secretMasker) CallFunction(ctx context.Context, req *tfprotov6.CallFunctionRequest) (*tfprotov6.CallFunctionResponse, error) {
 	resp, err := s.ProviderServer.CallFunction(ctx, req)
 	if err == nil && resp.Error != nil {

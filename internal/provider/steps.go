@@ -17,7 +17,7 @@ const StepsVariable = environmentPrefix + "STEPS_FILE"
 var stepFilter connection.StepFilter
 
 // reportStep appends a log message to the steps file, if there is such a file and the message is a step. It ignores errors, because an apply must not fail
-// over a progress report.
+// over a progress report. fields are the message's log fields, one of which marks it as a step.
 func reportStep(prefix, message string, fields map[string]any) {
 	name := os.Getenv(StepsVariable)
 	if name == "" {

@@ -22,7 +22,7 @@ import (
 // received.
 type distinctWarnings struct {
 	tfprotov6.ProviderServer
-	said said.Folder // the warnings that the command has already received
+	received said.Folder // kept on disk, because one command starts the provider several times
 }
 
 // resourceNouns maps each resource type to the word that stands for it in a title.
@@ -110,7 +110,7 @@ func (s distinctWarnings) dropRepeated(diagnostics []*tfprotov6.Diagnostic, labe
 		if slices.Contains(serverWideTitles, d.Summary) {
 			key = d.Summary + detailPrefix.ReplaceAllString(d.Detail, "")
 		}
-		return d.Severity == tfprotov6.DiagnosticSeverityWarning && s.said.Repeats(key)
+		return d.Severity == tfprotov6.DiagnosticSeverityWarning && s.received.Repeats(key)
 	})
 }
 
