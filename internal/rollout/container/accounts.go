@@ -26,32 +26,32 @@ type accountFiles struct{ passwd, group string }
 // resolveAccount looks up the user and the groups in the image, if the specs give any of them by name. This happens early because new volumes need the
 // numeric IDs, and because an unknown name must fail the apply before any instance is stopped.
 func (s *Setup) resolveAccount(ctx context.Context, instances *instance.Client) error {
-	c := s.specs[0].Container
+	c := s.specs[0].Container // all specs have the same user
 	groupsAreNumeric := strings.Trim(strings.Join(c.Options.Groups, ""), "0123456789") == ""
 	if !c.NamesUser() && groupsAreNumeric {
 		return nil
 	}
 
-	found, err := readImageAccounts(ctx, instances, s.tempInstanceRequest())
+	files, err := readImageAccounts(ctx, instances, s.tempInstanceRequest())
 	if err != nil {
 		return fmt.Errorf("could not read the files of the image in a temporary instance: %w", err)
 	}
-	account, err := launcher.FindAccount(cmp.Or(c.User, "0"), c.Options.Groups, found.passwd, found.group)
+	account, err := launcher.FindAccount(cmp.Or(c.User, "0"), c.Options.Groups, files.passwd, files.group)
 	if err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
-	if c.NamesUser() {
-		s.account = account
+	if c.NamesUser() { // otherwise the lookup has only verified that the groups exist
+		s.namedAccount = account
 	}
 	return nil
 }
 
 // tempInstanceRequest returns the request that creates the temporary instance. The instance is never started and has only a root disk. It is tagged as a
-// candidate, so that the next apply deletes it if this apply is killed.
+// candidate (a new instance that is not promoted yet), so that the next apply deletes it if this apply is killed.
 func (s *Setup) tempInstanceRequest() incus.InstancesPost {
-	spec, want := s.specs[0], s.Plan.Rendered[s.first.Replica.Key]
+	spec, want := s.specs[0], s.Plan.Rendered[s.firstTask.Replica.Key]
 	tags := app.Tags{
-		App: s.App.Name, Type: s.App.Type, Replica: s.first.Replica.Key, Generation: s.first.Generation, Phase: app.Candidate,
+		App: s.App.Name, Type: s.App.Type, Replica: s.firstTask.Replica.Key, Generation: s.firstTask.Generation, Phase: app.Candidate,
 		Image: s.Image.Fingerprint, Version: s.Image.Version, Spec: want.Cold, InPlace: want.InPlace,
 	}
 	config := map[string]string{app.KeyRun: s.Run, inventory.BootKey: inventory.NoBoot, "security.protection.delete": "false"}
@@ -63,6 +63,7 @@ func (s *Setup) tempInstanceRequest() incus.InstancesPost {
 		}
 	}
 
+	// A device of type "none" hides a profile's device of the same name.
 	devices := expandedDevices(s.Site, spec)
 	for name, device := range devices {
 		if device["type"] != "disk" || device["path"] != "/" {
@@ -70,8 +71,9 @@ func (s *Setup) tempInstanceRequest() incus.InstancesPost {
 		}
 	}
 
+	applyIDSuffix := strings.ToLower(s.Run[max(0, len(s.Run)-6):])
 	return incus.InstancesPost{
-		Name: tags.App + "-read-" + strings.ToLower(s.Run[max(0, len(s.Run)-6):]), Type: "container",
+		Name: tags.App + "-read-" + applyIDSuffix, Type: "container",
 		Source:      incus.InstanceSource{Type: "image", Fingerprint: tags.Image},
 		InstancePut: incus.InstancePut{Config: config, Devices: devices, Profiles: spec.Profiles},
 	}
@@ -79,7 +81,8 @@ func (s *Setup) tempInstanceRequest() incus.InstancesPost {
 
 // readImageAccounts creates the temporary instance, reads its account files, and deletes the instance again, even after an error or a cancellation.
 func readImageAccounts(ctx context.Context, instances *instance.Client, post incus.InstancesPost) (found accountFiles, err error) {
-	creation, err := instances.Create(ctx, "", post, instances.Clock.Now().Add(retry.OperationTimeout))
+	const anyNode = ""
+	creation, err := instances.Create(ctx, anyNode, post, instances.Clock.Now().Add(retry.OperationTimeout))
 	if err == nil {
 		err = retry.WhileTemporary(ctx, instances.Clock, func() (err error) {
 			found, err = readAccountFiles(ctx, instances, post.Name)
@@ -90,6 +93,7 @@ func readImageAccounts(ctx context.Context, instances *instance.Client, post inc
 		return found, err // the name belongs to another instance, which must not be deleted
 	}
 
+	// A creation that was interrupted may still be running on the server, so wait for its outcome before deleting the instance.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteTimeout)
 	defer stop()
 	return found, errors.Join(err, instances.Await(ctx, post.Name, creation), instances.Discard(ctx, post.Name))

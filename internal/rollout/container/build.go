@@ -9,7 +9,8 @@ import (
 )
 
 // BuildProblems checks that this build of the provider includes a launcher for the architecture. A missing launcher is an error if the options restrict
-// the container's privileges, because only the launcher can enforce them. Otherwise it is a warning, and only if rebuilding the provider would help.
+// the container's privileges, because only the launcher can enforce them. Otherwise it is a warning, or no problem at all if the launcher can't be
+// compiled for that architecture anyway.
 func BuildProblems(architecture string, o launcher.Options) []inventory.Problem {
 	if binary.For(architecture) != "" {
 		return nil
@@ -19,18 +20,19 @@ func BuildProblems(architecture string, o launcher.Options) []inventory.Problem 
 
 func missingLauncherProblems(architecture string, o launcher.Options) []inventory.Problem {
 	const install = "A plain `go build` or `go install` leaves it out. Run `make install` in a clone of the provider, and then `terraform init -upgrade`"
-	buildable := binary.Builds[architecture] != ""
-	restricts := o.Dropped != 0 || o.NoNewPrivileges
+	isBuildable := binary.Builds[architecture] != ""
+	dropsCapabilities := o.Dropped != 0
+	restrictsPrivileges := dropsCapabilities || o.NoNewPrivileges
 
 	switch {
-	case restricts && buildable:
+	case restrictsPrivileges && isBuildable:
 		return []inventory.Problem{inventory.Refusal("cap_drop and no-new-privileges need the launcher, but this build of the provider has none for %s. %s",
 			architecture, install)}
-	case restricts:
+	case restrictsPrivileges:
 		return []inventory.Problem{inventory.Refusal("cap_drop and no-new-privileges need the launcher, which doesn't exist for %s. "+
 			"To run the service with more privileges, remove cap_drop and security_opt", architecture)}
-	case buildable:
-		return []inventory.Problem{{WarningTitle: noLauncher, OfServer: true, Err: fmt.Errorf("this build of the provider has no launcher for %s, "+
+	case isBuildable:
+		return []inventory.Problem{{WarningTitle: noLauncherTitle, OfServer: true, Err: fmt.Errorf("this build of the provider has no launcher for %s, "+
 			"so new containers won't start as in Docker. %s", architecture, install)}}
 	}
 	return nil

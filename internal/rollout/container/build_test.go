@@ -22,7 +22,7 @@ func TestBuildWithoutALauncherRefusesWhatWouldLeaveMorePrivileges(t *testing.T) 
 		{"x86_64", launcher.Options{Dropped: 1}, "", "make install"},
 		{"aarch64", launcher.Options{NoNewPrivileges: true}, "", "make install"},
 		{"s390x", launcher.Options{Dropped: 1}, "", "remove cap_drop"},
-		{"x86_64", launcher.Options{}, noLauncher, "make install"},
+		{"x86_64", launcher.Options{}, noLauncherTitle, "make install"},
 	} {
 		got := missingLauncherProblems(c.architecture, c.options)
 		if len(got) != 1 || got[0].WarningTitle != c.notice || !strings.Contains(got[0].Err.Error(), c.text) {

@@ -16,7 +16,8 @@ const DockerEnv = "/.dockerenv"
 // generalTypes are the App types that run arbitrary software. The other types configure the data folder of their software explicitly.
 var generalTypes = []string{"generic-stateful", "generic-stateless", "web-app", "instance"}
 
-// addsDockerEnv reports whether the provider creates DockerEnv in the new containers of an App.
+// addsDockerEnv reports whether the provider creates DockerEnv in the new containers of an App. Agents, the provider's own containers for tasks such as
+// backups, don't get it.
 func addsDockerEnv(a renderer.App) bool {
 	userProvidesFile := slices.ContainsFunc(a.Files, func(f renderer.File) bool { return f.Path == DockerEnv })
 	return slices.Contains(generalTypes, a.Type) && !app.IsAgent(a.Config) && !userProvidesFile
@@ -29,6 +30,7 @@ func LackingDockerEnv(a renderer.App, p plan.Plan, seen inventory.App) (names []
 		if t.Action != plan.Replace || replica == nil || replica.Active == nil {
 			continue
 		}
+		// An instance that was created with the file has the tag app.KeyDockerEnv.
 		if old := replica.Active; addsDockerEnv(a) && old.IsContainerImage() && old.Config[app.KeyDockerEnv] == "" {
 			names = append(names, old.Name)
 		}

@@ -11,7 +11,10 @@ import (
 // So a hook on the server requests that stop when the program has exited with status 0.
 
 // stopCompletedJob is the shell script of that hook. It blocks on a lock that the launcher holds while the program runs. The launcher signals success by
-// changing its process name to launcher.Completed, and that name is all that the script reads from the container.
+// changing its process name to launcher.Completed, and that name is all that the script reads from the container. The script then asks Incus to stop
+// the container, and repeats that request every 5 seconds until the container is gone.
+//
+// The shell function pause sleeps for 50 ms. It fails once the container is gone, or the number of pauses in $left is used up.
 //
 // The script must exit when the container does, or LXC can't delete the container's cgroup. It finds the server's INCUS_DIR in the command line of
 // Incus's own post-stop hook.
@@ -29,8 +32,8 @@ const stopCompletedJob = `PATH=` + renderer.ServerPath + `;
 		while pause; do true; done;
 	done`
 
-// jobLines returns the raw.lxc line that installs the hook, if the service is restarted only after a failure.
-func jobLines(o launcher.Options) []string {
+// onFailureHookLines returns the raw.lxc line that installs the hook, if the service is restarted only after a failure.
+func onFailureHookLines(o launcher.Options) []string {
 	if !o.OnFailure {
 		return nil
 	}

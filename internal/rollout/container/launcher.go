@@ -23,13 +23,17 @@ import (
 
 // whyNoLauncher returns the reason why a new container can't use the launcher, or "" if it can.
 func (s *Setup) whyNoLauncher(spec renderer.Spec) string {
+	const rawLXCKey = renderer.SignalKey
+
 	switch command := s.commandLine(spec); {
-	case s.launcher == "":
+	case s.launcherBinary == "":
 		return fmt.Sprintf("this build of the provider has no launcher for %s. `make install` builds it for x86, ARM and RISC-V", s.Image.Architecture)
 	case len(command) == 0:
 		return "the command of the image is unknown"
-	case lxc.SetsCommand(spec.Config[renderer.SignalKey] + "\n" + profileValue(s.Site, renderer.SignalKey)):
+	case lxc.SetsCommand(spec.Config[rawLXCKey] + "\n" + profileValue(s.Site, rawLXCKey)):
 		return "raw.lxc sets the command"
+	// Without raw.lxc, the launcher can only be started through oci.entrypoint. The server must support that key, and the user must not have set it. The
+	// launcher then isn't process 1, which rules out an image with its own init system.
 	case !AllowsLowLevel(s.Site) && (isInit(command) || spec.Config[renderer.CommandKey] != "" || !s.Site.Server.HasExtension("instance_oci_entrypoint")):
 		return lowLevelForbiddenText(s.Site)
 	}
@@ -40,22 +44,23 @@ func (s *Setup) whyNoLauncher(spec renderer.Spec) string {
 // are too large for the environment variable that carries them.
 func (s *Setup) checkLauncher(spec renderer.Spec) error {
 	settings, why := s.launcherSettings(spec), s.whyNoLauncher(spec)
+	usesLauncher := why == ""
 	hasLineBreak := func(value string) bool { return strings.ContainsAny(value, "\r\n") }
 	hasMultilineVariable := slices.ContainsFunc(slices.Collect(maps.Values(settings.Variables)), hasLineBreak)
 	needsFilesOrHooks := len(settings.Hosts)+len(settings.Staged)+len(settings.PostStart)+len(settings.PreStop) > 0
 	configuredCommand := slices.Concat(spec.Container.Command, spec.Container.Args)
 
 	switch size := len(launcher.Variable + "=" + settings.Text()); {
-	case why == "" && size > launcher.MaxText:
+	case usesLauncher && size > launcher.MaxText:
 		return tooLarge("the command, with the hooks and the variables that have line breaks,", size)
-	case why != "" && len(settings.Shares) > 0:
+	case !usesLauncher && len(settings.Shares) > 0:
 		return fmt.Errorf("a volume on NFS or SMB needs the launcher, but %s", why)
-	case why != "" && len(settings.Docker.Paths) > 0:
+	case !usesLauncher && len(settings.Docker.Paths) > 0:
 		return fmt.Errorf("a mount of Docker's socket needs the launcher, but %s", why)
-	case why != "" && (hasMultilineVariable || needsFilesOrHooks || !lxc.CanPass(settings.Command)):
+	case !usesLauncher && (hasMultilineVariable || needsFilesOrHooks || !lxc.CanPass(settings.Command)):
 		return fmt.Errorf("files in a tmpfs or in a folder of the server, extra_hosts, hooks, "+
 			"and text with line breaks or both kinds of quotes need the launcher, but %s", why)
-	case why != "" && !s.Site.Server.HasExtension(fixedStartExtension) && slices.ContainsFunc(configuredCommand, isMangledByIncus):
+	case !usesLauncher && !s.Site.Server.HasExtension(fixedStartExtension) && slices.ContainsFunc(configuredCommand, isMangledByIncus):
 		return fmt.Errorf("before Incus 7.0.2 and 7.3, special characters in the command need the launcher, but %s. Put the command into a script", why)
 	}
 	return nil
@@ -82,7 +87,7 @@ func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 	settings.Shares = withoutMountOptions(settings.Shares)
 	settings.AwaitsAddress = !s.Site.Server.HasExtension(fixedStartExtension) && s.networks.gateway != ""
 	s.addDefaultVariables(spec, &settings)
-	s.correctVariables(spec, &settings)
+	s.correctReusedVariables(spec, &settings)
 	isBareShell := len(settings.Command) == 1 && slices.Contains(shells, path.Base(settings.Command[0]))
 	settings.Stdin = settings.Stdin || (!s.App.IsService() && isBareShell)
 	for name, value := range specVariables(spec) {
@@ -91,28 +96,30 @@ func (s *Setup) launcherSettings(spec renderer.Spec) launcher.Settings {
 		}
 	}
 
-	// Without raw.lxc, LXC's init starts the launcher as the container's user, so the remaining settings don't apply.
+	// Without raw.lxc, LXC's init starts the launcher as the container's user instead of root. The launcher then can neither drop capabilities nor add
+	// groups, and the remaining settings don't apply.
 	if !AllowsLowLevel(s.Site) {
 		settings.Dropped, settings.Groups = 0, nil
 		return settings
 	}
 
-	settings.User, settings.Dir = s.launcherUser(spec), cmp.Or(c.WorkingDir, configValue(s.Site, spec, "oci.cwd"), s.process.dir)
+	settings.User, settings.Dir = s.launcherUser(spec), cmp.Or(c.WorkingDir, configValue(s.Site, spec, "oci.cwd"), s.imageProcess.workDir)
+	// With Init, the launcher stays process 1. The user asks for that with c.Init, and an App type with c.PrefersInit.
 	settings.Init = (c.Init || c.PrefersInit) && !isInit(settings.Command)
-	if settings.OnFailure {
+	if settings.OnFailure { // `restart: on-failure`: an exit after the stop signal must not count as a failure
 		settings.StopSignal = s.stopSignal(spec)
 	}
-	if own := s.unusualPath(spec); own != "" {
-		settings.Variables["PATH"] = own
+	if containerPath := s.pathLackingUsrBin(spec); containerPath != "" {
+		settings.Variables["PATH"] = containerPath
 	}
 
 	s.addNetworkModeSettings(spec, &settings)
 	s.addWatcher(spec, &settings)
-	settings.HoldsRelays = s.HasClients
+	settings.HoldsRelays = s.HasClients // records that the hook of natLines can make clients wait even at a port with a proxy device
 	settings.DockerDNS = s.usesDockerDNS(spec)
 	settings.FormerDNS = s.formerDNS
 	settings.AwaitsDevices = slices.ContainsFunc(slices.Collect(maps.Values(spec.Devices)), isRequiredHostDevice)
-	settings.Daemon = settings.Init && c.Init && !s.App.IsService()
+	settings.Daemon = settings.Init && c.Init && !s.App.IsService() // the program may move itself to the background
 
 	if c.User == "" { // if a user is configured, the launcher looks up that user's groups itself
 		settings.Groups = slices.Concat(settings.Groups, s.supplementaryGroups(spec))
@@ -136,19 +143,21 @@ func (s *Setup) addWatcher(spec renderer.Spec, settings *launcher.Settings) {
 	}
 
 	settings.Watched = true
-	settings.TakesTurns = true
-	settings.HeedsFence = s.App.IsService()
+	settings.TakesTurns = true              // the launcher can run the health gate's checks in turns with the watcher's
+	settings.HeedsFence = s.App.IsService() // the launcher won't start the program if the stack has abandoned the instance on an offline node
 	settings.HaltSignal = s.stopSignal(spec)
+	// Don't report an instance as ready if an evacuation may move it: `incus cluster restore` would mistake it for a stopped one, and not move it back.
 	settings.HidesReady = s.Site.Mode == fleet.Cluster && configValue(s.Site, spec, "cluster.evacuate") != "stop"
-	if own := s.App.Health; s.App.IsService() && own != nil && own.Exec != nil {
-		settings.Healthcheck = s.App.Reveal(own.Exec.Command...)
+	if appCheck := s.App.Health; s.App.IsService() && appCheck != nil && appCheck.Exec != nil {
+		settings.Healthcheck = s.App.Reveal(appCheck.Exec.Command...) // Reveal fills in secrets
 	}
 }
 
 // addDefaultVariables makes the launcher set the variables that the user hasn't set and that Incus gets wrong. Incus sets TERM, and takes HOME from the
 // image's user even if the image defines HOME. Up to 7.0.1 and 7.3, Incus also drops the image's empty variables.
 func (s *Setup) addDefaultVariables(spec renderer.Spec, settings *launcher.Settings) {
-	imageVariables := map[string]string{"HOSTNAME": s.process.variables["HOSTNAME"]}
+	// Prefer the image's configuration from the registry. Without it, only HOSTNAME is taken from the server's copy of the image.
+	imageVariables := map[string]string{"HOSTNAME": s.imageProcess.variables["HOSTNAME"]}
 	if s.Image.Config != nil {
 		imageVariables = s.Image.Config.Env
 	}
@@ -164,6 +173,7 @@ func (s *Setup) addDefaultVariables(spec renderer.Spec, settings *launcher.Setti
 		case imageVariables[name] != "":
 			settings.Variables[name] = imageVariables[name]
 		case name != "HOME" || s.App.IsService() || spec.Container.NamesUser():
+			// The launcher computes the value at startup. Outside a stack, Incus's HOME is kept unless the user is given by name.
 			settings.Derived = append(settings.Derived, name)
 		}
 	}
@@ -175,18 +185,18 @@ func (s *Setup) userSetsVariable(spec renderer.Spec, name string) bool {
 	return given || profileValue(s.Site, "environment."+name) != ""
 }
 
-// unusualPath returns the container's PATH if it lacks /usr/bin, and "" otherwise. LXC 6.0 runs its hooks, such as the lxcfs hook, on the server but
+// pathLackingUsrBin returns the container's PATH if it lacks /usr/bin, and "" otherwise. LXC 6.0 runs its hooks, such as the lxcfs hook, on the server but
 // with the container's PATH, so they would not find the server's programs. In that case LXC gets a standard PATH, and the launcher restores the
 // container's own.
-func (s *Setup) unusualPath(spec renderer.Spec) string {
-	own := cmp.Or(specVariables(spec)["PATH"], profileValue(s.Site, "environment.PATH"), s.process.variables["PATH"])
-	if slices.Contains(strings.Split(own, ":"), "/usr/bin") {
+func (s *Setup) pathLackingUsrBin(spec renderer.Spec) string {
+	searchPath := cmp.Or(specVariables(spec)["PATH"], profileValue(s.Site, "environment.PATH"), s.imageProcess.variables["PATH"])
+	if slices.Contains(strings.Split(searchPath, ":"), "/usr/bin") {
 		return ""
 	}
-	return own
+	return searchPath
 }
 
-// specVariables returns all environment variables of a spec, including the hidden ones.
+// specVariables returns all environment variables of a spec, including those that spec.Hidden keeps apart because they have a secret or a line break.
 func specVariables(spec renderer.Spec) map[string]string {
 	all := map[string]string{}
 	for key, value := range spec.Config {
@@ -216,13 +226,13 @@ func (s *Setup) configureLauncher(spec renderer.Spec, config map[string]string) 
 	}
 
 	lines := []string{lxc.MainProcess([]string{launcher.Path})}
-	if settings.User != "" {
+	if settings.User != "" { // the launcher starts as root, and switches to the user itself
 		lines = append(lines, "lxc.init.uid = 0", "lxc.init.gid = 0")
 	}
 	if settings.Dir != "" { // the working directory may not exist yet
 		lines = append(lines, "lxc.init.cwd = /")
 	}
-	if s.unusualPath(spec) != "" {
+	if s.pathLackingUsrBin(spec) != "" {
 		lines = append(lines, "lxc.environment = PATH="+renderer.ServerPath)
 	}
 
@@ -233,7 +243,7 @@ func (s *Setup) configureLauncher(spec renderer.Spec, config map[string]string) 
 	}
 
 	options := spec.Container.Options
-	return slices.Concat(lines, identityLines, s.sharedNetworkLines(spec), lxc.ShareLines(options.Shares), jobLines(options), s.natLines())
+	return slices.Concat(lines, identityLines, s.sharedNetworkLines(spec), lxc.ShareLines(options.Shares), onFailureHookLines(options), s.natLines())
 }
 
 // Files returns the files that a new container needs besides those of its spec.
@@ -248,8 +258,9 @@ func (s *Setup) Files(spec renderer.Spec) (all []renderer.File) {
 		all = append(all, renderer.File{Path: renderer.KeepsRun})
 	}
 	if s.whyNoLauncher(spec) == "" {
-		// With ForUser, the container's user owns the file, so that a launcher that doesn't start as root can still set the file's time.
-		all = append(all, renderer.File{Path: launcher.Path, Content: s.launcher, Mode: 0o755, ForUser: s.launcherSettings(spec).User == ""})
+		// With ForUser, the container's user owns the file, so that a launcher that doesn't start as root can still set the file's
+		// modification time. The launcher starts as root only if its settings name a user to switch to.
+		all = append(all, renderer.File{Path: launcher.Path, Content: s.launcherBinary, Mode: 0o755, ForUser: s.launcherSettings(spec).User == ""})
 	}
 	return all
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 )
 
-// This file installs an LXC start hook that runs a copy of the launcher on the server, in the role of launcher.NATCleaner. That process removes stale
-// connection tracking entries for the container's ports. On request (launcher.Wait), it also makes clients wait during an update, so that their
-// connections aren't refused.
+// This file installs an LXC start hook that runs a copy of the launcher on the server, outside the container. That process, the NAT cleaner, removes
+// stale connection tracking entries for the container's ports. During an update, the provider can also ask it to drop the server's rejections of new
+// connections for a while (launcher.Wait). Clients then wait and retry, instead of failing with "connection refused".
 
-// natCleanerScript is the shell script of the hook. natLines fills in SIZE and DIGEST. The script also works with BusyBox.
+// natCleanerScript is the shell script of the hook. natLines fills in the launcher's SIZE and DIGEST. The script also works with BusyBox.
 //
 // The container can modify its launcher file, so the script runs only a private copy whose digest it has verified. It opens the file before the
 // container runs, because the container could replace the file with a symbolic link.
@@ -45,13 +45,15 @@ const natCleanerScript = `PATH=` + renderer.ServerPath + `;
 // PID, so ServesWaits uses this text to recognize the newer hook.
 const cleanerArguments = `$LXC_PID "${root%/*}"`
 
-// ServesWaits reports whether the instance with this configuration has a NAT cleaner that can make clients wait; see launcher.Wait.
+// ServesWaits reports whether the instance with this configuration has a NAT cleaner that can make clients wait.
 func ServesWaits(config map[string]string) bool {
-	return strings.Contains(config[renderer.SignalKey], cleanerArguments)
+	rawLXC := config[renderer.SignalKey]
+	return strings.Contains(rawLXC, cleanerArguments)
 }
 
 // MayKeepRelays reports whether an instance may be stopped with its relays (proxy devices without NAT) still in place, so that their connections can
-// finish. Launchers up to bb7b1b59 can make clients wait only at a port that has no relay.
+// finish. The answer is no only for a NAT cleaner of a provider release up to bb7b1b59, which can make clients wait only once the port's relay is
+// removed. Newer ones have the setting HoldsRelays, and an instance that can't make clients wait gains nothing from removing the relays.
 func MayKeepRelays(config map[string]string) bool {
 	settings, _ := launcher.Parse(config[launcher.Key])
 	return settings.HoldsRelays || !ServesWaits(config)
@@ -63,6 +65,6 @@ func (s *Setup) natLines() []string {
 		return nil
 	}
 
-	values := strings.NewReplacer("SIZE", strconv.Itoa(len(s.launcher)), "DIGEST", fmt.Sprintf("%x", sha256.Sum256([]byte(s.launcher))))
+	values := strings.NewReplacer("SIZE", strconv.Itoa(len(s.launcherBinary)), "DIGEST", fmt.Sprintf("%x", sha256.Sum256([]byte(s.launcherBinary))))
 	return []string{lxc.StartHook(values.Replace(natCleanerScript))}
 }

@@ -18,7 +18,7 @@ import (
 // NestDisks hands the nested disks of a new container to its launcher, which mounts them so that they are visible. It does nothing unless the container
 // has a launcher that runs as root.
 func (s *Setup) NestDisks(ctx context.Context, instances *instance.Client, name string, spec renderer.Spec) error {
-	if s == nil || s.whyNoLauncher(spec) != "" || !AllowsLowLevel(s.Site) {
+	if s == nil || s.whyNoLauncher(spec) != "" || !AllowsLowLevel(s.Site) { // only raw.lxc can start the launcher as root
 		return nil
 	}
 	if app.IsAgent(s.App.Config) || !instance.HasNestedDisks(expandedDevices(s.Site, spec)) { // the provider's agents manage their own disks
@@ -27,15 +27,16 @@ func (s *Setup) NestDisks(ctx context.Context, instances *instance.Client, name 
 	return instances.NestDisks(ctx, name)
 }
 
-// NestingWarnings warns about nested disks that may be hidden in an instance that NestDisks doesn't cover. These are not errors, because a volume may
-// turn out to have mapped owners, so only starting the instance shows whether the disk is really hidden.
-func NestingWarnings(s site.Site, a renderer.App, spec renderer.Spec, containerImage bool) (all []inventory.Problem) {
-	launcherMountsDisks := containerImage && AllowsLowLevel(s)
-	if launcherMountsDisks || a.VM || app.IsTrue(configValue(s, spec, "security.privileged")) {
+// NestingWarnings warns about nested disks that may be hidden in an instance that NestDisks doesn't cover. A disk is hidden if Incus maps
+// the file owners of the folder (shift), but not those of the disk. This is only a warning, because a volume may have mapped owners although its device
+// doesn't say so.
+func NestingWarnings(target site.Site, a renderer.App, spec renderer.Spec, isContainerImage bool) (all []inventory.Problem) {
+	launcherMountsDisks := isContainerImage && AllowsLowLevel(target)
+	if launcherMountsDisks || a.VM || app.IsTrue(configValue(target, spec, "security.privileged")) {
 		return nil
 	}
 
-	devices := expandedDevices(s, spec)
+	devices := expandedDevices(target, spec)
 	for _, folder := range slices.Sorted(maps.Keys(devices)) {
 		for _, name := range instance.DisksBelow(devices[folder], spec.Devices) {
 			if app.IsTrue(devices[folder]["shift"]) && !app.IsTrue(devices[name]["shift"]) {

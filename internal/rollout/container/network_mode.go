@@ -19,23 +19,25 @@ import (
 )
 
 // This file implements Compose's network_mode and macvlan networks (see launcher.Network). A service can share the network namespace of another service
-// (Network.Joins), offer its own namespace to others (Network.Lends), or have a second interface on the home network (Network.LAN).
+// (Network.Joins), offer its own namespace to others (Network.Lends), or have a second interface on the server's LAN (Network.LAN).
+// Network.Special reports whether the launcher has to set up any such network for a service.
 
 // networkModeProblems returns the reasons why a container can't have the network mode that its spec asks for.
-func networkModeProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem) {
-	n := spec.Container.Options.Network
+func networkModeProblems(target site.Site, spec renderer.Spec) (all []inventory.Problem) {
+	network := spec.Container.Options.Network
 	refuse := func(format string, args ...any) {
 		all = append(all, inventory.Problem{Err: fmt.Errorf(format, args...)})
 	}
 
-	if n.Special() && !AllowsLowLevel(where) {
-		refuse("%s, which network_mode and macvlan networks need: %s", lowLevelForbiddenText(where), allowLowLevel)
+	if network.Special() && !AllowsLowLevel(target) {
+		refuse("%s, which network_mode and macvlan networks need: %s", lowLevelForbiddenText(target), lowLevelHint)
 	}
 
-	devices := expandedDevices(where, spec)
+	devices := expandedDevices(target, spec)
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
-		if n.Joins != "" && name != "eth0" && devices[name]["type"] == "nic" {
-			refuse(`it has the network of %s, so it can't have the device %q. Set devices = { %[2]q = { type = "none" } } in its overrides`, n.Joins, name)
+		if network.Joins != "" && name != "eth0" && devices[name]["type"] == "nic" {
+			refuse(`it has the network of %s, so it can't have the device %q. Set devices = { %[2]q = { type = "none" } } in its overrides`,
+				network.Joins, name)
 		}
 	}
 	return all
@@ -43,21 +45,21 @@ func networkModeProblems(where site.Site, spec renderer.Spec) (all []inventory.P
 
 // addNetworkModeSettings adds the settings that the launcher needs for the container's network mode.
 func (s *Setup) addNetworkModeSettings(spec renderer.Spec, settings *launcher.Settings) {
-	n := settings.Network
-	if n.LAN != nil {
+	network := settings.Network
+	if network.LAN != nil { // a macvlan interface can't reach the server's own addresses, so the launcher routes them through the bridge
 		settings.Bridge = s.networks.gateway
 		settings.Server = s.serverAddresses
 	}
-	if n.Joins != "" && s.Site.Boot.Restart(spec) != "false" {
+	if network.Joins != "" && s.Site.Boot.Restart(spec) != "false" { // it joins another service's network, and automatic restarts are not turned off
 		settings.StopSignal = s.stopSignal(spec)
 		settings.StopSeconds = int(cmp.Or(s.App.Lifecycle.StopTimeout, retry.StopTimeout).Seconds())
 	}
 
 	// If the services that share this container's network wait until it is healthy, the launcher needs the health check's command.
-	switch own, image := s.App.Health, s.Image.Config; {
-	case n.Lends != launcher.LendsWhenHealthy:
-	case own != nil && own.Exec != nil:
-		settings.Check = s.App.Reveal(own.Exec.Command...)
+	switch appCheck, image := s.App.Health, s.Image.Config; {
+	case network.Lends != launcher.LendsWhenHealthy:
+	case appCheck != nil && appCheck.Exec != nil:
+		settings.Check = s.App.Reveal(appCheck.Exec.Command...)
 	case image != nil && image.Health != nil && !s.App.IgnoresImageCheck:
 		settings.Check = image.Health.Command
 	}
@@ -65,12 +67,13 @@ func (s *Setup) addNetworkModeSettings(spec renderer.Spec, settings *launcher.Se
 
 // checkNetworkMode returns an error if the network mode needs the launcher or the image's health check, and that is unavailable.
 func (s *Setup) checkNetworkMode(spec renderer.Spec) error {
-	n := spec.Container.Options.Network
-	if why := s.whyNoLauncher(spec); why != "" && n.Special() {
+	network := spec.Container.Options.Network
+	if why := s.whyNoLauncher(spec); why != "" && network.Special() {
 		return fmt.Errorf("network_mode and macvlan networks need the launcher, but %s", why)
 	}
 	hasCommand := s.App.Health != nil && s.App.Health.Exec != nil
-	if n.Lends == launcher.LendsWhenHealthy && s.Image.Config == nil && !hasCommand {
+	isImageCheckUnknown := s.Image.Config == nil
+	if network.Lends == launcher.LendsWhenHealthy && isImageCheckUnknown && !hasCommand {
 		return errors.New("the services on its network wait for its health check, but the registry doesn't tell that of the image. Apply again later")
 	}
 	return nil
@@ -87,7 +90,7 @@ func (s *Setup) sharedNetworkLines(spec renderer.Spec) []string {
 		return nil
 	}
 	if project := s.Site.Project; project != "" && project != "default" {
-		name = project + "_" + name
+		name = project + "_" + name // the container's name in LXC
 	}
 
 	lines := []string{
@@ -102,9 +105,10 @@ func (s *Setup) sharedNetworkLines(spec renderer.Spec) []string {
 	return lines
 }
 
-// lanIsBridge reports whether the macvlan device on the home network should become a bridged device, because its parent is a bridge. The server can
-// reach a bridged device, but not a macvlan device.
-func lanIsBridge(ctx context.Context, server Incus, spec renderer.Spec) bool {
+// shouldBridgeLAN reports whether the macvlan device on the LAN should become a bridged device, because its parent is a bridge. The server can
+// reach a bridged device, but not a macvlan device. A service that publishes ports keeps macvlan, because Incus 7.0 could choose the bridged device as the
+// NAT target for these ports.
+func shouldBridgeLAN(ctx context.Context, server Incus, spec renderer.Spec) bool {
 	lan := spec.Container.Options.Network.LAN
 	device := spec.Devices[launcher.LANDevice]
 	isPlainMacvlan := device["nictype"] == "macvlan" && device["vlan"]+device["mode"] == ""
@@ -120,7 +124,7 @@ func lanIsBridge(ctx context.Context, server Incus, spec renderer.Spec) bool {
 func (s *Setup) readServerAddresses(ctx context.Context, instances *instance.Client) (all []string) {
 	node := ""
 	if s.Site.Mode == fleet.Cluster {
-		node = s.first.Replica.Node
+		node = s.firstTask.Replica.Node
 	}
 	addresses, err := instances.Incus.UseTarget(node).GetHostAddresses(ctx, app.BridgePrefix)
 	if err != nil {
@@ -135,9 +139,9 @@ func (s *Setup) readServerAddresses(ctx context.Context, instances *instance.Cli
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
-// bridgeLANDevice turns the macvlan device on the home network into a bridged device, if lanIsBridge has decided so.
+// bridgeLANDevice turns the macvlan device on the LAN into a bridged device, if its parent is a bridge.
 func (s *Setup) bridgeLANDevice(devices map[string]map[string]string) {
-	if device := devices[launcher.LANDevice]; s.lanIsBridge && device != nil {
+	if device := devices[launcher.LANDevice]; s.bridgesLAN && device != nil {
 		devices[launcher.LANDevice] = app.Adapted(device, map[string]string{"nictype": "bridged"})
 	}
 }

@@ -18,10 +18,10 @@ import (
 // has ipv6.address = none.
 
 // turnOffIPv6 sets ipv6.address = none on the devices that connect to a bridge without IPv6. A device that comes from a profile is first copied to the
-// instance, and is listed in app.KeyNICs.
+// instance, and is listed in the tag app.KeyNICs, so that the copy can be told from a device that the user has configured.
 func (n networks) turnOffIPv6(config map[string]string, devices map[string]map[string]string) {
 	var copies []string
-	for name, nic := range n.withoutIPv6 {
+	for name, nic := range n.nicsWithoutIPv6 {
 		if devices[name] == nil {
 			devices[name] = maps.Clone(nic)
 			copies = append(copies, name)
@@ -73,7 +73,8 @@ func restoreIPv6(post incus.InstancesPost, plainDevices map[string]map[string]st
 }
 
 // KeepWithoutIPv6 preserves ipv6.address = none on NICs during an update in place, because removing it would interrupt the network.
-// It also removes the NICs that the App now defines itself from app.KeyNICs, the list of NICs copied from profiles.
+// It also removes the NICs that the App now defines itself from app.KeyNICs, the list of NICs copied from profiles. raw is the instance as it is now;
+// config and devices are about to be written to it, and are modified in place.
 func KeepWithoutIPv6(raw *incus.Instance, config map[string]string, devices map[string]map[string]string) {
 	copies := strings.Split(config[app.KeyNICs], ",")
 	for name, device := range devices {

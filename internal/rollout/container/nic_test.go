@@ -20,7 +20,7 @@ func TestRetryForAnOlderIncusChangesOnlyTheIPv6Setting(t *testing.T) {
 
 	var post incus.InstancesPost
 	post.Config, post.Devices = map[string]string{}, configured()
-	networks{withoutIPv6: devices{"eth0": {}, "eth1": {}, "from-profile": {"type": "nic"}}}.turnOffIPv6(post.Config, post.Devices)
+	networks{nicsWithoutIPv6: devices{"eth0": {}, "eth1": {}, "from-profile": {"type": "nic"}}}.turnOffIPv6(post.Config, post.Devices)
 
 	got := restoreIPv6(post, plain)
 	if !reflect.DeepEqual(got.Devices, configured()) || len(got.Config) > 0 {

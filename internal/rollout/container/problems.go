@@ -17,25 +17,25 @@ import (
 
 // Titles of warnings.
 const (
-	shortStop     = "Short stop timeout"
-	noLauncher    = "Started without the launcher"
-	groupsMissing = "Supplementary groups are missing"
+	shortStopTitle     = "Short stop timeout"
+	noLauncherTitle    = "Started without the launcher"
+	groupsMissingTitle = "Supplementary groups are missing"
 )
 
-// allowLowLevel is the advice in messages about a project that forbids raw.lxc.
-const allowLowLevel = "set restricted.containers.lowlevel = allow on the project"
+// lowLevelHint is the advice in messages about a project that forbids raw.lxc.
+const lowLevelHint = "set restricted.containers.lowlevel = allow on the project"
 
 // Problems returns errors and warnings about the ways in which a new container would not run as its spec and its image specify. image is nil if the
-// image's configuration is unknown.
-func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inventory.Problem {
-	all := slices.Concat(networkModeProblems(where, spec), shareProblems(where, spec))
+// image's configuration is unknown. A Problem without a WarningTitle is an error.
+func Problems(target site.Site, spec renderer.Spec, image *app.ImageConfig) []inventory.Problem {
+	all := slices.Concat(networkModeProblems(target, spec), shareProblems(target, spec))
 	add := func(warningTitle string, err error) {
 		all = append(all, inventory.Problem{WarningTitle: warningTitle, Err: err})
 	}
 
 	c := spec.Container
 	switch {
-	case c.Args == nil || len(c.Command) > 0:
+	case c.Args == nil || len(c.Command) > 0: // no `args` have to be appended to the image's entrypoint
 	case image == nil:
 		add("", errors.New("`args` needs the entrypoint of the image, but the provider can't read the image's configuration from a registry. "+
 			"Check that the machine that runs Terraform can reach the registry and that the registry still has this build, or set `command` to the entrypoint"))
@@ -45,22 +45,22 @@ func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inv
 	if err := checkSizes(spec); err != nil {
 		add("", err)
 	}
-	if AllowsLowLevel(where) {
+	if AllowsLowLevel(target) {
 		return all
 	}
 
 	// The remaining problems arise only in a project that forbids raw.lxc.
-	all = append(all, restrictedProjectProblems(where, spec)...)
+	all = append(all, restrictedProjectProblems(target, spec)...)
 	user := c.User
 	if image != nil {
 		user = cmp.Or(user, image.User)
 	}
 	isNonRootWithoutGroup := !strings.Contains(user, ":") && !slices.Contains([]string{"", "0", "root"}, user)
-	if why := lowLevelForbiddenText(where); isNonRootWithoutGroup {
-		devices := expandedDevices(where, spec)
+	if why := lowLevelForbiddenText(target); isNonRootWithoutGroup {
+		devices := expandedDevices(target, spec)
 		for _, name := range slices.Sorted(maps.Keys(devices)) {
 			if gid := devices[name]["gid"]; gid != "" && devices[name]["uid"] == "" {
-				add(groupsMissing, fmt.Errorf("device %q belongs to group %s, but user %q gets no supplementary groups, because %s. "+
+				add(groupsMissingTitle, fmt.Errorf("device %q belongs to group %s, but user %q gets no supplementary groups, because %s. "+
 					"If that is not the user's own group, set user = \"%s:%s\"", name, gid, user, why, user, gid))
 			}
 		}
@@ -69,36 +69,36 @@ func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inv
 }
 
 // restrictedProjectProblems returns the features that a container loses in a project that forbids raw.lxc.
-func restrictedProjectProblems(s site.Site, spec renderer.Spec) []inventory.Problem {
-	forbids := lowLevelForbiddenText(s)
-	all := []inventory.Problem{{WarningTitle: shortStop, Err: fmt.Errorf("%s, so Incus kills instances one second after it has asked them to stop, "+
+func restrictedProjectProblems(target site.Site, spec renderer.Spec) []inventory.Problem {
+	cause := lowLevelForbiddenText(target)
+	all := []inventory.Problem{{WarningTitle: shortStopTitle, Err: fmt.Errorf("%s, so Incus kills instances one second after it has asked them to stop, "+
 		"regardless of stop_signal and stop_timeout. Software that needs more time to save its data can lose data. "+
-		"The image's program is also not process 1, so a daemon that outlives it keeps the instance running. To avoid this, %s", forbids, allowLowLevel)}}
+		"The image's program is also not process 1, so a daemon that outlives it keeps the instance running. To avoid this, %s", cause, lowLevelHint)}}
 
-	if o := spec.Container.Options; o.Dropped != 0 || len(o.Groups) > 0 {
+	if o := spec.Container.Options; o.Dropped != 0 || len(o.Groups) > 0 { // cap_drop or group_add
 		all = append(all, inventory.Problem{
-			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, which cap_drop and group_add need. To avoid this, %s", forbids, allowLowLevel),
+			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, which cap_drop and group_add need. To avoid this, %s", cause, lowLevelHint),
 		})
 	}
 	if slices.ContainsFunc(spec.Files, func(f renderer.File) bool { return f.ReadOnly }) {
 		all = append(all, inventory.Problem{
 			WarningTitle: "Compose keys without effect",
-			Err:          fmt.Errorf("%s, so root can change its copy of a file with :ro. To avoid this, %s", forbids, allowLowLevel),
+			Err:          fmt.Errorf("%s, so root can change its copy of a file with :ro. To avoid this, %s", cause, lowLevelHint),
 		})
 	}
-	if len(spec.Container.Options.Locked) > 0 {
+	if readOnlyTmpfs := spec.Container.Options.Locked; len(readOnlyTmpfs) > 0 {
 		all = append(all, inventory.Problem{
-			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, so a read-only tmpfs may be writable. To avoid this, %s", forbids, allowLowLevel),
+			WarningTitle: "Compose keys without effect", Err: fmt.Errorf("%s, so a read-only tmpfs may be writable. To avoid this, %s", cause, lowLevelHint),
 		})
 	}
 	if len(spec.Container.Hosts) > 0 {
-		all = append(all, inventory.Problem{Err: fmt.Errorf("%s, which extra_hosts needs: remove extra_hosts, or %s", forbids, allowLowLevel)})
+		all = append(all, inventory.Problem{Err: fmt.Errorf("%s, which extra_hosts needs: remove extra_hosts, or %s", cause, lowLevelHint)})
 	}
 	return all
 }
 
-func lowLevelForbiddenText(s site.Site) string {
-	return fmt.Sprintf("project %s does not allow low-level settings", s.Project)
+func lowLevelForbiddenText(target site.Site) string {
+	return fmt.Sprintf("project %s does not allow low-level settings", target.Project)
 }
 
 // checkSizes returns an error if an environment variable or the command is larger than Linux can pass to a program.
@@ -128,14 +128,15 @@ func (s *Setup) Warnings() []inventory.Problem {
 	spec := s.specs[0]
 	all := Problems(s.Site, spec, s.Image.Config)
 	if why := s.whyNoLauncher(spec); why != "" {
-		all = append(all, inventory.Problem{WarningTitle: noLauncher, Err: fmt.Errorf("%s. So the program gets a terminal as its input, and neither "+
+		all = append(all, inventory.Problem{WarningTitle: noLauncherTitle, Err: fmt.Errorf("%s. So the program gets a terminal as its input, and neither "+
 			"empty variables nor supplementary groups. Incus gives up on it after ten restarts in a minute. "+
 			"In a stack, cap_drop, security_opt, umask and on-failure have no effect", why)})
 	}
 	if uid, _ := s.User(spec); uid != 0 && !AllowsLowLevel(s.Site) && len(s.supplementaryGroups(spec)) > 0 {
-		all = append(all, inventory.Problem{WarningTitle: groupsMissing, Err: fmt.Errorf("the container's user doesn't get its supplementary groups (%s), "+
+		err := fmt.Errorf("the container's user doesn't get its supplementary groups (%s), "+
 			"because %s. If the software needs one of them, add it to `user`, as in \"USER:%s\"",
-			strings.Join(s.supplementaryGroups(spec), ", "), lowLevelForbiddenText(s.Site), s.supplementaryGroups(spec)[0])})
+			strings.Join(s.supplementaryGroups(spec), ", "), lowLevelForbiddenText(s.Site), s.supplementaryGroups(spec)[0])
+		all = append(all, inventory.Problem{WarningTitle: groupsMissingTitle, Err: err})
 	}
 	return all
 }

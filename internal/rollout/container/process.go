@@ -19,13 +19,13 @@ import (
 
 // imageProcess describes the main process as the image defines it, before any override from a spec. Unknown fields are empty.
 type imageProcess struct {
-	command   []string
-	signal    string
-	dir       string
-	variables map[string]string
-	user      launcher.Account
-	complete  bool     // all fields are known; otherwise at most command and signal are
-	outdated  []string // names of the variables that are wrong in the server's copy of the image; see reused.go
+	command        []string
+	stopSignal     string
+	workDir        string
+	variables      map[string]string
+	user           launcher.Account
+	isComplete     bool     // all fields are known; otherwise at most command and signal are
+	staleVariables []string // names of the variables that are wrong in the server's copy of the image, if that copy has the settings of another image
 }
 
 // readImageProcess reads the process from the server's copy of the image, in which Incus has already resolved the user to numeric IDs. If that fails, it
@@ -33,7 +33,7 @@ type imageProcess struct {
 func readImageProcess(ctx context.Context, server Incus, img image.Image) (imageProcess, error) {
 	var p imageProcess
 	if c := img.Config; c != nil {
-		p.command, p.signal = slices.Concat(c.Entrypoint, c.Command), c.StopSignal
+		p.command, p.stopSignal = slices.Concat(c.Entrypoint, c.Command), c.StopSignal
 	}
 	stored, err := server.GetImageRuntime(ctx, img.Fingerprint)
 	if err != nil {
@@ -45,8 +45,8 @@ func readImageProcess(ctx context.Context, server Incus, img image.Image) (image
 		command = command[1:]
 	}
 	return imageProcess{
-		command: command, signal: cmp.Or(p.signal, stored.Annotations["org.opencontainers.image.stopSignal"]),
-		dir: stored.Cwd, variables: stored.Env, user: launcher.Account{UID: stored.UID, GID: stored.GID, Groups: stored.Groups}, complete: true,
+		command: command, stopSignal: cmp.Or(p.stopSignal, stored.Annotations["org.opencontainers.image.stopSignal"]),
+		workDir: stored.Cwd, variables: stored.Env, user: launcher.Account{UID: stored.UID, GID: stored.GID, Groups: stored.Groups}, isComplete: true,
 	}, nil
 }
 
@@ -61,14 +61,14 @@ func (s *Setup) commandLine(spec renderer.Spec) []string {
 	c := spec.Container
 	line := spec.Config[renderer.CommandKey]
 	switch {
-	case line != "":
+	case line != "": // split below
 	case len(c.Command) > 0:
 		return slices.Concat(c.Command, c.Args)
 	case c.Args != nil && s.Image.Config != nil:
 		return slices.Concat(s.Image.Config.Entrypoint, c.Args)
 	default:
 		if line = profileValue(s.Site, renderer.CommandKey); line == "" {
-			return s.process.command
+			return s.imageProcess.command
 		}
 	}
 
@@ -84,18 +84,18 @@ func (s *Setup) commandLine(spec renderer.Spec) []string {
 // Without the launcher, LXC's init is usually process 1, and it kills all processes one second after SIGTERM or SIGPWR. If the default is one of these
 // signals, SIGINT is used instead.
 func (s *Setup) stopSignal(spec renderer.Spec) string {
-	fallback := cmp.Or(lxc.Signal(s.process.signal), "SIGTERM")
-	if s.whyNoLauncher(spec) != "" && !isInit(s.commandLine(spec)) && lxc.InitKillsAfter(fallback) {
-		fallback = "SIGINT"
+	defaultSignal := cmp.Or(lxc.Signal(s.imageProcess.stopSignal), "SIGTERM")
+	if s.whyNoLauncher(spec) != "" && !isInit(s.commandLine(spec)) && lxc.InitKillsAfter(defaultSignal) {
+		defaultSignal = "SIGINT"
 	}
 	chosen := spec.Container.StopSignal
-	return cmp.Or(lxc.Signal(strings.TrimPrefix(chosen, "SIG")), chosen, fallback) // the chosen signal may be a number
+	return cmp.Or(lxc.Signal(strings.TrimPrefix(chosen, "SIG")), chosen, defaultSignal) // the chosen signal may be a number
 }
 
 // validate returns an error if the image or the networks lack something that a spec needs.
 func (s *Setup) validate(spec renderer.Spec) error {
 	for _, p := range Problems(s.Site, spec, s.Image.Config) {
-		if p.WarningTitle == "" {
+		if isError := p.WarningTitle == ""; isError {
 			return p.Err
 		}
 	}

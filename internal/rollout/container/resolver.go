@@ -20,8 +20,8 @@ func (s *Setup) usesDockerDNS(spec renderer.Spec) bool {
 	return s.App.IsService() && configValue(s.Site, spec, "oci.dns.nameservers") == ""
 }
 
-// readFormerDNS returns the bridge addresses that earlier instances of a service used as their name server. The software may have stored such an
-// address, so the launcher keeps it working.
+// readFormerDNS returns the bridge addresses that earlier instances of a service used as their name server, under provider releases that didn't
+// offer 127.0.0.11 yet. The software may have stored such an address, so the launcher keeps it working.
 func readFormerDNS(ctx context.Context, server Incus, tasks []plan.Task) ([]netip.Addr, error) {
 	var all []netip.Addr
 	for _, t := range tasks {
@@ -29,9 +29,9 @@ func readFormerDNS(ctx context.Context, server Incus, tasks []plan.Task) ([]neti
 			continue
 		}
 		settings, _ := launcher.Parse(t.Current.Config[launcher.Key])
-		all = append(all, settings.FormerDNS...)
+		all = append(all, settings.FormerDNS...) // the addresses that the current instance has inherited in this way
 		bridge := inventory.ManagedNetwork(t.Current.Devices)
-		if settings.DockerDNS || bridge == "" {
+		if settings.DockerDNS || bridge == "" { // the instance itself doesn't use a bridge as its name server
 			continue
 		}
 

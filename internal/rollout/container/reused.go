@@ -19,71 +19,73 @@ import (
 // (command, user, variables) of the image that was downloaded first. A later image that gets this copy is called "reused". The functions here give a
 // container of a reused image the settings of its own image.
 
-// correctProcess rebuilds s.process from the image's configuration in the registry, and records which variables differ in the server's copy.
-func (s *Setup) correctProcess(ctx context.Context, instances *instance.Client) error {
+// correctReusedProcess rebuilds s.imageProcess from the image's configuration in the registry, and records which variables differ in the server's copy.
+func (s *Setup) correctReusedProcess(ctx context.Context, instances *instance.Client) error {
 	imageConfig := s.Image.Config
 	found, err := readImageAccounts(ctx, instances, s.tempInstanceRequest())
 	if err != nil {
 		return fmt.Errorf("could not read the files of the image in a temporary instance: %w", err)
 	}
-	user, err := launcher.FindAccount(cmp.Or(imageConfig.User, "0"), nil, found.passwd, found.group)
+	user, err := launcher.FindAccount(cmp.Or(imageConfig.User, "0"), nil /* no extra groups */, found.passwd, found.group)
 	if err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
 
-	serverCopy := s.process
-	s.process = imageProcess{
-		command: slices.Concat(imageConfig.Entrypoint, imageConfig.Command), signal: imageConfig.StopSignal,
-		dir: cmp.Or(imageConfig.WorkingDir, "/"), user: *user, complete: true,
+	serverCopy := s.imageProcess
+	s.imageProcess = imageProcess{
+		command: slices.Concat(imageConfig.Entrypoint, imageConfig.Command), stopSignal: imageConfig.StopSignal,
+		workDir: cmp.Or(imageConfig.WorkingDir, "/"), user: *user, isComplete: true,
 		variables: map[string]string{
 			"PATH": serverCopy.variables["PATH"], "TERM": serverCopy.variables["TERM"], "HOME": cmp.Or(user.Home, serverCopy.variables["HOME"]),
 		},
 	}
-	maps.Copy(s.process.variables, imageConfig.Env)
+	maps.Copy(s.imageProcess.variables, imageConfig.Env)
 
+	// A variable is stale if only the server's copy has it, or if its value there is different.
 	for name := range serverCopy.variables {
-		if _, stays := s.process.variables[name]; !stays {
-			s.process.outdated = append(s.process.outdated, name)
+		if _, isInImage := s.imageProcess.variables[name]; !isInImage {
+			s.imageProcess.staleVariables = append(s.imageProcess.staleVariables, name)
 		}
 	}
-	for name, value := range s.process.variables {
+	for name, value := range s.imageProcess.variables {
 		if value != serverCopy.variables[name] {
-			s.process.outdated = append(s.process.outdated, name)
+			s.imageProcess.staleVariables = append(s.imageProcess.staleVariables, name)
 		}
 	}
-	slices.Sort(s.process.outdated)
+	slices.Sort(s.imageProcess.staleVariables)
 	return nil
 }
 
-// correctKeys explicitly sets the configuration keys that Incus would otherwise take from the server's copy. Unlike the launcher's settings, these keys
+// correctReusedKeys explicitly sets the configuration keys that Incus would otherwise take from the server's copy. Unlike the launcher's settings, these keys
 // also apply to health checks and `incus exec`.
-func (s *Setup) correctKeys(spec renderer.Spec, config map[string]string) {
-	p := s.process
-	own := renderer.Container{Command: p.command, WorkingDir: p.dir, User: fmt.Sprintf("%d:%d", p.user.UID, p.user.GID)}
-	for key, value := range own.Config() {
+func (s *Setup) correctReusedKeys(spec renderer.Spec, config map[string]string) {
+	p := s.imageProcess
+	imageDefaults := renderer.Container{Command: p.command, WorkingDir: p.workDir, User: fmt.Sprintf("%d:%d", p.user.UID, p.user.GID)}
+	for key, value := range imageDefaults.Config() {
 		config[key] = cmp.Or(config[key], profileValue(s.Site, key), value)
 	}
 
 	var keys []string
-	for _, name := range p.outdated {
+	for _, name := range p.staleVariables {
 		if incusCanPass(p.variables[name]) && !s.userSetsVariable(spec, name) {
 			config["environment."+name] = p.variables[name]
 			keys = append(keys, "environment."+name)
 		}
 	}
 	if len(keys) > 0 {
-		config[app.KeyImageVariables] = strings.Join(keys, " ")
+		config[app.KeyImageVariables] = strings.Join(keys, " ") // marks these keys as corrections, as opposed to variables that the user has set
 	}
 }
 
-// correctVariables has the launcher make the corrections that a configuration key can't express: unsetting a variable that only the server's copy
+// correctReusedVariables has the launcher make the corrections that a configuration key can't express: unsetting a variable that only the server's copy
 // defines, and setting a value that Incus can't pass.
-func (s *Setup) correctVariables(spec renderer.Spec, settings *launcher.Settings) {
-	for _, name := range s.process.outdated {
-		value, stays := s.process.variables[name]
+func (s *Setup) correctReusedVariables(spec renderer.Spec, settings *launcher.Settings) {
+	for _, name := range s.imageProcess.staleVariables {
+		value, isInImage := s.imageProcess.variables[name]
 		switch {
 		case s.userSetsVariable(spec, name), slices.Contains(settings.Unset, name), slices.Contains(settings.Derived, name):
-		case !stays:
+			// The image's value doesn't matter: the user sets the variable, or the launcher already unsets or computes it.
+		case !isInImage:
 			settings.Unset = append(slices.Clone(settings.Unset), name)
 		case !incusCanPass(value):
 			settings.Variables[name] = value

@@ -3,7 +3,9 @@
 //
 // Most of that work is done by the launcher, a small program that the provider copies into the container. The launcher starts first, prepares what
 // Docker would, and then runs the image's program. Starting it usually takes low-level LXC settings (raw.lxc), which a restricted Incus project may
-// forbid.
+// forbid. In the code, the key raw.lxc appears as renderer.SignalKey, because it also carries the stop signal.
+//
+// A spec (renderer.Spec) is the desired configuration of one replica. A service is an App that belongs to a stack, that is, to a Compose file.
 //
 // The package adds settings to new instances only. They are not part of the hashes that a plan compares, so they never cause a replacement.
 package container
@@ -54,16 +56,16 @@ type Inputs struct {
 // Setup holds everything that is needed to configure the new containers of an apply. A nil Setup is valid and changes nothing.
 type Setup struct {
 	Inputs
-	first    plan.Task       // the first task that creates an instance
-	specs    []renderer.Spec // the specs of the new instances, which all have the same user
-	networks networks
-	process  imageProcess      // the image's defaults for the main process
-	account  *launcher.Account // the user that the specs name; nil if they set no user, or a numeric one
-	launcher string            // the launcher's executable; empty if there is none for the image's architecture
+	firstTask      plan.Task       // the first task that creates an instance
+	specs          []renderer.Spec // the specs of the new instances, which all have the same user
+	networks       networks
+	imageProcess   imageProcess      // the image's defaults for the main process
+	namedAccount   *launcher.Account // the user that the specs name; nil if they set no user, or a numeric one
+	launcherBinary string            // the launcher's executable; empty if there is none for the image's architecture
 
-	lanIsBridge     bool         // see the function of the same name
-	serverAddresses []string     // see launcher.Settings.Server
-	formerDNS       []netip.Addr // see readFormerDNS
+	bridgesLAN      bool         // the macvlan device on the LAN becomes a bridged device, because its parent is a bridge
+	serverAddresses []string     // the server's own addresses, which a container with a macvlan device can reach only through the bridge
+	formerDNS       []netip.Addr // name server addresses of the service's earlier instances, which must keep working
 }
 
 // Prepare reads the image and the networks that the new containers will use. It may create a temporary instance, but deletes it again. It returns nil if
@@ -74,7 +76,7 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, inpu
 		return nil, nil
 	}
 
-	s := &Setup{Inputs: inputs, first: tasks[0], launcher: binary.For(inputs.Image.Architecture)}
+	s := &Setup{Inputs: inputs, firstTask: tasks[0], launcherBinary: binary.For(inputs.Image.Architecture)}
 	for _, t := range tasks {
 		s.specs = append(s.specs, inputs.Plan.Rendered[t.Replica.Key].Spec)
 	}
@@ -91,17 +93,17 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, inpu
 		}
 	}
 
-	s.lanIsBridge = lanIsBridge(ctx, server, s.specs[0])
-	if s.specs[0].Container.Options.Network.LAN != nil && !s.lanIsBridge {
+	s.bridgesLAN = shouldBridgeLAN(ctx, server, s.specs[0])
+	if s.specs[0].Container.Options.Network.LAN != nil && !s.bridgesLAN {
 		s.serverAddresses = s.readServerAddresses(ctx, instances)
 	}
 
-	s.process, err = readImageProcess(ctx, server, inputs.Image)
+	s.imageProcess, err = readImageProcess(ctx, server, inputs.Image)
 	if err != nil {
 		instances.Log(ctx, "could not read the configuration of the image from the server", map[string]any{"error": err.Error()})
 	}
-	if inputs.Image.Reused {
-		if err := s.correctProcess(ctx, instances); err != nil {
+	if inputs.Image.Reused { // the server's copy may have the settings of another image with the same files
+		if err := s.correctReusedProcess(ctx, instances); err != nil {
 			return nil, err
 		}
 	}
@@ -123,18 +125,19 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 		return
 	}
 
-	own := renderer.Container{User: s.Owner(spec), WorkingDir: spec.Container.WorkingDir}
+	// Set the oci.* keys for the user, the working directory and the command, unless the spec has these keys already.
+	mainProcess := renderer.Container{User: s.Owner(spec), WorkingDir: spec.Container.WorkingDir}
 	if spec.Container.ChangesCommand() {
-		own.Command = s.commandLine(spec)
+		mainProcess.Command = s.commandLine(spec)
 	}
-	for key, value := range own.Config() {
+	for key, value := range mainProcess.Config() {
 		config[key] = cmp.Or(spec.Config[key], value)
 	}
 	if s.Image.Reused {
-		s.correctKeys(spec, config)
+		s.correctReusedKeys(spec, config)
 	}
 
-	for name, value := range spec.Hidden {
+	for name, value := range spec.Hidden { // the variables with a secret or a line break
 		if incusCanPass(value) {
 			config["environment."+name] = value
 		}
@@ -143,12 +146,13 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 		config[app.KeyDockerEnv] = "true"
 	}
 
-	lines := s.configureLauncher(spec, config)
+	launcherLines := s.configureLauncher(spec, config)
 	if AllowsLowLevel(s.Site) {
-		config[renderer.SignalKey] = renderer.RawLXC(s.stopSignal(spec), s.App.Container.StopSignal != "", lines,
+		userChoseSignal := s.App.Container.StopSignal != ""
+		config[renderer.SignalKey] = renderer.RawLXC(s.stopSignal(spec), userChoseSignal, launcherLines,
 			profileValue(s.Site, renderer.SignalKey), spec.Config[renderer.SignalKey])
 	}
-	if keepsLog := AllowsLowLevel(s.Site) && len(lines) > 0 && !s.WithoutLog && !app.IsAgent(config); keepsLog {
+	if keepsLog := AllowsLowLevel(s.Site) && len(launcherLines) > 0 && !s.WithoutLog && !app.IsAgent(config); keepsLog {
 		logs.Attach(s.Site, config, devices, s.imageLabel())
 	}
 
@@ -159,11 +163,13 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	delegateDeviceWait(config, devices)
 }
 
-// addAdoptedFolders mounts the original host folder of each volume that has replaced such a folder; see app.AdoptedDevice.
+// addAdoptedFolders handles the volumes of a stack that have replaced a folder on the server (adopt_folders). It mounts each original folder read-only,
+// so that the provider can still inspect the folder through the instance.
 func (s *Setup) addAdoptedFolders(devices map[string]map[string]string) {
 	for _, v := range s.App.Volumes {
 		replacesFolder := v.Common != nil && v.Common.Folder != ""
-		if replacesFolder && v.Name == v.Common.Key && AllowsLowLevel(s.Site) { // a volume may have several mounts, but gets only one device
+		// A volume may have several mounts, but gets only one device: that of the mount which is named after the volume's key.
+		if replacesFolder && v.Name == v.Common.Key && AllowsLowLevel(s.Site) {
 			name, device := app.AdoptedDevice(v.Common.Folder, v.Common.Name(), v.Name)
 			devices[name] = device
 		}
@@ -171,7 +177,7 @@ func (s *Setup) addAdoptedFolders(devices map[string]map[string]string) {
 }
 
 // addDockerSocket adds the proxy device for Docker's socket, if the service mounts that socket. Unlike a device that the user configures, this one does
-// not pin the service to a node.
+// not pin the service to a node. The tag app.KeyPartOf marks it as added by the provider.
 func addDockerSocket(d launcher.Docker, devices map[string]map[string]string) {
 	if d.Server == "" {
 		return
@@ -200,10 +206,12 @@ func (s *Setup) Idle(spec renderer.Spec, config map[string]string) {
 	}
 
 	spec.Container = renderer.Container{Command: []string{"/bin/sleep", "365d"}, WorkingDir: "/", User: spec.Container.User}
-	plain := *s
-	plain.launcher = ""
-	plain.Configure(spec, config, map[string]map[string]string{})
+	withoutLauncher := *s
+	withoutLauncher.launcherBinary = ""
+	withoutLauncher.Configure(spec, config, map[string]map[string]string{})
 	delete(config, launcher.Key)
 	maps.Copy(config, renderer.Container{Command: spec.Container.Command, WorkingDir: "/"}.Config()) // overrides the `config` argument too
+
+	// This tag lists the NICs that Configure has copied from profiles, but the devices were discarded above.
 	delete(config, app.KeyNICs)
 }

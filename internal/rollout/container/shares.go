@@ -27,13 +27,14 @@ func withoutMountOptions(shares []launcher.Share) []launcher.Share {
 }
 
 // shareProblems returns an error for each share that can't be mounted, and a warning for each NFS share whose file owners the container won't see.
-func shareProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem) {
+func shareProblems(target site.Site, spec renderer.Spec) (all []inventory.Problem) {
 	shares := spec.Container.Options.Shares
-	if len(shares) > 0 && !AllowsLowLevel(where) {
-		return []inventory.Problem{{Err: fmt.Errorf("%s, which a volume on NFS or SMB needs: %s", lowLevelForbiddenText(where), allowLowLevel)}}
+	if len(shares) > 0 && !AllowsLowLevel(target) {
+		return []inventory.Problem{{Err: fmt.Errorf("%s, which a volume on NFS or SMB needs: %s", lowLevelForbiddenText(target), lowLevelHint)}}
 	}
 
-	mapsOwners := app.IsTrue(configValue(where, spec, "security.privileged")) || configValue(where, spec, "raw.idmap") != ""
+	// A container sees the real owners of the files only if it is privileged, or if the user maps IDs with raw.idmap.
+	mapsOwners := app.IsTrue(configValue(target, spec, "security.privileged")) || configValue(target, spec, "raw.idmap") != ""
 	for _, share := range shares {
 		if !lxc.HasPlainOptions(share) {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("a secret of the share %s has a comma, a double quote or a line break, "+

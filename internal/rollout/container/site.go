@@ -16,28 +16,29 @@ import (
 // This file reads what a container inherits from its target environment (site.Site): the project's restrictions, the profiles and the networks.
 
 // AllowsLowLevel reports whether the project allows raw.lxc.
-func AllowsLowLevel(s site.Site) bool {
-	return !s.Rules.Restricted() || s.Rules.Config[project.LowLevelKey(false)] == "allow"
+func AllowsLowLevel(target site.Site) bool {
+	const isVM = false
+	return !target.Rules.Restricted() || target.Rules.Config[project.LowLevelKey(isVM)] == "allow"
 }
 
 // profileValue returns the value of a configuration key in the profiles, or "" if no profile sets it.
-func profileValue(s site.Site, key string) string {
+func profileValue(target site.Site, key string) string {
 	value := ""
-	for _, profile := range s.Profiles { // later profiles override earlier ones
+	for _, profile := range target.Profiles { // later profiles override earlier ones
 		value = cmp.Or(profile.Config[key], value)
 	}
 	return value
 }
 
 // configValue returns the value of a configuration key in the spec, or else in the profiles.
-func configValue(s site.Site, spec renderer.Spec, key string) string {
-	return cmp.Or(spec.Config[key], profileValue(s, key))
+func configValue(target site.Site, spec renderer.Spec, key string) string {
+	return cmp.Or(spec.Config[key], profileValue(target, key))
 }
 
 // expandedDevices returns the devices of the profiles, overridden by the devices of the specs.
-func expandedDevices(s site.Site, specs ...renderer.Spec) map[string]map[string]string {
+func expandedDevices(target site.Site, specs ...renderer.Spec) map[string]map[string]string {
 	all := map[string]map[string]string{}
-	for _, profile := range s.Profiles {
+	for _, profile := range target.Profiles {
 		maps.Copy(all, profile.Devices)
 	}
 	for _, spec := range specs {
@@ -48,12 +49,13 @@ func expandedDevices(s site.Site, specs ...renderer.Spec) map[string]map[string]
 
 // networks describes the managed bridges that the new containers connect to.
 type networks struct {
-	withoutIPv6 map[string]map[string]string // the network devices that connect to a bridge without IPv6, by name
-	gateway     string                       // address of the server on the first bridge; empty if there is none
+	nicsWithoutIPv6 map[string]map[string]string // the network devices that connect to a bridge without IPv6, by name
+	gateway         string                       // address of the server on the first bridge; empty if there is none
 }
 
+// readNetworks reads the managed bridges that the NICs among devices connect to. For the gateway, a bridge's IPv4 address takes precedence.
 func readNetworks(ctx context.Context, server Incus, devices map[string]map[string]string) (networks, error) {
-	found := networks{withoutIPv6: map[string]map[string]string{}}
+	found := networks{nicsWithoutIPv6: map[string]map[string]string{}}
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		nic := devices[name]
 		if nic["type"] != "nic" || nic["network"] == "" {
@@ -67,7 +69,7 @@ func readNetworks(ctx context.Context, server Incus, devices map[string]map[stri
 			continue
 		}
 		if network.Config["ipv6.address"] == "none" {
-			found.withoutIPv6[name] = nic
+			found.nicsWithoutIPv6[name] = nic
 		}
 		for _, key := range []string{"ipv4.address", "ipv6.address"} {
 			if prefix, err := netip.ParsePrefix(network.Config[key]); err == nil {

@@ -12,12 +12,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
+// This file determines the user and the groups that a container's main process runs as.
+
 // Owner returns the user that the spec configures, in the numeric form "UID" or "UID:GID". It returns "" if the spec keeps the image's user.
 func (s *Setup) Owner(spec renderer.Spec) string {
-	if s == nil || s.account == nil {
+	if s == nil || s.namedAccount == nil {
 		return spec.Container.User
 	}
-	return fmt.Sprintf("%d:%d", s.account.UID, s.account.GID)
+	return fmt.Sprintf("%d:%d", s.namedAccount.UID, s.namedAccount.GID)
 }
 
 // User returns the UID and GID that the software probably runs as. It takes the variables PUID and PGID into account, because many images start as root
@@ -31,33 +33,35 @@ func (s *Setup) User(spec renderer.Spec) (uid, gid int) {
 		gid, _ = launcher.ParseID(cmp.Or(group, spec.Config["environment.PGID"]))
 		return uid, gid
 	}
-	return s.process.user.UID, s.process.user.GID
+	return s.imageProcess.user.UID, s.imageProcess.user.GID
 }
 
-// launcherUser returns the user that the launcher switches to, in the format of launcher.Settings.User. It returns "" if that depends on the image's
-// user and the image's user is unknown.
+// launcherUser returns the user that the launcher switches to, as "USER" or "USER:GROUP", by name or ID. It returns "" if that depends on
+// the image's user and the image's user is unknown.
 func (s *Setup) launcherUser(spec renderer.Spec) string {
 	c := spec.Container
 	if c.NamesUser() || (c.User != "" && s.App.IsService()) {
-		return c.User
+		return c.User // the launcher looks up this user in the container
 	}
 
+	// Otherwise use the numeric IDs that Incus would use: those of the spec or of a profile, or else those of the image.
 	id := func(key string) string { return cmp.Or(c.Config()[key], configValue(s.Site, spec, key)) }
 	uid, gid := id("oci.uid"), id("oci.gid")
-	if !s.process.complete && (uid == "" || gid == "") {
+	if !s.imageProcess.isComplete && (uid == "" || gid == "") {
 		return ""
 	}
-	return cmp.Or(uid, strconv.Itoa(s.process.user.UID)) + ":" + cmp.Or(gid, strconv.Itoa(s.process.user.GID))
+	return cmp.Or(uid, strconv.Itoa(s.imageProcess.user.UID)) + ":" + cmp.Or(gid, strconv.Itoa(s.imageProcess.user.GID))
 }
 
-// supplementaryGroups returns the IDs of the supplementary groups that the image assigns to the user of the main process.
+// supplementaryGroups returns the IDs of the supplementary groups that the image assigns to the user of the main process. The groups are known
+// for the image's own user and for a user that is configured by name, but not for a numeric one.
 func (s *Setup) supplementaryGroups(spec renderer.Spec) (all []string) {
-	a := cmp.Or(s.account, &launcher.Account{})
+	account := cmp.Or(s.namedAccount, &launcher.Account{})
 	if spec.Container.User == "" && configValue(s.Site, spec, "oci.uid") == "" {
-		a = &s.process.user
+		account = &s.imageProcess.user
 	}
-	for _, id := range a.Groups {
-		if id != a.GID {
+	for _, id := range account.Groups {
+		if id != account.GID {
 			all = append(all, strconv.Itoa(id))
 		}
 	}
@@ -65,10 +69,10 @@ func (s *Setup) supplementaryGroups(spec renderer.Spec) (all []string) {
 }
 
 // GiveSecrets makes the user of a new container the owner of the secret files, and of the files marked ForUser, unless they already have an owner other
-// than root. It modifies files in place.
+// than root. It only sets the UID in the elements of files, which the caller writes afterwards.
 func (s *Setup) GiveSecrets(ctx context.Context, server Incus, instance string, files []renderer.File) error {
-	unowned := func(f renderer.File) bool { return (renderer.IsUserSecret(f) || f.ForUser) && f.UID == 0 }
-	if s == nil || !slices.ContainsFunc(files, unowned) {
+	needsOwner := func(f renderer.File) bool { return (renderer.IsUserSecret(f) || f.ForUser) && f.UID == 0 }
+	if s == nil || !slices.ContainsFunc(files, needsOwner) {
 		return nil
 	}
 
@@ -77,7 +81,7 @@ func (s *Setup) GiveSecrets(ctx context.Context, server Incus, instance string, 
 		return fmt.Errorf("could not find out which user instance %s runs as: %w", instance, err)
 	}
 	for n := range files {
-		if unowned(files[n]) {
+		if needsOwner(files[n]) {
 			files[n].UID, _ = launcher.ParseID(raw.Config["oci.uid"])
 		}
 	}
