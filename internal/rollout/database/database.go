@@ -17,7 +17,7 @@ type Database struct {
 	Software string
 	Folder   string // the data directory
 
-	initMarkers []string // files in Folder that are written only when a database is initialized
+	initMarkers []string // files in Folder that are written only when a database is initialized; the first is used to search other folders
 	copyMarkers []string // files in Folder which show that the data was copied from another server
 }
 
@@ -52,7 +52,7 @@ func envOf(i *inventory.Instance, imageEnv map[string]string) map[string]string 
 func dataMounts(i *inventory.Instance) map[string]string {
 	all := map[string]string{}
 	for name, device := range i.Devices {
-		device = app.AsWritten(device)
+		device = app.AsWritten(device) // as the user has configured it, without the provider's adaptations
 		if name != app.LogDevice && app.HasDataDisk(map[string]map[string]string{name: device}) {
 			all[path.Clean(device["path"])] = device["source"]
 		}

@@ -25,19 +25,22 @@ func CheckEarlier(want plan.Request, env map[string]string, volumes map[string]m
 	}
 
 	for _, v := range want.App.Volumes {
-		// The tags record which image last ran on the volume, and with which mounts.
+		// The tags record which image last ran on the volume, and with which mounts. Only the volumes of the first replica, "0", are checked.
 		name := want.VolumeName("0", v)
-		tags := volumes[name]
-		lastBuild, _ := plan.ParseHistory(tags).OwnBuild(want.App.Config[app.KeyService])
+		volumeTags := volumes[name]
+		lastBuild, _ := plan.ParseHistory(volumeTags).OwnBuild(want.App.Config[app.KeyService])
 		oldMountPath := containingMount(lastBuild.Mounts, d.Folder)
 
-		software, release, _ := strings.Cut(tags[app.KeyData], " ")
+		// The tag app.KeyData has a value such as "PostgreSQL 17.5". Start.Accepts is a version that the user has accepted despite the old data. Refusal's
+		// last argument only goes into its message, which is not used here.
+		software, release, _ := strings.Cut(volumeTags[app.KeyData], " ")
 		isOtherMajor := version.Database{Software: software, Version: release}.Refusal(imageDatabase, want.Start.Accepts, "") != ""
 		if isOtherMajor && app.Overlap(v.Path, d.Folder) {
 			return fmt.Errorf("has the data of %s %s, but the image of %s has %s. Restore it with the image %q and the mounts of that time, and then upgrade",
 				software, release, want.App.Name, imageDatabase.Version, lastBuild.Image)
 		}
 
+		// If this volume held the data directory, it must still be mounted at its old path, or else directly at the data directory.
 		isStillFound := slices.ContainsFunc(want.App.Volumes, func(mount renderer.Volume) bool {
 			return want.VolumeName("0", mount) == name && (mount.Path == oldMountPath || mount.Path == d.Folder)
 		})

@@ -27,7 +27,7 @@ type NewInstance struct {
 	New, Old *inventory.Instance // Old is the instance that New replaces, or nil
 	Image    map[string]string   // environment variables of New's image, which Incus has not listed on the instance since 7.0.2
 	Within   time.Duration       // upper bound on the time that has passed since New started
-	Empty    []string            // paths at which the user allows a start without data; see plan.Startup
+	Empty    []string            // paths at which the user allows a start without data (start_empty)
 	Returns  bool                // the apply returns to a restore point
 }
 
@@ -106,8 +106,9 @@ func (s NewInstance) hasInitialized(d Database, times map[string]time.Time) bool
 // deliberately keep old data at another path, and a host folder may contain anything.
 func (s NewInstance) earlierDatabasePatterns(d Database) (patterns []string) {
 	for at, source := range dataMounts(s.New) {
-		isServiceVolume := s.service() != "" && !path.IsAbs(source)
+		isServiceVolume := s.service() != "" && !path.IsAbs(source) // an absolute source is a host folder
 		if app.Overlap(at, d.Folder) || isServiceVolume {
+			// Look in the mount itself, in its subfolders, and in VERSION/docker, which is the layout of the images since PostgreSQL 18.
 			patterns = append(patterns, joinEach(at, []string{d.initMarkers[0], "*/" + d.initMarkers[0], "*/docker/" + d.initMarkers[0]})...)
 		}
 	}
@@ -125,11 +126,12 @@ func (s NewInstance) hadDatabase(d Database, oldEnv map[string]string) bool {
 	if old.Software != d.Software || oldSource == "" {
 		return false
 	}
-	if s.Returns {
+	if s.Returns { // a restore point must bring its database back
 		return true
 	}
 
-	// If the major version has changed, the user has accepted that, and a new database is expected. Some images convert the old data into it.
+	// Refusal, called without an accepted version, reports whether the major version has changed. The apply gets this far only if the user has accepted
+	// that, so a new database is expected. Some images convert the old data into it.
 	if version.DatabaseOf(oldEnv).Refusal(version.DatabaseOf(envOf(s.New, s.Image)), "", "") != "" {
 		return false
 	}
@@ -139,6 +141,7 @@ func (s NewInstance) hadDatabase(d Database, oldEnv map[string]string) bool {
 	return s.service() != "" || newSource == "" || newSource == oldSource
 }
 
+// initializedError wraps ErrInitialized with the evidence of an earlier database, and with advice for the user.
 func (s NewInstance) initializedError(d Database, evidence string) error {
 	howToStartEmpty := "give it a new volume"
 	if s.service() != "" {
