@@ -8,7 +8,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// This file implements min_age, which delays an update until the new build has existed for a minimum time.
+// This file implements min_age, which delays an update until the new build has existed for a minimum time. It works on the pending builds: those
+// that a tag has pointed to since the running build, oldest first. The time of the last refresh serves as the current time.
 
 const timeLayout = "2006-01-02 15:04 UTC"
 
@@ -34,7 +35,7 @@ func (p Policy) newestEligible(t Tag, all map[string]Record) (Build, app.Warning
 		case isOldEnough && build.Gone:
 			deletedWarnings = app.Warnings{app.Warningf(app.HeldTitle, "%q is not updated to %s: the registry has deleted that release since the tag "+
 				"moved on. If it always does, no build reaches min_age. Lower min_age, or follow a tag that moves less often.", t.Image, build.Build)}
-		case isOldEnough:
+		case isOldEnough: // this build supersedes the older ones, including those that were deleted
 			chosen = build.Build
 			deletedWarnings = nil
 		case !build.Gone:
@@ -55,18 +56,19 @@ func (t Tag) alignWithRelease(build PendingBuild, all map[string]Record) Pending
 	hasNewVersion := build.Version != t.Present.Version
 	for image, other := range all {
 		// Rebuilds of the running version can't be matched by version alone, so they must also have been found by the same refresh.
-		at := slices.IndexFunc(other.Pending, func(o PendingBuild) bool {
+		index := slices.IndexFunc(other.Pending, func(o PendingBuild) bool {
 			return o.Version == build.Version && (hasNewVersion || o.Seen.Equal(build.Seen))
 		})
-		if image == t.Image || other.Present.Version != t.Present.Version || at < 0 {
+		// Skip the image itself, and the images of other releases.
+		if image == t.Image || other.Present.Version != t.Present.Version || index < 0 {
 			continue
 		}
 
-		if since := other.Pending[at].Since; since.After(build.Since) {
+		if since := other.Pending[index].Since; since.After(build.Since) {
 			build.Since = since
 		}
-		remains := slices.ContainsFunc(other.Pending, func(o PendingBuild) bool { return o.Version == build.Version && !o.Gone })
-		build.Gone = build.Gone || !remains
+		isVersionAvailable := slices.ContainsFunc(other.Pending, func(o PendingBuild) bool { return o.Version == build.Version && !o.Gone })
+		build.Gone = build.Gone || !isVersionAvailable
 	}
 	return build
 }
@@ -76,16 +78,16 @@ func (p Policy) waitingWarnings(t Tag, young []PendingBuild) app.Warnings {
 	until := func(s PendingBuild) string {
 		return EligibleAt(s.Since, p.MinAge).Add(time.Minute - 1).UTC().Format(timeLayout) // rounded up to a full minute
 	}
-	next, last := young[0], young[len(young)-1]
+	oldest, newest := young[0], young[len(young)-1]
 
-	all := app.Warnings{app.Warningf(app.WaitsTitle, "%q: the build %s waits for min_age until %s.", t.Image, next.Build, until(next))}
-	if next.Since.Equal(next.Seen) {
+	all := app.Warnings{app.Warningf(app.WaitsTitle, "%q: the build %s waits for min_age until %s.", t.Image, oldest.Build, until(oldest))}
+	if oldest.Since.Equal(oldest.Seen) { // the build's own creation date was not trusted
 		all[0].Text += " That counts from the first apply that sees it, because its date may be false."
 	}
 	if len(young) > 1 {
-		all[0].Text += fmt.Sprintf(" The tag has moved on to %s, which waits until %s.", last.Build, until(last))
+		all[0].Text += fmt.Sprintf(" The tag has moved on to %s, which waits until %s.", newest.Build, until(newest))
 	}
-	if last.Seen.Equal(t.Checked) {
+	if newest.Seen.Equal(t.Checked) { // the latest refresh has found this build, so the state doesn't have it yet
 		all.Addf(app.WaitsTitle, "Apply this plan even if it has no changes, so that the state remembers what waits.")
 	}
 	return all

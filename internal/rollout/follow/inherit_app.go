@@ -17,9 +17,9 @@ import (
 // This file applies the rules of Inheritor to a standalone App: it finds the build that last ran on the App's existing data, and decides which build may
 // start on that data. Package stack does the same for the services of a stack.
 
-// Inherit prepares the request of an App (or instance resource) whose new replicas start on existing data. It sets want.LastRan, and pins
-// want.Expected.Digest if the App must stay on its last build. It changes nothing on the server, and returns inventory.ErrRefused if the configured
-// image can't use the data.
+// Inherit prepares the request of an App (or instance resource) whose new replicas start on existing data. It sets want.LastRan to the build
+// that last ran on each replica's data, and pins the image with want.Expected.Digest if the App must stay on that build. It changes nothing on the
+// server, and returns inventory.ErrRefused if the configured image can't use the data.
 //
 // awaitsBackup means that missing volumes will be restored from a backup later.
 func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsBackup bool) (app.Warnings, error) {
@@ -38,7 +38,7 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsB
 	if awaitsBackup && history.lacksVolumesOf(want.App) { // the backup will determine the build
 		return nil, nil
 	}
-	want.LastRan, err = lastRan(ctx, e, *want, history)
+	want.LastRan, err = readLastBuilds(ctx, e, *want, history)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,8 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsB
 	return app.Warnings{inheritor.Warning(want.App.Image, choice.Held)}, nil
 }
 
-// mayStartOnData reports whether a request creates a replica that could find existing data.
+// mayStartOnData reports whether a request creates a replica that could find existing data. want.Prior describes the App in Terraform's state, and
+// Prior.New means that the App is not in the state.
 func mayStartOnData(want plan.Request) bool {
 	return want.Prior.New || (len(want.App.Volumes) > 0 && addsReplicas(want))
 }
@@ -93,13 +94,13 @@ func addsReplicas(want plan.Request) bool {
 }
 
 // howToStartEmpty returns the advice for a user who wants to start without the existing data.
-func (p dataHistory) howToStartEmpty() string {
+func (h dataHistory) howToStartEmpty() string {
 	var steps []string
-	if len(p.volumes) > 0 {
+	if len(h.volumes) > 0 {
 		steps = append(steps, "rename or delete its volumes")
 	}
-	if p.outside.Project != "" {
-		steps = append(steps, "set its data outside volumes aside and run "+p.outside.HowToForget())
+	if hasOutsideHistory := h.outside.Project != ""; hasOutsideHistory {
+		steps = append(steps, "set its data outside volumes aside and run "+h.outside.HowToForget())
 	}
 	return "To start without that data, " + strings.Join(steps, ", and ")
 }
@@ -111,10 +112,11 @@ type dataHistory struct {
 }
 
 // lacksVolumesOf reports whether the App is configured with volumes, but none of them exists yet.
-func (p dataHistory) lacksVolumesOf(a renderer.App) bool {
-	return len(a.Volumes) > 0 && len(p.volumes) == 0
+func (h dataHistory) lacksVolumesOf(a renderer.App) bool {
+	return len(a.Volumes) > 0 && len(h.volumes) == 0
 }
 
+// readDataHistory reads the history of the App's volumes and, if the App can write anywhere else, the history of that outside data.
 func readDataHistory(ctx context.Context, e *rollout.Engine, a renderer.App) (history dataHistory, err error) {
 	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{{Name: a.Name}}, Pools: []string{a.StoragePool}}
 	for _, v := range a.Volumes {
@@ -138,18 +140,20 @@ func readDataHistory(ctx context.Context, e *rollout.Engine, a renderer.App) (hi
 	return history, err
 }
 
-// lastRan returns the build that last ran on the data of each replica, keyed by replica. A volume's history takes precedence over the history of outside
+// readLastBuilds returns the build that last ran on the data of each replica, keyed by replica. A volume's history takes precedence over the history of outside
 // data.
-func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request, history dataHistory) (map[string]plan.Build, error) {
+func readLastBuilds(ctx context.Context, e *rollout.Engine, want plan.Request, history dataHistory) (map[string]plan.Build, error) {
+	const noService = "" // a history is keyed by service name, which a standalone App doesn't have
+
 	a := want.App
 	all := map[string]plan.Build{}
 	for _, r := range want.ReplicaList() {
-		if last, known := history.outside.OwnBuild(""); known {
+		if last, known := history.outside.OwnBuild(noService); known {
 			all[r.Key] = last
 		}
 		for _, stored := range history.volumes {
 			mounted := slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return stored.Identity().Is(a.Name, r.Key, v) })
-			if last, known := plan.ParseHistory(stored.Config).OwnBuild(""); known && mounted {
+			if last, known := plan.ParseHistory(stored.Config).OwnBuild(noService); known && mounted {
 				all[r.Key] = last
 			}
 		}
@@ -162,7 +166,10 @@ func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request, history 
 	seen, err := e.Observe(ctx, a.Name, inventory.App{})
 	for key, last := range all {
 		if r := seen.Replicas[key]; r != nil && r.Active != nil && !r.Active.Unreachable() {
-			all[key], _ = plan.History{Builds: []plan.Build{last}}.With(plan.BuildOf(r.Active, "")).OwnBuild("")
+			// The instance doesn't tell the name of its image. History.With keeps the name from last if both builds have the same fingerprint.
+			const unknownImageName = ""
+			activeBuild := plan.BuildOf(r.Active, unknownImageName)
+			all[key], _ = plan.History{Builds: []plan.Build{last}}.With(activeBuild).OwnBuild(noService)
 		}
 	}
 	return all, err

@@ -42,8 +42,10 @@ func (h *Inheritor) Read(ctx context.Context, e *rollout.Engine, kind renderer.R
 		return
 	}
 
+	// Without a digest, Refresh identifies the last build by its fingerprint, which works only if the tag still points to that build.
 	var record Record
-	_ = record.Refresh(ctx, s, "", h.Last.Fingerprint) // after an error, Next stays empty
+	const noDigest = ""
+	_ = record.Refresh(ctx, s, noDigest, h.Last.Fingerprint) // after an error, Next stays empty
 	h.Next = record.Latest
 	h.Before = record.Present
 	if h.Before.Digest != "" {
@@ -51,7 +53,7 @@ func (h *Inheritor) Read(ctx context.Context, e *rollout.Engine, kind renderer.R
 	}
 
 	// The tag doesn't point to the last build, or could not be read, so look that build up by its digest.
-	h.Gone = h.Last.Digest == ""
+	h.Gone = h.Last.Digest == "" // without a digest, it can't be fetched any more
 	if !h.Gone {
 		var err error
 		h.Before, err = record.lookUpBuild(ctx, s, h.Last.Digest)
@@ -72,9 +74,10 @@ const AwaitsRunningBuild = "an update needs a running build to roll back to. App
 // Choose decides which build starts on the data, by the same rules as for an update. There is no old instance to roll back to, so it keeps the last
 // build if there is any doubt.
 func (h Inheritor) Choose() Choice {
-	if !h.SameName {
+	if !h.SameName { // the user has chosen another image, so the only question is whether it can use the data
 		return Choice{Refusal: h.incompatibility()}
 	}
+	// If the tag could not be read, stay on the last build, provided that it still exists.
 	if h.Next.Digest == "" && h.Gone {
 		return Choice{}
 	}
@@ -85,6 +88,7 @@ func (h Inheritor) Choose() Choice {
 		return Choice{}
 	}
 
+	// The tag has moved. If the update rules object, stay on the last build, or refuse if that build is gone.
 	objection := strings.TrimSuffix(h.asUpdate().HoldReason(), ".")
 	if h.Gone && objection != "" {
 		const gone = "the registry no longer has the build that has last run on its data"
@@ -94,6 +98,7 @@ func (h Inheritor) Choose() Choice {
 		return Choice{Digest: h.Last.Digest, Held: objection}
 	}
 
+	// The update is allowed. It is safer once the last build runs again, so postpone it, unless the user has asked for it with the `version` argument.
 	record := Record{Present: Build{Version: h.Last.Version}, Latest: h.Next}
 	userAccepted := record.Awaits(h.Written)
 	canRollBack := !h.Gone && !h.Tried
@@ -129,7 +134,7 @@ func (h Inheritor) incompatibility() string {
 	if step.Upgrade {
 		return fmt.Sprintf("its data is from version %s, and needs a major upgrade for version %s. First apply with version %[1]s, then change it", u.From, to)
 	}
-	if u.Plan.Versions != nil { // the App type's version policy takes precedence over the generic database rules
+	if u.Plan.Versions != nil { // the App type has a version policy, which takes precedence over the generic database rules
 		return ""
 	}
 	return u.Database.Refusal(u.NextDatabase, h.Written, fmt.Sprintf("`version` to %q", u.NextDatabase.Version))

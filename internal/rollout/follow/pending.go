@@ -28,7 +28,7 @@ const maxNightlyJobDuration = 6 * time.Hour
 // Track updates the pending builds, and must be called after Refresh. It also runs if min_age is not set, because the next plan may set it. All images
 // of a stack must be given the same now, so that they become old enough together.
 func (r *Record) Track(ctx context.Context, s Source, p Policy, now time.Time, running *inventory.Instance) {
-	if r.Latest.Digest == "" {
+	if r.Latest.Digest == "" { // Refresh could not read the tag
 		return
 	}
 
@@ -38,11 +38,12 @@ func (r *Record) Track(ctx context.Context, s Source, p Policy, now time.Time, r
 		installed = running.Created
 	}
 
-	before := r.Checked
+	previousCheck := r.Checked
 	r.addPending(now, installed, p.MinAge)
-	// For the final plan of the nightly job, keep the time of its apply. A build that has become eligible since then is not an overdue update.
-	if p.OnlyTroubles && now.Sub(before) < maxNightlyJobDuration {
-		r.Checked = before
+	// The nightly update job applies, and then plans once more to verify that nothing is left to do. For that plan, keep the time of the apply, so that a
+	// build that has become old enough in between doesn't show up as a missed update.
+	if p.OnlyTroubles && now.Sub(previousCheck) < maxNightlyJobDuration {
+		r.Checked = previousCheck
 	}
 
 	// Registries may delete a build once the tag has moved on, so check that the older pending builds still exist.
@@ -72,20 +73,21 @@ func (r *Record) addPending(now, installed time.Time, minAge time.Duration) {
 	}
 	r.Pending = append(r.Pending, found)
 
+	// Plans use Checked as the current time. Without min_age they don't need it, so it gets a value that doesn't change with every refresh.
 	r.Checked = found.Seen
 	if minAge > 0 {
 		r.Checked = now
 	}
 
 	// Drop a build once its successor has been known for twice minAge. A single minAge is not enough, because the successor may also have to wait for
-	// another image.
+	// another image of the same release.
 	for len(r.Pending) > 1 && now.Sub(r.Pending[1].Seen)/2 >= minAge {
 		r.Pending = r.Pending[1:]
 	}
 }
 
-// ageStart returns the time from which a build's age counts. It trusts the build's creation date only if that lies between the last check and now, when
-// the tag can have moved. Reproducible images claim the year 1970, or the date of a commit.
+// ageStart returns the time from which a build's age counts. It trusts the build's creation date only if that lies between the last check and now, which
+// is the period in which the tag has moved. Other dates may be false: reproducible images claim the year 1970, or the date of a commit.
 func ageStart(created, lastCheck, now time.Time) time.Time {
 	if created.After(lastCheck) && created.Before(now) {
 		return created

@@ -35,13 +35,13 @@ type Rejection struct {
 	Retry string `json:"retry,omitempty"` // the value of follow_tag_retry at the time of the rollback
 }
 
-// Refresh queries the registry and updates Latest and Present. digest and the Incus fingerprint identify the image that the workload runs; digest may be
-// empty. After an error, the Record is still valid, and Latest is zero.
-func (r *Record) Refresh(ctx context.Context, s Source, digest, fingerprint string) error {
-	latest, err := s.engine.Registry.Digest(ctx, s.Name)
+// Refresh queries the registry and updates Latest and Present. runningDigest and the Incus fingerprint identify the image that the workload runs; the
+// digest may be empty. After an error, the Record is still valid, and Latest is zero.
+func (r *Record) Refresh(ctx context.Context, s Source, runningDigest, fingerprint string) error {
+	latestDigest, err := s.engine.Registry.Digest(ctx, s.Name)
 	found := Build{}
 	if err == nil {
-		found, err = r.lookUpBuild(ctx, s, latest)
+		found, err = r.lookUpBuild(ctx, s, latestDigest)
 	}
 	r.Latest = found
 	r.Unchecked = err != nil && !errors.Is(err, registry.ErrNotFound)
@@ -50,12 +50,12 @@ func (r *Record) Refresh(ctx context.Context, s Source, digest, fingerprint stri
 	}
 
 	// Instances that earlier provider releases created have no recorded digest. Use the fingerprint to find out whether they run the latest build.
-	if err == nil && digest == "" {
-		if config, err := s.config(ctx, latest); err == nil && image.HasFingerprint(config, fingerprint) {
-			digest = latest
+	if err == nil && runningDigest == "" {
+		if config, err := s.fetchConfig(ctx, latestDigest); err == nil && image.HasFingerprint(config, fingerprint) {
+			runningDigest = latestDigest
 		}
 	}
-	r.Runs(ctx, s, digest)
+	r.Runs(ctx, s, runningDigest)
 	return err
 }
 
@@ -72,12 +72,13 @@ func (r *Record) Runs(ctx context.Context, s Source, digest string) {
 func (r *Record) lookUpBuild(ctx context.Context, s Source, digest string) (Build, error) {
 	known := r.Known(digest)
 	lacksVersion := known.Version == "" && r.Latest.Version != "" // an earlier provider release may have understood fewer version labels
-	if known.Database != nil && !lacksVersion {
+	wasFullyRead := known.Database != nil                         // reading a build always sets Database, even if the image has none
+	if wasFullyRead && !lacksVersion {
 		return known, nil
 	}
 
-	found, err := s.read(ctx, digest)
-	if err != nil && known.Content != "" {
+	found, err := s.fetchBuild(ctx, digest)
+	if err != nil && known.Content != "" { // incomplete information from an earlier read is better than none
 		return known, nil
 	}
 	return found, err
@@ -128,7 +129,7 @@ func (r *Record) Newest(seen inventory.App, rendered map[string]plan.Rendered, h
 	for _, key := range seen.Keys() {
 		want, wanted := rendered[key]
 		i := seen.Replicas[key].Active
-		isUpToDate := wanted && i != nil && i.Tags.Spec == want.Cold
+		isUpToDate := wanted && i != nil && i.Tags.Spec == want.Cold // both are hashes of the settings whose change replaces an instance
 		if isUpToDate && (hasData || !r.Rejects(i.Tags.Digest)) {
 			all = append(all, i)
 		}
@@ -136,6 +137,7 @@ func (r *Record) Newest(seen inventory.App, rendered map[string]plan.Rendered, h
 	if len(all) == 0 {
 		return nil
 	}
+	// Term is the sequence number of the App's lock under which an instance was created, so it grows from apply to apply.
 	return slices.MaxFunc(all, func(a, b *inventory.Instance) int {
 		return cmp.Or(cmp.Compare(a.Tags.Term, b.Tags.Term), cmp.Compare(a.Tags.Generation, b.Tags.Generation))
 	})

@@ -76,6 +76,7 @@ func (p Policy) Decide(records map[string]Record, objection func(Tag) string) (a
 // server and its worker, so the update waits if another image is held back at the same versions or could not be checked.
 func (t Tag) whyWaits(all []Tag) string {
 	for _, other := range all {
+		// An image with "@" in its name is pinned to a digest, so it can't have moved.
 		if other.Unchecked && !strings.Contains(other.Image, "@") {
 			return fmt.Sprintf("the tag of %q could not be checked, and the two may need the same release. Apply again when its registry answers", other.Image)
 		}
@@ -118,30 +119,31 @@ func (u Update) HoldReason() string {
 	p := u.Plan
 	from := cmp.Or(u.From, p.From)
 	step := version.CheckStep(p.Versions, from, u.To)
-	upgrades := p.Strategy == plan.MajorUpgrade
-	accepted := p.To != "" && version.SameMajor(p.Versions, p.To, u.To)
+	plansUpgrade := p.Strategy == plan.MajorUpgrade
+	userAccepted := p.To != "" && version.SameMajor(p.Versions, p.To, u.To)
 	howToAccept := fmt.Sprintf("To update, read the release notes and set `version` to %q, or put that version into `image`", u.To)
 	databaseRefusal := u.Database.Refusal(u.NextDatabase, u.Written, fmt.Sprintf("`version` to %q", u.NextDatabase.Version))
 
+	// p.Versions is the App type's version policy, or nil. Class.Peers means that the replicas form a cluster that replicates data.
 	switch {
-	case u.Asked && accepted && p.Strategy == plan.Refused:
+	case u.Asked && userAccepted && p.Strategy == plan.Refused:
 		return "" // let the plan fail, as it would for any other change that the user has made
-	case !step.Allowed:
+	case !step.Allowed: // the version policy forbids this change
 		return step.Refusal()
-	// Setting `version` alone would not make the data usable. If the App type has a version policy, that policy takes precedence.
+	// The new image has a database version that can't open the data, so this case comes before the general advice to set `version`.
 	case u.Data && p.Versions == nil && databaseRefusal != "":
 		return databaseRefusal
-	case u.To == "" && p.Class.Peers() && !u.Tagged:
+	case u.To == "" && p.Class.Peers() && !u.Tagged: // a cluster would get an unknown version
 		return "the new image doesn't say which version it contains. Use a tag with a version"
-	case u.To != "" && u.Data && !accepted && from == "":
+	case u.To != "" && u.Data && !userAccepted && from == "": // the major version may change
 		return "the running version is unknown, so this may be a major update. " + howToAccept
-	case u.Data && !accepted && !version.SameMajor(p.Versions, from, u.To):
+	case u.Data && !userAccepted && !version.SameMajor(p.Versions, from, u.To):
 		return fmt.Sprintf("this is another major version than %s, and may convert the data. %s", from, howToAccept)
-	case step.Upgrade && !upgrades:
+	case step.Upgrade && !plansUpgrade: // the version policy demands a major upgrade, but the plan has none
 		return fmt.Sprintf("this requires a major upgrade. First set `version` to the running version %q and apply. Then set it to %q", from, u.To)
 	case p.Strategy == plan.Refused:
 		return p.Reason
-	case p.Class.Peers() && !upgrades && u.Without.Has(plan.Replace):
+	case p.Class.Peers() && !plansUpgrade && u.Without.Has(plan.Replace): // other changes already replace the cluster's members
 		return "this App type can't change its image together with other changes. Apply again after this apply"
 	}
 	return ""
@@ -150,9 +152,10 @@ func (u Update) HoldReason() string {
 // RejectFailed marks the build of a failed update as rejected, and adds an explanation to the rollout.Failure in err. It does nothing if the failure is
 // no evidence against the build, for example if the user has cancelled the apply.
 func (p Policy) RejectFailed(ctx context.Context, err error, r *Record, want plan.Request) {
-	// ErrGate and ErrSettle are listed because there is no rollback if some replicas have already been updated.
-	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage, rollout.ErrRehearsal}
-	blamesBuild := slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
+	// ErrGate and ErrSettle, the failures of health checks before and after a promotion, are listed too, because there is no rollback if some replicas
+	// have already been updated.
+	buildErrors := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage, rollout.ErrRehearsal}
+	blamesBuild := slices.ContainsFunc(buildErrors, func(kind error) bool { return errors.Is(err, kind) })
 	var failure *rollout.Failure
 	if ctx.Err() != nil || !blamesBuild || !errors.As(err, &failure) {
 		return
@@ -165,7 +168,7 @@ func (p Policy) RejectFailed(ctx context.Context, err error, r *Record, want pla
 		argument = "follow_tags_retry"
 		consequence = fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or %s changes.", r.Rejected.Build, want.App.Image, argument)
 	}
-	failure.Now = append(failure.Now, consequence)
+	failure.Now = append(failure.Now, consequence) // Now describes the state after the failure
 	if !errors.Is(err, rollout.ErrRollbackFailed) {
 		failure.Advice = "Wait for a fixed build, or fix the cause and set " + argument + newValueAdvice
 	}

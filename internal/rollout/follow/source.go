@@ -46,19 +46,19 @@ func (b Build) String() string {
 
 // Source reads the builds of one image from its registry.
 type Source struct {
-	Name   registry.Name
-	engine *rollout.Engine
-	kind   renderer.Renderer
+	Name    registry.Name
+	engine  *rollout.Engine
+	appType renderer.Renderer
 }
 
 // SourceOf returns the Source for an image name. It returns false if the image does not come from a registry that the provider can query.
 func SourceOf(e *rollout.Engine, name string, kind renderer.Renderer) (Source, bool) {
 	at, inRegistry := image.RegistryName(name, e.Remotes)
-	return Source{Name: at, engine: e, kind: kind}, inRegistry && e.Registry != nil && kind != nil
+	return Source{Name: at, engine: e, appType: kind}, inRegistry && e.Registry != nil && kind != nil
 }
 
-// config fetches the configuration of the image with the given digest or tag, for the server's architecture.
-func (s Source) config(ctx context.Context, digest string) (*app.ImageConfig, error) {
+// fetchConfig fetches the configuration of the image with the given digest or tag, for the server's architecture.
+func (s Source) fetchConfig(ctx context.Context, digest string) (*app.ImageConfig, error) {
 	server, err := s.engine.Incus.GetServer(ctx)
 	if err != nil {
 		return nil, err
@@ -68,17 +68,18 @@ func (s Source) config(ctx context.Context, digest string) (*app.ImageConfig, er
 	return s.engine.Registry.Config(ctx, name, server.Environment.Architectures...)
 }
 
-// read fetches the build with the given digest. After an error, only the Digest of the result is set.
-func (s Source) read(ctx context.Context, digest string) (Build, error) {
-	config, err := s.config(ctx, digest)
+// fetchBuild fetches the build with the given digest. After an error, only the Digest of the result is set.
+func (s Source) fetchBuild(ctx context.Context, digest string) (Build, error) {
+	config, err := s.fetchConfig(ctx, digest)
 	if err != nil {
 		return Build{Digest: digest}, err
 	}
 
+	// Hash the configuration without the digest, which also covers the images for other architectures.
 	content := *config
 	content.Digest = ""
 	text, err := json.Marshal(content)
-	declared := image.Version(s.kind, s.Name.Repository, config)
+	declared := image.Version(s.appType, s.Name.Repository, config)
 	return Build{
 		Digest: digest, Version: declared, Created: config.Created,
 		Content: fmt.Sprintf("%x", sha256.Sum256(text)), Database: new(version.DatabaseOf(config.Env)),
@@ -87,7 +88,7 @@ func (s Source) read(ctx context.Context, digest string) (Build, error) {
 
 // Created returns when the image with the given tag or digest was built, or the zero time if that is unknown.
 func (s Source) Created(ctx context.Context, reference string) time.Time {
-	config, err := s.config(ctx, reference)
+	config, err := s.fetchConfig(ctx, reference)
 	if err != nil || config.Created.Year() < 2000 { // reproducible builds claim 1970 or 1980
 		return time.Time{}
 	}

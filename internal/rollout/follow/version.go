@@ -28,13 +28,15 @@ func (r *Record) Awaits(configured string) bool {
 	wasRejected := r.Rejected != nil && r.Rejected.hasVersion(configured)
 	isPending := slices.ContainsFunc(r.Pending, func(s PendingBuild) bool { return s.hasVersion(configured) })
 	isKnown := wasRejected || isPending || r.Latest.hasVersion(configured)
+	// A version that no known build has still means another build if its major version differs. nil stands for no App type's version policy.
 	return isKnown || !version.SameMajor(nil, configured, r.Present.Version)
 }
 
 // hasVersion reports whether text is the build's version or its leading components. For example, "1.2" matches 1.2.3, but not 1.20.
 func (b Build) hasVersion(text string) bool {
 	rest, begins := strings.CutPrefix(strings.TrimPrefix(b.Version, "v"), strings.TrimPrefix(text, "v"))
-	return begins && strings.IndexAny(rest, "0123456789") != 0
+	continuesNumber := strings.IndexAny(rest, "0123456789") == 0
+	return begins && !continuesNumber
 }
 
 // ShownVersions returns the versions that a plan displays for an update of the named image. from and to are the versions that the two builds declare. A
@@ -70,7 +72,7 @@ func VersionWarnings(ctx context.Context, e *rollout.Engine, apps []rollout.Plan
 
 		warning := inventory.Warning("Followed image has no version", "%q doesn't say which version it contains. A new major version is "+
 			"therefore not held back, although it may convert the data. To avoid that, follow a tag that names the major version", a.Want.App.Image)
-		if !a.Plan.ChangesDigest(a.Want.Expected) {
+		if !a.Plan.ChangesDigest(a.Want.Expected) { // unless the image is updated now, stop showing the warning after the next apply
 			warning.Kind = app.Once
 		}
 		all = append(all, warning)
@@ -82,7 +84,7 @@ func VersionWarnings(ctx context.Context, e *rollout.Engine, apps []rollout.Plan
 // that is a warning. It is an error if follow_tag would hold back such an update: the plan can't keep the old build here, because planned values must
 // not depend on the registry.
 func implicitVersionProblems(ctx context.Context, e *rollout.Engine, a rollout.Planned, hasData bool) []inventory.Problem {
-	before, from := a.Want.Prior.Config, a.Plan.From
+	before, from := a.Want.Prior.Config, a.Plan.From // the configuration of the previous apply, and the running version
 	isEdited := before != nil && !a.Want.HasImage(before.App.Image) && a.Plan.Has(plan.Replace)
 	if !isEdited || from == "" || a.Plan.RestorePoint != "" {
 		return nil
@@ -92,6 +94,7 @@ func implicitVersionProblems(ctx context.Context, e *rollout.Engine, a rollout.P
 		return nil
 	}
 
+	// App types with a version policy, and known databases, have their own version checks.
 	hasOwnRules := a.Plan.Versions != nil || build.Contains().Software != ""
 	update := Update{From: from, To: build.Version, Data: hasData, Plan: plan.Plan{To: a.Plan.To}}
 	if why := update.HoldReason(); why != "" && a.Want.FollowTag && !hasOwnRules {
@@ -110,7 +113,8 @@ func implicitVersionProblems(ctx context.Context, e *rollout.Engine, a rollout.P
 func mayConvertData(e *rollout.Engine, a rollout.Planned) bool {
 	var record Record
 	record.RecordDevices(a.Seen)
-	if record.HasData(a.Want.App) || len(a.Want.Neighbours.Stores) > 0 {
+	writesToOtherStacks := len(a.Want.Neighbours.Stores) > 0
+	if record.HasData(a.Want.App) || writesToOtherStacks {
 		return true
 	}
 
@@ -134,10 +138,11 @@ func readUnversionedBuild(ctx context.Context, e *rollout.Engine, want plan.Requ
 		return Build{}, false
 	}
 	name, _ := version.ParseImage(want.App.Image) // SourceOf has validated the name
+	// The name has a version if the App type's version policy can parse the tag, or if ParseImage has found one.
 	if _, err := version.ParseFor(kind.Type().Versions, name.Tag); err == nil || name.Version != "" {
 		return Build{}, false
 	}
 
-	build, err := source.read(ctx, cmp.Or(want.Expected.Digest, source.Name.Reference))
+	build, err := source.fetchBuild(ctx, cmp.Or(want.Expected.Digest, source.Name.Reference))
 	return build, err == nil
 }
