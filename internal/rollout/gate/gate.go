@@ -42,7 +42,7 @@ type Passage struct {
 // Pass waits until an instance has passed its health gate, and restarts the instance if its program exits before it has ever been healthy.
 //
 // An exit does not count against Limits.Retries while a loose upstream is not ready. A loose upstream is a dependency that this App did not wait for,
-// because it may itself become healthy only once this App runs.
+// because it may itself become healthy only once this App runs. The Passage is filled in even after an error.
 func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits) (passage Passage, err error) {
 	clock := g.Instances.Clock
 	for starts := 1; ; starts++ {
@@ -51,16 +51,16 @@ func (g Gate) Pass(ctx context.Context, target *health.Monitored, limits Limits)
 			g.Warn("Started again", "the program of %s exited before it was healthy, and became healthy at start number %d.", target.Name, starts)
 		}
 
-		upstreamPending := g.Turn.IsEarly()
-		exitedAtStart := errors.Is(err, health.ErrExited) && !g.Checker.Proven(target)
-		mayRetry := upstreamPending || passage.Exits < limits.Retries
+		isUpstreamPending := g.Turn.IsEarly()
+		exitedAtStart := errors.Is(err, health.ErrExited) && !g.Checker.Proven(target) // it has never passed a real health check
+		mayRetry := isUpstreamPending || passage.Exits < limits.Retries
 		if !exitedAtStart || !mayRetry || !clock.Now().Before(limits.Deadline) {
 			return passage, err
 		}
 
 		g.Instances.Log(ctx, target.Name+" has exited; start it again", app.IsStep())
 		g.Turn.RecordExit()
-		if upstreamPending {
+		if isUpstreamPending {
 			limits.Deadline = g.awaitLooseUpstreams(ctx, limits)
 		} else {
 			passage.Exits++
@@ -87,11 +87,11 @@ func (g Gate) awaitLooseUpstreams(ctx context.Context, limits Limits) time.Time 
 	return g.Instances.Clock.Now().Add(limits.Limit)
 }
 
-// RecordPass informs the dependent Apps if an instance passed only because it keeps running. Such an instance may not be serving yet, so they wait for
-// it to listen on a port.
-func (g Gate) RecordPass(s *health.Monitored) {
-	if !g.Checker.Checked(s) && s.Seen.Running() {
-		g.Turn.RecordUnchecked(s.Name)
+// RecordPass informs the dependent Apps if an instance has no health check, and so has passed only because it keeps running. Such an instance may not
+// be serving yet, so they wait for it to listen on a port.
+func (g Gate) RecordPass(target *health.Monitored) {
+	if !g.Checker.Checked(target) && target.Seen.Running() {
+		g.Turn.RecordUnchecked(target.Name)
 	}
 }
 
@@ -100,20 +100,22 @@ func (g Gate) RecordPass(s *health.Monitored) {
 //
 // A result of 0 means that the gate never gives up, because the port is known to be right: it is no guess, or a current instance has listened on it.
 func (g Gate) TimeForGuess(ctx context.Context, want plan.Request, seen inventory.App) time.Duration {
+	// Use at most half of the time that the deadline leaves for starting, so that the instance can still pass the gate without the port.
 	limit := min(retry.GuessTimeout, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2)
-	if want.Start.Listens {
+	if mustListen := want.Start.Listens; mustListen {
 		limit = 0
 	}
 
+	// An instance that was promoted although it never listened on the guessed port has the tag app.KeyUnanswered.
 	for _, replica := range seen.Replicas {
 		switch i := replica.Active; {
 		case i == nil:
 		case i.Config[app.KeyUnanswered] == "": // the instance answered on the port during its own gate
 			limit = 0
-		case !i.Running():
+		case !i.Running(): // a stopped instance shows nothing about the port
 		case g.Checker.ListensNow(ctx, i): // it has begun to listen since then
 			limit = 0
-			// If removing the tag fails, the next apply tries again.
+			// The empty value removes the tag. If that fails, the next apply tries again.
 			_ = g.Instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyUnanswered: ""})
 		default: // the running instance still doesn't listen, so its successor probably won't either
 			limit = min(limit, time.Second)
