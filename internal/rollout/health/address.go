@@ -18,7 +18,8 @@ var ErrNoAddress = errors.New("no address")
 // checkDHCPLease returns an error if an instance is still waiting for its address, or has received a different address than the one assigned to it. The
 // error is terminal if waiting can't help. Only instances that this apply has created, or that have NeedsAddress set, are checked.
 func (c *Checker) checkDHCPLease(ctx context.Context, s *Monitored) error {
-	if s.Run == "" && !s.NeedsAddress {
+	isNew := s.Run != ""
+	if !isNew && !s.NeedsAddress {
 		return nil
 	}
 	if assigned := s.Seen.MissedAddress(); assigned.IsValid() {
@@ -27,6 +28,7 @@ func (c *Checker) checkDHCPLease(ctx context.Context, s *Monitored) error {
 			s.Seen.IPv4, assigned, s.Seen.Devices["eth0"]["network"]))
 	}
 
+	// SilentBridge returns the name of the bridge whose DHCP server hasn't given the instance an address, or "" if there is none.
 	s.silentBridge = c.Reader.SilentBridge(ctx, s.Seen)
 	switch {
 	case s.silentBridge == "":
@@ -40,7 +42,7 @@ func (c *Checker) checkDHCPLease(ctx context.Context, s *Monitored) error {
 // withFirewallAdvice adds firewall instructions to the error of a health gate if the instance got no address. It does so whatever the error is, because
 // the software may exit, or the deadline may pass, before checkDHCPLease gives up.
 func (s *Monitored) withFirewallAdvice(err error) error {
-	if s.silentBridge == "" {
+	if s.silentBridge == "" { // checkDHCPLease has found no bridge that failed to respond
 		return err
 	}
 	return fmt.Errorf("%w.\nThe instance got %w from the bridge %s. Most likely the server's firewall drops DHCP and DNS from that bridge. "+

@@ -38,15 +38,17 @@ func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit tim
 	gate, began := Gate{MinHealthy: minHealthy, Deadline: deadline}, c.Reader.Clock.Now()
 	gate.OnWait = c.progressLogger(ctx, s.Name, &gate)
 	adjuster := c.newDeadlineAdjuster(s.Name, &gate, deadline.Add(-limit), limit)
-	// Limit how long a check may wait for the health checks that the instance runs by itself, so that there is time for a second check.
+	// A container also runs its check command by itself, and the gate's check may have to wait for its turn. Limit that wait to a third of the time that
+	// the instance has for starting, so that there is time for a second check.
 	s.longestWait = max(limit-minHealthy, 0) / 3
 
+	// s.Urgent means that the replica is down until this instance passes, so it is checked more often.
 	nextInterval := func(waited time.Duration) time.Duration {
 		interval := c.Interval
 		isHealthy := !gate.Since().IsZero()
 		switch {
 		case isHealthy && s.Urgent && !c.Checked(s):
-			// Such a check costs only one request to Incus, and an exit that goes unnoticed prolongs the downtime.
+			// The check only tests that the instance runs, which costs one request to Incus. An exit that goes unnoticed prolongs the downtime.
 			return min(interval, retry.CheckInterval/2)
 		case isHealthy:
 			return interval
@@ -58,7 +60,7 @@ func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit tim
 
 	check := func(ctx context.Context) error {
 		unhealthy := c.Check(ctx, s)
-		if s.ended { // a program that has completed successfully can't stay healthy any longer
+		if s.ended { // a job that has exited with status 0 passes at once, because there is nothing left to observe
 			gate.MinHealthy = 0
 		}
 		if unhealthy == nil && s.OnPass != nil {
@@ -68,10 +70,11 @@ func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit tim
 			s.OnFail()
 		}
 
+		// Most instances become healthy within retry.UnwatchedStart, so the adjuster begins to measure their activity only after that time.
 		if unhealthy != nil && !IsTerminal(unhealthy) && c.Reader.Clock.Now().Sub(began) >= retry.UnwatchedStart {
 			adjuster.adjust(ctx, verdict.Evidence{IsUnhealthy: true})
 		}
-		if unhealthy != nil && !s.answered && !IsTerminal(unhealthy) {
+		if hasEverPassed := s.answered; unhealthy != nil && !hasEverPassed && !IsTerminal(unhealthy) {
 			return c.handleNeverHealthy(s, c.Reader.Clock.Now().Sub(began), unhealthy)
 		}
 		return unhealthy
@@ -102,13 +105,13 @@ func (c *Checker) Await(ctx context.Context, s *Monitored, minHealthy, limit tim
 // progressLogger returns a function for Gate.OnWait. The function logs whenever the instance becomes healthy or unhealthy, and otherwise once per
 // progressInterval.
 func (c *Checker) progressLogger(ctx context.Context, instance string, gate *Gate) func(time.Time) {
-	var since time.Time
-	logged := c.Reader.Clock.Now() // delay the first log line: checks usually fail while the instance starts
+	var since time.Time                // gate.Since at the last log line; zero for unhealthy
+	lastLogged := c.Reader.Clock.Now() // delay the first log line: checks usually fail while the instance starts
 	return func(now time.Time) {
-		if gate.Since().Equal(since) && now.Sub(logged) < progressInterval {
+		if gate.Since().Equal(since) && now.Sub(lastLogged) < progressInterval {
 			return
 		}
-		logged, since = now, gate.Since()
+		lastLogged, since = now, gate.Since()
 		if since.IsZero() {
 			c.Log(ctx, fmt.Sprintf("%s is not healthy yet, %s left: %s", instance, retry.Seconds(gate.Deadline.Sub(now)), gate.Last()), app.IsProgress())
 			return

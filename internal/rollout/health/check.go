@@ -219,7 +219,7 @@ func (c *Checker) check(ctx context.Context, s *Monitored, a renderer.App) error
 	if unhealthy == nil && c.Listen != "" && s.Seen.AddressFor(c.Listen) == "" {
 		unhealthy = fmt.Errorf("the instance needs an address of the same IP version as the endpoint %s, but has none yet", c.Listen)
 	}
-	if unhealthy == nil && usesImage(c.Type, a) && s.Run != "" && len(s.Seen.Addresses()) == 0 && c.Traffic.Proxied(ctx) {
+	if unhealthy == nil && takesCheckFromImage(c.Type, a) && s.Run != "" && len(s.Seen.Addresses()) == 0 && c.Traffic.Proxied(ctx) {
 		unhealthy = errors.New("other Apps need the address of the instance")
 	}
 	if unhealthy == nil && (onlyRuns || hasNoCheck(c.Type, a, s.Seen)) {

@@ -29,11 +29,12 @@ func (c *Checker) checkCompletion(ctx context.Context, s *Monitored) (decided bo
 	case err != nil:
 		return true, fmt.Errorf("could not read instance %s: %w", s.Name, err)
 	case i == nil || i.Config[app.KeyEnds] == "" || (s.Run != "" && i.Config[app.KeyRun] != s.Run):
+		// The instance is gone, must keep running, or was replaced by another apply. The ordinary check handles all of these.
 		return false, nil
 	case i.Running() && i.Config[app.KeyEnds] == app.MustEnd:
 		s.Seen = i
 		return true, errors.New("it has not ended yet")
-	case i.Running():
+	case i.Running(): // it may exit, but doesn't have to
 		return false, nil
 	}
 

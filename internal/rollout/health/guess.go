@@ -21,7 +21,8 @@ func guessedPort(kind renderer.Renderer, a renderer.App, i *inventory.Instance) 
 	if a.HealthGuessed {
 		return a.Health.Port()
 	}
-	return storedImageCheck(kind, a, i).health().Port()
+	// A check from the image has a port only if the image has no HEALTHCHECK, so that its first exposed port is the guess.
+	return storedImageCheck(kind, a, i).asHealth().Port()
 }
 
 // isExemptFromGuess reports whether an instance was promoted although it never listened on its guessed port.
@@ -51,7 +52,7 @@ func (c *Checker) handleNeverHealthy(s *Monitored, waited time.Duration, unhealt
 		return AsTerminal(WithLast(fmt.Errorf("its healthcheck has used up its retries after %s. If the software needs longer, set start_period there, "+
 			"or rollout.healthy_deadline", retry.Seconds(waited)), unhealthy))
 	case !s.GuessUntil.IsZero() && !c.Reader.Clock.Now().Before(s.GuessUntil):
-		s.Unanswered = guessedPort(c.Type, s.App, s.Seen)
+		s.Unanswered = guessedPort(c.Type, s.App, s.Seen) // records the port that was given up
 	}
 	return unhealthy
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // This file derives a health check from an image, for Apps that configure none: the image's HEALTHCHECK command, or else a TCP probe of its first
-// exposed port.
+// exposed port. That port is only a guess. An instance that was promoted although it never listened on it is exempt from the probe.
 
 const (
 	// imageTimeout is Docker's default for the timeout of a HEALTHCHECK.
@@ -48,20 +48,20 @@ func checkFromImage(image *app.ImageConfig) imageCheck {
 // storedImageCheck returns the image check from an instance's tag. It returns the zero value if there is none, or if the App doesn't use it.
 func storedImageCheck(kind renderer.Renderer, a renderer.App, i *inventory.Instance) imageCheck {
 	var c imageCheck
-	applies := usesImage(kind, a) && !a.IgnoresImageCheck && i != nil
+	applies := takesCheckFromImage(kind, a) && !a.IgnoresImageCheck && i != nil
 	if !applies || json.Unmarshal([]byte(i.Config[app.KeyHealth]), &c) != nil {
 		return imageCheck{}
 	}
 	return c
 }
 
-// usesImage reports whether the App takes its health check from the image. kind, the App type, is nil during a destroy.
-func usesImage(kind renderer.Renderer, a renderer.App) bool {
+// takesCheckFromImage reports whether the App takes its health check from the image. kind, the App type, is nil during a destroy.
+func takesCheckFromImage(kind renderer.Renderer, a renderer.App) bool {
 	return a.Health == nil && kind != nil && kind.Type().HealthFromImage
 }
 
-// health converts the check to a renderer.Health. It returns nil if the image provides no check.
-func (c imageCheck) health() *renderer.Health {
+// asHealth converts the check to a renderer.Health. It returns nil if the image provides no check.
+func (c imageCheck) asHealth() *renderer.Health {
 	switch {
 	case len(c.Command) > 0:
 		return &renderer.Health{Exec: &renderer.ExecProbe{Command: c.Command}}
@@ -77,9 +77,9 @@ func (c imageCheck) health() *renderer.Health {
 func ImageTags(kind renderer.Renderer, image *app.ImageConfig, fingerprint string, old *inventory.Instance) map[string]string {
 	c := checkFromImage(image)
 	if image == nil && old != nil && old.Tags.Image == fingerprint {
-		c = storedImageCheck(kind, renderer.App{}, old)
+		c = storedImageCheck(kind, renderer.App{}, old) // an empty App has no check of its own that would hide the image's
 	}
-	if !kind.Type().HealthFromImage || c.health() == nil {
+	if !kind.Type().HealthFromImage || c.asHealth() == nil {
 		return nil
 	}
 	text, _ := json.Marshal(c) // can't fail for strings and numbers
@@ -100,7 +100,7 @@ func ExposedPorts(i *inventory.Instance) []int {
 
 // hasNoCheck reports whether an instance has no effective health check: neither the App nor the image provides one, or a guessed port was given up.
 func hasNoCheck(kind renderer.Renderer, a renderer.App, i *inventory.Instance) bool {
-	return isExemptFromGuess(kind, a, i) || (usesImage(kind, a) && storedImageCheck(kind, a, i).health() == nil)
+	return isExemptFromGuess(kind, a, i) || (takesCheckFromImage(kind, a) && storedImageCheck(kind, a, i).asHealth() == nil)
 }
 
 // Probe runs the health check of a running instance once. It uses the user's check if there is one, and otherwise the check of the App type or of the
@@ -125,10 +125,10 @@ func checkTimeout(kind renderer.Renderer, a renderer.App, i *inventory.Instance,
 // probeTarget runs the image's check against t if that check applies, and otherwise lets the App type run the check.
 func probeTarget(ctx context.Context, prober renderer.Prober, kind renderer.Renderer, a renderer.App, i *inventory.Instance, t renderer.Target) error {
 	c := storedImageCheck(kind, a, i)
-	if c.health() == nil {
+	if c.asHealth() == nil {
 		return kind.Healthy(ctx, prober, a, t)
 	}
-	if err := c.health().Probe(ctx, prober, t); err != nil {
+	if err := c.asHealth().Probe(ctx, prober, t); err != nil {
 		return fmt.Errorf("%w. This check comes from the image; the argument health replaces it", err)
 	}
 	return nil
@@ -137,7 +137,7 @@ func probeTarget(ctx context.Context, prober renderer.Prober, kind renderer.Rend
 // UnreadCheck is for a new image whose configuration could not be read from the registry. It returns an error if the old instance takes its health check
 // from its image, because the new instance would silently have no check. fingerprint identifies the new image.
 func UnreadCheck(kind renderer.Renderer, a renderer.App, fingerprint string, old *inventory.Instance) error {
-	if storedImageCheck(kind, a, old).health() == nil || old.Tags.Image == fingerprint {
+	if storedImageCheck(kind, a, old).asHealth() == nil || old.Tags.Image == fingerprint {
 		return nil
 	}
 	return errors.New("the health check comes from the image, but the provider can't read the new image's configuration from its registry. " +
@@ -150,5 +150,5 @@ func RemovedCheck(kind renderer.Renderer, previous, a renderer.App, i *inventory
 	if previous.Health == nil || i == nil || !hasNoCheck(kind, a, i) {
 		return nil
 	}
-	return Update{Kind: kind, App: a}.Warnings()
+	return Update{Kind: kind, App: a}.Warnings() // without an Image, this yields the warning that no check is known
 }

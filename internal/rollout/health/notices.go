@@ -11,6 +11,9 @@ import (
 )
 
 // This file produces the warnings with which a plan describes the health gate of an App. Stacks reuse the exported titles and texts.
+//
+// Besides the health check, the gate may run the page check: HTTP requests that worked in the old version must also work in the new one. A warning marked
+// app.Routine describes an ordinary update, and one marked app.Once is no longer shown after an apply.
 
 // Titles of warnings.
 const (
@@ -49,7 +52,7 @@ func (u Update) Warnings() []inventory.Problem {
 	case hasPages && u.HasDowntime:
 		demands := strings.Join(u.Pages.RequirementsText(), ", and ")
 		p = inventory.Warning(GateTitle, "the new instance passes if it is healthy, and %s", demands).As(app.Routine)
-	case hasPages, !usesImage(u.Kind, u.App), len(check.Command) > 0: // the gate has a meaningful check
+	case hasPages, !takesCheckFromImage(u.Kind, u.App), len(check.Command) > 0: // the gate has a meaningful check
 		return nil
 	case u.Replaces && hasData:
 		p = inventory.Warning(NoCheckTitle, "%s\n  %s\nFor a web application, use http instead of exec", RiskToData, AdvisedCheck)
@@ -58,7 +61,7 @@ func (u Update) Warnings() []inventory.Problem {
 	default:
 		p = u.noCheckWarning()
 	}
-	p.OfImage = true
+	p.OfImage = true // a caller that reads the image itself drops this warning, and reports its own
 	return []inventory.Problem{p}
 }
 

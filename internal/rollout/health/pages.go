@@ -30,7 +30,7 @@ type PageSettings struct {
 	Limit      time.Duration // how long a page may keep failing
 	// Turn is a semaphore that allows one page probe at a time. The Apps of a rollout share it, because one App may forward a request to another.
 	Turn chan struct{}
-	// Down returns the stacks and Apps behind a reverse proxy that have been unavailable at any moment after since.
+	// Down returns those backends of the App, if it is a reverse proxy, that have been unavailable at any moment after since.
 	Down func(ctx context.Context, since time.Time) []string
 }
 
@@ -40,7 +40,7 @@ type PageResults struct {
 	Doubts   []verdict.Finding // differences in these responses that a working version could also show
 	Unjudged []verdict.Finding // failures that an unavailable backend may have caused; their ports are no longer checked
 
-	changed time.Time // when a response last differed from the one before
+	lastChange time.Time // when a response last differed from the one before
 }
 
 // PageError means that a page or a port that worked in the old version doesn't work in the new one.
@@ -48,7 +48,8 @@ type PageError struct{ verdict.Finding }
 
 func (e PageError) Error() string { return e.Text }
 
-// baseline returns the old version's responses that the instance is still compared with.
+// baseline returns the old version's responses that the instance is still compared with. It leaves out the ports whose failure may be the fault of
+// an unavailable backend. A job that has exited successfully has no baseline.
 func (s *Monitored) baseline() page.Pages {
 	if s.ended {
 		return nil
@@ -83,15 +84,16 @@ func (c *Checker) refreshIfNoAddress(ctx context.Context, s *Monitored) error {
 // without them.
 func (c *Checker) gatherEvidence(ctx context.Context, s *Monitored) verdict.Evidence {
 	e := verdict.Evidence{Before: s.baseline(), Answers: s.Visits.Answers, IsChecked: c.Checked(s)}
-	e.Wait.Changed = s.Visits.changed
+	e.Wait.Changed = s.Visits.lastChange
 
+	// A working page proves that its port is open, so the ports are read only if a page is closed, or a required port has no working page.
 	hasClosedPage := slices.ContainsFunc(e.Answers, func(p page.Page) bool { return errors.Is(p.Failure, page.ErrClosed) })
 	if hasClosedPage || !e.Answers.Cover(e.Before.Required()) {
 		if open, err := sockets.Open(ctx, c.Visitor.Files, s.Name); err == nil {
 			e.Open = &open
 		}
 	}
-	if e.NeedsDown() {
+	if e.NeedsDown() { // a backend that has only just come back may still be the cause of an error
 		e.Down = c.Visitor.Down(ctx, c.Reader.Clock.Now().Add(-retry.BackendGrace))
 	}
 	return e
@@ -139,7 +141,7 @@ func (c *Checker) AwaitPages(ctx context.Context, s *Monitored) error {
 // maxPageExcerpt is the maximum number of bytes that an error message quotes from a failing page.
 const maxPageExcerpt = 800
 
-// withPageExcerpt appends the error text that a failing page displays to err, with secrets masked.
+// withPageExcerpt appends the error text that a failing page displays (its Complaint) to err, with secrets masked.
 func withPageExcerpt(ctx context.Context, instance string, err error) error {
 	var broken PageError
 	if !errors.As(err, &broken) || broken.Complaint == "" {

@@ -32,14 +32,15 @@ var errProbeQueued = errors.New("its page is asked when another one has answered
 func (w *pageWait) check(ctx context.Context) error {
 	c, s := w.checker, w.target
 	evidence, unhealthy := w.probe(ctx)
-	if w.adjuster == nil && unhealthy == nil {
+	isFirstStep := w.adjuster == nil
+	if isFirstStep && unhealthy == nil {
 		return nil
 	}
 
 	now := c.Reader.Clock.Now()
 	s.History.Add(now, unhealthy)
 	isQueued := errors.Is(unhealthy, errProbeQueued)
-	if w.adjuster == nil {
+	if isFirstStep {
 		w.adjuster = c.newDeadlineAdjuster(s.Name, &w.gate, now, c.Visitor.Limit)
 	} else if isQueued { // time spent in the queue doesn't count against the deadline
 		w.adjuster.began = w.adjuster.began.Add(now.Sub(w.lastCheck))
@@ -49,7 +50,8 @@ func (w *pageWait) check(ctx context.Context) error {
 		return unhealthy
 	}
 
-	hasFailed := w.pageProbe == nil && !isQueued // a response that is merely slow is not a failure
+	// A probe that is still running or queued is merely slow. After a real failure, the pages must keep working for a while before the gate passes.
+	hasFailed := w.pageProbe == nil && !isQueued
 	if hasFailed && !s.MayRestart {
 		w.gate.MinHealthy = c.Visitor.MinHealthy
 	}
@@ -99,7 +101,10 @@ func (w *pageWait) startPageProbe(ctx context.Context) error {
 		return errProbeQueued
 	}
 
-	w.pageProbe = page.StartProbe(ctx, c.Visitor.Dial(s.Target()), s.baseline().Working().WithRetry().Updated(s.Visits.Answers), noLimit)
+	// Request the pages that worked in the old version. A page that has denied access is normally not requested again, because that may count as a failed
+	// login. WithRetry allows one more request, and Updated withdraws that for the pages that already work in the new instance.
+	pages := s.baseline().Working().WithRetry().Updated(s.Visits.Answers)
+	w.pageProbe = page.StartProbe(ctx, c.Visitor.Dial(s.Target()), pages, noLimit)
 	return nil
 }
 
@@ -108,7 +113,7 @@ func (w *pageWait) collectResponses(ctx context.Context) {
 	results := &w.target.Visits
 	answers, isOver := w.pageProbe.Wait(ctx, retry.MaxPageInterval)
 	if !answers.HaveSameResponses(results.Answers) {
-		results.changed = w.checker.Reader.Clock.Now()
+		results.lastChange = w.checker.Reader.Clock.Now()
 	}
 	results.Answers = answers
 
@@ -129,7 +134,7 @@ func (w *pageWait) endPageProbe() {
 func (w *pageWait) timeoutError() error {
 	broken, _ := errors.AsType[PageError](w.gate.Last())
 	switch {
-	case w.adjuster.timing == verdict.Idle:
+	case w.adjuster.deadlineReason == verdict.Idle: // the deadline was cut short
 		return fmt.Errorf("its page has worked before, but has had the same error for %s, without a sign of work", retry.Text(verdict.IdleLimit))
 	case broken.IsClosed:
 		return fmt.Errorf("port %d was open before, but did not open again within %s", broken.Port, w.adjuster.allowedTimeText())

@@ -15,6 +15,9 @@ import (
 
 // This file tracks the main process of an instance across health checks. It detects failures that a single check can miss: a restart between two checks,
 // a program that has not been started yet, and a virtual machine that has not booted.
+//
+// Incus sets an instance's LastUsedAt at every start, so a change of that time reveals a restart. Monitored.Run is the ID of this apply if it has created
+// the instance, and is empty for an older instance.
 
 // Instances is the part of Incus's API that this file uses. GetInstance omits the runtime state, which makes it four times faster on Incus 6.0.4.
 type Instances interface {
@@ -24,9 +27,9 @@ type Instances interface {
 
 // process tracks one start of an instance.
 type process struct {
-	firstSeen time.Time     // when the instance was first seen running
-	startup   time.Duration // from firstSeen to the first check that passed
-	started   time.Time     // when Incus started the process that passed that check, by the server's clock; zero until then
+	firstSeen    time.Time     // when the instance was first seen running
+	startup      time.Duration // from firstSeen to the first check that passed
+	healthyStart time.Time     // when Incus started the process that passed that check, by the server's clock; zero until then
 }
 
 // Startup returns how long the instance took to pass its first health check. It returns 0 if that includes an installation by cloud-init.
@@ -38,7 +41,7 @@ func (s *Monitored) Startup() time.Duration {
 }
 
 // Proven reports whether the latest process of an instance has passed a real health check, as opposed to merely running.
-func (c *Checker) Proven(s *Monitored) bool { return !s.process.started.IsZero() && c.Checked(s) }
+func (c *Checker) Proven(s *Monitored) bool { return !s.process.healthyStart.IsZero() && c.Checked(s) }
 
 // ErrRestarting means that the program of an instance keeps exiting.
 var ErrRestarting = errors.New("its program has exited several times, and waits for its next start")
@@ -55,6 +58,7 @@ func (c *Checker) checkLauncherWaiting(ctx context.Context, s *Monitored) error 
 		return nil
 	}
 
+	// While it waits, the launcher writes the reason into this file.
 	switch text, _, _ := c.ReadFile(ctx, s.Name, launcher.Waiting); {
 	case text == "":
 		return nil
@@ -87,7 +91,7 @@ func HasExited(err error) bool { return errors.Is(err, ErrExited) || errors.Is(e
 // between two checks would look healthy. passed is the result of the current check; the first pass records the start time for later comparisons.
 func (c *Checker) checkNotRestarted(ctx context.Context, s *Monitored, passed bool) error {
 	p := &s.process
-	if !passed && p.started.IsZero() {
+	if !passed && p.healthyStart.IsZero() {
 		return nil
 	}
 	raw, _, err := c.Instances.GetInstance(ctx, s.Name)
@@ -95,20 +99,20 @@ func (c *Checker) checkNotRestarted(ctx context.Context, s *Monitored, passed bo
 		return nil // the next check compares again, and Refresh reports an instance that was deleted or replaced by another apply
 	}
 	switch {
-	case p.started.IsZero():
-		p.started = raw.LastUsedAt
-		s.answered = true
+	case p.healthyStart.IsZero(): // the first check that passes
+		p.healthyStart = raw.LastUsedAt
+		s.answered = true // unlike p, this outlasts a restart
 		if !p.firstSeen.IsZero() {
 			p.startup = c.Reader.Clock.Now().Sub(p.firstSeen)
 		}
 		return nil
-	case p.started.Equal(raw.LastUsedAt):
+	case p.healthyStart.Equal(raw.LastUsedAt):
 		return nil
 	}
 
 	err = fmt.Errorf("instance %s %w: its main process exited, or it was rebooted", s.Name, errRestarted)
 	if s.UsesCloudInit() { // cloud-init may reboot as its last step
-		p.started = time.Time{}
+		p.healthyStart = time.Time{}
 		return err
 	}
 	return AsTerminal(err)
@@ -117,10 +121,10 @@ func (c *Checker) checkNotRestarted(ctx context.Context, s *Monitored, passed bo
 // StillRuns returns an error if an instance has stopped or restarted since it first passed a check.
 func (c *Checker) StillRuns(ctx context.Context, s *Monitored) error {
 	raw, _, err := c.Instances.GetInstance(ctx, s.Name)
-	if err != nil || s.process.started.IsZero() || (raw.Running() && s.process.started.Equal(raw.LastUsedAt)) {
+	if err != nil || s.process.healthyStart.IsZero() || (raw.Running() && s.process.healthyStart.Equal(raw.LastUsedAt)) {
 		return nil // a failed request proves nothing about an instance that has passed all its checks
 	}
-	if raw.Config[app.KeyEnds] != "" && c.checkExitStatus(ctx, s.Name) == nil {
+	if mayExit := raw.Config[app.KeyEnds] != ""; mayExit && c.checkExitStatus(ctx, s.Name) == nil {
 		return nil
 	}
 	return fmt.Errorf("instance %s has stopped or restarted while other instances were updated", s.Name)
@@ -133,7 +137,8 @@ var errNoAgent = errors.New("the Incus agent in the virtual machine does not res
 // agent proves a successful boot. Some images have no agent, so after c.AgentWait the machine is accepted anyway, unless s.NeedsAgent is set.
 func (c *Checker) checkBooted(s *Monitored) error {
 	switch i := s.Seen; {
-	case !i.VM || i.Agent || s.Agentless || !s.process.started.IsZero():
+	case !i.VM || i.Agent || s.Agentless || !s.process.healthyStart.IsZero():
+		// It is a container, its agent responds, or it has already been accepted.
 		return nil
 	case s.NeedsAgent || c.Reader.Clock.Now().Sub(s.process.firstSeen) < c.AgentWait:
 		return errNoAgent

@@ -13,12 +13,12 @@ import (
 // deadlineAdjuster moves the deadline of a health gate while an instance is failing its checks. Package verdict decides on the deadline: it is extended
 // while the instances write data or log progress, as in a migration, and cut short if they are idle with an unchanging error.
 type deadlineAdjuster struct {
-	checker  *Checker
-	instance string
-	gate     *Gate
-	began    time.Time      // start of the period that limit measures
-	limit    time.Duration  // the configured time until the deadline
-	timing   verdict.Timing // the reason for the current deadline
+	checker        *Checker
+	instance       string
+	gate           *Gate
+	began          time.Time      // start of the period that limit measures
+	limit          time.Duration  // the configured time until the deadline
+	deadlineReason verdict.Timing // the reason for the current deadline
 }
 
 func (c *Checker) newDeadlineAdjuster(instance string, gate *Gate, began time.Time, limit time.Duration) *deadlineAdjuster {
@@ -36,11 +36,11 @@ func (t *deadlineAdjuster) adjust(ctx context.Context, e verdict.Evidence) {
 	}
 
 	v := verdict.Of(e)
-	if v.Timing != t.timing {
+	if v.Timing != t.deadlineReason {
 		t.log(ctx, v.Timing)
 	}
 	t.gate.Deadline = v.Deadline
-	t.timing = v.Timing
+	t.deadlineReason = v.Timing
 }
 
 func (t *deadlineAdjuster) log(ctx context.Context, timing verdict.Timing) {
@@ -55,7 +55,7 @@ func (t *deadlineAdjuster) log(ctx context.Context, timing verdict.Timing) {
 
 // allowedTimeText describes, for an error message, how much time the instance was given.
 func (t *deadlineAdjuster) allowedTimeText() string {
-	if t.timing == verdict.Writing {
+	if t.deadlineReason == verdict.Writing {
 		return retry.Seconds(t.gate.Deadline.Sub(t.began)) + ", which includes more time for the data that was written or the steps that were logged"
 	}
 	return retry.Text(t.limit)

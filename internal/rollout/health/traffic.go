@@ -14,7 +14,7 @@ import (
 
 // Traffic describes the ports at which an App's instances receive connections.
 type Traffic struct {
-	EndpointPorts []int           // TCP ports that the endpoint forwards to, at the address with the same IP version as Checker.Listen
+	EndpointPorts []int           // TCP ports that the App's endpoint forwards to, in the IP family of its listen address (Checker.Listen)
 	ProxyPorts    []int           // TCP ports that reverse proxies would connect to, at the IPv4 address
 	Published     []app.Published // ports that are published on the server
 	// Proxied reports whether another App is a proxy for this App.
@@ -23,7 +23,8 @@ type Traffic struct {
 
 // checkListenAddresses returns an error if a new instance accepts connections only at the address that its traffic doesn't use.
 func (c *Checker) checkListenAddresses(ctx context.Context, s *Monitored) error {
-	if s.Run == "" || len(s.Seen.Addresses()) < 2 {
+	isNew := s.Run != ""
+	if !isNew || len(s.Seen.Addresses()) < 2 {
 		return nil
 	}
 
@@ -34,20 +35,21 @@ func (c *Checker) checkListenAddresses(ctx context.Context, s *Monitored) error 
 	}
 
 	for _, p := range c.Traffic.Published {
-		used := s.Seen.IPv4
+		trafficAddress := s.Seen.IPv4
 		if p.Address.Is6() && !p.Address.IsLoopback() {
-			used = s.Seen.IPv6
+			trafficAddress = s.Seen.IPv6
 		}
 		if p.Protocol != "tcp" {
 			continue
 		}
-		if err := c.checkPortAddress(ctx, s, used, p.Target); err != nil {
+		if err := c.checkPortAddress(ctx, s, trafficAddress, p.Target); err != nil {
 			return fmt.Errorf("%w, to which the port %q leads. Configure the software to listen on all addresses", err, p)
 		}
 	}
 
+	// If the health check probes a port that the image exposes, only that port is checked for the proxies.
 	ports := c.Traffic.ProxyPorts
-	if port := storedImageCheck(c.Type, s.App, s.Seen).health().Port(); port != 0 {
+	if port := storedImageCheck(c.Type, s.App, s.Seen).asHealth().Port(); port != 0 {
 		ports = []int{port}
 	}
 	for _, port := range ports {
@@ -58,17 +60,17 @@ func (c *Checker) checkListenAddresses(ctx context.Context, s *Monitored) error 
 	return nil
 }
 
-// checkPortAddress returns an error if a port is closed at the address used, but open at the instance's other address. A port that is closed at both
+// checkPortAddress returns an error if a port is closed at trafficAddress, but open at the instance's other address. A port that is closed at both
 // addresses is no error, because the software may not use it.
-func (c *Checker) checkPortAddress(ctx context.Context, s *Monitored, used string, port int) error {
-	open := func(address string) bool {
+func (c *Checker) checkPortAddress(ctx context.Context, s *Monitored, trafficAddress string, port int) error {
+	isOpenAt := func(address string) bool {
 		ctx, stop := context.WithTimeout(ctx, c.Timeout)
 		defer stop()
 		return c.Look.TCP(ctx, renderer.Target{Instance: s.Name, Addresses: []string{address}}, renderer.TCPProbe{Port: port}) == nil
 	}
-	other := slices.DeleteFunc(s.Seen.Addresses(), func(address string) bool { return address == used })[0]
-	if open(used) || !open(other) || open(used) { // the port may have opened between the first two attempts
+	other := slices.DeleteFunc(s.Seen.Addresses(), func(address string) bool { return address == trafficAddress })[0]
+	if isOpenAt(trafficAddress) || !isOpenAt(other) || isOpenAt(trafficAddress) { // the port may have opened between the first two attempts
 		return nil
 	}
-	return fmt.Errorf("port %d accepts connections at %s, but not at %s", port, other, used)
+	return fmt.Errorf("port %d accepts connections at %s, but not at %s", port, other, trafficAddress)
 }

@@ -26,9 +26,10 @@ var (
 )
 
 // WatchOf returns the probes and the timing for the watcher of the instance with the given configuration. The result has no probes if the check can't
-// run inside the instance. Fields that are not set in timing are taken from the image, or else from the defaults.
+// run inside the instance, or if the instance is a cluster member or a job that must exit.
+// Fields that are not set in timing are taken from the image, or else from the defaults.
 func WatchOf(ctx context.Context, kind renderer.Renderer, a renderer.App, config map[string]string, timing app.Timing, timeout time.Duration) launcher.Watch {
-	if needsPeers(kind, a) || config[app.KeyEnds] == app.MustEnd {
+	if formsCluster(kind, a) || config[app.KeyEnds] == app.MustEnd {
 		return launcher.Watch{}
 	}
 
@@ -50,11 +51,11 @@ func WatchOf(ctx context.Context, kind renderer.Renderer, a renderer.App, config
 	}
 }
 
-// needsPeers reports whether the instances of an App form a cluster. For some App types, that depends on the number of replicas.
-func needsPeers(kind renderer.Renderer, a renderer.App) bool {
+// formsCluster reports whether the instances of an App form a cluster. For some App types, that depends on the number of replicas.
+func formsCluster(kind renderer.Renderer, a renderer.App) bool {
 	_, isClustered := kind.(renderer.Clustered)
 	if classer, varies := kind.(renderer.Classer); varies && isClustered {
-		return classer.Class(a).Rolls()
+		return classer.Class(a).Rolls() // false for a single instance, which is not replaced by a rolling update
 	}
 	return isClustered
 }
@@ -63,14 +64,15 @@ func needsPeers(kind renderer.Renderer, a renderer.App) bool {
 // launcher, which takes turns between the gate's checks and the watcher's.
 func (c *Checker) probe(ctx context.Context, s *Monitored, a renderer.App) error {
 	settings, _ := launcher.Parse(s.Seen.Config[launcher.Key])
-	check := cmp.Or(a.Health, storedImageCheck(c.Type, a, s.Seen).health())
+	check := cmp.Or(a.Health, storedImageCheck(c.Type, a, s.Seen).asHealth())
 	isCommand := check != nil && check.Exec != nil
-	if !settings.TakesTurns || !isCommand || needsPeers(c.Type, a) {
+	if !settings.TakesTurns || !isCommand || formsCluster(c.Type, a) {
 		return Probe(ctx, c.Look, c.Type, a, s.Seen, c.Timeout)
 	}
 
 	schedule := WatchOf(ctx, c.Type, a, s.Seen.Config, c.Timing, c.Timeout).Schedule().Within(s.longestWait)
 	schedule.Timeout = checkTimeout(c.Type, a, s.Seen, c.Timeout)
+	// Wrap the command in the launcher's subcommand, which gets the schedule as its first argument.
 	target := s.Target()
 	target.Process.Prefix = []string{launcher.Path, launcher.Check, schedule.Text()}
 
@@ -111,7 +113,7 @@ func (r *probeRecorder) TCP(ctx context.Context, _ renderer.Target, p renderer.T
 // Exec implements renderer.Prober.
 func (r *probeRecorder) Exec(ctx context.Context, _ renderer.Target, p renderer.ExecProbe) error {
 	// A command that may contain a secret must not be stored in a tag. The watcher takes it from launcher.Settings.Healthcheck instead.
-	if mayHaveSecret := p.Shown != ""; mayHaveSecret {
+	if mayHaveSecret := p.Shown != ""; mayHaveSecret { // only such a command has a substitute text for messages
 		return r.add(ctx, launcher.Probe{Healthcheck: true})
 	}
 	return r.add(ctx, launcher.Probe{Command: p.Command})
