@@ -2,7 +2,8 @@
 // helper container (package toolbox), and then adapts the Incus devices: it maps file owners, includes nested file systems, and expands a folder in /dev
 // into its device nodes.
 //
-// These adaptations are not part of the hashes that a plan compares; see app.KeyFitted.
+// These adaptations never show up as a change in a plan, because an adapted device keeps its original values in the tag app.KeyFitted, and an added
+// device has the tag app.KeyPartOf.
 package hostpath
 
 import (
@@ -64,6 +65,7 @@ func (c Container) fitFolder(ctx context.Context, tools *toolbox.Toolbox, name s
 		return err
 	}
 
+	// FileSystems starts with the file system of the path itself, which is followed by the nested ones.
 	// An old device that was not adapted did not include the nested file systems, so the service may have written below their mount points.
 	gainsFileSystems := wasMounted && len(found.FileSystems) > 1 && c.Old.OwnDevices[name][app.KeyFitted] == ""
 	if gainsFileSystems && c.Old.OwnDevices[name]["readonly"] == "" {
@@ -80,34 +82,37 @@ func (c Container) fitFolder(ctx context.Context, tools *toolbox.Toolbox, name s
 func (c Container) mountTree(name string, found toolbox.Path) error {
 	configured := c.Devices[name]
 	privileged, readOnly := app.IsTrue(c.Config["security.privileged"]), app.IsTrue(configured["readonly"])
-	shift := func(f toolbox.FileSystem) string { return map[bool]string{true: "true"}[f.Maps] }
+	// shiftValue returns "true" if the file system supports mapped owners (f.Maps), and otherwise "", which removes the key from the device.
+	shiftValue := func(f toolbox.FileSystem) string { return map[bool]string{true: "true"}[f.Maps] }
 
-	changes := map[string]string{"shift": shift(found.FileSystems[0])}
+	changes := map[string]string{"shift": shiftValue(found.FileSystems[0])}
 	if readOnly && configured["propagation"] == "" {
 		changes["propagation"] = "private" // otherwise a file system that the server mounts later would be writable
 	}
 	canMapAll := !slices.ContainsFunc(found.FileSystems, func(f toolbox.FileSystem) bool { return !f.Maps })
 	if found.Folder && !readOnly && (privileged || canMapAll) {
-		changes["recursive"], found.FileSystems = "true", nil
+		changes["recursive"], found.FileSystems = "true", nil // one mount covers all file systems, so the loop below has nothing to do
 	}
 	c.Devices[name] = app.Adapted(configured, changes)
 
 	for n, f := range found.FileSystems {
-		source, at := path.Join(configured["source"], f.Path), path.Join(configured["path"], f.Path)
+		source, mountPath := path.Join(configured["source"], f.Path), path.Join(configured["path"], f.Path)
 		if n > 0 { // the first file system is mounted by the original device
-			if c.isCoveredByMount(configured["path"], at) {
+			if c.isCoveredByMount(configured["path"], mountPath) {
 				continue
 			}
 			changes["source"] = source
-			changes["path"] = at
-			changes["shift"] = shift(f)
+			changes["path"] = mountPath
+			changes["shift"] = shiftValue(f)
 			c.addPart(name, inventory.Patched(configured, changes))
 		}
 
 		why := fmt.Sprintf("Incus can't mount this file system (%s) with its owners here", f.Kind)
+		// f.Denied is launcher.Unreadable or launcher.Unwritable if the container lacks that access without mapped owners.
+		lacksNeededAccess := f.Denied == launcher.Unreadable || (f.Denied != "" && !readOnly)
 		switch {
-		case f.Maps || privileged || c.Config["raw.idmap"] != "":
-		case n == 0 && (f.Denied == launcher.Unreadable || (f.Denied != "" && !readOnly)):
+		case f.Maps || privileged || c.Config["raw.idmap"] != "": // the container sees the real owners, or the user maps them
+		case n == 0 && lacksNeededAccess:
 			return fmt.Errorf("it would be %s, because %s. %s", f.Denied, why, c.ownersAdvice())
 		case configured[app.KeyShared] == "": // no warning for shared storage, where the service itself has created the files
 			c.Warn("Owners are not mapped", "%s: %s. Its files seem to belong to user 65534, and the service has the rights of any other user. %s",
@@ -151,12 +156,13 @@ For the latter, if /etc/subuid and /etc/subgid have a line for root, add root:10
 // container may open only the device nodes that Incus has created.
 func (c Container) fitDeviceFolder(ctx context.Context, tools *toolbox.Toolbox, name string) error {
 	configured := c.Devices[name]
-	at, err := tools.Mount(ctx, map[string]string{"source": configured["source"], "readonly": "true"})
+	pathInToolbox, err := tools.Mount(ctx, map[string]string{"source": configured["source"], "readonly": "true"})
 	if err != nil {
 		return err
 	}
 
-	nodes, err := tools.Run(ctx, launcher.Nodes, at, incus.ExecPost{})
+	nodes, err := tools.Run(ctx, launcher.Nodes, pathInToolbox, incus.ExecPost{})
+	// Disable the configured device. nodes has the relative path of one device node per line.
 	c.Devices[name] = app.Adapted(configured, map[string]string{"type": "none", "source": "", "path": ""})
 	for node := range strings.Lines(nodes) {
 		node = strings.TrimSuffix(node, "\n")
