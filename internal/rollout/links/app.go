@@ -24,7 +24,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file defines the App that runs a link, and creates and deletes such Apps through the rollout engine.
+// This file defines the App that runs a link, and creates and deletes such Apps through the rollout engine. A Placement is the link of one bridge on one
+// node. Bridge.Link holds the settings that all links of the bridge share, and its map Nodes has each node's end of the tunnel, if there is a tunnel.
 
 // buildVariable is an environment variable that holds the digest of the link program, so that a new build replaces the link. Nothing else would trigger
 // that: the engine doesn't hash the program file, and it updates tags in place.
@@ -34,9 +35,9 @@ const buildVariable = "HOMELABOPS_LINK_BUILD"
 func (p *Placement) settingsJSON() string {
 	shared := p.Bridge.Link
 	settings := link.Settings{Address: netip.PrefixFrom(shared.Address, p.Bridge.Gateway.Bits()), Gateway: p.Bridge.Gateway.Addr()}
-	if own, has := shared.Nodes[p.Node.Name]; has {
-		settings.Tunnel = &link.Tunnel{Own: own.Own, Port: shared.Port, Plain: shared.Plain}
-		settings.Learns = shared.Learns
+	if tunnelEnd, hasTunnel := shared.Nodes[p.Node.Name]; hasTunnel {
+		settings.Tunnel = &link.Tunnel{Own: tunnelEnd.Own, Port: shared.Port, Plain: shared.Plain}
+		settings.Learns = shared.Learns // the link answers DNS queries from names that it learns, instead of from its configuration
 	}
 	text, _ := json.Marshal(settings) // can't fail for addresses
 	return string(text)
@@ -49,12 +50,12 @@ func (p *Placement) devices() map[string]map[string]string {
 	if shared.MAC != "" {
 		all["eth0"]["hwaddr"] = shared.MAC
 	}
-	if own, has := shared.Nodes[p.Node.Name]; has {
+	if tunnelEnd, hasTunnel := shared.Nodes[p.Node.Name]; hasTunnel {
 		// Set the mode explicitly, because on a node without udev, /dev/net/tun may be accessible only to root.
 		all["tun"] = map[string]string{"type": "unix-char", "path": "/dev/net/tun", "mode": "0666"}
 		all["tunnel"] = map[string]string{
 			"type": "proxy", "nat": "true",
-			"listen":  "udp:" + netip.AddrPortFrom(own.Endpoint, shared.Port).String(),
+			"listen":  "udp:" + netip.AddrPortFrom(tunnelEnd.Endpoint, shared.Port).String(),
 			"connect": "udp:" + netip.AddrPortFrom(shared.Address, shared.Port).String(),
 		}
 	}
@@ -75,12 +76,12 @@ func (p *Placement) Fits() bool {
 	}
 	raw := p.Instances[0]
 	hasSettings := raw.Config["environment."+link.Variable] == p.settingsJSON() && maps.Equal(raw.Devices["tunnel"], p.devices()["tunnel"])
-	keepsRunning := raw.Running() && raw.Config[app.KeyPaused] == "" // an interrupted destroy may have disabled its automatic restarts
+	keepsRunning := raw.Running() && raw.Config[app.KeyPaused] == "" // an interrupted destroy may have paused its automatic restarts
 	return keepsRunning && raw.Name == p.Name() && raw.Config[app.KeyPhase] == string(app.Active) && hasSettings
 }
 
 // request returns the rollout request for the link's App. template provides the root disk that the owner's services use, and the resource limits that
-// the project requires.
+// the project requires. The error means that the provider has no link program for the node's architecture.
 func (p *Placement) request(owner Owner, template toolbox.Host) (plan.Request, error) {
 	program, err := binary.For(p.Node.Architecture)
 	a := renderer.App{AppSpec: renderer.AppSpec{
@@ -116,15 +117,16 @@ func (p *Placement) request(owner Owner, template toolbox.Host) (plan.Request, e
 
 // withoutLocking returns a copy of the engine that takes no locks. The Apps of links are already covered by the lock of their owner.
 func withoutLocking(e *rollout.Engine) *rollout.Engine {
-	own := *e
-	own.Leases = nil
-	return &own
+	unlocked := *e
+	unlocked.Leases = nil
+	return &unlocked
 }
 
-// start creates or replaces a link unless it is current, and then reads its tunnel key.
-func (l *Set) start(ctx context.Context, p *Placement, beside []plan.Request) error {
+// start creates or replaces a link unless it is current, and then reads the public key of its tunnel. A new link takes its storage pool and its limits
+// from the owner's Apps.
+func (l *Set) start(ctx context.Context, p *Placement, ownerApps []plan.Request) error {
 	if !p.isCurrent() {
-		template, err := l.Engine.HostLike(ctx, beside)
+		template, err := l.Engine.HostLike(ctx, ownerApps)
 		if err != nil {
 			return err
 		}
@@ -138,7 +140,7 @@ func (l *Set) start(ctx context.Context, p *Placement, beside []plan.Request) er
 	}
 
 	status, err := l.runCommand(ctx, p, link.ReadStatus, nil)
-	p.key = status.Key
+	p.publicKey = status.Key
 	return err
 }
 

@@ -23,8 +23,9 @@ import (
 func (l *Set) desiredConfig(p *Placement) link.Config {
 	c := l.Content(p.Bridge)
 	for _, other := range slices.Concat(l.Sites, l.Away) {
+		// Link.Nodes has an entry for each node that takes part in the bridge's tunnel.
 		if end, has := p.Bridge.Link.Nodes[other.Node.Name]; has && other != p && other.Bridge.Name == p.Bridge.Name {
-			c.Peers = append(c.Peers, link.Peer{Node: other.Node.Name, Endpoint: end.Endpoint, Own: end.Own, Key: other.key, Away: !other.Node.Online()})
+			c.Peers = append(c.Peers, link.Peer{Node: other.Node.Name, Endpoint: end.Endpoint, Own: end.Own, Key: other.publicKey, Away: !other.Node.Online()})
 		}
 	}
 	slices.SortFunc(c.Peers, func(a, b link.Peer) int { return strings.Compare(a.Node, b.Node) })
@@ -36,7 +37,7 @@ func configJSON(c link.Config) []byte {
 	return text
 }
 
-// configDigest returns a hash of a configuration. It ignores Peer.Away, so that evacuating a node doesn't show up as drift.
+// configDigest returns a hash of a configuration. It ignores which peers are offline (Peer.Away), so that evacuating a node doesn't show up as drift.
 func configDigest(c link.Config) string {
 	c.Peers = slices.Clone(c.Peers)
 	for n := range c.Peers {
@@ -55,7 +56,7 @@ func (l *Set) configure(ctx context.Context, p *Placement) error {
 	}
 	p.sentDigest = configDigest(c)
 
-	tags := map[string]string{app.KeyLinkKey: p.key, app.KeyLinkConfig: p.sentDigest}
+	tags := map[string]string{app.KeyLinkKey: p.publicKey, app.KeyLinkConfig: p.sentDigest}
 	return retry.WhileTemporary(ctx, l.Engine.Clock, func() error {
 		return l.Engine.Instances().Tag(ctx, p.Name(), l.Owner.description(), tags)
 	})

@@ -40,7 +40,7 @@ type Placement struct {
 	Clustered bool
 	Instances []incus.Instance // several after an interrupted update
 
-	key        string // the public key of the link's tunnel, which its peers need
+	publicKey  string // the public key of the link's tunnel, which its peers need
 	sentDigest string // digest of the configuration that this apply has sent to the link; empty if unknown
 }
 
@@ -50,7 +50,7 @@ func PlacementsOf(bridge network.Addressed, nodes fleet.Fleet, project inventory
 		p := &Placement{Bridge: bridge, Node: node, Clustered: nodes.Mode == fleet.Cluster}
 		p.Instances = project.OfApp(p.Name())
 		if len(p.Instances) == 1 { // take the key from the tag, because a link on an offline node can't be queried
-			p.key = p.Instances[0].Config[app.KeyLinkKey]
+			p.publicKey = p.Instances[0].Config[app.KeyLinkKey]
 		}
 		all = append(all, p)
 	}
@@ -77,7 +77,7 @@ type Set struct {
 	surplus []incus.Instance // existing links that are no longer needed
 }
 
-// NewSet compares the owner's existing links in a project with the needed ones.
+// NewSet returns the Set of the needed links. The owner's other links in the project become surplus.
 func NewSet(e *rollout.Engine, owner Owner, project inventory.Project, needed []*Placement, content func(network.Addressed) link.Config) Set {
 	l := Set{Engine: e, Owner: owner, Content: content, surplus: Of(project, owner.Tag)}
 	for _, p := range needed {
@@ -105,15 +105,16 @@ func (l *Set) HasOtherBuild() bool {
 	return slices.ContainsFunc(l.Sites, func(p *Placement) bool { return p.Fits() && !p.isCurrent() })
 }
 
-// Provide deletes the surplus links, creates or replaces the missing and outdated ones, and configures all of them. beside holds the requests of the
+// Provide deletes the surplus links, creates or replaces the missing and outdated ones, and configures all of them. ownerApps holds the requests of the
 // owner's Apps, from which a new link takes the storage pool of its root disk.
-func (l *Set) Provide(ctx context.Context, beside []plan.Request) error {
+func (l *Set) Provide(ctx context.Context, ownerApps []plan.Request) error {
 	if err := Delete(ctx, l.Engine, l.surplus); err != nil {
 		return err
 	}
-	if err := l.forEachOnline(ctx, func(ctx context.Context, p *Placement) error { return l.start(ctx, p, beside) }); err != nil {
+	if err := l.forEachOnline(ctx, func(ctx context.Context, p *Placement) error { return l.start(ctx, p, ownerApps) }); err != nil {
 		return err
 	}
+	// Configure the links only after all of them have started, because each one needs the keys of its peers.
 	return l.forEachOnline(ctx, l.configure)
 }
 
