@@ -1,5 +1,9 @@
 // Package members manages the membership of an App whose instances form a cluster, such as etcd, Galera or PostgreSQL. It decides when an instance
 // joins, leaves or hands over leadership. The App type implements these operations for its software; see renderer.Clustered.
+//
+// A replica is identified by its key, and has several instances while it is being replaced. Two properties of a plan recur in this package:
+// Plan.Forming means that the new instances must form a new cluster instead of joining one. Plan.Reforms is the special case in which they do so from a
+// restore point, and replace a whole existing cluster.
 package members
 
 import (
@@ -46,10 +50,16 @@ type Cluster struct {
 	// LastKnown returns the apply's latest view of the App. It fills in the instances on offline nodes, for which the server reports only the names.
 	LastKnown func() inventory.App
 
-	recovering    bool      // members were down when Recover was called
-	bootstrapOnce sync.Once // see bootstrap
-	bootstrapErr  error
+	hadDownMembers bool      // members were down when Recover was called
+	bootstrapOnce  sync.Once // lets only the first joining instance start a new cluster
+	bootstrapErr   error
 }
+
+// Arguments of Read and clusterView for a view of the cluster that is not about a particular replica or instance.
+const (
+	noReplica  = ""
+	noInstance = ""
+)
 
 // Read reads the App's instances from Incus, and returns the view of the cluster that the App type works with. Instances on offline nodes count as
 // stopped. The replica key and the instance name select the result's Self, the instance that is about to change. Pass an empty name if that instance
@@ -66,6 +76,7 @@ func (m *Cluster) Read(ctx context.Context, key, name string) (renderer.Cluster,
 	return c, nil
 }
 
+// readApp reads the App's instances from Incus. Instances on offline nodes are filled in from an earlier view of the App.
 func (m *Cluster) readApp(ctx context.Context) (inventory.App, error) {
 	prior := m.Seen // while a cluster is forming, LastKnown would race with the creation of the other instances
 	if !m.Plan.Forming {
@@ -81,6 +92,7 @@ func (m *Cluster) readApp(ctx context.Context) (inventory.App, error) {
 // clusterView converts the App's instances to a renderer.Cluster. key and name are as for Read.
 func (m *Cluster) clusterView(a inventory.App, key, name string) renderer.Cluster {
 	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Instances, Look: m.Look}
+	// The replicas are the configured ones and, unless the whole cluster is replaced, those in Terraform's state.
 	c.Replicas = slices.Collect(maps.Keys(m.Plan.Rendered))
 	if !m.Plan.Reforms() {
 		c.Replicas = slices.AppendSeq(c.Replicas, maps.Keys(m.Want.Prior.Generations))
@@ -119,14 +131,15 @@ func (m *Cluster) Tolerates(ctx context.Context, key, name string, change render
 
 // ToleratesNew calls Tolerates for a task that creates an instance, with the kind of change that the task amounts to: add, replace or repair.
 func (m *Cluster) ToleratesNew(ctx context.Context, t plan.Task) error {
-	name, change := "", renderer.StepAdd
-	if _, known := m.Want.Prior.Generations[t.Replica.Key]; known {
+	name, change := noInstance, renderer.StepAdd
+	// The later cases take precedence. A replica that is in Terraform's state but has no current instance has lost its member.
+	if _, isInState := m.Want.Prior.Generations[t.Replica.Key]; isInState {
 		change = renderer.StepRepair
 	}
 	if t.Current != nil {
 		name, change = t.Current.Name, renderer.StepReplace
 	}
-	if t.Fault != nil {
+	if t.Fault != nil { // the current instance is a broken member
 		change = renderer.StepRepair
 	}
 	return m.Tolerates(ctx, t.Replica.Key, name, change)
@@ -145,7 +158,8 @@ func (m *Cluster) MayHaveOwnWrites(ctx context.Context, t plan.Task) (bool, erro
 	}
 
 	member, isMember := inspector.Inspect(ctx, c).Members[t.Current.Name]
-	return isMember && member.Condition != renderer.Healthy && !member.Expendable, nil
+	othersHaveItsData := member.Expendable
+	return isMember && member.Condition != renderer.Healthy && !othersHaveItsData, nil
 }
 
 // Join waits until a started instance has an address, and then adds it to the cluster. It bootstraps a new cluster first if necessary.
@@ -158,6 +172,8 @@ func (m *Cluster) Join(ctx context.Context, key string, s *health.Monitored, dea
 	if err != nil {
 		return err
 	}
+	// Tell the App type about existing data. DataElsewhere: the replica's data is on a volume that this instance doesn't mount. Restored: the volumes have
+	// the data of a restore point or a backup, as they also do in a restore drill (App.Alone).
 	c.App, c.DataElsewhere = s.App, m.Plan.Forming && m.Volumes.DataElsewhere(key, s.Seen)
 	c.Restored = m.Plan.RestorePoint != "" || m.Volumes.Restored() || c.App.Alone
 	if err := m.bootstrap(ctx, c, deadline); err != nil {
@@ -172,7 +188,8 @@ func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) 
 	if err != nil {
 		return err
 	}
-	c := m.clusterView(a, key, "")
+	// The instance may no longer exist, so Self is built from i unless the view has a fresher entry.
+	c := m.clusterView(a, key, noInstance)
 	c.Self = newPeer(key, i)
 	for _, p := range c.Peers {
 		if p.Instance == i.Name {
@@ -200,11 +217,11 @@ func (m *Cluster) warnOfKeptVolumes(broken *inventory.Instance) {
 	for _, device := range slices.Sorted(maps.Keys(broken.Mounts)) {
 		mount := broken.Mounts[device]
 		if slices.ContainsFunc(m.Want.App.Volumes, func(v renderer.Volume) bool { return v.Name == device && (v.Shared || v.Existing != "") }) {
-			continue
+			continue // other replicas use this volume too, or the provider hasn't created it
 		}
 
 		command := fmt.Sprintf("incus storage volume delete %s %s --project %s", mount.Pool, mount.Volume, m.Reader.Project())
-		if mount.Local {
+		if mount.Local { // the volume exists only on that node
 			command += " --target " + broken.Node
 		}
 		m.Warn("Volume of a broken member kept", "%s may have had the only copy of some writes. If no data is missing, delete its volume with `%s`.",
@@ -242,7 +259,8 @@ func (m *Cluster) HandOver(ctx context.Context, key, from string) error {
 
 	to := slices.MinFunc(successors, func(a, b renderer.Peer) int { return rank(a) - rank(b) })
 	err = m.Type.Promote(ctx, renderer.Handover{
-		App: c.App, Replica: to.Replica, Generation: to.Generation, Blue: c.Self.Target, Green: to.Target, Peers: c.Peers, Machine: m.Instances, Look: m.Look,
+		Blue: c.Self.Target, Green: to.Target, // the role moves from Blue to Green
+		App: c.App, Replica: to.Replica, Generation: to.Generation, Peers: c.Peers, Machine: m.Instances, Look: m.Look,
 	})
 	if err != nil {
 		return fmt.Errorf("switchover from %s to %s: %w", from, to.Instance, err)

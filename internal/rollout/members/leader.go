@@ -22,7 +22,7 @@ func (m *Cluster) Leader(ctx context.Context) (leader renderer.Peer, others []Fo
 	if !isInspector {
 		return leader, nil, nil
 	}
-	c, err := m.Read(ctx, "", "")
+	c, err := m.Read(ctx, noReplica, noInstance)
 	if err != nil {
 		return leader, nil, err
 	}
@@ -46,7 +46,7 @@ func (m *Cluster) Leader(ctx context.Context) (leader renderer.Peer, others []Fo
 
 // LeaderLast sorts replica keys into the order in which the App type wants them updated, which puts the leader last.
 func (m *Cluster) LeaderLast(ctx context.Context, keys []string) ([]string, error) {
-	c, err := m.Read(ctx, keys[0], "")
+	c, err := m.Read(ctx, keys[0], noInstance)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,8 @@ func (m *Cluster) LeaderLast(ctx context.Context, keys []string) ([]string, erro
 func (m *Cluster) HandOverTo(ctx context.Context, leader renderer.Peer, successors []renderer.Peer) error {
 	first := successors[0]
 	return m.Type.Promote(ctx, renderer.Handover{
-		App: m.Want.AppOf(leader.Replica), Replica: first.Replica, Generation: first.Generation, Blue: leader.Target, Green: first.Target,
+		Blue: leader.Target, Green: first.Target, // the leadership moves from Blue to Green
+		App: m.Want.AppOf(leader.Replica), Replica: first.Replica, Generation: first.Generation,
 		Peers: append([]renderer.Peer{leader}, successors...), Machine: m.Instances, Look: m.Look,
 	})
 }

@@ -16,7 +16,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file repairs a cluster whose members were stopped or deleted outside Terraform, before an apply makes its own changes.
+// This file repairs a cluster whose members were stopped or deleted outside Terraform, before an apply makes its own changes. It mostly concerns App types
+// that implement renderer.Recoverer, which need all their instances running to recover from a complete outage.
+//
+// Want.Prior.Generations has an entry for each replica in Terraform's state, and so shows which replicas have existed. The action plan.Skip means that a
+// replica's node is offline.
 
 // downMembers returns a description of each member that is stopped or deleted. It returns nil unless the App type is a renderer.Recoverer.
 func (m *Cluster) downMembers() (all []string) {
@@ -24,8 +28,8 @@ func (m *Cluster) downMembers() (all []string) {
 		return nil
 	}
 	for _, t := range m.Plan.Tasks {
-		switch _, known := m.Want.Prior.Generations[t.Replica.Key]; {
-		case t.Action == plan.Create && known:
+		switch _, isInState := m.Want.Prior.Generations[t.Replica.Key]; {
+		case t.Action == plan.Create && isInState:
 			all = append(all, fmt.Sprintf("the instance of replica %q was deleted", t.Replica.Key))
 		case t.Action != plan.Skip && t.Current != nil && !t.Current.Running():
 			all = append(all, t.Current.Name+" is stopped")
@@ -50,7 +54,7 @@ func (m *Cluster) RecoveryWarnings(ctx context.Context) []inventory.Problem {
 	}
 	ctx, stop := context.WithTimeout(ctx, retry.RecoveryTimeout)
 	defer stop()
-	recovery := recoverer.Recovery(ctx, m.clusterView(m.Seen, "", ""))
+	recovery := recoverer.Recovery(ctx, m.clusterView(m.Seen, noReplica, noInstance))
 	return []inventory.Problem{{WarningTitle: title, Err: fmt.Errorf("%s.\n\n%s", strings.Join(down, ", "), recovery)}}
 }
 
@@ -63,9 +67,9 @@ func (m *Cluster) Recover(ctx context.Context) {
 		return
 	}
 
-	m.recovering = len(m.downMembers()) > 0
+	m.hadDownMembers = len(m.downMembers()) > 0
 	for _, t := range m.Plan.Tasks {
-		for _, i := range append([]*inventory.Instance{t.Current}, t.Discard...) {
+		for _, i := range append([]*inventory.Instance{t.Current}, t.Discard...) { // Discard holds the leftovers of earlier applies
 			if i == nil || i.Running() || i.Frozen() || t.Action == plan.Skip {
 				continue
 			}
@@ -75,10 +79,10 @@ func (m *Cluster) Recover(ctx context.Context) {
 		}
 	}
 
-	if len(m.Seen.Hidden) > 0 || m.Plan.Has(plan.Skip) {
+	if mayHaveOfflineMembers := len(m.Seen.Hidden) > 0 || m.Plan.Has(plan.Skip); mayHaveOfflineMembers {
 		return // the App type could mistake a member on an offline node for a deleted one
 	}
-	c, err := m.Read(ctx, "", "")
+	c, err := m.Read(ctx, noReplica, noInstance)
 	if err == nil {
 		err = recoverer.Recover(ctx, c)
 	}
@@ -109,15 +113,17 @@ func (m *Cluster) startMember(ctx context.Context, t plan.Task, i *inventory.Ins
 // ForgetDeleted removes replicas from the cluster if their instances were deleted outside Terraform and they are no longer configured. The
 // plan has no task for such a replica, but its member would still count toward the quorum. After an error, key names the replica.
 func (m *Cluster) ForgetDeleted(ctx context.Context) (key string, err error) {
-	if m.Plan.Forming || len(m.Seen.Hidden) > 0 {
+	mayHaveOfflineMembers := len(m.Seen.Hidden) > 0
+	if m.Plan.Forming || mayHaveOfflineMembers {
 		return "", nil
 	}
-	known := m.Want.Prior.Generations
-	for _, key := range slices.Sorted(maps.Keys(known)) {
+	generationsInState := m.Want.Prior.Generations
+	for _, key := range slices.Sorted(maps.Keys(generationsInState)) {
 		if slices.ContainsFunc(m.Plan.Tasks, func(t plan.Task) bool { return t.Replica.Key == key }) {
 			continue
 		}
-		deleted := &inventory.Instance{Name: app.InstanceName(m.Want.App.Name, false, key, known[key])}
+		const isSingleReplica = false
+		deleted := &inventory.Instance{Name: app.InstanceName(m.Want.App.Name, isSingleReplica, key, generationsInState[key])}
 		if err := m.removeFromCluster(ctx, key, deleted); err != nil {
 			return key, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 		}

@@ -10,8 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// DeleteReplaced deletes the leftover members that an earlier apply has replaced but not deleted. It skips candidates. A leftover member may still be
-// the leader, in which case it hands over first. This must happen before any other change, because a cluster tolerates only one change at a time.
+// DeleteReplaced deletes the leftover members that an earlier apply has replaced but not deleted. It skips candidates, the new instances that were
+// never promoted. A leftover member may still be the leader, in which case it hands over first. DeleteReplaced must run before any other change, because
+// a cluster tolerates only one change at a time.
 func (m *Cluster) DeleteReplaced(ctx context.Context, leftovers []*inventory.Instance) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
@@ -36,13 +37,15 @@ func (m *Cluster) Remove(ctx context.Context, i *inventory.Instance) error {
 	if err := m.Tolerates(ctx, i.Tags.Replica, i.Name, renderer.StepRemove); err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
-	if err := m.drainMember(ctx, i, true); err != nil {
+	const handOver = true // an active instance may be the leader
+	if err := m.drainMember(ctx, i, handOver); err != nil {
 		return err
 	}
 
 	// The instance is about to leave its cluster for good. It must not count as active if this apply is interrupted and the user adds the
 	// replica back.
-	if err := m.Instances.Demote(ctx, i, false); err != nil {
+	const turnOffRestarts = false
+	if err := m.Instances.Demote(ctx, i, turnOffRestarts); err != nil {
 		return err
 	}
 	return m.deleteMember(ctx, i)

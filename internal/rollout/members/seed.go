@@ -22,7 +22,7 @@ import (
 func (m *Cluster) bootstrap(ctx context.Context, c renderer.Cluster, deadline time.Time) error {
 	seeder, ok := m.Type.(renderer.Seeder)
 	isNew := m.Plan.Forming || m.Plan.RestorePoint != ""
-	if !ok || !isNew || c.Self.Active {
+	if !ok || !isNew || c.Self.Active { // c.Self is the joining instance; if it is active, it has already been promoted
 		return nil
 	}
 
@@ -32,13 +32,15 @@ func (m *Cluster) bootstrap(ctx context.Context, c renderer.Cluster, deadline ti
 		ctx, stop := context.WithTimeoutCause(ctx, deadline.Sub(m.Clock.Now()), timeoutErr)
 		defer stop()
 
+		// Found (as in "to found a cluster") starts the member that has the data. It acts on the whole cluster, not on the instance that got here first.
 		c.Self = renderer.Peer{}
 		m.bootstrapErr = seeder.Found(ctx, c)
 	})
 	return m.bootstrapErr
 }
 
-// VolumeProblems returns an error if a new cluster would start without the volume of an earlier member, because that volume may hold the latest data.
+// VolumeProblems returns a problem that blocks the apply if a new cluster would start without the volume of an earlier member, because that volume may
+// hold the latest data. The error is for a failure to list the volumes.
 func (m *Cluster) VolumeProblems(ctx context.Context) ([]inventory.Problem, error) {
 	_, isSeeder := m.Type.(renderer.Seeder)
 	isNewCluster := m.Plan.Forming && !m.Plan.Reforms()
@@ -50,18 +52,18 @@ func (m *Cluster) VolumeProblems(ctx context.Context) ([]inventory.Problem, erro
 		return nil, err
 	}
 
-	left := leftOut(all, m.Plan.Rendered)
-	if len(left) == 0 {
+	omitted := leftOut(all, m.Plan.Rendered)
+	if len(omitted) == 0 {
 		return nil, nil
 	}
 
 	return []inventory.Problem{inventory.Refusal("the new cluster would start without the volumes of some earlier replicas, which may have the latest "+
 		"data: %s. Create it with the replicas that it had, and change them afterwards. To do without such a volume, delete it, or give it a name "+
-		"that doesn't begin with %q", strings.Join(left, ", "), m.Want.App.Name+"-")}, nil
+		"that doesn't begin with %q", strings.Join(omitted, ", "), m.Want.App.Name+"-")}, nil
 }
 
-// leftOut returns the names and locations of the retained volumes that belong to none of the configured replicas. Volumes of candidates, which have
-// never served, don't count.
+// leftOut returns the names and locations of the retained volumes that belong to none of the configured replicas. Volumes of candidates, the new
+// instances that were never promoted, don't count.
 func leftOut(memberVolumes []volume.Stored, replicas map[string]plan.Rendered) (names []string) {
 	for _, v := range memberVolumes {
 		_, configured := replicas[v.Config[app.KeyReplica]]
