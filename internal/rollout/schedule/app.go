@@ -20,7 +20,7 @@ type Needs struct {
 	Name      string
 	Upstreams []string
 	Former    []string      // the upstreams of the old instance, which is being stopped
-	Loose     []string      // the loose upstreams; see plan.Startup
+	Loose     []string      // those of Upstreams that are loose
 	Patience  time.Duration // how long to wait for an upstream without a health check to listen on a port
 
 	Clock retry.Clock
@@ -52,39 +52,40 @@ func (e event) hasFired() bool { return e.Err() != nil }
 
 // progress records how far an App has come in a concurrent stage. The events fire in the order of the fields.
 type progress struct {
-	begun event // the App has finished waiting for its upstreams
-	tried event // the App has passed a health check, or its program has exited
-	ready event // all of the App's instances have passed a health check, or the App has finished the stage
+	begun          event // the App has finished waiting for its upstreams
+	passedOrExited event // the App has passed a health check, or its program has exited
+	ready          event // all of the App's instances have passed a health check, or the App has finished the stage
 
-	loose, others []*progress            // the App's loose upstreams, and the Apps of the group that it doesn't wait for
-	unchecked     atomic.Pointer[string] // name of an instance without a real health check; see RecordUnchecked
+	looseUpstreams    []*progress
+	neighbours        []*progress            // the Apps of the group that this App doesn't wait for before it starts
+	uncheckedInstance atomic.Pointer[string] // name of an instance that has passed its gate without a real health check, if any
 }
 
 func newProgress() *progress {
-	return &progress{begun: newEvent(), tried: newEvent(), ready: newEvent()}
+	return &progress{begun: newEvent(), passedOrExited: newEvent(), ready: newEvent()}
 }
 
 // RecordReady unblocks the Apps that are waiting for this App.
 func (a *App) RecordReady() {
 	a.begun.fire()
-	a.tried.fire()
+	a.passedOrExited.fire()
 	a.ready.fire()
 }
 
 // RecordExit records that the App's program has exited before it was healthy.
-func (a *App) RecordExit() { a.tried.fire() }
+func (a *App) RecordExit() { a.passedOrExited.fire() }
 
 // RecordUnchecked records that an instance has passed its gate only because it keeps running. Dependent Apps then wait for it to listen on a port.
-func (a *App) RecordUnchecked(instance string) { a.unchecked.Store(&instance) }
+func (a *App) RecordUnchecked(instance string) { a.uncheckedInstance.Store(&instance) }
 
 // IsEarly reports whether a loose upstream is not ready yet.
 func (a *App) IsEarly() bool {
-	return slices.ContainsFunc(a.loose, func(upstream *progress) bool { return !upstream.ready.hasFired() })
+	return slices.ContainsFunc(a.looseUpstreams, func(upstream *progress) bool { return !upstream.ready.hasFired() })
 }
 
 // AwaitLoose waits until the loose upstreams are ready, or until the deadline.
 func (a *App) AwaitLoose(ctx context.Context, deadline time.Time) {
-	for _, upstream := range a.loose {
+	for _, upstream := range a.looseUpstreams {
 		a.waitFor(ctx, upstream.ready, deadline)
 	}
 }
@@ -94,9 +95,9 @@ func (a *App) AwaitLoose(ctx context.Context, deadline time.Time) {
 func (a *App) AwaitNeighbours(ctx context.Context) {
 	_ = a.Clock.Sleep(ctx, retry.DowntimeCheckInterval) // give the Apps that were waiting for this App time to begin
 	deadline := a.Clock.Now().Add(retry.NeighbourTimeout)
-	for _, other := range a.others {
+	for _, other := range a.neighbours {
 		if other.begun.hasFired() {
-			a.waitFor(ctx, other.tried, deadline)
+			a.waitFor(ctx, other.passedOrExited, deadline)
 		}
 	}
 }
@@ -120,22 +121,24 @@ func (a *App) awaitUpstreams(ctx context.Context, group []*App) {
 		switch isUpstream := n < ownIndex && slices.Contains(a.Upstreams, other.Name); {
 		case isUpstream && slices.Contains(a.Loose, other.Name):
 			<-other.begun.Done()
-			a.loose = append(a.loose, other.progress)
+			a.looseUpstreams = append(a.looseUpstreams, other.progress)
 		case isUpstream:
 			<-other.ready.Done()
 		case n != ownIndex:
-			a.others = append(a.others, other.progress)
+			a.neighbours = append(a.neighbours, other.progress)
 		}
 	}
 
+	// Give the loose upstreams a moment to pass a health check or to exit.
 	deadline := a.Clock.Now().Add(retry.NeighbourTimeout)
-	for _, upstream := range a.loose {
-		a.waitFor(ctx, upstream.tried, deadline)
+	for _, upstream := range a.looseUpstreams {
+		a.waitFor(ctx, upstream.passedOrExited, deadline)
 	}
 
+	// An upstream without a health check counts as ready as soon as it runs, so also wait until it listens.
 	deadline = a.Clock.Now().Add(a.Patience)
 	for _, other := range group[:ownIndex] {
-		if name := other.unchecked.Load(); name != nil && slices.Contains(a.Upstreams, other.Name) {
+		if name := other.uncheckedInstance.Load(); name != nil && slices.Contains(a.Upstreams, other.Name) {
 			a.awaitListener(ctx, *name, deadline)
 		}
 	}
@@ -151,7 +154,8 @@ func (a *App) awaitListener(ctx context.Context, instance string, deadline time.
 	}
 }
 
-// awaitDependents waits for those of the later Apps that depend on this App, in their new or their old configuration.
+// awaitDependents waits until the Apps that depend on this App, in their new or their old configuration, are done. later holds the Apps that follow this
+// App in the group.
 func (a *App) awaitDependents(later []*App) {
 	for _, other := range later {
 		if slices.Contains(other.Upstreams, a.Name) || slices.Contains(other.Former, a.Name) {

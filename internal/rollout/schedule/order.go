@@ -27,10 +27,11 @@ const (
 	AgainstUpstreams // each App waits until the Apps that depend on it are done
 )
 
-// Run calls do with the index of each App. If a call fails, Run returns the index of the first App that failed, and the error.
+// Run calls do with the index of each App. In apps, upstreams must come before the Apps that depend on them. If a call fails, Run returns the index of
+// the first App that failed, and the error. With Regardless, the errors of later calls are joined to it.
 //
 // In a concurrent order, do is also called after another App has failed, so it must first check whether its context is cancelled.
-func (o Order) Run(ctx context.Context, apps []*App, do func(ctx context.Context, index int) error) (failed int, err error) {
+func (o Order) Run(ctx context.Context, apps []*App, do func(ctx context.Context, index int) error) (failedIndex int, err error) {
 	var indexes []int
 	for n := range apps {
 		indexes = append(indexes, n)
@@ -47,7 +48,7 @@ func (o Order) Run(ctx context.Context, apps []*App, do func(ctx context.Context
 	}
 	for _, n := range indexes {
 		if callErr := do(ctx, n); callErr != nil && err == nil {
-			failed, err = n, callErr
+			failedIndex, err = n, callErr
 		} else if callErr != nil {
 			err = errors.Join(err, callErr)
 		}
@@ -55,13 +56,13 @@ func (o Order) Run(ctx context.Context, apps []*App, do func(ctx context.Context
 			break
 		}
 	}
-	return failed, err
+	return failedIndex, err
 }
 
 // IsConcurrent reports whether this order runs the given number of Apps concurrently.
 func (o Order) IsConcurrent(apps int) bool { return o >= Together && apps > 1 }
 
-func (o Order) runConcurrently(ctx context.Context, apps []*App, indexes []int, do func(context.Context, int) error) (failed int, err error) {
+func (o Order) runConcurrently(ctx context.Context, apps []*App, indexes []int, do func(context.Context, int) error) (failedIndex int, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var (
@@ -74,7 +75,7 @@ func (o Order) runConcurrently(ctx context.Context, apps []*App, indexes []int, 
 	}
 	for _, n := range indexes {
 		calls.Go(func() {
-			defer apps[n].RecordReady()
+			defer apps[n].RecordReady() // also after a failure, so that no other App waits forever
 			switch o {
 			case AlongUpstreams:
 				apps[n].awaitUpstreams(ctx, apps)
@@ -85,11 +86,11 @@ func (o Order) runConcurrently(ctx context.Context, apps []*App, indexes []int, 
 			mu.Lock()
 			defer mu.Unlock()
 			if callErr != nil && err == nil {
-				failed, err = n, callErr
+				failedIndex, err = n, callErr
 				cancel()
 			}
 		})
 	}
 	calls.Wait()
-	return failed, err
+	return failedIndex, err
 }
