@@ -26,8 +26,10 @@ type Target struct {
 
 // Put returns the request that updates the instance raw to the target. It preserves the settings that the provider doesn't manage.
 func (c Target) Put(raw *incus.Instance) incus.InstancePut {
+	// A spec has two sets of keys: spec.InPlace.Config can change on a running instance, and a change of spec.Config normally replaces the instance.
 	spec := inventory.SpecFor(c.Want.Spec, raw.Config)
 	put := raw.Put()
+	// If the provider has suspended the instance, that is, stopped it and changed settings to keep it stopped, Given returns the settings from before.
 	put.Config, put.Devices = maps.Clone(inventory.Given(raw)), maps.Clone(put.Devices)
 
 	// Remove the managed keys that the target no longer sets.
@@ -36,6 +38,7 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 		isManaged := app.IsLimit(key) || key == app.KeyUses || key == app.KeyRestores || key == app.KeyPorts || key == app.KeyBackup
 		return !wanted && isManaged
 	})
+	// Remove the user.* and boot keys that the previous apply has set, and the target doesn't. The stop timeout is left to Boot.Keys below.
 	for key := range c.Planned.Previous.Config() {
 		_, inConfig := spec.Config[key]
 		_, inPlaceConfig := spec.InPlace.Config[key]
@@ -51,20 +54,23 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	// Write the target's keys, and the tags with its hashes and version.
 	put.Config = inventory.Patched(put.Config, c.Boot.Keys(spec, put.Config))
 	maps.Copy(put.Config, spec.Config)
-	if given, set := spec.Config[renderer.SignalKey]; set {
+	if given, set := spec.Config[renderer.SignalKey]; set { // raw.lxc: replace the user's lines, but keep those that the provider has added
 		put.Config[renderer.SignalKey] = renderer.WithConfiguredLXC(raw.Config[renderer.SignalKey], given)
 	}
 	maps.Copy(put.Config, spec.InPlace.Config)
 	delete(put.Config, app.KeyHeld) // the instance is no longer suspended
 	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = c.Want.Cold, c.Want.InPlace
-	if c.Version != "" && raw.Config[app.KeyOwnVersion] == "" {
+	versionIsFromImage := raw.Config[app.KeyOwnVersion] != "" // no argument may change such a version
+	if c.Version != "" && !versionIsFromImage {
 		put.Config[app.KeyVersion] = c.Version
 	}
 
-	// Keep the fence profiles, which the provider attaches in addition to the configured profiles; see app.FenceName.
+	// Keep the fence profiles, which the provider attaches in addition to the configured profiles. Through a fence profile, a stack can keep an instance
+	// on an offline node from starting again.
 	fences := slices.DeleteFunc(slices.Clone(raw.Profiles), func(name string) bool { return !app.IsFence(name) })
 	put.Description, put.Profiles = spec.InPlace.Description, append(slices.Clone(spec.Profiles), fences...)
 
+	// Replace the devices of the previous configuration with the planned ones.
 	if put.Devices == nil && len(spec.Devices) > 0 {
 		put.Devices = map[string]map[string]string{}
 	}
@@ -74,7 +80,7 @@ func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	devices := Devices(c.Planned.Spec, c.Volumes)
 	container.KeepWithoutIPv6(raw, put.Config, devices)
 	for name, device := range devices {
-		devices[name] = app.AdaptedLike(raw.Devices[name], device)
+		devices[name] = app.AdaptedLike(raw.Devices[name], device) // keep what the provider has changed in the existing device, such as mapped owners
 	}
 	maps.Copy(put.Devices, devices)
 	return put

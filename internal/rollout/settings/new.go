@@ -34,10 +34,10 @@ type Candidate struct {
 	Boot       boot.Defaults
 	Volumes    []volume.Volume
 	Upstreams  inventory.Upstreams
-	Term       int64             // see app.Tags
+	Term       int64             // sequence number of the App's lock that this apply holds; 0 for none
 	Tags       map[string]string // additional tags; empty values are left out
 	NoBoot     bool              // the instance must not start when the server boots
-	Spot       plan.Placement    // provides the fixed address and the fence profile, if any
+	Spot       plan.Placement    // provides the fixed address, and the fence profile that can keep the instance from starting; both optional
 }
 
 // Post returns the request that creates the instance.
@@ -49,10 +49,11 @@ func (c Candidate) Post() incus.InstancesPost {
 		config = addedUserKeys(oldConfig, c.Want.Previous.Config())
 	}
 	config = inventory.Patched(config, c.Boot.Keys(spec, oldConfig))
-	maps.Copy(config, spec.Config)
-	maps.Copy(config, spec.InPlace.Config)
+	maps.Copy(config, spec.Config)         // the keys whose change replaces the instance
+	maps.Copy(config, spec.InPlace.Config) // the keys that can be updated in place
 	maps.Copy(config, plan.IdentityConfig(c.Kind, c.Identity))
 
+	// Want.Cold and Want.InPlace are the hashes of these two kinds of settings, which later plans compare.
 	tags := app.Tags{
 		App: c.Identity.App, Type: c.Kind.Type().Name, Replica: c.Identity.Replica, Generation: c.Identity.Generation,
 		Image: c.Image.Fingerprint, Version: c.Image.Version, Spec: c.Want.Cold, InPlace: c.Want.InPlace, Phase: app.Candidate, Term: c.Term,
@@ -63,7 +64,7 @@ func (c Candidate) Post() incus.InstancesPost {
 	maps.Copy(config, traffic.UpstreamTags(spec.InPlace.Binding, c.Upstreams))
 	config = inventory.Patched(config, c.Tags)
 
-	if c.Boot.Restarts {
+	if c.Boot.Restarts { // the server supports automatic restarts
 		// Override the user and the profiles until the promotion, because an automatic restart would run a failing version again.
 		config[renderer.RestartKey] = "false"
 	}
@@ -82,7 +83,7 @@ func (c Candidate) Post() incus.InstancesPost {
 	}
 
 	source := incus.InstanceSource{Type: "image", Fingerprint: c.Image.Fingerprint}
-	if c.Image.Fingerprint == "" { // see plan.NoImage
+	if c.Image.Fingerprint == "" { // the instance has no image, and consists only of its configured files
 		source.Type = "none"
 	}
 	instanceType := "container"
@@ -101,7 +102,7 @@ func Promotion(spec renderer.Spec, defaults boot.Defaults, startup time.Duration
 	config := map[string]string{
 		app.KeyPhase: string(app.Active), inventory.BootKey: spec.Config[inventory.BootKey], app.KeyStartup: strconv.Itoa(int(startup.Seconds())),
 	}
-	if defaults.Restarts {
+	if defaults.Restarts { // undo the "false" that Post has set
 		config[renderer.RestartKey] = defaults.Restart(spec)
 	}
 	return config
