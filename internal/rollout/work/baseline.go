@@ -38,20 +38,20 @@ func computeBaselines(before []sample) map[string]rates {
 
 	all := map[string]rates{}
 	for i, total := range first.counters {
-		var present rates
+		var current rates
 		if window >= shortestWindow {
-			present = grown[i].perMinute(window)
+			current = grown[i].perMinute(window)
 		}
 
 		age := max(first.at.Sub(time.Unix(i.Started, 0)), time.Second)
 		average := total.perMinute(age)
-		bounded := func(present, average float64) float64 {
+		bounded := func(current, average float64) float64 {
 			if age >= settledAge {
-				present = max(present, average)
+				current = max(current, average)
 			}
-			return min(present, peakFactor*average)
+			return min(current, peakFactor*average)
 		}
-		all[i.Replica] = rates{bounded(present.cpu, average.cpu), bounded(present.read, average.read), bounded(present.written, average.written)}
+		all[i.Replica] = rates{bounded(current.cpu, average.cpu), bounded(current.read, average.read), bounded(current.written, average.written)}
 	}
 	return all
 }

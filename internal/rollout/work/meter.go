@@ -15,7 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file collects the samples, by reading /proc in each instance.
+// This file collects the samples, by reading /proc in each instance. A sample holds the CPU, disk and network counters of all instances at one moment.
 
 const (
 	minSampleInterval = 4 * time.Second // Signs returns its previous result if it is called again sooner
@@ -39,21 +39,21 @@ type Instance struct {
 
 // Meter measures the activity of the instances of one rollout. The health gates of all these instances share it, and may call it concurrently.
 type Meter struct {
-	files  Files
-	clock  retry.Clock
-	list   func(context.Context) ([]Instance, error)
-	output func(ctx context.Context, instance string) string
+	files         Files
+	clock         retry.Clock
+	listInstances func(context.Context) ([]Instance, error)
+	readOutput    func(ctx context.Context, instance string) string
 
-	lock     chan struct{} // used as a mutex for the fields below
-	before   []sample      // taken before the update
-	samples  []sample      // taken by Signs during the last minute
-	progress progress
-	signs    verdict.Work // the latest result of Signs
+	lock            chan struct{} // used as a mutex for the fields below
+	baselineSamples []sample      // taken before the update
+	samples         []sample      // taken by Signs during the last minute
+	loggedSteps     stepCounters
+	latestSigns     verdict.Work // the latest result of Signs
 }
 
 // NewMeter returns a Meter for the instances that list returns. output returns the latest lines that an instance has logged.
 func NewMeter(files Files, clock retry.Clock, list func(context.Context) ([]Instance, error), output func(context.Context, string) string) *Meter {
-	return &Meter{files: files, clock: clock, list: list, output: output, lock: make(chan struct{}, 1), progress: progress{}}
+	return &Meter{files: files, clock: clock, listInstances: list, readOutput: output, lock: make(chan struct{}, 1), loggedSteps: stepCounters{}}
 }
 
 // SampleBefore takes a sample for the baseline, and must be called while the instances still do their usual work. One call yields their averages since
@@ -61,7 +61,7 @@ func NewMeter(files Files, clock retry.Clock, list func(context.Context) ([]Inst
 func (m *Meter) SampleBefore(ctx context.Context, instances []Instance) {
 	m.lock <- struct{}{}
 	defer func() { <-m.lock }()
-	m.before = append(m.before, m.takeSample(ctx, instances, m.readProcesses))
+	m.baselineSamples = append(m.baselineSamples, m.takeSample(ctx, instances, m.readProcesses))
 }
 
 // Signs takes a sample and returns the signs of work over the last minute. It can only detect activity since its first call.
@@ -69,26 +69,28 @@ func (m *Meter) Signs(ctx context.Context) verdict.Work {
 	m.lock <- struct{}{}
 	defer func() { <-m.lock }()
 	if len(m.samples) > 0 && m.clock.Now().Sub(m.samples[len(m.samples)-1].at) < minSampleInterval {
-		return m.signs
+		return m.latestSigns
 	}
 
 	ctx, stop := context.WithTimeout(ctx, sampleTimeout)
 	defer stop()
-	instances, err := m.list(ctx)
+	instances, err := m.listInstances(ctx)
 	latest := m.takeSample(ctx, instances, m.readAll)
 	latest.isComplete = err == nil && len(latest.counters) == len(instances)
 	m.samples = lastMinute(append(m.samples, latest))
 
-	signs := evaluate(m.samples, computeBaselines(m.before))
+	// signs.Advanced is the time of the last progress: many writes, or a higher step counter in the log of a new instance. Without new progress, it keeps
+	// its earlier value.
+	signs := evaluate(m.samples, computeBaselines(m.baselineSamples))
 	if signs.Advanced.IsZero() {
-		signs.Advanced = m.signs.Advanced
+		signs.Advanced = m.latestSigns.Advanced
 	}
 	for _, i := range instances {
-		if i.IsNew && m.progress.advances(i.Name, m.output(ctx, i.Name)) {
+		if i.IsNew && m.loggedSteps.advances(i.Name, m.readOutput(ctx, i.Name)) {
 			signs.Advanced = latest.at
 		}
 	}
-	m.signs = signs
+	m.latestSigns = signs
 	return signs
 }
 
@@ -143,7 +145,7 @@ func (m *Meter) readAll(ctx context.Context, instance string) (counters, []socke
 		return counters{}, nil, err
 	}
 
-	c.refused = parseRefused(string(tables))
+	c.failedConnects = parseFailedConnects(string(tables))
 	return c, sockets.Parse(tables), nil
 }
 
@@ -156,7 +158,7 @@ var (
 // parseProcesses sums the counters in the concatenated /proc/PID/stat and /proc/PID/io files of all processes. The counters of a parent include those of
 // its children that have exited.
 func parseProcesses(text string) (c counters, err error) {
-	const tick = 10 * time.Millisecond
+	const tick = 10 * time.Millisecond // the unit of the CPU times in /proc
 	stats := statLine.FindAllStringSubmatch(text, -1)
 	ios := ioLine.FindAllStringSubmatch(text, -1)
 	if len(stats) == 0 || len(ios) == 0 {
@@ -178,14 +180,14 @@ func parseProcesses(text string) (c counters, err error) {
 	return c, nil
 }
 
-// parseRefused returns the number of failed TCP connection attempts in /proc/net/snmp. For each protocol, that file has one line with column names and
+// parseFailedConnects returns the number of failed TCP connection attempts in /proc/net/snmp. For each protocol, that file has one line with column names and
 // one with values.
-func parseRefused(text string) int64 {
+func parseFailedConnects(text string) int64 {
 	column := -1
 	for line := range strings.Lines(text) {
 		switch fields := strings.Fields(line); {
 		case !strings.HasPrefix(line, "Tcp: "):
-		case column < 0:
+		case column < 0: // the line with the names
 			column = slices.Index(fields, "AttemptFails")
 		case column < len(fields):
 			return parseInt(fields[column])

@@ -9,7 +9,7 @@ import (
 // doesn't count as progress, because a broken version keeps logging too.
 
 var (
-	// stepCount matches "step 30 of 33", "[30/33]" and "91%".
+	// stepCount matches "step 30 of 33", "[30/33]" and "91%". Group 1 is the step, and group 2 the total, which is empty for a percentage.
 	stepCount = regexp.MustCompile(`(?:^|[\s\[(])(\d{1,12})(?:(?: of | ?/ ?)(\d{1,12})(?:$|[\s\]):,]|\.+(?:\s|$))|(?:\.\d+)? ?%)`)
 	// ansiEscape matches terminal escape sequences, such as colours.
 	ansiEscape = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
@@ -20,8 +20,8 @@ var (
 // latestLines is the number of lines at the end of the output that are searched for step counters.
 const latestLines = 50
 
-// progress holds the highest step that has been logged for each counter.
-type progress map[counterKey]int64
+// stepCounters holds the highest step that has been logged for each counter.
+type stepCounters map[counterKey]int64
 
 // counterKey identifies a step counter by its instance and its total, such as 33 in "step 30 of 33". Percentages have the total 100.
 type counterKey struct {
@@ -31,9 +31,9 @@ type counterKey struct {
 
 // advances records the step counters in an instance's output, and reports whether any of them is higher than in an earlier call. A counter that appears
 // for the first time is not progress yet.
-func (p progress) advances(instance, output string) bool {
+func (p stepCounters) advances(instance, output string) bool {
 	lines := strings.FieldsFunc(output, func(r rune) bool { return r == '\n' || r == '\r' }) // a progress bar redraws its line
-	highest := progress{}
+	highest := stepCounters{}
 	for _, line := range lines[max(len(lines)-latestLines, 0):] {
 		line = ansiEscape.ReplaceAllString(line, "")
 		match := stepCount.FindStringSubmatch(line)

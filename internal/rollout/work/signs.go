@@ -31,9 +31,9 @@ type sample struct {
 
 // counters holds cumulative totals over all processes of an instance.
 type counters struct {
-	cpu           time.Duration
-	read, written int64 // bytes of disk I/O
-	refused       int64 // failed outgoing TCP connection attempts
+	cpu            time.Duration
+	read, written  int64 // bytes of disk I/O
+	failedConnects int64 // failed outgoing TCP connection attempts
 }
 
 // addIncrease returns c plus the increase between two readings. It ignores decreases, which happen when an instance restarts, or when a process exits
@@ -42,7 +42,7 @@ func (c counters) addIncrease(before, after counters) counters {
 	c.cpu += max(after.cpu-before.cpu, 0)
 	c.read += max(after.read-before.read, 0)
 	c.written += max(after.written-before.written, 0)
-	c.refused += max(after.refused-before.refused, 0)
+	c.failedConnects += max(after.failedConnects-before.failedConnects, 0)
 	return c
 }
 
@@ -56,6 +56,9 @@ func lastMinute(samples []sample) []sample {
 }
 
 // evaluate derives the signs of work from the result of lastMinute. baselines holds the rates from before the update, keyed by Instance.Replica.
+//
+// In the result, IsQuiet means that all instances could be read for a full minute (verdict.IdleLimit) and none was busy. ReachesOut means that they may
+// be waiting for a service outside the stack. Advanced is the time of the last sample if an instance writes much more than before, and otherwise zero.
 func evaluate(samples []sample, baselines map[string]rates) verdict.Work {
 	last := samples[len(samples)-1]
 	span := last.at.Sub(samples[0].at)
@@ -67,7 +70,7 @@ func evaluate(samples []sample, baselines map[string]rates) verdict.Work {
 	}
 
 	for i, c := range increases(samples) {
-		current := c.perMinute(max(span, time.Minute))
+		current := c.perMinute(max(span, time.Minute)) // a shorter span is not scaled up to a minute
 		baseline := baselines[i.Replica]
 		// The old instance's CPU time and reads came from serving clients. A migration may use no more than that, so a new instance gets no baseline for
 		// them.
@@ -76,14 +79,14 @@ func evaluate(samples []sample, baselines map[string]rates) verdict.Work {
 			baseline.read = 0
 		}
 
-		writes := current.written >= busyBytes+2*baseline.written
-		if writes {
+		writesMuch := current.written >= busyBytes+2*baseline.written
+		if writesMuch {
 			signs.Advanced = last.at
 		}
-		if writes || current.read >= busyBytes+2*baseline.read || current.cpu >= busyCPU.Seconds()+2*baseline.cpu {
+		if writesMuch || current.read >= busyBytes+2*baseline.read || current.cpu >= busyCPU.Seconds()+2*baseline.cpu {
 			signs.IsQuiet = false
 		}
-		signs.ReachesOut = signs.ReachesOut || c.refused > 0
+		signs.ReachesOut = signs.ReachesOut || c.failedConnects > 0
 	}
 	return signs
 }

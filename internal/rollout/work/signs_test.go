@@ -51,7 +51,7 @@ func TestSignsOfWork(t *testing.T) {
 		"writes more than a minute ago":    {edit: burst, want: quiet},
 		"a restart":                        {edit: restarts, want: quiet},
 		"an instance without counters":     {edit: func(n int, s *sample) { s.isComplete = n != 9 }, want: busy},
-		"refused connections":              {each: counters{refused: 1}, want: outside},
+		"refused connections":              {each: counters{failedConnects: 1}, want: outside},
 		"a database outside":               {edit: connection(40000, 5432), want: outside},
 		"a service of the stack":           {edit: connection(40000, 8080), want: quiet},
 		"a visitor":                        {edit: connection(8080, 40000), want: quiet},
@@ -103,7 +103,7 @@ write_bytes: 8
 	if _, err := parseProcesses("1 (init) S 0 1 1 0 -1 4194560 900 800 0 0 1 2 30 40 20 0 1 0 77 1 2\n"); err == nil {
 		t.Error("a kernel that counts no bytes looks quiet")
 	}
-	if got := parseRefused("Ip: A B\nIp: 1 2\nTcp: ActiveOpens AttemptFails\nTcp: 9 3\n"); got != 3 {
+	if got := parseFailedConnects("Ip: A B\nIp: 1 2\nTcp: ActiveOpens AttemptFails\nTcp: 9 3\n"); got != 3 {
 		t.Errorf("got %d refused connections", got)
 	}
 }
@@ -147,7 +147,7 @@ func TestWhichOutputShowsProgress(t *testing.T) {
 		"N/04/2027 started":              false,
 		"heartbeat N":                    false,
 	} {
-		p := progress{}
+		p := stepCounters{}
 		output := func(n string) string { return "start\n" + strings.ReplaceAll(line, "N", n) + "\r\n" }
 		if p.advances("web", output("1")) || p.advances("web", output("2")) != want || p.advances("web", output("2")) {
 			t.Errorf("%q: want progress only at its second number: %t", line, want)
