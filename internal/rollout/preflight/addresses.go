@@ -22,19 +22,20 @@ import (
 // FindAllocations returns the allocation table from which the new instances get their addresses, or nil if they need no address from one.
 func FindAllocations(ctx context.Context, c PlannedChange) (found *addresses.Allocations, err error) {
 	a := c.Want.App
-	if a.IsService() || a.Config[app.KeyLinkOf] != "" || !c.Plan.Has(plan.Create, plan.Replace) {
+	isLink := a.Config[app.KeyLinkOf] != "" // the provider's own container that connects a network across the nodes
+	if a.IsService() || isLink || !c.Plan.Has(plan.Create, plan.Replace) {
 		return nil, nil
 	}
 
 	spec := renderer.Base(a, app.Identity{})
-	_, devices := c.Site.Expand(spec)
+	_, devices := c.Site.Expand(spec) // the App's own devices, plus those from its profiles
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		table, err := c.allocationsForDevice(ctx, devices[name])
 		switch {
 		case err != nil:
 			return nil, err
 		case table == nil: // the device is not on a homelabops_network
-		case name != "eth0" || spec.Devices[name] == nil:
+		case name != "eth0" || spec.Devices[name] == nil: // another NIC, or an eth0 from a profile
 			return nil, inventory.Refusal("its device %s is on network %s, which gives an address only to an App's own eth0. "+
 				"Set network = %[2]q instead of that device", name, table.Network).Err
 		default:
@@ -62,30 +63,31 @@ func (c PlannedChange) allocationsForDevice(ctx context.Context, device map[stri
 
 // getNetwork returns the named network. It sends no request for the App's own network if that has been read already.
 func (c PlannedChange) getNetwork(ctx context.Context, name string) (*incus.Network, error) {
-	if known := c.Site.Attached; known != nil && known.Name == name {
-		return known, nil
+	if appNetwork := c.Site.Attached; appNetwork != nil && appNetwork.Name == name {
+		return appNetwork, nil
 	}
 	return c.Incus.GetNetwork(ctx, name)
 }
 
 // EnterAddresses allocates an address in table for each new instance, and returns the addresses keyed by replica. It first reconciles the table with
-// the addresses that are in use. idle lists the Apps that have no apply in progress, whose unused addresses can therefore be freed.
+// the addresses that are in use. idleApps lists the Apps that have no apply in progress, whose unused addresses can therefore be freed.
 //
 // An address that the user has configured is recorded in the table but not returned, because the instance's device already specifies it.
-func EnterAddresses(c PlannedChange, table *addresses.Allocations, inUse addresses.InUse, idle []string) (map[string]netip.Addr, error) {
-	*table = table.Reconcile(inUse, idle)
+func EnterAddresses(c PlannedChange, table *addresses.Allocations, inUse addresses.InUse, idleApps []string) (map[string]netip.Addr, error) {
+	*table = table.Reconcile(inUse, idleApps)
 
 	name := c.Want.App.Name
 	if configured := inventory.FixedAddress(c.Want.App.Devices); configured.IsValid() {
 		if err := c.checkSingleReplica(table.Network, configured); err != nil {
 			return nil, err
 		}
-		return nil, table.Claim(name, configured, inUse, idle)
+		return nil, table.Claim(name, configured, inUse, idleApps)
 	}
 
 	assigned := map[string]netip.Addr{}
 	var needAddress []string
 	for _, t := range c.Plan.Tasks {
+		// A new instance may inherit the address of the instance that it replaces.
 		if kept := c.refreshed(t).KeptAddress(table.Network); t.Creates() && slices.Contains(table.Subnet.Pool(), kept) {
 			assigned[t.Replica.Key] = kept
 		} else if t.Creates() {
@@ -120,7 +122,7 @@ func (c PlannedChange) checkSingleReplica(network string, address netip.Addr) er
 func (c PlannedChange) addressProblems(ctx context.Context) ([]inventory.Problem, error) {
 	table, err := FindAllocations(ctx, c)
 	switch {
-	case errors.Is(err, addresses.ErrNoLedger):
+	case errors.Is(err, addresses.ErrNoLedger): // the network has lost its allocation table
 		return []inventory.Problem{{Err: err, Network: c.Site.Network}}, nil
 	case errors.Is(err, inventory.ErrRefused):
 		return []inventory.Problem{{Err: err}}, nil
@@ -129,10 +131,12 @@ func (c PlannedChange) addressProblems(ctx context.Context) ([]inventory.Problem
 	}
 
 	inUse := table.Observe(c.Seen.Project.Instances)
-	if _, err = EnterAddresses(c, table, inUse, table.Unseen(inUse)); err == nil {
+	appsWithUnusedAddresses := table.Unseen(inUse)
+	if _, err = EnterAddresses(c, table, inUse, appsWithUnusedAddresses); err == nil {
 		return nil, nil
 	}
 
+	// If another App has the configured address, name that App, because the same apply may free the address.
 	problem := inventory.Problem{Err: err}
 	if holder := inUse.Holders[inventory.FixedAddress(c.Want.App.Devices)]; holder != c.Want.App.Name {
 		problem.Holder = holder

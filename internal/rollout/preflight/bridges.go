@@ -21,21 +21,22 @@ func (c PlannedChange) bridgeProblems(ctx context.Context) ([]inventory.Problem,
 	}
 
 	var all []inventory.Problem
-	for _, name := range c.Want.App.Named() {
+	upstreamNames := c.Want.App.Named()
+	for _, name := range upstreamNames {
 		instances := c.Seen.Project.OfApp(name)
-		at := slices.IndexFunc(instances, func(i incus.Instance) bool { return i.Config[app.KeyStack] != "" })
-		if at < 0 || !c.mayRunElsewhere(instances[at].Location) {
+		serviceIndex := slices.IndexFunc(instances, func(i incus.Instance) bool { return i.Config[app.KeyStack] != "" })
+		if serviceIndex < 0 || !c.mayRunElsewhere(instances[serviceIndex].Location) {
 			continue
 		}
 
-		bridge, err := c.Incus.GetNetwork(ctx, inventory.ManagedNetwork(instances[at].ExpandedDevices))
+		bridge, err := c.Incus.GetNetwork(ctx, inventory.ManagedNetwork(instances[serviceIndex].ExpandedDevices))
 		if err != nil {
 			return nil, err
 		}
 		if bridge.Type == "bridge" && !network.Spans(*bridge) {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("%w: upstream %s is on the bridge of its stack, which only instances on node %s reach. "+
 				"Set cluster_group to a group with only that node, remove node from the stack, or use a port that it publishes",
-				inventory.ErrRefused, name, instances[at].Location)})
+				inventory.ErrRefused, name, instances[serviceIndex].Location)})
 		}
 	}
 	return all, nil

@@ -3,6 +3,9 @@
 //
 // The checks examine a PlannedChange: the desired configuration of an App (Want), its state on the server (Seen), and the plan, which has one task
 // for each replica. They return inventory.Problem values. A problem with a WarningTitle is a warning; any other stops the rollout.
+//
+// A service of a stack (a Compose file) is an App too. The upstreams of an App are the Apps that it depends on. The App type, such as PostgreSQL,
+// holds what the provider knows about the software.
 package preflight
 
 import (
@@ -41,6 +44,9 @@ type Incus interface {
 	GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error)
 }
 
+// anyNode, in place of a node name, means that no particular node of the cluster is chosen.
+const anyNode = ""
+
 // PlannedChange is the input of the checks: the planned change of one App, and the clients for reading its server.
 type PlannedChange struct {
 	Kind renderer.Renderer // the App type
@@ -61,7 +67,8 @@ func Check(ctx context.Context, c PlannedChange) ([]inventory.Problem, error) {
 	all := slices.Concat(c.planProblems(), c.nodeProblems(), c.balancerProblems(),
 		image.Unsupported(c.Site.Server, c.Remotes, c.Want.App, c.Plan), c.bootProblems())
 	if len(c.Want.App.Upstreams) > 0 && !c.Plan.Empty() {
-		found, err := c.Upstreams.Check(ctx, c.Want.App, c.Want.Others.Uses)
+		upstreamsOfOtherApps := c.Want.Others.Uses
+		found, err := c.Upstreams.Check(ctx, c.Want.App, upstreamsOfOtherApps)
 		if err != nil {
 			return nil, err
 		}
@@ -111,7 +118,7 @@ func (c PlannedChange) floatingProblems(ctx context.Context) ([]inventory.Proble
 	}
 
 	floating := *c.Want.App.Floating
-	_, devices := c.Site.Expand(renderer.Base(c.Want.App, app.Identity{}))
+	_, devices := c.Site.Expand(renderer.Base(c.Want.App, app.Identity{})) // the devices of any replica, including those from profiles
 	network := c.Site.Network
 	for name, device := range devices {
 		if device["type"] == "nic" && cmp.Or(device["name"], name) == floating.Interface {

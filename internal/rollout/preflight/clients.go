@@ -16,7 +16,8 @@ import (
 )
 
 // This file predicts what an App's clients experience while an update has stopped its instance. Where possible, the server makes new TCP connections
-// wait for up to rollout.client_wait, so that clients see a delay instead of an error.
+// wait for up to rollout.client_wait, so that clients see a delay instead of an error. This needs support from the launcher, the provider's program
+// that starts the software in a container, so it depends on how the old instance was created.
 
 // maxWaitingRange is the size of the largest published port range on which clients can be made to wait.
 const maxWaitingRange = 32
@@ -38,7 +39,8 @@ func predictClients(changes []PlannedChange, e Estimate) (clients Clients) {
 
 	for _, c := range changes {
 		current, a := c.Seen.First(), c.Want.App
-		if current == nil || !current.Running() || c.Want.StaysOpen {
+		servesThroughout := c.Want.StaysOpen // a service that keeps running, with open ports, while the rest of its stack stops
+		if current == nil || !current.Running() || servesThroughout {
 			continue
 		}
 		if a.Container.Options.Network.LAN != nil && !c.Want.KeepsRunning {
@@ -60,7 +62,8 @@ func predictClients(changes []PlannedChange, e Estimate) (clients Clients) {
 		}
 
 		clients.Waits = true
-		if c.Want.MayKeepPorts() && len(a.Ports) > 0 && c.Plan.Has(plan.Replace) {
+		startsWithOpenPorts := c.Want.MayKeepPorts() && len(a.Ports) > 0
+		if startsWithOpenPorts && c.Plan.Has(plan.Replace) {
 			clients.AtOnce = true
 		}
 		if limit := c.Want.Rollout.ClientWait; e.Time > limit {
@@ -79,7 +82,7 @@ func (c PlannedChange) whyClientsCannotWait(i *inventory.Instance) string {
 		return "rollout.client_wait is 0s"
 	case c.Plan.Strategy == plan.MajorUpgrade:
 		return "this is a major upgrade"
-	case container.ServesWaits(i.Config):
+	case container.ServesWaits(i.Config): // the instance was created with support for waiting clients
 		return ""
 	case !i.IsContainerImage():
 		return "they can wait only for a container image"
@@ -124,6 +127,7 @@ func WaitingPorts(want plan.DesiredState, i *inventory.Instance) (all []netip.Ad
 		}
 	}
 
+	// The instance's own ports: those that answered HTTP requests during the last apply, and those that its image exposes.
 	for _, p := range page.Parse(i.Config[app.KeyPages]) {
 		add(instanceIP, p.Port)
 	}

@@ -22,10 +22,11 @@ import (
 // for the new path in the same change.
 func (c PlannedChange) mountPathWarnings(old *inventory.Instance, newVolume renderer.Volume) (all []inventory.Problem) {
 	for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
-		oldPath := app.AsWritten(old.OwnDevices[device])["path"]
+		oldPath := app.AsWritten(old.OwnDevices[device])["path"] // as the user configured it
 		pathStillMounted := slices.ContainsFunc(c.Want.App.Volumes, func(other renderer.Volume) bool { return other.Path == oldPath })
 		isAffected := device == newVolume.Name || strings.HasPrefix(oldPath, newVolume.Path+"/")
-		if !pathStillMounted && c.Want.App.Devices[device] == nil && isAffected {
+		isListedInDevices := c.Want.App.Devices[device] != nil
+		if !pathStillMounted && !isListedInDevices && isAffected {
 			err := fmt.Errorf("the software no longer finds the files of volume %s at %s. "+
 				"They are kept, but it may start without them. Configure it for the new path, or move the files first", old.Mounts[device].Volume, oldPath)
 			all = append(all, inventory.Problem{WarningTitle: "Data changes its path", Err: err})
@@ -82,7 +83,8 @@ func (c PlannedChange) wasInVolumes(t plan.Task, key string) bool {
 }
 
 // OverwriteWarnings warns about each file from the argument `files` that is stored in a volume and has been modified there. The new instance gets
-// the configured content again, which overwrites the modification.
+// the configured content again, which overwrites the modification. The warning says whether a restore point, the snapshots that the update takes
+// of the volumes, preserves the modified file.
 func OverwriteWarnings(ctx context.Context, c PlannedChange) (all []inventory.Problem) {
 	for _, planned := range c.Plan.Tasks {
 		t := c.refreshed(planned)
@@ -101,7 +103,7 @@ func OverwriteWarnings(ctx context.Context, c PlannedChange) (all []inventory.Pr
 				backupText = "Its version is lost, because no restore point of this update stays"
 			}
 
-			found, err := c.Volumes.Incus.UseTarget("").FindFiles(ctx, tree, []string{pathInVolume})
+			found, err := c.Volumes.Incus.UseTarget(anyNode).FindFiles(ctx, tree, []string{pathInVolume})
 			if err != nil && noBackup { // an unreadable file needs no warning if a restore point preserves it
 				all = append(all, inventory.Warning(volume.FileReplaced, "this update replaces %s in volume %s, which may have been changed there: %s. %s",
 					f.Path, tree.Volume, err, backupText))
@@ -111,7 +113,9 @@ func OverwriteWarnings(ctx context.Context, c PlannedChange) (all []inventory.Pr
 			if current == nil {
 				continue
 			}
-			isModified := current.Other || (current.Content != f.Content && !c.mayHaveWritten(t, f.Path, current.Content, !noBackup))
+			hasOtherTypeOrSize := current.Other // not a file that the provider could have written
+			assumeSecretMatches := !noBackup
+			isModified := hasOtherTypeOrSize || (current.Content != f.Content && !c.mayHaveWritten(t, f.Path, current.Content, assumeSecretMatches))
 			if isModified {
 				all = append(all, inventory.Problem{WarningTitle: volume.FileReplaced, Err: fmt.Errorf("%s in volume %s has been changed there, "+
 					"and this update replaces it. %s", f.Path, tree.Volume, backupText)})

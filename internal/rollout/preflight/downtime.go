@@ -67,7 +67,7 @@ func (e Estimate) String() string {
 	}
 
 	limit := e.Policy.HealthyDeadline
-	if e.Policy.FollowsWork {
+	if e.Policy.FollowsWork { // the user has set no deadline, so it is extended while the instance makes progress
 		limit = max(limit, verdict.WritingLimit)
 	}
 	text := fmt.Sprintf("Expected: %s. A migration can take up to %s.", strings.Join(lines, "; "), retry.Text(limit))
@@ -88,11 +88,11 @@ func (e Estimate) String() string {
 // replicas stop one after the other, the estimate is the downtime of the slowest replica.
 func Downtime(ctx context.Context, changes []PlannedChange) Estimate {
 	var e Estimate
-	handover, measured := lastHandover(changes)
+	handover, hasMeasuredHandover := lastHandover(changes)
 	if changes[0].Want.LeavesData() { // the update touches no data, so only the replaced services stop
 		changes = slices.DeleteFunc(slices.Clone(changes), func(c PlannedChange) bool { return !c.Plan.Has(plan.Replace) })
 		e.add(defaultLaunchTime, "to stop")
-	} else if measured {
+	} else if hasMeasuredHandover {
 		e.add(handover, "to stop, as last time")
 	} else {
 		e.add(defaultHandoverTime, "to stop")
@@ -100,14 +100,15 @@ func Downtime(ctx context.Context, changes []PlannedChange) Estimate {
 
 	// An App starts after its upstreams, so the total start time is that of the longest chain of dependencies.
 	var slowest startupTime
-	starts := map[string]startupTime{}
+	startupByApp := map[string]startupTime{}
 	for _, c := range changes {
-		c.addDataSteps(ctx, &e, measured)
+		c.addDataSteps(ctx, &e, hasMeasuredHandover)
 
 		var chain startupTime
-		for _, name := range c.Want.App.Named() {
-			if starts[name].software > chain.software {
-				chain = starts[name]
+		upstreamNames := c.Want.App.Named()
+		for _, name := range upstreamNames {
+			if startupByApp[name].software > chain.software {
+				chain = startupByApp[name]
 			}
 		}
 
@@ -116,7 +117,7 @@ func Downtime(ctx context.Context, changes []PlannedChange) Estimate {
 			own = c.estimateStartup()
 		}
 		chain.software, chain.gate = chain.software+own.software, own.gate // an App doesn't wait for the health gates of its upstreams
-		starts[c.Want.App.Name] = chain
+		startupByApp[c.Want.App.Name] = chain
 		if chain.total() > slowest.total() {
 			slowest = chain
 		}
@@ -124,8 +125,9 @@ func Downtime(ctx context.Context, changes []PlannedChange) Estimate {
 		if c.Want.Rollout.HealthyDeadline > e.Policy.HealthyDeadline {
 			e.Policy = c.Want.Rollout
 		}
-		if !measured && len(c.Plan.Owned) > 0 {
-			e.unknownSteps = append(e.unknownSteps, "to restart "+inventory.Joined(c.Plan.Owned))
+		// Upstreams whose data is rolled back together with the App must stop for the snapshots too.
+		if stoppedUpstreams := c.Plan.Owned; !hasMeasuredHandover && len(stoppedUpstreams) > 0 {
+			e.unknownSteps = append(e.unknownSteps, "to restart "+inventory.Joined(stoppedUpstreams))
 		}
 	}
 
@@ -158,18 +160,21 @@ func (c PlannedChange) estimateStartup() startupTime {
 
 	// The health gate is downtime only if it holds clients back. Otherwise they reach the instance as soon as it listens.
 	a := c.Want.App
-	isLongRunningService := a.IsService() && a.Config[app.KeyEnds] != app.MustEnd
+	isOneOffJob := a.Config[app.KeyEnds] == app.MustEnd
+	isLongRunningService := a.IsService() && !isOneOffJob
 	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || isLongRunningService {
 		startup.gate = c.Want.Rollout.MinHealthyTime
 	}
-	onlyRestarts := a.SharesRestorePoints() && !c.Plan.Has(plan.Create, plan.Replace)
+	stopsWithOtherApps := a.SharesRestorePoints() // their data is snapshotted at the same moment
+	onlyRestarts := stopsWithOtherApps && !c.Plan.Has(plan.Create, plan.Replace)
 	if c.Want.LeavesData() || onlyRestarts || replicas == 0 {
 		startup.gate = 0
 	}
 
 	// Replicas that were all stopped together start again in batches.
 	rounds := min(replicas, 1)
-	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, replicas), 1); c.Plan.Joint || a.SharesRestorePoints() {
+	stopsAllReplicas := c.Plan.Joint || stopsWithOtherApps
+	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, replicas), 1); stopsAllReplicas {
 		rounds = (replicas + parallel - 1) / parallel
 	}
 	return startupTime{startup.software * time.Duration(rounds), startup.gate}
@@ -190,11 +195,11 @@ func lastHandover(changes []PlannedChange) (handover time.Duration, measured boo
 	return handover, measured
 }
 
-// addDataSteps adds to e the time to copy the volumes of the replica with the most data, and the time for a major upgrade. measured says whether e
-// already includes a measured handover time, which covers the snapshots of the last update.
-func (c PlannedChange) addDataSteps(ctx context.Context, e *Estimate, measured bool) {
+// addDataSteps adds to e the time to copy the volumes of the replica with the most data, and the time for a major upgrade. hasMeasuredHandover says
+// whether e already includes a measured handover time, which covers the snapshots of the last update.
+func (c PlannedChange) addDataSteps(ctx context.Context, e *Estimate, hasMeasuredHandover bool) {
 	var maxBytes int64
-	upgrades := c.Plan.Strategy == plan.MajorUpgrade
+	isMajorUpgrade := c.Plan.Strategy == plan.MajorUpgrade
 	for _, t := range c.Plan.Tasks {
 		if t = c.refreshed(t); t.Current == nil || c.Want.LeavesData() {
 			continue
@@ -203,16 +208,16 @@ func (c PlannedChange) addDataSteps(ctx context.Context, e *Estimate, measured b
 		var bytes int64
 		for device, mounted := range t.Current.Mounts {
 			snapshotsAreCopies := fleet.Find(c.Site.Pools, mounted.Pool).Driver == "dir"
-			moves := t.MovesData(device)
+			isMoved := t.MovesData(device)
 			switch {
-			case moves && c.Volumes.CopiesAhead:
+			case isMoved && c.Volumes.CopiesAhead: // most of the data is copied while the old instance still serves
 				e.unknownSteps = append(e.unknownSteps, "to copy what changes during the first copy")
-			case moves, upgrades && snapshotsAreCopies:
+			case isMoved, isMajorUpgrade && snapshotsAreCopies:
 				used := c.Volumes.Usage(ctx, t.Current.LocationOf(device), mounted.Volume)
 				if bytes += max(used, 0); used < 0 {
 					e.unknownSteps = append(e.unknownSteps, "to copy volume "+mounted.Volume+", whose pool reports no size")
 				}
-			case snapshotsAreCopies && !measured:
+			case snapshotsAreCopies && !hasMeasuredHandover:
 				e.unknownSteps = append(e.unknownSteps, "to copy volume "+mounted.Volume+" into its snapshot")
 			case snapshotsAreCopies:
 				e.unknownSteps = append(e.unknownSteps, "to copy what volume "+mounted.Volume+" has gained since the last update")
@@ -222,7 +227,7 @@ func (c PlannedChange) addDataSteps(ctx context.Context, e *Estimate, measured b
 	}
 
 	e.add(time.Duration(float64(maxBytes)/copyBytesPerSec*float64(time.Second)), "to copy %s at 100 MiB/s", humanize.IBytes(uint64(maxBytes)))
-	if upgrades {
+	if isMajorUpgrade {
 		e.add(defaultUpgradeTime, "to upgrade the data, and longer with many tables or with indexes to rebuild. The apply logs the time of its rehearsal")
 	}
 }

@@ -25,12 +25,12 @@ import (
 type volumeMount struct {
 	key  string // the volume's key in the argument `volumes`, or the name of its device
 	path string
-	tree incus.FileTree
+	tree incus.FileTree // identifies the volume: its pool, its name, and its node (Member)
 }
 
 // volumeChange describes a path that is in one volume before the change, and in another volume afterwards.
 type volumeChange struct {
-	at             string // the path in the instance
+	instancePath   string // the path in the instance
 	from, to       volumeMount
 	oldVolumeMoves bool // the old volume stays mounted, but at another path
 }
@@ -59,9 +59,9 @@ func volumeChanges(before, after []volumeMount) (all []volumeChange) {
 	return all
 }
 
-// emptiedProblems returns a problem for each path of a replica that has data in one volume now, and would be in an empty volume afterwards. It skips
+// emptyVolumeProblems returns a problem for each path of a replica that has data in one volume now, and would be in an empty volume afterwards. It skips
 // Apps with rolling updates, and services, because a stack checks its own volumes.
-func (c PlannedChange) emptiedProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
+func (c PlannedChange) emptyVolumeProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
 	if !t.Creates() || c.Want.App.IsService() || c.Plan.Class.Rolls() {
 		return nil, nil
 	}
@@ -70,7 +70,8 @@ func (c PlannedChange) emptiedProblems(ctx context.Context, t plan.Task) (all []
 	if err != nil {
 		return nil, err
 	}
-	// A cluster that is formed again reuses the retained volumes of its predecessor, whose names contain an earlier generation number.
+	// If the replicas form a new cluster (of a database, for example), they reuse the volumes that an earlier cluster has left behind. Adopt
+	// looks these up, because their names contain an earlier generation number.
 	if t.Current == nil && c.Plan.Forming {
 		if err := c.Volumes.Adopt(ctx); err != nil {
 			return nil, err
@@ -84,6 +85,7 @@ func (c PlannedChange) emptiedProblems(ctx context.Context, t plan.Task) (all []
 		node = before[0].tree.Member
 	}
 
+	// The new mounts come from the arguments `volumes` and `devices`.
 	var after []volumeMount
 	for _, v := range c.Volumes.OfTask(c.Seen, t, node).Stored() {
 		after = append(after, volumeMount{v.Want.Name, v.Want.Path, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}})
@@ -102,7 +104,7 @@ func (c PlannedChange) emptiedProblems(ctx context.Context, t plan.Task) (all []
 		if err != nil {
 			return nil, err
 		}
-		if verdict == dataloss.RefuseEmpty {
+		if verdict == dataloss.RefuseEmpty { // the old volume has data, and the new one is empty
 			all = append(all, change.problem())
 		}
 	}
@@ -133,10 +135,11 @@ func (c PlannedChange) previousMounts(ctx context.Context, t plan.Task) (all []v
 	}
 
 	retained, err := c.Volumes.List(ctx)
-	retained = slices.DeleteFunc(retained, func(v volume.Stored) bool {
+	retained = slices.DeleteFunc(retained, func(v volume.Stored) bool { // drop the volumes of other replicas
 		return v.Config[app.KeyReplica] != "" && v.Config[app.KeyReplica] != t.Replica.Key
 	})
-	last, _ := volume.NewestHistory(retained).OwnBuild("")
+	const noService = "" // the history has one entry for each service of a stack, and an App's entry has no service name
+	last, _ := volume.NewestHistory(retained).OwnBuild(noService)
 	for _, at := range slices.Sorted(maps.Keys(last.Mounts)) {
 		for _, v := range retained {
 			if v.Name == last.Mounts[at] && v.Config[app.KeyRetain] != "false" {
@@ -148,24 +151,30 @@ func (c PlannedChange) previousMounts(ctx context.Context, t plan.Task) (all []v
 }
 
 // evaluateVolumeChange decides whether a change of volume is safe, depending on whether the old and the new volume contain files.
-func (c PlannedChange) evaluateVolumeChange(ctx context.Context, t volumeChange) (dataloss.Verdict, error) {
-	change := dataloss.Change{IsOfApp: true, From: dataloss.Volume, To: dataloss.External, IsWholeMount: t.from.path == t.to.path, IsSetAside: t.oldVolumeMoves}
-	if v, isVolume := c.Want.App.Volume(t.to.key); isVolume {
-		change.To = volumeKind(v)
+func (c PlannedChange) evaluateVolumeChange(ctx context.Context, change volumeChange) (dataloss.Verdict, error) {
+	// The new volume is external, that is, managed by the user, unless the provider creates it for the argument `volumes`.
+	facts := dataloss.Change{
+		IsOfApp: true, From: dataloss.Volume, To: dataloss.External, IsWholeMount: change.from.path == change.to.path, IsSetAside: change.oldVolumeMoves,
+	}
+	if v, isVolume := c.Want.App.Volume(change.to.key); isVolume {
+		facts.To = volumeKind(v)
 	}
 
 	var oldReadErr error // an error from reading the old volume matters only if the new volume is empty
-	verdict, err := dataloss.Resolve(change, dataloss.Readers{
+	verdict, err := dataloss.Resolve(facts, dataloss.Readers{
 		Old: func() (dataloss.Content, error) {
 			anyName := func(string) bool { return true }
-			found, err := c.Volumes.Incus.UseTarget(t.to.tree.Member).FindAnyFile(ctx, t.from.tree, t.from.pathInVolume(t.at), anyName)
+			oldFolder := change.from.pathInVolume(change.instancePath)
+			found, err := c.Volumes.Incus.UseTarget(change.to.tree.Member).FindAnyFile(ctx, change.from.tree, oldFolder, anyName)
 			if errors.Is(err, incus.ErrUnsupported) {
 				return dataloss.Unreadable, nil
 			}
 			oldReadErr = err
 			return dataloss.ContentIf(found != "" || err != nil), nil
 		},
-		New: func() (dataloss.Content, error) { return c.contentOfVolume(ctx, t.to.tree, t.to.pathInVolume(t.at)) },
+		New: func() (dataloss.Content, error) {
+			return c.contentOfVolume(ctx, change.to.tree, change.to.pathInVolume(change.instancePath))
+		},
 	})
 	if verdict == dataloss.RefuseEmpty {
 		return verdict, oldReadErr
@@ -195,16 +204,18 @@ func (m volumeMount) pathInVolume(at string) string {
 }
 
 // problem returns the error for a path that would get an empty volume, with advice that fits the kind of change.
-func (t volumeChange) problem() inventory.Problem {
+func (change volumeChange) problem() inventory.Problem {
 	const problem = "%s would get the new, empty volume %q, but its data is in volume %s. "
-	if t.from.path != t.to.path {
+	if change.from.path != change.to.path { // one mount point is inside the other
 		return inventory.Refusal(problem+"To keep using the data, first give %[2]q another path, apply, and move the files there in the instance. "+
-			"Then apply this change. To start without the data, first move it out of the way", t.at, t.to.key, t.from.tree.Volume)
+			"Then apply this change. To start without the data, first move it out of the way", change.instancePath, change.to.key, change.from.tree.Volume)
 	}
-	if t.from.key == t.to.key {
+	if change.from.key == change.to.key { // the key is the same, but its setting `existing` has changed
 		return inventory.Refusal(problem+"To keep using the data, set existing = %[3]q again. "+
-			"To start without it, keep that in volumes with another key and path, and remove it after this apply", t.at, t.to.key, t.from.tree.Volume)
+			"To start without it, keep that in volumes with another key and path, and remove it after this apply",
+			change.instancePath, change.to.key, change.from.tree.Volume)
 	}
 	return inventory.Refusal(problem+"To keep using the data, call the volume %q again. "+
-		"To start without it, keep %[4]q in volumes with another path, and remove it after this apply", t.at, t.to.key, t.from.tree.Volume, t.from.key)
+		"To start without it, keep %[4]q in volumes with another path, and remove it after this apply",
+		change.instancePath, change.to.key, change.from.tree.Volume, change.from.key)
 }

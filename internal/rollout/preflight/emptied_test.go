@@ -31,7 +31,7 @@ func TestPathsThatGetAnotherVolume(t *testing.T) {
 			if found.oldVolumeMoves {
 				continue
 			}
-			got = append(got, found.at)
+			got = append(got, found.instancePath)
 		}
 		if !slices.Equal(got, strings.Fields(one.want)) {
 			t.Errorf("from %s to %s: %q, want %q", one.before, one.after, got, one.want)

@@ -12,14 +12,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// This file checks that the server's version of Incus has the features that a new instance needs.
+// This file checks that the server's version of Incus has the features that a new instance needs. The server announces its features as API
+// extensions.
 
 // featureUsage holds the properties of a new instance that determine which features of Incus it needs.
 type featureUsage struct {
-	spec      renderer.Spec
-	volumes   []renderer.Volume // volumes that the apply may create
-	container bool              // the image is a container image
-	login     plan.ImageRemote  // the registry from which the server downloads the image; zero if it downloads none
+	spec             renderer.Spec
+	newVolumes       []renderer.Volume // volumes that the apply may create
+	isContainerImage bool              // the image is a container image
+	registryLogin    plan.ImageRemote  // the registry from which the server downloads the image; zero if it downloads none
 }
 
 // feature is something that older releases of Incus lack.
@@ -37,8 +38,8 @@ var features = []feature{
 	{
 		extension: "storage_initial_owner", since: "6.8", workaround: "create the volume yourself and name it in `existing`",
 		describeUse: func(u featureUsage) string {
-			for _, v := range u.volumes {
-				if u.container || v.Owner != "" || v.Mode != "" {
+			for _, v := range u.newVolumes {
+				if u.isContainerImage || v.Owner != "" || v.Mode != "" {
 					return fmt.Sprintf("setting the owner and mode of volume %q", v.Name)
 				}
 			}
@@ -49,7 +50,7 @@ var features = []feature{
 		extension: "instance_oci_entrypoint", since: "6.11", workaround: "use a system image",
 		describeUse: func(u featureUsage) string {
 			c := u.spec.Container
-			return textIf(u.container && (c.ChangesCommand() || c.User != "" || c.WorkingDir != ""),
+			return textIf(u.isContainerImage && (c.ChangesCommand() || c.User != "" || c.WorkingDir != ""),
 				"setting the command, user or working directory of a container image, by an argument or by the App type,")
 		},
 	},
@@ -57,7 +58,7 @@ var features = []feature{
 		extension: "custom_volume_sftp", since: "6.13", warningTitle: "New volumes start empty",
 		workaround: "make sure that the software needs none of these files",
 		describeUse: func(u featureUsage) string {
-			return textIf(u.container && len(u.volumes) > 0, "copying the files of the image into a new volume")
+			return textIf(u.isContainerImage && len(u.newVolumes) > 0, "copying the files of the image into a new volume")
 		},
 	},
 	{
@@ -73,7 +74,9 @@ var features = []feature{
 	},
 	{
 		extension: "disk_attached", since: "6.15", workaround: "set send_login = false in `image_remotes`, and run `skopeo login` on the server",
-		describeUse: func(u featureUsage) string { return textIf(u.login.Username != "", "logging in to "+u.login.Server) },
+		describeUse: func(u featureUsage) string {
+			return textIf(u.registryLogin.Username != "", "logging in to "+u.registryLogin.Server)
+		},
 	},
 	{
 		extension: "container_disk_tmpfs", since: "6.16", workaround: "remove the device",
@@ -101,8 +104,8 @@ var features = []feature{
 		extension: incus.RecommendedExtension, since: "7.0.2 (or 7.5.1)", warningTitle: "Login may fail",
 		workaround: "use an access token with only letters, digits and the characters -_.~$&+,;= in `image_remotes`",
 		describeUse: func(u featureUsage) string {
-			return textIf(incus.LoginNeedsEncoding(u.login.Username, u.login.Password),
-				"logging in to "+u.login.Server+" with characters such as @ / : # % !")
+			return textIf(incus.LoginNeedsEncoding(u.registryLogin.Username, u.registryLogin.Password),
+				"logging in to "+u.registryLogin.Server+" with characters such as @ / : # % !")
 		},
 	},
 }

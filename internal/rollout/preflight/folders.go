@@ -15,13 +15,15 @@ import (
 )
 
 // This file checks changes to host folders that are mounted into instances as disk devices. If a volume or another host folder takes over such a
-// path, the software no longer sees the files that it had there.
+// path, the software no longer sees the files that it had there. Package dataloss decides whether such a change is safe. It calls the functions in
+// dataloss.Readers to learn whether the old and the new location contain files.
 
 // hostFolders returns the configured devices that mount a folder of the host. It skips devices that the provider has added itself.
 func hostFolders(devices map[string]map[string]string) (all []map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := app.AsWritten(devices[name])
-		if app.IsHostPath(device) && device["path"] != "" && device[app.KeyPartOf] == "" {
+		isAddedByProvider := device[app.KeyPartOf] != ""
+		if app.IsHostPath(device) && device["path"] != "" && !isAddedByProvider {
 			all = append(all, device)
 		}
 	}
@@ -36,7 +38,7 @@ func writableHostFolders(devices map[string]map[string]string) []map[string]stri
 // the volume is empty, and a warning if it has files of its own.
 func (c PlannedChange) hiddenFolders(ctx context.Context, old *inventory.Instance, v volume.Placed) (all []inventory.Problem, err error) {
 	for _, device := range hostFolders(old.OwnDevices) {
-		at, isHidden := hiddenPath(device["path"], v.Want.Path, c.Want.App.Devices)
+		affectedPath, isHidden := hiddenPath(device["path"], v.Want.Path, c.Want.App.Devices)
 		if !isHidden {
 			continue
 		}
@@ -44,7 +46,7 @@ func (c PlannedChange) hiddenFolders(ctx context.Context, old *inventory.Instanc
 		change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: volumeKind(v.Want), WasReadOnly: app.IsTrue(device["readonly"])}
 		verdict, err := dataloss.Resolve(change, dataloss.Readers{
 			Old: func() (dataloss.Content, error) { // the folder can't be read through a stopped instance, so assume that it has files
-				return dataloss.ContentIf(!old.Running() || c.mayHaveFiles(ctx, incus.FileTree{Instance: old.Name}, at)), nil
+				return dataloss.ContentIf(!old.Running() || c.mayHaveFiles(ctx, incus.FileTree{Instance: old.Name}, affectedPath)), nil
 			},
 			New: func() (dataloss.Content, error) {
 				return c.contentOfVolume(ctx, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}, "/")
@@ -55,12 +57,12 @@ func (c PlannedChange) hiddenFolders(ctx context.Context, old *inventory.Instanc
 			return nil, err
 		case verdict == dataloss.WarnOtherFiles:
 			all = append(all, inventory.Warning("Folder is no longer mounted", "%s gets the files that volume %s has now, and no longer those of the "+
-				"server's %s. If the volume is not a current copy of that folder, copy it first", at, v.Name, device["source"]))
+				"server's %s. If the volume is not a current copy of that folder, copy it first", affectedPath, v.Name, device["source"]))
 		case verdict == dataloss.RefuseEmpty:
 			all = append(all, inventory.Refusal("%s would be in the empty volume %q, but its data is in the server's %s. "+
 				"First keep the device, give the volume another path, and apply. To keep using the data, copy it there in the instance, "+
 				"while nothing writes to it. Then apply this change. To start without the data, first remove the device in an apply of its own",
-				at, v.Want.Name, device["source"]))
+				affectedPath, v.Want.Name, device["source"]))
 		}
 	}
 	return all, nil
@@ -82,7 +84,7 @@ func hiddenPath(folderPath, volumePath string, devices map[string]map[string]str
 
 // mayHaveFiles reports whether a folder contains a file. It also returns true if the folder can't be read.
 func (c PlannedChange) mayHaveFiles(ctx context.Context, tree incus.FileTree, folder string) bool {
-	found, err := c.Volumes.Incus.UseTarget("").FindAnyFile(ctx, tree, folder, func(string) bool { return true })
+	found, err := c.Volumes.Incus.UseTarget(anyNode).FindAnyFile(ctx, tree, folder, func(string) bool { return true })
 	return found != "" || err != nil
 }
 
@@ -98,14 +100,16 @@ func (c PlannedChange) folderWarnings() (all []inventory.Problem) {
 		for _, newDevice := range writableHostFolders(c.Want.App.Devices) {
 			for _, name := range slices.Sorted(maps.Keys(t.Current.OwnDevices)) {
 				oldDevice := app.AsWritten(t.Current.OwnDevices[name])
-				data := app.DataDisks(map[string]map[string]string{name: oldDevice})
+				// DataDisks describes the device if it is a writable disk that outlives the instance, and otherwise returns nothing.
+				descriptions := app.DataDisks(map[string]map[string]string{name: oldDevice})
 				samePath := path.Clean(oldDevice["path"]) == path.Clean(newDevice["path"])
 				isReplaced := samePath && path.Clean(oldDevice["source"]) != path.Clean(newDevice["source"])
 
 				change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: dataloss.Folder, WasReadOnly: app.IsTrue(oldDevice["readonly"])}
-				if len(data) > 0 && isReplaced && dataloss.Evaluate(change, dataloss.Evidence{}) == dataloss.WarnToCopy {
+				var contentsUnknown dataloss.Evidence
+				if len(descriptions) > 0 && isReplaced && dataloss.Evaluate(change, contentsUnknown) == dataloss.WarnToCopy {
 					all = append(all, inventory.Warning("Data is not copied to the folder", "%s becomes the server's %s, and has the data of %s now. "+
-						"Copy that data there before the apply, while the software is stopped", newDevice["path"], newDevice["source"], data[0]))
+						"Copy that data there before the apply, while the software is stopped", newDevice["path"], newDevice["source"], descriptions[0]))
 				}
 			}
 		}

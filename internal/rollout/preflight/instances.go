@@ -25,7 +25,7 @@ func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inv
 	}
 
 	server := c.Site.Server
-	if img.Container && !c.Site.RunsContainerImages { // Check reports that
+	if img.Container && !c.Site.RunsContainerImages { // the function Check already reports this problem
 		return nil
 	}
 
@@ -36,7 +36,7 @@ func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inv
 		}
 
 		spec := c.Plan.Rendered[t.Replica.Key].Spec
-		uses := featureUsage{spec: spec, volumes: newVolumes(c.Want.App.Volumes, t), container: img.Container, login: img.Login}
+		uses := featureUsage{spec: spec, newVolumes: newVolumes(c.Want.App.Volumes, t), isContainerImage: img.Container, registryLogin: img.Login}
 		all = append(all, missingFeatures(server, uses)...)
 		all = append(all, c.kernelModuleWarnings(spec.Config)...)
 		all = append(all, lostOverrideWarnings(ctx, c.Incus, c.Seen.Replicas[t.Replica.Key], spec.Container)...)
@@ -44,6 +44,7 @@ func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inv
 			all = append(all, container.Problems(c.Site, spec, img.Config)...)
 			all = append(all, container.BuildProblems(cmp.Or(img.Architecture, c.Site.Architecture()), spec.Container.Options)...)
 		}
+		// Without the image's configuration from the registry, the new instance would silently lose a health check that comes from the image.
 		if err := health.UnreadCheck(c.Kind, c.Want.App, img.Fingerprint, t.Current); err != nil && img.Unread() {
 			all = append(all, inventory.Problem{Err: err})
 		}
@@ -58,9 +59,9 @@ func CheckInstances(ctx context.Context, c PlannedChange, img image.Image) []inv
 
 // removedHealthCheckWarnings warns if the change removes the health check of instances that are not replaced.
 func (c PlannedChange) removedHealthCheckWarnings() (all []inventory.Problem) {
-	if was := c.Want.Prior.Config; was != nil {
+	if previous := c.Want.Prior.Config; previous != nil {
 		for _, replica := range c.Seen.Replicas {
-			all = append(all, health.RemovedCheck(c.Kind, was.App, c.Want.App, replica.Active)...)
+			all = append(all, health.RemovedCheck(c.Kind, previous.App, c.Want.App, replica.Active)...)
 		}
 	}
 	return deduplicate(all)
@@ -83,7 +84,7 @@ func lostOverrideWarnings(ctx context.Context, server Incus, replica *inventory.
 	old := replica.Active
 	defaults, _ := server.GetImageContainerConfig(ctx, old.Tags.Image) // if the image is gone, each value may be an override
 	current, _ := renderer.ContainerOf(old.Config, defaults)           // fails only for an invalid command, which Incus couldn't start
-	lost := next.Differences(next.Or(current))
+	lost := next.Differences(next.Or(current))                         // the arguments that current sets and next leaves empty
 	if len(lost) == 0 {
 		return nil
 	}
@@ -107,7 +108,8 @@ func (c PlannedChange) dataInMemoryProblems(ctx context.Context) []inventory.Pro
 			continue
 		}
 
-		hidden, err := mount.FindWithRetries(ctx, c.Incus, c.Reader.Clock, old, nil)
+		var noFiles []renderer.File // look only for hidden volumes
+		hidden, err := mount.FindWithRetries(ctx, c.Incus, c.Reader.Clock, old, noFiles)
 		if err != nil {
 			all = append(all, inventory.Problem{WarningTitle: mount.Unchecked, Err: fmt.Errorf("could not check that %s sees its volumes: %w", old.Name, err)})
 		}

@@ -32,13 +32,13 @@ func (c PlannedChange) planProblems() []inventory.Problem {
 		}
 	}
 
-	if len(c.Seen.Hidden) > 0 && c.Plan.Has(plan.Create) {
+	if onOfflineNodes := c.Seen.Hidden; len(onOfflineNodes) > 0 && c.Plan.Has(plan.Create) {
 		add("%w: the server can't read %s, which may belong to this App. Bring the node back and apply again",
-			inventory.ErrOffline, inventory.Joined(c.Seen.Hidden))
+			inventory.ErrOffline, inventory.Joined(onOfflineNodes))
 	}
 
 	for _, t := range c.Plan.Tasks {
-		deleted := slices.Clone(t.Discard)
+		deleted := slices.Clone(t.Discard) // leftover instances of earlier applies
 		if t.Current != nil && (t.Action == plan.Replace || t.Action == plan.Remove) {
 			deleted = append(deleted, t.Current)
 		}
@@ -52,7 +52,7 @@ func (c PlannedChange) planProblems() []inventory.Problem {
 	return all
 }
 
-// Advice returns the App type's warnings about the configuration; see renderer.Adviser.
+// Advice returns the App type's warnings about the configuration, if the type gives any.
 func Advice(c PlannedChange) (all []inventory.Problem) {
 	adviser, advises := c.Kind.(renderer.Adviser)
 	if !advises {
@@ -78,11 +78,13 @@ func (c PlannedChange) nodeProblems() []inventory.Problem {
 	}
 
 	for _, t := range c.Plan.Tasks {
-		if t.WasStopped() && !t.Current.Halted && !c.Plan.Joint {
+		stoppedUnexpectedly := t.WasStopped() && !t.Current.Halted // not by the argument running = false
+		startsReplicasTogether := c.Plan.Joint
+		if stoppedUnexpectedly && !startsReplicasTogether {
 			all = append(all, inventory.Problem{WarningTitle: "Instance is stopped", Err: fmt.Errorf("%s is stopped. "+
 				"It will be started before the update, so that a rollback is possible", t.Current.Name)})
 		}
-		if t.Action == plan.Skip && c.Want.OfflineNodes == plan.FailOffline {
+		if t.Action == plan.Skip && c.Want.OfflineNodes == plan.FailOffline { // the plan skips replicas on offline nodes
 			all = append(all, inventory.Problem{Err: fmt.Errorf("%w: replica %q: %s, and offline_nodes is \"fail\"",
 				inventory.ErrRefused, t.Replica.Key, t.Reasons[0])})
 		}
@@ -101,12 +103,12 @@ func (c PlannedChange) nodeProblems() []inventory.Problem {
 // in the middle of the rollout.
 func (c PlannedChange) balancerProblems() []inventory.Problem {
 	offline := c.Site.Offline()
-	balanced := slices.IndexFunc(c.Seen.Forwards, func(f inventory.Forward) bool { return len(f.Backends) > 0 })
-	if len(offline) == 0 || balanced < 0 || !c.Plan.ReplacesActive() {
+	balancerIndex := slices.IndexFunc(c.Seen.Forwards, func(f inventory.Forward) bool { return len(f.Backends) > 0 })
+	if len(offline) == 0 || balancerIndex < 0 || !c.Plan.ReplacesActive() {
 		return nil
 	}
 	return []inventory.Problem{{Err: fmt.Errorf("%w: the backends of %s change, but Incus changes no load balancer while a node is offline: %s. "+
-		"Bring the node back, or remove it from the cluster", inventory.ErrRefused, c.Seen.Forwards[balanced].ListenAddress, inventory.Joined(offline))}}
+		"Bring the node back, or remove it from the cluster", inventory.ErrRefused, c.Seen.Forwards[balancerIndex].ListenAddress, inventory.Joined(offline))}}
 }
 
 // bootProblems returns a problem if the argument `restart` or `stop_timeout` can't take effect on this server or in this project.

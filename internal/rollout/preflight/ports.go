@@ -13,10 +13,11 @@ import (
 )
 
 // portProblems returns the reasons why the App can't publish the host ports in its argument `ports`. It also returns a problem if the App's endpoint
-// would take a port that another App publishes.
+// (its network forward or load balancer) would take a port that another App publishes.
 func (c PlannedChange) portProblems(ctx context.Context) ([]inventory.Problem, error) {
 	var all []inventory.Problem
-	if e := c.Want.Endpoint; e != nil && c.Seen.PortsNearby && c.Site.Mode != fleet.Cluster {
+	anyAppPublishesPorts := c.Seen.PortsNearby
+	if e := c.Want.Endpoint; e != nil && anyAppPublishesPorts && c.Site.Mode != fleet.Cluster {
 		var err error
 		if all, err = publish.CheckEndpoint(ctx, c.Incus, c.Seen, *e); err != nil {
 			return nil, err
@@ -28,7 +29,9 @@ func (c PlannedChange) portProblems(ctx context.Context) ([]inventory.Problem, e
 		return all, nil
 	}
 
-	for _, err := range c.Site.Rules.CheckInstance(project.Instance{Devices: map[string]map[string]string{"ports": {"type": "proxy"}}}) {
+	// Ports are published with proxy devices, which a restricted project may forbid.
+	withProxyDevice := project.Instance{Devices: map[string]map[string]string{"ports": {"type": "proxy"}}}
+	for _, err := range c.Site.Rules.CheckInstance(withProxyDevice) {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("the argument ports needs proxy devices: %w", err)})
 	}
 

@@ -34,7 +34,7 @@ func (c PlannedChange) plannedInstances() []plannedInstance {
 
 		n := plannedInstance{task: c.refreshed(t), Instance: project.Instance{VM: c.Want.App.VM}}
 		n.Config, n.Devices = c.Site.Expand(c.Plan.Rendered[t.Replica.Key].Spec)
-		for _, v := range c.Volumes.OfTask(c.Seen, n.task, "").All() {
+		for _, v := range c.Volumes.OfTask(c.Seen, n.task, anyNode).All() {
 			n.Devices[v.Want.Name] = map[string]string{"type": "disk", "path": v.Want.Path, "pool": v.Pool, "source": v.Name}
 		}
 		n.node = c.expectedNode(n.task)
@@ -50,8 +50,9 @@ func (c PlannedChange) expectedNode(t plan.Task) string {
 	}
 
 	if old := t.Current; old != nil {
-		mayReuseNode := t.Replica.Node == "" && !t.Leaves // the replica is neither pinned nor required to move
-		if !t.Creates() || (mayReuseNode && c.Want.Allows(c.Seen, "", old.Node)) {
+		const notPinned = ""
+		mayReuseNode := t.Replica.Node == notPinned && !t.Leaves // the replica is neither pinned nor required to move
+		if !t.Creates() || (mayReuseNode && c.Want.Allows(c.Seen, notPinned, old.Node)) {
 			return old.Node
 		}
 	}
@@ -71,21 +72,24 @@ func (c PlannedChange) newInstanceProblems(ctx context.Context) ([]inventory.Pro
 	if err := errors.Join(check.checkSnapshots(ctx, planned), check.checkLimits(ctx, planned)); err != nil {
 		return nil, err
 	}
-	return deduplicate(slices.Concat(check.found, c.sharingProblems(planned), c.hardwareProblems(ctx, planned))), nil
+	return deduplicate(slices.Concat(check.problems, c.sharingProblems(planned), c.hardwareProblems(ctx, planned))), nil
 }
 
 // projectCheck collects the conflicts between a planned change and the restrictions and limits of its project.
 type projectCheck struct {
 	PlannedChange
-	rules project.Rules
-	found []inventory.Problem
+	rules    project.Rules
+	problems []inventory.Problem
 }
 
-// add records each non-nil error as a problem. The problems are warnings if warningTitle is set, and otherwise stop the rollout.
+// asError, in place of a warning title, makes a problem stop the rollout.
+const asError = ""
+
+// add records each non-nil error as a problem. The problems are warnings unless warningTitle is asError.
 func (c *projectCheck) add(warningTitle string, errs ...error) {
 	for _, err := range errs {
 		if err != nil {
-			c.found = append(c.found, inventory.Problem{WarningTitle: warningTitle, Err: err})
+			c.problems = append(c.problems, inventory.Problem{WarningTitle: warningTitle, Err: err})
 		}
 	}
 }
@@ -94,7 +98,7 @@ func (c *projectCheck) add(warningTitle string, errs ...error) {
 func (c *projectCheck) checkInstances(planned []plannedInstance) {
 	const imageWarning = "Project may refuse the image"
 	if ref, remote, err := plan.ResolveImage(c.Want.App.Image, c.Remotes); err == nil {
-		warningTitle := ""
+		warningTitle := asError
 		if c.Want.Expected.Fingerprint != "" || ref.Fingerprint != "" { // the server may have the image already
 			warningTitle = imageWarning
 		}
@@ -103,9 +107,9 @@ func (c *projectCheck) checkInstances(planned []plannedInstance) {
 	c.add(imageWarning, c.rules.CheckDownloadedImages(c.Site.Server))
 
 	for _, n := range planned {
-		c.add("", c.rules.CheckInstance(n.Instance)...)
-		c.add("", c.rules.CheckDeclared(n.Instance)...)
-		isRenamed := c.Plan.StableNames && n.task.Current != nil
+		c.add(asError, c.rules.CheckInstance(n.Instance)...)
+		c.add(asError, c.rules.CheckDeclared(n.Instance)...)
+		isRenamed := c.Plan.StableNames && n.task.Current != nil // the new instance takes over the name of the old one
 		if isRenamed && inventory.HasCloudInit(n.Config) && c.rules.ProtectsVolatileKeys(n.VM) {
 			c.add("cloud-init may run again", fmt.Errorf("the update renames instances, and project %q doesn't let the provider keep their cloud-init ID. "+
 				"If a renamed instance starts again, for example in a rollback, cloud-init repeats its commands. To avoid this, set %s = allow on the project",
@@ -119,17 +123,19 @@ func (c *projectCheck) checkNodes(planned []plannedInstance) {
 	if c.Site.Mode != fleet.Cluster || !c.rules.Restricted() {
 		return
 	}
-	if c.Site.Server.Config["cluster.https_address"] == nil { // Incus shows its configuration only to administrators
-		c.add("", c.rules.CheckTargeting())
+	isAdministrator := c.Site.Server.Config["cluster.https_address"] != nil // Incus shows its configuration only to administrators
+	if !isAdministrator {
+		c.add(asError, c.rules.CheckTargeting())
 	}
 
 	for _, n := range planned {
 		if node, known := c.Site.Fleet.Node(n.task.Replica.Node); known {
-			c.add("", c.rules.CheckNode(node.Name, node.Groups))
+			c.add(asError, c.rules.CheckNode(node.Name, node.Groups))
 		}
 		for _, move := range n.task.Data {
-			if move.From.Node != "" && move.Where != "" && c.Site.AtLeast(6, 22) {
-				c.add("", fmt.Errorf("volume %q can't move %s, because Incus forbids copies between nodes in the restricted project %q. "+
+			changesNode := move.From.Node != "" && move.Where != ""
+			if changesNode && c.Site.AtLeast(6, 22) { // Incus forbids such a copy since 6.22
+				c.add(asError, fmt.Errorf("volume %q can't move %s, because Incus forbids copies between nodes in the restricted project %q. "+
 					"Keep the replica on its node", move.Volume, move.Route(), c.rules.Name))
 			}
 		}
@@ -137,7 +143,8 @@ func (c *projectCheck) checkNodes(planned []plannedInstance) {
 }
 
 // checkSnapshots handles a project that forbids the snapshots which a recreate update needs for its rollback. That is an error for a volume that
-// already has data, and a warning about later updates for a new volume.
+// already has data, and a warning about later updates for a new volume. A recreate update stops the old instance before it starts the new one,
+// and is used if only one instance at a time can use the data (app.ExclusiveHolder).
 func (c *projectCheck) checkSnapshots(ctx context.Context, planned []plannedInstance) error {
 	blocked := c.rules.CheckSnapshots()
 	if blocked == nil || c.Plan.Class != app.ExclusiveHolder || c.Plan.Strategy == plan.MajorUpgrade {
@@ -145,16 +152,16 @@ func (c *projectCheck) checkSnapshots(ctx context.Context, planned []plannedInst
 	}
 
 	for _, n := range planned {
-		volumes := c.Volumes.OfTask(c.Seen, n.task, "")
-		data, err := volumes.Data(ctx)
+		volumes := c.Volumes.OfTask(c.Seen, n.task, anyNode)
+		existingLocations, err := volumes.Data(ctx)
 		if err != nil {
 			return err
 		}
-		for _, v := range volumes.Own() {
+		for _, v := range volumes.Own() { // those that no other replica writes to
 			switch name := v.Want.Name; {
 			case n.task.MovesData(name): // the volume is copied, so it needs no snapshot
-			case len(data[name]) > 0:
-				c.add("", fmt.Errorf("a rollback needs a snapshot of volume %q, but %w", name, blocked))
+			case len(existingLocations[name]) > 0:
+				c.add(asError, fmt.Errorf("a rollback needs a snapshot of volume %q, but %w", name, blocked))
 			default:
 				c.add("Updates need snapshots", fmt.Errorf("later updates will be refused, because %w", blocked))
 			}
@@ -165,8 +172,8 @@ func (c *projectCheck) checkSnapshots(ctx context.Context, planned []plannedInst
 
 // checkLimits checks that the project's limits leave room for the additional instances and volumes that exist during the rollout.
 func (c *projectCheck) checkLimits(ctx context.Context, planned []plannedInstance) error {
-	leftovers := slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Candidate != nil || len(t.Discard) > 0 })
-	if !c.rules.Limited() || leftovers { // current usage would count leftover instances, which the apply reuses or deletes
+	hasLeftovers := slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Candidate != nil || len(t.Discard) > 0 })
+	if !c.rules.Limited() || hasLeftovers { // current usage would count leftover instances, which the apply reuses or deletes
 		return nil
 	}
 
@@ -178,17 +185,18 @@ func (c *projectCheck) checkLimits(ctx context.Context, planned []plannedInstanc
 		return fmt.Errorf("could not read the limits of project %s: %w", c.rules.Name, err)
 	}
 
-	demand, replaces := project.Demand{}, false
+	demand, hasReplacement := project.Demand{}, false
 	for _, n := range planned {
 		if n.task.Action == plan.Replace {
 			// Only a blue-green rollout keeps all old instances until its end. Other rollouts need room for one replacement at a time.
-			alreadyCounted := !c.Plan.Class.Atomic() && replaces
+			isBlueGreen := c.Plan.Class.Atomic()
+			alreadyCounted := !isBlueGreen && hasReplacement
 			// A rolling update may replace instances before it adds any, and so use the room that is counted for the added replicas.
 			usesRoomOfAddedReplica := c.Plan.Class.Rolls() && c.Plan.Has(plan.Create)
 			if alreadyCounted || usesRoomOfAddedReplica {
 				continue
 			}
-			replaces = true
+			hasReplacement = true
 		}
 		demand.AddInstance(n.Instance)
 		for _, move := range n.task.Data {
@@ -197,8 +205,8 @@ func (c *projectCheck) checkLimits(ctx context.Context, planned []plannedInstanc
 	}
 
 	warningTitle := "Project limit reached" // only a warning for new replicas: the same apply may first delete other instances
-	if replaces {
-		warningTitle = ""
+	if hasReplacement {
+		warningTitle = asError
 	}
 	c.add(warningTitle, c.rules.CheckLimits(*state, demand)...)
 	return nil

@@ -31,7 +31,9 @@ func NeedsReach(a renderer.App, p plan.Plan) bool {
 
 // replicasFormCluster reports whether an App has several replicas that connect to each other, such as the members of etcd.
 func replicasFormCluster(p plan.Plan) bool {
-	return p.Class.Rolls() && p.Class != app.ScaleOut && len(p.Rendered) > 1
+	replicaCount := len(p.Rendered)
+	isClusterSoftware := p.Class.Rolls() && p.Class != app.ScaleOut // it has rolling updates, and its replicas are not independent
+	return isClusterSoftware && replicaCount > 1
 }
 
 // ReachProblems returns a problem if the App's replicas may be unable to reach each other or an upstream. The problem is an error for a new App, and
@@ -44,21 +46,25 @@ func ReachProblems(ctx context.Context, c PlannedChange) (all []inventory.Proble
 	networks := c.plannedNetworks(ctx, c.Want.App)
 
 	if bridge := soleNetwork(networks); replicasFormCluster(c.Plan) && len(ownNodes) > 1 && c.isNodeLocalBridge(ctx, bridge) {
-		all = append(all, c.unreachableProblem(true, "its replicas can't reach each other on another node, "+adviceOnBridge(bridge, name)))
+		const needsDirectAccess = true
+		all = append(all, c.unreachableProblem(needsDirectAccess, "its replicas can't reach each other on another node, "+adviceOnBridge(bridge, name)))
 	}
 
-	for _, upstream := range c.Want.App.Named() {
+	upstreamNames := c.Want.App.Named()
+	for _, upstream := range upstreamNames {
 		placement := c.placementOf(ctx, upstream)
 		if mayBeApart := len(placement.nodes) > 0 && len(union(ownNodes, placement.nodes)) > 1; !mayBeApart || placement.network == "" {
 			continue
 		}
 
 		prefix := fmt.Sprintf("it can't reach upstream %s on another node, ", upstream)
-		needsDirectAccess := c.Kind.Type().TracksReplicas() || !placement.hasPublishedPorts
+		usesReplicaAddresses := c.Kind.Type().TracksReplicas()
+		needsDirectAccess := usesReplicaAddresses || !placement.hasPublishedPorts
+		isOnOtherNetworks := len(networks) > 0 && !slices.Contains(networks, placement.network)
 		switch {
 		case c.isNodeLocalBridge(ctx, placement.network):
 			all = append(all, c.unreachableProblem(needsDirectAccess, prefix+adviceOnBridge(placement.network, name, upstream)))
-		case len(networks) > 0 && !slices.Contains(networks, placement.network) && c.isHomelabopsNetwork(ctx, placement.network):
+		case isOnOtherNetworks && c.isHomelabopsNetwork(ctx, placement.network):
 			all = append(all, c.unreachableProblem(needsDirectAccess, prefix+adviceOnNetwork(placement.network)))
 		}
 	}
@@ -129,7 +135,7 @@ func (c PlannedChange) placementOf(ctx context.Context, name string) (placement 
 	if !isPlanned {
 		return placement
 	}
-	if planned == nil {
+	if planned == nil { // its network or nodes are unknown until the apply
 		return upstreamPlacement{}
 	}
 
@@ -176,11 +182,11 @@ func soleNetwork(networks []string) string {
 	return networks[0]
 }
 
-// isHomelabopsNetwork reports whether a network is a homelabops_network, now or after the apply. Such a network connects the nodes, but its links
-// carry no responses to clients on other networks.
+// isHomelabopsNetwork reports whether a network is a homelabops_network, now or after the apply. Such a network connects the nodes, but doesn't
+// carry responses between them for clients on other networks.
 func (c PlannedChange) isHomelabopsNetwork(ctx context.Context, name string) bool {
 	bridge, err := c.getNetwork(ctx, name)
-	if err != nil {
+	if err != nil { // the same Terraform plan may create the network
 		return slices.Contains(c.Want.Others.Networks, name)
 	}
 	return bridge.Config[app.KeyNetwork] != ""

@@ -13,13 +13,17 @@ import (
 // slowPoolWarnings warns if a new App has volumes in a pool with the driver "dir", where each snapshot is a full copy. An existing App gets no
 // warning, because the downtime estimate of each update includes these copies.
 func (c PlannedChange) slowPoolWarnings() []inventory.Problem {
-	if !c.Want.Prior.New || c.Plan.Class != app.ExclusiveHolder {
+	isNewApp := c.Want.Prior.New
+	stopsForSnapshots := c.Plan.Class == app.ExclusiveHolder // only one instance at a time can use the data
+	if !isNewApp || !stopsForSnapshots {
 		return nil
 	}
 
 	var all []inventory.Problem
-	for _, v := range c.Volumes.OfTask(c.Seen, plan.Task{}, "").All() {
-		if v.Want.Existing != "" || fleet.Find(c.Site.Pools, v.Pool).Driver != "dir" {
+	var anyReplica plan.Task
+	for _, v := range c.Volumes.OfTask(c.Seen, anyReplica, anyNode).All() {
+		isManagedByUser := v.Want.Existing != ""
+		if isManagedByUser || fleet.Find(c.Site.Pools, v.Pool).Driver != "dir" {
 			continue
 		}
 		all = append(all, inventory.Problem{WarningTitle: "Pool without fast snapshots", OfServer: true, Err: fmt.Errorf("pool %q has the driver dir, "+

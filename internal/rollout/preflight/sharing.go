@@ -20,7 +20,8 @@ func (c PlannedChange) sharingProblems(planned []plannedInstance) []inventory.Pr
 	nodes, unplaced := map[string]bool{}, 0
 	for _, t := range c.Plan.Tasks {
 		// A recreate update detaches the volumes from the old instance before it creates the new one.
-		if t.Current != nil && (len(c.Plan.Tasks) > 1 || c.Plan.Class != app.ExclusiveHolder) {
+		recreatesOnlyReplica := len(c.Plan.Tasks) == 1 && c.Plan.Class == app.ExclusiveHolder
+		if t.Current != nil && !recreatesOnlyReplica {
 			nodes[t.Current.Node] = true
 		}
 	}
@@ -39,7 +40,7 @@ func (c PlannedChange) sharingProblems(planned []plannedInstance) []inventory.Pr
 	}
 
 	var all []inventory.Problem
-	for _, v := range c.Volumes.OfTask(c.Seen, planned[0].task, "").All() {
+	for _, v := range c.Volumes.OfTask(c.Seen, planned[0].task, anyNode).All() { // shared volumes are the same for all replicas
 		if pool := fleet.Find(c.Site.Pools, v.Pool); v.Want.Shared && pool.OneNodeAtATime && len(nodes) > 1 {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("shared volume %q would be used on several nodes, but pool %q (%s) attaches a volume to "+
 				"one node at a time. Use a cephfs pool, give each replica its own volume, or keep all replicas on one node",
@@ -49,8 +50,8 @@ func (c PlannedChange) sharingProblems(planned []plannedInstance) []inventory.Pr
 	return all
 }
 
-// profileProblems returns a problem for each exclusive device that several instances would inherit from a profile. Later profiles override
-// earlier profiles, and the App's own devices override both.
+// profileProblems returns a problem for each device that only one instance can use, but that several instances would inherit from a profile.
+// Later profiles override earlier profiles, and the App's own devices override both.
 func (c PlannedChange) profileProblems() []inventory.Problem {
 	stopsOldFirst := c.Plan.Strategy == plan.Recreate || c.Plan.Strategy == plan.MajorUpgrade
 	runsOneInstanceAtATime := len(c.Plan.Tasks) == 1 && stopsOldFirst
@@ -59,6 +60,7 @@ func (c PlannedChange) profileProblems() []inventory.Problem {
 	}
 
 	a := c.Want.App
+	// The arguments network and storage_pool give the App its own eth0 and root disk.
 	overridden := map[string]bool{"eth0": a.Network != "", "root": a.StoragePool != ""}
 	for name := range a.Devices {
 		overridden[name] = true
@@ -92,8 +94,9 @@ func (c PlannedChange) profileProblems() []inventory.Problem {
 	return all
 }
 
-// writerProblems returns a problem for each disk device that several instances would write to at once. It extends plan.CheckWriters to
-// per-node replicas, which conflict only if their nodes share the pool.
+// writerProblems returns a problem for each disk device that several instances would write to at once. plan.CheckWriters finds the
+// conflicts that follow from the configuration alone. An App with one replica on each node has a conflict only if the nodes share the pool, which
+// writerProblems looks up on the server.
 func (c PlannedChange) writerProblems(ctx context.Context) ([]inventory.Problem, error) {
 	var all []inventory.Problem
 	for _, err := range plan.CheckWriters(c.Want.DesiredState, c.Plan.Class) {
@@ -104,17 +107,17 @@ func (c PlannedChange) writerProblems(ctx context.Context) ([]inventory.Problem,
 	}
 
 	var disks []app.ExclusiveResource
-	known := slices.Clone(c.Site.KnownPools)
+	knownPools := slices.Clone(c.Site.KnownPools)
 	for _, disk := range app.ExclusiveResources(c.Want.App.Devices) {
 		if device := c.Want.App.Devices[disk.Device]; device["type"] == "disk" && device["pool"] != "" {
-			disks, known = append(disks, disk), append(known, device["pool"])
+			disks, knownPools = append(disks, disk), append(knownPools, device["pool"])
 		}
 	}
 	if len(disks) == 0 {
 		return all, nil
 	}
 
-	pools, err := fleet.Pools(ctx, c.Incus, known...)
+	pools, err := fleet.Pools(ctx, c.Incus, knownPools...)
 	if err != nil {
 		return nil, err
 	}

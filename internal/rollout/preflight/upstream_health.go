@@ -14,7 +14,7 @@ import (
 
 // AwaitUpstream waits until at least one replica of an upstream is healthy. If the deadline passes, it returns the error of the last check.
 func AwaitUpstream(ctx context.Context, c PlannedChange, name string, deadline time.Time) error {
-	gate := health.Gate{Deadline: deadline}
+	gate := health.Gate{Deadline: deadline} // records the result of each check; Last returns the latest error
 	err := health.Wait(ctx, c.Reader.Clock, &gate, health.Every(c.Want.Health.Interval), func(ctx context.Context) error { return c.checkUpstream(ctx, name) })
 	switch {
 	case err == nil:
@@ -57,8 +57,9 @@ func (c PlannedChange) checkUpstreamInstance(ctx context.Context, i *inventory.I
 	if err != nil {
 		return err
 	}
-	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() {
+	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() { // cluster software, whose replicas are replaced one at a time
 		return nil
 	}
-	return health.Probe(ctx, c.Upstreams.Look, kind, want.AppOf(i.Tags.Replica), i, want.Health.Timeout)
+	prober, replicaConfig := c.Upstreams.Look, want.AppOf(i.Tags.Replica)
+	return health.Probe(ctx, prober, kind, replicaConfig, i, want.Health.Timeout)
 }

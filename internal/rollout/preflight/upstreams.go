@@ -29,6 +29,7 @@ func UpstreamWarnings(ctx context.Context, c PlannedChange) (all []inventory.Pro
 	names, err := c.Upstreams.NameWarnings(ctx, c.Incus, c.Want.App, c.Site.Network)
 	all = append(all, names...)
 
+	// The remaining warning is only for a new image, which may migrate the data in an upstream. The same name can also refer to a new digest.
 	sameImage := c.Want.Prior.Config != nil && c.Want.Prior.Config.App.Image == c.Want.App.Image && !c.Plan.ChangesDigest(c.Want.Expected)
 	if err != nil || !c.Plan.Has(plan.Replace) || sameImage {
 		return all, err

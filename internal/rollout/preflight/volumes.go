@@ -31,7 +31,7 @@ func (c PlannedChange) volumeProblems(ctx context.Context) ([]inventory.Problem,
 	var notices []inventory.Problem
 	for _, planned := range c.Plan.Tasks {
 		t := c.refreshed(planned)
-		emptied, err := c.emptiedProblems(ctx, t)
+		emptied, err := c.emptyVolumeProblems(ctx, t)
 		if err != nil {
 			return nil, err
 		}
