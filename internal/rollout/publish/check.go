@@ -20,8 +20,9 @@ import (
 // This file checks, without changing anything, whether ports can be published. It looks for conflicts with the listeners of Incus itself, with the
 // proxy devices of other instances, and with network forwards.
 
-// Check returns the reasons why the backends can't publish ports. It only reads, so it can't detect ports that the host's processes use; see
-// Publisher.Try. before is the App's current state. The endpoints in before.Forwards don't count as conflicts, because the apply deletes them.
+// Check returns the reasons why the backends can't publish ports. It only reads, so it can't detect ports that the host's processes use. The
+// apply tests those. before is the App's current state. Its endpoints (network forwards) in before.Forwards don't count as conflicts, because
+// the apply deletes them.
 func Check(ctx context.Context, client Incus, before inventory.App, backends []Backend, ports []app.Published) ([]inventory.Problem, error) {
 	s := newServer(client)
 	var all []inventory.Problem
@@ -35,7 +36,7 @@ func Check(ctx context.Context, client Incus, before inventory.App, backends []B
 			// Conflicts, refusals and missing networks are problems of the configuration. Any other error means that the check has failed.
 			problem := inventory.Problem{Err: cannotPublish(p, err), Missing: errors.Is(err, incus.ErrNotFound)}
 			if taken := (takenError{}); errors.As(err, &taken) {
-				problem.Holder = taken.app
+				problem.Holder = taken.holderApp
 			} else if err != nil && !problem.Missing && !errors.As(err, new(refusal)) {
 				return nil, err
 			}
@@ -66,8 +67,10 @@ func CheckEndpoint(ctx context.Context, client Incus, before inventory.App, e ap
 			}
 			continue
 		}
-		if local, _, err := s.hasAddress(ctx, "", address); err != nil || local {
-			return []inventory.Problem{{Holder: taken.app, Err: fmt.Errorf("the endpoint can't listen on port %d of %s: %w", port.Listen, address, taken)}}, err
+		const noNode = "" // only a standalone server is checked
+		if local, _, err := s.hasAddress(ctx, noNode, address); err != nil || local {
+			conflict := fmt.Errorf("the endpoint can't listen on port %d of %s: %w", port.Listen, address, taken)
+			return []inventory.Problem{{Holder: taken.holderApp, Err: conflict}}, err
 		}
 	}
 	return nil, nil
@@ -86,14 +89,14 @@ func alreadyPublishes(a inventory.App, node string, p app.Published) bool {
 
 // takenError means that another instance has a port.
 type takenError struct {
-	by  string // describes the App or device that has the port
-	app string // the name of the App, if it is in the same project
+	holderText string // describes the App or device that has the port
+	holderApp  string // the name of the App, if it is in the same project
 }
 
 func (takenError) Is(target error) bool { return target == inventory.ErrRefused }
 
 func (e takenError) Error() string {
-	return e.by + " has it. Choose another port, or free this one first"
+	return e.holderText + " has it. Choose another port, or free this one first"
 }
 
 // checkFree returns an error if p can't be used according to what Incus knows: the port is in use, or its address is not on the host.
@@ -107,7 +110,9 @@ func (s *server) checkFree(ctx context.Context, backend Backend, p app.Published
 	if key := conflictingServerKey(info, p); key != "" {
 		return refuse("Incus itself listens there (%s). Choose another port", key)
 	}
-	if p.Wildcard() && p.Has("tcp", 22) && !canProbe(p, backend.VM) {
+	// A NAT device would silently take the port from the server's SSH daemon, unless the apply can first test that the port is free.
+	const sshPort = 22
+	if p.Wildcard() && p.Has("tcp", sshPort) && !canProbe(p, backend.VM) {
 		return refuse("it would take over SSH on all addresses, and the provider can't check whether the server uses that port. " +
 			"Choose another, or name one address")
 	}
@@ -116,14 +121,14 @@ func (s *server) checkFree(ctx context.Context, backend Backend, p app.Published
 		return nil // the apply checks again when the node is known
 	}
 	if !p.Wildcard() && !p.Address.IsLoopback() {
-		// If Incus hides the host's interfaces from this client, the probe during the apply finds a wrong address.
+		// If Incus hides the host's interfaces from this client, a wrong address is detected only during the apply.
 		if local, known, err := s.hasAddress(ctx, backend.Node, p.Address); err != nil || (known && !local) {
 			return cmp.Or(err, refuse("%s is not an address of %s. Choose one of its addresses, or leave the address out",
 				p.Address, nodeText(info, backend.Node)))
 		}
 	}
 
-	if err := s.checkInstances(ctx, backend, bindings, func(string, map[string]string) bool { return true }); err != nil {
+	if err := s.checkInstances(ctx, backend, bindings, anyDevice); err != nil {
 		return err
 	}
 	return s.checkForwards(ctx, info, backend.Node, bindings, removedEndpoints)
@@ -186,7 +191,8 @@ func (s *server) checkInstances(ctx context.Context, backend Backend, bindings [
 	for _, other := range instances {
 		owner, sameProject := other.Config[app.KeyApp], other.Project == cmp.Or(s.Project(), "default")
 		isOwn := sameProject && owner == backend.App
-		onOtherNode := backend.Node != "" && other.Location != "none" && other.Location != "" && other.Location != backend.Node
+		isInCluster := other.Location != "none" && other.Location != ""
+		onOtherNode := backend.Node != "" && isInCluster && other.Location != backend.Node
 		if isOwn || onOtherNode {
 			continue
 		}
@@ -196,14 +202,14 @@ func (s *server) checkInstances(ctx context.Context, backend Backend, bindings [
 			if !include(name, device) || !overlap(app.Listeners(device), bindings) {
 				continue
 			}
-			taken := takenError{by: fmt.Sprintf("device %q of instance %s", name, other.Name)}
+			taken := takenError{holderText: fmt.Sprintf("device %q of instance %s", name, other.Name)}
 			if inventory.IsPortDevice(name, device) {
-				taken.by = fmt.Sprintf("App %q", owner)
+				taken.holderText = fmt.Sprintf("App %q", owner)
 			}
 			if sameProject {
-				taken.app = owner
+				taken.holderApp = owner
 			} else {
-				taken.by += fmt.Sprintf(" in project %q", other.Project)
+				taken.holderText += fmt.Sprintf(" in project %q", other.Project)
 			}
 			return taken
 		}

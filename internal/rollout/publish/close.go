@@ -13,24 +13,24 @@ import (
 )
 
 // This file closes an App's published ports for an update that stops its instances, so that no client reaches the new version before it is promoted,
-// and opens them again.
+// and opens them again. The launcher is the provider's program inside a container.
 
 // Close closes the ports on all nodes before the instances stop, and keeps them closed until Open. Where possible, it leaves the relays for a later
 // CloseRelays, because removing a relay cuts its open connections.
 func (p *Publisher) Close(ctx context.Context) error {
-	p.closed.Store(true)
+	p.isClosed.Store(true)
 	return p.removeFromEach(ctx, devicesToCloseBeforeStop)
 }
 
-// CloseAllButNAT is like Close, but leaves the NAT devices, so that the successor of an instance can start with them; see PassOn.
+// CloseAllButNAT is like Close, but leaves the NAT devices, so that the successor of an instance can start with them.
 func (p *Publisher) CloseAllButNAT(ctx context.Context) error {
-	p.closed.Store(true)
+	p.isClosed.Store(true)
 	return p.removeFromEach(ctx, func(i *inventory.Instance) devices { return devicesToCloseBeforeStop(i).filter(isRelay) })
 }
 
 // CloseAtOnce is like Close, but also removes the relays. Use it if a rollback would discard what clients write through their open connections.
 func (p *Publisher) CloseAtOnce(ctx context.Context) error {
-	p.closed.Store(true)
+	p.isClosed.Store(true)
 	return p.removeFromEach(ctx, allDevices)
 }
 
@@ -49,8 +49,9 @@ func allDevices(i *inventory.Instance) devices { return i.PortDevices() }
 
 func noDevices(*inventory.Instance) devices { return nil }
 
-// devicesToCloseBeforeStop selects the port devices that an instance must lose before it stops. It spares the relays of a running instance whose
-// launcher allows that, so that their connections can finish.
+// devicesToCloseBeforeStop selects the port devices that an instance must lose before it stops. It leaves out the relays of a running instance,
+// so that their connections can finish. The exception is an instance with an old launcher, which can make clients wait during the downtime only
+// at a port without a relay.
 func devicesToCloseBeforeStop(i *inventory.Instance) devices {
 	if i.Running() && container.MayKeepRelays(i.Config) {
 		return devices(i.PortDevices()).filter(isNAT)
@@ -72,26 +73,26 @@ func (p *Publisher) removeFromEach(ctx context.Context, choose func(*inventory.I
 
 // Reopen gives an old instance its ports back without waiting until it is healthy, unless another instance serves them. It undoes Close.
 func (p *Publisher) Reopen(ctx context.Context, i *inventory.Instance) error {
-	p.closed.Store(false)
+	p.isClosed.Store(false)
 	return p.Point(ctx, nil, i)
 }
 
-// ungateDelay is how long the host needs to notice that ungate has removed the tag. The host sends no confirmation.
-const ungateDelay = 350 * time.Millisecond
+// accessRemovalDelay is how long the host needs to notice a call of removeClosedPortAccess. The host sends no confirmation.
+const accessRemovalDelay = 350 * time.Millisecond
 
-// awaitUngating waits until the latest ungate has taken effect. It must be called before a port is opened.
-func (p *Publisher) awaitUngating(ctx context.Context) error {
+// awaitAccessRemoval waits until the latest removeClosedPortAccess has taken effect. It must be called before a port is opened.
+func (p *Publisher) awaitAccessRemoval(ctx context.Context) error {
 	clock := p.env.Reader.Clock
-	if wait := p.ungatedAt.Add(ungateDelay).Sub(clock.Now()); wait > 0 {
+	if wait := p.accessRemovedAt.Add(accessRemovalDelay).Sub(clock.Now()); wait > 0 {
 		return clock.Sleep(ctx, wait)
 	}
 	return nil
 }
 
-// ungate removes the tag launcher.ClosedKey from an instance. The tag marks the instance as gated: started by an update, but without clients yet.
-// Gated instances may connect to closed ports, because software often needs such a port to start. The tag must be gone before the instance gets
-// clients, or they could reach the closed ports of other instances through it.
-func (p *Publisher) ungate(ctx context.Context, i *inventory.Instance) error {
+// removeClosedPortAccess removes the tag launcher.ClosedKey. An update sets this tag on the instances that it starts. It lets them connect to ports
+// that are closed to clients, because software often needs such a port to start. The tag must be gone before the instance gets clients, or they
+// could reach the closed ports of other instances through it.
+func (p *Publisher) removeClosedPortAccess(ctx context.Context, i *inventory.Instance) error {
 	if i.Config[launcher.ClosedKey] == "" {
 		return nil
 	}
@@ -102,6 +103,6 @@ func (p *Publisher) ungate(ctx context.Context, i *inventory.Instance) error {
 		return fmt.Errorf("could not change the ports of %s: %w", i.Name, err)
 	}
 	i.Config = inventory.Patched(i.Config, removal)
-	p.ungatedAt = p.env.Reader.Clock.Now()
+	p.accessRemovedAt = p.env.Reader.Clock.Now()
 	return nil
 }

@@ -17,19 +17,25 @@ import (
 // before the old device is removed.
 type devices map[string]map[string]string
 
-// add adds a proxy device that forwards ports on the host address listen to the ports targets on the address connect. ports and targets are
-// comma-separated lists of ports or ranges.
-func (d devices) add(nat bool, protocol string, listen netip.Addr, ports string, connect, targets string) {
+// Values for the parameter nat of devices.add.
+const (
+	asNAT   = true
+	asRelay = false
+)
+
+// add adds a proxy device that listens on the host, and forwards to connectAddress. listenPorts and targetPorts are comma-separated lists of ports
+// or ranges.
+func (d devices) add(nat bool, protocol string, listenAddress netip.Addr, listenPorts string, connectAddress, targetPorts string) {
 	device := map[string]string{
 		"type":    "proxy",
-		"listen":  protocol + ":" + net.JoinHostPort(listen.String(), ports),
-		"connect": protocol + ":" + net.JoinHostPort(connect, targets),
+		"listen":  protocol + ":" + net.JoinHostPort(listenAddress.String(), listenPorts),
+		"connect": protocol + ":" + net.JoinHostPort(connectAddress, targetPorts),
 	}
 	if nat {
 		device["nat"] = "true"
 	}
 
-	first, _, _ := strings.Cut(ports, ",")
+	first, _, _ := strings.Cut(listenPorts, ",")
 	sum := sha256.Sum256([]byte(device["listen"] + " " + device["connect"]))
 	d[fmt.Sprintf("%s%s-%s-%x", app.PortDevicePrefix, protocol, first, sum[:4])] = device
 }
@@ -54,6 +60,8 @@ func (d devices) listeners() []app.Published {
 	}
 	return all
 }
+
+func anyDevice(string, map[string]string) bool { return true }
 
 func isNAT(_ string, device map[string]string) bool { return app.IsTrue(device["nat"]) }
 
@@ -80,23 +88,26 @@ func devicesOf(backend Backend, bindings []app.Published, relayTarget string) de
 	targets := map[relayKey][]string{}
 	for _, b := range bindings {
 		switch key := (relayKey{b.Protocol, b.Address}); {
-		case b.Address.IsLoopback(), backend.Service && b.Address.Is6(): // NAT doesn't work here, so use a relay
+		case b.Address.IsLoopback(), backend.Service && b.Address.Is6(): // no NAT on loopback, and no IPv6 on the bridge of a stack's service
 			ports[key], targets[key] = append(ports[key], b.ListenText()), append(targets[key], b.TargetText())
-		case b.Address.Is4():
-			all.add(true, b.Protocol, b.Address, b.ListenText(), "0.0.0.0", b.TargetText())
+		case b.Address.Is4(): // with a wildcard address as the target, Incus finds the instance's address itself
+			all.add(asNAT, b.Protocol, b.Address, b.ListenText(), "0.0.0.0", b.TargetText())
 		default:
-			all.add(true, b.Protocol, b.Address, b.ListenText(), "::", b.TargetText())
+			all.add(asNAT, b.Protocol, b.Address, b.ListenText(), "::", b.TargetText())
 		}
 	}
 
 	for key := range ports {
-		all.add(false, key.protocol, key.address, strings.Join(ports[key], ","), relayTarget, strings.Join(targets[key], ","))
+		all.add(asRelay, key.protocol, key.address, strings.Join(ports[key], ","), relayTarget, strings.Join(targets[key], ","))
 	}
 	return all
 }
 
-// canProbe reports whether a probe device (see probesOf) can test that the ports of p are free. vm says whether the instance is a virtual machine.
-func canProbe(p app.Published, vm bool) bool { return !vm && p.Count <= app.MaxRelayed && !p.HasDHCP() }
+// canProbe reports whether a probe device (see probesOf) can test that the ports of p are free. A probe is a relay, which needs a container and a
+// socket for each port. DHCP ports are never probed.
+func canProbe(p app.Published, isVM bool) bool {
+	return !isVM && p.Count <= app.MaxRelayed && !p.HasDHCP()
+}
 
 // probesOf returns probe devices, which test whether the ports in bindings are free on the host. A probe is a relay with a dummy target, and fails
 // to start if a process already listens on its port. A NAT device would take over such a port without any error.
@@ -108,6 +119,7 @@ func probesOf(bindings, relays []app.Published, hostAddresses []incus.HostAddres
 	hostAddresses = slices.DeleteFunc(slices.Clone(hostAddresses), func(a incus.HostAddress) bool { return a.Managed && app.BridgeRange.Contains(a.Address) })
 
 	ports := map[relayKey][]string{}
+	// addProbe returns false, and adds nothing, if one of the App's relays is in the way.
 	addProbe := func(protocol string, address netip.Addr, port int) (possible bool) {
 		at := relayKey{protocol, address}
 		text := fmt.Sprint(port)
@@ -139,7 +151,7 @@ func probesOf(bindings, relays []app.Published, hostAddresses []incus.HostAddres
 
 	all := devices{}
 	for at, list := range ports {
-		all.add(false, at.protocol, at.address, strings.Join(list, ","), "127.0.0.1", "1")
+		all.add(asRelay, at.protocol, at.address, strings.Join(list, ","), "127.0.0.1", "1") // the dummy target
 	}
 	return all
 }

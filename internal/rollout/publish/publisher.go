@@ -16,6 +16,7 @@ import (
 type Instances interface {
 	Change(ctx context.Context, name string, change func(*incus.Instance) incus.InstancePut) error
 	Tag(ctx context.Context, name, description string, tags map[string]string) error
+	// WhileSteady calls write at a time when Incus is not restarting the instance after a crash.
 	WhileSteady(ctx context.Context, name string, write func() error) error
 }
 
@@ -33,33 +34,33 @@ type Env struct {
 type Publisher struct {
 	env          Env
 	appName      string
-	want         []app.Published           // the ports in the new configuration
+	wantedPorts  []app.Published           // the ports in the new configuration
 	isConfigured func(replica string) bool // reports whether a replica is in the new configuration
 	hasPorts     bool                      // the App has ports or had some before; otherwise there is nothing to do
 
-	lock       chan struct{} // holds a value while a method runs; unlike with a mutex, waiting for it can be cancelled
-	server     *server
-	reserved   map[string][]app.Published // by node: the ports that the App already has, or that were found to be free
-	natAddedAt map[string]time.Time       // by node: when an instance last got NAT devices
-	ungatedAt  time.Time                  // when ungate last removed the tag of an instance
-	retracted  map[app.Tags]bool          // the instances that were rolled back; see Retract
-	unverified []openedPort               // the opened ports that Verify has not tested yet
+	lock            chan struct{} // holds a value while a method runs; unlike with a mutex, waiting for it can be cancelled
+	server          *server
+	reservedPorts   map[string][]app.Published // by node: the ports that the App already has, or that were found to be free
+	natAddedAt      map[string]time.Time       // by node: when an instance last got NAT devices
+	accessRemovedAt time.Time                  // when removeClosedPortAccess last changed an instance
+	rolledBack      map[app.Tags]bool          // the instances that must never get ports again
+	unverifiedPorts []openedPort               // the opened ports that Verify has not tested yet
 
-	closed atomic.Bool // set between Close and Open, while no instance may get ports
-	served sync.Map    // the set of names of the instances that this apply may have given ports
+	isClosed      atomic.Bool // set between Close and Open, while no instance may get ports
+	mayHaveServed sync.Map    // the set of names of the instances that this apply may have given ports
 }
 
 // New returns the Publisher for an App that will have the ports in want. before is the App's state at the start of the apply, and isConfigured
 // reports whether a replica is in the new configuration.
 func New(env Env, before inventory.App, want []app.Published, isConfigured func(replica string) bool) *Publisher {
 	p := &Publisher{
-		env: env, appName: before.Name, want: want, isConfigured: isConfigured, hasPorts: len(want) > 0,
+		env: env, appName: before.Name, wantedPorts: want, isConfigured: isConfigured, hasPorts: len(want) > 0,
 		server: newServer(env.Incus), lock: make(chan struct{}, 1),
-		reserved: map[string][]app.Published{}, natAddedAt: map[string]time.Time{}, retracted: map[app.Tags]bool{},
+		reservedPorts: map[string][]app.Published{}, natAddedAt: map[string]time.Time{}, rolledBack: map[app.Tags]bool{},
 	}
 	for _, i := range before.Instances() {
 		p.hasPorts = p.hasPorts || i.HasPorts() || i.Config[app.KeyPorts] != ""
-		p.reserved[i.Node] = append(p.reserved[i.Node], devices(i.Devices).listeners()...)
+		p.reservedPorts[i.Node] = append(p.reservedPorts[i.Node], devices(i.Devices).listeners()...)
 	}
 	return p
 }
@@ -135,7 +136,7 @@ func (p *Publisher) eachNode(ctx context.Context, do func(nodeInstances) error) 
 
 // mayServe reports whether ports may route to an instance.
 func (p *Publisher) mayServe(i *inventory.Instance) bool {
-	return !p.closed.Load() && i.Running() && i.Promoted() && !p.retracted[i.Tags]
+	return !p.isClosed.Load() && i.Running() && i.Promoted() && !p.rolledBack[i.Tags]
 }
 
 // chooseTarget returns the instance that the ports of a node should route to, or nil if none can serve. It prefers the replica that has the ports
@@ -153,21 +154,21 @@ func (p *Publisher) chooseTarget(n nodeInstances, leaving *inventory.Instance) *
 }
 
 // sharesPorts reports whether i should have NAT devices in addition to the instance that chooseTarget has returned. That is so for the newest
-// serving instance of each replica, if its launcher can hand connections over.
+// serving instance of each replica, if its launcher can hand connections over to another replica.
 func (p *Publisher) sharesPorts(n nodeInstances, i, leaving *inventory.Instance) bool {
 	newest := n.find(func(other *inventory.Instance) bool { return other.Tags.Replica == i.Tags.Replica && p.mayServe(other) })
 	return i == newest && i != leaving && p.isConfigured(i.Tags.Replica) && i.SharesPorts()
 }
 
-// Point routes the ports of a node to the instance to, unless a running instance other than from already has them. from may be nil. from keeps its
-// NAT devices until Release, because Incus sets up the new instance's NAT in the background.
+// Point routes the ports of a node from an old instance (from, which may be nil) to a new one (to), unless a third running instance has them.
+// The old instance keeps its NAT devices until Release, because Incus sets up the new instance's NAT in the background.
 func (p *Publisher) Point(ctx context.Context, from, to *inventory.Instance) error {
 	return p.eachNode(ctx, func(n nodeInstances) error {
 		next := n.named(to.Name)
-		third := n.find(func(i *inventory.Instance) bool {
+		otherHolder := n.find(func(i *inventory.Instance) bool {
 			return i != next && i.Running() && i.HasPorts() && (from == nil || i.Name != from.Name)
 		})
-		if next == nil || !p.mayServe(next) || third != nil {
+		if next == nil || !p.mayServe(next) || otherHolder != nil {
 			return nil
 		}
 		_, err := p.openPorts(ctx, n, next)
@@ -180,8 +181,9 @@ func (p *Publisher) Release(ctx context.Context, i *inventory.Instance) error {
 	return p.eachNode(ctx, func(n nodeInstances) error { return p.moveAwayFrom(ctx, n, n.named(i.Name), noDevices) })
 }
 
-// Vacate is like Release, but closes the ports as Close does if no other instance can take them. Call it before stopping an instance. Incus removes
-// NAT only after the instance has stopped, and a client that connects in between keeps trying the old address until a successor has it.
+// Vacate is like Release, but closes the ports as Close does if no other instance can take them. Call it before stopping an instance. Incus itself
+// removes NAT only after the stop. A connection that begins during the stop would stay routed to the old IP address, and hang until a successor
+// has that address.
 func (p *Publisher) Vacate(ctx context.Context, i *inventory.Instance) error {
 	return p.eachNode(ctx, func(n nodeInstances) error { return p.moveAwayFrom(ctx, n, n.named(i.Name), devicesToCloseBeforeStop) })
 }
@@ -192,7 +194,7 @@ func (p *Publisher) Retract(ctx context.Context, i *inventory.Instance, stopsFir
 	return p.eachNode(ctx, func(n nodeInstances) error {
 		leaving := n.named(i.Name)
 		if leaving != nil {
-			p.retracted[leaving.Tags] = true
+			p.rolledBack[leaving.Tags] = true
 		}
 		if stopsFirst {
 			return p.moveAwayFrom(ctx, n, leaving, allDevices)
@@ -214,10 +216,11 @@ func (p *Publisher) moveAwayFrom(ctx context.Context, n nodeInstances, leaving *
 
 // Open routes the ports of each node to one running instance, and to the replicas that share its ports. It undoes Close.
 func (p *Publisher) Open(ctx context.Context) error {
-	p.closed.Store(false)
+	p.isClosed.Store(false)
 	return p.eachNode(ctx, func(n nodeInstances) error {
-		if next := p.chooseTarget(n, nil); next != nil {
-			return p.switchTo(ctx, n, next, nil)
+		var noneLeaving *inventory.Instance
+		if next := p.chooseTarget(n, noneLeaving); next != nil {
+			return p.switchTo(ctx, n, next, noneLeaving)
 		}
 		return nil
 	})
@@ -229,12 +232,13 @@ func (p *Publisher) KeepAll() { p.isConfigured = func(string) bool { return true
 // PassOn returns the NAT devices of an instance, so that its successor can start with them. The successor then gets clients as soon as it listens,
 // before it is promoted.
 func (p *Publisher) PassOn(from *inventory.Instance, successor string) map[string]map[string]string {
-	p.served.Store(successor, true)
+	p.mayHaveServed.Store(successor, true)
 	return devices(from.PortDevices()).filter(isNAT)
 }
 
 // Try returns an error if one of the App's new ports is already in use on a node. To detect processes of the host, it briefly adds probe devices to
-// a running container of the App. On a node without such a container, the check happens later, when the ports are opened.
+// a running container of the App: relays that fail to start if their port is taken. On a node without such a container, the check happens later,
+// when the ports are opened.
 func (p *Publisher) Try(ctx context.Context) error {
 	return p.eachNode(ctx, func(n nodeInstances) error {
 		i := n.find(func(i *inventory.Instance) bool { return p.mayServe(i) && p.isConfigured(i.Tags.Replica) && !i.VM })
@@ -242,7 +246,7 @@ func (p *Publisher) Try(ctx context.Context) error {
 			return nil
 		}
 		// Ignore an error here: the old instance may be on a network without NAT, and then only the new instance can be checked.
-		if bindings, err := p.bindings(ctx, i, p.want); err == nil {
+		if bindings, err := p.bindings(ctx, i, p.wantedPorts); err == nil {
 			return p.checkPortsFree(ctx, n, i, bindings)
 		}
 		return nil
@@ -252,36 +256,38 @@ func (p *Publisher) Try(ctx context.Context) error {
 // TryIn is like Try, for an App without a running container. future describes the instance that will get the ports, and helper names a temporary
 // container on the same node, which gets the probe devices. TryIn skips ports that other instances have, because the same apply may free them. It
 // takes no lock, so it must not run concurrently with another method.
-func (p *Publisher) TryIn(ctx context.Context, helper string, future Backend, project inventory.Project) error {
+func (p *Publisher) TryIn(ctx context.Context, helper string, planned Backend, project inventory.Project) error {
 	var taken []app.Published
 	for _, raw := range project.Instances {
 		taken = append(taken, devices(raw.ExpandedDevices).listeners()...)
 	}
 
+	const helperIsVM = false
 	var probed []app.Published
-	for _, port := range p.want {
-		bindings, err := p.server.bindings(ctx, future, port)
+	for _, port := range p.wantedPorts {
+		bindings, err := p.server.bindings(ctx, planned, port)
 		if err != nil {
 			return cannotPublish(port, err)
 		}
 		if !overlap(bindings, taken) {
-			probed = append(probed, slices.DeleteFunc(bindings, func(b app.Published) bool { return !canProbe(b, false) })...)
+			probed = append(probed, slices.DeleteFunc(bindings, func(b app.Published) bool { return !canProbe(b, helperIsVM) })...)
 		}
 	}
 
+	// The App has no running relays that the probes would have to avoid, so probesOf needs only the ports.
 	i := &inventory.Instance{Name: helper}
 	return checkTogetherThenEach(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, nil, nil)) })
 }
 
 // Served reports whether this apply may have made ports route to an instance.
 func (p *Publisher) Served(instance string) bool {
-	_, served := p.served.Load(instance)
+	_, served := p.mayHaveServed.Load(instance)
 	return served
 }
 
 // Switched reports whether this apply has opened ports.
 func (p *Publisher) Switched() bool {
-	for range p.served.Range {
+	for range p.mayHaveServed.Range {
 		return true
 	}
 	return false

@@ -33,6 +33,8 @@ type Incus interface {
 // feature has no API extension of its own, so this is another one from the same releases.
 const dynamicNATExtension = "oci_network_config"
 
+const dnsPort = 53
+
 // Backend describes an existing or planned instance that publishes ports.
 type Backend struct {
 	App     string
@@ -69,18 +71,20 @@ func newServer(client Incus) *server {
 func (s *server) bindings(ctx context.Context, backend Backend, p app.Published) ([]app.Published, error) {
 	var all []app.Published
 	add := func(address netip.Addr) {
-		one := p
-		one.Address = address
-		all = append(all, one)
+		binding := p
+		binding.Address = address
+		all = append(all, binding)
 	}
 
 	// First add the bindings that need a relay.
-	switch address, relayed := p.Loopback(); {
-	case backend.Service && p.Address.Is6():
+	hasNoAddress := !p.Address.IsValid() // p is published on all addresses, of both IP versions
+	switch address, isOnLoopback := p.Loopback(); {
+	case backend.Service && p.Address.Is6(): // the bridge of a stack has no IPv6, so NAT can't work
 		return []app.Published{p}, nil
-	case backend.Service && relayed && !p.Address.IsValid() && !p.Has(p.Protocol, 53): // a relay on [::] also accepts clients on 127.0.0.1
+	case backend.Service && isOnLoopback && hasNoAddress && !p.Has(p.Protocol, dnsPort):
+		// One relay on [::] serves the IPv6 clients and those on 127.0.0.1. It can't have the DNS port, which the DNS servers of the bridges use.
 		add(netip.IPv6Unspecified())
-	case relayed && !backend.VM:
+	case isOnLoopback && !backend.VM:
 		add(address)
 	}
 	if p.Address.IsLoopback() {
@@ -94,7 +98,8 @@ func (s *server) bindings(ctx context.Context, backend Backend, p app.Published)
 	var refusals []error
 	wildcards := []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}
 	wildcards = slices.DeleteFunc(wildcards, func(w netip.Addr) bool {
-		return (p.Address.IsValid() && p.Address.Is4() != w.Is4()) || (backend.Service && w.Is6())
+		isOtherIPVersion := p.Address.IsValid() && p.Address.Is4() != w.Is4()
+		return isOtherIPVersion || (backend.Service && w.Is6())
 	})
 	for _, wildcard := range wildcards {
 		addresses, err := s.natAddresses(ctx, backend, p, wildcard)
@@ -128,7 +133,8 @@ func (s *server) natAddresses(ctx context.Context, backend Backend, p app.Publis
 
 	// Listen on the wildcard address only if that is safe. It includes the addresses of managed bridges, where their DNS and DHCP servers listen. In
 	// Incus 7.0.1, 7.2 and 7.3, it even captures connections that only pass through the host.
-	if info.HasExtension(incus.RecommendedExtension) && !p.Has(p.Protocol, 53) && !p.HasDHCP() {
+	hasWildcardFix := info.HasExtension(incus.RecommendedExtension)
+	if hasWildcardFix && !p.Has(p.Protocol, dnsPort) && !p.HasDHCP() {
 		return []netip.Addr{wildcard}, nil
 	}
 
@@ -169,15 +175,15 @@ func (s *server) checkNAT(ctx context.Context, info *incus.Server, devices map[s
 		if nic["type"] != "nic" || nic[key] == "none" {
 			continue
 		}
-		bridged, gateway, err := s.inspectNIC(ctx, nic, key)
+		isBridged, hostIsGateway, err := s.inspectNIC(ctx, nic, key)
 		switch {
 		case err != nil:
 			return err
-		case gateway && nic[key] != "":
+		case hostIsGateway && nic[key] != "": // it has a static address
 			return nil
-		case gateway && bridged:
+		case hostIsGateway && isBridged:
 			usableNIC = name
-		case bridged:
+		case isBridged:
 			unusableNIC = name
 		}
 	}
@@ -197,7 +203,7 @@ func (s *server) checkNAT(ctx context.Context, info *incus.Server, devices map[s
 }
 
 // inspectNIC reports whether a NIC is on a bridge, and whether the host is its gateway. key is "ipv4.address" or "ipv6.address".
-func (s *server) inspectNIC(ctx context.Context, nic map[string]string, key string) (bridged, gateway bool, err error) {
+func (s *server) inspectNIC(ctx context.Context, nic map[string]string, key string) (isBridged, hostIsGateway bool, err error) {
 	name := cmp.Or(nic["network"], nic["parent"])
 	if nic["network"] == "" && nic["nictype"] != "bridged" {
 		return false, nic["nictype"] == "routed", nil
@@ -211,8 +217,8 @@ func (s *server) inspectNIC(ctx context.Context, nic map[string]string, key stri
 	}
 
 	network := s.networks[name]
-	if bridged = network.Type == "bridge" || nic["nictype"] == "bridged"; !bridged || !network.Managed {
-		return bridged, false, nil
+	if isBridged = network.Type == "bridge" || nic["nictype"] == "bridged"; !isBridged || !network.Managed {
+		return isBridged, false, nil
 	}
 	if len(network.Config) == 0 { // hidden from a restricted client; assume that the bridge has only IPv4
 		return true, key == "ipv4.address", nil

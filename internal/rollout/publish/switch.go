@@ -16,11 +16,11 @@ import (
 )
 
 // This file adds and removes the proxy devices of instances, to switch the ports of a node from one instance to another. Its methods run within
-// eachNode, which holds the Publisher's lock. A "binding" is a published port together with the host address on which a device listens.
+// eachNode, which holds the Publisher's lock.
 
-// natDelay is how long an instance keeps its NAT devices after its successor got them. Incus 7.0 looks up the successor's address at once and then
+// natSetupDelay is how long an instance keeps its NAT devices after its successor got them. Incus 7.0 looks up the successor's address at once and then
 // every 5 seconds, and doesn't report when it has found the address.
-const natDelay = 6 * time.Second
+const natSetupDelay = 6 * time.Second
 
 // switchTo routes the ports of a node to next, and removes them from all other instances except the replicas that share them. leaving, if not nil,
 // is an instance that must not keep any ports.
@@ -32,7 +32,7 @@ func (p *Publisher) switchTo(ctx context.Context, n nodeInstances, next, leaving
 
 	for _, i := range n {
 		if i.Promoted() {
-			if err := p.ungate(ctx, i); err != nil {
+			if err := p.removeClosedPortAccess(ctx, i); err != nil {
 				return err
 			}
 		}
@@ -50,7 +50,7 @@ func (p *Publisher) switchTo(ctx context.Context, n nodeInstances, next, leaving
 
 		// Keep the old NAT devices of a port until the new ones have had time to take effect.
 		clock := p.env.Reader.Clock
-		wait := p.natAddedAt[i.Node].Add(natDelay).Sub(clock.Now())
+		wait := p.natAddedAt[i.Node].Add(natSetupDelay).Sub(clock.Now())
 		if wait > 0 && i.Running() && overlap(stale.filter(isNAT).listeners(), want.listeners()) {
 			if err := clock.Sleep(ctx, wait); err != nil {
 				return err
@@ -69,7 +69,7 @@ func (p *Publisher) switchTo(ctx context.Context, n nodeInstances, next, leaving
 // openPorts gives next the devices for its ports, and returns all devices that it should have. Other instances lose only the relays that conflict
 // with the new relays.
 func (p *Publisher) openPorts(ctx context.Context, n nodeInstances, next *inventory.Instance) (devices, error) {
-	if err := p.ungate(ctx, next); err != nil { // first, so that ungateDelay passes during the checks below
+	if err := p.removeClosedPortAccess(ctx, next); err != nil { // first, so that it takes effect during the checks below
 		return nil, err
 	}
 	withAddresses, err := p.readInstance(ctx, next)
@@ -119,7 +119,8 @@ func (p *Publisher) openSharedPorts(ctx context.Context, i *inventory.Instance) 
 		return nil, err
 	}
 	bindings = slices.DeleteFunc(bindings, func(b app.Published) bool { return b.Address.IsLoopback() || !b.Address.Is4() })
-	want := devicesOf(p.backendOf(i), bindings, "")
+	const noRelayTarget = "" // the remaining bindings all use NAT
+	want := devicesOf(p.backendOf(i), bindings, noRelayTarget)
 	missing := want.without(i.PortDevices())
 	if len(missing) == 0 {
 		return want, nil
@@ -157,8 +158,8 @@ func (p *Publisher) addNAT(ctx context.Context, i, withAddresses *inventory.Inst
 
 	p.natAddedAt[i.Node] = p.env.Reader.Clock.Now()
 	for _, port := range nat.listeners() {
-		p.unverified = slices.DeleteFunc(p.unverified, func(o openedPort) bool { return o.instance.Node == i.Node && o.port == port })
-		p.unverified = append(p.unverified, openedPort{withAddresses, port})
+		p.unverifiedPorts = slices.DeleteFunc(p.unverifiedPorts, func(o openedPort) bool { return o.instance.Node == i.Node && o.port == port })
+		p.unverifiedPorts = append(p.unverifiedPorts, openedPort{withAddresses, port})
 	}
 	return nil
 }
@@ -183,11 +184,12 @@ func (p *Publisher) bindings(ctx context.Context, i *inventory.Instance, ports [
 // checkPortsFree returns an error if another instance or a process of the host uses one of the bindings on the node of i. It skips ports that the
 // App already has or that an earlier call has checked.
 func (p *Publisher) checkPortsFree(ctx context.Context, n nodeInstances, i *inventory.Instance, bindings []app.Published) error {
-	reserved := p.reserved[i.Node]
+	reserved := p.reservedPorts[i.Node]
 	unchecked := slices.DeleteFunc(slices.Clone(bindings), func(b app.Published) bool {
 		return slices.ContainsFunc(reserved, func(o app.Published) bool {
 			coversAddress := o.Overlaps(b) && (o.Wildcard() || !b.Wildcard())
-			return coversAddress && o.Listen <= b.Listen && o.Has(b.Protocol, b.Listen+b.Count-1)
+			lastPort := b.Listen + b.Count - 1
+			return coversAddress && o.Listen <= b.Listen && o.Has(b.Protocol, lastPort)
 		})
 	})
 	if len(unchecked) == 0 {
@@ -195,7 +197,7 @@ func (p *Publisher) checkPortsFree(ctx context.Context, n nodeInstances, i *inve
 	}
 
 	err := checkTogetherThenEach(unchecked, func(some []app.Published) error {
-		err := p.server.checkInstances(ctx, p.backendOf(i), some, func(string, map[string]string) bool { return true })
+		err := p.server.checkInstances(ctx, p.backendOf(i), some, anyDevice)
 		if err != nil {
 			return cannotPublish(some[0], err)
 		}
@@ -205,7 +207,8 @@ func (p *Publisher) checkPortsFree(ctx context.Context, n nodeInstances, i *inve
 		return err
 	}
 
-	// Incus doesn't know the ports of the host's processes, so probe for them.
+	// Incus doesn't know the ports of the host's processes, so probe for them with relays, which fail to start on a port that is taken. The probes
+	// must avoid the App's own relays, and use the host's single addresses where one of those blocks the wildcard address.
 	var relays []app.Published
 	for _, other := range n {
 		if other.Running() {
@@ -223,7 +226,7 @@ func (p *Publisher) checkPortsFree(ctx context.Context, n nodeInstances, i *inve
 	if err := checkTogetherThenEach(probed, func(some []app.Published) error { return p.probe(ctx, i, probesOf(some, relays, addresses)) }); err != nil {
 		return err
 	}
-	p.reserved[i.Node] = append(reserved, unchecked...)
+	p.reservedPorts[i.Node] = append(reserved, unchecked...)
 	return nil
 }
 
@@ -258,11 +261,11 @@ func (p *Publisher) addDevices(ctx context.Context, i *inventory.Instance, add d
 	if len(add) == 0 {
 		return nil
 	}
-	if err := p.awaitUngating(ctx); err != nil {
+	if err := p.awaitAccessRemoval(ctx); err != nil {
 		return err
 	}
 	p.env.Log(ctx, "open ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(add))})
-	p.served.Store(i.Name, true) // set first, because the request can take effect even if it returns an error
+	p.mayHaveServed.Store(i.Name, true) // set first, because the request can take effect even if it returns an error
 	return p.updateDevices(ctx, i, add, nil)
 }
 
@@ -270,7 +273,7 @@ func (p *Publisher) removeDevices(ctx context.Context, i *inventory.Instance, re
 	if len(remove) == 0 {
 		return nil
 	}
-	p.unverified = slices.DeleteFunc(p.unverified, func(o openedPort) bool {
+	p.unverifiedPorts = slices.DeleteFunc(p.unverifiedPorts, func(o openedPort) bool {
 		return o.instance.Name == i.Name && slices.Contains(remove.listeners(), o.port)
 	})
 	p.env.Log(ctx, "close ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(remove))})

@@ -33,7 +33,7 @@ func (p *Publisher) connect(ctx context.Context, i *inventory.Instance, address 
 }
 
 // gateway returns the managed network of an instance, and the host's IPv4 address on it. The address is zero if the instance has no launcher, if the
-// network is not a bridge, or if the network is not in the cache, which server.bindings fills.
+// network is not a bridge, or if the network hasn't been read yet. Opening the instance's ports reads it.
 func (p *Publisher) gateway(i *inventory.Instance) (bridge string, address netip.Addr) {
 	bridge = inventory.ManagedNetwork(i.Devices)
 	if network := p.server.networks[bridge]; network != nil && network.Type == "bridge" && i.Config[launcher.Key] != "" {
@@ -47,7 +47,7 @@ func (p *Publisher) gateway(i *inventory.Instance) (bridge string, address netip
 // NAT from that table, which is emptied by each change of the bridge.
 func (p *Publisher) refreshNeighborEntry(ctx context.Context, i *inventory.Instance) {
 	if _, gateway := p.gateway(i); gateway.IsValid() {
-		p.connect(ctx, i, gateway.String(), 53) // it doesn't matter whether the connection is accepted
+		p.connect(ctx, i, gateway.String(), dnsPort) // it doesn't matter whether the connection is accepted
 	}
 }
 
@@ -64,12 +64,12 @@ func (p *Publisher) Verify(ctx context.Context) []string {
 	}
 
 	var wg sync.WaitGroup
-	messages := make([]string, len(p.unverified))
-	for n, o := range p.unverified {
+	messages := make([]string, len(p.unverifiedPorts))
+	for n, o := range p.unverifiedPorts {
 		wg.Go(func() { messages[n] = p.verifyPort(ctx, o.instance, o.port) })
 	}
 	wg.Wait()
-	p.unverified = nil
+	p.unverifiedPorts = nil
 	slices.Sort(messages)
 	return slices.DeleteFunc(slices.Compact(messages), func(text string) bool { return text == "" })
 }
@@ -80,7 +80,8 @@ type openedPort struct {
 	port     app.Published
 }
 
-// verifyPort returns a message if a port still doesn't reach the instance after natDelay. It returns "" if the port works or can't be tested.
+// verifyPort returns a message if a port still doesn't reach the instance after natSetupDelay, the time that Incus may need to set up NAT.
+// It returns "" if the port works or can't be tested.
 func (p *Publisher) verifyPort(ctx context.Context, i *inventory.Instance, port app.Published) string {
 	bridge, address := p.gateway(i)
 	if !address.IsValid() || i.IPv4 == "" || port.Protocol != "tcp" || !port.Address.Is4() {
@@ -91,8 +92,9 @@ func (p *Publisher) verifyPort(ctx context.Context, i *inventory.Instance, port 
 	}
 
 	clock := p.env.Reader.Clock
-	for end := clock.Now().Add(natDelay); ; {
-		// If a direct connection fails too, the software isn't listening. That is for the health checks to report.
+	for end := clock.Now().Add(natSetupDelay); ; {
+		// Go on only if the host's port gives no response although a direct connection succeeds (status 0). If that fails too, the software
+		// isn't listening, which is for the health checks to report.
 		if p.connect(ctx, i, address.String(), port.Listen) != launcher.NoAnswer || p.connect(ctx, i, i.IPv4, port.Target) != 0 {
 			return ""
 		}
