@@ -11,7 +11,7 @@ import (
 )
 
 // This file edits the rules of an OVN load balancer in memory. A rule is a listen port with its targets (backends). The description of each target
-// identifies its instance; see backendID.
+// identifies its instance by name and generation, the number that increases with each replacement of a replica.
 
 // withBackend adds an instance as a target to the rule for each of its ports, and creates the rules that are missing. It changes nothing if the
 // instance has no address of the load balancer's IP version.
@@ -76,7 +76,7 @@ func isDrainingRule(r inventory.Rule) bool { return r.Description == inventory.D
 
 // withDraining applies change to the rules that clients use, and maintains one additional rule for draining. That rule, on a port that no client
 // uses, lists the TCP backends that get no new connections but are still running. OVN would cut their open connections if they were not a backend of
-// any port; see inventory.Draining.
+// any port. A new draining rule has no port yet; it gets a free one when the rules are written.
 func withDraining(ours []inventory.Rule, isRunning func(inventory.Target) bool, change func([]inventory.Rule) []inventory.Rule) []inventory.Rule {
 	// Start with all running TCP backends, and then drop those that still serve clients after the change.
 	drain := inventory.Rule{Protocol: "tcp", Description: inventory.Draining}

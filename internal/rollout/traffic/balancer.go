@@ -14,7 +14,9 @@ import (
 const balancerDelay = 3 * time.Second
 
 // balancer implements the interface endpoint on an OVN network, as a load balancer over all running replicas. OVN itself skips the replicas that
-// fail its health check.
+// fail its health check. In the embedded Endpoint, Want is the configured endpoint or nil, and Before is the App at the start of the apply.
+//
+// Several Apps can share a load balancer, so the methods edit only this App's rules ("ours"). A rule is a listen port with its targets (backends).
 type balancer struct{ *Endpoint }
 
 // balancerAddress is one of the App's load balancers. If the listen address changes, the App has several during the rollout, because the former load
@@ -30,16 +32,20 @@ func (b balancer) addresses() (all []balancerAddress) {
 		all = append(all, balancerAddress{f.Listener(), func(*inventory.Instance) []app.Port { return f.Ports }})
 	}
 	if b.Want != nil {
-		all = append(all, balancerAddress{b.id(), b.ports})
+		configuredID := b.id()
+		all = append(all, balancerAddress{configuredID, b.ports})
 	}
 	return all
 }
 
-// editAll applies change to the App's rules in each of its load balancers. It creates the configured load balancer only if create is set. action
+// neverCreate, as the argument mayCreate of editAll, makes it change only load balancers that exist.
+const neverCreate = false
+
+// editAll applies change to the App's rules in each of its load balancers. It creates the configured load balancer only if mayCreate is set. action
 // describes the change for the log, and serving lists the instances that get traffic through it. An instance that is removed from the rules keeps
-// its open connections until it has stopped; see withDraining.
+// its open connections until it has stopped, because withDraining moves it to a rule that no client uses.
 func (b balancer) editAll(
-	ctx context.Context, action string, create bool, serving []*inventory.Instance, change func(balancerAddress, []inventory.Rule) []inventory.Rule,
+	ctx context.Context, action string, mayCreate bool, serving []*inventory.Instance, change func(balancerAddress, []inventory.Rule) []inventory.Rule,
 ) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -50,9 +56,10 @@ func (b balancer) editAll(
 	}
 
 	for _, lb := range b.addresses() {
-		_, existed := b.current()
-		create := create && lb.ListenerID == b.id()
-		if lb.ListenerID == b.id() && !existed && !b.created && !create {
+		isConfigured := lb.ListenerID == b.id()
+		_, existedBeforeApply := b.current()
+		create := mayCreate && isConfigured
+		if isConfigured && !existedBeforeApply && !b.created && !create {
 			continue // the configured load balancer doesn't exist yet
 		}
 
@@ -78,10 +85,10 @@ func (b balancer) runningTargets(ctx context.Context) (func(inventory.Target) bo
 	return isTargetOf(append(all, offlineInstances(a)...)...), err
 }
 
-// point replaces the backend from with to. If from is nil, it makes all running replicas the backends, with to for its replica.
+// point replaces one backend (from) with another (to). If from is nil, it makes all running replicas the backends, and to represents its replica.
 func (b balancer) point(ctx context.Context, from, to *inventory.Instance) error {
 	if b.Want != nil {
-		if _, err := b.addressOf(to); err != nil {
+		if _, err := b.addressOf(to); err != nil { // it needs an address of the load balancer's IP version
 			return err
 		}
 	}
@@ -90,16 +97,17 @@ func (b balancer) point(ctx context.Context, from, to *inventory.Instance) error
 	}
 
 	action := "replace " + from.Name + " with " + to.Name
-	return b.editAll(ctx, action, false, []*inventory.Instance{to}, func(lb balancerAddress, ours []inventory.Rule) []inventory.Rule {
+	return b.editAll(ctx, action, neverCreate, []*inventory.Instance{to}, func(lb balancerAddress, ours []inventory.Rule) []inventory.Rule {
 		return b.withBackend(lb, withoutTargets(ours, isTargetOf(from, to)), to)
 	})
 }
 
+// repair makes the running instances of a, the App's current state, the backends.
 func (b balancer) repair(ctx context.Context, a inventory.App) error {
 	if err := b.syncBackends(ctx, a, nil); err != nil {
 		return err
 	}
-	return b.awaitApplied(ctx) // a leftover candidate may be deleted next
+	return b.awaitApplied(ctx) // the caller may next delete a former backend, left over from an interrupted apply
 }
 
 // confirmSwitch is called at the end of a rollout. It removes the drained instances, and adds back those that a failed rollout had withdrawn.
@@ -111,7 +119,7 @@ func (b balancer) readAndSyncBackends(ctx context.Context, preferred *inventory.
 	if err != nil {
 		return err
 	}
-	a.Keep(b.Before.Type)
+	a.Keep(b.Before.Type) // drop instances of another App type, which belong to another resource with the same name
 	return b.syncBackends(ctx, a, preferred)
 }
 
@@ -119,8 +127,8 @@ func (b balancer) readAndSyncBackends(ctx context.Context, preferred *inventory.
 // used instead of the active instance of its replica. Two kinds of existing backends are left in place: those on offline nodes, and a running
 // instance whose replica has no usable active instance.
 func (b balancer) syncBackends(ctx context.Context, a inventory.App, preferred *inventory.Instance) error {
-	overrides := b.listeners.Process.currentOverrides()
-	usable := func(i *inventory.Instance) bool {
+	overrides := b.listeners.Process.currentOverrides() // by instance name: false if an apply has withdrawn the instance
+	isUsable := func(i *inventory.Instance) bool {
 		included, overridden := overrides[i.Name]
 		return i.Running() && (included || !overridden)
 	}
@@ -131,11 +139,11 @@ func (b balancer) syncBackends(ctx context.Context, a inventory.App, preferred *
 	}
 	for _, key := range a.Keys() {
 		switch r := a.Replicas[key]; {
-		case preferred != nil && preferred.Tags.Replica == key:
-		case r.Active != nil && usable(r.Active) && len(r.Active.Addresses()) > 0:
+		case preferred != nil && preferred.Tags.Replica == key: // already added above
+		case r.Active != nil && isUsable(r.Active) && len(r.Active.Addresses()) > 0:
 			serving = append(serving, r.Active)
 		default:
-			staying = append(staying, slices.DeleteFunc(r.Instances(), func(i *inventory.Instance) bool { return !usable(i) })...)
+			staying = append(staying, slices.DeleteFunc(r.Instances(), func(i *inventory.Instance) bool { return !isUsable(i) })...)
 		}
 	}
 	stays := isTargetOf(append(staying, offlineInstances(a)...)...)
@@ -144,10 +152,10 @@ func (b balancer) syncBackends(ctx context.Context, a inventory.App, preferred *
 	create := preferred != nil && b.mayCreate(preferred)
 	b.mu.Unlock()
 
-	return b.editAll(ctx, "use all running replicas", create, serving, func(s balancerAddress, ours []inventory.Rule) []inventory.Rule {
+	return b.editAll(ctx, "use all running replicas", create, serving, func(lb balancerAddress, ours []inventory.Rule) []inventory.Rule {
 		ours = withoutTargets(ours, func(t inventory.Target) bool { return !stays(t) })
 		for _, i := range serving {
-			ours = b.withBackend(s, ours, i)
+			ours = b.withBackend(lb, ours, i)
 		}
 		if used := slices.DeleteFunc(slices.Clone(ours), func(r inventory.Rule) bool { return len(r.Targets) == 0 }); len(used) > 0 {
 			return used
@@ -164,7 +172,7 @@ func (b balancer) withdraw(ctx context.Context, instances []*inventory.Instance)
 	}
 
 	othersRemain := false
-	err := b.editAll(ctx, "remove "+inventory.Joined(names), false, nil, func(_ balancerAddress, ours []inventory.Rule) []inventory.Rule {
+	err := b.editAll(ctx, "remove "+inventory.Joined(names), neverCreate, nil, func(_ balancerAddress, ours []inventory.Rule) []inventory.Rule {
 		ours = withoutTargets(ours, isTargetOf(instances...))
 		othersRemain = othersRemain || slices.ContainsFunc(ours, func(r inventory.Rule) bool { return len(r.Targets) > 0 })
 		return ours
@@ -175,8 +183,9 @@ func (b balancer) withdraw(ctx context.Context, instances []*inventory.Instance)
 	return b.awaitApplied(ctx)
 }
 
+// rejoin adds an instance back to the backends.
 func (b balancer) rejoin(ctx context.Context, i *inventory.Instance) error {
-	return b.editAll(ctx, "add "+i.Name, false, []*inventory.Instance{i}, func(lb balancerAddress, ours []inventory.Rule) []inventory.Rule {
+	return b.editAll(ctx, "add "+i.Name, neverCreate, []*inventory.Instance{i}, func(lb balancerAddress, ours []inventory.Rule) []inventory.Rule {
 		return b.withBackend(lb, ours, i)
 	})
 }
@@ -185,6 +194,7 @@ func (b balancer) release(ctx context.Context, i *inventory.Instance) error {
 	return b.withdraw(ctx, []*inventory.Instance{i})
 }
 
+// commit deletes the load balancers that are no longer configured, and waits until the latest change has taken effect.
 func (b balancer) commit(ctx context.Context) error {
 	if err := b.deleteFormer(ctx); err != nil {
 		return err
@@ -192,6 +202,7 @@ func (b balancer) commit(ctx context.Context) error {
 	return b.awaitApplied(ctx)
 }
 
+// drained is called after the connections of an old instance have finished. A load balancer has nothing to do then.
 func (balancer) drained(context.Context) error { return nil }
 
 // awaitApplied waits until OVN has had time to apply the latest change.
@@ -201,6 +212,7 @@ func (b balancer) awaitApplied(ctx context.Context) error {
 	return b.awaitSwitch(ctx, balancerDelay)
 }
 
+// leadsTo reports whether an instance is a backend of any of the App's load balancers.
 func (b balancer) leadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {
 	all, err := b.all(ctx)
 	return slices.ContainsFunc(all, func(f inventory.Forward) bool { return slices.Contains(f.Backends, i.AddressFor(f.ListenAddress)) }), err

@@ -28,7 +28,7 @@ func (r *Router) Drain(ctx context.Context, i *inventory.Instance) error {
 	if err := r.awaitIdle(ctx, clock, i); err != nil || clock.Now().Sub(began) < retry.LateForward {
 		return err
 	}
-	return r.switcher.drained(ctx)
+	return r.endpointImpl.drained(ctx)
 }
 
 // awaitIdle waits until an instance has no open connections, or until the drain timeout has passed.

@@ -7,12 +7,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// floating implements the interface address for a VRRP address. The instances elect the holder of the address among themselves, and the address
-// disappears with the last instance, so point, commit and delete have nothing to do.
+// floating is a VRRP address, as one of the addresses that a Router switches between instances. The instances elect the holder of the address among
+// themselves, and the address disappears with the last instance. So there is nothing to do to switch traffic (point), to finish a rollout (commit)
+// or to destroy the App (delete).
 type floating struct {
-	yielder   renderer.Yielder
+	yielder   renderer.Yielder // the App type, which knows how to make an instance give up the address
 	app       renderer.App
-	upstreams *Upstreams
+	upstreams *Upstreams // used only for its log, and to run commands in instances (Machine)
 }
 
 func (floating) point(context.Context, *inventory.Instance, *inventory.Instance) error { return nil }

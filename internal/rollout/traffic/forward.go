@@ -15,12 +15,17 @@ import (
 
 // forward implements the interface endpoint on a bridge, as an Incus network forward. A forward sends all connections to a single instance. A switch
 // to another instance is not reliably in effect until confirm has run.
+//
+// In the embedded Endpoint, Want is the configured endpoint or nil, and id identifies its forward. "Former" endpoints are those that the App had at
+// the start of the apply (Before), and that are no longer configured. Several Apps can share a forward, so the methods edit only the rules of this
+// App, listeners.owner.
 type forward struct {
 	*Endpoint
-	confirmed bool             // whether confirm has succeeded since the latest switch
-	lastRules []inventory.Rule // the rules last written to the configured endpoint; nil if there was no write, or if it failed
+	isConfirmed bool             // whether confirm has succeeded since the latest switch
+	lastRules   []inventory.Rule // the rules last written to the configured endpoint; nil if there was no write, or if it failed
 }
 
+// point sends new connections to the instance to. from is the instance that is being replaced, or nil to switch unconditionally.
 func (e *forward) point(ctx context.Context, from, to *inventory.Instance) error {
 	if from == nil {
 		return e.switchTo(ctx, to)
@@ -28,6 +33,7 @@ func (e *forward) point(ctx context.Context, from, to *inventory.Instance) error
 	return e.redirect(ctx, from, to)
 }
 
+// release makes sure that the switch away from an instance has taken effect.
 func (e *forward) release(ctx context.Context, _ *inventory.Instance) error { return e.confirm(ctx) }
 
 // withdraw and rejoin do nothing, because a forward has only one target, which point changes.
@@ -35,6 +41,7 @@ func (*forward) withdraw(context.Context, []*inventory.Instance) error { return 
 
 func (*forward) rejoin(context.Context, *inventory.Instance) error { return nil }
 
+// commit ends a rollout: it deletes the former endpoints, and confirms the latest switch.
 func (e *forward) commit(ctx context.Context) error {
 	if err := e.deleteFormer(ctx); err != nil {
 		return err
@@ -58,13 +65,13 @@ func (e *forward) repair(ctx context.Context, a inventory.App) error {
 			if err := e.switchTo(ctx, active); err != nil {
 				return err
 			}
-			return e.confirmSwitch(ctx) // the previous target may be a leftover candidate that is about to be deleted
+			return e.confirmSwitch(ctx) // the previous target may be left over from an interrupted apply, and about to be deleted
 		}
 	}
 	return nil
 }
 
-// switchTo switches the endpoint to an instance. It creates the endpoint if it is missing.
+// switchTo switches the endpoint to an instance. It creates the endpoint if it is missing, except in a rollback.
 func (e *forward) switchTo(ctx context.Context, to *inventory.Instance) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -87,9 +94,9 @@ func (e *forward) switchTo(ctx context.Context, to *inventory.Instance) error {
 func (e *forward) setRules(ctx context.Context, action string, rules []inventory.Rule, serving ...*inventory.Instance) error {
 	sent, err := e.edit(ctx, e.id(), action, func([]inventory.Rule) []inventory.Rule { return rules }, serving...)
 	if sent {
-		e.confirmed, e.lastRules = false, nil
+		e.isConfirmed, e.lastRules = false, nil
 	}
-	if err == nil && (sent || e.lastRules != nil) {
+	if err == nil && (sent || e.lastRules != nil) { // a call that writes nothing only updates the record of an earlier write
 		e.lastRules = rules
 	}
 	return err
@@ -122,19 +129,19 @@ func (e *forward) redirect(ctx context.Context, from, to *inventory.Instance) er
 	}
 
 	target := have.Forward(e.listeners.owner).Target
-	pointsToThirdInstance := !e.hasAddress(from, target, have.Address) && e.instanceAt(target, have.Address) != ""
+	pointsToThirdInstance := !e.hasAddress(from, target, have.Address) && e.instanceWithAddress(target, have.Address) != ""
 	if pointsToThirdInstance {
 		return nil
 	}
 	return e.switchTo(ctx, to)
 }
 
-// instanceAt returns the name of the instance that had the IP address target when this apply switched to it, or else when the apply began. It
+// instanceWithAddress returns the name of the instance that had the IP address target when this apply switched to it, or else when the apply began. It
 // returns "" if there is none. listen is the endpoint's address, which selects the IP version.
-func (e *forward) instanceAt(target, listen string) string {
+func (e *forward) instanceWithAddress(target, listen string) string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if name := e.served[target]; name != "" {
+	if name := e.served[target]; name != "" { // this apply has switched to that address
 		return name
 	}
 	for _, i := range e.Before.Instances() {
@@ -148,7 +155,7 @@ func (e *forward) instanceAt(target, listen string) string {
 // hasAddress reports whether target is the IP address of i. Incus shows no address for an instance that has crashed, so its last known address
 // counts in that case.
 func (e *forward) hasAddress(i *inventory.Instance, target, listen string) bool {
-	return target != "" && (target == i.AddressFor(listen) || (i.AddressFor(listen) == "" && e.instanceAt(target, listen) == i.Name))
+	return target != "" && (target == i.AddressFor(listen) || (i.AddressFor(listen) == "" && e.instanceWithAddress(target, listen) == i.Name))
 }
 
 // redirectFormer switches an endpoint that is no longer configured to the instance to, if it points to the instance from.
@@ -160,7 +167,7 @@ func (e *forward) redirectFormer(ctx context.Context, at inventory.ListenerID, f
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.confirmed = false
+	e.isConfirmed = false
 	_, err = e.edit(ctx, at, "switch former endpoint "+at.Address+" to "+to.Name, func(ours []inventory.Rule) []inventory.Rule {
 		for _, rule := range ours {
 			for n := range rule.Targets {
@@ -172,6 +179,7 @@ func (e *forward) redirectFormer(ctx context.Context, at inventory.ListenerID, f
 	return err
 }
 
+// confirmSwitch calls confirm if this apply has switched an endpoint.
 func (e *forward) confirmSwitch(ctx context.Context) error {
 	if !e.wasSwitched() {
 		return nil
@@ -179,10 +187,11 @@ func (e *forward) confirmSwitch(ctx context.Context) error {
 	return e.confirm(ctx)
 }
 
-// drained confirms the switch again, because another process may have made Incus apply outdated forwards during the drain.
+// drained is called after the connections of an old instance have finished. It confirms the switch again, because another process may have made
+// Incus apply outdated forwards in the meantime.
 func (e *forward) drained(ctx context.Context) error {
 	e.mu.Lock()
-	e.confirmed = false
+	e.isConfirmed = false
 	e.mu.Unlock()
 	return e.confirm(ctx)
 }
@@ -192,10 +201,11 @@ func (e *forward) drained(ctx context.Context) error {
 func (e *forward) confirm(ctx context.Context) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.confirmed {
+	if e.isConfirmed {
 		return nil
 	}
-	if err := e.awaitSwitch(ctx, retry.LateForward); err != nil || e.confirmed {
+	// awaitSwitch releases e.mu while it waits, so another goroutine may confirm the switch first.
+	if err := e.awaitSwitch(ctx, retry.LateForward); err != nil || e.isConfirmed {
 		return err
 	}
 
@@ -209,17 +219,18 @@ func (e *forward) confirm(ctx context.Context) error {
 	// One write for each network is enough, because Incus then applies all forwards of that network.
 	all, err := e.all(ctx)
 	for _, f := range slices.CompactFunc(all, func(a, b inventory.Forward) bool { return a.Network == b.Network }) {
-		if err == nil && !f.Balanced {
+		if isLoadBalancer := f.Balanced; err == nil && !isLoadBalancer {
 			err = e.listeners.reapply(ctx, f.Listener())
 		}
 	}
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return fmt.Errorf("could not update the endpoint's network forward: %w", err)
 	}
-	e.confirmed = true
+	e.isConfirmed = true
 	return nil
 }
 
+// leadsTo reports whether any of the App's forwards points to an instance.
 func (e *forward) leadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {
 	all, err := e.all(ctx)
 	return slices.ContainsFunc(all, func(f inventory.Forward) bool { return e.hasAddress(i, f.Target, f.ListenAddress) }), err

@@ -36,7 +36,7 @@ type Locks interface {
 // listener, each with its own ports. Incus can only replace all rules of a listener at once and ignores ETags, so each write happens under a lock on
 // the listen address and preserves the rules of other Apps.
 type listeners struct {
-	*Upstreams // may be nil if only read and checkConflict are used
+	*Upstreams // provides the lock, the clock and the log; may be nil if only read and checkConflict are used
 	incus      Forwards
 	owner      inventory.Owner // the App whose rules are edited
 	warn       func(title, format string, args ...any)
@@ -47,11 +47,12 @@ var healthChecks = map[string]string{
 	"healthcheck": "true", "healthcheck.interval": "1", "healthcheck.timeout": "3", "healthcheck.failure_count": "2", "healthcheck.success_count": "1",
 }
 
-// read returns a listener. It is no error if the listener doesn't exist; see inventory.Listener.Exists.
+// read returns a listener. If it doesn't exist, there is no error, and the result's method Exists returns false. It is an error if the listener's
+// tags are in a format that this release of the provider can't read.
 func (s listeners) read(ctx context.Context, at inventory.ListenerID) (inventory.Listener, error) {
 	l := inventory.Listener{ListenerID: at}
 	var err error
-	if at.Balanced {
+	if isLoadBalancer := at.Balanced; isLoadBalancer {
 		var raw *incus.NetworkLoadBalancer
 		if raw, err = s.incus.GetNetworkLoadBalancer(ctx, at.Network, at.Address); err == nil {
 			l = inventory.OfLoadBalancer(at.Network, *raw)
@@ -87,10 +88,11 @@ func (s listeners) edit(
 	ctx context.Context, at inventory.ListenerID, action string, change func(ours []inventory.Rule) []inventory.Rule,
 ) (sent bool, err error) {
 	newRules := func(have inventory.Listener) (want []inventory.Rule, differs bool) {
-		want = change(have.Of(s.owner))
+		want = change(have.Of(s.owner)) // Of returns a copy of the App's rules
 		if at := slices.IndexFunc(want, func(r inventory.Rule) bool { return r.Port == "" }); at >= 0 {
 			want[at].Port = have.FreePort(want)
 		}
+		// An App can own a listener without having rules in it. Giving that up is a change too.
 		return want, !inventory.SameRules(want, have.Of(s.owner)) || (len(want) == 0 && have.Has(s.owner))
 	}
 
@@ -141,12 +143,12 @@ func (s listeners) checkConflict(have inventory.Listener, want []inventory.Rule)
 			if theirs.Owner == s.owner || !theirs.Covers(ours.Protocol, ours.Port) {
 				continue
 			}
-			user := "a rule that the provider has not created"
+			holder := "a rule that the provider has not created"
 			if theirs.Owner != "" {
-				user = theirs.Owner.Text()
+				holder = theirs.Owner.Text()
 			}
 			return theirs.Owner, fmt.Errorf("%s port %s of %s is used by %s: choose another port or address, or free this port first",
-				ours.Protocol, ours.Port, where, user)
+				ours.Protocol, ours.Port, where, holder)
 		}
 	}
 	return "", nil
@@ -183,10 +185,10 @@ func (s listeners) patchBalancer(ctx context.Context, have, next inventory.Liste
 			return err
 		}
 
-		serves := func(r inventory.Rule) bool {
+		servesClientsFromMissing := func(r inventory.Rule) bool {
 			return !isDrainingRule(r) && slices.ContainsFunc(r.Targets, func(t inventory.Target) bool { return t.Address == missingAddress })
 		}
-		if slices.ContainsFunc(next.Rules, serves) && s.Clock.Now().Before(deadline) {
+		if slices.ContainsFunc(next.Rules, servesClientsFromMissing) && s.Clock.Now().Before(deadline) {
 			if err := s.Clock.Sleep(ctx, retry.PollInterval); err != nil {
 				return err
 			}

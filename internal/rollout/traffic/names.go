@@ -11,20 +11,21 @@ import (
 
 // Names is a DNS server in which an App's name resolves to the addresses of all its replicas.
 type Names interface {
-	// Switch removes the address of from from the App's DNS records, and adds the address of to. Either instance may be nil.
+	// Switch replaces the address of one instance (from) in the App's DNS records with that of another (to). Either instance may be nil.
 	Switch(ctx context.Context, from, to *inventory.Instance) error
 }
 
 // dnsGracePeriod is how long an instance keeps serving after its address was removed from DNS. A proxy may cache a response for a second or two.
 const dnsGracePeriod = 3 * time.Second
 
-// dnsName implements the interface address for an App's DNS name.
+// dnsName is an App's DNS name, as one of the addresses that a Router switches between instances.
 type dnsName struct {
 	Names
 	clock     retry.Clock
 	removedAt sync.Map // maps an instance name to the time.Time at which its address was removed from DNS
 }
 
+// point adds an instance (to) to DNS, and removes the instance that it replaces (from), which may be nil.
 func (n *dnsName) point(ctx context.Context, from, to *inventory.Instance) error {
 	if err := n.Switch(ctx, from, to); err != nil {
 		return err

@@ -14,8 +14,11 @@ import (
 )
 
 // This file works out the ports on which an App's instances receive connections, and warns if the software doesn't listen on one of them.
+//
+// Clients come through the App's endpoint (a network forward or load balancer), through published ports of the host, or through a dependent App
+// such as a proxy. The "target" of an endpoint's port or of a published port is the port in the instance.
 
-// Ports returns the ports on which the App's instances receive connections, for use by the health gate.
+// Ports returns the ports on which the App's instances receive connections, for the health checks that a new instance must pass.
 func (r *Router) Ports() health.Traffic {
 	return health.Traffic{EndpointPorts: r.route.targetPorts(), Published: r.route.App.Ports, ProxyPorts: r.route.typePorts(), Proxied: r.dependents.Proxied}
 }
@@ -61,7 +64,7 @@ func tcpTargets(ports []app.Port) (all []int) {
 // WarnOfClosedTargets warns if this apply has pointed the endpoint or a published port at a port on which the instance doesn't listen. It skips the
 // App type's own ports and the health check port. It also skips port ranges, because software often uses only a part of a range.
 func (r *Router) WarnOfClosedTargets(ctx context.Context, instance string) {
-	check := func(port int, title, advice string) {
+	warnIfClosed := func(port int, title, advice string) {
 		if port == r.route.App.Health.Port() || slices.Contains(r.route.typePorts(), port) {
 			return
 		}
@@ -72,12 +75,12 @@ func (r *Router) WarnOfClosedTargets(ctx context.Context, instance string) {
 
 	for _, port := range r.route.targetPorts() {
 		if r.Switched() {
-			check(port, "Endpoint port is closed", "Set target in endpoint.ports to")
+			warnIfClosed(port, "Endpoint port is closed", "Set target in endpoint.ports to")
 		}
 	}
 	for _, p := range r.route.App.Ports {
 		if p.Protocol == "tcp" && p.Count == 1 && r.route.Ports.Switched() {
-			check(p.Target, "Published port is closed", fmt.Sprintf("In the entry %q of ports, the last number must be", p))
+			warnIfClosed(p.Target, "Published port is closed", fmt.Sprintf("In the entry %q of ports, the last number must be", p))
 		}
 	}
 }
@@ -96,6 +99,6 @@ func (r *Router) ClosedPort(ctx context.Context, instance string, port int) []st
 		return nil
 	}
 
-	list := strings.Trim(strings.ReplaceAll(fmt.Sprint(open.TCP), " ", ", "), "[]")
+	list := strings.Trim(strings.ReplaceAll(fmt.Sprint(open.TCP), " ", ", "), "[]") // such as "80, 443"
 	return []string{fmt.Sprintf("%s accepts connections on port %s, but not on port %d.", instance, list, port)}
 }

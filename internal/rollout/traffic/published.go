@@ -11,7 +11,7 @@ import (
 // This file connects the Router to package publish, which routes the host ports in the argument `ports` to instances. That package uses NAT where
 // possible, and otherwise a relay: a process on the host that forwards connections, and cuts them when it is removed.
 
-// published implements the interface address for the App's published ports.
+// published is the App's published ports, as one of the addresses that a Router switches between instances.
 type published struct{ *publish.Publisher }
 
 func (p published) point(ctx context.Context, from, to *inventory.Instance) error {
@@ -30,10 +30,10 @@ func (published) delete(context.Context) error { return nil }
 // TryPorts returns an error if a port that is new to the App is already in use on the host. It doesn't affect clients.
 func (r *Router) TryPorts(ctx context.Context) error { return r.route.Ports.Try(ctx) }
 
-// TryPortsIn is like TryPorts, for an App without a running container. It tests the ports of the planned instance future from the temporary
-// container named helper.
-func (r *Router) TryPortsIn(ctx context.Context, helper string, future publish.Backend, project inventory.Project) error {
-	return r.route.Ports.TryIn(ctx, helper, future, project)
+// TryPortsIn is like TryPorts, for an App without a running container. It tests the ports of the planned instance from the temporary container
+// named helper.
+func (r *Router) TryPortsIn(ctx context.Context, helper string, planned publish.Backend, project inventory.Project) error {
+	return r.route.Ports.TryIn(ctx, helper, planned, project)
 }
 
 // OpenPorts routes the published ports of each node to a promoted instance, and warns about ports that then don't respond. It undoes ClosePorts.

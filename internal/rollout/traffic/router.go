@@ -25,10 +25,10 @@ type Route struct {
 	Before       inventory.App // the App when the apply began
 	App          renderer.App
 	Type         renderer.Renderer
-	Endpoint     *app.Endpoint // nil for none
+	Endpoint     *app.Endpoint // the configured network forward or load balancer; nil for none
 	Previous     *app.Endpoint // the endpoint in the previous configuration; nil for none
 	Network      string
-	Attached     *incus.Network     // see Endpoint.Attached
+	Attached     *incus.Network     // the details of Network; nil if it doesn't exist
 	Ports        *publish.Publisher // manages the published ports of the host
 	Names        Names              // the DNS server with the App's name; nil for none
 	DrainTimeout time.Duration
@@ -39,7 +39,8 @@ type Route struct {
 // address is a way for clients to reach an App that stays the same when instances are replaced: an endpoint (a network forward or load balancer),
 // the published ports, a VRRP address or a DNS name.
 type address interface {
-	// point sends new connections to the instance to. If from is not nil, point leaves the address alone if it routes to a third instance.
+	// point sends new connections to the instance to. from is the instance that is being replaced, or nil. With from, point changes nothing if the
+	// address routes to a third instance.
 	point(ctx context.Context, from, to *inventory.Instance) error
 	// release makes sure that an instance gets no more new connections, after point has sent them elsewhere.
 	release(ctx context.Context, i *inventory.Instance) error
@@ -52,31 +53,32 @@ type address interface {
 // Router decides which instances of an App get connections. Connections come from two sources: the App's addresses, and dependent Apps, which use
 // this App as an upstream and are configured with the IP addresses of its instances.
 //
-// By default, dependent Apps use the instances whose tags mark them as active. Add, Withdraw, Keep and Hide override that for single instances. Each
-// apply has its own Router, and must close it.
+// To "announce" is to send the current IP addresses to the dependent Apps. By default, they get those of the instances whose tags mark them as
+// active (promoted). Add, Withdraw, Keep and Hide override that for single instances. Each apply has its own Router, and must close it.
 type Router struct {
-	route      Route
-	incus      Incus
-	endpoint   *Endpoint
-	switcher   endpoint // implements the endpoint as a network forward or as a load balancer
-	addresses  []address
-	dependents *announcer
-	warn       func(title, format string, args ...any)
+	route        Route
+	incus        Incus
+	endpoint     *Endpoint
+	endpointImpl endpoint // implements the endpoint as a network forward or as a load balancer
+	addresses    []address
+	dependents   *announcer
+	warn         func(title, format string, args ...any)
 }
 
 // NewRouter returns the Router for one apply or destroy.
 func NewRouter(server Incus, u *Upstreams, route Route, warn func(title, format string, args ...any)) *Router {
 	endpoint := &Endpoint{
 		Incus: server, Reader: u.Reader, Attached: route.Attached, listeners: listeners{u, server, u.Reader.Owner(route.Before.Name), warn},
-		Want: route.Endpoint, Previous: route.Previous, Network: route.Network, Before: route.Before, Outdated: route.Outdated, mu: make(turn, 1),
+		Want: route.Endpoint, Previous: route.Previous, Network: route.Network, Before: route.Before, Outdated: route.Outdated,
+		mu: make(turn, 1), // a mutex made from a channel
 	}
 	r := &Router{route: route, incus: server, endpoint: endpoint, warn: warn, dependents: &announcer{Upstreams: u, App: route.Before.Name, Warn: warn}}
 
-	if yielder, ok := route.Type.(renderer.Yielder); ok {
+	if yielder, ok := route.Type.(renderer.Yielder); ok { // the App type supports a VRRP address
 		r.addresses = append(r.addresses, floating{yielder, route.App, u})
 	}
-	r.switcher = endpoint.kind()
-	r.addresses = append(r.addresses, r.switcher, published{route.Ports})
+	r.endpointImpl = endpoint.kind() // a load balancer on an OVN network, and otherwise a network forward
+	r.addresses = append(r.addresses, r.endpointImpl, published{route.Ports})
 	if route.Names != nil {
 		r.addresses = append(r.addresses, &dnsName{Names: route.Names, clock: u.Clock})
 	}
@@ -113,7 +115,8 @@ func (r *Router) Move(ctx context.Context, from, to *inventory.Instance) error {
 	if err := r.Redirect(ctx, from, to); err != nil {
 		return err
 	}
-	return r.dependents.Announce(ctx, []*inventory.Instance{to}, []*inventory.Instance{from})
+	entering, leaving := []*inventory.Instance{to}, []*inventory.Instance{from}
+	return r.dependents.Announce(ctx, entering, leaving)
 }
 
 // Add makes dependent Apps use an instance in addition to the others, even if it is not promoted.
@@ -124,7 +127,7 @@ func (r *Router) Add(ctx context.Context, i *inventory.Instance) error {
 
 // Withdraw makes a load balancer and dependent Apps stop using instances. After an error, the instances may still be in use.
 func (r *Router) Withdraw(ctx context.Context, instances ...*inventory.Instance) error {
-	if err := r.switcher.withdraw(ctx, instances); err != nil {
+	if err := r.endpointImpl.withdraw(ctx, instances); err != nil {
 		return err
 	}
 	return r.dependents.Announce(ctx, nil, instances)
@@ -132,7 +135,7 @@ func (r *Router) Withdraw(ctx context.Context, instances ...*inventory.Instance)
 
 // Rejoin adds a restarted instance back to the App's load balancer, if there is one.
 func (r *Router) Rejoin(ctx context.Context, i *inventory.Instance) error {
-	return r.switcher.rejoin(ctx, i)
+	return r.endpointImpl.rejoin(ctx, i)
 }
 
 // Announce updates dependent Apps with the instances that serve now. A failure is only a warning.
@@ -148,10 +151,12 @@ func (r *Router) Hide(i *inventory.Instance) { r.dependents.Exclude(i) }
 func (r *Router) Reset(instances ...string) { r.dependents.ByTags(instances...) }
 
 // Repair points the endpoint at running instances of the App if its targets are gone or stopped. a is the App's current state.
-func (r *Router) Repair(ctx context.Context, a inventory.App) error { return r.switcher.repair(ctx, a) }
+func (r *Router) Repair(ctx context.Context, a inventory.App) error {
+	return r.endpointImpl.repair(ctx, a)
+}
 
 // Confirm makes sure that the latest switch of the endpoint has taken effect.
-func (r *Router) Confirm(ctx context.Context) error { return r.switcher.confirmSwitch(ctx) }
+func (r *Router) Confirm(ctx context.Context) error { return r.endpointImpl.confirmSwitch(ctx) }
 
 // Commit deletes the addresses that are no longer configured, and makes sure that the latest switch has taken effect.
 func (r *Router) Commit(ctx context.Context) error {
@@ -183,16 +188,17 @@ func (r *Router) Served(instance string) bool {
 
 // RoutesTo reports whether an endpoint of the App points to an instance.
 func (r *Router) RoutesTo(ctx context.Context, i *inventory.Instance) (bool, error) {
-	return r.switcher.leadsTo(ctx, i)
+	return r.endpointImpl.leadsTo(ctx, i)
 }
 
 // Refresh reconfigures one of the App's own instances if the replicas of its upstreams have changed. It does nothing for an instance whose files
 // don't contain upstream addresses.
 func (r *Router) Refresh(ctx context.Context, i *inventory.Instance) error {
-	if i == nil || i.Config[app.KeyBinding] == "" {
+	if i == nil || i.Config[app.KeyBinding] == "" { // this tag holds the settings from which such files are generated
 		return nil
 	}
-	if _, err := r.dependents.Upstreams.Configure(ctx, r.route.Before.Name, i.Name, nil); err != nil {
+	var settingsFromTag *Wanted
+	if _, err := r.dependents.Upstreams.Configure(ctx, r.route.Before.Name, i.Name, settingsFromTag); err != nil {
 		return fmt.Errorf("update its upstream addresses: %w", err)
 	}
 	return nil
