@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/mount"
 )
 
@@ -51,7 +50,8 @@ func (t *Toolbox) IsEmpty(ctx context.Context, source string) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if output, err := t.Run(ctx, launcher.Empty, mountPath, incus.ExecPost{}); err != nil || output != launcher.Empty {
+		// The subcommand prints its own name if the folder is empty.
+		if output, err := t.Run(ctx, launcher.Empty, mountPath, noStreams); err != nil || output != launcher.Empty {
 			return false, err
 		}
 	}
@@ -80,7 +80,7 @@ func (t *Toolbox) Inspect(ctx context.Context, source string) (Path, error) {
 		f := FileSystem{Point: p}
 		f.Maps, err = t.canIDMap(ctx, p.Kind, path.Join(source, p.Path))
 		if err == nil && !f.Maps {
-			f.Denied, err = t.Run(ctx, launcher.Access, path.Join(mountPath, p.Path), incus.ExecPost{})
+			f.Denied, err = t.Run(ctx, launcher.Access, path.Join(mountPath, p.Path), noStreams)
 		}
 		if err != nil {
 			break
@@ -109,7 +109,7 @@ func (t *Toolbox) Create(ctx context.Context, folder string) error {
 	for parent := path.Dir(folder); ; parent = path.Dir(parent) {
 		mountPath, err := t.mountAsRoot(ctx, parent)
 		if err == nil {
-			_, err = t.Run(ctx, launcher.Mkdir, path.Join(mountPath, strings.TrimPrefix(folder, parent)), incus.ExecPost{})
+			_, err = t.Run(ctx, launcher.Mkdir, path.Join(mountPath, strings.TrimPrefix(folder, parent)), noStreams)
 		}
 		if !errorContains(err, "Missing source path") || parent == "/" {
 			return err

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
 // maxLinks is the maximum number of symbolic links to follow in one path. Linux has the same limit.
@@ -24,7 +23,7 @@ func (t *Toolbox) Resolve(ctx context.Context, source string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return t.Run(ctx, launcher.Readlink, path.Join(mountPath, name), incus.ExecPost{})
+		return t.Run(ctx, launcher.Readlink, path.Join(mountPath, name), noStreams)
 	})
 }
 

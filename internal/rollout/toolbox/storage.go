@@ -9,7 +9,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/dataloss"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 )
@@ -22,13 +21,14 @@ type Storage struct {
 }
 
 // UseStorage starts a toolbox, mounts the shared storage in it, calls use, and deletes the toolbox. export is the value of the argument
-// shared_storage, either a host path or an NFS export; see launcher.Export. UseStorage returns ErrMissing if the host path doesn't exist.
+// shared_storage, either a host path or an NFS export such as "nas:/export/shop". UseStorage returns ErrMissing if the host path doesn't exist.
 func UseStorage(ctx context.Context, instances *instance.Client, host Host, export string, use func(Storage) error) error {
 	mount := func(t *Toolbox) (string, error) { return t.mountAsRoot(ctx, export) }
 	if share, isNFS := launcher.Export(export); isNFS {
+		// The toolbox starts with a tmpfs at the mount point, and the server then mounts the share there.
 		share.Path = VolumePath
-		host.shares = []launcher.Share{share}
-		host.volume = renderer.Tmpfs{Path: share.Path}.Device()
+		host.nfsShares = []launcher.Share{share}
+		host.initialDisk = renderer.Tmpfs{Path: share.Path}.Device()
 		mount = func(t *Toolbox) (string, error) { return share.Path, t.awaitShare(ctx, share.Path) }
 	}
 
@@ -46,30 +46,32 @@ func UseStorage(ctx context.Context, instances *instance.Client, host Host, expo
 
 // awaitShare waits until an NFS share is mounted. If that fails, the error includes the container's last output, which may give the cause.
 func (t *Toolbox) awaitShare(ctx context.Context, mountPath string) error {
-	if _, err := t.Run(ctx, launcher.Await, mountPath, incus.ExecPost{}); err != nil {
-		return fmt.Errorf("%w: %s", err, cmp.Or(t.instances.LastOutput(ctx, t.name, false), "no cause is known"))
+	if _, err := t.Run(ctx, launcher.Await, mountPath, noStreams); err != nil {
+		const fromCloudInit = false
+		return fmt.Errorf("%w: %s", err, cmp.Or(t.instances.LastOutput(ctx, t.name, fromCloudInit), "no cause is known"))
 	}
 	return nil
 }
 
-// Do runs the launcher.Toolbox command tool on a folder of the storage. As in all methods of Storage, folder must begin with the export.
-func (s Storage) Do(ctx context.Context, tool, folder string) error {
-	_, err := s.Is(ctx, tool, folder)
+// Do runs a subcommand of the launcher on a folder of the storage. As in all methods of Storage, folder must begin with the export.
+func (s Storage) Do(ctx context.Context, subcommand, folder string) error {
+	_, err := s.Is(ctx, subcommand, folder)
 	return err
 }
 
 // Is runs the test launcher.Missing or launcher.Empty on a folder, and returns the result. These commands print their own name for true.
-func (s Storage) Is(ctx context.Context, tool, folder string) (bool, error) {
-	output, err := s.run(ctx, tool, folder)
-	return output == tool, err
+func (s Storage) Is(ctx context.Context, subcommand, folder string) (bool, error) {
+	output, err := s.run(ctx, subcommand, folder)
+	return output == subcommand, err
 }
 
-func (s Storage) run(ctx context.Context, tool, folder string) (string, error) {
-	return s.toolbox.Run(ctx, tool, path.Join(s.mountPath, strings.TrimPrefix(folder, s.export)), incus.ExecPost{})
+func (s Storage) run(ctx context.Context, subcommand, folder string) (string, error) {
+	return s.toolbox.Run(ctx, subcommand, path.Join(s.mountPath, strings.TrimPrefix(folder, s.export)), noStreams)
 }
 
-// Inspect reports whether the folder of a volume exists and contains files, and how it is marked. A mark records whose data a folder holds. A folder
-// can have several, and wanted is the mark that the caller expects; see dataloss.Mark.Among.
+// Inspect reports whether the folder of a volume exists and contains files, and how it is marked. A mark is an entry in the folder whose name
+// records which volume's data the folder holds. A folder can have several marks, because copying data also copies them. Inspect returns the
+// newest mark of the same volume as wanted, or else the newest mark of any volume.
 func (s Storage) Inspect(ctx context.Context, folder string, wanted dataloss.Mark) (dataloss.Found, error) {
 	missing, err := s.Is(ctx, launcher.Missing, folder)
 	if err != nil || missing {

@@ -1,6 +1,6 @@
 // Package toolbox gives the provider access to files on an Incus host. Incus has no API for such files, so the provider starts a toolbox: a
 // temporary container without an image or a network. It mounts the host's paths into the container as disk devices, and works on them with the
-// commands of launcher.Toolbox, the only program in the container.
+// only program in the container: the launcher, a small binary that the provider embeds. Constants such as launcher.Mkdir name its subcommands.
 package toolbox
 
 import (
@@ -30,19 +30,20 @@ type Host struct {
 	Config  map[string]string
 	Devices map[string]map[string]string
 
-	volume map[string]string // the disk device to attach at creation; nil for none
-	shares []launcher.Share  // the NFS shares to mount
+	initialDisk map[string]string // the disk device to attach at creation; nil for none
+	nfsShares   []launcher.Share  // the NFS shares to mount
 }
 
-// VolumePath is the path at which a toolbox mounts the volume given to WithVolume. It is the path of the first disk; see nextDiskName.
+// VolumePath is the path at which a toolbox mounts the volume given to WithVolume. Disks are mounted at /disk1, /disk2 and so on.
 const VolumePath = "/disk1"
 
 // WithVolume returns a copy of p for a toolbox that is created with a custom volume attached.
 //
 // Attaching the volume later can fail. Incus 7.0.2 doesn't count a running container among the users of a volume that is just being attached to it.
-// If exactly one other instance uses that volume, Incus then refuses to shift the owners of its files.
+// If exactly one other instance uses that volume, Incus then takes that instance for the only user, and refuses to shift the owners of the files
+// to the toolbox's ID range.
 func (p Host) WithVolume(pool, name string) Host {
-	p.volume = map[string]string{"type": "disk", "pool": pool, "source": name, "path": VolumePath}
+	p.initialDisk = map[string]string{"type": "disk", "pool": pool, "source": name, "path": VolumePath}
 	return p
 }
 
@@ -80,11 +81,12 @@ func Use(ctx context.Context, instances *instance.Client, host Host, use func(*T
 func create(ctx context.Context, instances *instance.Client, host Host) (_ *Toolbox, remove func() error, _ error) {
 	t := &Toolbox{instances: instances, name: temporary.ToolboxName(host.Owner), idMapSupport: map[string]bool{}}
 	post := temporary.Toolbox(t.name, host.Owner, host.Config, host.Devices)
-	if len(host.shares) > 0 {
-		post.Config[renderer.SignalKey] = strings.Join(lxc.ShareLines(host.shares), "\n")
+	if len(host.nfsShares) > 0 {
+		const rawLXCKey = renderer.SignalKey // raw.lxc, which takes any LXC settings
+		post.Config[rawLXCKey] = strings.Join(lxc.ShareLines(host.nfsShares), "\n")
 	}
-	if host.volume != nil {
-		post.Devices[t.nextDiskName()] = host.volume
+	if host.initialDisk != nil {
+		post.Devices[t.nextDiskName()] = host.initialDisk
 	}
 
 	creation, err := instances.Create(ctx, host.Node, post, instances.Clock.Now().Add(retry.OperationTimeout))
@@ -98,6 +100,7 @@ func create(ctx context.Context, instances *instance.Client, host Host) (_ *Tool
 	return t, func() error {
 		ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteTimeout)
 		defer stop()
+		// If the response to Create was lost, the container may still appear. Wait for that before deleting it.
 		return errors.Join(instances.Await(ctx, t.name, creation), t.remove(ctx))
 	}, err
 }
@@ -143,13 +146,16 @@ func (t *Toolbox) Mount(ctx context.Context, device map[string]string) (string, 
 	})
 }
 
-// Run runs the launcher.Toolbox command tool on a path in the toolbox, and returns its standard output. streams can supply the command's input and
+// noStreams makes Run give a command no input, and return its output.
+var noStreams incus.ExecPost
+
+// Run runs a subcommand of the launcher on a path in the toolbox, and returns its standard output. streams can supply the command's input and
 // output streams. A non-zero exit status is an error.
-func (t *Toolbox) Run(ctx context.Context, tool, path string, streams incus.ExecPost) (string, error) {
-	streams.Command, streams.Cwd = []string{launcher.Toolbox, tool, path}, "/"
+func (t *Toolbox) Run(ctx context.Context, subcommand, path string, streams incus.ExecPost) (string, error) {
+	streams.Command, streams.Cwd = []string{launcher.Toolbox, subcommand, path}, "/"
 	result, err := t.instances.Exec(ctx, t.name, streams)
 	if err == nil && result.ExitCode != 0 {
-		err = errors.New(cmp.Or(strings.TrimSpace(string(result.Stderr)), fmt.Sprintf("%s has ended with status %d", tool, result.ExitCode)))
+		err = errors.New(cmp.Or(strings.TrimSpace(string(result.Stderr)), fmt.Sprintf("%s has ended with status %d", subcommand, result.ExitCode)))
 	}
 	return string(result.Stdout), err
 }
