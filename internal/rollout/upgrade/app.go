@@ -25,6 +25,7 @@ type Incus interface {
 
 // App holds the state and the clients for upgrading one App during one apply. The App's type must implement renderer.Upgrader.
 type App struct {
+	// Cluster manages the App's replicas. It provides the desired state (Want), the observed state (Seen), the plan and most clients.
 	*members.Cluster
 	Upgrader renderer.Upgrader
 	Incus    Incus
@@ -34,7 +35,7 @@ type App struct {
 	Restart func(context.Context, *inventory.Instance) (*inventory.Instance, error)
 }
 
-// setRole tags an instance with its role in the upgrade, or removes the tag if role is empty. It also removes app.KeyStopping.
+// setRole tags an instance with its role in the upgrade, or removes the tag if role is empty. It also removes the tag of tagStopping.
 func (a *App) setRole(ctx context.Context, i *inventory.Instance, role app.UpgradeRole) error {
 	return a.Instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyUpgrade: string(role), app.KeyStopping: ""})
 }

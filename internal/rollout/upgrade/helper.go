@@ -25,22 +25,22 @@ func (u *Upgrade) createHelper(ctx context.Context) error {
 		node = old.Node
 	}
 	var err error
-	u.creation, err = a.Instances.Create(ctx, node, u.helperPost(), a.Clock.Now().Add(a.Want.Rollout.HealthyDeadline))
+	u.helperCreation, err = a.Instances.Create(ctx, node, u.helperPost(), a.Clock.Now().Add(a.Want.Rollout.HealthyDeadline))
 	if err != nil {
-		return fmt.Errorf("could not create %s: %w", u.helper, err)
+		return fmt.Errorf("could not create %s: %w", u.helperName, err)
 	}
 	for _, file := range u.Writer.Want.Spec.Files {
-		if err := a.Instances.PushFile(ctx, u.helper, file); err != nil {
+		if err := a.Instances.PushFile(ctx, u.helperName, file); err != nil {
 			return fmt.Errorf("could not push %s: %w", file.Path, err)
 		}
 	}
-	if err := a.Instances.Start(ctx, u.helper); err != nil {
-		return fmt.Errorf("could not start %s: %w", u.helper, err)
+	if err := a.Instances.Start(ctx, u.helperName); err != nil {
+		return fmt.Errorf("could not start %s: %w", u.helperName, err)
 	}
 	u.converter, err = a.Upgrader.PrepareUpgrade(ctx, renderer.Upgrade{
-		App: a.Want.AppOf(u.Writer.Task.Replica.Key), Writer: old.Name, Helper: u.helper, Machine: a.Instances, Log: a.Log,
+		App: a.Want.AppOf(u.Writer.Task.Replica.Key), Writer: old.Name, Helper: u.helperName, Machine: a.Instances, Log: a.Log,
 		Copy: func(ctx context.Context, paths map[string]string) error {
-			return a.Incus.CopyInstanceFiles(ctx, old.Name, u.helper, paths)
+			return a.Incus.CopyInstanceFiles(ctx, old.Name, u.helperName, paths)
 		},
 		Dial: func(ctx context.Context, post incus.ExecPost) (net.Conn, error) {
 			return a.Incus.DialExec(ctx, old.Name, post, nil)
@@ -54,7 +54,7 @@ func (u *Upgrade) createHelper(ctx context.Context) error {
 // the rehearsal can't affect anything else, such as a backup archive.
 func (u *Upgrade) helperPost() incus.InstancesPost {
 	post := u.rollout.Post(true)
-	post.Name = u.helper
+	post.Name = u.helperName
 	for _, key := range []string{app.KeySpec, app.KeyBinding, app.KeyUpstreams, app.KeyNICs} {
 		delete(post.Config, key)
 	}
@@ -75,13 +75,13 @@ func (u *Upgrade) helperPost() incus.InstancesPost {
 // rehearse upgrades a copy of the data while the old version serves, and deletes the copy.
 func (u *Upgrade) rehearse(ctx context.Context) error {
 	a := u.app
-	if err := a.Instances.Kill(ctx, u.helper); err != nil {
+	if err := a.Instances.Kill(ctx, u.helperName); err != nil {
 		return err
 	}
 	if err := u.converter.Rehearse(ctx); err != nil {
 		return err
 	}
-	if err := a.Instances.Kill(ctx, u.helper); err != nil {
+	if err := a.Instances.Kill(ctx, u.helperName); err != nil {
 		return err
 	}
 	// The rehearsal can't measure how long the real instances take to stop and start.
@@ -97,7 +97,7 @@ func (u *Upgrade) rehearse(ctx context.Context) error {
 	for _, v := range a.Want.App.Volumes {
 		mounted = append(mounted, v.Name)
 	}
-	if err := a.Instances.Detach(ctx, &inventory.Instance{Name: u.helper}, mounted); err != nil {
+	if err := a.Instances.Detach(ctx, &inventory.Instance{Name: u.helperName}, mounted); err != nil {
 		return err
 	}
 	return a.Volumes.DeleteClones(ctx, u.Writer.Task.Current)
@@ -113,7 +113,7 @@ func (u *Upgrade) upgradeData(ctx context.Context) error {
 	if err := u.converter.Convert(ctx); err != nil {
 		return err
 	}
-	if err := a.Instances.Discard(ctx, u.helper); err != nil {
+	if err := a.Instances.Discard(ctx, u.helperName); err != nil {
 		return err
 	}
 	after, _, err := a.Incus.GetInstance(ctx, old)
@@ -134,7 +134,7 @@ func (u *Upgrade) startOnClones(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	raw, _, err := a.Incus.GetInstance(ctx, u.helper)
+	raw, _, err := a.Incus.GetInstance(ctx, u.helperName)
 	if err != nil {
 		return err
 	}
@@ -144,14 +144,14 @@ func (u *Upgrade) startOnClones(ctx context.Context) error {
 	for _, v := range clones {
 		put.Devices[v.Want.Name] = map[string]string{"type": "disk", "path": v.Want.Path, "pool": v.Pool, "source": v.Name}
 	}
-	if err := a.Instances.Update(ctx, u.helper, put, ""); err != nil {
-		return fmt.Errorf("could not attach the copied volumes to %s: %w", u.helper, err)
+	if err := a.Instances.Update(ctx, u.helperName, put, ""); err != nil {
+		return fmt.Errorf("could not attach the copied volumes to %s: %w", u.helperName, err)
 	}
-	if err := a.Instances.Start(ctx, u.helper); err != nil {
-		return fmt.Errorf("could not start %s: %w", u.helper, err)
+	if err := a.Instances.Start(ctx, u.helperName); err != nil {
+		return fmt.Errorf("could not start %s: %w", u.helperName, err)
 	}
 	// If the mounts can't be read, a hidden volume still fails the upgrade, but with a less helpful error.
-	helper := &inventory.Instance{Name: u.helper, Config: raw.Config, Devices: put.Devices, OwnDevices: put.Devices}
+	helper := &inventory.Instance{Name: u.helperName, Config: raw.Config, Devices: put.Devices, OwnDevices: put.Devices}
 	hidden, _ := mount.FindWithRetries(ctx, a.Incus, a.Clock, helper, nil)
 	return mount.Join(hidden)
 }

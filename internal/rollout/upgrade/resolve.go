@@ -13,28 +13,31 @@ import (
 
 // This file ends a major upgrade, which may have been begun by an earlier apply that was interrupted. Resolve deletes the old instances or rolls
 // back, Finish runs the final steps on the new version, and Abandon prepares the App for being destroyed instead.
+//
+// Seen.Upgraded returns the new writer if it is promoted, and otherwise nil. Clients may have written to a promoted writer, so there is no rollback
+// from then on.
 
 // Resolve handles an unfinished upgrade. If the new writer is promoted, it deletes the old instances. Otherwise it rolls the upgrade back.
 func (a *App) Resolve(ctx context.Context) error {
 	if err := checkReachable(a.Seen); err != nil {
 		return err
 	}
-	upgraded := a.Seen.Upgraded()
-	if upgraded == nil {
+	promotedWriter := a.Seen.Upgraded()
+	if promotedWriter == nil {
 		return a.rollBack(ctx, a.Seen)
 	}
 
 	old := a.Seen.WithRole(app.OldStandby, app.OldWriter)
 	for _, i := range old {
-		if i.Running() || i.WasSuspended() {
+		if ranSinceSuspension := i.Running() || i.WasSuspended(); ranSinceSuspension {
 			return fmt.Errorf("the old instance %s was started after its data was copied for the upgrade, so it may have changes that %s lacks. "+
-				"Save these changes, stop the instance, and run `incus config unset %s %s`", i.Name, upgraded.Name, i.Name, app.KeyHeld)
+				"Save these changes, stop the instance, and run `incus config unset %s %s`", i.Name, promotedWriter.Name, i.Name, app.KeyHeld)
 		}
 	}
 
-	a.Router.Announce(ctx)
+	a.Router.Announce(ctx) // give dependent Apps the new writer's address
 	for _, i := range old {
-		if err := a.retire(ctx, i, upgraded); err != nil {
+		if err := a.retire(ctx, i, promotedWriter); err != nil {
 			return err
 		}
 	}
@@ -42,10 +45,11 @@ func (a *App) Resolve(ctx context.Context) error {
 }
 
 // retire deletes an instance of the old version. The volumes of a standby are deleted too, while those of the writer are kept for
-// rollout.keep_old_for. upgraded is the new writer.
-func (a *App) retire(ctx context.Context, i, upgraded *inventory.Instance) error {
+// rollout.keep_old_for.
+func (a *App) retire(ctx context.Context, i, promotedWriter *inventory.Instance) error {
 	if i.Tags.Upgrade == app.OldStandby {
-		if err := a.Volumes.DiscardDuplicates(ctx, i, upgraded); err != nil {
+		// Before the instance goes, mark those of its volumes for deletion that the new writer doesn't use.
+		if err := a.Volumes.DiscardDuplicates(ctx, i, promotedWriter); err != nil {
 			return err
 		}
 		if err := a.Instances.Delete(ctx, i); err != nil {
@@ -66,8 +70,8 @@ func (a *App) retire(ctx context.Context, i, upgraded *inventory.Instance) error
 // Finish completes an upgrade: it calls check to run the user's health check, runs the App type's final steps, and removes the role tag. Failures of
 // the first two are only warnings. If there is no upgrade to finish, Finish deletes the data of old major versions once keep_old_for has passed.
 func (a *App) Finish(ctx context.Context, check func(ctx context.Context, key, instance string) error) error {
-	upgraded := a.Seen.Upgraded()
-	if upgraded == nil {
+	promotedWriter := a.Seen.Upgraded()
+	if promotedWriter == nil {
 		if err := a.Volumes.DeleteReplaced(ctx, a.Clock.Now().Add(-a.Want.Rollout.KeepOldFor)); err != nil {
 			a.Warn("Cleanup incomplete", "could not delete the data of old major versions: %s. The next apply that changes the App retries this.", err)
 		}
@@ -75,10 +79,10 @@ func (a *App) Finish(ctx context.Context, check func(ctx context.Context, key, i
 	}
 
 	const title = "Work left after the upgrade"
-	key := upgraded.Tags.Replica
+	key := promotedWriter.Tags.Replica
 	name := a.Plan.Instances()[key] // this apply may have replaced the instance
 	a.Log(ctx, "finish the upgrade of "+name, app.IsStep())
-	if err := check(ctx, key, name); err != nil { // the health gate skipped the user's check, because the instance was rejecting clients
+	if err := check(ctx, key, name); err != nil { // skipped before the promotion, because the instance was rejecting clients
 		a.Warn(title, "%s runs the new version, but its health check fails: %s.", name, err)
 	}
 
@@ -96,17 +100,18 @@ func (a *App) Finish(ctx context.Context, check func(ctx context.Context, key, i
 // discarded or replaced, to keep a new App from mixing the data of two major versions. The old version's data stays current unless the new writer
 // was promoted.
 func Abandon(ctx context.Context, volumes *volume.Store, seen inventory.App) error {
-	upgraded := seen.Upgraded()
+	promotedWriter := seen.Upgraded()
 	for _, i := range seen.WithRole(app.OldStandby, app.OldWriter) {
 		var err error
 		switch newWriters := seen.WithRole(app.NewWriter); {
-		case upgraded == nil && len(newWriters) > 0 && i.Tags.Upgrade == app.OldWriter:
+		case promotedWriter == nil && len(newWriters) > 0 && i.Tags.Upgrade == app.OldWriter:
 			err = volumes.DiscardDuplicates(ctx, newWriters[0], i) // the volumes of the new writer, which was not promoted
-		case upgraded == nil && i.Tags.Upgrade == app.OldWriter:
+		case promotedWriter == nil && i.Tags.Upgrade == app.OldWriter:
 			err = volumes.DiscardClones(ctx, i) // the copies that were made for the upgrade
-		case upgraded == nil, i.Running(), i.WasSuspended(): // keep its volumes: they may have the latest data
+		case promotedWriter == nil, i.Running(), i.WasSuspended():
+			// The upgrade has not taken effect, or the instance has run since its suspension. Keep its volumes: they may have the latest data.
 		case i.Tags.Upgrade == app.OldStandby:
-			err = volumes.DiscardDuplicates(ctx, i, upgraded)
+			err = volumes.DiscardDuplicates(ctx, i, promotedWriter) // the volumes of the standby
 		default: // the old writer, after the new writer was promoted
 			_, err = volumes.KeepReplaced(ctx, i)
 		}

@@ -19,7 +19,7 @@ import (
 func (u *Upgrade) Back(ctx context.Context) error {
 	a := u.app
 	// The request that creates the helper may still be in progress. Wait for it, so that the helper is found and deleted.
-	if err := a.Instances.Await(ctx, u.helper, u.creation); err != nil {
+	if err := a.Instances.Await(ctx, u.helperName, u.helperCreation); err != nil {
 		return err
 	}
 	seen, err := a.Reader.Read(ctx, a.Want.App.Name, a.Seen)
@@ -31,14 +31,14 @@ func (u *Upgrade) Back(ctx context.Context) error {
 	}
 
 	for _, i := range seen.WithRole(app.OldWriter) {
-		if i.Running() && u.stopping { // after a failed stop, the instance runs but may not serve, so force a restart
+		if i.Running() && u.hasRequestedStop { // after a failed stop, the instance runs but may not serve, so force a restart
 			i.State = inventory.Stopped
 		}
 	}
 	return a.rollBack(ctx, seen)
 }
 
-// rollBack runs the steps of plan.UpgradeBack on the instances that are tagged with a role.
+// rollBack runs the steps of the rollback, in the order of plan.UpgradeBack, on the instances that are tagged with a role.
 func (a *App) rollBack(ctx context.Context, seen inventory.App) error {
 	// The writer comes first. Otherwise a standby with stale data could be promoted.
 	old := slices.DeleteFunc(seen.WithRole(app.OldWriter, app.OldStandby), func(i *inventory.Instance) bool { return i.Unreachable() })
@@ -50,7 +50,7 @@ func (a *App) rollBack(ctx context.Context, seen inventory.App) error {
 		plan.ClearRoles:        r.clearRoles,
 	}
 
-	t := plan.Task{Instance: a.Want.App.Name}
+	t := plan.Task{Instance: a.Want.App.Name} // only supplies the name for the messages
 	for _, step := range plan.UpgradeBack {
 		a.Log(ctx, "roll back: "+step.Text(t), step.LogFields())
 		if err := steps[step](ctx); err != nil {
@@ -72,11 +72,12 @@ type rollback struct {
 func (r *rollback) deleteUpgraded(ctx context.Context) error {
 	for _, i := range r.seen.WithRole(app.Helper, app.NewWriter) {
 		if i.Promoted() {
-			if err := r.Instances.Demote(ctx, i, r.Site.Boot.Restarts); err != nil {
+			serverSupportsAutorestart := r.Site.Boot.Restarts
+			if err := r.Instances.Demote(ctx, i, serverSupportsAutorestart); err != nil {
 				return err
 			}
 		}
-		if i.Tags.Upgrade == app.NewWriter { // its volumes may already be promoted, even though the instance isn't
+		if i.Tags.Upgrade == app.NewWriter { // its volumes may already be tagged as the current data, even though the instance isn't promoted
 			if err := r.Volumes.MarkUnneeded(ctx, i); err != nil {
 				return err
 			}
@@ -92,7 +93,7 @@ func (r *rollback) deleteUpgraded(ctx context.Context) error {
 // progress must not keep the old version from restarting.
 func (r *rollback) deleteClones(ctx context.Context) error {
 	for _, i := range r.seen.WithRole(app.OldWriter) {
-		if err := r.Volumes.CheckClones(ctx, i); err != nil {
+		if err := r.Volumes.CheckClones(ctx, i); err != nil { // fails if clients may have written to a clone
 			return err
 		}
 		r.deleteClonesErr = r.Volumes.DeleteClones(ctx, i)
@@ -103,10 +104,11 @@ func (r *rollback) deleteClones(ctx context.Context) error {
 // restartOldVersion brings all old instances back into service if the upgrade has begun to stop any of them. If the writer fails to start, it leaves
 // the standbys stopped, so that none of them is promoted with stale data.
 func (r *rollback) restartOldVersion(ctx context.Context) error {
-	stopped := func(i *inventory.Instance) bool {
-		return !i.Running() || i.WasSuspended() || i.Config[app.KeyStopping] != ""
+	wasAskedToStop := func(i *inventory.Instance) bool {
+		ranSinceSuspension, mayBeStopping := i.WasSuspended(), i.Config[app.KeyStopping] != ""
+		return !i.Running() || ranSinceSuspension || mayBeStopping
 	}
-	if !slices.ContainsFunc(r.old, stopped) {
+	if !slices.ContainsFunc(r.old, wasAskedToStop) {
 		return nil
 	}
 
@@ -126,12 +128,14 @@ func (r *rollback) restart(ctx context.Context, i *inventory.Instance) (*invento
 		return nil, err
 	}
 
-	// The upgrade suspends the instances that it stops, so that nothing starts them, even after a reboot. Undo that first.
+	// The upgrade suspends the instances that it stops, so that nothing starts them, even after a reboot. Undo that first, also
+	// for an instance that has been started by hand since then (WasSuspended).
 	old := *i
 	if i.Suspended || i.WasSuspended() {
 		if err := r.Instances.StopCleanly(ctx, i.Name); err != nil {
 			return nil, err
 		}
+		// If instances keep their names through updates, the old instance has given up its name for the new one.
 		if name := r.Plan.Instances()[i.Tags.Replica]; r.Plan.StableNames && name != "" && name != i.Name {
 			old.Name = name
 			if _, err := r.Instances.Rename(ctx, i.Name, old.Name, inventory.HardwareAddresses(i.Config)); err != nil {
@@ -147,7 +151,7 @@ func (r *rollback) restart(ctx context.Context, i *inventory.Instance) (*invento
 	if err != nil {
 		return nil, err
 	}
-	r.Router.Announce(ctx)
+	r.Router.Announce(ctx) // give dependent Apps its address
 	if i.Tags.Upgrade == app.OldWriter {
 		err = r.Router.Point(ctx, restarted)
 	}
@@ -188,8 +192,9 @@ func (r *rollback) clearRoles(ctx context.Context) error {
 
 // checkReachable returns an error if an instance is on an offline node, because the upgrade's progress is then unknown.
 func checkReachable(seen inventory.App) error {
-	if hidden := seen.Unreachable(); len(hidden) > 0 {
-		return fmt.Errorf("%w: Incus can't reach the node of %s, so the progress of the upgrade is unknown", inventory.ErrOffline, inventory.Joined(hidden))
+	if unreachable := seen.Unreachable(); len(unreachable) > 0 {
+		return fmt.Errorf("%w: Incus can't reach the node of %s, so the progress of the upgrade is unknown",
+			inventory.ErrOffline, inventory.Joined(unreachable))
 	}
 	return nil
 }

@@ -39,20 +39,21 @@ type Rollout interface {
 type Upgrade struct {
 	Writer Writer
 
-	app            *App
-	rollout        Rollout
-	standbys       []plan.Task
-	helper         string // name of the temporary instance that upgrades copies of the data
-	creation       *instance.Creation
-	converter      renderer.Converter
-	cloneStartedAt time.Time // when the latest copy of the volumes began
-	stopping       bool      // an old instance may have been asked to stop
+	app              *App
+	rollout          Rollout
+	standbys         []plan.Task
+	helperName       string             // name of the temporary instance that upgrades copies of the data
+	helperCreation   *instance.Creation // the attempt to create the helper; nil before that
+	converter        renderer.Converter // converts the data in the helper
+	cloneStartedAt   time.Time          // when the latest copy of the volumes began
+	hasRequestedStop bool               // an old instance may have been asked to stop
 }
 
 // Begin checks that the planned upgrade is possible, and finds the writer. It changes nothing.
 func (a *App) Begin(ctx context.Context) (*Upgrade, error) {
-	if a.Plan.Order == plan.Members {
-		if err := a.Tolerates(ctx, a.Plan.Tasks[0].Replica.Key, "", renderer.StepAdd); err != nil {
+	if a.Plan.Order == plan.Members { // the replicas form a cluster, which must be in a state in which it can safely take a new member
+		const noInstanceYet = ""
+		if err := a.Tolerates(ctx, a.Plan.Tasks[0].Replica.Key, noInstanceYet, renderer.StepAdd); err != nil {
 			return nil, err
 		}
 	}
@@ -61,6 +62,7 @@ func (a *App) Begin(ctx context.Context) (*Upgrade, error) {
 		return nil, err
 	}
 
+	// Render the writer's configuration in a form that rejects clients. AppOf applies its per-replica overrides, so they are dropped afterwards.
 	withoutClients := a.Want.DesiredState
 	withoutClients.App, withoutClients.Overrides = a.Upgrader.WithoutClients(withoutClients.AppOf(writer.Replica)), nil
 	rendered, err := plan.Render(a.Type, withoutClients)
@@ -68,7 +70,7 @@ func (a *App) Begin(ctx context.Context) (*Upgrade, error) {
 		return nil, err
 	}
 
-	u := &Upgrade{app: a, helper: a.Want.App.Name + "-upgrade"}
+	u := &Upgrade{app: a, helperName: a.Want.App.Name + "-upgrade"}
 	for _, t := range a.Plan.Tasks {
 		if t.Replica.Key == writer.Replica {
 			u.Writer = Writer{Task: t, App: withoutClients.App, Want: rendered[writer.Replica], Volumes: a.volumesOf(t)}
@@ -101,7 +103,7 @@ func (u *Upgrade) Steps(r Rollout) map[plan.Step]func(context.Context) error {
 // prepare tags the old instances with their roles, and creates the helper.
 func (u *Upgrade) prepare(ctx context.Context) error {
 	a := u.app
-	// Delete the snapshots of earlier updates. Destroy restores a suspended instance's volumes from such snapshots, so destroying the App
+	// Delete the snapshots of earlier updates. A destroy restores a suspended instance's volumes from such snapshots, so destroying the App
 	// after an interrupted upgrade would bring back stale data.
 	for _, t := range a.Plan.Tasks {
 		if err := a.Points.DeleteBefore(ctx, t.Current, nil); err != nil {
@@ -120,6 +122,9 @@ func (u *Upgrade) prepare(ctx context.Context) error {
 	return u.createHelper(ctx)
 }
 
+// keepVolumesAttached makes a suspension leave the volumes of an instance as they are.
+var keepVolumesAttached instance.Volumes
+
 // stopStandbys stops all replicas except the writer, so that none of them is promoted while the writer is stopped. It also suspends them, which
 // keeps them from starting again, even after a reboot.
 func (u *Upgrade) stopStandbys(ctx context.Context) error {
@@ -128,7 +133,7 @@ func (u *Upgrade) stopStandbys(ctx context.Context) error {
 	}
 	ctx, stop := retry.Detached(ctx, retry.CleanupTimeout)
 	defer stop()
-	u.stopping = true
+	u.hasRequestedStop = true
 	u.rollout.Stopping()
 	a := u.app
 
@@ -141,7 +146,7 @@ func (u *Upgrade) stopStandbys(ctx context.Context) error {
 			if err := a.Instances.Stop(ctx, t.Current.Name, t.Current.VM); err != nil {
 				return err
 			}
-			return a.Instances.Suspend(ctx, t.Current.Name, a.Site.ProtectsStart, instance.Volumes{})
+			return a.Instances.Suspend(ctx, t.Current.Name, a.Site.ProtectsStart, keepVolumesAttached)
 		})
 	}
 	return group.Wait()
@@ -159,7 +164,7 @@ func (u *Upgrade) stopWriter(ctx context.Context) error {
 	if err := u.app.tagStopping(ctx, old, "true"); err != nil {
 		return err
 	}
-	u.stopping = true
+	u.hasRequestedStop = true
 	u.rollout.Stopping()
 	return u.app.Instances.StopCleanly(ctx, old.Name)
 }
@@ -178,7 +183,7 @@ func (u *Upgrade) suspendCluster(ctx context.Context) error {
 			return fmt.Errorf("standby %s was started outside this apply, so it may have data that the upgraded instance lacks", raw.Name)
 		}
 	}
-	return u.app.Instances.Suspend(ctx, u.Writer.Task.Current.Name, u.app.Site.ProtectsStart, instance.Volumes{})
+	return u.app.Instances.Suspend(ctx, u.Writer.Task.Current.Name, u.app.Site.ProtectsStart, keepVolumesAttached)
 }
 
 // checkStillWriter returns an error if the writer has changed or can no longer be upgraded. Either can happen during a long rehearsal.
