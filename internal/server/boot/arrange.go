@@ -19,13 +19,12 @@ type Incus interface {
 	PatchInstance(ctx context.Context, name string, patch incus.InstancePatch, etag string) error
 }
 
-// Arrange updates the boot order of the named App, and of all Apps that are connected to it through upstreams. former lists the App's previous
-// upstreams, whose order may change too. Arrange also updates the start delays of all upstreams in the project, because these delays depend on each
-// other.
+// Arrange updates the boot order of the named App, and of all Apps that are connected to it through upstreams. The order of its
+// previousUpstreams may change too. Arrange also updates the start delays of all upstreams in the project, because these delays share one budget.
 //
 // Arrange does not hold the locks of the other Apps. It therefore skips other Apps that are being changed or are stopped. Their own apply calls
 // Arrange when it finishes.
-func Arrange(ctx context.Context, server Incus, name string, former []string) error {
+func Arrange(ctx context.Context, server Incus, name string, previousUpstreams []string) error {
 	project, err := inventory.ReadProject(ctx, server, inventory.NoStates)
 	if err != nil {
 		return err
@@ -33,10 +32,11 @@ func Arrange(ctx context.Context, server Incus, name string, former []string) er
 
 	g := newGraph(project.Instances)
 	var errs []error
-	for _, other := range g.connectedApps(slices.Concat([]string{name}, former, g.awaitedApps())) {
+	for _, other := range g.connectedApps(slices.Concat([]string{name}, previousUpstreams, g.appsNeedingDelay())) {
 		a, isOtherApp := g[other], other != name
 		for _, raw := range a.instances {
-			if (isOtherApp && a.changing) || maps.Equal(g.orderKeys(a, raw), inventory.OrderOf(raw.Config)) {
+			writtenKeys := inventory.OrderOf(raw.Config) // the boot.* keys from the last Arrange
+			if (isOtherApp && a.isInRollout) || maps.Equal(g.orderKeys(a, raw), writtenKeys) {
 				continue
 			}
 			if err := g.writeOrder(ctx, server, a, raw, isOtherApp); err != nil {
@@ -69,9 +69,9 @@ func (g graph) writeOrder(ctx context.Context, server Incus, a *appNode, listed 
 			patch[key] = ""
 		}
 		maps.Copy(patch, keys)
-		patch[app.KeyOrder] = inventory.OrderTag(keys)
+		patch[app.KeyOrder] = inventory.OrderTag(keys) // records the derived keys, to tell them apart from the user's
 		err = server.PatchInstance(ctx, raw.Name, incus.InstancePatch{Config: patch, Description: &raw.Description}, etag)
-		if try == tries || !errors.Is(err, incus.ErrPrecondition) {
+		if try == tries || !errors.Is(err, incus.ErrPrecondition) { // retry only if the ETag is out of date
 			return err
 		}
 	}

@@ -18,6 +18,9 @@ type Defaults struct {
 
 // Restart returns the value of boot.autorestart (renderer.RestartKey) for an active instance. The user's value wins, and the default is "true".
 // Without a value in spec, it returns "" if a profile sets the key or the server does not support it.
+//
+// spec.InPlace.Config holds the keys that can change on an existing instance, such as the one from the argument `restart`. A change of spec.Config
+// replaces the instance.
 func (d Defaults) Restart(spec renderer.Spec) string {
 	for _, config := range []map[string]string{spec.InPlace.Config, spec.Config} {
 		if value, set := config[renderer.RestartKey]; set {
@@ -33,6 +36,8 @@ func (d Defaults) Restart(spec renderer.Spec) string {
 // Keys returns the boot keys to write on an instance. previous is the current configuration of that instance, or of the instance that it replaces. An
 // empty value in the result removes its key.
 func (d Defaults) Keys(spec renderer.Spec, previous map[string]string) map[string]string {
+	// Derive the timeout for a shutdown of the host from the argument stop_timeout, which the tag app.KeyStopTimeout records. First remove the
+	// value that the provider derived earlier.
 	keys := map[string]string{}
 	if inventory.IsBootDefault(previous, inventory.ShutdownTimeoutKey) {
 		keys[inventory.ShutdownTimeoutKey] = ""
@@ -51,8 +56,9 @@ func (d Defaults) Keys(spec renderer.Spec, previous map[string]string) map[strin
 		}
 	}
 	maps.Copy(keys, order)
-	keys[app.KeyOrder] = inventory.OrderTag(order)
+	keys[app.KeyOrder] = inventory.OrderTag(order) // records the derived keys, to tell them apart from the user's
 
+	// Leave a value of boot.autorestart that was set by hand, unless the argument `restart` is set.
 	restartIsDefault := previous[renderer.RestartKey] == "" || inventory.IsBootDefault(previous, renderer.RestartKey)
 	if restartIsDefault || spec.InPlace.Config[renderer.RestartKey] != "" {
 		keys[renderer.RestartKey] = d.Restart(spec)

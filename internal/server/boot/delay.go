@@ -21,27 +21,27 @@ const (
 	delayBudget = 240
 )
 
-// minCoveringWaits is the number of later waits that make an upstream's own delay unnecessary; see covers. One would be enough, but the user may stop
-// that instance by hand.
+// minCoveringWaits is the number of later waits that make an upstream's own delay unnecessary. One would be enough, but the user may stop the instance
+// that has that delay.
 const minCoveringWaits = 2
 
 // wait is the time that an upstream App needs to become ready, counted from the start of its last instance on a cluster node.
 type wait struct {
 	app          *appNode
-	lastInstance *incus.Instance // that last instance, which would get the delay
+	lastInstance *incus.Instance // the last in name order, in which Incus starts them; it would get the delay
 	seconds      int
 }
 
 // waits returns one wait for each cluster node on which the App has instances, or nil if no other App has to wait for this App. The duration is twice
 // the recorded startup time, because instances start more slowly while the server boots.
 func (a *appNode) waits() (all []wait) {
-	if !a.awaited {
+	if !a.needsStartDelay {
 		return nil
 	}
 	seconds := shortestDelay
 	for _, raw := range a.instances {
 		startup, _ := strconv.Atoi(raw.Config[app.KeyStartup])
-		seconds = max(seconds, 2*min(startup, longestDelay/2))
+		seconds = max(seconds, 2*min(startup, longestDelay/2)) // twice the startup time, but at most longestDelay
 	}
 
 	for _, raw := range a.instances {
@@ -53,16 +53,18 @@ func (a *appNode) waits() (all []wait) {
 	return all
 }
 
-func (w wait) priority() int {
-	return priority(w.lastInstance, inventory.StartPriorityKey, w.app.start)
+func (w wait) startPriority() int {
+	return priority(w.lastInstance, inventory.StartPriorityKey, w.app.startPriority)
 }
 
 // covers reports whether w also gives the upstream of other enough time to start. Incus starts the instances of one priority in the order of their
 // names, and their dependents only after all of them, so a delay benefits all earlier instances of the same priority.
 func (w wait) covers(other wait) bool {
 	autostart := w.lastInstance.ExpandedConfig[inventory.BootKey]
-	startsAtBoot := (w.lastInstance.Running() || w.app.changing) && (autostart == "" || app.IsTrue(autostart))
-	startsLater := w.lastInstance.Location == other.lastInstance.Location && w.priority() == other.priority() && w.lastInstance.Name > other.lastInstance.Name
+	// An instance of an App that is being updated may be stopped only for the moment.
+	startsAtBoot := (w.lastInstance.Running() || w.app.isInRollout) && (autostart == "" || app.IsTrue(autostart))
+	isOnSameNode := w.lastInstance.Location == other.lastInstance.Location
+	startsLater := isOnSameNode && w.startPriority() == other.startPriority() && w.lastInstance.Name > other.lastInstance.Name
 	return startsAtBoot && startsLater && w.seconds >= other.seconds && !setByUser(w.lastInstance, inventory.StartDelayKey)
 }
 
@@ -89,10 +91,10 @@ func (g graph) assignDelays() {
 	}
 }
 
-// awaitedApps returns the names of the Apps that other Apps have to wait for. Their delays depend on each other.
-func (g graph) awaitedApps() (names []string) {
+// appsNeedingDelay returns the names of the Apps that other Apps have to wait for. Their delays share delayBudget.
+func (g graph) appsNeedingDelay() (names []string) {
 	for name, a := range g {
-		if a.awaited {
+		if a.needsStartDelay {
 			names = append(names, name)
 		}
 	}

@@ -21,13 +21,13 @@ func TestWhichUpstreamsGetADelay(t *testing.T) {
 	}{
 		{"the last two", func(*appNode) {}, "0 0 10 10"},
 		{"a slow one", set(app.KeyStartup, "20"), "0 0 10 40"},
-		{"one that nothing waits for", func(a *appNode) { a.awaited = false }, "0 10 10 0"},
+		{"one that nothing waits for", func(a *appNode) { a.needsStartDelay = false }, "0 10 10 0"},
 		{"a stopped one", func(a *appNode) { a.instances[0].Status = incus.StatusStopped }, "0 10 10 10"},
-		{"one that is stopped for its update", func(a *appNode) { a.instances[0].Status, a.changing = incus.StatusStopped, true }, "0 0 10 10"},
+		{"one that is stopped for its update", func(a *appNode) { a.instances[0].Status, a.isInRollout = incus.StatusStopped, true }, "0 0 10 10"},
 		{"one that doesn't boot", set(inventory.BootKey, "false"), "0 10 10 10"},
 		{"one that always boots", set(inventory.BootKey, "true"), "0 0 10 10"},
 		{"one with the user's delay", set(inventory.StartDelayKey, "1"), "0 10 10 10"},
-		{"one that starts in another turn", func(a *appNode) { a.start = -1 }, "0 10 10 10"},
+		{"one that starts in another turn", func(a *appNode) { a.startPriority = -1 }, "0 10 10 10"},
 		{"one on another node", func(a *appNode) { a.instances[0].Location = "m2" }, "0 10 10 10"},
 		{"a slow one that starts first", func(a *appNode) { a.instances[0].Name, a.instances[0].Config[app.KeyStartup] = "a", "20" }, "0 10 10 40"},
 	} {
@@ -35,7 +35,7 @@ func TestWhichUpstreamsGetADelay(t *testing.T) {
 		for n := range 4 {
 			config := map[string]string{}
 			raw := &incus.Instance{Name: fmt.Sprint("db", n), Status: incus.StatusRunning, Config: config, ExpandedConfig: config}
-			g[raw.Name] = &appNode{instances: []*incus.Instance{raw}, awaited: true}
+			g[raw.Name] = &appNode{instances: []*incus.Instance{raw}, needsStartDelay: true}
 		}
 		c.last(g["db3"])
 		g.assignDelays()

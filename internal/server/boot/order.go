@@ -18,15 +18,15 @@ type graph map[string]*appNode
 
 // appNode is an App in the dependency graph.
 type appNode struct {
-	instances  []*incus.Instance // the active instance of each replica, sorted by name
-	upstreams  []string          // the Apps that this App depends on
-	dependents []string          // the Apps that depend on this App
-	awaited    bool              // a dependent App connects to this App by name, and may exit if this App isn't ready
-	changing   bool              // a rollout is in progress or was interrupted
+	instances       []*incus.Instance // the active instance of each replica, sorted by name
+	upstreams       []string          // the Apps that this App depends on
+	dependents      []string          // the Apps that depend on this App
+	needsStartDelay bool              // a dependent App connects to this App by name, and may exit if this App isn't ready
+	isInRollout     bool              // a rollout is in progress or was interrupted
 
-	visited     bool           // assignPriorities has visited this App
-	start, stop int            // priorities derived from the upstreams; 0 if the App has none
-	delays      map[string]int // start delays in seconds, keyed by instance name
+	visited                     bool           // assignPriorities has visited this App
+	startPriority, stopPriority int            // priorities derived from the upstreams; 0 if the App has none
+	delays                      map[string]int // start delays in seconds, keyed by instance name
 }
 
 func byName(a, b *incus.Instance) int { return cmp.Compare(a.Name, b.Name) }
@@ -35,13 +35,13 @@ func byName(a, b *incus.Instance) int { return cmp.Compare(a.Name, b.Name) }
 func newGraph(list []incus.Instance) graph {
 	g := graph{}
 
-	// Find the newest active instance of each replica.
-	serving := map[[2]string]*incus.Instance{}
+	// Find the newest active instance of each replica. An instance that isn't active, or a second one in a replica, indicates a rollout.
+	serving := map[[2]string]*incus.Instance{} // keyed by App and replica
 	generations := map[*incus.Instance]int{}
 	for n := range list {
 		raw := &list[n]
-		tags, ours, err := app.ParseTags(raw.Config)
-		if !ours || err != nil {
+		tags, isManaged, err := app.ParseTags(raw.Config)
+		if !isManaged || err != nil {
 			continue
 		}
 		if g[tags.App] == nil {
@@ -49,7 +49,7 @@ func newGraph(list []incus.Instance) graph {
 		}
 		replica := [2]string{tags.App, tags.Replica}
 		other := serving[replica]
-		g[tags.App].changing = g[tags.App].changing || tags.Phase != app.Active || other != nil
+		g[tags.App].isInRollout = g[tags.App].isInRollout || tags.Phase != app.Active || other != nil
 		if tags.Phase == app.Active && (other == nil || generations[other] < tags.Generation) {
 			serving[replica], generations[raw] = raw, tags.Generation
 		}
@@ -64,8 +64,9 @@ func newGraph(list []incus.Instance) graph {
 				continue
 			}
 			g[name].upstreams, g[other].dependents = append(g[name].upstreams, other), append(g[other].dependents, name)
-			// App types with a binding, such as proxies, keep retrying their upstreams and need no delay.
-			g[other].awaited = g[other].awaited || raw.Config[app.KeyBinding] == ""
+			// Apps that are configured with the addresses of their upstreams, such as proxies, keep retrying them and need no delay.
+			connectsByName := raw.Config[app.KeyBinding] == ""
+			g[other].needsStartDelay = g[other].needsStartDelay || connectsByName
 		}
 	}
 
@@ -87,8 +88,9 @@ func (g graph) assignPriorities(a *appNode) {
 		upstream := g[name]
 		g.assignPriorities(upstream)
 		for _, raw := range upstream.instances {
-			a.start = min(a.start, -1, priority(raw, inventory.StartPriorityKey, upstream.start)-1)
-			a.stop = max(a.stop, 1, priority(raw, inventory.StopPriorityKey, upstream.stop)+1)
+			// Incus handles higher priorities first, both at boot and at shutdown.
+			a.startPriority = min(a.startPriority, -1, priority(raw, inventory.StartPriorityKey, upstream.startPriority)-1)
+			a.stopPriority = max(a.stopPriority, 1, priority(raw, inventory.StopPriorityKey, upstream.stopPriority)+1)
 		}
 	}
 }
@@ -103,7 +105,8 @@ func priority(raw *incus.Instance, key string, derived int) int {
 
 // setByUser reports whether a key comes from the App's configuration or a profile, or was set by hand.
 func setByUser(raw *incus.Instance, key string) bool {
-	return raw.ExpandedConfig[key] != "" && inventory.OrderOf(raw.Config)[key] == ""
+	derivedKeys := inventory.OrderOf(raw.Config)
+	return raw.ExpandedConfig[key] != "" && derivedKeys[key] == ""
 }
 
 // connectedApps returns the given Apps and all Apps that are connected to them in the graph, as upstreams or as dependents, at any distance.
@@ -121,7 +124,9 @@ func (g graph) connectedApps(names []string) []string {
 // orderKeys returns the Incus keys for the priorities and the delay of an instance. It omits the keys that the user has set.
 func (g graph) orderKeys(a *appNode, raw *incus.Instance) map[string]string {
 	keys := map[string]string{}
-	derived := map[string]int{inventory.StartPriorityKey: a.start, inventory.StopPriorityKey: a.stop, inventory.StartDelayKey: a.delays[raw.Name]}
+	derived := map[string]int{
+		inventory.StartPriorityKey: a.startPriority, inventory.StopPriorityKey: a.stopPriority, inventory.StartDelayKey: a.delays[raw.Name],
+	}
 	for key, value := range derived {
 		if value != 0 && !setByUser(raw, key) {
 			keys[key] = strconv.Itoa(value)
