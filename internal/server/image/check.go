@@ -28,7 +28,7 @@ func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem
 	switch {
 	case s.image.Container:
 		all = s.checkInRegistry(ctx)
-	case s.ref.Remote == "" && s.remoteErr == nil:
+	case s.parsedName.Remote == "" && s.remoteErr == nil: // a local image, which must already be on the server
 		if all, err = s.checkOnServer(ctx); err != nil {
 			return Image{}, nil, err
 		}
@@ -39,16 +39,17 @@ func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem
 // checkInRegistry reads the configuration of a container image from its registry, and warns if the image has no version tag.
 func (s *lookup) checkInRegistry(ctx context.Context) []inventory.Problem {
 	s.image.Fingerprint = s.Fingerprint
-	if s.Fingerprint == "" {
+	if s.Fingerprint == "" { // the image isn't pinned, so the server will download it
 		s.image.Login = s.remote.ForServer()
 	}
 	s.readRegistry(ctx)
-	s.matchFingerprint()
+	s.verifyConfigMatches()
 
-	hasVersionTag := s.ref.Tag != "" && s.ref.Tag != "latest"
-	if s.Follows || s.ref.Digest != "" || hasVersionTag {
+	hasVersionTag := s.parsedName.Tag != "" && s.parsedName.Tag != "latest"
+	if s.Follows || s.parsedName.Digest != "" || hasVersionTag {
 		return nil
 	}
+	// The user may intend this, so plans stop showing the warning after an apply (app.Once).
 	return []inventory.Problem{{WarningTitle: "Image without a version", Kind: app.Once, OfImage: true, Err: fmt.Errorf("image %q has no "+
 		"version tag. New releases are not deployed until you change `image`. Use a tag with a version, or set `follow_tag`", s.App.Image)}}
 }
@@ -56,7 +57,9 @@ func (s *lookup) checkInRegistry(ctx context.Context) []inventory.Problem {
 // checkOnServer reports a missing local image, and suggests setting `version` if the image declares one.
 func (s *lookup) checkOnServer(ctx context.Context) ([]inventory.Problem, error) {
 	found := &incus.Image{}
-	fingerprint, err := s.Incus.EnsureImage(ctx, s.configured, "")
+	const anyInstanceType = ""
+	fingerprint, err := s.Incus.EnsureImage(ctx, s.configuredSource, anyInstanceType) // for a local image, this only looks it up
+	// The details are needed to suggest a version, and to recognize a container image on a server that supports those.
 	if err == nil && (s.App.Version == "" || s.server.HasExtension("instance_oci")) {
 		found, err = s.Incus.GetImage(ctx, fingerprint)
 	}

@@ -15,8 +15,8 @@ func (s *lookup) incompatibilities() (all []inventory.Problem) {
 		return nil
 	}
 
-	// Incus rejects environment variables that contain a line break or lack "=". If the App overrides such a variable, only a server with the
-	// security fix rejects it; see securityFixWarning.
+	// Incus rejects the image's environment variables that contain a line break or lack "=" (OddVariables). If the App overrides such a variable,
+	// only a server with the fix of GHSA-hw96-p258-g4jg rejects it. TrustsImages reports that a server lacks this fix.
 	invalid := slices.DeleteFunc(slices.Clone(config.OddVariables), func(name string) bool {
 		return s.App.Environment[name] != "" && s.server.TrustsImages()
 	})
@@ -26,7 +26,8 @@ func (s *lookup) incompatibilities() (all []inventory.Problem) {
 			s.App.Image, invalid[0]))
 	}
 
-	if config.HasOddZstd && s.image.Fingerprint == "" {
+	// Layers with Docker's unofficial media type for zstd are a problem only for the download.
+	if needsDownload := s.image.Fingerprint == ""; config.HasOddZstd && needsDownload {
 		p := inventory.Refusal("image %q has Docker's unofficial media type for zstd, which skopeo 1.18 can't download for Incus. "+
 			"Ask its makers for OCI media types. Or pull it with Docker, and repack it into a registry of yours with "+
 			"`skopeo copy docker-daemon:IMAGE docker://COPY`", s.App.Image)

@@ -41,7 +41,8 @@ func (s *lookup) downloadError(err error) *Error {
 // no remote is called "imges".
 func (s *lookup) remoteHint() string {
 	written, _ := version.ParseImage(s.App.Image)
-	if _, known := s.Remotes[written.Remote]; known || written.Remote == "" || strings.Contains(s.App.Image, "/") {
+	hasRepositoryPath := strings.Contains(s.App.Image, "/")
+	if _, known := s.Remotes[written.Remote]; known || written.Remote == "" || hasRepositoryPath {
 		return ""
 	}
 	return fmt.Sprintf(" %q is not a remote, so it names an image on Docker Hub. For another server, correct it or add it to `image_remotes`.", written.Remote)
@@ -49,25 +50,25 @@ func (s *lookup) remoteHint() string {
 
 // downloadAdvice tells the user how to fix a download error. It returns "" if there is no specific advice.
 func (s *lookup) downloadAdvice(err error) string {
-	server, remote := s.configured.Server, s.ref.Remote
+	server, remote := s.configuredSource.Server, s.parsedName.Remote
 	switch {
 	case errors.Is(err, incus.ErrArchitecture):
 		return "Use an image or tag for the architecture of the server."
-	case !s.image.Downloaded():
+	case !s.image.Downloaded(): // a local image; the remaining advice is about remotes
 		return ""
 	case errors.Is(err, incus.ErrNotFound):
 		return fmt.Sprintf("%s has no such image. Check the name and the tag in `image`.", server) + s.remoteHint()
 	case errors.Is(err, incus.ErrImageLimit):
 		return LimitAdvice
-	case errors.Is(err, incus.ErrImageAccess) && s.remote.ServerLogsIn:
+	case errors.Is(err, incus.ErrImageAccess) && s.remote.ServerLogsIn: // the provider sends no login, so the server uses its own
 		return fmt.Sprintf("%s denies access to the Incus server. Remove send_login = false from %q in `image_remotes`, or log in on each node: %s",
 			server, remote, app.Manual+"guides/images.md#log-in-on-the-server")
-	case errors.Is(err, incus.ErrImageBusy):
+	case errors.Is(err, incus.ErrImageBusy): // a temporary failure, which has already been retried
 		return fmt.Sprintf("The download from %s has failed several times. Apply again later.", server)
 	case errors.Is(err, incus.ErrImageAccess):
 		advice := fmt.Sprintf("%s denies access. Check the name in `image`. If the image is private, "+
 			"set a valid `username` and `password` for %q in `image_remotes` of the provider.", server, remote)
-		if incus.LoginNeedsEncoding(s.configured.Username, s.configured.Password) && !s.server.HasExtension(incus.RecommendedExtension) {
+		if incus.LoginNeedsEncoding(s.configuredSource.Username, s.configuredSource.Password) && !s.server.HasExtension(incus.RecommendedExtension) {
 			advice += fmt.Sprintf(" This login has characters such as @ / : # %% !, which work only since Incus %s.", s.server.Recommended())
 		}
 		return advice + s.remoteHint()

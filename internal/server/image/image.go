@@ -2,7 +2,11 @@
 // configuration of a container image directly from its registry, and checks that the App can use the image. It also keeps and deletes downloaded
 // images.
 //
-// A fingerprint identifies an image on the Incus server, and a digest identifies a container image in its registry.
+// A fingerprint identifies an image on the Incus server, and a digest identifies a container image in its registry. An App can "follow"
+// its tag: it is then updated whenever the tag points to a new build. An image is "pinned" if the caller requires a certain fingerprint.
+//
+// Most of the work is in the methods of lookup, which holds one request (the embedded Need), the clients (the embedded Finder), and the result so
+// far. So in these methods, s.Fingerprint and s.Digest are what the caller requires, and s.image has what was found.
 package image
 
 import (
@@ -70,7 +74,7 @@ type Need struct {
 type Image struct {
 	Fingerprint string // empty at plan time if the server has yet to download the image
 	Version     string // version of the software in the image; empty if unknown
-	OwnVersion  bool   // Version was read from the build of a followed tag; see app.KeyOwnVersion
+	OwnVersion  bool   // Version was read from the build of a followed tag, so the argument `version` doesn't change it
 	Container   bool   // a container image (OCI) instead of a system image
 	// Architecture is the name that Incus uses, such as "x86_64". It is set when the server's copy of the image is read.
 	Architecture string
@@ -131,7 +135,7 @@ func (f Finder) Get(ctx context.Context, req Need) (Image, app.Warnings, error) 
 	s.completeImage(ctx, found)
 	invalid := s.validate(ctx)
 	if invalid != nil {
-		if s.image.Downloaded() && req.Fingerprint == "" {
+		if s.image.Downloaded() && req.Fingerprint == "" { // don't leave a rejected download behind
 			f.DeleteUnused(ctx, map[string]bool{found.Fingerprint: true})
 		}
 		return Image{}, nil, invalid
@@ -164,7 +168,7 @@ func (s *lookup) find(ctx context.Context) (*incus.Image, error) {
 
 	s.Log(ctx, "get image "+s.App.Image, app.Step("pull "+s.App.Image))
 	logProgress := func(text string) { s.Log(ctx, "pull "+s.App.Image+": "+text, app.IsProgress()) }
-	fingerprint, err := s.keptOrDownloaded(incus.WithProgress(ctx, logProgress))
+	fingerprint, err := s.useKeptOrDownload(incus.WithProgress(ctx, logProgress))
 	if err != nil {
 		return nil, s.downloadError(err)
 	}
@@ -195,12 +199,13 @@ func (s *lookup) find(ctx context.Context) (*incus.Image, error) {
 // download makes the server download the image, and returns its fingerprint. If possible, it requests the digest whose configuration was read from
 // the registry, because the tag can move at any time.
 func (s *lookup) download(ctx context.Context) (string, error) {
-	resume := retry.PauseTimeout(ctx)
+	resume := retry.PauseTimeout(ctx) // the download doesn't count against the timeout of the apply
 	defer resume()
 
-	if s.image.Digest != "" && s.ref.Digest == "" {
+	if s.image.Digest != "" && s.parsedName.Digest == "" { // the digest is known, and the configured name has only a tag
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
 		if config := s.image.Config; config != nil {
+			// A fingerprint that includes the digest identifies exactly this build, so an image with that fingerprint needs no download.
 			if found, err := s.Incus.GetImage(ctx, fingerprintOf(config.Digest, config.Layers)); err == nil {
 				return found.Fingerprint, nil
 			}
@@ -208,12 +213,13 @@ func (s *lookup) download(ctx context.Context) (string, error) {
 
 		fingerprint, err := s.pull(ctx, s.image.Source, s.instanceType())
 		tagWouldFailToo := errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) || errors.Is(err, incus.ErrImageLimit)
-		if err == nil || s.Digest != "" || ctx.Err() != nil || tagWouldFailToo {
+		planRequiresDigest := s.Digest != ""
+		if err == nil || planRequiresDigest || ctx.Err() != nil || tagWouldFailToo {
 			return fingerprint, err
 		}
 		// Fall back to the tag. The server may use a mirror with different content, or the registry may have deleted the digest. Mirrors report that
 		// with different errors.
-		s.image.Source, s.image.Digest = s.configured, ""
+		s.image.Source, s.image.Digest = s.configuredSource, ""
 	}
 	return s.pull(ctx, s.image.Source, s.instanceType())
 }
@@ -228,7 +234,7 @@ func (f Finder) pull(ctx context.Context, source incus.ImageSource, instanceType
 
 	for _, delay := range registry.Pauses {
 		fingerprint, err := f.Incus.EnsureImage(ctx, source, instanceType)
-		if !errors.Is(err, incus.ErrImageBusy) {
+		if !errors.Is(err, incus.ErrImageBusy) { // the image server has failed, or has broken off the download
 			return fingerprint, err
 		}
 
@@ -246,10 +252,11 @@ func (s *lookup) completeImage(ctx context.Context, found *incus.Image) {
 	s.image.Architecture = found.Architecture
 	s.image.Container = found.Properties["type"] == "oci"
 	s.readRegistry(ctx)
-	s.matchFingerprint()
+	s.verifyConfigMatches()
 	s.checkReuse(found)
 	// Refer to a pinned image by its digest, because the tag may have moved by the time GetAgain needs the source.
-	if s.Fingerprint != "" && s.image.Digest != "" && s.ref.Digest == "" && s.configured.Alias != "" {
+	isPinned, isConfiguredByTag := s.Fingerprint != "", s.parsedName.Digest == "" && s.configuredSource.Alias != ""
+	if isPinned && s.image.Digest != "" && isConfiguredByTag {
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
 	}
 	s.image.Version, s.image.OwnVersion = s.resolveVersion(found)
@@ -257,22 +264,24 @@ func (s *lookup) completeImage(ctx context.Context, found *incus.Image) {
 
 // validate returns an error if the App cannot use the image.
 func (s *lookup) validate(ctx context.Context) *Error {
-	if set := s.App.Container.Differences(renderer.Container{}); !s.image.Container && len(set) > 0 {
+	containerArguments := s.App.Container.Differences(renderer.Container{}) // the names of those that are set, such as command
+	if !s.image.Container && len(containerArguments) > 0 {
 		return &Error{
 			Refused: true, Doing: "use its image", Advice: "Remove these arguments, or use a container image such as \"docker:nginx:1.28\".",
-			Cause: fmt.Errorf("%q is a system image, but these arguments require a container image: %s", s.App.Image, strings.Join(set, ", ")),
+			Cause: fmt.Errorf("%q is a system image, but these arguments require a container image: %s", s.App.Image, strings.Join(containerArguments, ", ")),
 		}
 	}
 	for _, p := range append(s.incompatibilities(), s.versionProblems(ctx)...) {
-		if p.WarningTitle == "" {
+		if p.WarningTitle == "" { // an error, not a warning
 			return &Error{Refused: true, Doing: "start the rollout", Cause: p.Err}
 		}
 	}
 	return nil
 }
 
-// checkReuse detects that the server has reused an earlier download with the same layers in place of the requested image; see identifiesByLayers. If
-// the correct configuration is known, it sets Image.Reused. Otherwise it can only record a warning.
+// checkReuse detects that the server has reused an earlier download with the same layers in place of the requested image, so that its
+// copy may have the wrong command and variables. If the correct configuration is known, checkReuse sets Image.Reused. Otherwise it can only record
+// a warning.
 func (s *lookup) checkReuse(found *incus.Image) {
 	downloadedAs := found.Properties["id"] // the name under which the server first downloaded the image
 	if s.image.Digest != "" && strings.HasSuffix(downloadedAs, "@"+s.image.Digest) {
@@ -280,26 +289,27 @@ func (s *lookup) checkReuse(found *incus.Image) {
 	}
 
 	// If the registry could not be read, use the configuration that an existing instance has recorded.
-	if known := s.recordedConfig(); s.configErr != nil && known != nil && found.Fingerprint == fingerprintOf("", known.Layers) {
+	if known := s.recordedConfig(); s.configErr != nil && known != nil && found.Fingerprint == fingerprintOfLayers(known.Layers) {
 		s.image.Config = known
 		s.configErr = nil
 	}
 	if config := s.image.Config; config != nil {
-		s.image.Reused = found.Fingerprint == fingerprintOf("", config.Layers)
+		s.image.Reused = found.Fingerprint == fingerprintOfLayers(config.Layers)
 		return
 	}
 
-	hasOtherName := downloadedAs != "" && downloadedAs != s.configured.Alias
-	isNew := s.configured.Protocol == "oci" && s.Fingerprint == ""
-	if isNew && hasOtherName && identifiesByLayers(s.server) {
+	hasOtherName := downloadedAs != "" && downloadedAs != s.configuredSource.Alias
+	isUnpinnedContainerImage := s.configuredSource.Protocol == "oci" && s.Fingerprint == ""
+	if isUnpinnedContainerImage && hasOtherName && identifiesByLayers(s.server) {
 		s.reuseWarning = fmt.Errorf("the server's Incus %s uses the image that it downloaded as %q for %q, because both have the same files. "+
 			"If they differ in their command or variables, the instances get the old ones. In that case, apply with -replace "+
-			"when the provider can read the registry", s.server.Environment.ServerVersion, downloadedAs, s.configured.Alias)
+			"when the provider can read the registry", s.server.Environment.ServerVersion, downloadedAs, s.configuredSource.Alias)
 	}
 }
 
 // identifiesByLayers reports whether the server may give the same fingerprint to container images that differ only in their configuration.
-// Incus 6.19 to 7.5.1 do, except for Debian's 7.0.2-4, whose patches also add the second extension.
+// Incus 6.19 to 7.5.1 do, except for Debian's 7.0.2-4. Neither change has an API extension, so unrelated extensions from the same builds stand in.
 func identifiesByLayers(server *incus.Server) bool {
-	return server.HasExtension("storage_volume_full") && !server.HasExtension("network_allocations_project")
+	hashesLayers, alsoHashesDigest := server.HasExtension("storage_volume_full"), server.HasExtension("network_allocations_project")
+	return hashesLayers && !alsoHashesDigest
 }

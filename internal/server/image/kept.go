@@ -19,12 +19,13 @@ import (
 // This file keeps downloaded images on the server while no instance uses them, so that a workload can start again without access to its registry. An
 // image is kept by giving it an alias, which protects it from DeleteUnused. The App or stack for which it is kept is its "holder".
 
-// Kept describes a kept image. It is stored as JSON in the description of the image's alias. Its JSON names are part of app.Format.
+// Kept describes a kept image. It is stored as JSON in the description of the image's alias. Later releases of the provider read it, so its
+// JSON names must not change.
 type Kept struct {
 	Fingerprint string `json:"-"`
 	Image       string `json:"image"` // the image name as the user wrote it
 	Digest      string `json:"digest,omitempty"`
-	Config      string `json:"config,omitempty"` // the packed image configuration; see app.KeyImageConfig
+	Config      string `json:"config,omitempty"` // the image's configuration, as encoded by app.PackImageConfig
 }
 
 // KeptOf describes the image of an instance. Instances from earlier releases have not recorded the image's configuration, so KeptOf tries to read it
@@ -66,8 +67,9 @@ func (f Finder) Fetch(ctx context.Context, wanted Wanted) (Kept, error) {
 	var a renderer.App
 	a.Image = wanted.Name
 	a.VM = wanted.VM
-	s, err := f.newLookup(ctx, Need{App: a, Plan: plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}})
-	if err != nil || s.ref.Remote == "" {
+	creatingPlan := plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}} // a lookup reads the registry only for a plan that creates instances
+	s, err := f.newLookup(ctx, Need{App: a, Plan: creatingPlan})
+	if err != nil || s.parsedName.Remote == "" {
 		return Kept{}, err
 	}
 	found, err := s.find(ctx)
@@ -76,16 +78,16 @@ func (f Finder) Fetch(ctx context.Context, wanted Wanted) (Kept, error) {
 	}
 
 	s.image.Fingerprint = found.Fingerprint
-	s.matchFingerprint()
+	s.verifyConfigMatches()
 	if wanted.NeedsConfig && s.configErr != nil {
 		return Kept{}, &Error{Doing: "read the configuration of image " + a.Image, Cause: s.configErr}
 	}
 	return Kept{Fingerprint: found.Fingerprint, Image: a.Image, Digest: s.image.Digest, Config: app.PackImageConfig(s.image.Config)}, nil
 }
 
-// keptOrDownloaded returns the fingerprint of a kept image with the requested digest, or else downloads the image. If the digest is unknown and the
+// useKeptOrDownload returns the fingerprint of a kept image with the requested digest, or else downloads the image. If the digest is unknown and the
 // download fails, it falls back to a kept image with the same name.
-func (s *lookup) keptOrDownloaded(ctx context.Context) (string, error) {
+func (s *lookup) useKeptOrDownload(ctx context.Context) (string, error) {
 	s.readRegistry(ctx)
 	digest := s.image.Digest
 	for _, k := range s.Kept {

@@ -13,16 +13,16 @@ import (
 type lookup struct {
 	Finder
 	Need
-	server     *incus.Server
-	ref        version.Image     // the parsed image name
-	remote     plan.ImageRemote  // zero for a local image
-	configured incus.ImageSource // the source as configured; image.Source may refer to a digest instead
-	remoteErr  error             // set if the remote is not configured, which only matters for a download
+	server           *incus.Server
+	parsedName       version.Image     // the parsed image name
+	remote           plan.ImageRemote  // zero for a local image
+	configuredSource incus.ImageSource // the source as configured; image.Source may refer to a digest instead
+	remoteErr        error             // set if the remote is not configured, which only matters for a download
 
-	image        Image // the result so far
-	registryRead bool  // readRegistry has already run
-	configErr    error // why the configuration of a container image could not be read from its registry
-	reuseWarning error // a warning that the server may have reused another image; see checkReuse
+	image           Image // the result so far
+	hasReadRegistry bool  // readRegistry has already run
+	configErr       error // why the configuration of a container image could not be read from its registry
+	reuseWarning    error // a warning that the server may have reused an earlier download with the same layers
 }
 
 // newLookup parses the image name and reads the server's version and features.
@@ -44,9 +44,9 @@ func (f Finder) parse(req Need) (*lookup, error) {
 		return nil, &Error{Doing: "parse its image reference", Cause: err}
 	}
 	s := &lookup{Finder: f, Need: req}
-	s.ref, s.remote, s.remoteErr = plan.ResolveImage(req.App.Image, f.Remotes)
-	s.configured = sourceFor(s.ref, s.remote.ForServer())
-	s.image = Image{Version: req.App.Version, Container: s.configured.Protocol == "oci", Source: s.configured}
+	s.parsedName, s.remote, s.remoteErr = plan.ResolveImage(req.App.Image, f.Remotes)
+	s.configuredSource = sourceFor(s.parsedName, s.remote.ForServer()) // ForServer omits the login if the user doesn't want it sent
+	s.image = Image{Version: req.App.Version, Container: s.configuredSource.Protocol == "oci", Source: s.configuredSource}
 	return s, nil
 }
 
@@ -59,7 +59,7 @@ func (s *lookup) instanceType() string {
 
 // repository returns the name of a container image in its registry, without tag and digest.
 func (s *lookup) repository() string {
-	name, _, _ := strings.Cut(s.configured.Alias, "@")
+	name, _, _ := strings.Cut(s.configuredSource.Alias, "@")
 	name, _, _ = strings.Cut(name, ":")
 	return name
 }

@@ -23,10 +23,10 @@ var errOtherImage = errors.New("the name now refers to another image than the on
 // RegistryName returns the name of a container image in its registry. It reports false for all other images.
 func RegistryName(image string, remotes map[string]plan.ImageRemote) (registry.Name, bool) {
 	s, err := Finder{Remotes: remotes}.parse(Need{App: renderer.App{AppSpec: renderer.AppSpec{Image: image}}})
-	if err != nil || s.configured.Protocol != "oci" || s.configured.Alias == "" {
+	if err != nil || s.configuredSource.Protocol != "oci" || s.configuredSource.Alias == "" {
 		return registry.Name{}, false
 	}
-	return s.registryName(s.ref.Digest), true
+	return s.registryName(s.parsedName.Digest), true
 }
 
 // registryName returns the registry name of the image at the given digest, or at its tag if digest is empty.
@@ -34,23 +34,26 @@ func (s *lookup) registryName(digest string) registry.Name {
 	r := s.remote
 	return registry.Name{
 		Remote:     registry.Remote{Server: r.Server, Username: r.Username, Password: r.Password, Certificate: r.Certificate},
-		Repository: s.repository(), Reference: cmp.Or(digest, s.ref.Tag),
+		Repository: s.repository(), Reference: cmp.Or(digest, s.parsedName.Tag),
 	}
 }
 
 // readRegistry reads the configuration of a container image from its registry, by digest if one is known and otherwise by tag. It does so at most
 // once, and only if the plan creates instances. A failure is stored in s.configErr, and later becomes a warning.
 func (s *lookup) readRegistry(ctx context.Context) {
-	inRegistry := s.configured.Protocol == "oci" && s.configured.Alias != ""
-	if s.registryRead || !inRegistry || !s.server.HasExtension("instance_oci") {
+	inRegistry := s.configuredSource.Protocol == "oci" && s.configuredSource.Alias != ""
+	if s.hasReadRegistry || !inRegistry || !s.server.HasExtension("instance_oci") {
 		return
 	}
 
-	s.registryRead, s.image.Digest = true, cmp.Or(s.Digest, s.recordedDigest(), s.ref.Digest)
+	s.hasReadRegistry = true
+	digestFromPlan, digestInName := s.Digest, s.parsedName.Digest
+	s.image.Digest = cmp.Or(digestFromPlan, s.recordedDigest(), digestInName)
 	if s.Registry == nil || !s.Plan.Has(plan.Create, plan.Replace) {
 		return
 	}
 	s.image.Config, s.configErr = s.Registry.Config(ctx, s.registryName(s.image.Digest), s.Architectures...)
+	// Adopt the registry's digest, unless the image is pinned: its tag may have moved since, which verifyConfigMatches checks later.
 	if s.configErr == nil && s.Fingerprint == "" {
 		s.image.Digest = s.image.Config.Digest
 	}
@@ -76,11 +79,11 @@ func (s *lookup) recordedConfig() *app.ImageConfig {
 	return nil
 }
 
-// matchFingerprint verifies a configuration that was read by tag against the fingerprint of the server's image. It discards the configuration if they
+// verifyConfigMatches verifies a configuration that was read by tag against the fingerprint of the server's image. It discards the configuration if they
 // don't match, because the tag may have moved since the download.
-func (s *lookup) matchFingerprint() {
+func (s *lookup) verifyConfigMatches() {
 	switch config := s.image.Config; {
-	case config == nil || s.image.Digest != "":
+	case config == nil || s.image.Digest != "": // there is no configuration, or it is known to belong to the image
 	case HasFingerprint(config, s.image.Fingerprint):
 		s.image.Digest = config.Digest
 	default:
@@ -91,25 +94,30 @@ func (s *lookup) matchFingerprint() {
 // HasFingerprint reports whether some release of Incus would compute this fingerprint for the image. Before 6.19, the fingerprint is the image's
 // digest. Since then, it is a hash of the layer digests. In Debian's 7.0.2-4, the hash also includes the image's digest.
 func HasFingerprint(config *app.ImageConfig, fingerprint string) bool {
-	return "sha256:"+fingerprint == config.Digest || fingerprint == fingerprintOf("", config.Layers) ||
+	return "sha256:"+fingerprint == config.Digest || fingerprint == fingerprintOfLayers(config.Layers) ||
 		fingerprint == fingerprintOf(config.Digest, config.Layers)
 }
 
+// fingerprintOfLayers returns the fingerprint that Incus computes from the layer digests alone.
+func fingerprintOfLayers(layers []string) string { return fingerprintOf("", layers) }
+
+// fingerprintOf returns the fingerprint that Incus computes from an image's digest, which may be empty, and its layer digests.
 func fingerprintOf(digest string, layers []string) string {
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(digest+strings.Join(layers, ""))))
 }
 
 // missingConfigWarning explains why the image's configuration could not be read, what the consequences are, and what the user can do.
 func (s *lookup) missingConfigWarning() inventory.Problem {
-	remote := fmt.Sprintf("%q in `image_remotes`", s.ref.Remote)
+	remote := fmt.Sprintf("%q in `image_remotes`", s.parsedName.Remote)
 	advice := "Check the network of the computer that runs Terraform. If the server uses a mirror, plain HTTP or a private certificate authority, " +
 		"set `server` or `certificate` for " + remote
+	pinnedImageIsGone := errors.Is(s.configErr, registry.ErrNotFound) && s.Fingerprint != ""
 	switch {
-	case errors.Is(s.configErr, errOtherImage), errors.Is(s.configErr, registry.ErrNotFound) && s.Fingerprint != "":
+	case errors.Is(s.configErr, errOtherImage), pinnedImageIsGone:
 		advice = "To use the registry's current image, put its version or digest into `image`"
 	case errors.Is(s.configErr, registry.ErrNotFound), errors.Is(s.configErr, registry.ErrArchitecture):
 		// This is only a warning, because the server may use a mirror, and the same apply may still push the image.
-		if s.image.Fingerprint == "" {
+		if needsDownload := s.image.Fingerprint == ""; needsDownload {
 			return inventory.Problem{WarningTitle: "Image not found in the registry", OfImage: true, Err: fmt.Errorf("image %q at %s: %w. Check `image`. "+
 				"Unless the server gets the image from a mirror, the apply will fail without changing anything", s.App.Image, s.remote.Server, s.configErr)}
 		}

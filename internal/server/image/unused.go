@@ -40,7 +40,7 @@ func (f Finder) GetAgain(ctx context.Context, i Image, instanceType string) erro
 }
 
 // DeleteUnused deletes the given images, so that updates don't leave old images behind. It keeps an image if an existing instance was
-// created from it, if a restore point needs it, or if a user has given it an alias. Errors are only logged.
+// created from it, if f.Needed lists it because a rollback to a restore point would need it, or if it has an alias. Errors are only logged.
 func (f Finder) DeleteUnused(ctx context.Context, images map[string]bool) {
 	if len(images) == 0 {
 		return
@@ -50,6 +50,7 @@ func (f Finder) DeleteUnused(ctx context.Context, images map[string]bool) {
 
 	used, err := f.Incus.GetUsedImages(ctx)
 	unused := func(image string) bool { return !used[image] }
+	// Call f.Needed only if there is an image to delete.
 	if err == nil && f.Needed != nil && slices.ContainsFunc(slices.Collect(maps.Keys(images)), unused) {
 		var needed map[string]bool
 		needed, err = f.Needed(ctx)

@@ -63,10 +63,10 @@ func officialVersion(repository string, config *app.ImageConfig) string {
 	return text
 }
 
-// resolveVersion returns the version to record on new instances, and whether that version was read from the build of a followed tag (see
-// app.KeyOwnVersion). A fixed tag refers to a single build, so the configured version takes precedence. A followed tag refers to many builds over
-// time, so each build gets the version that it declares.
-func (s *lookup) resolveVersion(found *incus.Image) (text string, isOwn bool) {
+// resolveVersion returns the version to record on new instances, and whether that version was read from the build of a followed tag.
+// A fixed tag refers to a single build, so the configured version takes precedence. A followed tag refers to many builds over time, so each build
+// gets the version that it declares, if the plan allows that (ReadsVersion). An instance of the same build may have recorded that version already.
+func (s *lookup) resolveVersion(found *incus.Image) (text string, isFromBuild bool) {
 	for _, i := range s.Seen.Instances() {
 		isSameBuild := i.Tags.Image == s.image.Fingerprint && i.Tags.Digest == s.image.Digest
 		if s.Plan.ReadsVersion && i.Tags.OwnVersion && isSameBuild {
@@ -75,7 +75,7 @@ func (s *lookup) resolveVersion(found *incus.Image) (text string, isOwn bool) {
 	}
 
 	declared := Version(s.Kind, s.repository(), s.image.Config)
-	if s.Plan.ReadsVersion && FitsTag(s.ref, declared) {
+	if s.Plan.ReadsVersion && FitsTag(s.parsedName, declared) {
 		return declared, true
 	}
 	return cmp.Or(s.App.Version, found.Properties["version"], declared), false
@@ -84,16 +84,17 @@ func (s *lookup) resolveVersion(found *incus.Image) (text string, isOwn bool) {
 // FitsTag reports whether the version that a build declares is plausible for the followed tag. The check is needed because the version label may be
 // inherited from the base image.
 func FitsTag(ref version.Image, declared string) bool {
-	return declared != "" && (ref.Version == "" || version.SameMajor(nil, ref.Version, declared))
+	var noPolicy *version.Policy // compare without the version rules of an App type
+	return declared != "" && (ref.Version == "" || version.SameMajor(noPolicy, ref.Version, declared))
 }
 
-// CheckStep returns an error if the policy forbids replacing instances of version from with version to. upgrades must be true if the rollout is
-// planned as a major upgrade. Unknown versions are allowed.
-func CheckStep(policy *version.Policy, from, to string, upgrades bool) error {
+// CheckStep returns an error if the policy forbids replacing instances of version from with version to. It also returns an error if the step
+// needs a major upgrade, and none is planned. Unknown versions are allowed.
+func CheckStep(policy *version.Policy, from, to string, plansMajorUpgrade bool) error {
 	switch v := version.CheckStep(policy, from, to); {
 	case !v.Allowed:
 		return fmt.Errorf("it contains version %s, and the App runs %s: %s", to, from, v.Refusal())
-	case v.Upgrade && !upgrades:
+	case v.Upgrade && !plansMajorUpgrade:
 		return fmt.Errorf("it contains version %s, and the App runs %s. That requires a major upgrade, which was not planned. "+
 			"To upgrade, first set `version` to %q with the previous image and apply. Then change `image` and set `version` to %q", to, from, from, to)
 	}
@@ -117,9 +118,10 @@ func (s *lookup) versionProblems(ctx context.Context) []inventory.Problem {
 		return nil
 	}
 
-	problem := func(refuse bool, err error) []inventory.Problem {
+	const asError, asWarning = true, false
+	problem := func(isError bool, err error) []inventory.Problem {
 		p := inventory.Problem{Err: fmt.Errorf("image %q: %w", s.App.Image, err)}
-		if !refuse {
+		if !isError {
 			p.WarningTitle = "Version found in the image"
 		}
 		return []inventory.Problem{p}
@@ -127,17 +129,22 @@ func (s *lookup) versionProblems(ctx context.Context) []inventory.Problem {
 
 	majorDiffers := !version.SameMajor(s.Kind.Type().Versions, s.App.Version, inImage)
 	// The configured version comes from the `version` argument, unless it is the version in the image tag.
-	fromArgument := s.App.Version != s.ref.VersionFor(s.Kind.Type().Versions) && s.App.Version != s.ref.Version
-	if majorDiffers && fromArgument && isReliable && s.Fingerprint == "" && !s.runsSameMajor(ctx, inImage) {
-		return problem(true, fmt.Errorf("it contains version %s, but `version` is %q. Correct `version`, or choose another image", inImage, s.App.Version))
+	fromArgument := s.App.Version != s.parsedName.VersionFor(s.Kind.Type().Versions) && s.App.Version != s.parsedName.Version
+	argumentIsWrong := majorDiffers && fromArgument && isReliable
+	if isPinned := s.Fingerprint != ""; argumentIsWrong && !isPinned && !s.runsSameMajor(ctx, inImage) {
+		return problem(asError, fmt.Errorf("it contains version %s, but `version` is %q. Correct `version`, or choose another image", inImage, s.App.Version))
 	}
+
+	// Check the step from each running version, unless the plan also returns the data to an earlier restore point.
 	for _, from := range s.replacedVersions(ctx) {
 		if err := CheckStep(s.Kind.Type().Versions, from, inImage, s.Plan.Strategy == plan.MajorUpgrade); err != nil && s.Plan.RestorePoint == "" {
 			return problem(isReliable, err)
 		}
 	}
+
+	// A remaining mismatch misleads later plans, unless the new instances get their version from the image.
 	if majorDiffers && (fromArgument || isReliable) && !s.Plan.ReadsVersion {
-		return problem(false, fmt.Errorf("it contains version %s, but plans assume %s. Set `version` to %q", inImage, s.App.Version, inImage))
+		return problem(asWarning, fmt.Errorf("it contains version %s, but plans assume %s. Set `version` to %q", inImage, s.App.Version, inImage))
 	}
 	return nil
 }
