@@ -49,6 +49,7 @@ func parseAmount(text string) int64 {
 func (r Rules) CheckLimits(state incus.ProjectState, demand Demand) []error {
 	var all []error
 	for _, name := range slices.Sorted(maps.Keys(demand)) {
+		// The resource "disk.POOL" is limited by the key limits.disk.pool.POOL. A negative limit means that there is none.
 		resource, key := state.Resources[name], "limits."+strings.Replace(name, "disk.", "disk.pool.", 1)
 		fits := resource.Limit < 0 || resource.Usage+demand[name] <= resource.Limit
 		if r.Config[key] == "" || demand[name] == 0 || fits {

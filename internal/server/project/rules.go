@@ -70,7 +70,7 @@ func (r Rules) AllowsInstanceSnapshots() bool { return !r.blocks("restricted.sna
 
 // CheckSnapshots returns an error if the project's volumes can't have snapshots.
 func (r Rules) CheckSnapshots() error {
-	// Without features.storage.volumes, the volumes belong to the default project.
+	// Without features.storage.volumes, the volumes belong to the default project, so this project's restriction doesn't apply to them.
 	if !r.blocks("restricted.snapshots") || !app.IsTrue(r.Config["features.storage.volumes"]) {
 		return nil
 	}
@@ -101,11 +101,12 @@ func (r Rules) CheckImageServer(server string) error {
 }
 
 // CheckDownloadedImages returns an error if the server may refuse to create instances from an image that it has already downloaded. Such an image has
-// an empty server name, which Incus 7.0.1 and 7.3 to 7.5.1 compare with the allowed image servers. Incus 7.0.2 does not, but no API extension
-// indicates that fix.
+// an empty server name, which Incus 7.0.1 and 7.3 to 7.5.1 compare with the allowed image servers. Incus 7.0.2 does not. That fix has no API
+// extension of its own, so 7.0.2 is recognized by its newest extension on a server that is not a later monthly release.
 func (r Rules) CheckDownloadedImages(server *incus.Server) error {
 	isFixed := server.HasExtension(incus.RecommendedExtension) && !server.IsPastLTS()
-	if r.allows(imageServersKey, "") || isFixed {
+	const serverOfDownloadedImage = ""
+	if r.allows(imageServersKey, serverOfDownloadedImage) || isFixed {
 		return nil
 	}
 
@@ -143,5 +144,5 @@ func (r Rules) CheckPool(pool string) error {
 	return r.forbiddenError(fmt.Sprintf("storage pool %q", pool), key)
 }
 
-// value returns the value of a restriction, or its default.
-func (r Rules) value(key, byDefault string) string { return cmp.Or(r.Config[key], byDefault) }
+// valueOrDefault returns the value of a restriction, or its default.
+func (r Rules) valueOrDefault(key, byDefault string) string { return cmp.Or(r.Config[key], byDefault) }
