@@ -188,6 +188,16 @@ func TestAppThatIsReplacedAloneKilledAtEachWrite(t *testing.T) {
 	}
 }
 
+func TestRollbackBeforeAnyStartSavesTheWritesOfAServiceThatKeptRunning(t *testing.T) {
+	withWiki(t, incustest.DefaultPool, func(_ *testing.T, w *wiki) {
+		wants := w.asStack("1.1.0", "")
+		wants[0].KeepsRunning = true
+		w.Server.FailNth(1, incustest.To(http.MethodPost, "/1.0/instances/wiki"), http.StatusBadRequest, "no rename today")
+		w.Fails(w.applyStack(wants)).As(rollout.ErrRolledBack, "no rename today", "is kept as restore point docs-failed-")
+		w.expect("1.0.0", "1.0.0 a")
+	})
+}
+
 func TestUpstreamThatNeedsItsDependentComesBackAfterFailuresAndKills(t *testing.T) {
 	withWiki(t, incustest.DefaultPool, func(_ *testing.T, w *wiki) {
 		healthy := w.Health

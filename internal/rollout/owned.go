@@ -78,8 +78,9 @@ func unlessJoint(do func(*run, context.Context) error) func(*run, context.Contex
 
 // startOwnedUpstreams starts the upstreams that takeRestorePoint has stopped.
 func startOwnedUpstreams(r *run, ctx context.Context) error {
-	// Once an upstream runs, its data may differ from the restore point.
-	r.group.mayHaveRunOnData.Store(len(r.group.Upstreams) > 0)
+	if len(r.group.Upstreams) > 0 { // once an upstream runs, its data may differ from the restore point
+		r.group.mayHaveRunOnData.Store(true)
+	}
 	return r.group.startUpstreams(ctx, r.group.Upstreams)
 }
 
