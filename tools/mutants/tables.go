@@ -12,12 +12,12 @@ var tables = []table{
 	{
 		path: "internal/stack/plan_strategy_test.go",
 		rules: []string{
-			"plan_strategy.go", "plan_service_data.go", "plan_change.go restores applied GetsInstances", "plan.go passOnStrategy",
-			"plan_rolling.go changesReplicas asksToRoll whyCannotRoll exclusiveDevice whyNotRolling wantsRolling", "plan_writers.go sharesSafely",
+			"plan_strategy.go", "plan_service_data.go", "plan_change.go usesRestorePoint wasApplied GetsInstances", "plan.go passOnStrategy",
+			"plan_rolling.go changesReplicas asksToRoll whyCannotRoll exclusiveDevice whyNotRolling wantsRolling", "plan_writers.go canShareMounts",
 		},
 		excuses: map[string]string{
 			`passOnStrategy: s.Want.StartsFirst() is true`: "any other service gets the same plan again",
-			`keepsImage: s.before != nil is true`:          "whyRestorePoint has already returned for a new service",
+			`keepsImage: s.existing != nil is true`:        "whyRestorePoint has already returned for a new service",
 			`canWriteData: s.Removed() is false`:           "no service reaches one that the file no longer has",
 			`wantsRolling: s.asksToRoll() is true`:         "whyNotRolling asks the same",
 		},
@@ -75,7 +75,7 @@ var tables = []table{
 	// What a rollback does.
 	{
 		path:  "internal/rollout/undo_test.go",
-		rules: []string{"undo_new.go discardsData keepsData hasCopies", "undo.go oldStoppedForNew", "strategy.go"},
+		rules: []string{"undo_new.go discardsData mustSaveFailedData runsOnCopiedVolumes", "undo.go oldStoppedForNew", "strategy.go"},
 	},
 	{
 		path:  "internal/rollout/commit_test.go",
@@ -101,18 +101,18 @@ var tables = []table{
 	{path: "internal/server/restore/upstream_test.go", rules: []string{"upstream.go softenIfUnaffected sharingProblems whyNotRestorable"}},
 	{
 		path:  "internal/server/volume/point_test.go",
-		rules: []string{"point.go Return", "zfs.go blockers", "exchange.go exchangeable"},
+		rules: []string{"point.go Return", "zfs.go blockingSnapshots", "exchange.go canExchange"},
 		excuses: map[string]string{
-			`Return: len(later) == 0 is true`:    "Incus refuses that restore, and the same path follows",
-			`blockers: len(later) == 0 is false`: savesRequests,
+			`Return: len(laterSnapshots) == 0 is true`:    "Incus refuses that restore, and the same path follows",
+			`blockingSnapshots: len(later) == 0 is false`: savesRequests,
 		},
 	},
-	{path: "internal/server/restore/outside_test.go", rules: []string{"outside.go", "change.go configured", "point.go sameAs"}},
-	{path: "internal/server/restore/prune_test.go", rules: []string{"prune.go mayDelete returns", "interrupted.go discards"}},
+	{path: "internal/server/restore/outside_test.go", rules: []string{"outside.go", "change.go withConfig", "point.go sameAs"}},
+	{path: "internal/server/restore/prune_test.go", rules: []string{"prune.go mayDelete returnsToPoint", "interrupted.go rollbackDiscards"}},
 	{path: "internal/server/restore/retention_test.go", rules: []string{"retention.go"}},
 	{
 		path:  "internal/server/restore/leftover_test.go",
-		rules: []string{"leftover.go newestActive isLeftover wasReplaced"},
+		rules: []string{"leftover.go newestActive qualifiesAsLeftover wasReplaced"},
 		excuses: map[string]string{
 			`newestActive: ours is true`: "the tags of any other instance have no phase",
 		},
@@ -147,7 +147,7 @@ var tables = []table{
 	{path: "internal/guest/launcher/shares_test.go", rules: []string{"shares.go maySeed"}},
 	{path: "internal/server/temporary/names_test.go", rules: []string{"names.go"}},
 	{path: "internal/server/volume/folder_test.go", rules: []string{"folder.go Untouched FateOf"}},
-	{path: "internal/stack/request_files_test.go", rules: []string{"request_files.go isWritten copiedAfter"}},
+	{path: "internal/stack/request_files_test.go", rules: []string{"request_files.go isMountedWritable copiedAfter"}},
 	{
 		path:  "internal/guest/agent/folders_test.go",
 		rules: []string{"folders.go Merge"},
@@ -189,9 +189,9 @@ var tables = []table{
 	// Edits of a stack that could leave its data behind, or start a wrong version on it.
 	{path: "internal/stack/request_remount_test.go", rules: []string{"request_remount.go remounts remountAt formerVolume isDropped stillMounts"}},
 	{
-		path:  "internal/stack/check_mounts_test.go",
+		path: "internal/stack/check_mounts_test.go",
 		rules: []string{
-			"check_mounts.go", "check_mounts_text.go recordVerdict refusalOf", "read_files.go findData alreadyCopied", "read_facts.go isUnfinished",
+			"check_mounts.go", "check_mounts_text.go recordVerdict refusalOf", "read_files.go findData alreadyCopied", "read_facts.go isUnfinishedImport",
 		},
 		excuses: map[string]string{
 			`importOf: !m.to.inStackVolume() is false`:  "only a volume of the stack has an import",
@@ -199,7 +199,7 @@ var tables = []table{
 			`findData: found[path] != nil is true`:      deletedMeanwhile,
 			`findData: copied[path] == "" is false`:     savesRequests,
 			`findData: data != "" is false`:             savesRequests,
-			`findData: len(ours) == 0 is false`:         savesRequests,
+			`findData: len(copiedPaths) == 0 is false`:  savesRequests,
 		},
 	},
 	{
@@ -211,16 +211,16 @@ var tables = []table{
 		rules: []string{"check_volumes.go checkVolumeNames checkSharedNames", "check.go checkEnv", "deprecated.go checkTilde"},
 	},
 	{path: "internal/stack/request_imports_test.go", rules: []string{"request_imports.go withDataChecks needsNoImport"}},
-	{path: "internal/stack/request_folders_test.go", rules: []string{"request_folders.go startOf newFolders"}},
+	{path: "internal/stack/request_folders_test.go", rules: []string{"request_folders.go expectedDataIn newFolders"}},
 	{path: "internal/stack/deploy/marks_test.go", rules: []string{"marks.go compareMarks checkName"}},
 	{path: "internal/stack/request_storage_test.go", rules: []string{"request_storage.go planVolume"}},
-	{path: "internal/stack/check_adopt_test.go", rules: []string{"check_adopt.go mayHaveAdopted isStale CheckFolders", "read_facts.go hasAdopted"}},
+	{path: "internal/stack/check_adopt_test.go", rules: []string{"check_adopt.go mayHaveAdopted isStale CheckFolders", "read_facts.go hasAdoptedFolder"}},
 	{path: "internal/stack/read_upgrade_test.go", rules: []string{"read_upgrade.go checkInnerMounts"}},
 	{path: "internal/stack/read_version_test.go", rules: []string{"read_version.go checkVersion"}},
 	{path: "internal/stack/read_clients_test.go", rules: []string{"read_clients.go isClient hasServerElsewhere dataFolders belongsToDatabase"}},
 	{
 		path:  "internal/stack/plan_follow_test.go",
-		rules: []string{"plan_follow.go followTags runs followedTags followsTags whyHeld updateOf joinsOtherStacks"},
+		rules: []string{"plan_follow.go followTags runsImage followedTags followsTags whyHeld updateOf joinsOtherStacks"},
 		excuses: map[string]string{
 			`whyHeld: why != "" is true`: "a service has no policy of versions, so HoldReason has each refusal of its database",
 		},
@@ -239,7 +239,7 @@ var tables = []table{
 			"check_offline.go checkAbandons whyCannotAbandon whyCannotStartElsewhere lostVolumes losesData checkLostData", "check_move.go checkImportNodes",
 		},
 		excuses: map[string]string{
-			`checkLostData: found.Recorded is true`: "a change retires a copy without a record only if it also gives up that node",
+			`checkLostData: nodeCopy.Recorded is true`: "a change retires a copy without a record only if it also gives up that node",
 		},
 	},
 	{
