@@ -128,4 +128,13 @@ func TestEarlierDataNeedsItsVersionAndItsMount(t *testing.T) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
+
+	var perNode plan.Request
+	perNode.Replicas, perNode.Nodes = app.Replicas{PerNode: true}, []string{"m1"}
+	perNode.App.Name, perNode.App.Volumes = "db", []renderer.Volume{{Name: "data", Path: "/pg"}}
+	volumes := map[string]map[string]string{"db-m1-data": {app.KeyData: "PostgreSQL 17"}}
+	err := database.CheckEarlier(perNode, map[string]string{"PG_MAJOR": "18", "PGDATA": "/pg"}, volumes)
+	if !strings.Contains(fmt.Sprint(err), "has the data of PostgreSQL 17") {
+		t.Errorf("with a replica on each node: %v", err)
+	}
 }

@@ -24,9 +24,15 @@ func CheckEarlier(want plan.Request, env map[string]string, volumes map[string]m
 		return nil
 	}
 
+	// All replicas run the same image, so only the volumes of the first are checked. Its key is "0", or the name of a node.
+	first := "0"
+	if replicas := want.ReplicaList(); len(replicas) > 0 {
+		first = replicas[0].Key
+	}
+
 	for _, v := range want.App.Volumes {
-		// The tags record which image last ran on the volume, and with which mounts. Only the volumes of the first replica, "0", are checked.
-		name := want.VolumeName("0", v)
+		// The tags record which image last ran on the volume, and with which mounts.
+		name := want.VolumeName(first, v)
 		volumeTags := volumes[name]
 		lastBuild, _ := plan.ParseHistory(volumeTags).OwnBuild(want.App.Config[app.KeyService])
 		oldMountPath := containingMount(lastBuild.Mounts, d.Folder)
@@ -42,7 +48,7 @@ func CheckEarlier(want plan.Request, env map[string]string, volumes map[string]m
 
 		// If this volume held the data directory, it must still be mounted at its old path, or else directly at the data directory.
 		isStillFound := slices.ContainsFunc(want.App.Volumes, func(mount renderer.Volume) bool {
-			return want.VolumeName("0", mount) == name && (mount.Path == oldMountPath || mount.Path == d.Folder)
+			return want.VolumeName(first, mount) == name && (mount.Path == oldMountPath || mount.Path == d.Folder)
 		})
 		if lastBuild.Mounts[oldMountPath] == name && !isStillFound {
 			return fmt.Errorf("has the database of %s in a volume that was at another path, so %s would not find it. Mount that volume at %s in place of %s",
