@@ -57,6 +57,7 @@ func TestWhichStagesARolloutTakes(t *testing.T) {
 		{"an App on its own", plan.Plan{}, "", byReplica},
 		{"a stack", plan.Plan{Joint: true}, plan.StackRecreate, recreate},
 		{"services without data", plan.Plan{Joint: true}, plan.StackReplace, withoutData},
+		{"a cluster that returns to a backup", plan.Plan{Former: []*inventory.Instance{{}}}, "", reform},
 		{"a major upgrade", plan.Plan{Strategy: plan.MajorUpgrade, Joint: true}, "", majorUpgrade},
 	} {
 		g := &group{}

@@ -158,6 +158,7 @@ func TestTheDeadlineFollowsTheWork(t *testing.T) {
 		"at work, or no counters":   {edit: func(e *Evidence) { e.Work.IsQuiet = false }},
 		"a database outside":        {edit: func(e *Evidence) { e.Work.ReachesOut = true }},
 		"an answer that changes":    {edit: func(e *Evidence) { e.Wait.Changed = began.Add(time.Second) }},
+		"a recent step in the log":  {edit: func(e *Evidence) { e.Work.Advanced = began.Add(time.Second) }},
 		"the error of a backend":    {edit: func(e *Evidence) { e.Answers = answer(500, relay) }},
 		"503":                       {edit: func(e *Evidence) { e.Answers = answer(503) }},
 		"404":                       {edit: func(e *Evidence) { e.Answers = answer(404) }},

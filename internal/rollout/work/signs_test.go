@@ -28,6 +28,9 @@ func TestSignsOfWork(t *testing.T) {
 			s.counters[web] = counters{cpu: time.Hour, written: 1e9}
 		}
 	}
+	replaced := func(_ int, s *sample) {
+		s.counters = map[Instance]counters{{Name: web.Name, Replica: web.Replica, IsNew: true}: s.counters[web]}
+	}
 	burst := func(n int, s *sample) { s.counters[Instance{Name: "db"}] = counters{written: int64(min(n, 5)) * 1e9} }
 	const quiet, busy, writes, outside = "quiet", "busy", "writes", "outside"
 
@@ -42,6 +45,7 @@ func TestSignsOfWork(t *testing.T) {
 		"a small migration":                {each: counters{cpu: 1200 * time.Millisecond, written: 1_000_000}, want: writes},
 		"a copy without CPU":               {each: counters{written: 47_000_000}, want: writes},
 		"a recorder":                       {each: counters{cpu: 5 * time.Second, written: 5e7}, usual: rates{cpu: 25, written: 2.5e8}, want: quiet},
+		"a new version with the usual CPU": {each: counters{cpu: 5 * time.Second}, usual: rates{cpu: 25}, edit: replaced, want: busy},
 		"a migration beside usual writes":  {each: counters{written: 5e6}, usual: rates{written: 6e6}, want: writes},
 		"a large migration":                {each: counters{written: 47_000_000}, seconds: 10, want: writes},
 		"a few writes in a short time":     {each: counters{written: 1_000_000}, seconds: 10, want: busy},

@@ -12,10 +12,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/nftables"
 )
 
-// server has the chains of each instance's node.
+// server has the chains of each instance's node. The key "project" changes the project.
 type server map[string]string
 
-func (server) Project() string { return "home" }
+func (s server) Project() string { return cmp.Or(s["project"], "home") }
 
 func (server) GetServer(context.Context) (*incus.Server, error) {
 	return &incus.Server{Environment: incus.Environment{Firewall: "nftables"}}, nil
@@ -41,10 +41,10 @@ func TestWhichRulesANodeHasLost(t *testing.T) {
 	instance := func(name, node, network string, reports bool) incus.Instance {
 		raw := incus.Instance{Name: name, Location: node, Status: incus.StatusRunning}
 		raw.Config = map[string]string{app.KeyApp: name}
-		raw.ExpandedDevices = map[string]map[string]string{"eth0": {"network": network}}
+		raw.ExpandedDevices = map[string]map[string]string{"eth0": {"network": network}, "root": {"type": "disk"}}
 		if reports {
 			raw.Config[renderer.SignalKey] = nftables.LogFolder
-			raw.Devices = map[string]map[string]string{"port": {"type": "proxy", "nat": "true"}, "relay": {"type": "proxy"}}
+			raw.Devices = map[string]map[string]string{"port": {"type": "proxy", "nat": "true"}, "relay": {"type": "proxy"}, "odd": {"type": "none", "nat": "true"}}
 		}
 		return raw
 	}
@@ -61,6 +61,7 @@ func TestWhichRulesANodeHasLost(t *testing.T) {
 		want   string
 	}{
 		"none":               {server{"web": ofM1, "edge": ofM2}, ""},
+		"default project":    {server{"project": "default", "web": "fwd.hl-shop fwd.incusbr0 prert.web.port"}, ""},
 		"no list yet":        {server{}, ""},
 		"a flush":            {server{"web": "", "edge": ofM2}, "m1:web:web m1:shop:hl-shop m1::incusbr0"},
 		"on the other node":  {server{"web": ofM1, "edge": ""}, "m2:edge:edge m2:shop:hl-shop m2:network.hl-site:hl-site"},

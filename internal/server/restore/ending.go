@@ -56,7 +56,7 @@ func (j Journal) stepsBeforeRestore(keep Keeping, lastStart time.Time) preparati
 	hasRun := lastStart.After(j.LastStart) || (j.InUse && !j.Restoring)
 	isSaveRequested := j.Served != nil && !j.Restoring
 	// Ask whether the data would be saved if the failed version had run. Each step below adds its own condition for that.
-	wantsData := DecideFailedData(FailedRun{HasRun: true, UserDiscards: keep == KeepNothing, Joint: true}) == SaveFailedData
+	wantsData := DecideFailedData(FailedRun{HasRun: true, UserDiscards: keep == KeepNothing}) == SaveFailedData
 
 	// With KeepNoted, the caller is the apply that wrote the journal, and has already recorded there whether to save the data.
 	return preparationSteps{
