@@ -82,7 +82,7 @@ func Of(saved terraform.Shown, diagnostics []terraform.Diagnostic) Plan {
 
 	for _, d := range diagnostics {
 		at := slices.IndexFunc(p.Resources, func(r Resource) bool { return r.Address == d.Address })
-		if at < 0 || d.Severity != "warning" {
+		if at < 0 || d.Severity != "warning" { // only warnings are listed with their resource
 			p.Messages = append(p.Messages, MessageOf(d))
 		} else {
 			p.Resources[at].addWarning(MessageOf(d))
@@ -114,7 +114,7 @@ func (r Resource) Paragraphs() (all []string) {
 
 	var differences []string
 	for _, note := range r.Differences {
-		if ignored, is := strings.CutPrefix(note, ignoredKeysPrefix); is {
+		if ignored, isIgnoredKeys := strings.CutPrefix(note, ignoredKeysPrefix); isIgnoredKeys {
 			all = append(all, "Ignored in the Compose file: "+oneLine(ignored))
 		} else {
 			differences = append(differences, note)
@@ -127,7 +127,7 @@ func (r Resource) Paragraphs() (all []string) {
 }
 
 // differencesLine returns the differences from Docker in one line or, if they are too long, the command that shows them. That command sets
-// HOMELABOPS_REPEAT_NOTES, because the provider omits these notes from later plans.
+// HOMELABOPS_REPEAT_NOTES, because the provider otherwise stops showing these notes once they have been applied.
 func differencesLine(notes []string) string {
 	const longest = 100
 	if text := oneLine(strings.Join(notes, " ")); len(text) <= longest {

@@ -23,8 +23,8 @@ type change struct {
 // describe returns the short form of a planned change, without its warnings.
 func describe(planned terraform.ResourceChange) Resource {
 	c := change{planned, terraform.AsObject(planned.Change.Before), terraform.AsObject(planned.Change.After)}
-	r := newResource(c.Address, c.action(), "")
-	r.Deletes = r.Action == Destroy || r.Action == Replace || c.losesPart()
+	r := newResource(c.Address, c.action(), "") // the summary is set below
+	r.Deletes = r.Action == Destroy || r.Action == Replace || c.removesPart()
 	if name := c.name(); name != "" && r.Action != Destroy && r.Action != Replace { // destructive changes show the full address
 		r.Name = name
 	}
@@ -64,13 +64,13 @@ func (c change) action() Action {
 	return None
 }
 
-func (c change) isSecret(attribute string) bool {
+func (c change) isSensitive(attribute string) bool {
 	return terraform.IsMarked(c.Change.BeforeSensitive, attribute) || terraform.IsMarked(c.Change.AfterSensitive, attribute)
 }
 
 // name returns the planned name argument of one of this provider's resources, or "" if there is none that may be shown.
 func (c change) name() string {
-	if !c.IsOurs() || c.isSecret("name") {
+	if !c.IsOurs() || c.isSensitive("name") {
 		return ""
 	}
 	return c.after.Text("name")
@@ -79,9 +79,9 @@ func (c change) name() string {
 func (c change) summary(action Action) string {
 	switch action {
 	case Destroy:
-		return c.destruction()
+		return c.describeDestroy()
 	case Replace:
-		return c.replacement()
+		return c.describeReplace()
 	case Forget:
 		return "remove from the state, and leave as it is"
 	case Create:
@@ -93,14 +93,14 @@ func (c change) summary(action Action) string {
 	return ""
 }
 
-func (c change) destruction() string {
+func (c change) describeDestroy() string {
 	if c.Deposed != "" {
 		return "DESTROY the old object of an earlier replacement" + c.effectsOfDestroy()
 	}
 	return "DESTROY" + c.typeAndName() + c.effectsOfDestroy()
 }
 
-func (c change) replacement() string {
+func (c change) describeReplace() string {
 	text := "REPLACE" + c.typeAndName() + c.whyReplaced()
 	if effects := c.effectsOfDestroy(); effects != "" {
 		text += "; down until it is created again, without a restore point or a rollback" + effects
@@ -112,7 +112,7 @@ func (c change) replacement() string {
 // unchanged and therefore describes the previous apply.
 func (c change) providerSummary() string {
 	isNew := c.after.Child("rollout_plan").Text("summary") != c.before.Child("rollout_plan").Text("summary")
-	if !c.IsOurs() || !isNew || c.isSecret("rollout_plan") {
+	if !c.IsOurs() || !isNew || c.isSensitive("rollout_plan") {
 		return ""
 	}
 
@@ -131,13 +131,14 @@ func (c change) changedAttributes() string {
 		}
 	}
 
-	text := "update" + plan.CauseText(known, nil)
+	text := "update" + plan.CauseText(known, nil) // appends "; changed: " and the names, if there are any
 	if len(unknown) > 0 {
 		text += "; known after apply: " + plan.ShortList(unknown)
 	}
 	return text
 }
 
+// whyReplaced returns a suffix for the summary that gives Terraform's reason for a replacement, or "" if there is none to show.
 func (c change) whyReplaced() string {
 	var names []string
 	for _, path := range c.Change.ReplacePaths {
@@ -165,7 +166,7 @@ func (c change) effectsOfDestroy() string {
 	switch _, hasAttribute := c.before["on_destroy"]; {
 	case !c.IsOurs() || !hasAttribute:
 		return ""
-	case text == "" || c.isSecret("on_destroy"):
+	case text == "" || c.isSensitive("on_destroy"):
 		return "; may delete DATA. Plan with a refresh to see which"
 	}
 	return "; " + text
@@ -174,7 +175,7 @@ func (c change) effectsOfDestroy() string {
 // typeAndName returns the resource's type and its name on the server, with a leading space. The address alone is ambiguous, because it may be the
 // same in every workspace.
 func (c change) typeAndName() string {
-	if name := c.before.Text("name"); c.IsOurs() && name != "" && !c.isSecret("name") {
+	if name := c.before.Text("name"); c.IsOurs() && name != "" && !c.isSensitive("name") {
 		return fmt.Sprintf(" %s %q", strings.TrimPrefix(c.Type, "homelabops_"), name)
 	}
 	return ""
@@ -187,19 +188,21 @@ func (c change) portChanges() (parts []string) {
 	if _, isKnown := c.after[attribute].([]any); !isKnown || terraform.IsMarked(c.Change.Unknown, attribute) {
 		attribute = "ports"
 	}
-	if !c.IsOurs() || c.after == nil {
+	if isDestroyed := c.after == nil; !c.IsOurs() || isDestroyed {
 		return nil
 	}
 
+	// A stack's ports are in its Compose files, so it has no ports argument to fall back on.
 	isStackWithUnknownPorts := c.Type == "homelabops_stack" && terraform.IsMarked(c.Change.Unknown, "endpoints")
 	if isStackWithUnknownPorts || terraform.IsMarked(c.Change.Unknown, attribute) {
 		return []string{"its published ports are known only after apply"}
 	}
 
 	before, after := c.before.Texts(attribute), c.after.Texts(attribute)
+	// add describes the ports that are not among others.
 	add := func(verb string, ports, others []string) {
 		ports = slices.DeleteFunc(slices.Clone(ports), func(port string) bool { return slices.Contains(others, port) })
-		if len(ports) > 0 && c.isSecret(attribute) {
+		if len(ports) > 0 && c.isSensitive(attribute) {
 			ports = []string{"a port"}
 		}
 		if len(ports) > 0 {
@@ -211,8 +214,8 @@ func (c change) portChanges() (parts []string) {
 	return parts
 }
 
-// losesPart reports whether an update removes a service, a replica or a volume.
-func (c change) losesPart() bool {
+// removesPart reports whether an update removes a service, a replica or a volume.
+func (c change) removesPart() bool {
 	return c.IsOurs() && slices.ContainsFunc([]string{"services", "instances", "volumes"}, func(attribute string) bool {
 		isUnknown, _ := terraform.AsObject(c.Change.Unknown)[attribute].(bool)
 		return c.after != nil && !isUnknown && len(Missing(c.before.Child(attribute), c.after.Child(attribute))) > 0

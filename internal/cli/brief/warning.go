@@ -52,6 +52,7 @@ func (m Message) IsDowntime() bool {
 
 // addWarning adds a warning to the resource. Routine warnings are merged into the summary or the notes, and the others are kept in Warnings.
 func (r *Resource) addWarning(m Message) {
+	// The provider merges some warnings into another one, as a paragraph that begins with their title.
 	hasParagraph := func(title string) bool { return strings.Contains(m.Text, "\n\n"+title+": ") }
 	r.Deletes = r.Deletes || m.IsLoss() || slices.ContainsFunc(dataLossTitles, hasParagraph)
 
@@ -59,15 +60,15 @@ func (r *Resource) addWarning(m Message) {
 
 	switch {
 	case m.IsDowntime() && r.Action == Replace: // obsolete: it describes the update that was planned before Terraform chose to replace
-	case m.IsDowntime():
+	case m.IsDowntime(): // the title ends with the duration; the first paragraph describes the update, and the others are notes
 		_, r.Downtime, _ = strings.Cut(m.Title, app.WillBeDown)
 		r.Summary = withDowntime(r.Summary, r.Downtime, m.Text)
 		r.Notes = append(r.Notes, strings.Split(m.Text, "\n\n")[1:]...)
 	case m.IsHold():
 		r.Held = append(r.Held, m.Items()...)
-	case m.Title == compose.Differs:
+	case m.Title == compose.Differs: // differences from Docker
 		r.Differences = append(r.Differences, m.Items()...)
-	case m.Title == compose.Ignored:
+	case m.Title == compose.Ignored: // Compose keys that have no effect
 		r.Differences = append(r.Differences, ignoredKeysPrefix+strings.Join(m.Items(), " "))
 	default:
 		r.Warnings = append(r.Warnings, m)
@@ -89,7 +90,8 @@ func (m Message) urgency() int {
 // ignoredKeysPrefix starts the entry of Resource.Differences that lists the ignored keys of a Compose file.
 const ignoredKeysPrefix = "without effect: "
 
-// withDowntime adds the expected downtime to a summary, with details from the text of the downtime warning.
+// withDowntime adds the expected downtime to a summary, with details from the text of the downtime warning. The duration replaces the summary's
+// general phrase about downtime (plan.WithDowntime), or is appended if the summary has no such phrase.
 func withDowntime(summary, duration, warning string) string {
 	description, _, _ := strings.Cut(warning, "\n\n")
 	if strings.Contains(description, app.ClientsWait) {
