@@ -34,7 +34,7 @@ type Backup struct {
 // Source returns the backed-up copy of the path name in instance i, as a source for Copy.
 func (b Backup) Source(ctx context.Context, i *inventory.Instance, name string) Source {
 	return Source{name, func(visit func(entry) error) error {
-		repoPath, err := b.locate(i, name)
+		repoPath, err := b.repoPathOf(i, name)
 		if err != nil {
 			return err
 		}
@@ -56,23 +56,24 @@ func (b Backup) Source(ctx context.Context, i *inventory.Instance, name string) 
 		if err := visit(top); err != nil {
 			return err
 		}
+		// With SNAPSHOT:FOLDER, the names in the archive are relative to that folder.
 		return b.dump(ctx, b.ID+":"+repoPath, "/", func(archive io.Reader) error { return walkArchive(archive, visit) })
 	}}
 }
 
-// locate translates a path in an instance to its path in the repository.
-func (b Backup) locate(i *inventory.Instance, name string) (string, error) {
-	relative, found := b.pathOf(i, locateIn(i, name))
+// repoPathOf translates a path in an instance to its path in the repository.
+func (b Backup) repoPathOf(i *inventory.Instance, name string) (string, error) {
+	relative, found := b.relativePathOf(i, locateIn(i, name))
 	if !found {
 		return "", fmt.Errorf("%s of %s is in no volume and no folder of backup %s", name, i.Name, b.ID)
 	}
 	return path.Join(backup.SourceFolder, b.Owner, relative), nil
 }
 
-// pathOf returns the path of a location relative to the workload's folder in the backup, or false if the backup doesn't cover the location.
-func (b Backup) pathOf(i *inventory.Instance, at location) (string, bool) {
+// relativePathOf returns the path of a location relative to the workload's folder in the backup, or false if the backup doesn't cover the location.
+func (b Backup) relativePathOf(i *inventory.Instance, at location) (string, bool) {
 	for _, v := range b.manifest.Volumes {
-		if v.Seed { // a seed was taken from one member of a cluster, and stands in for every replica's volume
+		if v.Seed { // backed up from one member of a cluster on behalf of all, so it matches the volume that i has at the same mount
 			v.Name = i.VolumeAt(v.Config[app.KeyVolume])
 		}
 		if v.Name == at.volume {
@@ -87,8 +88,8 @@ func (b Backup) pathOf(i *inventory.Instance, at location) (string, bool) {
 	return "", false
 }
 
-// node is a file or folder in the output of `restic ls --json`.
-type node struct {
+// resticNode is a file or folder in the output of `restic ls --json`.
+type resticNode struct {
 	Owner
 	Path  string
 	Size  int64
@@ -96,12 +97,12 @@ type node struct {
 	Mtime time.Time
 }
 
-// list returns the node of a repository path followed, for a folder, by its direct children. It returns no nodes if the path doesn't exist.
-func (b Backup) list(ctx context.Context, name string) (nodes []node, err error) {
+// listNodes returns the node of a repository path followed, for a folder, by its direct children. It returns no nodes if the path doesn't exist.
+func (b Backup) listNodes(ctx context.Context, name string) (nodes []resticNode, err error) {
 	err = b.restic(ctx, []string{"ls", "--no-lock", "--json", b.ID, name}, func(list io.Reader) error {
 		lines := bufio.NewScanner(list)
 		for lines.Buffer(nil, maxListLine); lines.Scan(); {
-			var n node
+			var n resticNode
 			if json.Unmarshal(lines.Bytes(), &n) == nil && (n.Path == name || path.Dir(n.Path) == name) {
 				nodes = append(nodes, n)
 			}
@@ -116,7 +117,7 @@ const maxListLine = 1 << 20
 
 // stat returns the metadata of a repository path as the root entry of a copy.
 func (b Backup) stat(ctx context.Context, name string) (entry, error) {
-	nodes, err := b.list(ctx, name)
+	nodes, err := b.listNodes(ctx, name)
 	if err != nil {
 		return entry{}, err
 	}
@@ -128,7 +129,7 @@ func (b Backup) stat(ctx context.Context, name string) (entry, error) {
 	if !n.Mode.IsDir() && !n.Mode.IsRegular() {
 		return entry{}, errors.New("it is neither a file nor a folder")
 	}
-	return entry{name: ".", mode: n.Mode, modified: n.Mtime, size: n.Size, owner: &n.Owner}, nil
+	return entry{name: ".", mode: n.Mode, modified: n.Mtime, size: n.Size, backupOwner: &n.Owner}, nil
 }
 
 func (b Backup) dump(ctx context.Context, snapshot, name string, read func(io.Reader) error) error {
@@ -144,6 +145,7 @@ func (b Backup) restic(ctx context.Context, arguments []string, read func(io.Rea
 	output, input := io.Pipe()
 	var running sync.WaitGroup
 	running.Go(func() {
+		// backup.Program is the provider's program in the agent. Its subcommand "restic" runs restic on the agent's repository.
 		post := incus.ExecPost{Command: append([]string{backup.Program, "restic"}, arguments...), Cwd: "/", Output: input}
 		ended, err := b.backups.agent.Points.Instances.Exec(ctx, b.backups.agent.Name, post)
 		if err == nil && ended.ExitCode != 0 {
@@ -177,8 +179,8 @@ func walkArchive(stream io.Reader, visit func(entry) error) error {
 			return fmt.Errorf("the copy lacks files: %w", err)
 		}
 
-		e := entry{name: path.Clean(h.Name), mode: h.FileInfo().Mode(), modified: h.ModTime, size: h.Size, content: archive, target: h.Linkname}
-		e.owner = &Owner{h.Uid, h.Gid}
+		e := entry{name: path.Clean(h.Name), mode: h.FileInfo().Mode(), modified: h.ModTime, size: h.Size, content: archive, linkTarget: h.Linkname}
+		e.backupOwner = &Owner{h.Uid, h.Gid}
 		if err := visit(e); err != nil {
 			return err
 		}

@@ -24,12 +24,13 @@ const parallelLists = 3
 type Backups struct {
 	snapshots []backup.Snapshot // newest first; at least one
 	agents    backup.Agents
-	agent     backup.Agent
+	agent     backup.Agent // the one of agents in which restic is run
 }
 
 // ListBackups returns the backups of the workload named owner, or an error if it has none.
 func ListBackups(ctx context.Context, agents backup.Agents, owner string) (Backups, error) {
-	agent, err := agents.On("")
+	const anyNode = ""
+	agent, err := agents.On(anyNode)
 	if err != nil {
 		return Backups{}, err
 	}
@@ -49,6 +50,7 @@ func ListBackups(ctx context.Context, agents backup.Agents, owner string) (Backu
 func (all Backups) Open(ctx context.Context, id string) (Backup, error) {
 	var others []string
 	for _, s := range all.snapshots {
+		// Several servers may share a repository. Origin identifies the server and the project that made a backup.
 		isLatest := id == "latest" && s.Complete && s.Origin == all.agent.Settings.Origin()
 		if isLatest || strings.HasPrefix(id, s.ID) {
 			manifest, err := all.agents.Manifest(ctx, s)
@@ -58,14 +60,15 @@ func (all Backups) Open(ctx context.Context, id string) (Backup, error) {
 		others = append(others, fmt.Sprintf("%s (%s)", s.ID, backup.When(s.Time)))
 	}
 
+	const maxExamples = 5
 	owner := all.snapshots[0].Owner
-	return Backup{}, fmt.Errorf("%s has no backup %q. Choose an ID, such as %s", owner, id, strings.Join(others[:min(len(others), 5)], ", "))
+	return Backup{}, fmt.Errorf("%s has no backup %q. Choose an ID, such as %s", owner, id, strings.Join(others[:min(len(others), maxExamples)], ", "))
 }
 
 // suggestBackup returns a hint for an error message that names the newest backup containing repoPath.
 func (all Backups) suggestBackup(ctx context.Context, repoPath string) string {
 	for _, s := range all.snapshots {
-		nodes, err := Backup{Snapshot: s, backups: all}.list(ctx, repoPath)
+		nodes, err := Backup{Snapshot: s, backups: all}.listNodes(ctx, repoPath)
 		if err != nil {
 			return "The other backups could not be searched: " + err.Error()
 		}
@@ -92,17 +95,17 @@ type Listed struct {
 
 // ListPath returns a Listing for each backup that contains the path name of instance i, newest first.
 func (all Backups) ListPath(ctx context.Context, i *inventory.Instance, name string) ([]Listing, error) {
-	repoPath, err := all.locate(ctx, i, name)
+	repoPath, err := all.repoPathOf(ctx, i, name)
 	if err != nil {
 		return nil, err
 	}
 
-	found := make([][]node, len(all.snapshots))
+	found := make([][]resticNode, len(all.snapshots))
 	lists, ctx := errgroup.WithContext(ctx)
 	lists.SetLimit(parallelLists)
 	for n, s := range all.snapshots {
 		lists.Go(func() (err error) {
-			found[n], err = Backup{Snapshot: s, backups: all}.list(ctx, repoPath)
+			found[n], err = Backup{Snapshot: s, backups: all}.listNodes(ctx, repoPath)
 			return err
 		})
 	}
@@ -116,7 +119,7 @@ func (all Backups) ListPath(ctx context.Context, i *inventory.Instance, name str
 			continue
 		}
 		if nodes[0].Mode.IsDir() {
-			nodes = nodes[1:]
+			nodes = nodes[1:] // the folder's entries, without the folder itself
 		}
 
 		l := Listing{ID: all.snapshots[n].ID}
@@ -128,15 +131,15 @@ func (all Backups) ListPath(ctx context.Context, i *inventory.Instance, name str
 	return listings, nil
 }
 
-// locate translates a path in an instance to its path in the repository. That path is the same in every backup, but the newest backups may have left
+// repoPathOf translates a path in an instance to its path in the repository. That path is the same in every backup, but the newest backups may have left
 // out the volume, so locate tries them in turn.
-func (all Backups) locate(ctx context.Context, i *inventory.Instance, name string) (string, error) {
+func (all Backups) repoPathOf(ctx context.Context, i *inventory.Instance, name string) (string, error) {
 	for _, s := range all.snapshots {
 		b, err := all.Open(ctx, s.ID)
 		if err != nil {
 			return "", err
 		}
-		if repoPath, err := b.locate(i, name); err == nil {
+		if repoPath, err := b.repoPathOf(i, name); err == nil {
 			return repoPath, nil
 		}
 	}

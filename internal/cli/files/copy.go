@@ -17,25 +17,25 @@ import (
 
 // Side is one end of a copy: the local machine or an instance. Its paths use forward slashes.
 type Side interface {
-	// resolve returns a path with its symbolic links resolved.
-	resolve(name string) string
-	// find returns the file system that contains a resolved path, and the path within that file system.
-	find(name string) (fileSystem, string, error)
+	// resolveLinks returns a path with its symbolic links resolved.
+	resolveLinks(name string) string
+	// fileSystemOf returns the file system that contains a resolved path, and the path within that file system.
+	fileSystemOf(name string) (fileSystem, string, error)
 	// checkWritable returns an error if a mount prevents the path from being created or replaced.
 	checkWritable(name string) error
-	// user returns the user who runs the software, and who is the default owner of new files.
-	user() Owner
+	// softwareUser returns the user who runs the software, and who is the default owner of new files.
+	softwareUser() Owner
 }
 
 // entry is a file, a folder or a link to be copied.
 type entry struct {
-	name     string // relative to the source; "." for the source itself
-	mode     fs.FileMode
-	modified time.Time
-	size     int64
-	content  io.Reader
-	target   string // set only for a symbolic link
-	owner    *Owner // set only if the entry comes from a backup
+	name        string // relative to the source; "." for the source itself
+	mode        fs.FileMode
+	modified    time.Time
+	size        int64
+	content     io.Reader
+	linkTarget  string // set only for a symbolic link
+	backupOwner *Owner // set only if the entry comes from a backup
 }
 
 // Source is a file or a folder to be copied.
@@ -47,17 +47,17 @@ type Source struct {
 
 // On returns the Source for a path on a Side. If the path itself is a symbolic link, it is followed. Links inside a folder are copied as links.
 func On(side Side, name string) Source {
-	return Source{name, func(visit func(entry) error) error { return walk(side, side.resolve(name), ".", visit) }}
+	return Source{name, func(visit func(entry) error) error { return walk(side, side.resolveLinks(name), ".", visit) }}
 }
 
 // walk calls visit for the entry name, which is relative to top, and then for everything below it.
 func walk(side Side, top, name string, visit func(entry) error) error {
 	unreadable := func(err error) error { return fmt.Errorf("could not read %s: %w", path.Join(top, name), err) }
-	d, at, err := side.find(path.Join(top, name))
+	fsys, fsPath, err := side.fileSystemOf(path.Join(top, name))
 	if err != nil {
 		return err
 	}
-	info, err := d.Lstat(at)
+	info, err := fsys.Lstat(fsPath)
 	if err != nil {
 		return unreadable(err)
 	}
@@ -66,11 +66,11 @@ func walk(side Side, top, name string, visit func(entry) error) error {
 	var children []string
 	switch {
 	case e.mode.IsDir():
-		children, err = d.list(at)
+		children, err = fsys.list(fsPath)
 	case e.mode.Type() == fs.ModeSymlink:
-		e.target, err = d.ReadLink(at)
+		e.linkTarget, err = fsys.ReadLink(fsPath)
 	case e.mode.IsRegular():
-		file, err := d.open(at)
+		file, err := fsys.open(fsPath)
 		if err != nil {
 			return unreadable(err)
 		}
@@ -105,7 +105,7 @@ func Copy(ctx context.Context, from Source, to Side, name string) (skipped []str
 			return context.Cause(ctx)
 		case e.name == "." && isSpecial:
 			return fmt.Errorf("%s is neither a file nor a folder", from.name)
-		case e.name == ".":
+		case e.name == ".": // the source itself, which is always the first entry
 			if top, err = destination(from, e, to, name); err != nil {
 				return err
 			}
@@ -127,17 +127,18 @@ func Copy(ctx context.Context, from Source, to Side, name string) (skipped []str
 
 // destination returns the path that the root of the source is copied to: inside name if that is an existing folder, and otherwise name itself.
 func destination(from Source, top entry, to Side, name string) (string, error) {
-	resolved := to.resolve(name)
-	d, at, err := to.find(resolved)
+	resolved := to.resolveLinks(name)
+	fsys, fsPath, err := to.fileSystemOf(resolved)
 	if err != nil {
 		return "", err
 	}
 
-	info, err := d.Lstat(at)
+	info, err := fsys.Lstat(fsPath)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("could not read %s: %w", name, err)
 	case err == nil && info.IsDir():
+		// A source that ends in "." or ".." adds no element to the path, so its content goes directly into the folder.
 		return path.Join(resolved, path.Join("/", path.Base(from.name))), nil
 	case strings.HasSuffix(name, "/") && !top.mode.IsDir():
 		return "", fmt.Errorf("there is no folder %s", name)

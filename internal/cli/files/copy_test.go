@@ -15,7 +15,7 @@ func TestAFailedCopyLeavesTheOldFile(t *testing.T) {
 	file := func(name string, size int64) entry {
 		return entry{name: name, size: size, content: strings.NewReader("new")}
 	}
-	link := entry{name: "link", mode: fs.ModeSymlink, target: "."}
+	link := entry{name: "link", mode: fs.ModeSymlink, linkTarget: "."}
 	for cause, entries := range map[string][]entry{
 		"has ended after 3 of 9 bytes": {file("old", 9)},
 		"timeout":                      {{name: "old", size: 9, content: iotest.TimeoutReader(strings.NewReader("new"))}},

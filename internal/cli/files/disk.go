@@ -67,23 +67,23 @@ func (local) create(name string, content io.Reader) (int64, error) {
 // Local returns the Side for the local machine.
 func Local() Side { return local{} }
 
-func (l local) find(name string) (fileSystem, string, error) { return l, name, nil }
-func (local) user() Owner                                    { return Owner{} }
-func (local) checkWritable(string) error                     { return nil }
+func (l local) fileSystemOf(name string) (fileSystem, string, error) { return l, name, nil }
+func (local) softwareUser() Owner                                    { return Owner{} }
+func (local) checkWritable(string) error                             { return nil }
 
-func (local) resolve(name string) string {
+func (local) resolveLinks(name string) string {
 	if resolved, err := filepath.EvalSymlinks(name); err == nil {
 		name = resolved
 	}
 	return filepath.ToSlash(filepath.Clean(name))
 }
 
-// remote is the fileSystem of an instance or a volume, accessed through Incus's SFTP API.
-type remote struct{ incus.Tree }
+// remoteFS is the fileSystem of an instance or a volume, accessed through Incus's SFTP API.
+type remoteFS struct{ incus.Tree }
 
-func (r remote) open(name string) (io.ReadCloser, error) { return r.Open(name) }
+func (r remoteFS) open(name string) (io.ReadCloser, error) { return r.Open(name) }
 
-func (r remote) list(folder string) (names []string, err error) {
+func (r remoteFS) list(folder string) (names []string, err error) {
 	entries, err := r.ReadDir(folder)
 	for _, entry := range entries {
 		names = append(names, entry.Name())
@@ -91,13 +91,13 @@ func (r remote) list(folder string) (names []string, err error) {
 	return names, err
 }
 
-func (r remote) create(name string, content io.Reader) (size int64, err error) {
+func (r remoteFS) create(name string, content io.Reader) (size int64, err error) {
 	file, err := r.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
 	if err != nil {
 		return 0, err
 	}
 	if err = file.Chmod(0o600); err == nil {
-		size, err = file.ReadFromWithConcurrency(content, 0)
+		size, err = file.ReadFromWithConcurrency(content, 0) // 0 selects the client's maximum concurrency
 	}
 	return size, cmp.Or(err, file.Close())
 }

@@ -19,7 +19,7 @@ const cleanupGracePeriod = 10 * time.Second
 // mounted volumes directly.
 type Instance struct {
 	instance *inventory.Instance
-	writer   *Owner // see Open
+	writer   *Owner // the user who runs the instance's software; nil if the instance is only read
 	connect  func(incus.FileTree) (incus.Tree, error)
 	trees    map[incus.FileTree]incus.Tree // open connections
 }
@@ -45,7 +45,7 @@ func (i *Instance) Close() {
 }
 
 // locateIn returns the storage behind a path in an instance. Network shares are not Incus devices, so they are read from the settings of the
-// launcher, which mounts them when the instance starts.
+// launcher, the provider's wrapper around the main process, which mounts them when the instance starts.
 func locateIn(i *inventory.Instance, name string) location {
 	settings, _ := launcher.Parse(i.Config[launcher.Key])
 	var shares []string
@@ -57,7 +57,8 @@ func locateIn(i *inventory.Instance, name string) location {
 
 func (i *Instance) isStopped() bool { return i.instance.Status == incus.StatusStopped }
 
-func (i *Instance) find(name string) (fileSystem, string, error) {
+// fileSystemOf implements Side. It connects to the instance or, if the instance is stopped, to the volume that holds the path.
+func (i *Instance) fileSystemOf(name string) (fileSystem, string, error) {
 	wanted := incus.FileTree{Instance: i.instance.Name}
 	switch at := locateIn(i.instance, name); {
 	case !i.isStopped(), at.storage == rootDisk: // reachable through the instance
@@ -66,8 +67,8 @@ func (i *Instance) find(name string) (fileSystem, string, error) {
 		name = at.path
 	case at.storage == onServer:
 		return nil, "", fmt.Errorf("%s is stopped, and %s is %s on the server. Use that path there, or start the instance", i.instance.Name, name, at.path)
-	default:
-		return nil, "", fmt.Errorf("%s is stopped, and has %s only while it runs. Start it first", i.instance.Name, at.mount)
+	default: // a tmpfs, a network share or a kernel file system
+		return nil, "", fmt.Errorf("%s is stopped, and has %s only while it runs. Start it first", i.instance.Name, at.mountPoint)
 	}
 
 	if _, isOpen := i.trees[wanted]; !isOpen {
@@ -77,12 +78,13 @@ func (i *Instance) find(name string) (fileSystem, string, error) {
 		}
 		i.trees[wanted] = tree
 	}
-	return remote{i.trees[wanted]}, name, nil
+	return remoteFS{i.trees[wanted]}, name, nil
 }
 
-func (i *Instance) resolve(name string) string {
+// resolveLinks implements Side. It resolves the symbolic links in a path within the instance.
+func (i *Instance) resolveLinks(name string) string {
 	return incus.ResolveLinks(name, func(name string) string {
-		d, inside, err := i.find(name)
+		d, inside, err := i.fileSystemOf(name)
 		if err != nil {
 			return ""
 		}
@@ -91,15 +93,16 @@ func (i *Instance) resolve(name string) string {
 	})
 }
 
-func (i *Instance) user() Owner { return *i.writer }
+func (i *Instance) softwareUser() Owner { return *i.writer }
 
+// checkWritable implements Side. It returns an error if the path is on a read-only mount, or is itself a mount point that can't be replaced.
 func (i *Instance) checkWritable(name string) error {
 	switch at := locateIn(i.instance, name); {
 	case at.readOnly:
-		return fmt.Errorf("%s is mounted read-only", at.mount)
-	case at.mount == name && at.storage == onServer:
+		return fmt.Errorf("%s is mounted read-only", at.mountPoint)
+	case at.mountPoint == name && at.storage == onServer:
 		return fmt.Errorf("it is the file %s of the server. Change it there", at.path)
-	case at.mount == name && !i.isStopped():
+	case at.mountPoint == name && !i.isStopped():
 		return errors.New("it is mounted as a single file, which can't be replaced while the instance runs. Stop it first")
 	}
 	return nil

@@ -33,10 +33,10 @@ func ownerOf(recorded, replaced *Owner, user, folder Owner) Owner {
 type storage int
 
 const (
-	rootDisk    storage = iota
-	inVolume            // an Incus storage volume
-	onServer            // a file or folder of the server
-	onlyRunning         // exists only while the instance runs: a tmpfs, a network share, or a kernel file system
+	rootDisk         storage = iota
+	inVolume                 // an Incus storage volume
+	onServer                 // a file or folder of the server
+	onlyWhileRunning         // exists only while the instance runs: a tmpfs, a network share, or a kernel file system
 )
 
 // location describes where the data behind a path in an instance is stored.
@@ -44,7 +44,7 @@ type location struct {
 	storage      storage
 	pool, volume string
 	path         string // the path within the storage
-	mount        string // the mount point in the instance; empty for the root disk
+	mountPoint   string // the mount point in the instance; empty for the root disk
 	readOnly     bool
 }
 
@@ -53,8 +53,9 @@ type location struct {
 func locate(name string, devices map[string]map[string]string, shares []string) location {
 	mounts := map[string]location{}
 	for _, at := range append([]string{"/dev", "/proc", "/run", "/sys"}, shares...) {
-		mounts[at] = location{storage: onlyRunning}
+		mounts[at] = location{storage: onlyWhileRunning}
 	}
+	// Incus mounts some disks at an intermediate path. FinalPath returns the path at which the instance's software sees a disk.
 	for _, device := range devices {
 		if device["type"] == "disk" {
 			mounts[path.Join("/", launcher.FinalPath(device["path"]))] = locationOf(device)
@@ -63,7 +64,7 @@ func locate(name string, devices map[string]map[string]string, shares []string) 
 
 	for at := name; at != "/"; at = path.Dir(at) {
 		if found, isMount := mounts[at]; isMount {
-			found.mount = at
+			found.mountPoint = at
 			found.path = path.Join("/", found.path, strings.TrimPrefix(name, at))
 			return found
 		}
@@ -80,5 +81,5 @@ func locationOf(disk map[string]string) location {
 	case app.IsHostPath(disk):
 		return location{storage: onServer, path: disk["source"]}
 	}
-	return location{storage: onlyRunning}
+	return location{storage: onlyWhileRunning}
 }

@@ -36,10 +36,10 @@ func TestWhereThePathOfAnInstanceIs(t *testing.T) {
 		"/data":       {inVolume, "p", "v", "/", "/data", false},
 		"/data/a/b":   {inVolume, "p", "v", "/a/b", "/data", false},
 		"/data/key":   {inVolume, "p", "w", "/a/key", "/data/key", true},
-		"/media/a":    {storage: onServer, path: "/srv/media/a", mount: "/media"},
-		"/tmp/a":      {storage: onlyRunning, path: "/a", mount: "/tmp"},
-		"/data/nas/a": {storage: onlyRunning, path: "/a", mount: "/data/nas"},
-		"/dev/zigbee": {storage: onlyRunning, path: "/zigbee", mount: "/dev"},
+		"/media/a":    {storage: onServer, path: "/srv/media/a", mountPoint: "/media"},
+		"/tmp/a":      {storage: onlyWhileRunning, path: "/a", mountPoint: "/tmp"},
+		"/data/nas/a": {storage: onlyWhileRunning, path: "/a", mountPoint: "/data/nas"},
+		"/dev/zigbee": {storage: onlyWhileRunning, path: "/zigbee", mountPoint: "/dev"},
 	} {
 		if got := locate(name, devices, []string{"/data/nas"}); got != want {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
