@@ -18,12 +18,12 @@ import (
 // This file validates a generated resource with the provider's own Compose loader, so that the errors and warnings of the first plan already appear
 // as comments in the generated configuration.
 
-// check loads the resource's Compose files as a plan would, and adds the errors and warnings as comments.
-func (r *resource) check(ctx context.Context) {
-	if r.isUnnecessary() {
+// validate loads the resource's Compose files as a plan would, and adds the errors and warnings as comments.
+func (r *resource) validate(ctx context.Context) {
+	if r.skipsAllServices() {
 		return
 	}
-	for _, text := range changedByTerraform(r.arguments()) {
+	for _, text := range stringsChangedByTerraform(r.arguments()) {
 		r.refusef("Terraform would change the name %+q, which is not in Unicode's composed form. Rename it, and run this command again.", text)
 	}
 
@@ -31,7 +31,7 @@ func (r *resource) check(ctx context.Context) {
 		r.refusef("the path of a mount has the variable %s, which seems to be a secret. If it is none, rename it, and run this command again.", name)
 	}
 
-	secrets := new(mask.Mask)
+	secrets := new(mask.Mask) // the loader adds the secrets that it reads, so that they can be hidden in the comments
 	loaded, err := r.load(secrets.In(ctx))
 	if err != nil {
 		for line := range strings.Lines(secrets.Message(err.Error())) {
@@ -46,8 +46,8 @@ func (r *resource) check(ctx context.Context) {
 	for _, note := range loaded.Notes {
 		text := secrets.Message(note.String())
 		switch {
-		case slices.ContainsFunc(r.explained, func(other app.Warning) bool { return reflect.DeepEqual(note, other) }): // already has a comment
-		case note.Kind == app.Always:
+		case slices.ContainsFunc(r.explainedWarnings, func(other app.Warning) bool { return reflect.DeepEqual(note, other) }): // already has a comment
+		case note.Kind == app.Always: // every plan would repeat this warning
 			r.todof("%s", text)
 		default:
 			r.notef("%s", text)
@@ -87,7 +87,7 @@ func (r *resource) load(ctx context.Context) (*compose.Project, error) {
 
 	// Load without the restriction on folders. If that fails too, shared env files are not the cause.
 	unrestricted := r.input
-	unrestricted.Root = r.project.input.Root
+	unrestricted.Root = r.project.input.Root // the root of the file system
 	wanted, err := compose.Load(ctx, unrestricted)
 	if err != nil {
 		return nil, loadErr

@@ -73,7 +73,7 @@ type configuration struct {
 
 // buildConfiguration generates the configuration for the projects in and below folder.
 func buildConfiguration(ctx context.Context, folder string, m machine) (configuration, error) {
-	found, err := findProjects(ctx, absolute(m.root, folder), m)
+	found, err := findProjects(ctx, absolute(m.configFolder, folder), m)
 	if err != nil {
 		return configuration{}, err
 	}
@@ -87,11 +87,11 @@ func buildConfiguration(ctx context.Context, folder string, m machine) (configur
 	c := configuration{comments: found.comments}
 	if m.dockerError != nil {
 		c.todof("Docker was not asked (%v), so anonymous volumes are not imported. It has one for each VOLUME of an image that the files don't mount. "+
-			"Run this command as a user who may run `docker ps`, or see %s#find-the-data", m.dockerError, guide)
+			"Run this command as a user who may run `docker ps`, or see %s#find-the-data", m.dockerError, guideURL)
 	}
 	for _, p := range found.projects {
 		r := newResource(p, mounts, m)
-		r.check(ctx)
+		r.validate(ctx)
 		c.resources = append(c.resources, r)
 	}
 

@@ -37,7 +37,7 @@ func writeHome(t *testing.T, all files) string {
 // prints checks that the generated configuration is valid and contains each text. A text that begins with "!" must be absent instead.
 func prints(t *testing.T, home, root string, containers []container, texts ...string) {
 	t.Helper()
-	m := machine{root: root, user: user.User{HomeDir: home + "/me"}, networkInterface: "enp3s0", containers: containers}
+	m := machine{configFolder: root, user: user.User{HomeDir: home + "/me"}, networkInterface: "enp3s0", containers: containers}
 	c, err := buildConfiguration(t.Context(), home, m)
 	if err != nil {
 		t.Fatal(err)

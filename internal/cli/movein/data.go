@@ -11,51 +11,52 @@ import (
 )
 
 // This file turns the decision for each mount (see decision.go) into arguments of the stack resource: import_from, adopt_folders, or an override that
-// mounts a path of the server. It also adds comments about the data that is not migrated.
+// mounts a path of the server. import_from copies data once into a volume, and adopt_folders moves a server folder, with the mounts inside it, into a
+// volume. This file also adds comments about the data that is not migrated.
 
 // addMount sets the arguments that carry out the decision for a mount, and adds a comment if its data is not migrated.
-func (r *resource) addMount(u mountInfo, d decision) {
-	r.compareWithDocker(u)
+func (r *resource) addMount(mnt mountInfo, d decision) {
+	r.compareWithDocker(mnt)
 
 	switch d.action {
 	case imported:
-		r.addImport(u)
+		r.addImport(mnt)
 	case adopted:
-		r.adopt(u, d.folder)
-	case stays:
-		r.leaveOnServer(u, d.why)
-	case copied:
-		if u.content == missing {
-			r.todof("%s doesn't exist on this machine, so it starts empty.", u.key())
-		} else if !u.ReadOnly {
-			r.notef("%s is copied by the apply. Nothing is copied back.", u.key())
+		r.adopt(mnt, d.folder)
+	case staysOnServer:
+		r.leaveOnServer(mnt, d.why)
+	case copiedAsConfig:
+		if mnt.content == missingFolder {
+			r.todof("%s doesn't exist on this machine, so it starts empty.", mnt.volumeKey())
+		} else if !mnt.ReadOnly {
+			r.notef("%s is copied by the apply. Nothing is copied back.", mnt.volumeKey())
 		}
 	case startsEmpty:
-		r.reportEmpty(u)
-	case notFound:
-		r.todof("%s is an anonymous volume, and starts empty. If it has data, see %s#find-the-data", u.key(), guide)
+		r.reportEmpty(mnt)
+	case pathUnknown:
+		r.todof("%s is an anonymous volume, and starts empty. If it has data, see %s#find-the-data", mnt.volumeKey(), guideURL)
 	}
 }
 
 // reportEmpty explains why a volume will start empty. That is a TODO unless the source is empty and its container is known to be stopped.
-func (r *resource) reportEmpty(u mountInfo) {
-	switch c := r.project.containerOf(u.service); {
-	case u.content == missing:
-		r.todof("%s doesn't exist on this machine, so it starts empty. If it has data, set its import_from in `volumes`.", u.key())
-	case c.ID == "", c.State.Running:
-		r.todof("%s is empty now, so it starts empty. If service %s still runs, stop it, and run this command again.", u.key(), u.service)
+func (r *resource) reportEmpty(mnt mountInfo) {
+	switch c := r.project.containerOf(mnt.service); {
+	case mnt.content == missingFolder:
+		r.todof("%s doesn't exist on this machine, so it starts empty. If it has data, set its import_from in `volumes`.", mnt.volumeKey())
+	case c.ID == "", c.State.Running: // no container was found, or it may still write data
+		r.todof("%s is empty now, so it starts empty. If service %s still runs, stop it, and run this command again.", mnt.volumeKey(), mnt.service)
 	default:
-		r.notef("%s is empty, so it starts empty.", u.key())
+		r.notef("%s is empty, so it starts empty.", mnt.volumeKey())
 	}
 }
 
 // compareWithDocker rejects the resource if the container mounts a different source than the Compose files specify. This happens if the path came
 // from a variable in the user's shell.
-func (r *resource) compareWithDocker(u mountInfo) {
-	for _, m := range r.project.containerOf(u.service).Mounts {
-		if m.Type == "bind" && m.Destination == u.Target && realPath(m.Source) != u.path {
+func (r *resource) compareWithDocker(mnt mountInfo) {
+	for _, m := range r.project.containerOf(mnt.service).Mounts {
+		if m.Type == "bind" && m.Destination == mnt.Target && realPath(m.Source) != mnt.serverPath {
 			r.refusef("in Docker, service %s has %s at %s, but its files say %s. Correct them or their .env, and run this command again.",
-				u.service, m.Source, u.Target, u.key())
+				mnt.service, m.Source, mnt.Target, mnt.volumeKey())
 		}
 	}
 }
@@ -64,88 +65,90 @@ func (r *resource) compareWithDocker(u mountInfo) {
 // mount came from a Compose file that no longer exists.
 func (r *resource) checkUndeclaredMounts(s compose.InspectedService) {
 	for _, m := range r.project.containerOf(s.Name).Mounts {
-		if m.Type == "bind" && m.RW && r.project.isUndeclared(s, m) && (clues{source: m.Source}).role() != systemFiles {
+		isWritableBind := m.Type == "bind" && m.RW
+		if isWritableBind && r.project.isUndeclared(s, m) && (roleClues{source: m.Source}).role() != systemFiles {
 			r.refusef("in Docker, service %s has %s at %s, but its files don't. Add that mount, and run this command again.", s.Name, m.Source, m.Destination)
 		}
 	}
 }
 
 // addImport sets import_from for a mount. An external volume becomes a volume of the stack, under the same name.
-func (r *resource) addImport(u mountInfo) {
-	r.imports[u.key()] = u.path
-	r.input.Imported = append(r.input.Imported, compose.KeyOf(u.key()))
-	if u.Kind == compose.ExternalMount {
-		r.composeOverride.child("volumes")[u.Source] = object{"external": false, "name": escapeDollars(u.Volume)}
+func (r *resource) addImport(mnt mountInfo) {
+	r.importFrom[mnt.volumeKey()] = mnt.serverPath
+	r.input.Imported = append(r.input.Imported, compose.KeyOf(mnt.volumeKey()))
+	if mnt.Kind == compose.ExternalMount {
+		r.composeOverride.child("volumes")[mnt.Source] = object{"external": false, "name": escapeDollars(mnt.Volume)}
 	}
 }
 
 // shortenImports replaces the path in import_from with "docker" wherever the provider would find the same path by itself.
 func (r *resource) shortenImports() {
-	for key, source := range r.imports {
+	for key, source := range r.importFrom {
 		if usual := r.loaded.InDocker[compose.KeyOf(key)]; usual != "" && realPath(usual) == source {
-			r.imports[key] = stack.FromDocker
+			r.importFrom[key] = stack.FromDocker
 		}
 	}
 }
 
 // adopt adds folder, which is or contains the mount's source, to adopt_folders.
-func (r *resource) adopt(u mountInfo, folder string) {
-	if u.Source != u.path {
-		r.mountFromServer(u)
+func (r *resource) adopt(mnt mountInfo, folder string) {
+	if mnt.Source != mnt.serverPath { // the Compose file doesn't name the source by its resolved, absolute path
+		r.mountFromServer(mnt)
 	}
 	if !slices.Contains(r.input.Adopted, folder) {
 		r.input.Adopted = append(r.input.Adopted, folder)
 	}
-	if u.path == folder && u.content == missing {
+	if mnt.serverPath == folder && mnt.content == missingFolder {
 		r.todof("%s doesn't exist on this machine. Check that the server has it.", folder)
 	}
 }
 
 // leaveOnServer keeps a mount's data at its path on the server, and adds a comment with the reason.
-func (r *resource) leaveOnServer(u mountInfo, why string) {
-	if u.isRelative() || !u.isBind() {
-		r.mountFromServer(u)
+func (r *resource) leaveOnServer(mnt mountInfo, why string) {
+	if mnt.isRelative() || !mnt.isBind() {
+		r.mountFromServer(mnt)
 	}
 
-	r.explained.Add(compose.ServerPathNote(u.Source), compose.ServerPathNote(u.path))
+	// The comments below replace the provider's general warning about a mounted server path.
+	r.explainedWarnings.Add(compose.ServerPathNote(mnt.Source), compose.ServerPathNote(mnt.serverPath))
 	switch {
-	case !u.isBind():
-		r.todof("volume %s stays in Docker's folder, because %s. Move it to another folder before you prune volumes or remove Docker.", u.key(), why)
-	case u.path == "/":
-		r.todof("Service %s mounts /, where imported and adopted folders get no new data. If it backs them up, give their stacks a backup.", u.service)
-	case u.ReadOnly && u.role == systemFiles: // needs no comment
+	case !mnt.isBind():
+		r.todof("volume %s stays in Docker's folder, because %s. Move it to another folder before you prune volumes or remove Docker.", mnt.volumeKey(), why)
+	case mnt.serverPath == "/":
+		r.todof("Service %s mounts /, where imported and adopted folders get no new data. If it backs them up, give their stacks a backup.", mnt.service)
+	case mnt.ReadOnly && mnt.role == systemFiles: // needs no comment
 	default:
-		r.notef("%s stays on the server, outside restore points: %s.", u.key(), why)
+		r.notef("%s stays on the server, outside restore points: %s.", mnt.volumeKey(), why)
 	}
 }
 
 // mountFromServer adds a Compose override that replaces the source of a mount with its absolute path on the server.
-func (r *resource) mountFromServer(u mountInfo) {
-	if u.content == missing {
-		r.todof("%s doesn't exist on this machine. Check that the server has it.", u.path)
+func (r *resource) mountFromServer(mnt mountInfo) {
+	if mnt.content == missingFolder {
+		r.todof("%s doesn't exist on this machine. Check that the server has it.", mnt.serverPath)
 	}
 
-	service := r.composeOverride.child("services").child(u.service)
+	service := r.composeOverride.child("services").child(mnt.service)
 	mounts, _ := service["volumes"].([]any)
-	service["volumes"] = append(mounts, u.bindMountEntry())
+	service["volumes"] = append(mounts, mnt.bindMountEntry())
 }
 
 // bindMountEntry returns an entry for a service's `volumes` that mounts the path on the server. Only Compose's short syntax creates a missing folder.
 // A former volume therefore gets the long syntax, so that an empty folder can't silently take its place.
-func (u mountInfo) bindMountEntry() any {
-	source, target := escapeDollars(u.path+u.Subpath), escapeDollars(u.Target)
-	isShort := u.isBind() && u.Propagation == "" && !strings.Contains(source+target, ":")
+func (mnt mountInfo) bindMountEntry() any {
+	source, target := escapeDollars(mnt.serverPath+mnt.Subpath), escapeDollars(mnt.Target)
+	isShort := mnt.isBind() && mnt.Propagation == "" && !strings.Contains(source+target, ":")
 	switch {
-	case isShort && u.ReadOnly:
+	case isShort && mnt.ReadOnly:
 		return source + ":" + target + ":ro"
 	case isShort:
 		return source + ":" + target
 	}
 
-	mount := object{"type": "bind", "source": source, "target": target, "read_only": u.ReadOnly}
+	mount := object{"type": "bind", "source": source, "target": target, "read_only": mnt.ReadOnly}
 	mount.child("bind")["create_host_path"] = false
-	if u.Propagation != "" {
-		mount.child("bind")["propagation"] = u.Propagation
+	if mnt.Propagation != "" {
+		mount.child("bind")["propagation"] = mnt.Propagation
 	}
 	return mount
 }
@@ -162,8 +165,8 @@ func (c *configuration) reportBlockingReaders(allMounts []mountInfo) {
 	}
 
 	var mounts []string
-	for _, u := range readers {
-		mounts = addOnce(mounts, u.mountedBy()+" mounts "+u.path)
+	for _, mnt := range readers {
+		mounts = addOnce(mounts, mnt.mountedBy()+" mounts "+mnt.serverPath)
 	}
 	c.todos = slices.Insert(c.todos, 0, fmt.Sprintf("TODO: NO ROLLBACK RESTORES THE DATA OF THESE STACKS: %s.\n"+
 		"Their folders stay on the server, because %s read-only, and would see no new data.\n"+

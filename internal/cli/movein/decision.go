@@ -13,72 +13,74 @@ import (
 type action string
 
 const (
-	imported    action = "imported"     // copied once into a volume, with import_from
-	adopted     action = "adopted"      // a server folder and the mounts inside it move into a volume, with adopt_folders
-	copied      action = "copied"       // configuration files, which each apply copies again
-	startsEmpty action = "starts empty" // there is no data to migrate
-	stays       action = "stays"        // the service keeps mounting the path on the server
-	notFound    action = "not found"    // an anonymous volume whose path is unknown
+	imported       action = "imported"     // copied once into a volume, with import_from
+	adopted        action = "adopted"      // a server folder and the mounts inside it move into a volume, with adopt_folders
+	copiedAsConfig action = "copied"       // configuration files, which each apply copies again
+	startsEmpty    action = "starts empty" // there is no data to migrate
+	staysOnServer  action = "stays"        // the service keeps mounting the path on the server
+	pathUnknown    action = "not found"    // an anonymous volume whose path is unknown
 )
 
 // decision is the action for a mount, with its details.
 type decision struct {
 	action action
 	folder string // for adopted: the folder to adopt
-	why    string // for stays: the reason
+	why    string // for staysOnServer: the reason
 }
 
-// decide chooses how to migrate the mount u, given the mounts of all projects and containers. Mounts that share files in Docker must still share them
-// afterwards, so u is considered together with its group: all mounts inside the outermost mount that contains u.
-func decide(u mountInfo, all []mountInfo) decision {
-	if u.path == "" {
-		return decision{action: notFound}
+// decide chooses how to migrate the mount mnt, given the mounts of all projects and containers. Mounts that share files in Docker must still share them
+// afterwards, so mnt is considered together with its group: all mounts inside the outermost mount that contains mnt.
+func decide(mnt mountInfo, all []mountInfo) decision {
+	if mnt.serverPath == "" {
+		return decision{action: pathUnknown}
 	}
 
-	top := outermost(u, all)
+	top := outermost(mnt, all)
 	group := slices.DeleteFunc(slices.Clone(all), func(other mountInfo) bool { return !contains(top, other) })
-	isWritten := slices.ContainsFunc(group, func(other mountInfo) bool { return !other.ReadOnly && overlap(u, other) })
-	isAlone := !slices.ContainsFunc(group, func(other mountInfo) bool { return other.stack != u.stack || other.key() != u.key() })
+	isWritten := slices.ContainsFunc(group, func(other mountInfo) bool { return !other.ReadOnly && overlap(mnt, other) })
+	isAlone := !slices.ContainsFunc(group, func(other mountInfo) bool { return other.stack != mnt.stack || other.volumeKey() != mnt.volumeKey() })
 
 	switch {
-	case isAlone && !u.isBind():
-		return decideVolume(u)
-	case isConfiguration(u, isAlone, isWritten):
-		return decision{action: copied}
+	case isAlone && !mnt.isBind():
+		return decideVolume(mnt)
+	case isConfiguration(mnt, isAlone, isWritten):
+		return decision{action: copiedAsConfig}
 	}
 
-	if why := reasonToStay(u, top, group); why != "" {
-		return decision{action: stays, why: why}
+	if why := reasonToStay(mnt, top, group); why != "" {
+		return decision{action: staysOnServer, why: why}
 	}
-	if isAlone && u.isRelative() {
-		return decideRelative(u)
+	if isAlone && mnt.isRelative() {
+		return decideRelative(mnt)
 	}
-	if top.content == empty {
-		return decision{action: stays, why: "it is empty"}
+	if top.content == emptyFolder {
+		return decision{action: staysOnServer, why: "it is empty"}
 	}
-	return decision{action: adopted, folder: top.path}
+	return decision{action: adopted, folder: top.serverPath}
 }
 
 // blockingReaders returns the read-only mounts of parent folders that keep the folders below them from becoming volumes, and the stacks that those
 // folders belong to. It finds them by deciding again without the read-only mounts.
 func blockingReaders(all []mountInfo) (readers []mountInfo, stacks []string) {
-	reads := func(reader, u mountInfo) bool { return reader.ReadOnly && reader.path != u.path && contains(reader, u) }
+	readsFromAbove := func(reader, mnt mountInfo) bool {
+		return reader.ReadOnly && reader.serverPath != mnt.serverPath && contains(reader, mnt)
+	}
 	readsAny := func(reader mountInfo) bool {
-		return slices.ContainsFunc(all, func(u mountInfo) bool { return reads(reader, u) })
+		return slices.ContainsFunc(all, func(mnt mountInfo) bool { return readsFromAbove(reader, mnt) })
 	}
 	rest := slices.DeleteFunc(slices.Clone(all), readsAny)
 
-	var freed []mountInfo
-	for _, u := range rest {
-		without := decide(u, rest).action
-		wouldMove := without == adopted || without == imported
-		if u.service != "" && wouldMove && decide(u, all).action == stays {
-			freed = append(freed, u)
-			stacks = addOnce(stacks, u.stack)
+	var freed []mountInfo // the mounts that stay on the server only because of a reader
+	for _, mnt := range rest {
+		actionWithoutReaders := decide(mnt, rest).action
+		wouldMove := actionWithoutReaders == adopted || actionWithoutReaders == imported
+		if mnt.service != "" && wouldMove && decide(mnt, all).action == staysOnServer { // service is empty for a container that is not migrated
+			freed = append(freed, mnt)
+			stacks = addOnce(stacks, mnt.stack)
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(reader mountInfo) bool {
-		return !slices.ContainsFunc(freed, func(u mountInfo) bool { return reads(reader, u) })
+		return !slices.ContainsFunc(freed, func(mnt mountInfo) bool { return readsFromAbove(reader, mnt) })
 	}), stacks
 }
 
@@ -86,59 +88,59 @@ func blockingReaders(all []mountInfo) (readers []mountInfo, stacks []string) {
 // tool that mounts "/" doesn't count as sharing every folder. Likewise, a volume is only contained by its own path.
 func contains(outer, inner mountInfo) bool {
 	if outer.role == systemFiles || !inner.isBind() {
-		return outer.path == inner.path
+		return outer.serverPath == inner.serverPath
 	}
-	return within(inner.path, outer.path)
+	return within(inner.serverPath, outer.serverPath)
 }
 
 func overlap(a, b mountInfo) bool { return contains(a, b) || contains(b, a) }
 
-// outermost returns the outermost mount that contains u, which may be u itself.
-func outermost(u mountInfo, all []mountInfo) mountInfo {
+// outermost returns the outermost mount that contains mnt, which may be mnt itself.
+func outermost(mnt mountInfo, all []mountInfo) mountInfo {
 	for _, other := range all {
-		if contains(other, u) {
-			u = other
+		if contains(other, mnt) {
+			mnt = other
 		}
 	}
-	return u
+	return mnt
 }
 
 // isConfiguration reports whether a mount holds configuration files, so that a copy is all that the service needs. isAlone means that no other mount
 // shares its files, and isWritten that some mount can write to them.
-func isConfiguration(u mountInfo, isAlone, isWritten bool) bool {
-	if !u.copyable {
+func isConfiguration(mnt mountInfo, isAlone, isWritten bool) bool {
+	if !mnt.isCopyable {
 		return false
 	}
-	if u.content == notFolder {
+	if mnt.content == notFolder {
 		return isAlone || !isWritten
 	}
-	return isAlone && !isWritten && u.role != userFiles
+	return isAlone && !isWritten && mnt.role != userFiles
 }
 
-// reasonToStay returns why the mount u can't move into a volume, or "" if it can. top is the outermost mount that contains u, and group holds all
+// reasonToStay returns why the mount mnt can't move into a volume, or "" if it can. top is the outermost mount that contains mnt, and group holds all
 // mounts inside top.
-func reasonToStay(u, top mountInfo, group []mountInfo) string {
+func reasonToStay(mnt, top mountInfo, group []mountInfo) string {
 	has := func(is func(mountInfo) bool) bool { return slices.ContainsFunc(group, is) }
-	foreign := slices.IndexFunc(group, func(other mountInfo) bool { return other.stack != u.stack && overlap(u, other) })
+	otherStackAt := slices.IndexFunc(group, func(other mountInfo) bool { return other.stack != mnt.stack && overlap(mnt, other) })
 	subject := "it"
-	if top.path != u.path {
-		subject = "it is in " + top.path + ", which"
+	if top.serverPath != mnt.serverPath {
+		subject = "it is in " + top.serverPath + ", which"
 	}
 
 	switch {
 	case top.role == systemFiles:
 		return subject + " belongs to the system"
-	case foreign >= 0:
-		return "stack " + group[foreign].stack + " mounts " + group[foreign].path
-	case has(func(other mountInfo) bool { return other.stack != u.stack }):
+	case otherStackAt >= 0: // another stack mounts mnt's own files
+		return "stack " + group[otherStackAt].stack + " mounts " + group[otherStackAt].serverPath
+	case has(func(other mountInfo) bool { return other.stack != mnt.stack }): // another stack mounts another part of top
 		return subject + " is shared with another stack"
 	case top.content == notFolder:
 		return subject + " is no folder"
-	case !has(func(other mountInfo) bool { return other.path == top.path && !other.ReadOnly }):
+	case !has(func(other mountInfo) bool { return other.serverPath == top.serverPath && !other.ReadOnly }): // no mount of top is writable
 		return subject + " is mounted read-only"
 	case has(func(other mountInfo) bool { return other.role == userFiles }):
 		return subject + " seems to have your own files"
-	case !has(func(other mountInfo) bool { return other.path == top.path && other.role == applicationData }):
+	case !has(func(other mountInfo) bool { return other.serverPath == top.serverPath && other.role == applicationData }): // top's purpose is unclear
 		return subject + " may have your own files"
 	}
 	return ""
@@ -146,20 +148,20 @@ func reasonToStay(u, top mountInfo, group []mountInfo) string {
 
 // decideVolume decides for a Docker volume that is not shared. It imports even a volume that seems to be missing, so that the apply fails instead of
 // starting the service without its data.
-func decideVolume(u mountInfo) decision {
-	if u.content == empty && u.Kind != compose.ExternalMount { // an external volume may be a network share, which looks empty while unmounted
+func decideVolume(mnt mountInfo) decision {
+	if mnt.content == emptyFolder && mnt.Kind != compose.ExternalMount { // an external volume may be a network share, which looks empty while unmounted
 		return decision{action: startsEmpty}
 	}
 	return decision{action: imported}
 }
 
 // decideRelative decides for a bind mount with a relative source that is not shared.
-func decideRelative(u mountInfo) decision {
+func decideRelative(mnt mountInfo) decision {
 	switch {
-	case u.content != empty && u.content != missing:
+	case mnt.content != emptyFolder && mnt.content != missingFolder:
 		return decision{action: imported}
-	case u.copyable:
+	case mnt.isCopyable:
 		return decision{action: startsEmpty}
 	}
-	return decision{action: stays, why: "it has no files"}
+	return decision{action: staysOnServer, why: "it has no files"}
 }

@@ -11,14 +11,14 @@ import (
 
 // parseMounts reads "STACK SOURCE TRAITS…", separated by commas. The project of a stack is in /srv/STACK.
 func parseMounts(text string) (all []mountInfo) {
-	contents := map[string]content{"empty": empty, "missing": missing, "file": notFolder, "unreadable": unreadable}
-	roles := map[string]role{"users": userFiles, "system": systemFiles, "unclear": unclear}
+	contents := map[string]content{"empty": emptyFolder, "missing": missingFolder, "file": notFolder, "unreadable": unreadableFolder}
+	roles := map[string]role{"users": userFiles, "system": systemFiles, "unclear": unclearRole}
 	for one := range strings.SplitSeq(text, ",") {
 		words := strings.Fields(one)
-		u := mountInfo{stack: words[0], service: "web", Mount: compose.Mount{Source: words[1]}, path: absolute("/srv/"+words[0], words[1])}
+		u := mountInfo{stack: words[0], service: "web", Mount: compose.Mount{Source: words[1]}, serverPath: absolute("/srv/"+words[0], words[1])}
 		if !strings.Contains(u.Source, "/") {
 			u.Kind = compose.VolumeMount
-			u.path = path.Join("/docker", u.Source)
+			u.serverPath = path.Join("/docker", u.Source)
 		}
 
 		for _, trait := range words[2:] {
@@ -28,11 +28,11 @@ func parseMounts(text string) (all []mountInfo) {
 			case "ro":
 				u.ReadOnly = true
 			case "small":
-				u.copyable = true
+				u.isCopyable = true
 			case "external":
 				u.Kind = compose.ExternalMount
 			case "unknown":
-				u.path = ""
+				u.serverPath = ""
 			case "stackless":
 				u.service = ""
 			}
@@ -108,7 +108,7 @@ func TestWhichReadersKeepFoldersFromBecomingVolumes(t *testing.T) {
 
 		var paths []string
 		for _, reader := range readers {
-			paths = append(paths, reader.path)
+			paths = append(paths, reader.serverPath)
 		}
 		if got := fmt.Sprintf("%v keep %v", paths, stacks); got != want {
 			t.Errorf("%s: got %q, want %q", uses, got, want)
@@ -127,8 +127,8 @@ func TestWhatAFolderIsFor(t *testing.T) {
 		"/tank/gitea/data:/data:gitea/gitea":   applicationData,
 		"/tank/a:/data:sqlite":                 applicationData,
 		"/var/lib/docker/volumes/a/_data:/a:x": applicationData,
-		"/home/me:/data:sqlite":                unclear,
-		"/mnt/data:/data:x":                    unclear,
+		"/home/me:/data:sqlite":                unclearRole,
+		"/mnt/data:/data:x":                    unclearRole,
 		"/tank/a:/backups:postgres":            userFiles,
 		"/nas/backups/a:/db:mysql-backup":      userFiles,
 		"/tank/Books:/a:sqlite":                userFiles,
@@ -137,7 +137,7 @@ func TestWhatAFolderIsFor(t *testing.T) {
 		"/var/log/a:/logs:a":                   systemFiles,
 	} {
 		parts := strings.Split(mount, ":")
-		c := clues{source: parts[0], target: parts[1], image: parts[2], folder: "/srv/home", names: []string{"home"}, hasDatabase: parts[2] == "sqlite"}
+		c := roleClues{source: parts[0], target: parts[1], image: parts[2], folder: "/srv/home", names: []string{"home"}, hasDatabase: parts[2] == "sqlite"}
 		if got := c.role(); got != want {
 			t.Errorf("%s: got role %d, want %d", mount, got, want)
 		}

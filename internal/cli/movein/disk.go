@@ -19,30 +19,31 @@ import (
 type content int
 
 const (
-	nonEmpty   content = iota // a folder with at least one entry
-	empty                     // an empty folder
-	missing                   // a folder that doesn't exist
-	unreadable                // a folder that can't be listed
-	notFolder                 // a file, or an inaccessible or missing path whose name suggests a file
+	nonEmptyFolder   content = iota // a folder with at least one entry
+	emptyFolder                     // an empty folder
+	missingFolder                   // a folder that doesn't exist
+	unreadableFolder                // a folder that can't be listed
+	notFolder                       // a file, or an inaccessible or missing path whose name suggests a file
 )
 
+// contentOf returns what exists at path. If the path can't be examined, its name decides whether it is taken for a file or a folder.
 func contentOf(path string) content {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && !info.IsDir(), err != nil && !compose.SeemsFolder(path):
 		return notFolder
 	case errors.Is(err, fs.ErrNotExist):
-		return missing
+		return missingFolder
 	}
 
 	_, err = firstEntries(path, 1)
 	switch {
 	case errors.Is(err, io.EOF):
-		return empty
+		return emptyFolder
 	case err != nil:
-		return unreadable
+		return unreadableFolder
 	}
-	return nonEmpty
+	return nonEmptyFolder
 }
 
 func firstEntries(folder string, count int) ([]fs.DirEntry, error) {
@@ -58,10 +59,11 @@ var databaseFile = regexp.MustCompile(`\.(db|sqlite3?|bolt)$|^(PG_VERSION|ibdata
 
 // hasDatabase reports whether a folder contains typical database files. It searches depth levels, and only the first entries of each folder.
 func hasDatabase(folder string, depth int) bool {
-	entries, _ := firstEntries(folder, 100) // an unreadable folder counts as having no database
+	const maxEntries = 100
+	entries, _ := firstEntries(folder, maxEntries) // an unreadable folder counts as having no database
 	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
 		if databaseFile.MatchString(entry.Name()) {
-			return entry.Name() != "Thumbs.db"
+			return entry.Name() != "Thumbs.db" // Windows's thumbnail cache
 		}
 		return entry.IsDir() && depth > 1 && hasDatabase(filepath.Join(folder, entry.Name()), depth-1)
 	})
@@ -78,14 +80,15 @@ func isCopyable(top string) bool {
 
 		files--
 		bytes -= info.Size()
+		isSpecial := info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 // such as a socket, a pipe or a device
 		switch {
-		case files < 0, bytes < 0, info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0:
+		case files < 0, bytes < 0, isSpecial:
 			return errors.ErrUnsupported
 		case !info.Mode().IsRegular():
 			return nil
 		}
 
-		f, err := os.Open(path)
+		f, err := os.Open(path) // only checks that the file is readable
 		if err != nil {
 			return err
 		}

@@ -41,15 +41,17 @@ type dockerMount struct {
 // label returns the value of one of the labels that Compose sets, given its name without the prefix.
 func (c container) label(name string) string { return c.Config.Labels[composeLabel+name] }
 
-// owner returns the container's Compose project, or the container's name if it belongs to no project.
-func (c container) owner() string { return cmp.Or(c.label("project"), strings.TrimPrefix(c.Name, "/")) }
+// projectOrName returns the container's Compose project, or the container's name if it belongs to no project.
+func (c container) projectOrName() string {
+	return cmp.Or(c.label("project"), strings.TrimPrefix(c.Name, "/"))
+}
 
-// paths returns the comma-separated paths in a Compose label.
-func (c container) paths(label string) []string {
+// pathsInLabel returns the comma-separated paths in a Compose label.
+func (c container) pathsInLabel(label string) []string {
 	return strings.FieldsFunc(c.label(label), func(r rune) bool { return r == ',' })
 }
 
-func (c container) files() []string { return c.paths("project.config_files") }
+func (c container) composeFiles() []string { return c.pathsInLabel("project.config_files") }
 
 // sourceOf returns the server path that is mounted at target in the container, or "" if there is none.
 func (c container) sourceOf(target string) string {

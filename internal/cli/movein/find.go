@@ -39,8 +39,8 @@ func findProjects(ctx context.Context, folder string, m machine) (result searchR
 		return result, fmt.Errorf("could not read the folder %q: %w", folder, errors.Unwrap(err))
 	}
 
-	s := search{machine: m, top: realPath(folder), seen: map[string]bool{}}
-	s.visit(ctx, s.top, maxSearchDepth)
+	s := search{machine: m, startFolder: realPath(folder), seen: map[string]bool{}}
+	s.visit(ctx, s.startFolder, maxSearchDepth)
 	if ctx.Err() != nil {
 		return result, ctx.Err()
 	}
@@ -60,13 +60,14 @@ func findProjects(ctx context.Context, folder string, m machine) (result searchR
 	}
 
 	for _, unreadablePath := range s.unreadable {
-		if !slices.ContainsFunc(result.projects, func(p *project) bool { return p.mounts(unreadablePath) }) {
+		if !slices.ContainsFunc(result.projects, func(p *project) bool { return p.isInMountedFolder(unreadablePath) }) {
 			result.todof("%s can't be read. If it has a project, run this command as its owner.", unreadablePath)
 		}
 	}
 	for _, c := range m.containers {
 		if !slices.ContainsFunc(result.projects, func(p *project) bool { return p.input.Name == c.label("project") }) {
-			result.todof("Docker also has %s (from %s), which is left out with its data.", c.owner(), cmp.Or(c.label("project.config_files"), "`docker run`"))
+			result.todof("Docker also has %s (from %s), which is left out with its data.",
+				c.projectOrName(), cmp.Or(c.label("project.config_files"), "`docker run`"))
 		}
 	}
 	nameStacks(result.projects)
@@ -76,10 +77,10 @@ func findProjects(ctx context.Context, folder string, m machine) (result searchR
 // search holds the state of the walk that collects candidate projects.
 type search struct {
 	machine
-	top        string
-	seen       map[string]bool
-	candidates []*project
-	unreadable []string
+	startFolder string
+	seen        map[string]bool
+	candidates  []*project
+	unreadable  []string
 }
 
 // skippedNames matches the files and folders that are not searched.
@@ -104,7 +105,7 @@ func (s *search) visit(ctx context.Context, folder string, levels int) {
 		switch {
 		case entry.IsDir():
 			s.visit(ctx, below, levels-1)
-		case entry.Type() == fs.ModeSymlink && !within(realPath(below), s.top):
+		case entry.Type() == fs.ModeSymlink && !within(realPath(below), s.startFolder):
 			s.visit(ctx, below, min(levels-1, 1)) // stay shallow, because the link may point to a whole disk
 		}
 	}
@@ -137,7 +138,7 @@ func (s *search) readFolder(ctx context.Context, folder string, entries []fs.Dir
 // add adds a candidate with the given Compose files, unless an earlier candidate already uses the first of them.
 func (s *search) add(ctx context.Context, files []string, envFiles ...string) {
 	if !slices.ContainsFunc(s.candidates, func(p *project) bool { return slices.Contains(p.input.Files, files[0]) }) {
-		s.candidates = append(s.candidates, readProject(ctx, compose.Input{Files: files, EnvFiles: envFiles}, s.top, s.machine))
+		s.candidates = append(s.candidates, readProject(ctx, compose.Input{Files: files, EnvFiles: envFiles}, s.startFolder, s.machine))
 	}
 }
 
@@ -176,12 +177,13 @@ func isComposeFile(file string) (bool, error) {
 	}
 	isValid := decodeTopKeys(text, &document) == nil
 	switch {
-	case !isValid:
+	case !isValid: // fall back to a text search
 		return likeCompose.Match(text), nil
 	case strings.Contains(filepath.Base(file), "compose"):
 		return len(document.Services)+len(document.Include) > 0, nil
 	}
 
+	// A file with any other name needs more evidence: it includes a YAML file, or one of its services has image, build or extends.
 	includes := slices.ContainsFunc(document.Include, func(entry any) bool { return yamlName.MatchString(fmt.Sprint(entry)) })
 	return includes || slices.ContainsFunc(slices.Collect(maps.Values(document.Services)), func(s service) bool { return s != service{} }), nil
 }
@@ -208,15 +210,20 @@ func decodeTopKeys(text []byte, into any) error {
 	return top.Decode(into)
 }
 
+// isHuge reports whether a YAML node, or any node below it, has too many children.
 func isHuge(n *yaml.Node) bool {
-	return len(n.Content) > 4*compose.MaxDeclared || slices.ContainsFunc(n.Content, isHuge)
+	const maxChildren = 4 * compose.MaxDeclared // a mapping has two children per key, so this allows twice as many keys as a stack may have services
+	return len(n.Content) > maxChildren || slices.ContainsFunc(n.Content, isHuge)
 }
 
 // isPartOf reports whether p's first file merely belongs to the project other, which lists it, includes it, or extends its services. That is never so
 // if Docker has containers from the file, or if an extended file has a standard name such as compose.yaml.
 func (p *project) isPartOf(other *project) bool {
 	file := p.input.Files[0]
-	if len(p.containers) > 0 || slices.Contains(p.Files, other.input.Files[0]) {
+
+	// input.Files are the files that a project is started with. Files adds those that they include or extend.
+	readsOther := slices.Contains(p.Files, other.input.Files[0])
+	if len(p.containers) > 0 || readsOther {
 		return false
 	}
 	if slices.Contains(other.Extended, file) {
@@ -227,13 +234,13 @@ func (p *project) isPartOf(other *project) bool {
 
 // reasonToSkip returns why a candidate is not treated as a project, or "" if it is a project. earlier holds the projects accepted so far.
 func (s *search) reasonToSkip(p *project, earlier []*project) string {
-	if len(p.containers) > 0 {
+	if len(p.containers) > 0 { // Docker has run it, so it is a project
 		return ""
 	}
 
 	for _, other := range s.candidates {
 		runs := len(other.containers) > 0
-		isDefault := slices.Contains(earlier, other) && other.isDefault()
+		isDefault := slices.Contains(earlier, other) && other.isFoundByDefault()
 		if (runs || isDefault) && p.isVariantOf(other) {
 			return fmt.Sprintf("%s has the same services. If you use it, name the project's files in COMPOSE_FILE in its .env, and run this command again",
 				filepath.Base(other.input.Files[0]))
@@ -248,7 +255,7 @@ func (s *search) reasonToSkip(p *project, earlier []*project) string {
 	}
 
 	for _, other := range earlier {
-		if other.hasInData(p.folder()) {
+		if other.isInDataFolder(p.folder()) {
 			return "it is in the data of " + other.input.Files[0] + ". If it is a project, run this command for its folder"
 		}
 	}
@@ -259,11 +266,11 @@ func (s *search) reasonToSkip(p *project, earlier []*project) string {
 // from p's folder, or files from several sibling folders. A file that `docker compose` finds by default and that is valid on its own is never such a
 // fragment.
 func (p *project) isUnusedPartOf(other *project) bool {
-	if p.folder() == other.folder() || (p.isDefault() && len(p.Services) > 0) {
+	if p.folder() == other.folder() || (p.isFoundByDefault() && len(p.Services) > 0) {
 		return false
 	}
 
-	var beside []string
+	var beside []string // the folders of the included files that are p's folder or one of its siblings
 	for _, file := range other.Files {
 		isIncluded := !slices.Contains(other.input.Files, file) && !slices.Contains(other.Extended, file)
 		if folder := filepath.Dir(file); isIncluded && filepath.Dir(folder) == filepath.Dir(p.folder()) {
@@ -273,8 +280,9 @@ func (p *project) isUnusedPartOf(other *project) bool {
 	return len(beside) > 1 || slices.Contains(beside, p.folder())
 }
 
-// isDefault reports whether `docker compose` would find the project's files without the -f flag.
-func (p *project) isDefault() bool {
+// isFoundByDefault reports whether `docker compose` would find the project's files without the -f flag. A candidate has several files only if they come
+// from COMPOSE_FILE, from an override file, or from the labels of its containers.
+func (p *project) isFoundByDefault() bool {
 	return len(p.input.Files) > 1 || slices.Contains(standardNames, filepath.Base(p.input.Files[0]))
 }
 

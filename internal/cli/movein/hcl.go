@@ -48,7 +48,7 @@ func expression(value any) string {
 	case string:
 		return quote(value)
 	case modulePath:
-		return `"${path.module}/` + quote(string(value))[1:]
+		return `"${path.module}/` + quote(string(value))[1:] // without the opening quote
 	case asYAML:
 		return "yamlencode(" + expression(object(value)) + ")"
 	case []any:
@@ -72,45 +72,47 @@ func expression(value any) string {
 }
 
 func objectKey(key string) string {
-	if bareKey.MatchString(key) && key != "for" {
+	if bareKey.MatchString(key) && key != "for" { // HCL would read "{ for" as the start of a for expression
 		return key
 	}
 	return quote(key)
 }
 
 func fitsLine(parts []string) bool {
+	const maxWidth = 100
 	line := strings.Join(parts, ", ")
-	return len(line) <= 100 && !strings.Contains(line, "\n")
+	return len(line) <= maxWidth && !strings.Contains(line, "\n")
 }
 
 // quote returns text as an HCL string literal. A "$" or "%" directly before an escaped template ("$${" or "%%{") is written as a Unicode escape,
 // because HCL 2.24 would otherwise read it as part of the template's escape.
 func quote(text string) string {
 	quoted := string(hclwrite.TokensForValue(cty.StringVal(text)).Bytes())
+	// In each match, the replacer drops the last "$" or "%", which hclwrite has added as an escape, and writes the others as Unicode escapes.
 	return beforeEscape.ReplaceAllStringFunc(quoted, strings.NewReplacer("${", "{", "%{", "{", "$", `\u0024`, "%", `\u0025`).Replace)
 }
 
 var beforeEscape = regexp.MustCompile(`[$%]{3,}\{`)
 
-// changedByTerraform returns the strings in value that Terraform would not preserve, because they are invalid UTF-8 or not in Unicode's composed form
+// stringsChangedByTerraform returns the strings in value that Terraform would not preserve, because they are invalid UTF-8 or not in Unicode's composed form
 // (NFC).
-func changedByTerraform(value any) (all []string) {
+func stringsChangedByTerraform(value any) (all []string) {
 	switch value := value.(type) {
 	case string:
 		if !utf8.ValidString(value) || cty.NormalizeString(value) != value {
 			return []string{value}
 		}
 	case modulePath:
-		return changedByTerraform(string(value))
+		return stringsChangedByTerraform(string(value))
 	case asYAML:
-		return changedByTerraform(object(value))
+		return stringsChangedByTerraform(object(value))
 	case []any:
 		for _, item := range value {
-			all = append(all, changedByTerraform(item)...)
+			all = append(all, stringsChangedByTerraform(item)...)
 		}
 	case object:
 		for _, key := range slices.Sorted(maps.Keys(value)) {
-			all = append(all, changedByTerraform(value[key])...)
+			all = append(all, stringsChangedByTerraform(value[key])...)
 		}
 	}
 	return all

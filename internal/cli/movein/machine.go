@@ -10,7 +10,7 @@ import (
 
 // machine holds facts about the computer that runs the command, which is expected to be the Docker host.
 type machine struct {
-	root             string    // the folder that will contain main.tf
+	configFolder     string    // the folder that will contain main.tf
 	user             user.User // the user who is assumed to have started the projects
 	networkInterface string    // the network interface with the default route
 	containers       []container
@@ -18,7 +18,7 @@ type machine struct {
 }
 
 func thisMachine(ctx context.Context, root string) machine {
-	m := machine{root: realPath(root), user: invokingUser(), networkInterface: defaultInterface()}
+	m := machine{configFolder: realPath(root), user: invokingUser(), networkInterface: defaultInterface()}
 	m.containers, m.dockerError = listContainers(ctx)
 	return m
 }
@@ -36,7 +36,7 @@ func invokingUser() user.User {
 func defaultInterface() string {
 	routes, _ := os.ReadFile("/proc/net/route") // exists only on Linux
 	for line := range strings.Lines(string(routes)) {
-		if fields := strings.Fields(line); len(fields) > 1 && fields[1] == "00000000" {
+		if fields := strings.Fields(line); len(fields) > 1 && fields[1] == "00000000" { // the destination 0.0.0.0
 			return fields[0]
 		}
 	}

@@ -15,26 +15,26 @@ import (
 // mountInfo is a mount of a volume, folder or file, with the results of inspecting its source.
 type mountInfo struct {
 	compose.Mount
-	stack, service string
-	path           string // the source on the server, with symbolic links resolved; empty if unknown
+	stack, service string // for a container that is not migrated, stack describes the container and service is empty
+	serverPath     string // the source on the server, with symbolic links resolved; empty if unknown
 	content        content
 	role           role
-	copyable       bool // the source is relative, and the provider can copy it as configuration files
+	isCopyable     bool // the source is relative, and the provider can copy it as configuration files
 }
 
-func (u mountInfo) isBind() bool { return u.Kind == compose.BindMount }
+func (mnt mountInfo) isBind() bool { return mnt.Kind == compose.BindMount }
 
-func (u mountInfo) isRelative() bool { return u.isBind() && !strings.HasPrefix(u.Source, "/") }
+func (mnt mountInfo) isRelative() bool { return mnt.isBind() && !strings.HasPrefix(mnt.Source, "/") }
 
-// key returns the key that identifies the mount in the stack's volumes argument.
-func (u mountInfo) key() string { return cmp.Or(u.Source, u.service+":"+u.Target) }
+// volumeKey returns the key that identifies the mount in the stack's volumes argument.
+func (mnt mountInfo) volumeKey() string { return cmp.Or(mnt.Source, mnt.service+":"+mnt.Target) }
 
 // mountedBy describes the service that has the mount, or the container if it is not migrated.
-func (u mountInfo) mountedBy() string {
-	if u.service == "" {
-		return u.stack
+func (mnt mountInfo) mountedBy() string {
+	if mnt.service == "" {
+		return mnt.stack
 	}
-	return "service " + u.service + " of stack " + u.stack
+	return "service " + mnt.service + " of stack " + mnt.stack
 }
 
 // inspectMounts returns the bind mounts and volumes of the project's migrated services.
@@ -45,13 +45,13 @@ func (p *project) inspectMounts(ctx context.Context, m machine) (all []mountInfo
 		}
 
 		for _, mount := range slices.Concat(s.Mounts, p.imageVolumes(s)) {
-			u := mountInfo{Mount: mount, stack: p.stack, service: s.Name}
+			mnt := mountInfo{Mount: mount, stack: p.stackName, service: s.Name}
 			switch mount.Kind {
 			case compose.BindMount:
-				all = append(all, p.inspectBindMount(u, s, m))
+				all = append(all, p.inspectBindMount(mnt, s, m))
 			case compose.VolumeMount, compose.ExternalMount:
-				all = append(all, p.inspectVolume(ctx, u, s))
-			case compose.DockerMount, compose.OtherMount:
+				all = append(all, p.inspectVolume(ctx, mnt, s))
+			case compose.DockerMount, compose.OtherMount: // Docker's own files, network shares and the like have no data to migrate
 			}
 		}
 	}
@@ -59,6 +59,7 @@ func (p *project) inspectMounts(ctx context.Context, m machine) (all []mountInfo
 }
 
 // mountsOfOtherContainers returns the mounts of the containers that are not migrated, because they may share folders with those that are.
+// It skips the containers whose software only manages Docker, since they are no longer needed afterwards.
 func mountsOfOtherContainers(projects []*project, m machine) (all []mountInfo) {
 	for _, c := range m.containers {
 		isItsProject := func(p *project) bool { return p.input.Name == c.label("project") && len(p.Services) > 0 }
@@ -68,9 +69,9 @@ func mountsOfOtherContainers(projects []*project, m machine) (all []mountInfo) {
 
 		for _, mount := range c.Mounts {
 			if mount.Source != "" {
-				u := mountInfo{stack: c.owner() + " in Docker", path: realPath(mount.Source), role: clues{source: mount.Source}.role()}
-				u.Mount = compose.Mount{Source: mount.Source, ReadOnly: !mount.RW}
-				all = append(all, u)
+				mnt := mountInfo{stack: c.projectOrName() + " in Docker", serverPath: realPath(mount.Source), role: roleClues{source: mount.Source}.role()}
+				mnt.Mount = compose.Mount{Source: mount.Source, ReadOnly: !mount.RW}
+				all = append(all, mnt)
 			}
 		}
 	}
@@ -98,42 +99,45 @@ func (p *project) isUndeclared(s compose.InspectedService, m dockerMount) bool {
 
 // inspectVolume fills in the path and content of a Docker volume. The path of an anonymous volume is known only if the service has a single replica
 // with a container.
-func (p *project) inspectVolume(ctx context.Context, u mountInfo, s compose.InspectedService) mountInfo {
+func (p *project) inspectVolume(ctx context.Context, mnt mountInfo, s compose.InspectedService) mountInfo {
 	c := p.containerOf(s.Name)
 	switch {
-	case u.Volume != "":
-		u.path = cmp.Or(c.sourceOf(u.Target), compose.DockerFolder(u.Volume))
+	case mnt.Volume != "": // a named volume
+		mnt.serverPath = cmp.Or(c.sourceOf(mnt.Target), compose.DockerFolder(mnt.Volume))
 	case s.Replicas == 1:
-		u.path = c.sourceOf(u.Target)
+		mnt.serverPath = c.sourceOf(mnt.Target)
 	}
-	if u.path == "" {
-		return u
+	if mnt.serverPath == "" {
+		return mnt
 	}
 
-	u.path = realPath(u.path)
-	u.content = contentOf(u.path)
-	dockerShowsAll := c.sourceOf(u.Target) != "" && u.Subpath == ""
-	if u.content == unreadable && dockerShowsAll && c.isEmpty(ctx, u.Target) {
-		u.content = empty
+	mnt.serverPath = realPath(mnt.serverPath)
+	mnt.content = contentOf(mnt.serverPath)
+
+	// Usually only root can read a volume's folder. Docker can tell whether it is empty, if the container mounts the whole volume.
+	dockerShowsAll := c.sourceOf(mnt.Target) != "" && mnt.Subpath == ""
+	if mnt.content == unreadableFolder && dockerShowsAll && c.isEmpty(ctx, mnt.Target) {
+		mnt.content = emptyFolder
 	}
-	return u
+	return mnt
 }
 
 // inspectBindMount fills in the path, content and role of a bind mount, and whether it is copyable.
-func (p *project) inspectBindMount(u mountInfo, s compose.InspectedService, m machine) mountInfo {
-	source := absolute(p.folder(), u.Source)
-	rest, isInHome := strings.CutPrefix(u.Source, "~")
+func (p *project) inspectBindMount(mnt mountInfo, s compose.InspectedService, m machine) mountInfo {
+	source := absolute(p.folder(), mnt.Source)
+	rest, isInHome := strings.CutPrefix(mnt.Source, "~")
 	if isInHome {
-		source = cmp.Or(p.containerOf(s.Name).sourceOf(u.Target), filepath.Join(m.user.HomeDir, rest))
+		source = cmp.Or(p.containerOf(s.Name).sourceOf(mnt.Target), filepath.Join(m.user.HomeDir, rest))
 	}
 
-	u.path = realPath(source)
-	u.content = contentOf(u.path)
-	isAllowed := within(u.path, realPath(p.folder())) || within(u.path, m.root)
-	u.copyable = u.isRelative() && !isInHome && isAllowed && isCopyable(u.path)
+	mnt.serverPath = realPath(source)
+	mnt.content = contentOf(mnt.serverPath)
+	isAllowed := within(mnt.serverPath, realPath(p.folder())) || within(mnt.serverPath, m.configFolder) // the provider reads files only in these folders
+	mnt.isCopyable = mnt.isRelative() && !isInHome && isAllowed && isCopyable(mnt.serverPath)
 
-	known := clues{source: source, target: u.Target, image: s.Image, folder: p.folder(), names: []string{p.input.Name, s.Name}}
-	known.hasDatabase = u.content == nonEmpty && !u.ReadOnly && hasDatabase(u.path, 2)
-	u.role = known.role()
-	return u
+	known := roleClues{source: source, target: mnt.Target, image: s.Image, folder: p.folder(), names: []string{p.input.Name, s.Name}}
+	const searchDepth = 2
+	known.hasDatabase = mnt.content == nonEmptyFolder && !mnt.ReadOnly && hasDatabase(mnt.serverPath, searchDepth)
+	mnt.role = known.role()
+	return mnt
 }

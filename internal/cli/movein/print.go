@@ -12,7 +12,7 @@ import (
 
 const introduction = `# Read the comments, stop the projects with "docker compose stop", and run "terraform init" and "terraform apply".
 # The apply copies what import_from and adopt_folders name into volumes. The sources stay as they are, and get no new data.
-# See ` + guide + "\n"
+# See ` + guideURL + "\n"
 
 const requiredProviders = `
 terraform {
@@ -63,7 +63,7 @@ func (c *configuration) summary() string {
 		todos += len(r.todos)
 		if len(r.refusals) > 0 {
 			refused++
-		} else if !r.isUnnecessary() {
+		} else if !r.skipsAllServices() {
 			stacks++
 		}
 	}
@@ -75,7 +75,7 @@ func (c *configuration) summary() string {
 func (r *resource) String() string {
 	head := commentOut("--- "+r.input.Files[0]) + r.lines()
 	switch {
-	case r.isUnnecessary(), len(r.project.Services) == 0, len(r.project.Exposed) > 0:
+	case r.skipsAllServices(), len(r.project.Services) == 0, len(r.project.Exposed) > 0:
 		return head
 	case len(r.refusals) > 0:
 		return head + commentOut(r.block())
@@ -132,7 +132,7 @@ func (r *resource) arguments() object {
 	for name, value := range in.Variables {
 		all.child("variables")[name] = value
 	}
-	for key, source := range r.imports {
+	for key, source := range r.importFrom {
 		all.child("volumes")[key] = object{"import_from": source}
 	}
 	for name, o := range in.Overrides {
@@ -151,6 +151,7 @@ func (r *resource) arguments() object {
 	return all
 }
 
+// addGPUs adds a GPU device, and its instance configuration, to the overrides of each service that needs one.
 func (r *resource) addGPUs(arguments object) {
 	for _, s := range r.project.Services {
 		if !r.input.Overrides[s.Name].HasGPU {

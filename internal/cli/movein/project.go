@@ -18,10 +18,10 @@ import (
 
 // project is a Compose project as Docker runs it.
 type project struct {
-	compose.Inspection
-	input      compose.Input // input.Name is the project's name in Docker
-	containers []container
-	stack      string // the name of the generated stack, set by nameStacks
+	compose.Inspection               // what the project's files contain
+	input              compose.Input // how the project was started; input.Name is its name in Docker
+	containers         []container
+	stackName          string // the name of the generated stack, set by nameStacks
 }
 
 func (p *project) folder() string { return filepath.Dir(p.input.Files[0]) }
@@ -31,7 +31,7 @@ func (p *project) folder() string { return filepath.Dir(p.input.Files[0]) }
 func readProject(ctx context.Context, in compose.Input, top string, m machine) *project {
 	p := &project{input: in}
 	p.input.Name = cmp.Or(loader.NormalizeProjectName(filepath.Base(p.folder())), "home")
-	p.input.Root = filepath.VolumeName(top) + string(filepath.Separator)
+	p.input.Root = filepath.VolumeName(top) + string(filepath.Separator) // like Docker, read files anywhere in the file system
 	p.input.Variables = map[string]string{}
 	p.findContainers(m.containers)
 	p.Inspection = compose.Inspect(ctx, p.input)
@@ -49,7 +49,7 @@ func readProject(ctx context.Context, in compose.Input, top string, m machine) *
 	if profiles := p.startedProfiles(); len(profiles) > 0 {
 		p.input.Variables["COMPOSE_PROFILES"] = strings.Join(slices.Concat(p.Profiles, profiles), ",")
 	}
-	if len(p.containers) == 0 {
+	if len(p.containers) == 0 { // without a name from Docker, the name that the files declare takes precedence over the folder's
 		p.input.Name = cmp.Or(loader.NormalizeProjectName(p.Name), p.input.Name)
 	}
 
@@ -61,7 +61,7 @@ func readProject(ctx context.Context, in compose.Input, top string, m machine) *
 // from the labels of the newest one.
 func (p *project) findContainers(all []container) {
 	for _, c := range all {
-		if files := c.files(); len(files) > 0 && realPath(files[0]) == realPath(p.input.Files[0]) {
+		if files := c.composeFiles(); len(files) > 0 && realPath(files[0]) == realPath(p.input.Files[0]) {
 			p.containers = append(p.containers, c)
 		}
 	}
@@ -72,8 +72,8 @@ func (p *project) findContainers(all []container) {
 	newest := p.containers[0]
 	isGone := func(file string) bool { return !isFile(file) }
 	p.input.Name = newest.label("project")
-	p.input.Files = slices.Concat(p.input.Files[:1], slices.DeleteFunc(newest.files()[1:], isGone))
-	if files := slices.DeleteFunc(newest.paths("project.environment_file"), isGone); len(files) > 0 {
+	p.input.Files = slices.Concat(p.input.Files[:1], slices.DeleteFunc(newest.composeFiles()[1:], isGone))
+	if files := slices.DeleteFunc(newest.pathsInLabel("project.environment_file"), isGone); len(files) > 0 {
 		p.input.EnvFiles = files
 	}
 }
@@ -95,7 +95,7 @@ func (p *project) tryEnvFilesAbove(ctx context.Context, top string) {
 	}
 
 	in := p.input
-	for at, below := p.folder(), ""; within(at, top) && at != below; at, below = filepath.Dir(at), at {
+	for at, below := p.folder(), ""; within(at, top) && at != below; at, below = filepath.Dir(at), at { // at == below at the root
 		if file := filepath.Join(at, ".env"); isFile(file) {
 			in.EnvFiles = slices.Insert(in.EnvFiles, 0, file)
 		}
@@ -110,7 +110,7 @@ func (p *project) tryEnvFilesAbove(ctx context.Context, top string) {
 
 // startedProfiles returns the inactive profiles whose services all have containers, which suggests that the user passed --profile.
 func (p *project) startedProfiles() (all []string) {
-	var lacking []string
+	var lacking []string // the profiles that have a service without a container
 	for _, s := range p.Services {
 		if p.containerOf(s.Name).ID == "" {
 			lacking = append(lacking, s.NeedsProfile...)
@@ -139,13 +139,15 @@ func (p *project) mountedFolders() (all []string) {
 	return all
 }
 
-// mounts reports whether path is in a folder that the project mounts. Mounts that contain the project's own folder don't count.
-func (p *project) mounts(path string) bool {
+// isInMountedFolder reports whether path is in a folder that the project mounts. Mounts that contain the project's own folder don't count.
+func (p *project) isInMountedFolder(path string) bool {
 	return slices.ContainsFunc(p.mountedFolders(), func(folder string) bool { return within(path, folder) && !within(p.folder(), folder) })
 }
 
-// hasInData reports whether path is in a mounted folder below the project's folder.
-func (p *project) hasInData(path string) bool { return within(path, p.folder()) && p.mounts(path) }
+// isInDataFolder reports whether path is in a mounted folder below the project's folder.
+func (p *project) isInDataFolder(path string) bool {
+	return within(path, p.folder()) && p.isInMountedFolder(path)
+}
 
 var (
 	invalidNameChars     = regexp.MustCompile(`[^a-z0-9]+`)
@@ -165,18 +167,18 @@ func nameStacks(all []*project) {
 			wanted = cmp.Or(genericFileNameParts.ReplaceAllString(filepath.Base(p.input.Files[0]), ""), wanted)
 		}
 
-		p.stack = stackName(wanted, "")
-		for n := 2; taken[p.stack]; n++ {
-			p.stack = stackName(wanted, fmt.Sprint("-", n))
+		p.stackName = stackName(wanted, "")
+		for n := 2; taken[p.stackName]; n++ {
+			p.stackName = stackName(wanted, fmt.Sprint("-", n))
 		}
-		taken[p.stack] = true
+		taken[p.stackName] = true
 	}
 }
 
 // stackName converts wanted to a valid stack name that ends in suffix.
 func stackName(wanted, suffix string) string {
 	name := strings.Trim(invalidNameChars.ReplaceAllString(strings.ToLower(wanted), "-"), "-")
-	if name == "" || name[0] < 'a' {
+	if name == "" || name[0] < 'a' { // a name must not begin with a digit
 		name = "stack-" + name
 	}
 	return strings.TrimRight(name[:min(len(name), compose.MaxStackName-len(suffix))], "-") + suffix

@@ -11,31 +11,32 @@ import (
 
 // This file builds the stack resource for one project, and handles the settings of its services. data.go handles the mounts.
 
-const guide = app.Manual + "guides/move-from-docker.md"
+const guideURL = app.Manual + "guides/move-from-docker.md"
 
 // resource is the homelabops_stack resource that is generated for a project.
 type resource struct {
 	comments
 	project         *project
 	input           compose.Input     // the resource's arguments, in the form that the Compose loader takes
-	imports         map[string]string // the import_from values, by their key in the volumes argument
+	importFrom      map[string]string // the import_from values, by their key in the volumes argument
 	composeOverride object            // an additional Compose file that overrides the project's files
-	loaded          compose.Project   // the result of check; zero if the provider rejects the project
+	loaded          compose.Project   // the result of validate; zero if the provider rejects the project
 
-	explained app.Warnings // provider warnings to omit, because a more specific comment covers them
+	explainedWarnings app.Warnings // provider warnings to omit, because a more specific comment covers them
 }
 
 // newResource chooses the resource's arguments for a project. allMounts holds the mounts of all projects and containers.
 func newResource(p *project, allMounts []mountInfo, m machine) *resource {
-	r := &resource{project: p, input: p.input, imports: map[string]string{}, composeOverride: object{}}
-	r.input.Name = p.stack
-	r.input.Root = m.root
+	r := &resource{project: p, input: p.input, importFrom: map[string]string{}, composeOverride: object{}}
+	r.input.Name = p.stackName
+	r.input.Root = m.configFolder
 	r.input.Overrides = map[string]compose.Override{}
 
-	if p.stack != p.input.Name && p.UsesName {
-		r.refusef("${COMPOSE_PROJECT_NAME} would change from %s to %s. Write %[1]s in its place, and run this command again.", p.input.Name, p.stack)
-	} else if p.stack != p.input.Name {
-		r.notef("In Docker, the project is %s. Names such as that of its network %[1]s_default now begin with %s.", p.input.Name, p.stack)
+	isRenamed := p.stackName != p.input.Name // p.input.Name is the project's name in Docker
+	if isRenamed && p.UsesName {
+		r.refusef("${COMPOSE_PROJECT_NAME} would change from %s to %s. Write %[1]s in its place, and run this command again.", p.input.Name, p.stackName)
+	} else if isRenamed {
+		r.notef("In Docker, the project is %s. Names such as that of its network %[1]s_default now begin with %s.", p.input.Name, p.stackName)
 	}
 	if m.dockerError == nil && len(p.containers) == 0 {
 		r.todof("Docker has no container from this file, so anonymous volumes are not imported. If you don't use the project, remove it here.")
@@ -49,31 +50,31 @@ func newResource(p *project, allMounts []mountInfo, m machine) *resource {
 			r.leaveOut(s)
 		}
 	}
-	for _, u := range allMounts {
-		if u.stack == p.stack {
-			r.addMount(u, decide(u, allMounts))
+	for _, mnt := range allMounts {
+		if mnt.stack == p.stackName {
+			r.addMount(mnt, decide(mnt, allMounts))
 		}
 	}
 	return r
 }
 
-// isUnnecessary reports whether all services of the project are skipped, as in a project that only manages Docker.
-func (r *resource) isUnnecessary() bool {
+// skipsAllServices reports whether all services of the project are skipped, as in a project that only manages Docker.
+func (r *resource) skipsAllServices() bool {
 	isKept := func(s compose.InspectedService) bool { return !r.input.Overrides[s.Name].Skip }
 	return len(r.project.Services) > 0 && !slices.ContainsFunc(r.project.Services, isKept)
 }
 
 // leaveOut adds a comment that explains why a service is not migrated, and which data it leaves behind.
 func (r *resource) leaveOut(s compose.InspectedService) {
-	var written []string
+	var writableMounts []string
 	for _, m := range s.Mounts {
 		if !m.ReadOnly && m.Kind != compose.DockerMount {
-			written = append(written, cmp.Or(m.Source, m.Target))
+			writableMounts = append(writableMounts, cmp.Or(m.Source, m.Target))
 		}
 	}
 	subject := "Service " + s.Name + " is left out"
-	if len(written) > 0 {
-		subject += " with its data (" + strings.Join(written, ", ") + ")"
+	if len(writableMounts) > 0 {
+		subject += " with its data (" + strings.Join(writableMounts, ", ") + ")"
 	}
 
 	switch incompatibility := compose.IncompatibilityOf(s.Image); {
@@ -101,6 +102,7 @@ func (r *resource) addService(s compose.InspectedService, m machine) {
 		}
 	}
 
+	// An image name without a registry or an account is taken to exist only in the local Docker.
 	if s.Builds && !strings.Contains(s.Image, "/") {
 		o.Image = compose.ExampleImage(r.input.Name, s.Name)
 		r.refusef("service %s has build, and the provider builds no images. %s", s.Name, compose.BuildAdvice(r.input, s.Name, s.Image))
@@ -122,6 +124,6 @@ func (r *resource) addService(s compose.InspectedService, m machine) {
 
 	keepsData := slices.ContainsFunc(s.Mounts, func(m compose.Mount) bool { return !m.ReadOnly && compose.MayBeData(m.Target) })
 	if compose.IsDatabaseImage(s.Image) && !keepsData && r.project.containerOf(s.Name).ID == "" {
-		r.todof("Service %s starts empty, because its data is in an anonymous volume. Unless it is a cache, see %s#find-the-data", s.Name, guide)
+		r.todof("Service %s starts empty, because its data is in an anonymous volume. Unless it is a cache, see %s#find-the-data", s.Name, guideURL)
 	}
 }

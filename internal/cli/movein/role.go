@@ -20,11 +20,11 @@ const (
 	applicationData role = iota // private to the application, such as its database
 	userFiles                   // media, documents, backups and the like
 	systemFiles                 // part of the server's operating system
-	unclear
+	unclearRole
 )
 
-// clues holds the facts from which the role of a folder is guessed.
-type clues struct {
+// roleClues holds the facts from which the role of a folder is guessed.
+type roleClues struct {
 	source, target, image string
 	folder                string   // the project's folder
 	names                 []string // the names of the project and the service
@@ -43,13 +43,14 @@ var (
 )
 
 // role guesses the folder's role. The cases are ordered from the strongest evidence to the weakest.
-func (c clues) role() role {
-	_, isData := app.ServerData(map[string]string{"type": "disk", "source": c.source})
+func (c roleClues) role() role {
+	_, isData := app.ServerData(map[string]string{"type": "disk", "source": c.source}) // false for system paths such as /etc and /dev
 	isInProject := within(c.source, c.folder)
+	containsProject := within(c.folder, c.source)
 	switch {
 	case !isData && !isInProject, systemSource.MatchString(c.source):
 		return systemFiles
-	case within(c.folder, c.source), userFolderName.MatchString(c.target), backupSource.MatchString(c.source) && !isInProject:
+	case containsProject, userFolderName.MatchString(c.target), backupSource.MatchString(c.source) && !isInProject:
 		return userFiles
 	case dataTarget.MatchString(c.target), compose.IsDatabaseImage(c.image), dataImage.MatchString(path.Base(c.image)):
 		return applicationData
@@ -58,13 +59,15 @@ func (c clues) role() role {
 	case isInProject, dataSource.MatchString(c.source), c.isNamedAfterApplication(), c.hasDatabase && !wholeDisk.MatchString(c.source):
 		return applicationData
 	}
-	return unclear
+	return unclearRole
 }
 
 // isNamedAfterApplication reports whether one of the last two elements of the source path contains the name of the project, the service or the image.
 // Generic names such as "data" don't count.
-func (c clues) isNamedAfterApplication() bool {
+func (c roleClues) isNamedAfterApplication() bool {
 	program, _, _ := strings.Cut(path.Base(c.image), ":")
+
+	// With a dash around each word, strings.Contains matches only whole words.
 	words := func(text string) string {
 		return "-" + invalidNameChars.ReplaceAllString(strings.ToLower(text), "-") + "-"
 	}

@@ -25,7 +25,7 @@ resource "homelabops_docker_socket" "home" {
 // connectDocker gives a service the emulated socket if it mounts Docker's. It rejects the resource if the image is known to need more than read access.
 func (r *resource) connectDocker(s compose.InspectedService, o *compose.Override) {
 	switch incompatibility := compose.IncompatibilityOf(s.Image); {
-	case incompatibility.Does != "" && (s.HasSocket || s.HasDockerHost):
+	case incompatibility.Does != "" && (s.HasSocket || s.HasDockerHost): // Does says what the image needs beyond read access
 		o.Skip = true
 		r.refusef("service %s %s, which Docker's socket can't do on Incus. Instead, %s.", s.Name, incompatibility.Does, incompatibility.Instead)
 	case s.HasSocket:
@@ -49,6 +49,8 @@ func (c *configuration) shareSecretLabels() {
 	}
 	for _, r := range c.resources {
 		for _, s := range r.services() {
+			// l is the service as the socket describes it. l.Secret names its labels that contain secrets. The entry LabelFile stands for the labels
+			// in Compose's label_file, which the provider doesn't read, and so can't share.
 			l := s.Listing()
 			if slices.Contains(l.Secret, listing.LabelFile) {
 				r.todof("%s", l.WhyHidden("service "+s.Name))
