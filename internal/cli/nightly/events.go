@@ -18,6 +18,9 @@ import (
 
 // This file runs Terraform for the nightly job, and extracts problems and changed resources from its JSON events.
 
+// maxStderrLength limits how much of Terraform's standard error is quoted in the report.
+const maxStderrLength = 2000
+
 // failedResources returns the addresses of the resources that have an error.
 func failedResources(all terraform.Events) (addresses []string) {
 	for _, e := range all {
@@ -53,8 +56,8 @@ func formatDiagnostic(d terraform.Diagnostic) string {
 	return strings.TrimPrefix(d.Place()+": ", ": ") + d.Summary + "\n" + d.Detail
 }
 
-// execute runs Terraform with additional environment variables, and logs its standard error. failure is a message for the report, or "" on success.
-func (n *jobRun) execute(ctx context.Context, variables []string, arguments ...string) (output []byte, failure string) {
+// runTerraform runs Terraform with additional environment variables, and logs its standard error. failure is a message for the report, or "" on success.
+func (n *jobRun) runTerraform(ctx context.Context, variables []string, arguments ...string) (output []byte, failure string) {
 	var stdout, stderr bytes.Buffer
 	cmd := terraform.Command(n.Program, n.Folder, arguments...)
 	cmd.Env = append(cmd.Environ(), variables...)
@@ -67,16 +70,16 @@ func (n *jobRun) execute(ctx context.Context, variables []string, arguments ...s
 	case err != nil:
 		failure = fmt.Sprintf("The night is incomplete: %s.", err)
 	case code != 0:
-		failure = fmt.Sprintf("terraform %s ended with status %d.\n%s", arguments[0], code, mask.Shorten(mask.Plain(stderr.String()), 2000))
+		failure = fmt.Sprintf("terraform %s ended with status %d.\n%s", arguments[0], code, mask.Shorten(mask.Plain(stderr.String()), maxStderrLength))
 	}
 	return stdout.Bytes(), failure
 }
 
 // runAndRecord runs a plan or an apply, logs its output, and records the resources that it changes. It records a problem for each error, suspect
-// update and destroyed resource, and for each warning of an apply about lost data.
+// update and destroyed resource, and for each warning of an apply about lost data. ok reports whether Terraform has succeeded.
 func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments ...string) (all terraform.Events, ok bool) {
 	fmt.Fprintf(n.log, "%s%s: terraform %s\n", app.NightHeading, time.Now().Format(time.DateTime), strings.Join(arguments, " "))
-	output, failure := n.execute(ctx, variables, append(arguments, "-json", "-input=false", "-lock-timeout=10m")...)
+	output, failure := n.runTerraform(ctx, variables, append(arguments, "-json", "-input=false", "-lock-timeout=10m")...)
 
 	all = terraform.ParseEvents(output)
 	for _, e := range all {
@@ -89,7 +92,7 @@ func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments
 		case isDone && e.Hook.Action == "delete":
 			n.addProblem(e.Hook.Resource.Addr + ": Destroyed\nThis night has destroyed it.")
 		case isDone:
-			n.changed = append(n.changed, e.Hook.Resource.Addr)
+			n.changedAddresses = append(n.changedAddresses, e.Hook.Resource.Addr)
 		}
 	}
 
@@ -97,7 +100,7 @@ func (n *jobRun) runAndRecord(ctx context.Context, variables []string, arguments
 	case slices.ContainsFunc(all, terraform.Event.IsError): // already recorded above
 	case failure != "":
 		n.addProblem(failure)
-	case all.Text() != "" && !all.IsComplete():
+	case all.Text() != "" && !all.IsComplete(): // plain text, and no final summary event
 		n.addProblem("Terraform has printed text in place of JSON, as it does for a remote run. So this report lacks changes and warnings. " +
 			"Read them in the folder logs, or at the remote service.")
 	}

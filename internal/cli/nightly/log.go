@@ -22,6 +22,7 @@ func openLog(folder string) (*os.File, error) {
 		return nil, err
 	}
 
+	// A log is named after its day, and its age counts from the start of that day. Hence the limit of 31 days.
 	entries, _ := os.ReadDir(logs) // deleting old logs is best effort
 	for _, entry := range entries {
 		if day, err := time.Parse(app.NightLogName, entry.Name()); err == nil && time.Since(day) > 31*24*time.Hour {

@@ -27,12 +27,12 @@ type Job struct {
 // jobRun holds the state of one run of a Job. A "hold" is an available image build that the plan doesn't install, or not yet.
 type jobRun struct {
 	Job
-	log           io.Writer
-	reportedHolds []string // holds that earlier runs have reported
-	holds         []string // holds that this run has found
-	problems      []string // messages that make the run count as failed
-	notes         []string // messages that need no action
-	changed       []string // addresses of the resources that this run has created or updated
+	log              io.Writer
+	reportedHolds    []string // holds that earlier runs have reported
+	holds            []string // holds that this run has found
+	problems         []string // messages that make the run count as failed
+	notes            []string // messages that need no action
+	changedAddresses []string // addresses of the resources that this run has created or updated
 }
 
 // Run applies the configuration, and prints and sends the report. It reports whether the run was free of problems, and returns an error only if the
@@ -65,6 +65,7 @@ func (j Job) Run(ctx context.Context) (good bool, err error) {
 	return good, nil
 }
 
+// apply applies the configuration, and collects the problems and notes for the report.
 func (n *jobRun) apply(ctx context.Context) {
 	if terraform.RunsRemotely(ctx, n.Program, n.Folder) {
 		n.addProblem("Nothing was applied, because the workspace runs remotely, where the nightly job can't follow its runs. " +
@@ -75,8 +76,12 @@ func (n *jobRun) apply(ctx context.Context) {
 	before := n.readStateBefore(ctx)
 	n.applyChanges(ctx)
 	n.recordUpdates(ctx, before)
-	n.recordOutages(before, n.checkRemaining(ctx))
+	warnings := n.checkFinalPlan(ctx)
+	n.recordOutages(before, warnings)
 }
+
+// noExtraEnv says that a Terraform command needs no additional environment variables.
+var noExtraEnv []string
 
 // addProblem adds problems to the report, without duplicates.
 func (n *jobRun) addProblem(problems ...string) {
@@ -98,7 +103,7 @@ func (n *jobRun) readStateBefore(ctx context.Context) []resource {
 	defer func() { _ = os.RemoveAll(tempDir) }()
 
 	planFile := filepath.Join(tempDir, "found")
-	if _, ok := n.runAndRecord(ctx, nil, "plan", "-refresh-only", "-out="+planFile); !ok {
+	if _, ok := n.runAndRecord(ctx, noExtraEnv, "plan", "-refresh-only", "-out="+planFile); !ok {
 		return nil
 	}
 	return n.readResources(ctx, planFile)
@@ -121,7 +126,7 @@ func (n *jobRun) recordOutages(before []resource, warnings []terraform.Diagnosti
 
 // applyChanges runs `terraform apply`. If some resources fail, it tries to apply the others anyway.
 func (n *jobRun) applyChanges(ctx context.Context) {
-	applied, ok := n.runAndRecord(ctx, nil, "apply", "-auto-approve")
+	applied, ok := n.runAndRecord(ctx, noExtraEnv, "apply", "-auto-approve")
 	failed := failedResources(applied)
 	if ok || len(failed) == 0 {
 		return
@@ -131,32 +136,32 @@ func (n *jobRun) applyChanges(ctx context.Context) {
 	// An error in the plan of one resource blocks the whole apply, so apply the other resources one by one.
 	if !hasStartedChanges(applied) {
 		for _, address := range slices.DeleteFunc(n.listAddresses(ctx), hasFailed) {
-			n.runAndRecord(ctx, nil, "apply", "-auto-approve", "-target="+address)
+			n.runAndRecord(ctx, noExtraEnv, "apply", "-auto-approve", "-target="+address)
 		}
 		return
 	}
 
 	// Terraform has skipped the dependents of the failed resources. Apply again, unless that would retry a failed resource.
-	planned, ok := n.runAndRecord(ctx, nil, "plan")
+	planned, ok := n.runAndRecord(ctx, noExtraEnv, "plan")
 	if pending := pendingResources(planned); ok && len(pending) > 0 && !slices.ContainsFunc(pending, hasFailed) {
-		n.runAndRecord(ctx, nil, "apply", "-auto-approve")
+		n.runAndRecord(ctx, noExtraEnv, "apply", "-auto-approve")
 	}
 }
 
 // recordUpdates describes each changed resource in the report. A change counts as a problem only if it has removed a service or a replica.
 func (n *jobRun) recordUpdates(ctx context.Context, before []resource) {
-	if len(n.changed) == 0 {
+	if len(n.changedAddresses) == 0 {
 		return
 	}
 
 	ours := n.readResources(ctx)
-	for _, address := range slices.Compact(slices.Sorted(slices.Values(n.changed))) {
-		text, removes := address+": Applied", false
+	for _, address := range slices.Compact(slices.Sorted(slices.Values(n.changedAddresses))) {
+		text, removedPart := address+": Applied", false
 		if at := slices.IndexFunc(ours, func(r resource) bool { return r.Address == address }); at >= 0 {
-			text, removes = ours[at].describeUpdate(before)
+			text, removedPart = ours[at].describeUpdate(before)
 		}
 
-		if removes {
+		if removedPart {
 			n.addProblem(text)
 		} else {
 			n.notes = append(n.notes, text)
@@ -164,9 +169,9 @@ func (n *jobRun) recordUpdates(ctx context.Context, before []resource) {
 	}
 }
 
-// checkRemaining runs a final plan with health checks, records its warnings and unapplied changes, and returns its diagnostics. The warnings cover
+// checkFinalPlan runs a final plan with health checks, records its warnings and unapplied changes, and returns its diagnostics. The warnings cover
 // held updates, crashing or unhealthy services, full pools and failed backups.
-func (n *jobRun) checkRemaining(ctx context.Context) []terraform.Diagnostic {
+func (n *jobRun) checkFinalPlan(ctx context.Context) []terraform.Diagnostic {
 	planned, _ := n.runAndRecord(ctx, []string{"HOMELABOPS_CHECK_HEALTH=true"}, "plan")
 	for _, d := range planned.Diagnostics() {
 		switch m := brief.MessageOf(d); {

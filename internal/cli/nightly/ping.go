@@ -22,9 +22,10 @@ func sendReport(ctx context.Context, folder string, good bool, report string) er
 	if err != nil {
 		return err
 	}
-	address, err := url.Parse(strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")))
+	const byteOrderMark = "\ufeff"
+	address, err := url.Parse(strings.TrimSpace(strings.TrimPrefix(string(text), byteOrderMark)))
 	if err != nil || address.Host == "" {
 		return errors.New("the file ping_url must have one URL, such as https://hc-ping.com/KEY")
 	}
-	return ping.Report{IsWell: good, Text: report}.Deliver(ctx, nil, address, time.Sleep)
+	return ping.Report{IsWell: good, Text: report}.Deliver(ctx, nil, address, time.Sleep) // nil: the default HTTP transport
 }

@@ -20,8 +20,8 @@ import (
 // resource is a managed resource of this provider.
 type resource terraform.Resource
 
-// isHalted reports whether a resource or a service override sets `running = false`.
-func isHalted(o terraform.Object) bool {
+// isRunningFalse reports whether a resource or a service override sets `running = false`.
+func isRunningFalse(o terraform.Object) bool {
 	running, isSet := o["running"].(bool)
 	return isSet && !running
 }
@@ -29,7 +29,7 @@ func isHalted(o terraform.Object) bool {
 // readResources returns this provider's resources from the state or, if a saved plan is given, from the refreshed state in that plan.
 func (n *jobRun) readResources(ctx context.Context, plan ...string) (all []resource) {
 	var shown terraform.Shown
-	output, failure := n.execute(ctx, nil, append([]string{"show", "-json"}, plan...)...)
+	output, failure := n.runTerraform(ctx, noExtraEnv, append([]string{"show", "-json"}, plan...)...)
 	if err := json.Unmarshal(output, &shown); err != nil {
 		n.addProblem(cmp.Or(failure, fmt.Sprintf("The state could not be read: %s.", err)))
 	}
@@ -51,7 +51,7 @@ var (
 
 // listAddresses returns the addresses of this provider's resources. Unlike readResources, it also works if the state has an older schema version.
 func (n *jobRun) listAddresses(ctx context.Context) (addresses []string) {
-	output, _ := n.execute(ctx, nil, "state", "list") // fails if nothing has been applied yet
+	output, _ := n.runTerraform(ctx, noExtraEnv, "state", "list") // fails if nothing has been applied yet
 	for line := range strings.Lines(string(output)) {
 		if ourAddress.MatchString(line) && !dataAddress.MatchString(line) {
 			addresses = append(addresses, strings.TrimSpace(line))
@@ -83,7 +83,7 @@ func (r resource) outages() (all []outage) {
 	parts := r.parts()
 	for _, name := range slices.Sorted(maps.Keys(parts)) {
 		status := parts[name].Text("status")
-		isStoppedOnPurpose := isHalted(r.Values) || isHalted(r.Values.Child("overrides").Child(name))
+		isStoppedOnPurpose := isRunningFalse(r.Values) || isRunningFalse(r.Values.Child("overrides").Child(name))
 		isDown := !slices.Contains([]string{"", "running", "completed", "drifted", "outdated"}, status)
 		if !isStoppedOnPurpose && isDown {
 			all = append(all, outage{r.Address, name, cmp.Or(parts[name].Text("instance"), name), status})
@@ -92,9 +92,9 @@ func (r resource) outages() (all []outage) {
 	return all
 }
 
-// describeUpdate describes how the resource differs from its state in before, using the summary from its plan. removes is true if the update has
+// describeUpdate describes how the resource differs from its state in before, using the summary from its plan. removedPart is true if the update has
 // removed a service or a replica.
-func (r resource) describeUpdate(before []resource) (text string, removes bool) {
+func (r resource) describeUpdate(before []resource) (text string, removedPart bool) {
 	at := slices.IndexFunc(before, func(old resource) bool { return old.Address == r.Address })
 	if at < 0 {
 		return strings.TrimSpace(r.Address + ": Applied\n" + r.Values.Summary()), false
@@ -115,12 +115,13 @@ func (r resource) describeUpdate(before []resource) (text string, removes bool) 
 	for attribute, noun := range map[string]string{"services": "service", "instances": "replica"} { // no resource has both
 		if removed := brief.Missing(old.Values.Child(attribute), r.Values.Child(attribute)); len(removed) > 0 {
 			lines = append(lines, fmt.Sprintf("This night has removed the %s %s.", noun, strings.Join(removed, ", ")))
-			removes = true
+			removedPart = true
 		}
 	}
-	return strings.Join(lines, "\n"), removes
+	return strings.Join(lines, "\n"), removedPart
 }
 
+// ports returns the resource's published ports as text.
 func (r resource) ports() string {
 	list, _ := r.Values["endpoints"].([]any)
 	var all []string
