@@ -22,30 +22,30 @@ type serverState struct {
 	profiles    []lease.Stored // the Incus profiles in which the provider stores locks and version histories
 
 	// These fields cover all Incus projects, because projects can share volumes and images.
-	owners     map[string]bool // the stacks and Apps that have instances
-	imageUsers map[string]int  // number of instances and snapshots that need each image, by fingerprint
-	isPartial  bool            // a node is offline, so owners and imageUsers may be incomplete
+	hasInstances   map[string]bool // by name of stack or App
+	imageUsers     map[string]int  // number of instances and snapshots that need each image, by fingerprint
+	hasOfflineNode bool            // a node is offline, so hasInstances and imageUsers may be incomplete
 
-	lockedOwners map[string]bool // true for the owners that are locked, for example by an apply
+	isLocked map[string]bool // by name of stack or App: its lock is held, for example by an apply
 }
 
 // volume is a storage volume with its size and its restore points (the snapshots that the provider can roll back to).
 type volume struct {
 	incus.StorageVolume
-	pool, node string
-	bytes      *uint64  // nil if the size is unknown
-	points     []string // the names of its restore points
-	images     []string // fingerprints of the images that the restore points need, once per restore point
-	pointOwner string   // the stack or App that the restore points belong to
-	seedOwner  string   // set if the whole volume belongs to a restore point of a cluster
-	original   string   // set for a spare, which holds another volume's snapshots after a restore: that volume's name
+	pool, node    string
+	bytes         *uint64  // nil if the size is unknown
+	restorePoints []string // the names of its restore points
+	pointImages   []string // fingerprints of the images that the restore points need, once per restore point
+	pointOwner    string   // the stack or App that the restore points belong to
+	seedOwner     string   // set if the volume as a whole, not a snapshot, is part of a cluster's restore point: that point's owner
+	originalName  string   // set for a spare, which holds another volume's snapshots after a restore: that volume's name
 }
 
 // ownerOf returns the stack or App that a volume belongs to, or "" if the user has created the volume. A spare has no owner tags, so it belongs to
 // the owner of its original or, if that is gone, to the owner of its restore points.
 func (s serverState) ownerOf(v volume) string {
-	if v.original != "" {
-		at := slices.IndexFunc(s.volumes, func(other volume) bool { return other.Name == v.original })
+	if v.originalName != "" {
+		at := slices.IndexFunc(s.volumes, func(other volume) bool { return other.Name == v.originalName })
 		if at < 0 {
 			return v.pointOwner
 		}
@@ -54,27 +54,29 @@ func (s serverState) ownerOf(v volume) string {
 	return cmp.Or(v.Config[app.KeyStack], v.Config[app.KeyApp], v.seedOwner)
 }
 
-// isGone reports whether a stack or an App was destroyed.
-func (s serverState) isGone(owner string) bool {
-	return !s.isPartial && !s.owners[owner] && !s.lockedOwners[owner]
+// isDestroyed reports whether a stack or an App was destroyed.
+func (s serverState) isDestroyed(owner string) bool {
+	return !s.hasOfflineNode && !s.hasInstances[owner] && !s.isLocked[owner]
 }
 
 // isLeftoverVolume reports whether a volume is unmounted and its owner was destroyed. An existing owner may still need an unmounted volume, for a
 // disabled service or for a rollback.
 func (s serverState) isLeftoverVolume(v volume) bool {
-	return s.ownerOf(v) != "" && len(v.UsedBy) == 0 && s.isGone(s.ownerOf(v))
+	return s.ownerOf(v) != "" && len(v.UsedBy) == 0 && s.isDestroyed(s.ownerOf(v))
 }
 
 // isLeftoverImage reports whether an image was downloaded, has no alias from the user, and is needed by nothing except leftover volumes.
 func (s serverState) isLeftoverImage(i incus.Image) bool {
+	// IsKeptBy recognizes the aliases that the provider itself has created.
 	hasUserAlias := slices.ContainsFunc(i.Aliases, func(alias incus.ImageAliasName) bool { return !image.IsKeptBy(alias) })
-	if s.isPartial || hasUserAlias || i.UpdateSource == nil {
+	if s.hasOfflineNode || hasUserAlias || i.UpdateSource == nil { // only a downloaded image has an UpdateSource
 		return false
 	}
 
+	// Don't count the restore points of leftover volumes as users, because they are deleted with their volumes.
 	users := s.imageUsers[i.Fingerprint]
 	for _, v := range s.volumes {
-		for _, needed := range v.images {
+		for _, needed := range v.pointImages {
 			if needed == i.Fingerprint && s.isLeftoverVolume(v) {
 				users--
 			}
@@ -83,9 +85,9 @@ func (s serverState) isLeftoverImage(i incus.Image) bool {
 	return users == 0
 }
 
-// hasNoWorkloads reports whether the server has no workloads, and no apply that could be creating one.
+// hasNoWorkloads reports whether the server has no workloads, and no held lock, whose apply could be creating one.
 func (s serverState) hasNoWorkloads() bool {
-	return !s.isPartial && len(s.owners) == 0 && !slices.ContainsFunc(s.profiles, func(p lease.Stored) bool { return p.Held })
+	return !s.hasOfflineNode && len(s.hasInstances) == 0 && !slices.ContainsFunc(s.profiles, func(p lease.Stored) bool { return p.Held })
 }
 
 // isLeftoverProfile reports whether a profile is left over. owner is the workload whose version history the profile stores. It is empty for a lock
@@ -94,5 +96,5 @@ func (s serverState) isLeftoverProfile(owner string) bool {
 	if owner == "" {
 		return s.hasNoWorkloads()
 	}
-	return s.isGone(owner)
+	return s.isDestroyed(owner)
 }

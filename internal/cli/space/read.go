@@ -29,7 +29,7 @@ const parallelReads = 4
 // readServer returns the state of the server and the usage of its pools. Measuring the volumes can be slow, so it comes first. That way, the
 // information about their owners is still current when it is used.
 func readServer(ctx context.Context, server *incus.Client, leases *lease.Leases) (s serverState, poolUsage []restore.PoolUsage, err error) {
-	s = serverState{project: server.Project(), owners: map[string]bool{}, imageUsers: map[string]int{}}
+	s = serverState{project: server.Project(), hasInstances: map[string]bool{}, imageUsers: map[string]int{}}
 	pools, err := fleet.Pools(ctx, server)
 	if err != nil {
 		return s, nil, err
@@ -43,7 +43,7 @@ func readServer(ctx context.Context, server *incus.Client, leases *lease.Leases)
 		poolUsage = append(poolUsage, readPoolUsage(ctx, server, pool.Name, volumes)...)
 	}
 
-	if s, err = s.withUsers(ctx, server, pools); err != nil {
+	if s, err = s.withOwnersAndImageUsers(ctx, server, pools); err != nil {
 		return s, nil, err
 	}
 	s.images, err = server.GetImages(ctx)
@@ -54,7 +54,7 @@ func readServer(ctx context.Context, server *incus.Client, leases *lease.Leases)
 	if err != nil {
 		return s, nil, err
 	}
-	s.lockedOwners, err = s.readLockedOwners(ctx, leases)
+	s.isLocked, err = s.readLockedOwners(ctx, leases)
 	return s, poolUsage, err
 }
 
@@ -65,12 +65,13 @@ func readPoolUsage(ctx context.Context, server *incus.Client, pool string, volum
 		nodes[v.node] = true
 	}
 	if len(nodes) == 0 {
-		nodes[""] = true
+		nodes[""] = true // the pool has no volumes, so ask without naming a node
 	}
 
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
-		if g, err := restore.ReadPoolUsage(ctx, server, inventory.Location{Pool: pool, Node: node}); err == nil { // a restricted client may be denied access
-			all = append(all, g)
+		// Errors are ignored, because a restricted client may be denied access.
+		if usage, err := restore.ReadPoolUsage(ctx, server, inventory.Location{Pool: pool, Node: node}); err == nil {
+			all = append(all, usage)
 		}
 	}
 	return all
@@ -99,8 +100,8 @@ func readVolumes(ctx context.Context, server *incus.Client, pool string) ([]volu
 
 // readVolume reads the restore points and the size of a volume.
 func readVolume(ctx context.Context, server *incus.Client, pool string, stored incus.StorageVolume) (volume, error) {
-	v := volume{StorageVolume: stored, pool: pool, original: managed.Stored{StorageVolume: stored}.Original()}
-	if stored.Location != "none" {
+	v := volume{StorageVolume: stored, pool: pool, originalName: managed.Stored{StorageVolume: stored}.Original()}
+	if stored.Location != "none" { // Incus reports "none" on a standalone server
 		v.node = stored.Location
 	}
 	server = server.UseTarget(v.node)
@@ -112,15 +113,15 @@ func readVolume(ctx context.Context, server *incus.Client, pool string, stored i
 	for _, snapshot := range snapshots {
 		if owner, images := restore.PointOf(snapshot); owner != "" {
 			v.pointOwner = owner
-			v.points = append(v.points, snapshot.Name)
-			v.images = append(v.images, images...)
+			v.restorePoints = append(v.restorePoints, snapshot.Name)
+			v.pointImages = append(v.pointImages, images...)
 		}
 	}
 
 	// A seed is a volume that belongs to a restore point of a cluster as a whole, rather than through its snapshots.
 	if owner, point := restore.SeedOf(v.Config); owner != "" {
 		v.seedOwner = owner
-		v.points = append(v.points, point)
+		v.restorePoints = append(v.restorePoints, point)
 	}
 
 	if size, err := measure(ctx, server, v); err == nil { // the size stays unknown on failure, as with Incus 6.0
@@ -141,36 +142,38 @@ func measure(ctx context.Context, server *incus.Client, v volume) (size uint64, 
 		return 0, errors.ErrUnsupported
 	}
 	at := incus.FileTree{Pool: v.pool, Volume: v.Name, Member: v.node}
-	if v.Config[app.KeyLog] == "" {
+	if isLogVolume := v.Config[app.KeyLog] != ""; !isLogVolume {
 		return server.SizeOfFiles(ctx, at, "/")
 	}
 
-	// This is a log volume. Old output is discarded by punching a hole in the file, so the apparent size of each file has to be capped.
+	// This is a log volume. Old output is discarded by punching a hole in the file, which leaves the file's apparent size unchanged. So
+	// each size is capped at the amount of output at which that happens.
+	const trimThreshold = launcher.LogKept * 3 / 2
 	tree, err := server.OpenTree(ctx, at)
 	if err != nil {
 		return 0, err
 	}
 	defer tree.Close()
-	runs, err := tree.ReadDir("/")
-	for _, run := range runs {
-		size += uint64(min(run.Size(), launcher.LogKept*3/2))
+	logFiles, err := tree.ReadDir("/")
+	for _, file := range logFiles {
+		size += uint64(min(file.Size(), trimThreshold))
 	}
 	return size, err
 }
 
-// withUsers returns the state with owners, imageUsers and isPartial filled in from the instances and snapshots of all projects.
-func (s serverState) withUsers(ctx context.Context, server *incus.Client, pools []fleet.Pool) (serverState, error) {
+// withOwnersAndImageUsers returns the state with hasInstances, imageUsers and hasOfflineNode filled in from the instances and snapshots of all projects.
+func (s serverState) withOwnersAndImageUsers(ctx context.Context, server *incus.Client, pools []fleet.Pool) (serverState, error) {
 	instances, err := server.GetInstancesOfAllProjects(ctx)
 	if err != nil {
 		return s, err
 	}
 	for _, raw := range instances {
-		s.isPartial = s.isPartial || raw.Unreachable()
+		s.hasOfflineNode = s.hasOfflineNode || raw.Unreachable()
 		s.imageUsers[raw.Config["volatile.base_image"]]++
-		s.owners[raw.Config[app.KeyApp]] = true
-		s.owners[raw.Config[app.KeyStack]] = true
+		s.hasInstances[raw.Config[app.KeyApp]] = true
+		s.hasInstances[raw.Config[app.KeyStack]] = true
 	}
-	delete(s.owners, "")
+	delete(s.hasInstances, "") // added by the instances that lack one of the two tags
 
 	for _, pool := range pools {
 		snapshots, err := server.GetAllStoragePoolVolumeSnapshots(ctx, pool.Name)
@@ -190,6 +193,7 @@ func (s serverState) withUsers(ctx context.Context, server *incus.Client, pools 
 // readLockedOwners reports, for the owner of each possible leftover, whether it is locked. A locked owner must not be taken for destroyed, because an
 // apply creates volumes before their instances.
 func (s serverState) readLockedOwners(ctx context.Context, leases *lease.Leases) (map[string]bool, error) {
+	// First collect the owners as keys, then look up their locks.
 	locked := map[string]bool{}
 	for _, v := range s.volumes {
 		if len(v.UsedBy) == 0 {
@@ -202,7 +206,7 @@ func (s serverState) readLockedOwners(ctx context.Context, leases *lease.Leases)
 	delete(locked, "")
 
 	for owner := range locked {
-		for _, lock := range []string{lease.OfOwner(owner), owner} {
+		for _, lock := range []string{lease.OfOwner(owner), owner} { // the lock of a stack, and the lock of an App
 			holder, err := leases.Status(ctx, s.project, lock)
 			if err != nil {
 				return nil, err

@@ -39,9 +39,9 @@ func List(ctx context.Context, server *incus.Client, leases *lease.Leases) ([]It
 	}
 
 	all := []Item{}
-	for _, g := range poolUsage {
-		note := fmt.Sprintf("%d%% used, %s free", g.Percent(), humanize.IBytes(g.Free()))
-		all = append(all, Item{Kind: "pool", Name: onNode(g.Pool, g.Node), Bytes: &g.Used, Note: note})
+	for _, usage := range poolUsage {
+		note := fmt.Sprintf("%d%% used, %s free", usage.Percent(), humanize.IBytes(usage.Free()))
+		all = append(all, Item{Kind: "pool", Name: onNode(usage.Pool, usage.Node), Bytes: &usage.Used, Note: note})
 	}
 	networks, err := networkItems(ctx, server)
 	return append(all, slices.Concat(networks, s.volumeItems(), s.folderItems(), s.restorePointItems(), s.imageItems(), s.profileItems())...), err
@@ -77,6 +77,7 @@ func (s serverState) volumeItems() (all []Item) {
 }
 
 // folderItems returns the workloads' folders in shared storage. They never get a Delete command, because another cluster may use the same storage.
+// The folders are listed in each workload's version history, which the provider stores in an Incus profile.
 func (s serverState) folderItems() (all []Item) {
 	for _, p := range s.profiles {
 		item := Item{Kind: "folder", Owner: rollout.OwnerOfHistory(s.project, p.Profile), Note: "in shared storage"}
@@ -98,7 +99,7 @@ func (s serverState) folderItems() (all []Item) {
 // restorePointItems returns one item for each restore point, with a note that lists its volumes.
 func (s serverState) restorePointItems() (all []Item) {
 	for _, v := range s.volumes {
-		for _, name := range v.points {
+		for _, name := range v.restorePoints {
 			if at := slices.IndexFunc(all, func(item Item) bool { return item.Name == name }); at >= 0 {
 				all[at].Note += ", " + v.Name
 			} else {
@@ -112,7 +113,7 @@ func (s serverState) restorePointItems() (all []Item) {
 func (s serverState) imageItems() (all []Item) {
 	for _, i := range s.images {
 		item := Item{Kind: "image", Name: fmt.Sprintf("%.12s", i.Fingerprint), Bytes: new(uint64(max(i.Size, 0))), Note: i.Properties["description"]}
-		if i.UpdateSource != nil {
+		if i.UpdateSource != nil { // a downloaded image: show its name, without the digest
 			item.Note, _, _ = strings.Cut(i.UpdateSource.Alias, "@")
 		}
 		if s.isLeftoverImage(i) {
@@ -124,7 +125,7 @@ func (s serverState) imageItems() (all []Item) {
 }
 
 // profileItems returns the leftover profiles, in which the provider stores locks and version histories. Profiles take no space, so those in use are
-// not listed. If no workload remains, it also returns the default project for locks.
+// not listed. If no workload remains, it also returns the Incus project that holds the locks, provided that this is the default one.
 func (s serverState) profileItems() (all []Item) {
 	for _, p := range s.profiles {
 		item := Item{Kind: "profile", Name: p.Name, Owner: rollout.OwnerOfHistory(s.project, p.Profile), Note: "a lock"}
