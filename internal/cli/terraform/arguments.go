@@ -16,7 +16,7 @@ import (
 var (
 	planFlags   = []string{"destroy", "refresh", "replace", "target", "target-file", "exclude", "exclude-file"}
 	applyFlags  = []string{"state-out", "backup"}
-	sharedFlags = []string{"var", "var-file", "lock", "lock-timeout", "parallelism", "state"} // the plan doesn't store ephemeral variables
+	sharedFlags = []string{"var", "var-file", "lock", "lock-timeout", "parallelism", "state"} // a saved plan lacks ephemeral variables
 	formatFlags = []string{"no-color", "compact-warnings", "concise"}                         // dropped, because both steps print JSON
 
 	booleanFlags = slices.Concat(formatFlags, []string{"destroy", "refresh", "lock", "input", "auto-approve"})
@@ -37,7 +37,7 @@ func SplitApply(arguments []string) (s Split, ok bool) {
 		name, value, hasValue := strings.Cut(strings.TrimLeft(arguments[0], "-"), "=")
 		count := 1
 		if !hasValue && !slices.Contains(booleanFlags, name) {
-			count = 2
+			count = 2 // the value is the next word
 		}
 		if !isFlag || count > len(arguments) {
 			return s, false
@@ -79,7 +79,7 @@ func Variables(arguments []string) (all []string) {
 	for n, word := range arguments {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(word, "-"), "=")
 		switch {
-		case !strings.HasPrefix(word, "-") || (name != "var" && name != "var-file"):
+		case !strings.HasPrefix(word, "-") || (name != "var" && name != "var-file"): // not a variable flag
 		case hasValue:
 			all = append(all, word)
 		case n+1 < len(arguments):

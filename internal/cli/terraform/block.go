@@ -18,7 +18,7 @@ import (
 // This file reads the provider block from the configuration files, so that the CLI can find the server without running Terraform. It evaluates only a
 // small subset of Terraform's language.
 
-var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
+var topLevelSchema = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "provider", LabelNames: []string{"name"}}, {Type: "variable", LabelNames: []string{"name"}}, {Type: "locals"},
 }}
 
@@ -30,7 +30,7 @@ func ProviderArguments(folder string) (map[string]cty.Value, error) {
 			"Run `terraform validate`, or leave this folder", names[0])
 	}
 
-	blocks := spelling.BlocksIn(folder, topLevel)
+	blocks := spelling.BlocksIn(folder, topLevelSchema)
 	scope := scopeOf(folder, blocks)
 
 	all := map[string]cty.Value{}
@@ -50,7 +50,7 @@ func evaluate(body hcl.Body, scope *hcl.EvalContext) map[string]cty.Value {
 	attributes, _ := body.JustAttributes() // nested blocks cause an error, but the attributes are still returned
 	for name, attribute := range attributes {
 		value, problems := attribute.Expr.Value(scope)
-		if problems.HasErrors() && value.IsWhollyKnown() {
+		if problems.HasErrors() && value.IsWhollyKnown() { // a value that is only partly known is kept
 			value = cty.DynamicVal
 		}
 		all[name] = value
@@ -78,7 +78,7 @@ func scopeOf(folder string, blocks hcl.Blocks) *hcl.EvalContext {
 }
 
 // variablesOf returns the values of the input variables. As in Terraform, later sources take precedence: defaults, TF_VAR_*, terraform.tfvars, and
-// then *.auto.tfvars.
+// then *.auto.tfvars. These values must be constants, so they are evaluated without a scope.
 func variablesOf(folder string, blocks hcl.Blocks) map[string]cty.Value {
 	all := map[string]cty.Value{}
 	for _, b := range blocks.OfType("variable") {
@@ -91,10 +91,10 @@ func variablesOf(folder string, blocks hcl.Blocks) map[string]cty.Value {
 		}
 	}
 
-	automatic, _ := fs.Glob(os.DirFS(folder), "*.auto.tfvars*") // the pattern is valid
-	for _, name := range append([]string{"terraform.tfvars", "terraform.tfvars.json"}, automatic...) {
-		isRead := filepath.Ext(name) == ".tfvars" || filepath.Ext(name) == ".json"
-		if _, err := os.Stat(filepath.Join(folder, name)); !isRead || errors.Is(err, fs.ErrNotExist) {
+	autoFiles, _ := fs.Glob(os.DirFS(folder), "*.auto.tfvars*") // the pattern is valid
+	for _, name := range append([]string{"terraform.tfvars", "terraform.tfvars.json"}, autoFiles...) {
+		isVariableFile := filepath.Ext(name) == ".tfvars" || filepath.Ext(name) == ".json"
+		if _, err := os.Stat(filepath.Join(folder, name)); !isVariableFile || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 

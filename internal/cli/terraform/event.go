@@ -25,12 +25,12 @@ type Action struct {
 	Seconds  float64 `json:"elapsed_seconds"`
 }
 
-var ephemeral = regexp.MustCompile(`^(module\.[^.\[]+(\[.*\])?\.)*ephemeral\.`)
+var ephemeralAddress = regexp.MustCompile(`^(module\.[^.\[]+(\[.*\])?\.)*ephemeral\.`)
 
 // Changes reports whether the action creates, updates or deletes a resource. Ephemeral resources don't count, although OpenTofu 1.11 plans an action
 // to open each of them.
 func (a Action) Changes() bool {
-	return !slices.Contains([]string{"read", "noop"}, a.Action) && !ephemeral.MatchString(a.Resource.Addr)
+	return !slices.Contains([]string{"read", "noop"}, a.Action) && !ephemeralAddress.MatchString(a.Resource.Addr)
 }
 
 // Output is an output of the root module.

@@ -43,8 +43,9 @@ func Command(program, folder string, arguments ...string) *exec.Cmd {
 	return cmd
 }
 
-// Run runs a command created by Command and returns its exit code. If ctx is cancelled meanwhile, Run keeps waiting, and says so on user.
-func Run(ctx context.Context, cmd *exec.Cmd, user io.Writer) (int, error) {
+// Run runs a command created by Command and returns its exit code. If ctx is cancelled meanwhile, Run keeps waiting, and prints a
+// notice about that to notices.
+func Run(ctx context.Context, cmd *exec.Cmd, notices io.Writer) (int, error) {
 	if ctx.Err() != nil {
 		return 1, errors.New("interrupted")
 	}
@@ -52,11 +53,11 @@ func Run(ctx context.Context, cmd *exec.Cmd, user io.Writer) (int, error) {
 		return 1, fmt.Errorf("could not start Terraform or OpenTofu: %w. Set TERRAFORM to its path", err)
 	}
 	pid := cmd.Process.Pid
-	defer context.AfterFunc(ctx, func() { fmt.Fprintf(user, "Waiting for %s (process %d) to end.\n", filepath.Base(cmd.Path), pid) })()
+	defer context.AfterFunc(ctx, func() { fmt.Fprintf(notices, "Waiting for %s (process %d) to end.\n", filepath.Base(cmd.Path), pid) })()
 
 	err := cmd.Wait()
-	if exit, is := errors.AsType[*exec.ExitError](err); is {
-		return max(exit.ExitCode(), 1), nil
+	if exit, isExit := errors.AsType[*exec.ExitError](err); isExit {
+		return max(exit.ExitCode(), 1), nil // ExitCode is -1 if a signal has killed the process
 	}
 	return 0, err
 }

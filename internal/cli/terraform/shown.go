@@ -54,7 +54,7 @@ func (r Resource) IsOurs() bool {
 type ResourceChange struct {
 	Resource
 	Previous string `json:"previous_address"`
-	Deposed  string
+	Deposed  string // set for the old object that an earlier create_before_destroy replacement has left behind
 	Reason   string `json:"action_reason"`
 	Change   Change
 }
